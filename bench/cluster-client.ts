@@ -5,14 +5,14 @@
  */
 
 import { pathToFileURL } from 'node:url';
-import type { Address } from './http-connection.ts';
+import type { HostAndPort } from './http-connection.ts';
 import { type LoadResult, percentile } from './load-client.ts';
-import { openWire, type Protocol, type Wire } from './wires/wire.ts';
+import { openWire, type WireConnection, type WireProtocol } from './wires/wire.ts';
 import { documentId, documentText } from './workloads.ts';
 
 export interface ClusterJob {
-  readonly protocol: Protocol;
-  readonly addresses: readonly Address[];
+  readonly protocol: WireProtocol;
+  readonly addresses: readonly HostAndPort[];
   readonly connections: number;
   readonly load:
     | { readonly kind: 'put'; readonly prefix: string }
@@ -32,7 +32,7 @@ export interface ClusterResult extends LoadResult {
 async function runJob(job: ClusterJob): Promise<ClusterResult> {
   const wires = await Promise.all(
     Array.from({ length: job.connections }, (_, i) =>
-      openWire(job.protocol, job.addresses[i % job.addresses.length] as Address),
+      openWire(job.protocol, job.addresses[i % job.addresses.length] as HostAndPort),
     ),
   );
   try {
@@ -79,13 +79,13 @@ interface Limits {
 
 async function sendUntil(
   { load }: ClusterJob,
-  wires: readonly Wire[],
+  wires: readonly WireConnection[],
   { firstIndex, requestsMax, secondsMax }: Limits,
 ): Promise<{ latencies: number[]; nextIndex: number }> {
   const latencies: number[] = [];
   const stopAt = performance.now() + secondsMax * 1000;
   let next = firstIndex;
-  const send = (wire: Wire, index: number): Promise<void> => {
+  const send = (wire: WireConnection, index: number): Promise<void> => {
     // A step that shares no factor with the number of documents visits each of them once before any of them twice.
     if (load.kind === 'get') return wire.get(documentId(load.prefix, (index * 7_919) % load.documents));
     const key = documentId(load.prefix, index);

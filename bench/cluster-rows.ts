@@ -1,6 +1,6 @@
 /** The lines of the table about clusters: each thing that is measured, beside each system that it is compared with. */
 
-import type { Peer, RowDefinition, Target } from './rows.ts';
+import type { ComparisonBaseline, PerformanceTarget, RowDefinition } from './rows.ts';
 
 export type ClusterPeer = 'etcd-http' | 'etcd-grpc' | 'redis' | 'postgres';
 export type ClusterMeasurement = 'put-1' | 'put-16' | 'put-64' | 'put-256' | 'get-64';
@@ -12,7 +12,7 @@ export type ClusterRowId =
 
 const measurements: readonly ClusterMeasurement[] = ['put-1', 'put-16', 'put-64', 'put-256', 'get-64'];
 export const clusterPeers: readonly ClusterPeer[] = ['etcd-http', 'etcd-grpc', 'redis', 'postgres'];
-export const peerTitles: Readonly<Record<Peer, string>> = {
+export const peerTitles: Readonly<Record<ComparisonBaseline, string>> = {
   'single-leader': 'Tercet with a leader',
   warm: 'Tercet later',
   'single-requests': 'Tercet by single requests',
@@ -32,7 +32,7 @@ const putAims: Partial<Record<ClusterPeer, number>> = { 'etcd-http': 2, 'etcd-gr
 const getAims: Partial<Record<ClusterPeer, number>> = { 'etcd-http': 1.5, 'etcd-grpc': 1.5 };
 const aimed: readonly ClusterMeasurement[] = ['put-64', 'put-256'];
 
-function aimOf(measurement: ClusterMeasurement, peer: ClusterPeer): Target | undefined {
+function aimOf(measurement: ClusterMeasurement, peer: ClusterPeer): PerformanceTarget | undefined {
   const aims = measurement === 'get-64' ? getAims : aimed.includes(measurement) ? putAims : {};
   const atLeast = aims[peer];
   return atLeast === undefined ? undefined : { kind: 'times_peer', atLeast };

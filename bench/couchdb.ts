@@ -4,7 +4,7 @@ import { existsSync, readFileSync, realpathSync } from 'node:fs';
 import { mkdir, writeFile } from 'node:fs/promises';
 import { delimiter, dirname, join } from 'node:path';
 import { freePort } from './processes.ts';
-import { runProgram, type System } from './systems.ts';
+import { type MeasuredSystem, runProgram } from './systems.ts';
 
 export const couchdbAdmin = 'admin:bench';
 
@@ -32,7 +32,7 @@ export async function couchdbEnvironment(directory: string, port: number, cluste
   };
 }
 
-export function couchdb(): System {
+export function couchdb(): MeasuredSystem {
   const { program, version } = installedCouchdb();
   return {
     name: 'couchdb',

@@ -1,30 +1,30 @@
 /** Devices that wait for changes in long polls, as PouchDB does, each on the database of its person. */
 
 import { setTimeout as pause } from 'node:timers/promises';
-import { eachSideBySide } from '../src/runtime/side-by-side.ts';
-import { type Address, HttpConnection, requestText } from './http-connection.ts';
+import { forEachConcurrently } from '../src/runtime/side-by-side.ts';
+import { type HostAndPort, HttpConnection, requestText } from './http-connection.ts';
 
 const writesPerSecond = 200;
 /** A device that has not heard of its write so long after the last write is lost. */
 const hearingMsMax = 10_000;
 const connectingAtOnce = 16;
 
-export class Devices {
+export class LongPollingDevices {
   /** The people whose device was cut off, or did not hear of a write. */
   readonly lost = new Set<number>();
-  readonly #nodes: readonly Address[];
+  readonly #nodes: readonly HostAndPort[];
   readonly #connections: HttpConnection[] = [];
   /** By person: when the write was sent of which the device has not heard yet. */
   readonly #sentAt = new Map<number, number>();
   readonly #delaysMs: number[] = [];
 
-  constructor(nodes: readonly Address[]) {
+  constructor(nodes: readonly HostAndPort[]) {
     this.#nodes = nodes;
   }
 
   /** Spreads the devices over the nodes. Each reads its database up to the present, and then waits. */
   connect(count: number): Promise<void> {
-    return eachSideBySide(Array(count).keys(), connectingAtOnce, async (person) => {
+    return forEachConcurrently(Array(count).keys(), connectingAtOnce, async (person) => {
       const connection = await this.#open(person);
       const { last_seq } = await changes(connection, person, 'since=0');
       this.#wait(connection, person, last_seq).catch(() => this.lost.add(person));

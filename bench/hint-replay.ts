@@ -4,10 +4,10 @@ import { local, startAll, until } from './clusters/cluster.ts';
 import { newMembers, prepare, programOf } from './clusters/tercet.ts';
 import { countDocuments, loadDocuments } from './database-requests.ts';
 import { startProcess, stopProcess } from './processes.ts';
-import type { Sample } from './rows.ts';
+import type { BenchSample } from './rows.ts';
 import { groupDatabase } from './wires/http.ts';
 
-export async function measureHints(directory: string, hints: number): Promise<Sample> {
+export async function measureHints(directory: string, hints: number): Promise<BenchSample> {
   const members = await newMembers(3);
   const [first, , away] = members as [(typeof members)[0], (typeof members)[0], (typeof members)[0]];
   const programs = members.map((member) => programOf(member, members, directory));

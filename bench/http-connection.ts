@@ -1,8 +1,8 @@
 import { once } from 'node:events';
 import { connect, type Socket } from 'node:net';
-import { type Response, ResponseReader } from './response-reader.ts';
+import { type ParsedHttpResponse, ResponseReader } from './response-reader.ts';
 
-export interface Address {
+export interface HostAndPort {
   readonly host: string;
   readonly port: number;
 }
@@ -14,9 +14,9 @@ const readBuffer = Buffer.allocUnsafe(65_536);
 export class HttpConnection {
   readonly #socket: Socket;
   readonly #reader: ResponseReader;
-  #waiting: { resolve: (response: Response) => void; reject: (error: Error) => void } | undefined;
+  #waiting: { resolve: (response: ParsedHttpResponse) => void; reject: (error: Error) => void } | undefined;
 
-  private constructor({ host, port }: Address, keepBodies: boolean) {
+  private constructor({ host, port }: HostAndPort, keepBodies: boolean) {
     const callback = (length: number) => {
       this.#receive(readBuffer.subarray(0, length));
       return true;
@@ -28,14 +28,14 @@ export class HttpConnection {
     socket.on('close', () => this.#fail(new Error('the other side closed the connection')));
   }
 
-  static async open(address: Address, keepBodies = false): Promise<HttpConnection> {
+  static async open(address: HostAndPort, keepBodies = false): Promise<HttpConnection> {
     const connection = new HttpConnection(address, keepBodies);
     await once(connection.#socket, 'connect');
     return connection;
   }
 
   /** Sends a whole request; rejects when the connection ends before the whole response is there. */
-  send(request: string): Promise<Response> {
+  send(request: string): Promise<ParsedHttpResponse> {
     return new Promise((resolve, reject) => {
       this.#waiting = { resolve, reject };
       this.#socket.write(request, 'utf8');

@@ -3,7 +3,7 @@
 import { loadavg } from 'node:os';
 import { setTimeout } from 'node:timers/promises';
 import { loadScenario } from '../simulation/laboratory/catalog.ts';
-import { type Link, renderLink } from '../simulation/laboratory/link.ts';
+import { type LabRunLink, renderLink } from '../simulation/laboratory/link.ts';
 import type { TimedAction } from '../simulation/laboratory/setup.ts';
 import { openSite } from '../test/console/site.ts';
 import { launchChromium } from '../test/end-to-end/chromium.ts';
@@ -32,7 +32,7 @@ const actions: TimedAction[] = [
     }),
   ),
 ];
-const link: Link = { scenario: 'free-play', story: 2, seed: 1, actions, at: 1_200_000 };
+const link: LabRunLink = { scenario: 'free-play', story: 2, seed: 1, actions, at: 1_200_000 };
 
 async function record(): Promise<{ trace: TraceEvent[]; endsAt: number }> {
   const [site, browser] = await Promise.all([openSite(), launchChromium()]);

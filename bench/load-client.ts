@@ -5,13 +5,13 @@
  */
 
 import { pathToFileURL } from 'node:url';
-import { type Address, HttpConnection } from './http-connection.ts';
-import { type Load, requestOf } from './workloads.ts';
+import { type HostAndPort, HttpConnection } from './http-connection.ts';
+import { type BenchWorkload, requestOf } from './workloads.ts';
 
 export interface LoadJob {
-  readonly address: Address;
+  readonly address: HostAndPort;
   readonly database: string;
-  readonly load: Load;
+  readonly load: BenchWorkload;
   readonly connections: number;
   /** Time of the same load before the clock starts. */
   readonly warmUpSeconds: number;

@@ -6,7 +6,7 @@ import { arch, cpus, loadavg, platform, release, totalmem } from 'node:os';
 import { join } from 'node:path';
 import { percentile } from './load-client.ts';
 
-export interface Machine {
+export interface BenchMachineInfo {
   readonly processor: string;
   readonly cores: number;
   readonly memoryBytes: number;
@@ -17,13 +17,13 @@ export interface Machine {
   readonly disk: { readonly fileSystem: string; readonly fsyncMsMedian: number; readonly fsyncMsP99: number };
 }
 
-export interface Commit {
+export interface GitCommitInfo {
   readonly id: string;
   /** Files differ from the commit. */
   readonly modified: boolean;
 }
 
-export function describeMachine(directory: string): Machine {
+export function describeMachine(directory: string): BenchMachineInfo {
   const processors = cpus();
   return {
     processor: processors[0]?.model ?? 'unknown',
@@ -67,7 +67,7 @@ function fileSystemOf(directory: string): string {
   return knownFileSystems.get(type) ?? `type 0x${type.toString(16)}`;
 }
 
-export function describeCommit(root: string): Commit {
+export function describeCommit(root: string): GitCommitInfo {
   try {
     const git = (...parameters: string[]) => execFileSync('git', parameters, { cwd: root, encoding: 'utf8' }).trim();
     return { id: git('rev-parse', '--short', 'HEAD'), modified: git('status', '--porcelain', 'src') !== '' };

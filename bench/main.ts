@@ -11,12 +11,12 @@ import { describeCommit, describeMachine } from './machine.ts';
 import { branches } from './parts/branches.ts';
 import { device } from './parts/device.ts';
 import { growth } from './parts/growth.ts';
-import { hashTree } from './parts/hash-tree.ts';
+import { merkleTree } from './parts/hash-tree.ts';
 import { leaderless } from './parts/leaderless.ts';
 import { liveEditing } from './parts/live-editing.ts';
 import { million } from './parts/million.ts';
 import { multiLeader } from './parts/multi-leader.ts';
-import type { Part, PartContext } from './parts/part.ts';
+import type { BenchPart, BenchPartContext } from './parts/part.ts';
 import { people } from './parts/people.ts';
 import { queries } from './parts/queries.ts';
 import { regions } from './parts/regions.ts';
@@ -28,13 +28,13 @@ import { sync } from './parts/sync.ts';
 import { failover, idle, threeNodes } from './parts/three-nodes.ts';
 import { killAll } from './processes.ts';
 import { describeProfiles } from './profiles.ts';
-import { formatReport, type Report, writeReport } from './report.ts';
-import { makeRow, type Sample } from './rows.ts';
-import { readSettings, type Settings, usage } from './settings.ts';
-import { pouchdbServer, type System, tercet } from './systems.ts';
+import { type BenchReport, formatReport, writeReport } from './report.ts';
+import { type BenchSample, makeRow } from './rows.ts';
+import { type BenchSettings, readSettings, usage } from './settings.ts';
+import { type MeasuredSystem, pouchdbServer, tercet } from './systems.ts';
 
 const root = fileURLToPath(new URL('..', import.meta.url));
-const parts: readonly Part[] = [
+const parts: readonly BenchPart[] = [
   threeNodes,
   idle,
   failover,
@@ -50,7 +50,7 @@ const parts: readonly Part[] = [
   regions,
   million,
   branches,
-  hashTree,
+  merkleTree,
   queries,
   singleLeader,
   leaderless,
@@ -59,7 +59,7 @@ const parts: readonly Part[] = [
   sharing,
 ];
 
-function findSystems(settings: Settings, problem: (text: string) => void): System[] {
+function findSystems(settings: BenchSettings, problem: (text: string) => void): MeasuredSystem[] {
   const known = { tercet: () => tercet(settings.profileDirectory), 'pouchdb-server': pouchdbServer };
   return Object.entries(known).flatMap(([name, prepare]) => {
     if (!settings.systems.includes(name)) return [];
@@ -72,7 +72,7 @@ function findSystems(settings: Settings, problem: (text: string) => void): Syste
   });
 }
 
-async function measure(settings: Settings, directory: string): Promise<Report> {
+async function measure(settings: BenchSettings, directory: string): Promise<BenchReport> {
   const startedAt = new Date();
   const machine = describeMachine(directory);
   const problems: string[] = [];
@@ -86,7 +86,7 @@ async function measure(settings: Settings, directory: string): Promise<Report> {
   };
   // Several parts may measure one system.
   const descriptions = new Set<string>();
-  const context: PartContext = {
+  const context: BenchPartContext = {
     settings,
     systems: findSystems(settings, problem),
     directory,
@@ -94,7 +94,7 @@ async function measure(settings: Settings, directory: string): Promise<Report> {
     describe: (text) => descriptions.add(text),
     problem,
   };
-  const samples: Sample[] = [];
+  const samples: BenchSample[] = [];
   const wanted = parts.filter((part) => settings.parts.includes(part.name));
   for (const part of wanted) {
     try {

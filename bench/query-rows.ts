@@ -1,6 +1,6 @@
 /** The lines of the table about queries: each thing that is measured, beside each system that it is compared with. */
 
-import type { Peer, RowDefinition, Target } from './rows.ts';
+import type { ComparisonBaseline, PerformanceTarget, RowDefinition } from './rows.ts';
 
 export type QueryPeer = 'couchdb' | 'pouchdb-server';
 export type QueryMeasurement = 'build' | 'view' | 'find' | 'validate' | 'build-cost';
@@ -8,7 +8,7 @@ export type QueryRowId = `query-${QueryMeasurement}-${QueryPeer}`;
 
 export const queryPeers: readonly QueryPeer[] = ['couchdb', 'pouchdb-server'];
 
-const times = (atLeast: number): Target => ({ kind: 'times_peer', atLeast });
+const times = (atLeast: number): PerformanceTarget => ({ kind: 'times_peer', atLeast });
 
 /** The aims are set for CouchDB, except for the last one. */
 const measurements: Readonly<Record<QueryMeasurement, RowDefinition>> = {
@@ -25,7 +25,7 @@ const measurements: Readonly<Record<QueryMeasurement, RowDefinition>> = {
 
 function rowOf(measurement: QueryMeasurement, peer: QueryPeer): [QueryRowId, RowDefinition] {
   const { target, ...row } = measurements[measurement];
-  const beside: Pick<RowDefinition, 'beside'> = peer === 'couchdb' ? { beside: peer satisfies Peer } : {};
+  const beside: Pick<RowDefinition, 'beside'> = peer === 'couchdb' ? { beside: peer satisfies ComparisonBaseline } : {};
   return [`query-${measurement}-${peer}`, { ...row, ...beside, ...(peer === 'couchdb' && target && { target }) }];
 }
 

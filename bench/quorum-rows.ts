@@ -5,8 +5,8 @@ import type { RowDefinition } from './rows.ts';
 /** The same nodes with a leader, and other clusters. */
 export type QuorumPeer = 'single-leader' | 'etcd-http' | 'etcd-grpc' | 'redis';
 export type QuorumMeasurement = `${'put' | 'get'}-${1 | 16 | 64 | 256}`;
-export type QuorumRowId = `quorum-${QuorumMeasurement}-${QuorumPeer}` | UpkeepRowId;
-type UpkeepRowId = 'hints-replay' | 'compare-bytes' | 'compare-time' | 'heal-bytes' | 'heal-time';
+export type QuorumRowId = `quorum-${QuorumMeasurement}-${QuorumPeer}` | RepairRowId;
+type RepairRowId = 'hints-replay' | 'compare-bytes' | 'compare-time' | 'heal-bytes' | 'heal-time';
 
 export const quorumMeasurements: readonly QuorumMeasurement[] = [
   ...(['put-1', 'put-16', 'put-64', 'put-256'] as const),
@@ -40,7 +40,7 @@ function rowsOf(measurement: QuorumMeasurement): [QuorumRowId, RowDefinition][] 
   });
 }
 
-const upkeepRows: readonly [UpkeepRowId, RowDefinition][] = [
+const repairRows: readonly [RepairRowId, RowDefinition][] = [
   [
     'compare-bytes',
     {
@@ -62,5 +62,5 @@ const upkeepRows: readonly [UpkeepRowId, RowDefinition][] = [
 
 export const quorumRows: ReadonlyMap<QuorumRowId, RowDefinition> = new Map([
   ...quorumMeasurements.flatMap(rowsOf),
-  ...upkeepRows,
+  ...repairRows,
 ]);

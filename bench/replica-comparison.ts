@@ -4,7 +4,7 @@ import { local, startAll, until } from './clusters/cluster.ts';
 import { newMembers, prepare, programOf } from './clusters/tercet.ts';
 import { loadDocuments, requestJson } from './database-requests.ts';
 import { startProcess, stopProcess } from './processes.ts';
-import { median, type Sample } from './rows.ts';
+import { type BenchSample, median } from './rows.ts';
 import { groupDatabase } from './wires/http.ts';
 import { documentBytes, documentId, documentText } from './workloads.ts';
 
@@ -20,7 +20,7 @@ const equalRounds = 9;
 /** What a document costs on its way beside its body. */
 const envelopeBytes = 200;
 
-export async function measureComparison(directory: string, documents: number): Promise<Sample[]> {
+export async function measureComparison(directory: string, documents: number): Promise<BenchSample[]> {
   const members = await newMembers(2);
   const [one] = members as [(typeof members)[0]];
   const programs = members.map((member) => programOf(member, members, directory));
@@ -54,7 +54,7 @@ export async function measureComparison(directory: string, documents: number): P
   }
 }
 
-function sample(row: Sample['row'], value: number): Sample {
+function sample(row: BenchSample['row'], value: number): BenchSample {
   return { row, system: 'tercet', value };
 }
 

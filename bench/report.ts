@@ -1,17 +1,23 @@
 import { mkdir, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
-import type { Commit, Machine } from './machine.ts';
-import { peerTitle, type Row, type Summary, type Target, type Unit } from './rows.ts';
-import type { Settings } from './settings.ts';
+import type { BenchMachineInfo, GitCommitInfo } from './machine.ts';
+import {
+  type BenchResultRow,
+  type MeasurementUnit,
+  type PerformanceTarget,
+  peerTitle,
+  type SampleSummary,
+} from './rows.ts';
+import type { BenchSettings } from './settings.ts';
 
-export interface Report {
+export interface BenchReport {
   readonly startedAt: string;
   readonly seconds: number;
-  readonly commit: Commit;
-  readonly machine: Machine;
+  readonly commit: GitCommitInfo;
+  readonly machine: BenchMachineInfo;
   readonly systems: readonly string[];
-  readonly settings: Settings;
-  readonly rows: readonly Row[];
+  readonly settings: BenchSettings;
+  readonly rows: readonly BenchResultRow[];
   readonly problems: readonly string[];
 }
 
@@ -23,7 +29,7 @@ function format(value: number | undefined): string {
   return value >= 1_000 ? whole.format(value) : number.format(value);
 }
 
-function formatTarget(target: Target | undefined, unit: Unit): string {
+function formatTarget(target: PerformanceTarget | undefined, unit: MeasurementUnit): string {
   if (target === undefined) return '';
   switch (target.kind) {
     case 'times_peer':
@@ -35,16 +41,16 @@ function formatTarget(target: Target | undefined, unit: Unit): string {
   }
 }
 
-function latenciesOf(summary: Summary | undefined): string {
+function latenciesOf(summary: SampleSummary | undefined): string {
   return summary?.p50Ms === undefined ? '' : `${format(summary.p50Ms)} / ${format(summary.p99Ms)}`;
 }
 
-function processorTimesOf(summary: Summary | undefined): string {
+function processorTimesOf(summary: SampleSummary | undefined): string {
   if (summary?.clientMicroseconds === undefined) return '';
   return `${format(summary.nodesMicroseconds)} + ${format(summary.clientMicroseconds)}`;
 }
 
-function cellsOf(row: Row): string[] {
+function cellsOf(row: BenchResultRow): string[] {
   return [
     row.title,
     row.unit,
@@ -69,7 +75,7 @@ const headings = [
 ];
 
 /** A table in Markdown with aligned columns. */
-function formatTable(rows: readonly Row[]): string {
+function formatTable(rows: readonly BenchResultRow[]): string {
   const lines = [headings, ...rows.map(cellsOf)];
   const widths = headings.map((_, column) => Math.max(...lines.map((cells) => cells[column]?.length ?? 0)));
   const format = (cells: readonly string[]) => `| ${cells.map((cell, i) => cell.padEnd(widths[i] ?? 0)).join(' | ')} |`;
@@ -78,7 +84,7 @@ function formatTable(rows: readonly Row[]): string {
   return [format(head), rule, ...body.map(format)].join('\n');
 }
 
-export function formatReport({ machine, commit, settings, systems, rows, problems, seconds }: Report): string {
+export function formatReport({ machine, commit, settings, systems, rows, problems, seconds }: BenchReport): string {
   const gigabytes = (machine.memoryBytes / 2 ** 30).toFixed(0);
   const busy = machine.loadAverage > 1 ? ' — other programs were running: compare ratios, not figures' : '';
   return [
@@ -97,13 +103,13 @@ export function formatReport({ machine, commit, settings, systems, rows, problem
 }
 
 /** Only what was measured in full is worth keeping in the repository; .gitignore leaves the others out. */
-function suffixOf({ fullSize, isComplete, parts }: Settings): string {
+function suffixOf({ fullSize, isComplete, parts }: BenchSettings): string {
   if (!fullSize) return '-quick';
   return isComplete ? '' : `-${parts[0]}-partial`;
 }
 
 /** Writes the report beside the earlier ones; gives its path. */
-export async function writeReport(directory: string, report: Report): Promise<string> {
+export async function writeReport(directory: string, report: BenchReport): Promise<string> {
   const day = report.startedAt.slice(0, 10);
   const path = join(directory, `${day}-${report.commit.id}${suffixOf(report.settings)}.json`);
   await mkdir(directory, { recursive: true });

@@ -1,13 +1,13 @@
 import { describe, expect, it } from 'vitest';
-import { type Response, ResponseReader } from './response-reader.ts';
+import { type ParsedHttpResponse, ResponseReader } from './response-reader.ts';
 
 const fixed = 'HTTP/1.1 201 Created\r\nContent-Length: 5\r\nX: y\r\n\r\nhello';
 const chunked = 'HTTP/1.1 200 OK\r\nTransfer-Encoding: chunked\r\n\r\n3\r\nabc\r\nA\r\n0123456789\r\n0\r\n\r\n';
 
-function readAll(text: string, pieceBytes: number): (Response | undefined)[] {
+function readAll(text: string, pieceBytes: number): (ParsedHttpResponse | undefined)[] {
   const reader = new ResponseReader(true);
   const bytes = Buffer.from(text);
-  const responses: (Response | undefined)[] = [];
+  const responses: (ParsedHttpResponse | undefined)[] = [];
   for (let at = 0; at < bytes.length; at += pieceBytes) {
     const response = reader.push(bytes.subarray(at, at + pieceBytes));
     if (response !== undefined) responses.push(response);

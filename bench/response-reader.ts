@@ -4,7 +4,7 @@
  * measures.
  */
 
-export interface Response {
+export interface ParsedHttpResponse {
   readonly status: number;
   readonly bodyBytes: number;
   /** Present when bodies are kept. */
@@ -33,7 +33,7 @@ export class ResponseReader {
   }
 
   /** Takes the next bytes of the socket; gives the response once it is whole. The caller may then overwrite the bytes. */
-  push(received: Buffer): Response | undefined {
+  push(received: Buffer): ParsedHttpResponse | undefined {
     let bytes = this.#rest.length > 0 ? Buffer.concat([this.#rest, received]) : received;
     this.#rest = nothing;
     for (;;) {
@@ -88,7 +88,7 @@ export class ResponseReader {
     if (this.#keepBody && content > 0) this.#pieces.push(Buffer.from(bytes.subarray(0, content)));
   }
 
-  #finish(): Response {
+  #finish(): ParsedHttpResponse {
     const body = this.#keepBody ? Buffer.concat(this.#pieces).toString('utf8') : undefined;
     const response = { status: this.#status, bodyBytes: this.#bodyBytes, body };
     this.#state = { kind: 'head' };

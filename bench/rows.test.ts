@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest';
-import { makeRow, median, type Sample } from './rows.ts';
+import { type BenchSample, makeRow, median } from './rows.ts';
 
-const sample = (row: Sample['row'], system: Sample['system'], value: number): Sample => ({
+const sample = (row: BenchSample['row'], system: BenchSample['system'], value: number): BenchSample => ({
   row,
   system,
   value,

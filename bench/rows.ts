@@ -9,7 +9,7 @@ import { type RegionRowId, regionRows } from './region-rows.ts';
 import { sharingRows } from './sharing-rows.ts';
 import { type ThreeNodesRowId, threeNodesRows } from './three-nodes/rows.ts';
 
-export type Unit =
+export type MeasurementUnit =
   | 'documents/s'
   | 'requests/s'
   | 'rows/s'
@@ -23,7 +23,7 @@ export type Unit =
   | 'times'
   | 'percent';
 
-export type Target =
+export type PerformanceTarget =
   /** Tercet's value is at least this many times as good as that of the system beside it. */
   | { readonly kind: 'times_peer'; readonly atLeast: number }
   /** The same of what CouchDB was stated to reach. */
@@ -32,16 +32,16 @@ export type Target =
 
 export interface RowDefinition {
   readonly title: string;
-  readonly unit: Unit;
-  readonly target?: Target;
+  readonly unit: MeasurementUnit;
+  readonly target?: PerformanceTarget;
   /** What Tercet is compared with; pouchdb-server where nothing is said. */
-  readonly beside?: Peer;
+  readonly beside?: ComparisonBaseline;
   /** What CouchDB 3.5 was stated to reach on a machine of this kind, fsync before the answer; not measured here. */
   readonly couchdbStated?: number;
 }
 
-const times = (atLeast: number): Target => ({ kind: 'times_peer', atLeast });
-const atMost = (value: number): Target => ({ kind: 'at_most', value });
+const times = (atLeast: number): PerformanceTarget => ({ kind: 'times_peer', atLeast });
+const atMost = (value: number): PerformanceTarget => ({ kind: 'at_most', value });
 
 const rowDefinitions = {
   'put-1': { title: 'PUT, 1 connection', unit: 'requests/s', target: times(4), couchdbStated: 300 },
@@ -130,7 +130,7 @@ export type RowId =
 /** Systems of one node. */
 export type SystemName = 'tercet' | 'pouchdb-server' | 'couchdb';
 /** Other clusters, and databases of other strategies. */
-export type Peer =
+export type ComparisonBaseline =
   | ClusterPeer
   | 'etcd-npm'
   | 'mongodb'
@@ -140,14 +140,14 @@ export type Peer =
   | 'single-requests'
   | 'hocuspocus'
   | 'pouchdb';
-export type ClusterName = 'tercet' | Peer;
+export type ClusterName = 'tercet' | ComparisonBaseline;
 
 const details = ['p50Ms', 'p99Ms', 'nodesMicroseconds', 'clientMicroseconds'] as const;
 /** Latencies, and the processor time of all nodes and of the client for one request, where a part measures them. */
 type Details = { readonly [Name in (typeof details)[number]]?: number };
 
 /** One round's value. */
-export interface Sample extends Details {
+export interface BenchSample extends Details {
   readonly row: RowId;
   readonly system: SystemName | ClusterName;
   /** Tells apart several ways in which a system was measured for one row. The way with the best median counts. */
@@ -155,16 +155,16 @@ export interface Sample extends Details {
   readonly value: number;
 }
 
-export interface Summary extends Details {
+export interface SampleSummary extends Details {
   readonly way?: string;
   readonly median: number;
   readonly rounds: readonly number[];
 }
 
-export interface Row extends RowDefinition {
+export interface BenchResultRow extends RowDefinition {
   readonly id: RowId;
-  readonly tercet?: Summary;
-  readonly peer?: Summary;
+  readonly tercet?: SampleSummary;
+  readonly peer?: SampleSummary;
   /** Tercet's value over the peer's; for times, memory and disk the other way round, so that more is always better. */
   readonly ratio?: number;
   readonly verdict?: 'met' | 'missed' | 'not judged';
@@ -177,8 +177,8 @@ export function median(values: readonly number[]): number {
   return sorted.length % 2 === 1 ? upper : ((sorted[middle - 1] ?? Number.NaN) + upper) / 2;
 }
 
-function summarize(samples: readonly Sample[], unit: Unit): Summary | undefined {
-  const summaries = [...new Set(samples.map(({ way }) => way))].map((way): Summary => {
+function summarize(samples: readonly BenchSample[], unit: MeasurementUnit): SampleSummary | undefined {
+  const summaries = [...new Set(samples.map(({ way }) => way))].map((way): SampleSummary => {
     const own = samples.filter((sample) => sample.way === way);
     const rounds = own.map((sample) => sample.value);
     const medians = details.flatMap((name) => {
@@ -195,7 +195,7 @@ function summarize(samples: readonly Sample[], unit: Unit): Summary | undefined 
   return summaries.sort((a, b) => a.median - b.median).at(isRate(unit) ? -1 : 0);
 }
 
-function isRate(unit: Unit): boolean {
+function isRate(unit: MeasurementUnit): boolean {
   return unit.endsWith('/s');
 }
 
@@ -212,14 +212,14 @@ function definitionOf(id: RowId): RowDefinition {
 }
 
 /** What the row's system beside Tercet is called. */
-export function peerTitle({ id, beside }: Row): string {
+export function peerTitle({ id, beside }: BenchResultRow): string {
   if (beside !== undefined) return peerTitles[beside];
   const isAlone = quorumRows.has(id as QuorumRowId) || regionRows.has(id as RegionRowId) || id in sharingRows;
   return /^(group|growth)-/.test(id) || isAlone ? '' : 'pouchdb-server';
 }
 
 /** `fullSize: false` leaves absolute targets unjudged: they were set for more documents than were used. */
-export function makeRow(id: RowId, samples: readonly Sample[], fullSize: boolean): Row {
+export function makeRow(id: RowId, samples: readonly BenchSample[], fullSize: boolean): BenchResultRow {
   const definition = definitionOf(id);
   const of = (system: SystemName | ClusterName) =>
     summarize(
@@ -230,7 +230,7 @@ export function makeRow(id: RowId, samples: readonly Sample[], fullSize: boolean
   const peer = of(definition.beside ?? 'pouchdb-server');
   const quotient = tercet && peer && tercet.median !== 0 ? tercet.median / peer.median : undefined;
   const ratio = quotient === undefined || isRate(definition.unit) ? quotient : 1 / quotient;
-  const row: Row = {
+  const row: BenchResultRow = {
     id,
     ...definition,
     ...(tercet ? { tercet } : {}),
@@ -240,7 +240,7 @@ export function makeRow(id: RowId, samples: readonly Sample[], fullSize: boolean
   return definition.target ? { ...row, verdict: judge(row, definition.target, fullSize) } : row;
 }
 
-function judge({ tercet, ratio, couchdbStated }: Row, target: Target, fullSize: boolean) {
+function judge({ tercet, ratio, couchdbStated }: BenchResultRow, target: PerformanceTarget, fullSize: boolean) {
   switch (target.kind) {
     case 'times_peer':
       if (ratio === undefined) return 'not judged';

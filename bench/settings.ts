@@ -1,7 +1,7 @@
 import { parseArgs } from 'node:util';
 import { clusterPeers } from './cluster-rows.ts';
 
-export interface Settings {
+export interface BenchSettings {
   /** Names of the parts to run. */
   readonly parts: readonly string[];
   readonly systems: readonly string[];
@@ -108,7 +108,7 @@ export const usage = `npm run bench -- [options]
   --help`;
 
 /** @throws Error with a sentence for the user when an option is unknown or names nothing. */
-export function readSettings(parameters: readonly string[], partNames: readonly string[]): Settings | 'help' {
+export function readSettings(parameters: readonly string[], partNames: readonly string[]): BenchSettings | 'help' {
   const { values } = parseArgs({
     args: [...parameters],
     options: {

@@ -5,7 +5,7 @@ import { existsSync } from 'node:fs';
 import { mkdir, writeFile } from 'node:fs/promises';
 import { join, resolve } from 'node:path';
 import { fileURLToPath } from 'node:url';
-import type { Address } from './http-connection.ts';
+import type { HostAndPort } from './http-connection.ts';
 import { cachedPackage } from './npm-cache.ts';
 import { freePort, startProcess, stopProcess, waitUntilAnswers } from './processes.ts';
 import type { SystemName } from './rows.ts';
@@ -13,12 +13,12 @@ import type { SystemName } from './rows.ts';
 export interface RunningNode {
   /** May begin with a name and a password, which {@link requestJson} sends. */
   readonly url: string;
-  readonly address: Address;
+  readonly address: HostAndPort;
   readonly process: ChildProcess;
   stop(): Promise<void>;
 }
 
-export interface System {
+export interface MeasuredSystem {
   readonly name: SystemName;
   /** How it was run, for the report. */
   readonly description: string;
@@ -66,7 +66,7 @@ export async function runProgram({
 }
 
 /** The built program, as `npx tercet serve` would run it. */
-export function tercet(profileDirectory: string | undefined): System {
+export function tercet(profileDirectory: string | undefined): MeasuredSystem {
   const main = join(root, 'dist/src/main.js');
   if (!existsSync(main)) throw new Error(`${main} is missing; run npm run build`);
   const profiling = profileDirectory === undefined ? [] : ['--cpu-prof', '--cpu-prof-dir', resolve(profileDirectory)];
@@ -84,7 +84,7 @@ export function tercet(profileDirectory: string | undefined): System {
 const peerVersion = '4.2.0';
 
 /** pouchdb-server on LevelDB, which comes prebuilt with it. */
-export function pouchdbServer(): System {
+export function pouchdbServer(): MeasuredSystem {
   const home = cachedPackage('pouchdb-server', peerVersion);
   const main = join(home, 'node_modules/pouchdb-server/bin/pouchdb-server');
   return {

@@ -4,32 +4,32 @@
  */
 
 import { join } from 'node:path';
-import { createAccess } from '../src/access/access.ts';
+import { createAccessControl } from '../src/access/access.ts';
 import { limits } from '../src/config/config.ts';
-import type { CreateOptions, Databases } from '../src/database/databases.ts';
+import type { CreateDatabaseOptions, Databases } from '../src/database/databases.ts';
 import { openDatabases } from '../src/database/databases.ts';
-import { LeaderlessTurn } from '../src/database/leaderless/leaderless-turn.ts';
-import { createApp } from '../src/http/app.ts';
-import { settingsFrom } from '../src/leaderless/core/presets.ts';
-import { digest128 } from '../src/runtime/digest.ts';
+import { LeaderlessWriteBatch } from '../src/database/leaderless/leaderless-turn.ts';
+import { createHttpApp } from '../src/http/app.ts';
+import { buildLeaderlessSettings } from '../src/leaderless/core/presets.ts';
+import { sha256Digest128 } from '../src/runtime/digest.ts';
 import { systemClock } from '../src/runtime/system-clock.ts';
 import { systemRandom } from '../src/runtime/system-random.ts';
-import { openLevelStore } from '../src/store/level-store.ts';
-import { noFunctions } from '../test/support/no-functions.ts';
+import { openLevelDbStore } from '../src/store/level-store.ts';
+import { noDesignFunctions } from '../test/support/no-functions.ts';
 import { database } from './database-requests.ts';
 
-export const leaderless: CreateOptions = {
+export const leaderless: CreateDatabaseOptions = {
   incarnation: 'bench',
   replication: {
     ...{ strategy: 'leaderless', reference: 1, identity: 'bench' },
-    settings: settingsFrom({}, 3),
+    settings: buildLeaderlessSettings({}, 3),
   },
 };
 
 export async function openStore(directory: string): Promise<{ readonly databases: Databases; close(): Promise<void> }> {
-  const store = await openLevelStore(directory, { createdBy: 'bench' });
+  const store = await openLevelDbStore(directory, { createdBy: 'bench' });
   const databases = await openDatabases({
-    ...{ store, digest: digest128, clock: systemClock, random: systemRandom, node: 'n1' },
+    ...{ store, digest: sha256Digest128, clock: systemClock, random: systemRandom, node: 'n1' },
     onBackgroundFailure: (work, cause) => {
       throw new Error(`${work} failed`, { cause });
     },
@@ -45,14 +45,14 @@ async function serve(port: number, directory: string, kind: string): Promise<voi
   const { databases } = await openStore(join(directory, 'data'));
   await databases.create(database, leaderless);
   // Stamps and the rest stay: what is compared differs in the tree alone.
-  if (kind === 'plain') LeaderlessTurn.prototype.replaced = () => {};
-  const access = await createAccess({
+  if (kind === 'plain') LeaderlessWriteBatch.prototype.replaced = () => {};
+  const access = await createAccessControl({
     ...{ admins: new Map(), readUser: () => undefined, secret: undefined, clock: systemClock },
     cookieSecret: Buffer.from('for one measurement'),
     sessionMs: 60_000,
   });
-  const app = createApp({
-    ...{ databases, access, functions: noFunctions, clock: systemClock, random: systemRandom },
+  const app = createHttpApp({
+    ...{ databases, access, functions: noDesignFunctions, clock: systemClock, random: systemRandom },
     replications: {
       replicate: () => Promise.reject(new Error('nothing is replicated here')),
       ...{ jobs: () => [], documents: () => [], activeTasks: () => [] },

@@ -3,7 +3,7 @@
 import { randomUUID } from 'node:crypto';
 import { requestText } from './http-connection.ts';
 
-export type Load =
+export type BenchWorkload =
   /** New documents under ids that begin with `prefix`. */
   | { readonly kind: 'put'; readonly prefix: string }
   /** Documents loaded by `bulk`, in a scattered order. */
@@ -51,7 +51,7 @@ function scattered(index: number, things: number): number {
 }
 
 /** The request with this number; a rewrite needs the revision that the one before it made. */
-export function requestOf(load: Load, database: string, index: number, revision: string): string {
+export function requestOf(load: BenchWorkload, database: string, index: number, revision: string): string {
   switch (load.kind) {
     case 'put': {
       const id = documentId(load.prefix, index);

@@ -87,7 +87,9 @@ function snapshotOf(folder, { name, specifier }) {
     .exec(read(join(folder, `${name}.api.md`)))[1]
     .replace(/^import .* from 'engine:';\n/gm, '')
     .replaceAll("'entry:'", `'${manifest.name}'`)
-    .replace(/^.*(Engine\w+)\['(\w+)'\].*$/gm, (_, owner, member) => memberOf(folder, owner, member))
+    .replace(/^.*?(\w+): (Engine\w+)\['(\w+)'\].*$/gm, (_, released, owner, member) =>
+      memberOf(folder, owner, member).replace(member, released),
+    )
     // Only the keys of the table of errors are public. Its sentences may change.
     .replace(/\{\s+readonly status: \d+;\s+readonly error: [\s\S]*?\n {4}\}/g, 'ErrorShape')
     .replace(comments, '')

@@ -9,28 +9,28 @@
  */
 
 import { assert } from '../src/errors/errors.ts';
-import type { Settled } from '../src/log/group/driver.ts';
-import type { CommitOperations } from '../src/log/group/driver-log.ts';
-import type { Entry } from '../src/log/group/raft/entry.ts';
-import type { KeyRange, Operation, Entry as StoredPair } from '../src/store/store.ts';
+import type { DiskWriteCallback } from '../src/log/group/driver.ts';
+import type { CommitStoreBatch } from '../src/log/group/driver-log.ts';
+import type { RaftLogEntry } from '../src/log/group/raft/entry.ts';
+import type { StoreEntry as StoredPair, StoreKeyRange, StoreOperation } from '../src/store/store.ts';
 import { type AppliedState, decodeCommand, traceDocument } from './commands.ts';
 import { absent } from './history.ts';
 
 const encoder = new TextEncoder();
 const decoder = new TextDecoder();
 
-export const applicationRange: KeyRange = { from: encoder.encode('A'), to: encoder.encode('B') };
+export const applicationRange: StoreKeyRange = { from: encoder.encode('A'), to: encoder.encode('B') };
 
-export class Application {
+export class SimulatedStateMachine {
   /** The durable state, which is also the visible one. */
   #state: AppliedState;
   /** The state once all writes to the disk are durable. New entries are applied to this one. */
   #planned: AppliedState;
   /** Whether another state, with any index, is being written in place of this one. */
   #isReplaced = false;
-  readonly #commit: CommitOperations;
+  readonly #commit: CommitStoreBatch;
 
-  constructor(state: AppliedState, commit: CommitOperations) {
+  constructor(state: AppliedState, commit: CommitStoreBatch) {
     this.#state = state;
     this.#planned = state;
     this.#commit = commit;
@@ -56,12 +56,12 @@ export class Application {
   }
 
   /** @param mayJump true for a witness, which may skip entries that others fetch as a state */
-  apply(entries: readonly Entry[], { mayJump }: { readonly mayJump: boolean }, settled: Settled): void {
+  apply(entries: readonly RaftLogEntry[], { mayJump }: { readonly mayJump: boolean }, onDone: DiskWriteCallback): void {
     const { state, operations } = applyEntries(this.#planned, entries, mayJump);
     this.#planned = state;
     this.#commit(operations, (error) => {
       if (error === undefined && operations.length > 0) this.#state = state;
-      settled(error);
+      onDone(error);
     });
   }
 
@@ -75,8 +75,8 @@ export class Application {
    * The operations that replace this state by another one. The caller makes them durable and then shows the state. Later
    * entries are applied to the new state, and entries that it includes are ignored.
    */
-  replaceBy(next: AppliedState): Operation[] {
-    const operations: Operation[] = [];
+  replaceBy(next: AppliedState): StoreOperation[] {
+    const operations: StoreOperation[] = [];
     for (const document of this.#planned.documents.keys()) operations.push(removal(`d${document}`));
     for (const value of this.#planned.recovered) operations.push(removal(`b${value}`));
     this.#planned = next;
@@ -90,12 +90,12 @@ export class Application {
 
 function applyEntries(
   before: AppliedState,
-  entries: readonly Entry[],
+  entries: readonly RaftLogEntry[],
   mayJump: boolean,
-): { readonly state: AppliedState; readonly operations: Operation[] } {
+): { readonly state: AppliedState; readonly operations: StoreOperation[] } {
   const documents = new Map(before.documents);
   const recovered = new Set(before.recovered);
-  const operations: Operation[] = [];
+  const operations: StoreOperation[] = [];
   let { index, epochTerm } = before;
   for (const entry of entries) {
     // A state that was fetched meanwhile may include entries that were on their way here. They are not written: the state may
@@ -165,10 +165,10 @@ export function renderDocuments({ documents, recovered }: AppliedState): string 
   return `${held.map(([document, value]) => `${document}=${value}`).join(' ')} recovered ${kept.join(' ')}`;
 }
 
-function put(name: string, value: unknown): Operation {
+function put(name: string, value: unknown): StoreOperation {
   return { kind: 'put', key: encoder.encode(`A${name}`), value: encoder.encode(JSON.stringify(value)) };
 }
 
-function removal(name: string): Operation {
+function removal(name: string): StoreOperation {
   return { kind: 'delete', key: encoder.encode(`A${name}`) };
 }

@@ -6,25 +6,25 @@
  * simulated application.
  */
 
-import type { JoiningStep } from '../src/log/group/joining.ts';
-import { asIndex, asTerm, plus } from '../src/log/group/raft/entry.ts';
-import type { DurableState, LogWrite, RaftEffect, RaftEvent } from '../src/log/group/raft/events.ts';
-import { entriesBetween } from '../src/log/group/raft/log.ts';
+import type { RaftJoinStep } from '../src/log/group/joining.ts';
+import { asLogIndex, asRaftTerm, offsetLogIndex } from '../src/log/group/raft/entry.ts';
+import type { RaftDurableState, RaftEffect, RaftEvent, RaftLogWrite } from '../src/log/group/raft/events.ts';
+import { logEntriesBetween } from '../src/log/group/raft/log.ts';
 import type { RaftMessage } from '../src/log/group/raft/messages.ts';
-import type { Raft } from '../src/log/group/raft/state.ts';
-import type { Core, NodeId } from '../src/replication/strategy.ts';
-import { decideTransaction, type lockedIds } from '../src/replication/transaction.ts';
+import type { RaftState } from '../src/log/group/raft/state.ts';
+import type { NodeId, ReplicationCore } from '../src/replication/strategy.ts';
+import { decideTransaction, type idsLockedByTransaction } from '../src/replication/transaction.ts';
 import { majorityMatch } from './replica.ts';
 
-type RaftCore = Core<RaftEvent, RaftEffect>;
+type RaftCore = ReplicationCore<RaftEvent, RaftEffect>;
 
 export interface Canary {
-  readonly core?: (core: RaftCore, raft: Raft) => RaftCore;
-  readonly logWrite?: (write: LogWrite) => LogWrite;
-  readonly onRestart?: (durable: DurableState) => DurableState;
-  readonly joiningStep?: (step: JoiningStep, node: NodeId, raft: Raft) => JoiningStep;
+  readonly core?: (core: RaftCore, raft: RaftState) => RaftCore;
+  readonly logWrite?: (write: RaftLogWrite) => RaftLogWrite;
+  readonly onRestart?: (durable: RaftDurableState) => RaftDurableState;
+  readonly joiningStep?: (step: RaftJoinStep, node: NodeId, raft: RaftState) => RaftJoinStep;
   readonly decideTransaction?: typeof decideTransaction;
-  readonly lockedIds?: typeof lockedIds;
+  readonly lockedIds?: typeof idsLockedByTransaction;
   /** The disk says that a batch is durable before it is. */
   readonly tellsBeforeSync?: boolean;
   /** Linearizable reads are answered from the state that this node has applied. */
@@ -128,7 +128,7 @@ export const plantedBugs: Readonly<Record<string, PlantedBug>> = {
   },
   'applied-twice': {
     explanation: 'a node that restarts applies its last entry again',
-    canary: { onRestart: (durable) => ({ ...durable, applied: asIndex(Math.max(0, durable.applied - 1)) }) },
+    canary: { onRestart: (durable) => ({ ...durable, applied: asLogIndex(Math.max(0, durable.applied - 1)) }) },
     profile: 'crash',
     seedsMax: 3,
   },
@@ -274,7 +274,7 @@ function around(
   };
 }
 
-function forgetVote(durable: DurableState): DurableState {
+function forgetVote(durable: RaftDurableState): RaftDurableState {
   const { term } = durable.entries.at(-1) ?? durable.start;
   return { ...durable, hardState: { ...durable.hardState, term, vote: undefined } };
 }
@@ -288,19 +288,19 @@ function grantEveryVote(core: RaftCore): RaftCore {
 }
 
 /** Commits by the rule of §5.4.2 without its second half, by which the counted entry must be of the leader's own term. */
-function commitByCountingAlone(core: RaftCore, raft: Raft): RaftCore {
+function commitByCountingAlone(core: RaftCore, raft: RaftState): RaftCore {
   const more = (): RaftEffect[] => {
     const { role, log, commit } = raft;
     if (role.kind !== 'leader') return [];
     const reached = majorityMatch(raft, role);
     if (reached <= commit) return [];
     raft.commit = reached;
-    return [{ kind: 'apply', entries: entriesBetween(log, plus(commit, 1), raft.commit) }];
+    return [{ kind: 'apply', entries: logEntriesBetween(log, offsetLogIndex(commit, 1), raft.commit) }];
   };
   return around(core, { more });
 }
 
-function skipSomeEntries(core: RaftCore, raft: Raft): RaftCore {
+function skipSomeEntries(core: RaftCore, raft: RaftState): RaftCore {
   const isKept = (entry: { readonly index: number }) => !raft.self.startsWith('n2#') || entry.index % 100 !== 50;
   return around(core, {
     effect: (effect) =>
@@ -327,12 +327,12 @@ function acknowledgeAlone(core: RaftCore): RaftCore {
   return around(core, { event: asIfAsync });
 }
 
-function hearNoLineage(core: RaftCore, raft: Raft): RaftCore {
+function hearNoLineage(core: RaftCore, raft: RaftState): RaftCore {
   const isOfAnother = (event: RaftEvent) => event.kind === 'received' && event.message.lineage !== raft.lineage;
   return around(core, { event: (event) => (isOfAnother(event) ? undefined : event) });
 }
 
-function forgetPairing(core: RaftCore, raft: Raft): RaftCore {
+function forgetPairing(core: RaftCore, raft: RaftState): RaftCore {
   return around(core, {
     event: (event) => {
       const { role } = raft;
@@ -347,7 +347,7 @@ function hearNoSilence(core: RaftCore): RaftCore {
 }
 
 function obeyAppointments(core: RaftCore): RaftCore {
-  const longest = { index: asIndex(Number.MAX_SAFE_INTEGER), term: asTerm(Number.MAX_SAFE_INTEGER) };
+  const longest = { index: asLogIndex(Number.MAX_SAFE_INTEGER), term: asRaftTerm(Number.MAX_SAFE_INTEGER) };
   const asked = (message: RaftMessage): RaftMessage =>
     (message.kind === 'vote_request' || message.kind === 'pre_vote_request') && message.reason === 'appointment'
       ? { ...message, last: longest }
@@ -357,7 +357,7 @@ function obeyAppointments(core: RaftCore): RaftCore {
   });
 }
 
-function hearNoVotes(core: RaftCore, raft: Raft): RaftCore {
+function hearNoVotes(core: RaftCore, raft: RaftState): RaftCore {
   const isVote = (event: RaftEvent) => event.kind === 'received' && event.message.kind === 'vote_response';
   return around(core, { event: (event) => (raft.term >= 3 && isVote(event) ? undefined : event) });
 }

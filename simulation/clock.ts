@@ -6,19 +6,19 @@
  */
 
 import type { Clock } from '../src/runtime/ports.ts';
-import type { World } from './world.ts';
+import type { SimulatedWorld } from './world.ts';
 
 const wallMsAtStart = 1_700_000_000_000;
 
 export class SimulatedClock implements Clock {
-  readonly #world: World;
+  readonly #world: SimulatedWorld;
   readonly #node: string;
   #rate: number;
   /** Keeps monotonic time steady when the rate changes. */
   #offsetMs = 0;
   #jumpedMs = 0;
 
-  constructor(world: World, rate: number, node = '') {
+  constructor(world: SimulatedWorld, rate: number, node = '') {
     this.#node = node;
     this.#world = world;
     this.#rate = rate;

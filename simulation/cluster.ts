@@ -1,8 +1,8 @@
 /** The simulated nodes with their network, disks and clocks, and the facts that only an outside observer can know. */
 
-import { moveToAnnounce } from '../src/log/group/moved-member.ts';
-import { diskDigits, nameOf, nodeIdOf } from '../src/log/group/node-id.ts';
-import type { Entry, Member, Membership, Term } from '../src/log/group/raft/entry.ts';
+import { addressChangeToAnnounce } from '../src/log/group/moved-member.ts';
+import { buildNodeId, diskIdHexDigits, nodeNameOf } from '../src/log/group/node-id.ts';
+import type { RaftLogEntry, RaftMember, RaftMembership, RaftTerm } from '../src/log/group/raft/entry.ts';
 import type { RaftMessage } from '../src/log/group/raft/messages.ts';
 import type { NodeId } from '../src/replication/strategy.ts';
 import { renderDocuments } from './application.ts';
@@ -10,24 +10,24 @@ import type { Canary } from './canaries.ts';
 import type { FinalState } from './checkers/convergence.ts';
 import { FencingChecker } from './checkers/fencing.ts';
 import { SimulatedClock } from './clock.ts';
-import { decodeCommand, type Letter } from './commands.ts';
+import { decodeCommand, type NodeEnvelope } from './commands.ts';
 import { SimulatedDisk } from './disk.ts';
 import type { AppliedWrite } from './history.ts';
-import { Hosts } from './hosts.ts';
+import { SimulatedAddresses } from './hosts.ts';
 import { areMajority, mayBeInForce } from './known-memberships.ts';
 import { type KeptEntry, LostDisks } from './lost-disks.ts';
-import { Network } from './network.ts';
+import { SimulatedNetwork } from './network.ts';
 import type { SeededRandom } from './random.ts';
 import type { ReplicaSettings } from './replica.ts';
 import { type DiskCopy, SimulatedNode } from './simulated-node.ts';
-import { type Forced, Truth } from './truth.ts';
-import { microsecondsOf, type World } from './world.ts';
+import { AgreedLogOracle, type ForcedMembershipPoint } from './truth.ts';
+import { microsecondsOf, type SimulatedWorld } from './world.ts';
 
 /** Most time until another node learns that a process has ended and its port is closed. */
 const closureMsMax = 5;
 
-export interface ClusterOptions {
-  readonly world: World;
+export interface SimulatedClusterOptions {
+  readonly world: SimulatedWorld;
   readonly nodes: number;
   /** The names of the nodes, if all of them are founders. Otherwise one more node waits to join. */
   readonly names?: readonly string[];
@@ -44,45 +44,45 @@ export interface ClusterOptions {
  * `elected`: a node leads in a new highest term. `holds_old_majority`: a leader's followers hold entries that it may not count
  * as committed yet.
  */
-export type LeaderMoment = 'elected' | 'holds_old_majority';
+export type LeadershipEvent = 'elected' | 'holds_old_majority';
 
-export class Cluster {
-  readonly network: Network<Letter>;
+export class SimulatedCluster {
+  readonly network: SimulatedNetwork<NodeEnvelope>;
   readonly fencing = new FencingChecker();
   /** The founders, and a node that waits to join, if there is one. */
   readonly nodes: readonly SimulatedNode[];
-  readonly #world: World;
+  readonly #world: SimulatedWorld;
   /** Undefined: nodes find each other by name, without addresses. */
-  readonly hosts: Hosts | undefined;
+  readonly hosts: SimulatedAddresses | undefined;
   readonly #closures: SeededRandom;
-  readonly #truth = new Truth();
+  readonly #truth = new AgreedLogOracle();
   readonly #lostDisks = new LostDisks();
-  #watch: ((moment: LeaderMoment, node: SimulatedNode) => void) | undefined;
+  #watch: ((event: LeadershipEvent, node: SimulatedNode) => void) | undefined;
   #lastElectedTerm = 0;
-  #forcing: Omit<Forced, 'at'> | undefined;
+  #forcing: Omit<ForcedMembershipPoint, 'at'> | undefined;
   #forcedAt = Number.POSITIVE_INFINITY;
 
-  constructor(options: ClusterOptions) {
+  constructor(options: SimulatedClusterOptions) {
     const { world } = options;
     this.#world = world;
     this.#closures = world.random.fork('closures');
     const names = options.names ?? Array.from({ length: options.nodes + 1 }, (_, index) => `n${index + 1}`);
-    const hosts = options.hasMoves ? new Hosts(names, options.canary) : undefined;
+    const hosts = options.hasMoves ? new SimulatedAddresses(names, options.canary) : undefined;
     this.hosts = hosts;
-    const members = names.slice(0, options.nodes).map((name, index): Member => {
+    const members = names.slice(0, options.nodes).map((name, index): RaftMember => {
       const isWitness = options.hasWitness && index === options.nodes - 1;
       const url = hosts?.urlOf(name);
       return {
-        id: nodeIdOf(name, '1'.padStart(diskDigits, '0')),
+        id: buildNodeId(name, '1'.padStart(diskIdHexDigits, '0')),
         kind: isWitness ? 'witness' : 'voter',
         ...(url !== undefined && { url }),
       };
     });
-    const founders: Membership = { members, lineage: 0 as Term };
-    this.network = new Network({
+    const founders: RaftMembership = { members, lineage: 0 as RaftTerm };
+    this.network = new SimulatedNetwork({
       world,
       nodes: names,
-      deliver: (_from, to, letter) => this.node(to).receive(letter),
+      deliver: (_from, to, envelope) => this.node(to).receive(envelope),
     });
     const random = world.random.fork('clocks');
     this.nodes = names.map((name, index) => {
@@ -111,14 +111,14 @@ export class Cluster {
 
   /** Finds a node by its name, or by the id of any member that it has been. */
   node(nameOrId: string): SimulatedNode {
-    const name = nameOrId.includes('#') ? nameOf(nameOrId as NodeId) : nameOrId;
+    const name = nameOrId.includes('#') ? nodeNameOf(nameOrId as NodeId) : nameOrId;
     const node = this.nodes.find((one) => one.name === name);
     if (node === undefined) throw new Error(`no node ${nameOrId}`);
     return node;
   }
 
   /** Calls back at moments at which a fault is most interesting. */
-  watch(see: (moment: LeaderMoment, node: SimulatedNode) => void): void {
+  watch(see: (event: LeadershipEvent, node: SimulatedNode) => void): void {
     this.#watch = see;
   }
 
@@ -129,7 +129,7 @@ export class Cluster {
   }
 
   /** The membership as the node with the most applied entries knows it. */
-  membership(): readonly Member[] {
+  membership(): readonly RaftMember[] {
     const lineage = this.lineage();
     const known = this.nodes.filter((node) => node.membership()?.lineage === lineage);
     known.sort((left, right) => (right.applied()?.index ?? 0) - (left.applied()?.index ?? 0));
@@ -173,14 +173,14 @@ export class Cluster {
     const leader = this.leader();
     if (leader === undefined) return;
     for (const node of this.nodes.filter((one) => one.isUp())) {
-      const change = moveToAnnounce(node.membership(), { id: node.id, url: this.hosts?.urlOf(node.name) });
+      const change = addressChangeToAnnounce(node.membership(), { id: node.id, url: this.hosts?.urlOf(node.name) });
       const isHeard = node === leader || this.network.areConnected(node.name, leader.name);
       if (change !== undefined && isHeard) leader.request((id) => ({ kind: 'change_membership', id, change }));
     }
   }
 
   /** Records that a node was told to continue without the others. Its disk may refuse that, which shows later. */
-  forcing(forced: Omit<Forced, 'at'>): void {
+  forcing(forced: Omit<ForcedMembershipPoint, 'at'>): void {
     this.#forcing = forced;
   }
 
@@ -189,7 +189,7 @@ export class Cluster {
     return this.#truth.writes();
   }
 
-  truth(): Truth {
+  truth(): AgreedLogOracle {
     return this.#truth;
   }
 
@@ -227,18 +227,18 @@ export class Cluster {
     this.fencing.seeEnd(known.map((node) => ({ at, node: node.id, lineage: node.lineage() })));
   }
 
-  #send(letter: Letter): void {
-    const { from, to, message } = letter;
+  #send(envelope: NodeEnvelope): void {
+    const { from, to, message } = envelope;
     if (message.kind === 'raft') {
       if (isPromise(message.message)) this.fencing.seePromise(from, message.message);
       if (message.message.kind === 'append_accepted')
         this.#lostDisks.said(from, message.message.term, message.message.match);
     }
-    const [here, there] = [nameOf(from as NodeId), nameOf(to as NodeId)];
+    const [here, there] = [nodeNameOf(from as NodeId), nodeNameOf(to as NodeId)];
     // The message is for a member whose disk was replaced, so no process receives it.
     if (here === there) return;
     const isFound = this.hosts?.reach(here, there, (name) => this.#listens(here, name)) ?? true;
-    if (isFound) this.network.send(here, there, letter);
+    if (isFound) this.network.send(here, there, envelope);
   }
 
   #listens(from: string, to: string): boolean {
@@ -278,7 +278,7 @@ export class Cluster {
       seeStart: ({ name }: SimulatedNode) => this.hosts?.start(name),
       seeCrash: (node: SimulatedNode) => this.tellGone(node),
       seeNode: (node: SimulatedNode) => this.#seeNode(node),
-      seeApplied: (node: SimulatedNode, entries: readonly Entry[]) => {
+      seeApplied: (node: SimulatedNode, entries: readonly RaftLogEntry[]) => {
         for (const entry of entries) this.#seeApplied(node, entry);
       },
       durableOn: (index: number, term: number) => [
@@ -288,7 +288,7 @@ export class Cluster {
     };
   }
 
-  #seeApplied(node: SimulatedNode, { index, term, body }: Entry): void {
+  #seeApplied(node: SimulatedNode, { index, term, body }: RaftLogEntry): void {
     // A witness knows the position of an entry, but not its content.
     if (body.kind === 'withheld') return;
     const command = body.kind === 'data' ? decodeCommand(body.data) : undefined;

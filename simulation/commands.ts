@@ -1,9 +1,9 @@
 /** The commands in the simulated replicas' logs, as bytes, and the messages that replicas exchange besides Raft's. */
 
-import type { Entry, StatePoint } from '../src/log/group/raft/entry.ts';
+import type { RaftLogEntry, RaftSnapshotMetadata } from '../src/log/group/raft/entry.ts';
 import type { RaftMessage } from '../src/log/group/raft/messages.ts';
 
-export type Command =
+export type SimulatedLogCommand =
   | WriteCommand
   | { readonly kind: 'transaction'; readonly writes: readonly string[]; readonly value: number }
   /** A write that left the log of a deposed leader is recovered: as the current value, or as a branch. */
@@ -40,13 +40,13 @@ export interface AppliedState {
 export type NodeMessage =
   | { readonly kind: 'raft'; readonly message: RaftMessage }
   | { readonly kind: 'state_request'; readonly atLeast: number }
-  | { readonly kind: 'state'; readonly point: StatePoint; readonly state: AppliedState }
+  | { readonly kind: 'state'; readonly point: RaftSnapshotMetadata; readonly state: AppliedState }
   /** Entries that left the sender's log: the leader is to propose them again. */
-  | { readonly kind: 'recovered'; readonly entries: readonly Entry[] }
-  | { readonly kind: 'recovered_kept'; readonly entries: readonly Entry[] };
+  | { readonly kind: 'recovered'; readonly entries: readonly RaftLogEntry[] }
+  | { readonly kind: 'recovered_kept'; readonly entries: readonly RaftLogEntry[] };
 
 /** A message from one member to another. A machine whose disk was replaced is another member, and does not receive it. */
-export interface Letter {
+export interface NodeEnvelope {
   readonly from: string;
   readonly to: string;
   readonly message: NodeMessage;
@@ -55,17 +55,17 @@ export interface Letter {
 const encoder = new TextEncoder();
 const decoder = new TextDecoder();
 
-export function encodeCommand(command: Command): Uint8Array {
+export function encodeCommand(command: SimulatedLogCommand): Uint8Array {
   return encoder.encode(JSON.stringify(command));
 }
 
 /** Entries are passed by reference here, so all nodes share the same bytes, which never change. */
-const decoded = new WeakMap<Uint8Array, Command>();
+const decoded = new WeakMap<Uint8Array, SimulatedLogCommand>();
 
-export function decodeCommand(data: Uint8Array): Command {
+export function decodeCommand(data: Uint8Array): SimulatedLogCommand {
   const known = decoded.get(data);
   if (known !== undefined) return known;
-  const command = JSON.parse(decoder.decode(data)) as Command;
+  const command = JSON.parse(decoder.decode(data)) as SimulatedLogCommand;
   decoded.set(data, command);
   return command;
 }

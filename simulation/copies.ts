@@ -8,40 +8,40 @@
  * refused copy becomes a separate cluster, which this one never hears of, and a lost node starts with an empty directory.
  */
 
-import { type DirectoryPlace, isCopy } from '../src/cluster/copied-directory.ts';
-import type { Cluster } from './cluster.ts';
-import type { Operator } from './operator.ts';
+import { type DataDirectoryLocation, isDataDirectoryCopy } from '../src/cluster/copied-directory.ts';
+import type { SimulatedCluster } from './cluster.ts';
+import type { SimulatedOperator } from './operator.ts';
 import type { SeededRandom } from './random.ts';
 import type { DiskCopy, SimulatedNode } from './simulated-node.ts';
-import type { World } from './world.ts';
+import type { SimulatedWorld } from './world.ts';
 
-export interface CopiesOptions {
-  readonly world: World;
-  readonly cluster: Cluster;
-  readonly operator: Operator;
+export interface DiskCopyFaultsOptions {
+  readonly world: SimulatedWorld;
+  readonly cluster: SimulatedCluster;
+  readonly operator: SimulatedOperator;
   /** A planted bug: every copy starts, even if production code refuses it. */
   readonly startsCopies: boolean;
 }
 
-export class Copies {
-  readonly #options: CopiesOptions;
+export class DiskCopyFaults {
+  readonly #options: DiskCopyFaultsOptions;
   readonly #random: SeededRandom;
   readonly #kept = new Map<string, DiskCopy>();
 
-  constructor(options: CopiesOptions) {
+  constructor(options: DiskCopyFaultsOptions) {
     this.#options = options;
     this.#random = options.world.random.fork('copies');
   }
 
   /** Takes a copy of a node's disk, or starts the copy that exists. */
-  strike(node: SimulatedNode, later: (mend: () => void) => void): void {
+  strike(node: SimulatedNode, later: (heal: () => void) => void): void {
     const copy = this.#kept.get(node.name);
     if (copy === undefined || this.#random.chance(0.3)) this.#kept.set(node.name, node.copyDisk());
     else if (this.#random.chance(0.5)) this.#startBeside(node, copy, later);
     else this.#startInPlace(node, copy, later);
   }
 
-  #startBeside(node: SimulatedNode, copy: DiskCopy, later: (mend: () => void) => void): void {
+  #startBeside(node: SimulatedNode, copy: DiskCopy, later: (heal: () => void) => void): void {
     const [before, now] = [placeOf(node.name, 1), placeOf(`copy of ${node.name}`, 2)];
     if (!this.#mayStart(node, { before, now })) return;
     // Other nodes speak with one process of a name at a time, so the copy runs first, and then the original again.
@@ -55,7 +55,7 @@ export class Copies {
     });
   }
 
-  #startInPlace(node: SimulatedNode, copy: DiskCopy, later: (mend: () => void) => void): void {
+  #startInPlace(node: SimulatedNode, copy: DiskCopy, later: (heal: () => void) => void): void {
     const { cluster, operator } = this.#options;
     const rest = cluster.nodes.filter((other) => other !== node).map(({ id }) => id);
     if (!operator.isIdle() || cluster.hasStaleMember() || !cluster.isMajority(rest)) return;
@@ -68,13 +68,16 @@ export class Copies {
     later(() => node.start());
   }
 
-  #mayStart({ id }: SimulatedNode, places: { readonly before: DirectoryPlace; readonly now: DirectoryPlace }): boolean {
-    const isRefused = isCopy({ ...places, isAtOldPath: true });
+  #mayStart(
+    { id }: SimulatedNode,
+    places: { readonly before: DataDirectoryLocation; readonly now: DataDirectoryLocation },
+  ): boolean {
+    const isRefused = isDataDirectoryCopy({ ...places, isAtOldPath: true });
     this.#options.world.note(id, 'copy started', { host: places.now.host, isRefused });
     return !isRefused || this.#options.startsCopies;
   }
 }
 
-function placeOf(host: string, disk: number): DirectoryPlace {
+function placeOf(host: string, disk: number): DataDirectoryLocation {
   return { path: '/data', host, inode: `${disk}`, store: { inode: `${disk}`, bornAt: `${disk}` } };
 }

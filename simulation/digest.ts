@@ -1,7 +1,7 @@
 /** The digest of simulated replicas. Node's own SHA-256 is several times faster, but a browser could not load an import of it. */
 
-import { digest128 as portableDigest } from '../src/client/sha256.ts';
-import type { Digest } from '../src/document/graph/revision.ts';
+import { portableDigest128 as portableDigest } from '../src/client/sha256.ts';
+import type { DigestFunction } from '../src/document/graph/revision.ts';
 
 interface Host {
   readonly process?: {
@@ -11,7 +11,7 @@ interface Host {
 
 const native = (globalThis as Host).process?.getBuiltinModule?.('node:crypto');
 
-export const digest128: Digest = (bytes, behind) =>
+export const digest128: DigestFunction = (bytes, behind) =>
   native === undefined || behind !== undefined
     ? portableDigest(bytes, behind)
     : native.hash('sha256', bytes).slice(0, 32);

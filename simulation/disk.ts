@@ -16,11 +16,11 @@
  */
 
 import { failure, type TercetError } from '../src/errors/errors.ts';
-import { wholeValue } from '../src/store/long-values.ts';
-import { SortedEntries } from '../src/store/sorted-entries.ts';
-import type { Entry, KeyRange, Operation } from '../src/store/store.ts';
+import { fullValueOfPut } from '../src/store/long-values.ts';
+import { SortedKeyValueMap } from '../src/store/sorted-entries.ts';
+import type { StoreEntry, StoreKeyRange, StoreOperation } from '../src/store/store.ts';
 import type { SeededRandom } from './random.ts';
-import { microsecondsOf, type World } from './world.ts';
+import { microsecondsOf, type SimulatedWorld } from './world.ts';
 
 export interface DiskCondition {
   readonly syncMsMin: number;
@@ -42,12 +42,12 @@ export type CommitOutcome =
   | { readonly kind: 'refused'; readonly error: TercetError };
 
 interface Commit {
-  readonly operations: readonly Operation[];
-  readonly settled: (outcome: CommitOutcome) => void;
+  readonly operations: readonly StoreOperation[];
+  readonly onOutcome: (outcome: CommitOutcome) => void;
 }
 
 export interface SimulatedDiskOptions {
-  readonly world: World;
+  readonly world: SimulatedWorld;
   readonly node: string;
   /** How long the store waits for a silent disk. */
   readonly silenceMsMax?: number;
@@ -58,7 +58,7 @@ const silenceMsMaxDefault = 2_000;
 export class SimulatedDisk {
   readonly #options: SimulatedDiskOptions;
   readonly #random: SeededRandom;
-  readonly #durable = new SortedEntries();
+  readonly #durable = new SortedKeyValueMap();
   #condition = calmDisk;
   #waiting: Commit[] = [];
   #onItsWay: readonly Commit[] = [];
@@ -80,24 +80,24 @@ export class SimulatedDisk {
   }
 
   /** The durable entries, in the order of their keys. */
-  entries(range: KeyRange): Entry[] {
+  entries(range: StoreKeyRange): StoreEntry[] {
     return [...this.#durable.range(range.from, range.to, false)];
   }
 
-  /** Calls `settled` in a later event, unless the node crashes before. */
-  commit(operations: readonly Operation[], settled: (outcome: CommitOutcome) => void): void {
+  /** Calls `onOutcome` in a later event, unless the node crashes before. */
+  commit(operations: readonly StoreOperation[], onOutcome: (outcome: CommitOutcome) => void): void {
     const life = this.#life;
     const { node, world } = this.#options;
-    const tell = world.observer?.persisting(node, settled) ?? settled;
+    const tell = world.observer?.persisting(node, onOutcome) ?? onOutcome;
     const commit = {
       operations,
-      settled: (outcome: CommitOutcome) => {
+      onOutcome: (outcome: CommitOutcome) => {
         if (life !== this.#life) return;
         if (this.#untold === undefined) tell(outcome);
         else this.#untold.push(() => tell(outcome));
       },
     };
-    if (this.#isGivenUp) return void this.#options.world.after(1, () => commit.settled(refused('disk_failure')));
+    if (this.#isGivenUp) return void this.#options.world.after(1, () => commit.onOutcome(refused('disk_failure')));
     this.#waiting.push(commit);
     if (this.#onItsWay.length === 0) this.#syncNext();
   }
@@ -146,13 +146,13 @@ export class SimulatedDisk {
   }
 
   /** Replaces the disk by another one with these entries. */
-  replaceBy(entries: readonly Entry[]): void {
+  replaceBy(entries: readonly StoreEntry[]): void {
     this.wipe();
     for (const entry of entries) this.#durable.put(entry);
   }
 
   /** All entries on the disk. */
-  content(): Entry[] {
+  content(): StoreEntry[] {
     return this.entries({ from: Uint8Array.of(0), to: Uint8Array.of(255, 255, 255) });
   }
 
@@ -174,14 +174,14 @@ export class SimulatedDisk {
   #fallSilent(): void {
     this.#isStuck = true;
     const [life, begunAt] = [this.#life, this.#begunAt];
-    const patienceMs = this.#options.silenceMsMax ?? silenceMsMaxDefault;
-    if (!Number.isFinite(patienceMs)) return;
-    this.#options.world.after(microsecondsOf(patienceMs), () => {
+    const timeoutMs = this.#options.silenceMsMax ?? silenceMsMaxDefault;
+    if (!Number.isFinite(timeoutMs)) return;
+    this.#options.world.after(microsecondsOf(timeoutMs), () => {
       if (!this.#isStuck || life !== this.#life || begunAt !== this.#begunAt) return;
       this.#isGivenUp = true;
       const callers = [...this.#onItsWay, ...this.#waiting];
       this.#waiting = [];
-      for (const { settled } of callers) settled(refused('write_outcome_unknown'));
+      for (const { onOutcome } of callers) onOutcome(refused('write_outcome_unknown'));
     });
   }
 
@@ -199,15 +199,15 @@ export class SimulatedDisk {
     if (!isRefused) this.#apply(group);
     // The next group starts first, as on a real disk. Writes that the callbacks make now join the group after it.
     this.#syncNext();
-    for (const { settled } of group) {
-      settled(isRefused ? refused('insufficient_storage') : { kind: 'durable' });
+    for (const { onOutcome } of group) {
+      onOutcome(isRefused ? refused('insufficient_storage') : { kind: 'durable' });
     }
   }
 
   #apply(group: readonly Commit[]): void {
     for (const { operations } of group) {
       for (const operation of operations) {
-        if (operation.kind === 'put') this.#durable.put({ key: operation.key, value: wholeValue(operation) });
+        if (operation.kind === 'put') this.#durable.put({ key: operation.key, value: fullValueOfPut(operation) });
         else this.#durable.delete(operation.key);
       }
     }

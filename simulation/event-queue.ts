@@ -4,7 +4,7 @@
  * time comes.
  */
 
-export interface Scheduled {
+export interface ScheduledEvent {
   /** Microseconds since the beginning of the run. */
   readonly at: number;
   readonly order: number;
@@ -12,10 +12,10 @@ export interface Scheduled {
 }
 
 export class EventQueue {
-  readonly #heap: Scheduled[] = [];
+  readonly #heap: ScheduledEvent[] = [];
   #order = 0;
 
-  push(at: number, run: () => void): Scheduled {
+  push(at: number, run: () => void): ScheduledEvent {
     const scheduled = { at, order: this.#order, run };
     this.#order += 1;
     this.#heap.push(scheduled);
@@ -30,12 +30,12 @@ export class EventQueue {
   }
 
   /** Removes and returns the next event. Undefined: there is none. */
-  take(): Scheduled | undefined {
+  take(): ScheduledEvent | undefined {
     if (this.nextAt() === undefined) return undefined;
     return this.#removeFirst();
   }
 
-  #removeFirst(): Scheduled {
+  #removeFirst(): ScheduledEvent {
     const first = this.#heap[0]!;
     const last = this.#heap.pop()!;
     if (this.#heap.length > 0) {
@@ -76,6 +76,6 @@ export class EventQueue {
   }
 }
 
-function isBefore(left: Scheduled, right: Scheduled): boolean {
+function isBefore(left: ScheduledEvent, right: ScheduledEvent): boolean {
   return left.at < right.at || (left.at === right.at && left.order < right.order);
 }

@@ -4,7 +4,7 @@ import type { Violation } from './history.ts';
 
 export type FailureKind = 'crash' | 'correctness' | 'liveness';
 
-export interface Failure {
+export interface SimulationFailure {
   readonly kind: FailureKind;
   readonly violations: readonly Violation[];
 }
@@ -16,7 +16,7 @@ export interface Failure {
 export function findFailure(
   stuckCheckers: ReadonlySet<string>,
   runPhases: () => readonly Violation[],
-): Failure | undefined {
+): SimulationFailure | undefined {
   let violations: readonly Violation[];
   try {
     violations = runPhases();

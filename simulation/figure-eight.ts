@@ -11,18 +11,18 @@
  * A leader that called the entry committed in step 3 was wrong. Random faults produce this sequence too rarely.
  */
 
-import type { Cluster, LeaderMoment } from './cluster.ts';
+import type { LeadershipEvent, SimulatedCluster } from './cluster.ts';
 import type { SeededRandom } from './random.ts';
 import type { SimulatedNode } from './simulated-node.ts';
-import { microsecondsOf, type World } from './world.ts';
+import { microsecondsOf, type SimulatedWorld } from './world.ts';
 
-const patienceMs = 4_000;
+const sceneTimeoutMs = 4_000;
 
 type Scene = 'first_leader' | 'second_leader' | 'third_leader' | 'last_leader';
 
 export interface FigureEightOptions {
-  readonly world: World;
-  readonly cluster: Cluster;
+  readonly world: SimulatedWorld;
+  readonly cluster: SimulatedCluster;
   readonly random: SeededRandom;
   readonly isActive: () => boolean;
 }
@@ -38,31 +38,31 @@ export class FigureEight {
   }
 
   start(): void {
-    this.#options.cluster.watch((moment, node) => {
+    this.#options.cluster.watch((event, node) => {
       // The reaction waits for the end of the step that caused the event.
-      this.#options.world.after(0, () => this.#see(moment, node));
+      this.#options.world.after(0, () => this.#see(event, node));
     });
   }
 
-  #see(moment: LeaderMoment, node: SimulatedNode): void {
+  #see(event: LeadershipEvent, node: SimulatedNode): void {
     if (!this.#options.isActive() || !node.isLeader()) return;
-    if (this.#scene === 'first_leader' && moment === 'elected') {
+    if (this.#scene === 'first_leader' && event === 'elected') {
       this.#cutOff(node, 1);
-      this.#turnTo('second_leader');
-    } else if (this.#scene === 'second_leader' && moment === 'elected') {
+      this.#enterScene('second_leader');
+    } else if (this.#scene === 'second_leader' && event === 'elected') {
       this.#cutOff(node, 0);
-      this.#turnTo('third_leader');
-    } else if (this.#scene === 'third_leader' && moment === 'holds_old_majority') {
+      this.#enterScene('third_leader');
+    } else if (this.#scene === 'third_leader' && event === 'holds_old_majority') {
       this.#cutOff(node, 0);
-      this.#turnTo('last_leader');
+      this.#enterScene('last_leader');
     }
   }
 
-  #turnTo(scene: Scene): void {
+  #enterScene(scene: Scene): void {
     this.#scene = scene;
     this.#changes += 1;
     const change = this.#changes;
-    this.#options.world.after(microsecondsOf(patienceMs), () => {
+    this.#options.world.after(microsecondsOf(sceneTimeoutMs), () => {
       if (!this.#options.isActive() || change !== this.#changes) return;
       this.#options.cluster.network.partition([this.#options.cluster.nodes.map((node) => node.name)]);
       this.#scene = 'first_leader';

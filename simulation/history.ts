@@ -88,7 +88,7 @@ export interface ReadRecord {
 export type ClientRecord = WriteRecord | ReadRecord;
 
 /** Gives all documents of `writes` a unique value, if all those of `reads` have the values named there. */
-export interface Transaction {
+export interface SimulatedTransaction {
   readonly reads: ReadonlyMap<string, number>;
   readonly writes: readonly string[];
   readonly value: number;
@@ -102,7 +102,7 @@ export interface TransactionResult {
 }
 
 /** A transaction with all its repetitions. */
-export interface TransactionRecord extends Transaction {
+export interface TransactionRecord extends SimulatedTransaction {
   readonly client: string;
   readonly invokedAt: number;
   /** Undefined: the outcome is open. */

@@ -8,15 +8,15 @@
  * read that option when they start.
  */
 
-import { Addresses } from '../src/cluster/addresses.ts';
-import { nameOf } from '../src/log/group/node-id.ts';
-import type { Membership } from '../src/log/group/raft/entry.ts';
-import { addressToDial } from '../src/peers/dialled-address.ts';
+import { NodeAddressBook } from '../src/cluster/addresses.ts';
+import { nodeNameOf } from '../src/log/group/node-id.ts';
+import type { RaftMembership } from '../src/log/group/raft/entry.ts';
+import { choosePeerUrlToDial } from '../src/peers/dialled-address.ts';
 import type { Canary } from './canaries.ts';
 
 interface Link {
   readonly url: string;
-  saidUrl: string | undefined;
+  reportedUrl: string | undefined;
   failures: number;
   /** The address at which the peer was reached. */
   upAt: string | undefined;
@@ -24,12 +24,12 @@ interface Link {
 
 /** The addresses and links that one run of a node knows. */
 interface Book {
-  readonly addresses: Addresses;
+  readonly addresses: NodeAddressBook;
   readonly links: Map<string, Link>;
-  membership: Membership | undefined;
+  membership: RaftMembership | undefined;
 }
 
-export class Hosts {
+export class SimulatedAddresses {
   readonly #urls: Map<string, string>;
   readonly #canary: Canary;
   readonly #books = new Map<string, Book>();
@@ -56,7 +56,7 @@ export class Hosts {
 
   start(name: string): void {
     const fixed = [...this.#told].flatMap(([peer, url]) => (peer === name ? [] : [{ name: peer, url }]));
-    const addresses = new Addresses({ self: name, url: this.urlOf(name), fixed, learned: [] });
+    const addresses = new NodeAddressBook({ self: name, url: this.urlOf(name), fixed, learned: [] });
     this.#books.set(name, { addresses, links: new Map(), membership: undefined });
     // All streams to its last process have ended, however soon it is back. A node that opens a new one reports its address
     // again.
@@ -66,11 +66,11 @@ export class Hosts {
     }
   }
 
-  setMembers(name: string, membership: Membership | undefined): void {
+  setMembers(name: string, membership: RaftMembership | undefined): void {
     const book = this.#books.get(name);
     if (book === undefined || membership === undefined || book.membership === membership) return;
     book.membership = membership;
-    book.addresses.setMembers(membership.members.map((member) => ({ ...member, name: nameOf(member.id) })));
+    book.addresses.setMembers(membership.members.map((member) => ({ ...member, name: nodeNameOf(member.id) })));
   }
 
   /** Whether `from` has a stream to `to`, or gets one now. It tries once for each message. */
@@ -80,7 +80,7 @@ export class Hosts {
     if (book === undefined || link === undefined) return false;
     const isThere = (url: string) => this.urlOf(to) === url && listens(to);
     if (link.upAt !== undefined && isThere(link.upAt)) return true;
-    const url = link.upAt ?? addressToDial(link);
+    const url = link.upAt ?? choosePeerUrlToDial(link);
     link.upAt = undefined;
     if (!isThere(url)) {
       link.failures += 1;
@@ -88,7 +88,7 @@ export class Hosts {
     }
     link.upAt = url;
     link.failures = 0;
-    if (url !== link.url) book.addresses.found({ name: to, url });
+    if (url !== link.url) book.addresses.recordMovedPeer({ name: to, url });
     this.#tell(to, from);
     return true;
   }
@@ -97,7 +97,7 @@ export class Hosts {
   #tell(to: string, from: string): void {
     const book = this.#books.get(to);
     const link = book && linkTo(book, from);
-    if (link !== undefined && this.#canary.ignoresNewAddresses !== true) link.saidUrl = this.urlOf(from);
+    if (link !== undefined && this.#canary.ignoresNewAddresses !== true) link.reportedUrl = this.urlOf(from);
   }
 }
 
@@ -106,7 +106,7 @@ function linkTo({ addresses, links }: Book, peer: string): Link | undefined {
   const url = addresses.urlOfPeer(peer);
   const present = links.get(peer);
   if (url === undefined || present?.url === url) return present;
-  const link = { url, saidUrl: undefined, failures: 0, upAt: undefined };
+  const link = { url, reportedUrl: undefined, failures: 0, upAt: undefined };
   links.set(peer, link);
   return link;
 }

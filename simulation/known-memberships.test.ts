@@ -1,16 +1,16 @@
 import { describe, expect, it } from 'vitest';
-import { asIndex, asTerm, type Membership } from '../src/log/group/raft/entry.ts';
+import { asLogIndex, asRaftTerm, type RaftMembership } from '../src/log/group/raft/entry.ts';
 import type { NodeId } from '../src/replication/strategy.ts';
 import { areMajority, type KnownMembership, knownMembership, mayBeInForce } from './known-memberships.ts';
 
-function membershipOf(names: string, lineage = 0): Membership {
+function membershipOf(names: string, lineage = 0): RaftMembership {
   const members = names.split(' ').map((id) => ({ id: id as NodeId, kind: 'voter' as const }));
-  return { members, lineage: asTerm(lineage) };
+  return { members, lineage: asRaftTerm(lineage) };
 }
 
 function known(index: number, names: string, { committedAt = index, lineage = 0 } = {}): KnownMembership {
-  const latest = { index: asIndex(index), membership: membershipOf(names, lineage) };
-  return { latest, committedAt: asIndex(committedAt) };
+  const latest = { index: asLogIndex(index), membership: membershipOf(names, lineage) };
+  return { latest, committedAt: asLogIndex(committedAt) };
 }
 
 function inForce(...all: readonly KnownMembership[]): string[] {
@@ -32,7 +32,7 @@ describe('memberships that may be in force', () => {
   });
 
   it('are known by who has a log', () => {
-    const commit = asIndex(9);
+    const commit = asLogIndex(9);
     expect(knownMembership({ commit, memberships: [] })).toBeUndefined();
     const memberships = [known(4, 'n1').latest, known(9, 'n1 n2').latest, known(10, 'n1 n2 n3').latest];
     expect(knownMembership({ commit, memberships })).toEqual(known(10, 'n1 n2 n3', { committedAt: 9 }));

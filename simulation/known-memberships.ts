@@ -8,14 +8,14 @@
  * membership needs no living members.
  */
 
-import type { LogIndex, Membership } from '../src/log/group/raft/entry.ts';
-import { asIndex, greater } from '../src/log/group/raft/entry.ts';
-import { electors, type PlacedMembership } from '../src/log/group/raft/membership.ts';
-import type { Raft } from '../src/log/group/raft/state.ts';
-import { majorityOf } from '../src/replication/quorum.ts';
+import type { LogIndex, RaftMembership } from '../src/log/group/raft/entry.ts';
+import { asLogIndex, maxLogIndex } from '../src/log/group/raft/entry.ts';
+import { type LoggedMembership, votingMembersOf } from '../src/log/group/raft/membership.ts';
+import type { RaftState } from '../src/log/group/raft/state.ts';
+import { majoritySizeOf } from '../src/replication/quorum.ts';
 
 export interface KnownMembership {
-  readonly latest: PlacedMembership;
+  readonly latest: LoggedMembership;
   /** The place of the last membership that the node knows to be committed. */
   readonly committedAt: LogIndex;
 }
@@ -24,25 +24,25 @@ export interface KnownMembership {
 export function knownMembership({
   commit,
   memberships,
-}: Pick<Raft, 'commit' | 'memberships'>): KnownMembership | undefined {
+}: Pick<RaftState, 'commit' | 'memberships'>): KnownMembership | undefined {
   const latest = memberships.at(-1);
   if (latest === undefined) return undefined;
   const committed = memberships.findLast(({ index }) => index <= commit);
-  return { latest, committedAt: committed?.index ?? asIndex(0) };
+  return { latest, committedAt: committed?.index ?? asLogIndex(0) };
 }
 
 /** Memberships of the latest lineage that are not followed by a committed one. */
-export function mayBeInForce(known: readonly KnownMembership[]): readonly Membership[] {
+export function mayBeInForce(known: readonly KnownMembership[]): readonly RaftMembership[] {
   const lineage = Math.max(0, ...known.map(({ latest }) => latest.membership.lineage));
   const ofLineage = known.filter(({ latest }) => latest.membership.lineage === lineage);
-  const committedAt = ofLineage.reduce((last, each) => greater(last, each.committedAt), asIndex(0));
+  const committedAt = ofLineage.reduce((last, each) => maxLogIndex(last, each.committedAt), asLogIndex(0));
   return ofLineage.flatMap(({ latest }) => (latest.index >= committedAt ? [latest.membership] : []));
 }
 
 /** Whether these members can elect a leader under each of these memberships. */
-export function areMajority(ids: readonly string[], memberships: readonly Membership[]): boolean {
+export function areMajority(ids: readonly string[], memberships: readonly RaftMembership[]): boolean {
   return memberships.every((membership) => {
-    const voters = electors(membership);
-    return voters.filter(({ id }) => ids.includes(id)).length >= majorityOf(voters.length);
+    const voters = votingMembersOf(membership);
+    return voters.filter(({ id }) => ids.includes(id)).length >= majoritySizeOf(voters.length);
   });
 }

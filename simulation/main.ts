@@ -3,7 +3,7 @@
 import { runInJobs } from './jobs.ts';
 import { LaboratoryError } from './laboratory/limits.ts';
 import { parseOptions, type SimulateOptions, UsageError, usage } from './options.ts';
-import { renderTotals, type Totals } from './report.ts';
+import { renderTotals, type SimulationTotals } from './report.ts';
 import { reportOfSeed, type SeedReport } from './seed-report.ts';
 
 const usageExitCode = 2;
@@ -24,7 +24,7 @@ async function main(argv: readonly string[]): Promise<number> {
   }
   const firstSeed = options.seed ?? Math.floor(Math.random() * 0xffff_ffff);
   const startedAt = performance.now();
-  let totals: Totals = { seeds: 0, failed: 0, operations: 0, events: 0, simulatedSeconds: 0, wallSeconds: 0 };
+  let totals: SimulationTotals = { seeds: 0, failed: 0, operations: 0, events: 0, simulatedSeconds: 0, wallSeconds: 0 };
   let toldAt = startedAt;
   const onReport = (report: SeedReport): void => {
     totals = added(totals, report, (performance.now() - startedAt) / 1_000);
@@ -56,7 +56,7 @@ function runHere(
   return undefined;
 }
 
-function added(totals: Totals, report: SeedReport, wallSeconds: number): Totals {
+function added(totals: SimulationTotals, report: SeedReport, wallSeconds: number): SimulationTotals {
   return {
     seeds: totals.seeds + 1,
     failed: totals.failed + (report.failure === undefined ? 0 : 1),

@@ -6,25 +6,25 @@
  */
 
 import { assert } from '../src/errors/errors.ts';
-import { asTerm } from '../src/log/group/raft/entry.ts';
+import { asRaftTerm } from '../src/log/group/raft/entry.ts';
 import type { MembershipChange } from '../src/log/group/raft/membership.ts';
 import type { Canary } from './canaries.ts';
-import type { Cluster, LeaderMoment } from './cluster.ts';
-import { Copies } from './copies.ts';
+import type { LeadershipEvent, SimulatedCluster } from './cluster.ts';
+import { DiskCopyFaults } from './copies.ts';
 import { calmDisk } from './disk.ts';
 import { FigureEight } from './figure-eight.ts';
 import { badLink, calmLink } from './network.ts';
-import { byLog, type Operator } from './operator.ts';
-import type { FaultKind, Profile } from './profiles.ts';
+import { byLog, type SimulatedOperator } from './operator.ts';
+import type { FaultKind, FaultProfile } from './profiles.ts';
 import type { SeededRandom } from './random.ts';
 import type { SimulatedNode } from './simulated-node.ts';
-import { microsecondsOf, type World } from './world.ts';
+import { microsecondsOf, type SimulatedWorld } from './world.ts';
 
 export interface NemesisOptions {
-  readonly world: World;
-  readonly cluster: Cluster;
-  readonly operator: Operator;
-  readonly profile: Profile;
+  readonly world: SimulatedWorld;
+  readonly cluster: SimulatedCluster;
+  readonly operator: SimulatedOperator;
+  readonly profile: FaultProfile;
   /** The profile's faults that this run has. */
   readonly faults: readonly FaultKind[];
   readonly canary: Canary;
@@ -32,18 +32,18 @@ export interface NemesisOptions {
 
 const faultMsMin = 50;
 const faultMsMax = 3_000;
-const settleMs = 250;
+const shortFaultMsMax = 250;
 /** A wall-clock time in milliseconds, which is higher than any elected term. */
 const forcedTerm = 1_800_000_000_000;
 
 export class Nemesis {
-  readonly #world: World;
-  readonly #cluster: Cluster;
-  readonly #operator: Operator;
-  readonly #profile: Profile;
+  readonly #world: SimulatedWorld;
+  readonly #cluster: SimulatedCluster;
+  readonly #operator: SimulatedOperator;
+  readonly #profile: FaultProfile;
   readonly #random: SeededRandom;
   readonly #faults: readonly FaultKind[];
-  readonly #copies: Copies;
+  readonly #copies: DiskCopyFaults;
   #isActive = true;
   #hasForced = false;
   /** The one node that may lose its disk while it is being taken in. */
@@ -58,13 +58,13 @@ export class Nemesis {
     this.#profile = profile;
     this.#faults = faults;
     this.#random = world.random.fork('nemesis');
-    this.#copies = new Copies({ world, cluster, operator, startsCopies: canary.startsCopies === true });
+    this.#copies = new DiskCopyFaults({ world, cluster, operator, startsCopies: canary.startsCopies === true });
   }
 
   start(): void {
     this.#note('chose', this.#faults);
     if (this.#faults.includes('new_leader')) {
-      this.#cluster.watch((moment, node) => this.#strikeNewLeader(moment, node));
+      this.#cluster.watch((event, node) => this.#strikeNewLeader(event, node));
     }
     if (this.#faults.includes('figure_8')) this.#stageFigureEight();
     if (this.#faults.includes('wipe_again')) this.#operator.watch((node, change) => this.#wipeAgain(node, change));
@@ -120,8 +120,8 @@ export class Nemesis {
   }
 
   /** Strikes a new leader, so that its first entries are on some disks only, in an order that the next leader may not know. */
-  #strikeNewLeader(moment: LeaderMoment, node: SimulatedNode): void {
-    if (!this.#isActive || moment !== 'elected' || this.#random.chance(0.3)) return;
+  #strikeNewLeader(event: LeadershipEvent, node: SimulatedNode): void {
+    if (!this.#isActive || event !== 'elected' || this.#random.chance(0.3)) return;
     this.#world.after(microsecondsOf(this.#random.next() * this.#random.pick([0, 2, 10, 60])), () => {
       if (!this.#isActive || !node.isLeader()) return;
       this.#note('strikes', 'new_leader');
@@ -184,7 +184,7 @@ export class Nemesis {
       case 'demotion':
         return this.#demote(this.#victim());
       case 'copy':
-        return this.#copies.strike(this.#victim(), (mend) => this.#later(mend));
+        return this.#copies.strike(this.#victim(), (heal) => this.#later(heal));
       case 'move':
         return this.#move(this.#victim());
     }
@@ -336,7 +336,7 @@ export class Nemesis {
     const [best] = members.filter((node) => node.isUp()).sort((left, right) => byLog(right, left));
     const last = best?.lastPosition();
     if (!this.#isActive || best === undefined || last === undefined) return;
-    const term = asTerm(forcedTerm);
+    const term = asRaftTerm(forcedTerm);
     const voters = members.map(({ id }) => ({ id, kind: 'voter' as const }));
     best.request((id) => ({ kind: 'force', id, term, members: voters }));
     if (best.lineage() !== term) return;
@@ -412,10 +412,10 @@ export class Nemesis {
   }
 
   /** Mends a fault after a while, unless a later phase has begun. */
-  #later(mend: () => void): void {
-    const durationMs = this.#random.between(faultMsMin, this.#random.pick([settleMs, faultMsMax]));
+  #later(heal: () => void): void {
+    const durationMs = this.#random.between(faultMsMin, this.#random.pick([shortFaultMsMax, faultMsMax]));
     this.#world.after(microsecondsOf(durationMs), () => {
-      if (this.#isActive) mend();
+      if (this.#isActive) heal();
     });
   }
 

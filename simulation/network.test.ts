@@ -1,14 +1,14 @@
 import { describe, expect, it } from 'vitest';
-import { calmLink, type LinkCondition, Network } from './network.ts';
-import { World } from './world.ts';
+import { calmLink, type LinkCondition, SimulatedNetwork } from './network.ts';
+import { SimulatedWorld } from './world.ts';
 
 const nodes = ['n1', 'n2', 'n3'];
 
 function networkOf(condition: Partial<LinkCondition> = {}) {
-  const world = new World(5);
+  const world = new SimulatedWorld(5);
   const arrived: string[] = [];
   const deliver = (from: string, to: string, message: number) => arrived.push(`${from}>${to} ${message}`);
-  const network = new Network<number>({ world, nodes, deliver });
+  const network = new SimulatedNetwork<number>({ world, nodes, deliver });
   network.setEveryCondition({ ...calmLink, ...condition });
   const sendMany = (count: number) => {
     for (let message = 0; message < count; message += 1) network.send('n1', 'n2', message);

@@ -7,7 +7,7 @@
  */
 
 import type { SeededRandom } from './random.ts';
-import { microsecondsOf, type World } from './world.ts';
+import { microsecondsOf, type SimulatedWorld } from './world.ts';
 
 export interface LinkCondition {
   readonly delayMsMin: number;
@@ -48,13 +48,13 @@ interface Link {
   lastArrival: number;
 }
 
-export interface NetworkOptions<Message> {
-  readonly world: World;
+export interface SimulatedNetworkOptions<Message> {
+  readonly world: SimulatedWorld;
   readonly nodes: readonly string[];
   readonly deliver: (from: string, to: string, message: Message) => void;
 }
 
-export interface Flight<Message> {
+export interface InFlightMessage<Message> {
   readonly from: string;
   readonly to: string;
   readonly message: Message;
@@ -62,22 +62,22 @@ export interface Flight<Message> {
 }
 
 /** Called at the end of a flight. It has to call `deliver`, which is undefined if the message was lost. */
-export type Landing = (deliver: (() => void) | undefined) => void;
+export type MessageArrivalHook = (deliver: (() => void) | undefined) => void;
 
-export class Network<Message> {
-  readonly #options: NetworkOptions<Message>;
+export class SimulatedNetwork<Message> {
+  readonly #options: SimulatedNetworkOptions<Message>;
   readonly #random: SeededRandom;
   readonly #links = new Map<string, Link>();
-  #see: ((flight: Flight<Message>) => Landing) | undefined;
+  #see: ((flight: InFlightMessage<Message>) => MessageArrivalHook) | undefined;
 
-  constructor(options: NetworkOptions<Message>) {
+  constructor(options: SimulatedNetworkOptions<Message>) {
     this.#options = options;
     this.#random = options.world.random.fork('network');
     this.#eachLink((link, key) => this.#links.set(key, link));
   }
 
   /** Tells each message when it is sent. */
-  observe(see: (flight: Flight<Message>) => Landing): void {
+  observe(see: (flight: InFlightMessage<Message>) => MessageArrivalHook): void {
     this.#see = see;
   }
 

@@ -6,29 +6,29 @@
  * (joining.ts).
  */
 
-import type { Arrivals, JoiningStep } from '../src/log/group/joining.ts';
+import type { JoiningNodesView, RaftJoinStep } from '../src/log/group/joining.ts';
 import type { MembershipChange } from '../src/log/group/raft/membership.ts';
-import type { Cluster } from './cluster.ts';
+import type { SimulatedCluster } from './cluster.ts';
 import type { SimulatedNode } from './simulated-node.ts';
-import { microsecondsOf, type World } from './world.ts';
+import { microsecondsOf, type SimulatedWorld } from './world.ts';
 
 const lookEveryMs = 250;
 
-export interface OperatorOptions {
-  readonly world: World;
-  readonly cluster: Cluster;
+export interface SimulatedOperatorOptions {
+  readonly world: SimulatedWorld;
+  readonly cluster: SimulatedCluster;
   readonly appointsLeaders: boolean;
   /** A second voter does not wait for a third one, as in a region whose third node is silent. Default: it waits. */
   readonly isHasty?: boolean;
 }
 
-export class Operator {
-  readonly #options: OperatorOptions;
+export class SimulatedOperator {
+  readonly #options: SimulatedOperatorOptions;
   readonly #joining = new Set<string>();
   #reachable: readonly SimulatedNode[];
   #watch: ((node: SimulatedNode, change: MembershipChange) => void) | undefined;
 
-  constructor(options: OperatorOptions) {
+  constructor(options: SimulatedOperatorOptions) {
     this.#options = options;
     this.#reachable = options.cluster.nodes;
   }
@@ -79,18 +79,18 @@ export class Operator {
     }
   }
 
-  #arrivals(): Arrivals {
+  #arrivals(): JoiningNodesView {
     const { cluster, isHasty = false } = this.#options;
     const asked = new Map([...this.#joining].map((name) => [name, { id: cluster.node(name).id }]));
     return {
       isExpected: () => true,
-      asked: isHasty ? new Map() : asked,
+      joinRequests: isHasty ? new Map() : asked,
       announced: [],
       awaitsAbsent: !isHasty,
     };
   }
 
-  #takeStep(asked: SimulatedNode, node: SimulatedNode): JoiningStep {
+  #takeStep(asked: SimulatedNode, node: SimulatedNode): RaftJoinStep {
     const step = asked.joiningStep(node.id, this.#arrivals());
     if (typeof step === 'object') {
       asked.request((id) => ({ kind: 'change_membership', id, change: step }));

@@ -5,8 +5,8 @@ import { parseArgs } from 'node:util';
 import { plantedBugs } from './canaries.ts';
 import { deviceBugs } from './device/canaries.ts';
 import { deviceProfile } from './device/run.ts';
-import { fillingBugs } from './filling/canaries.ts';
-import { fillingProfile } from './filling/run.ts';
+import { bootstrapBugs } from './filling/canaries.ts';
+import { bootstrapProfile } from './filling/run.ts';
 import { lawBugs } from './laws/canaries.ts';
 import { lawProfiles } from './laws/run.ts';
 import { leaderlessBugs } from './leaderless/canaries.ts';
@@ -43,7 +43,7 @@ export interface SimulateOptions {
 const strategies = [
   { profiles: profileNames, bugs: plantedBugs },
   { profiles: leaderlessProfileNames, bugs: leaderlessBugs },
-  { profiles: [fillingProfile] as readonly string[], bugs: fillingBugs },
+  { profiles: [bootstrapProfile] as readonly string[], bugs: bootstrapBugs },
   { profiles: [removalProfile] as readonly string[], bugs: removalBugs },
   { profiles: regionsProfileNames, bugs: regionsBugs },
   { profiles: [...streamProfiles.keys()], bugs: streamBugs },
@@ -72,7 +72,7 @@ export const usage = `Runs production replication code in a simulated world, bre
   --time SECONDS  simulated seconds in which everything may break (${secondsDefault}); healing comes after them
   --profile NAME  ${profileNames.join(', ')} (all);
                   without a leader: ${leaderlessProfileNames.join(', ')};
-                  with nodes that are emptied, join and move: ${fillingProfile};
+                  with nodes that are emptied, join and move: ${bootstrapProfile};
                   with nodes that are removed: ${removalProfile};
                   with a leader in each region: ${regionsProfileNames.join(', ')};
                   many databases between regions: ${[...streamProfiles.keys()].join(', ')};
@@ -83,7 +83,7 @@ export const usage = `Runs production replication code in a simulated world, bre
                   with regions, 3 stands for two of them and 5 for three
   --canary NAME   ${Object.keys(plantedBugs).join(', ')};
                   of leaderless profiles ${Object.keys(leaderlessBugs).join(', ')};
-                  of ${fillingProfile} ${Object.keys(fillingBugs).join(', ')};
+                  of ${bootstrapProfile} ${Object.keys(bootstrapBugs).join(', ')};
                   of ${removalProfile} ${Object.keys(removalBugs).join(', ')};
                   of regions ${Object.keys(regionsBugs).join(', ')};
                   of streams ${Object.keys(streamBugs).join(', ')};

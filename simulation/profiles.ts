@@ -66,7 +66,7 @@ const ownStories: readonly FaultKind[] = [
 
 export type FaultKind = (typeof faultKinds)[number];
 
-export interface Profile {
+export interface FaultProfile {
   readonly faults: readonly FaultKind[];
   /** Milliseconds between one fault and the next. */
   readonly gapMsMin: number;
@@ -81,7 +81,7 @@ export interface Profile {
 
 const usual = { gapMsMin: 30, gapMsMax: 1_200, isSwarm: false, driftMillionthsMax: 200 };
 
-const profiles: Readonly<Record<string, Profile>> = {
+const profiles: Readonly<Record<string, FaultProfile>> = {
   all: {
     ...usual,
     faults: faultKinds.filter((kind) => !ownStories.includes(kind)),
@@ -147,7 +147,7 @@ const swarmChance: Readonly<Partial<Record<FaultKind, number>>> = {
 };
 
 /** The faults that one run meets. */
-export function drawFaults({ faults, isSwarm }: Profile, random: SeededRandom): readonly FaultKind[] {
+export function drawFaults({ faults, isSwarm }: FaultProfile, random: SeededRandom): readonly FaultKind[] {
   const drawn = isSwarm ? faults.filter((kind) => random.chance(swarmChance[kind] ?? 0.6)) : faults;
   // With a witness, a majority may be one disk with documents and one without. Losing the first would lose acknowledged writes.
   return drawn.includes('witness') ? drawn.filter((kind) => kind !== 'wipe') : drawn;
@@ -155,6 +155,6 @@ export function drawFaults({ faults, isSwarm }: Profile, random: SeededRandom): 
 
 export const profileNames: readonly string[] = Object.keys(profiles);
 
-export function profileNamed(name: string): Profile | undefined {
+export function profileNamed(name: string): FaultProfile | undefined {
   return Object.hasOwn(profiles, name) ? profiles[name] : undefined;
 }

@@ -9,11 +9,11 @@
  * one part does not change the others.
  */
 
-import type { Random } from '../src/runtime/ports.ts';
+import type { RandomSource } from '../src/runtime/ports.ts';
 
 const warmUpRounds = 12;
 
-export class SeededRandom implements Random {
+export class SeededRandom implements RandomSource {
   readonly #seed: number;
   #a: number;
   #b: number;

@@ -5,7 +5,7 @@
  * to be at most that old, by this node's own clock.
  */
 
-import type { Answer, ReadAnswer, ReadRequest } from './requests.ts';
+import type { ReadAnswer, ReadRequest, ResponseCallback } from './requests.ts';
 
 interface Waiting {
   readonly index: number;
@@ -19,13 +19,13 @@ interface Confirmed {
   readonly lineage: number;
 }
 
-export interface ReadDeskPorts {
+export interface LogReadHandlerPorts {
   /** The index up to which the visible state may be relied on. */
   readonly appliedIndex: () => number;
   /** The index of the visible state. */
   readonly shownIndex: () => number;
   readonly appliedValue: (document: string) => number;
-  /** Asks the core; it answers by {@link ReadDesk.ready} or {@link ReadDesk.refused}. */
+  /** Asks the core; it answers by {@link LogReadHandler.ready} or {@link LogReadHandler.refused}. */
   readonly askCore: (id: number) => void;
   readonly nextId: () => number;
   readonly monotonicMs: () => number;
@@ -40,17 +40,17 @@ export interface ReadDeskPorts {
   readonly ignoresToken: boolean;
 }
 
-export class ReadDesk {
-  readonly #ports: ReadDeskPorts;
+export class LogReadHandler {
+  readonly #ports: LogReadHandlerPorts;
   readonly #asked = new Map<number, { readonly atMs: number; readonly ready: (isReady: boolean) => void }>();
   #waiting: Waiting[] = [];
   #confirmed: Confirmed | undefined;
 
-  constructor(ports: ReadDeskPorts) {
+  constructor(ports: LogReadHandlerPorts) {
     this.#ports = ports;
   }
 
-  read(request: ReadRequest, answer: Answer<ReadAnswer>): void {
+  read(request: ReadRequest, answer: ResponseCallback<ReadAnswer>): void {
     const finish = (isReady: boolean) => answer(isReady ? this.#answerNow(request) : { kind: 'refused' });
     if (!this.#ports.hasDocuments()) return finish(false);
     switch (request.level) {

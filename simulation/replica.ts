@@ -10,41 +10,58 @@
  */
 
 import { assert } from '../src/errors/errors.ts';
-import { CommitNews } from '../src/log/group/commit-news.ts';
-import { Driver, type Settled } from '../src/log/group/driver.ts';
-import { type CommitOperations, DriverLog, type GroupWrite, type ReadLog } from '../src/log/group/driver-log.ts';
-import { type Arrivals, type JoiningStep, nextJoiningStep } from '../src/log/group/joining.ts';
-import type { AckRule } from '../src/log/group/raft/ack-policy.ts';
+import { CommitIndexCoalescer } from '../src/log/group/commit-news.ts';
+import { type DiskWriteCallback, ReplicationCoreDriver } from '../src/log/group/driver.ts';
 import {
-  asIndex,
-  asTerm,
-  type Entry,
+  type CommitStoreBatch,
+  type DecodedRaftLog,
+  RaftLogWriter,
+  type RaftStorageWrite,
+} from '../src/log/group/driver-log.ts';
+import { decideNextJoinStep, type JoiningNodesView, type RaftJoinStep } from '../src/log/group/joining.ts';
+import type { AckPolicyWithTimeout } from '../src/log/group/raft/ack-policy.ts';
+import {
+  asLogIndex,
+  asRaftTerm,
   type LogIndex,
   type LogPosition,
-  type Membership,
+  type RaftLogEntry,
+  type RaftMembership,
 } from '../src/log/group/raft/entry.ts';
-import type { DurableState, RaftEffect, RaftEvent, RaftNotice, RaftRequest } from '../src/log/group/raft/events.ts';
-import { lastPosition } from '../src/log/group/raft/log.ts';
-import { membershipOf } from '../src/log/group/raft/log-changes.ts';
-import { electors } from '../src/log/group/raft/membership.ts';
+import type { RaftDurableState, RaftEffect, RaftEvent, RaftNotice, RaftRequest } from '../src/log/group/raft/events.ts';
+import { lastLogPosition } from '../src/log/group/raft/log.ts';
+import { currentMembershipOf } from '../src/log/group/raft/log-changes.ts';
+import { votingMembersOf } from '../src/log/group/raft/membership.ts';
 import type { RaftMessage } from '../src/log/group/raft/messages.ts';
-import { createRaft, mayInstall, raftCore, statePoint } from '../src/log/group/raft/raft.ts';
-import type { LeaderRole, Raft, RaftOptions } from '../src/log/group/raft/state.ts';
-import { restTicksOf } from '../src/log/group/raft/state.ts';
-import { majorityOf, reachedBy } from '../src/replication/quorum.ts';
-import type { Core, NodeId } from '../src/replication/strategy.ts';
-import type { Clock, Random } from '../src/runtime/ports.ts';
-import { Application } from './application.ts';
+import {
+  committedSnapshotMetadata,
+  createRaftState,
+  mayInstallSnapshot,
+  wrapRaftForDriver,
+} from '../src/log/group/raft/raft.ts';
+import type { LeaderRole, RaftOptions, RaftState } from '../src/log/group/raft/state.ts';
+import { idleHeartbeatTicksOf } from '../src/log/group/raft/state.ts';
+import { highestValueAtQuorum, majoritySizeOf } from '../src/replication/quorum.ts';
+import type { NodeId, ReplicationCore } from '../src/replication/strategy.ts';
+import type { Clock, RandomSource } from '../src/runtime/ports.ts';
+import { SimulatedStateMachine } from './application.ts';
 import { type Canary, noCanary } from './canaries.ts';
 import type { AppliedState, NodeMessage } from './commands.ts';
-import type { Transaction } from './history.ts';
+import type { SimulatedTransaction } from './history.ts';
 import { type KnownMembership, knownMembership } from './known-memberships.ts';
-import { ReadDesk } from './read-desk.ts';
-import type { Answer, ReadAnswer, ReadRequest, TransactionAnswer, WriteAnswer, WriteRequest } from './requests.ts';
-import { TransactionDesk } from './transaction-desk.ts';
-import { TransferDesk } from './transfer-desk.ts';
-import type { World } from './world.ts';
-import { WriteDesk, type WriteDeskPorts } from './write-desk.ts';
+import { LogReadHandler } from './read-desk.ts';
+import type {
+  ReadAnswer,
+  ReadRequest,
+  ResponseCallback,
+  TransactionAnswer,
+  WriteAnswer,
+  WriteRequest,
+} from './requests.ts';
+import { TransactionHandler } from './transaction-desk.ts';
+import { StateTransferHandler } from './transfer-desk.ts';
+import type { SimulatedWorld } from './world.ts';
+import { LogWriteHandler, type LogWriteHandlerPorts } from './write-desk.ts';
 
 export interface ReplicaSettings {
   readonly raft: RaftOptions;
@@ -58,19 +75,19 @@ export interface ReplicaSettings {
 
 export interface ReplicaPorts {
   readonly clock: Clock;
-  readonly random: Random;
-  readonly carry: World['carry'];
+  readonly random: RandomSource;
+  readonly carry: SimulatedWorld['carry'];
   readonly send: (to: string, message: NodeMessage) => void;
-  readonly commit: CommitOperations;
+  readonly commit: CommitStoreBatch;
   readonly diskSilentMs: () => number;
   readonly durableOn: (index: number, term: number) => readonly string[];
-  readonly seeApplied: (entries: readonly Entry[]) => void;
+  readonly seeApplied: (entries: readonly RaftLogEntry[]) => void;
   readonly note: (what: string, detail: unknown) => void;
   readonly failed: (error: Error) => void;
 }
 
 /** The log on a disk that was used before. */
-export type WrittenLog = ReadLog & { readonly durable: NonNullable<ReadLog['durable']> };
+export type WrittenLog = DecodedRaftLog & { readonly durable: NonNullable<DecodedRaftLog['durable']> };
 
 export interface ReplicaStart {
   readonly self: NodeId;
@@ -81,7 +98,7 @@ export interface ReplicaStart {
   readonly applied: AppliedState;
 }
 
-const recoveredAck: AckRule = {
+const recoveredAck: AckPolicyWithTimeout = {
   policy: { kind: 'semi_sync', followers: 'majority' },
   onTimeout: 'block',
   timeoutTicks: 1,
@@ -89,24 +106,24 @@ const recoveredAck: AckRule = {
 
 const atOnce = (work: () => void): void => work();
 
-type RaftDriver = Driver<RaftMessage, RaftRequest, GroupWrite, Entry, RaftNotice>;
+type RaftDriver = ReplicationCoreDriver<RaftMessage, RaftRequest, RaftStorageWrite, RaftLogEntry, RaftNotice>;
 
-export class Replica {
+export class SimulatedLogReplica {
   readonly #start: ReplicaStart;
-  readonly #raft: Raft;
-  readonly #core: Core<RaftEvent, RaftEffect>;
+  readonly #raft: RaftState;
+  readonly #core: ReplicationCore<RaftEvent, RaftEffect>;
   readonly #driver: RaftDriver;
-  readonly #application: Application;
-  readonly #log: DriverLog;
-  readonly #writes: WriteDesk;
-  readonly #transactions: TransactionDesk;
-  readonly #reads: ReadDesk;
-  readonly #transfers: TransferDesk;
+  readonly #application: SimulatedStateMachine;
+  readonly #log: RaftLogWriter;
+  readonly #writes: LogWriteHandler;
+  readonly #transactions: TransactionHandler;
+  readonly #reads: LogReadHandler;
+  readonly #transfers: StateTransferHandler;
   /** Callbacks for recovered writes, called once when they are committed. */
   readonly #recovering = new Map<number, () => void>();
   /** The driver may put work for the disk off. These run it with the cause of the last step that asked for it. */
   readonly #asked = { persist: atOnce, apply: atOnce };
-  readonly #news: CommitNews;
+  readonly #news: CommitIndexCoalescer;
   #nextId = 1;
   #truncatedThrough = 0;
   /** The commit index when the node last took its present role. */
@@ -115,35 +132,35 @@ export class Replica {
   constructor(start: ReplicaStart) {
     const { settings, ports, canary, log } = start;
     this.#start = start;
-    const found = { ...log.durable, applied: asIndex(start.applied.index) };
+    const found = { ...log.durable, applied: asLogIndex(start.applied.index) };
     const durable = canary.onRestart?.(found) ?? found;
-    this.#application = new Application({ ...start.applied, index: durable.applied }, ports.commit);
-    this.#log = new DriverLog({ group: 1, commit: ports.commit, found: log.found });
+    this.#application = new SimulatedStateMachine({ ...start.applied, index: durable.applied }, ports.commit);
+    this.#log = new RaftLogWriter({ group: 1, commit: ports.commit, bounds: log.bounds });
     this.#raft = this.#createRaft(durable);
-    this.#truncatedThrough = log.found.start;
-    const core = raftCore(this.#raft);
+    this.#truncatedThrough = log.bounds.start;
+    const core = wrapRaftForDriver(this.#raft);
     this.#core = this.#watched(canary.core?.(core, this.#raft) ?? core);
     const send = (to: NodeId, message: RaftMessage) => ports.send(to, { kind: 'raft', message });
-    this.#news = new CommitNews(ports.clock, send);
-    this.#driver = new Driver<RaftMessage, RaftRequest, GroupWrite, Entry, RaftNotice>({
+    this.#news = new CommitIndexCoalescer(ports.clock, send);
+    this.#driver = new ReplicationCoreDriver<RaftMessage, RaftRequest, RaftStorageWrite, RaftLogEntry, RaftNotice>({
       core: this.#core,
       tickMs: settings.tickMs,
-      restTicks: settings.isPaced ? restTicksOf(settings.raft) : 1,
+      idleTicks: settings.isPaced ? idleHeartbeatTicksOf(settings.raft) : 1,
       ports: {
         clock: ports.clock,
         random: ports.random,
         diskSilentMs: ports.diskSilentMs,
         send: settings.isPaced ? (to, message) => this.#news.send(to, message) : send,
-        persist: (writes, settled) => this.#asked.persist(() => this.#persist(writes, settled)),
-        apply: (entries, settled) => this.#asked.apply(() => this.#apply(entries, settled)),
+        persist: (writes, onDone) => this.#asked.persist(() => this.#persist(writes, onDone)),
+        apply: (entries, onDone) => this.#asked.apply(() => this.#apply(entries, onDone)),
         notice: (notice) => this.#notice(notice),
         failed: ports.failed,
       },
     });
-    this.#writes = new WriteDesk(this.#writePorts());
-    this.#transactions = new TransactionDesk(this.#writePorts(), canary);
-    this.#reads = this.#createReadDesk();
-    this.#transfers = this.#createTransferDesk();
+    this.#writes = new LogWriteHandler(this.#writePorts());
+    this.#transactions = new TransactionHandler(this.#writePorts(), canary);
+    this.#reads = this.#createReadHandler();
+    this.#transfers = this.#createTransferHandler();
   }
 
   run(): void {
@@ -171,15 +188,15 @@ export class Replica {
     }
   }
 
-  write(request: WriteRequest, answer: Answer<WriteAnswer>): void {
+  write(request: WriteRequest, answer: ResponseCallback<WriteAnswer>): void {
     this.#writes.write(request, answer);
   }
 
-  transact(transaction: Transaction, answer: Answer<TransactionAnswer>): void {
+  transact(transaction: SimulatedTransaction, answer: ResponseCallback<TransactionAnswer>): void {
     this.#transactions.transact(transaction, answer);
   }
 
-  read(request: ReadRequest, answer: Answer<ReadAnswer>): void {
+  read(request: ReadRequest, answer: ResponseCallback<ReadAnswer>): void {
     this.#reads.read(request, answer);
   }
 
@@ -193,7 +210,7 @@ export class Replica {
   }
 
   /** The state of the core, and the entries that left its log and wait for the leader. */
-  inside(): { readonly raft: Readonly<Raft>; readonly recovered: readonly Entry[] } {
+  inside(): { readonly raft: Readonly<RaftState>; readonly recovered: readonly RaftLogEntry[] } {
     return { raft: this.#raft, recovered: this.#transfers.recovered() };
   }
 
@@ -213,8 +230,8 @@ export class Replica {
     return match > this.#commitBefore && match < role.epochIndex;
   }
 
-  membership(): Membership | undefined {
-    return membershipOf(this.#raft);
+  membership(): RaftMembership | undefined {
+    return currentMembershipOf(this.#raft);
   }
 
   known(): KnownMembership | undefined {
@@ -232,11 +249,11 @@ export class Replica {
   }
 
   lastPosition(): LogPosition {
-    return lastPosition(this.#raft.log);
+    return lastLogPosition(this.#raft.log);
   }
 
-  joiningStep(id: NodeId, arrivals: Arrivals): JoiningStep {
-    const step = nextJoiningStep(this.#raft, { id, was: undefined, url: undefined }, arrivals);
+  joiningStep(id: NodeId, arrivals: JoiningNodesView): RaftJoinStep {
+    const step = decideNextJoinStep(this.#raft, { id, was: undefined, url: undefined }, arrivals);
     return this.#start.canary.joiningStep?.(step, id, this.#raft) ?? step;
   }
 
@@ -249,17 +266,17 @@ export class Replica {
     return this.#application.state();
   }
 
-  #createRaft(durable: DurableState): Raft {
+  #createRaft(durable: RaftDurableState): RaftState {
     const { self, settings, ports } = this.#start;
     const now = Math.floor(ports.clock.monotonic() / settings.tickMs);
-    return createRaft({ self, options: settings.raft, durable, now, random: ports.random.next() });
+    return createRaftState({ self, options: settings.raft, durable, now, random: ports.random.next() });
   }
 
   /**
    * Reports committed entries to the world, even if this node crashes before it applies them, with the lineage that it knows by
    * then.
    */
-  #watched(core: Core<RaftEvent, RaftEffect>): Core<RaftEvent, RaftEffect> {
+  #watched(core: ReplicationCore<RaftEvent, RaftEffect>): ReplicationCore<RaftEvent, RaftEffect> {
     const see = (effect: RaftEffect) => {
       if (effect.kind === 'apply') this.#start.ports.seeApplied(effect.entries);
       if (effect.kind === 'apply' || effect.kind === 'persist')
@@ -275,19 +292,19 @@ export class Replica {
     };
   }
 
-  #persist(writes: readonly GroupWrite[], settled: Settled): void {
+  #persist(writes: readonly RaftStorageWrite[], onDone: DiskWriteCallback): void {
     const { canary } = this.#start;
     const changed = writes.map((write) => ('kind' in write ? write : (canary.logWrite?.(write) ?? write)));
     this.#log.persist(changed, (error) => {
-      settled(error);
+      onDone(error);
       if (error === undefined) this.#afterApply();
     });
   }
 
-  #apply(entries: readonly Entry[], settled: Settled): void {
+  #apply(entries: readonly RaftLogEntry[], onDone: DiskWriteCallback): void {
     const mayJump = this.#isWitness();
     this.#application.apply(entries, { mayJump }, (error) => {
-      settled(error);
+      onDone(error);
       if (error === undefined) this.#afterApply();
     });
   }
@@ -301,7 +318,7 @@ export class Replica {
     const { logEntriesKept } = this.#start.settings;
     if (through - this.#truncatedThrough < 2 * logEntriesKept) return;
     this.#truncatedThrough = through - logEntriesKept;
-    this.#driver.request({ kind: 'truncate_prefix', through: asIndex(this.#truncatedThrough) });
+    this.#driver.request({ kind: 'truncate_prefix', through: asLogIndex(this.#truncatedThrough) });
   }
 
   #notice(notice: RaftNotice): void {
@@ -341,7 +358,7 @@ export class Replica {
     if (notice.role !== 'leader') this.#writes.deposed();
   }
 
-  #writePorts(): WriteDeskPorts {
+  #writePorts(): LogWriteHandlerPorts {
     const { self, ports, canary } = this.#start;
     return {
       self,
@@ -359,9 +376,9 @@ export class Replica {
     };
   }
 
-  #createReadDesk(): ReadDesk {
+  #createReadHandler(): LogReadHandler {
     const { ports, canary } = this.#start;
-    return new ReadDesk({
+    return new LogReadHandler({
       appliedIndex: () =>
         canary.countsReplacedState === true ? this.#application.state().index : this.#application.index(),
       shownIndex: () => this.#application.state().index,
@@ -377,17 +394,18 @@ export class Replica {
     });
   }
 
-  #createTransferDesk(): TransferDesk {
+  #createTransferHandler(): StateTransferHandler {
     const { self, ports, log, canary } = this.#start;
-    return new TransferDesk({
+    return new StateTransferHandler({
       self,
       application: this.#application,
       log: this.#log,
       send: ports.send,
       leader: () => this.knownLeader(),
       // While a fetched state is being written to the disk, the log begins after the visible state.
-      pointAt: (index) => (index < this.#raft.log.start.index ? undefined : statePoint(this.#raft, asIndex(index))),
-      mayInstall: (scope, point) => mayInstall(this.#raft, scope, point),
+      pointAt: (index) =>
+        index < this.#raft.log.start.index ? undefined : committedSnapshotMetadata(this.#raft, asLogIndex(index)),
+      mayInstall: (scope, point) => mayInstallSnapshot(this.#raft, scope, point),
       install: (point, write) => this.#driver.request({ kind: 'state_installed', point }, write),
       recover: (write, committed) => {
         const id = this.#takeId();
@@ -421,9 +439,9 @@ export class Replica {
 }
 
 /** The highest index that a majority of the electors holds. */
-export function majorityMatch(raft: Raft, role: LeaderRole): LogIndex {
-  const voters = electors(membershipOf(raft) ?? { members: [], lineage: asTerm(0) });
-  if (voters.length === 0) return asIndex(0);
+export function majorityMatch(raft: RaftState, role: LeaderRole): LogIndex {
+  const voters = votingMembersOf(currentMembershipOf(raft) ?? { members: [], lineage: asRaftTerm(0) });
+  if (voters.length === 0) return asLogIndex(0);
   const held = voters.map(({ id }) => (id === raft.self ? raft.log.persisted : (role.progress.get(id)?.match ?? 0)));
-  return asIndex(reachedBy(majorityOf(held.length), held));
+  return asLogIndex(highestValueAtQuorum(majoritySizeOf(held.length), held));
 }

@@ -54,7 +54,7 @@ export function renderFailure({ result, command, commit, traceLines }: FailureRe
   ].join('\n');
 }
 
-export interface Totals {
+export interface SimulationTotals {
   readonly seeds: number;
   readonly failed: number;
   readonly operations: number;
@@ -63,7 +63,7 @@ export interface Totals {
   readonly wallSeconds: number;
 }
 
-export function renderTotals(totals: Totals): string {
+export function renderTotals(totals: SimulationTotals): string {
   const { seeds, failed, operations, events, simulatedSeconds, wallSeconds } = totals;
   const speed = wallSeconds === 0 ? 0 : simulatedSeconds / wallSeconds;
   return (

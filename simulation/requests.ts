@@ -1,13 +1,13 @@
 /** The requests of clients to a simulated node, and its answers. */
 
-import type { AckRule } from '../src/log/group/raft/ack-policy.ts';
+import type { AckPolicyWithTimeout } from '../src/log/group/raft/ack-policy.ts';
 import type { AckPromise, ReadLevel, TransactionResult } from './history.ts';
 
 export interface WriteRequest {
   readonly document: string;
   readonly expected: number;
   readonly value: number;
-  readonly ack: AckRule;
+  readonly ack: AckPolicyWithTimeout;
 }
 
 export type WriteAnswer =
@@ -40,4 +40,4 @@ export type ReadAnswer =
   | { readonly kind: 'answered'; readonly value: number; readonly index: number; readonly lineage: number }
   | { readonly kind: 'refused' };
 
-export type Answer<Told> = (told: Told) => void;
+export type ResponseCallback<Told> = (told: Told) => void;

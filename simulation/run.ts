@@ -17,21 +17,21 @@ import { checkLateWrites } from './checkers/late-writes.ts';
 import { checkLinearizability, checkTransactions } from './checkers/linearizability.ts';
 import { checkLeaderDisk, checkLiveness } from './checkers/liveness.ts';
 import { checkSessions } from './checkers/session.ts';
-import { Cluster } from './cluster.ts';
-import { type Failure, findFailure } from './failure.ts';
+import { SimulatedCluster } from './cluster.ts';
+import { findFailure, type SimulationFailure } from './failure.ts';
 import type { ClientRecord, Violation } from './history.ts';
 import { Nemesis } from './nemesis.ts';
-import { Operator } from './operator.ts';
-import { drawFaults, type FaultKind, type Profile } from './profiles.ts';
+import { SimulatedOperator } from './operator.ts';
+import { drawFaults, type FaultKind, type FaultProfile } from './profiles.ts';
 import type { ReplicaSettings } from './replica.ts';
 import { TransactionClient } from './transaction-client.ts';
-import { Workload } from './workload.ts';
-import { microsecondsOf, World } from './world.ts';
+import { SingleLeaderWorkload } from './workload.ts';
+import { microsecondsOf, SimulatedWorld } from './world.ts';
 
 export interface RunOptions {
   readonly seed: number;
   readonly nodes: number;
-  readonly profile: Profile;
+  readonly profile: FaultProfile;
   readonly canary: Canary;
   /** Simulated seconds of the safety phase. The other phases have fixed lengths. */
   readonly seconds: number;
@@ -40,8 +40,8 @@ export interface RunOptions {
 /** The result of a run, for any strategy. */
 export interface RunSummary {
   readonly seed: number;
-  readonly world: World;
-  readonly failure: Failure | undefined;
+  readonly world: SimulatedWorld;
+  readonly failure: SimulationFailure | undefined;
   readonly records: readonly unknown[];
   /** Simulated time of the run, in seconds. */
   readonly simulatedSeconds: number;
@@ -63,10 +63,10 @@ export function nodesOfSeed(seed: number): number {
 }
 
 interface Running {
-  readonly world: World;
-  readonly cluster: Cluster;
-  readonly operator: Operator;
-  readonly workload: Workload;
+  readonly world: SimulatedWorld;
+  readonly cluster: SimulatedCluster;
+  readonly operator: SimulatedOperator;
+  readonly workload: SingleLeaderWorkload;
   readonly nemesis: Nemesis;
   readonly transacting: readonly TransactionClient[];
 }
@@ -86,11 +86,11 @@ export function run(options: RunOptions): RunResult {
 }
 
 function prepare({ seed, nodes, profile, canary }: RunOptions): Running {
-  const world = new World(seed);
+  const world = new SimulatedWorld(seed);
   const faults = drawFaults(profile, world.random.fork('faults'));
   const settings = settingsFrom(world, faults);
   const { driftMillionthsMax } = profile;
-  const cluster = new Cluster({
+  const cluster = new SimulatedCluster({
     world,
     nodes,
     settings,
@@ -99,14 +99,14 @@ function prepare({ seed, nodes, profile, canary }: RunOptions): Running {
     hasWitness: faults.includes('witness'),
     hasMoves: faults.includes('move'),
   });
-  const operator = new Operator({
+  const operator = new SimulatedOperator({
     world,
     cluster,
     isHasty: faults.includes('hasty_vote'),
     appointsLeaders: faults.includes('appointed'),
   });
   const random = world.random.fork('workload');
-  const workload = new Workload({
+  const workload = new SingleLeaderWorkload({
     world,
     cluster,
     clients: random.between(2, 6),
@@ -122,7 +122,7 @@ function prepare({ seed, nodes, profile, canary }: RunOptions): Running {
 }
 
 /** Small random limits for each run, so that rare situations of production are frequent here. */
-export function settingsFrom(world: World, faults: readonly FaultKind[]): ReplicaSettings {
+export function settingsFrom(world: SimulatedWorld, faults: readonly FaultKind[]): ReplicaSettings {
   const random = world.random.fork('settings');
   return {
     tickMs: 25,
@@ -170,7 +170,7 @@ function runPhases(
   nemesis.healAll();
   workload.stop();
   const end = world.now() + microsecondsOf(agreementSecondsMax * 1_000);
-  settle(world, cluster, end);
+  runUntilIdle(world, cluster, end);
   cluster.seeEnd();
   const records = cluster.truth().binding(workload.records());
   const applied = cluster.appliedWrites();
@@ -188,7 +188,7 @@ function runPhases(
 }
 
 /** Waits until the nodes agree, and then a while longer to see whether they stay so. */
-function settle(world: World, cluster: Cluster, end: number): void {
+function runUntilIdle(world: SimulatedWorld, cluster: SimulatedCluster, end: number): void {
   const stepMicroseconds = microsecondsOf(500);
   for (let calm = 0; calm < 4 && world.now() < end; ) {
     world.runUntil(Math.min(end, world.now() + stepMicroseconds));

@@ -3,8 +3,8 @@
 import { execFileSync } from 'node:child_process';
 import { noCanary, plantedBugs } from './canaries.ts';
 import { deviceProfile, runDevices } from './device/run.ts';
-import { fillingBugs, productionDecisions } from './filling/canaries.ts';
-import { fillingProfile, runFilling } from './filling/run.ts';
+import { bootstrapBugs, productionDecisions } from './filling/canaries.ts';
+import { bootstrapProfile, runBootstrap } from './filling/run.ts';
 import { lawProfiles, runLaws } from './laws/run.ts';
 import { leaderlessBugs, noLeaderlessCanary } from './leaderless/canaries.ts';
 import { leaderlessProfileNamed } from './leaderless/profiles.ts';
@@ -66,9 +66,9 @@ function runSeed(options: SimulateOptions, seed: number): RunSummary {
   if (strategy !== undefined) return runLaws({ seed, seconds, strategy, bug });
   if (name === deviceProfile) return runDevices({ seed, nodes, seconds, bug });
   if (name === removalProfile) return runRemoval({ seed, nodes, seconds, bug: removalBugNamed(bug) });
-  if (name === fillingProfile) {
-    const decisions = { ...productionDecisions, ...fillingBugs[bug]?.canary };
-    return runFilling({ seed, nodes, seconds, decisions });
+  if (name === bootstrapProfile) {
+    const decisions = { ...productionDecisions, ...bootstrapBugs[bug]?.canary };
+    return runBootstrap({ seed, nodes, seconds, decisions });
   }
   const profile = profileNamed(name);
   if (profile === undefined) throw new UsageError(`There is no profile "${name}".`);

@@ -5,41 +5,41 @@
  * continues, as signals, packets and timers do on a real machine.
  */
 
-import type { Settled } from '../src/log/group/driver.ts';
+import type { DiskWriteCallback } from '../src/log/group/driver.ts';
 import {
-  type CommitOperations,
-  DriverLog,
-  entryKey,
-  logRange,
-  readLog,
-  recoveredKey,
-  storedTerm,
+  type CommitStoreBatch,
+  decodeRaftLog,
+  RaftLogWriter,
+  raftLogEntryKey,
+  raftLogKeyRange,
+  recoveredLogEntryKey,
+  termOfStoredLogEntry,
 } from '../src/log/group/driver-log.ts';
-import type { Arrivals, JoiningStep } from '../src/log/group/joining.ts';
-import { diskDigits, nodeIdOf } from '../src/log/group/node-id.ts';
+import type { JoiningNodesView, RaftJoinStep } from '../src/log/group/joining.ts';
+import { buildNodeId, diskIdHexDigits } from '../src/log/group/node-id.ts';
 import {
-  asIndex,
-  asTerm,
-  type Entry,
+  asLogIndex,
+  asRaftTerm,
   type LogPosition,
-  type MemberKind,
-  type Membership,
+  type RaftLogEntry,
+  type RaftMemberKind,
+  type RaftMembership,
 } from '../src/log/group/raft/entry.ts';
 import type { RaftRequest } from '../src/log/group/raft/events.ts';
-import { freshState } from '../src/log/group/raft/raft.ts';
+import { initialRaftDurableState } from '../src/log/group/raft/raft.ts';
 import type { NodeId } from '../src/replication/strategy.ts';
 import type { Clock } from '../src/runtime/ports.ts';
-import type { Operation, Entry as StoredEntry } from '../src/store/store.ts';
+import type { StoreEntry as StoredEntry, StoreOperation } from '../src/store/store.ts';
 import { applicationRange, appliedIndexIn, appliedIndexKey, readApplied } from './application.ts';
 import type { Canary } from './canaries.ts';
 import type { SimulatedClock } from './clock.ts';
-import { type AppliedState, type Letter, type NodeMessage, ReceivedMessage } from './commands.ts';
+import { type AppliedState, type NodeEnvelope, type NodeMessage, ReceivedMessage } from './commands.ts';
 import type { SimulatedDisk } from './disk.ts';
 import type { KnownMembership } from './known-memberships.ts';
 import type { SeededRandom } from './random.ts';
-import { Replica, type ReplicaPorts, type ReplicaSettings } from './replica.ts';
-import type { Answer, ReadAnswer, ReadRequest, WriteAnswer, WriteRequest } from './requests.ts';
-import type { World } from './world.ts';
+import { type ReplicaPorts, type ReplicaSettings, SimulatedLogReplica } from './replica.ts';
+import type { ReadAnswer, ReadRequest, ResponseCallback, WriteAnswer, WriteRequest } from './requests.ts';
+import type { SimulatedWorld } from './world.ts';
 
 const group = 1;
 const toldBeforeSyncMicroseconds = 100;
@@ -66,13 +66,13 @@ export interface NodeObserver {
   readonly seeStart: (node: SimulatedNode) => void;
   readonly seeNode: (node: SimulatedNode) => void;
   readonly seeCrash: (node: SimulatedNode) => void;
-  readonly seeApplied: (node: SimulatedNode, entries: readonly Entry[]) => void;
+  readonly seeApplied: (node: SimulatedNode, entries: readonly RaftLogEntry[]) => void;
   readonly durableOn: (index: number, term: number) => readonly string[];
 }
 
 export interface SimulatedNodeOptions {
   readonly name: string;
-  readonly world: World;
+  readonly world: SimulatedWorld;
   readonly disk: SimulatedDisk;
   readonly clock: SimulatedClock;
   readonly settings: ReplicaSettings;
@@ -80,7 +80,7 @@ export interface SimulatedNodeOptions {
   readonly observer: NodeObserver;
   readonly send: (from: string, to: string, message: NodeMessage) => void;
   /** Members of the new group. Undefined: the node waits to join, like any node with a new disk. */
-  readonly founders: Membership | undefined;
+  readonly founders: RaftMembership | undefined;
 }
 
 export class SimulatedNode {
@@ -89,7 +89,7 @@ export class SimulatedNode {
   readonly clock: SimulatedClock;
   readonly #options: SimulatedNodeOptions;
   readonly #random: SeededRandom;
-  #replica: Replica | undefined;
+  #replica: SimulatedLogReplica | undefined;
   #known: KnownMembership | undefined;
   /** Grows with every crash, so that events of an earlier life do not reach a later one. */
   #life = 0;
@@ -116,7 +116,7 @@ export class SimulatedNode {
   }
 
   #idOfDisk(): NodeId {
-    return nodeIdOf(this.name, String(this.#disks).padStart(diskDigits, '0'));
+    return buildNodeId(this.name, String(this.#disks).padStart(diskIdHexDigits, '0'));
   }
 
   /** Starts the process. An unused disk is prepared first. */
@@ -127,11 +127,11 @@ export class SimulatedNode {
     this.#isUp = true;
     this.#options.world.note(this.id, 'started');
     this.#options.observer.seeStart(this);
-    const log = readLog(this.disk.entries(logRange(group)));
+    const log = decodeRaftLog(this.disk.entries(raftLogKeyRange(group)));
     if (log.durable === undefined) return this.#format();
     const applied = readApplied(this.disk.entries(applicationRange));
     const { settings, canary } = this.#options;
-    this.#replica = new Replica({
+    this.#replica = new SimulatedLogReplica({
       self: this.id,
       settings,
       canary,
@@ -196,7 +196,7 @@ export class SimulatedNode {
     for (const event of backlog) event();
   }
 
-  receive({ from, to, message }: Letter): void {
+  receive({ from, to, message }: NodeEnvelope): void {
     this.#enter(() => {
       if (to !== this.id) return;
       this.#options.world.note(this.id, 'received', new ReceivedMessage(from, message));
@@ -205,16 +205,16 @@ export class SimulatedNode {
   }
 
   /** Returns false if there is no process to answer, as for a refused connection. */
-  write(request: WriteRequest, answer: Answer<WriteAnswer>): boolean {
+  write(request: WriteRequest, answer: ResponseCallback<WriteAnswer>): boolean {
     if (this.#isUp) this.#enter(() => this.#replica?.write(request, answer));
     return this.#isUp;
   }
 
-  transact(...asked: Parameters<Replica['transact']>): void {
+  transact(...asked: Parameters<SimulatedLogReplica['transact']>): void {
     if (this.#isUp) this.#enter(() => this.#replica?.transact(...asked));
   }
 
-  read(request: ReadRequest, answer: Answer<ReadAnswer>): boolean {
+  read(request: ReadRequest, answer: ResponseCallback<ReadAnswer>): boolean {
     if (this.#isUp) this.#enter(() => this.#replica?.read(request, answer));
     return this.#isUp;
   }
@@ -235,7 +235,7 @@ export class SimulatedNode {
   }
 
   /** Undefined: the node is down. */
-  inside(): ReturnType<Replica['inside']> | undefined {
+  inside(): ReturnType<SimulatedLogReplica['inside']> | undefined {
     return this.#replica?.inside();
   }
 
@@ -245,7 +245,7 @@ export class SimulatedNode {
   }
 
   /** The leader's next step to add this member. */
-  joiningStep(id: NodeId, arrivals: Arrivals): JoiningStep {
+  joiningStep(id: NodeId, arrivals: JoiningNodesView): RaftJoinStep {
     return this.#replica?.joiningStep(id, arrivals) ?? 'not_leader';
   }
 
@@ -284,7 +284,7 @@ export class SimulatedNode {
   }
 
   /** The membership that it knows. For a node that is down, the last one that it knew. */
-  membership(): Membership | undefined {
+  membership(): RaftMembership | undefined {
     return this.#known?.latest.membership;
   }
 
@@ -307,13 +307,14 @@ export class SimulatedNode {
    * it was handed over.
    */
   holds(index: number, term: number): boolean {
-    const stored = this.disk.get(entryKey(group, index));
-    if (stored !== undefined && storedTerm(stored) === term) return true;
-    const position = { index: asIndex(index), term: asTerm(term) };
-    if (this.disk.get(recoveredKey(group, position)) !== undefined) return true;
+    const stored = this.disk.get(raftLogEntryKey(group, index));
+    if (stored !== undefined && termOfStoredLogEntry(stored) === term) return true;
+    const position = { index: asLogIndex(index), term: asRaftTerm(term) };
+    if (this.disk.get(recoveredLogEntryKey(group, position)) !== undefined) return true;
     if (stored !== undefined) return false;
     // A witness has only positions, and forgets them when it learns of a later one.
-    if (this.isWitness()) return (readLog(this.disk.entries(logRange(group))).durable?.start.index ?? 0) >= index;
+    if (this.isWitness())
+      return (decodeRaftLog(this.disk.entries(raftLogKeyRange(group))).durable?.start.index ?? 0) >= index;
     return this.appliedOnDisk() >= index;
   }
 
@@ -324,16 +325,16 @@ export class SimulatedNode {
 
   /** Whether its disk has entries that the leader still has to take. */
   handsOver(): boolean {
-    return readLog(this.disk.entries(logRange(group))).recovered.length > 0;
+    return decodeRaftLog(this.disk.entries(raftLogKeyRange(group))).recovered.length > 0;
   }
 
   /** The data entries on the disk, in the log or waiting to be handed over. */
-  entriesOnDisk(): readonly Entry[] {
-    const log = readLog(this.disk.entries(logRange(group)));
+  entriesOnDisk(): readonly RaftLogEntry[] {
+    const log = decodeRaftLog(this.disk.entries(raftLogKeyRange(group)));
     return [...log.recovered, ...(log.durable?.entries ?? [])];
   }
 
-  #kind(): MemberKind | undefined {
+  #kind(): RaftMemberKind | undefined {
     return this.membership()?.members.find(({ id }) => id === this.id)?.kind;
   }
 
@@ -347,12 +348,12 @@ export class SimulatedNode {
   }
 
   #format(): void {
-    const { hardState, start } = freshState(this.#disks === 1 ? this.#options.founders : undefined);
-    const found = { start: start.index, last: start.index };
-    const log = new DriverLog({
+    const { hardState, start } = initialRaftDurableState(this.#disks === 1 ? this.#options.founders : undefined);
+    const bounds = { start: start.index, last: start.index };
+    const log = new RaftLogWriter({
       group,
-      commit: (operations, settled) => this.#commit(operations, settled),
-      found,
+      commit: (operations, onDone) => this.#commit(operations, onDone),
+      bounds,
     });
     log.persist([{ hardState, reset: false, truncateFrom: undefined, entries: [], start }], (error) => {
       this.#end();
@@ -390,7 +391,7 @@ export class SimulatedNode {
       random: this.#random,
       carry: (callback) => world.carry(callback),
       send: (to, message) => send(id, to, message),
-      commit: (operations, settled) => this.#commit(operations, settled),
+      commit: (operations, onDone) => this.#commit(operations, onDone),
       diskSilentMs: () => this.disk.silentMs(),
       durableOn: observer.durableOn,
       seeApplied: (entries) => observer.seeApplied(this, entries),
@@ -403,9 +404,9 @@ export class SimulatedNode {
     };
   }
 
-  #commit: CommitOperations = (operations: readonly Operation[], settled: Settled) => {
+  #commit: CommitStoreBatch = (operations: readonly StoreOperation[], onDone: DiskWriteCallback) => {
     const life = this.#life;
-    const tell = (error: Error | undefined) => this.#enter(() => settled(error), life);
+    const tell = (error: Error | undefined) => this.#enter(() => onDone(error), life);
     if (this.#options.canary.tellsBeforeSync === true) {
       this.#options.world.after(toldBeforeSyncMicroseconds, () => tell(undefined));
       this.disk.commit(operations, () => {});

@@ -19,7 +19,7 @@ export interface TraceLine {
 
 const detailLengthMax = 220;
 
-export class Trace {
+export class SimulationTrace {
   readonly #linesMax: number;
   readonly #lines: TraceLine[] = [];
   #next = 0;

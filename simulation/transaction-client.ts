@@ -3,24 +3,24 @@
  * repeats the transaction until it gets an answer, and some answers are lost on purpose.
  */
 
-import type { Transaction, TransactionRecord } from './history.ts';
+import type { SimulatedTransaction, TransactionRecord } from './history.ts';
 import type { SeededRandom } from './random.ts';
 import type { SimulatedNode } from './simulated-node.ts';
-import type { Workload } from './workload.ts';
+import type { SingleLeaderWorkload } from './workload.ts';
 import { microsecondsOf } from './world.ts';
 
 const documents = ['t1', 't2', 't3', 't4'];
 const lossChance = 0.1;
-const patienceMs = 150;
+const retryIntervalMs = 150;
 
 export class TransactionClient {
   readonly records: TransactionRecord[] = [];
   readonly #name: string;
-  readonly #shared: ReturnType<Workload['shared']>;
+  readonly #shared: ReturnType<SingleLeaderWorkload['shared']>;
   readonly #random: SeededRandom;
   #leader: string | undefined;
 
-  constructor(name: string, workload: Workload) {
+  constructor(name: string, workload: SingleLeaderWorkload) {
     this.#name = name;
     this.#shared = workload.shared();
     this.#random = this.#shared.world.random.fork(name);
@@ -36,7 +36,7 @@ export class TransactionClient {
     }
     this.#within(thinkMsMax, () => {
       const writes = documents.filter(() => this.#random.chance(0.35));
-      const transaction: Transaction = { reads: new Map(reads), writes, value: newValue() };
+      const transaction: SimulatedTransaction = { reads: new Map(reads), writes, value: newValue() };
       world.note(this.#name, 'transacts', { ...transaction, reads: [...reads] });
       this.records.push({ ...transaction, client: this.#name, invokedAt: world.now(), result: undefined });
       this.#send(this.records.length - 1);
@@ -47,7 +47,7 @@ export class TransactionClient {
     const { isRunning, world } = this.#shared;
     const record = this.records[place]!;
     if (record.result !== undefined || !isRunning()) return;
-    this.#within(2 * patienceMs, () => this.#send(place));
+    this.#within(2 * retryIntervalMs, () => this.#send(place));
     this.#node().transact(record, (told) =>
       this.#within(1, () => {
         if (told.kind === 'try_again') this.#leader = told.leader;

@@ -1,40 +1,40 @@
 /** Takes transactions as the leader. src/replication/transaction.ts decides on them, and this desk keeps its invariants. */
 
-import type { AckRule } from '../src/log/group/raft/ack-policy.ts';
+import type { AckPolicyWithTimeout } from '../src/log/group/raft/ack-policy.ts';
 import type { RaftNotice } from '../src/log/group/raft/events.ts';
-import { decideTransaction, lockedIds } from '../src/replication/transaction.ts';
+import { decideTransaction, idsLockedByTransaction } from '../src/replication/transaction.ts';
 import type { Canary } from './canaries.ts';
 import { encodeCommand, traceDocument } from './commands.ts';
-import type { Transaction } from './history.ts';
-import type { Answer, TransactionAnswer } from './requests.ts';
-import type { WriteDeskPorts } from './write-desk.ts';
+import type { SimulatedTransaction } from './history.ts';
+import type { ResponseCallback, TransactionAnswer } from './requests.ts';
+import type { LogWriteHandlerPorts } from './write-desk.ts';
 
-const ack: AckRule = {
+const ack: AckPolicyWithTimeout = {
   policy: { kind: 'semi_sync', followers: 'majority' },
   onTimeout: 'fail',
   timeoutTicks: 20,
 };
 
 interface Attempt {
-  readonly transaction: Transaction;
-  readonly answer: Answer<TransactionAnswer>;
+  readonly transaction: SimulatedTransaction;
+  readonly answer: ResponseCallback<TransactionAnswer>;
   readonly isAfterBarrier: boolean;
 }
 
-export class TransactionDesk {
-  readonly #ports: WriteDeskPorts;
+export class TransactionHandler {
+  readonly #ports: LogWriteHandlerPorts;
   readonly #canary: Canary;
   /** Both by the id of the proposal. */
   readonly #answers = new Map<number, Attempt['answer']>();
   readonly #locks = new Map<number, { readonly ids: readonly string[]; index?: number }>();
   readonly #waiting: Attempt[] = [];
 
-  constructor(ports: WriteDeskPorts, canary: Canary) {
+  constructor(ports: LogWriteHandlerPorts, canary: Canary) {
     this.#ports = ports;
     this.#canary = canary;
   }
 
-  transact(transaction: Transaction, answer: Attempt['answer']): void {
+  transact(transaction: SimulatedTransaction, answer: Attempt['answer']): void {
     this.#try({ transaction, answer, isAfterBarrier: false });
   }
 
@@ -44,9 +44,9 @@ export class TransactionDesk {
       if (lock !== undefined) lock.index = notice.position.index;
     } else if (notice.kind === 'proposal_rejected') {
       this.#locks.delete(notice.id);
-      this.#settle(notice.id, this.#tryAgain());
+      this.#respond(notice.id, this.#tryAgain());
     } else if (notice.kind === 'acknowledged') {
-      this.#settle(
+      this.#respond(
         notice.id,
         notice.outcome === 'met' ? this.#told('committed', notice.receipt.index) : this.#tryAgain(),
       );
@@ -61,7 +61,7 @@ export class TransactionDesk {
 
   #try(attempt: Attempt): void {
     const { appliedValue: current, knowsWholeLog, nextId, propose, readBarrier } = this.#ports;
-    const { decideTransaction: decide = decideTransaction, lockedIds: idsOf = lockedIds } = this.#canary;
+    const { decideTransaction: decide = decideTransaction, lockedIds: idsOf = idsLockedByTransaction } = this.#canary;
     const { answer, isAfterBarrier } = attempt;
     const { reads, value, writes } = attempt.transaction;
     if (!knowsWholeLog()) return answer(this.#tryAgain());
@@ -89,7 +89,7 @@ export class TransactionDesk {
     return { kind: 'try_again', leader: this.#ports.leader() };
   }
 
-  #settle(id: number, told: TransactionAnswer): void {
+  #respond(id: number, told: TransactionAnswer): void {
     this.#answers.get(id)?.(told);
     this.#answers.delete(id);
   }

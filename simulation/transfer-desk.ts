@@ -6,45 +6,45 @@
  * again until then.
  */
 
-import type { DriverLog, StateWrite } from '../src/log/group/driver-log.ts';
-import type { Entry, StatePoint } from '../src/log/group/raft/entry.ts';
-import type { RaftNotice, StateScope } from '../src/log/group/raft/events.ts';
-import type { Raft } from '../src/log/group/raft/state.ts';
-import type { Application } from './application.ts';
+import type { RaftLogWriter, SnapshotStoreWrite } from '../src/log/group/driver-log.ts';
+import type { RaftLogEntry, RaftSnapshotMetadata } from '../src/log/group/raft/entry.ts';
+import type { RaftNotice, SnapshotScope } from '../src/log/group/raft/events.ts';
+import type { RaftState } from '../src/log/group/raft/state.ts';
+import type { SimulatedStateMachine } from './application.ts';
 import { type AppliedState, decodeCommand, type NodeMessage, type WriteCommand } from './commands.ts';
 
 type StateNeeded = Extract<RaftNotice, { kind: 'state_needed' }>;
 
-export interface TransferDeskPorts {
+export interface StateTransferHandlerPorts {
   readonly self: string;
-  readonly application: Application;
-  readonly log: DriverLog;
+  readonly application: SimulatedStateMachine;
+  readonly log: RaftLogWriter;
   readonly send: (to: string, message: NodeMessage) => void;
   readonly leader: () => string | undefined;
   /** The position data that a state up to this index needs. Undefined while the log has been truncated beyond it. */
-  readonly pointAt: (index: number) => StatePoint | undefined;
+  readonly pointAt: (index: number) => RaftSnapshotMetadata | undefined;
   /** Whether the core still needs the state that it asked for. */
-  readonly mayInstall: (scope: StateScope, point: StatePoint) => boolean;
+  readonly mayInstall: (scope: SnapshotScope, point: RaftSnapshotMetadata) => boolean;
   /** Tells the core of a state, and makes it durable together with the core's own writes. */
-  readonly install: (point: StatePoint, write: StateWrite) => void;
+  readonly install: (point: RaftSnapshotMetadata, write: SnapshotStoreWrite) => void;
   /** As the leader, proposes a write again. Calls back once it is committed. */
   readonly recover: (write: WriteCommand, committed: () => void) => void;
-  readonly raft: Pick<Raft, 'commit' | 'lineage' | 'log'>;
+  readonly raft: Pick<RaftState, 'commit' | 'lineage' | 'log'>;
   /** Entries that an earlier life left on the disk. */
-  readonly recovered: readonly Entry[];
+  readonly recovered: readonly RaftLogEntry[];
   /** A planted bug: entries that left the log are lost. */
   readonly dropsRecovered: boolean;
 }
 
-export class TransferDesk {
-  readonly #ports: TransferDeskPorts;
-  #recovered: readonly Entry[];
+export class StateTransferHandler {
+  readonly #ports: StateTransferHandlerPorts;
+  #recovered: readonly RaftLogEntry[];
   #needed: StateNeeded | undefined;
   /** A state that arrived while entries were still being applied. */
-  #early: { readonly point: StatePoint; readonly state: AppliedState } | undefined;
+  #early: { readonly point: RaftSnapshotMetadata; readonly state: AppliedState } | undefined;
   #asked: { readonly from: string; readonly atLeast: number }[] = [];
 
-  constructor(ports: TransferDeskPorts) {
+  constructor(ports: StateTransferHandlerPorts) {
     this.#ports = ports;
     this.#recovered = ports.recovered;
   }
@@ -73,7 +73,7 @@ export class TransferDesk {
     for (const { from } of due) this.#ports.send(from, { kind: 'state', point, state });
   }
 
-  stateArrived(point: StatePoint, state: AppliedState): void {
+  stateArrived(point: RaftSnapshotMetadata, state: AppliedState): void {
     const needed = this.#needed;
     if (needed === undefined || point.index < needed.atLeast) return;
     // Entries that are still being applied belong to the old state, and must not be written after the new one.
@@ -96,11 +96,11 @@ export class TransferDesk {
     return raft.commit > Math.max(application.plannedIndex(), raft.log.start.index);
   }
 
-  recovered(): readonly Entry[] {
+  recovered(): readonly RaftLogEntry[] {
     return this.#recovered;
   }
 
-  keepRecovered(entries: readonly Entry[]): void {
+  keepRecovered(entries: readonly RaftLogEntry[]): void {
     if (this.#ports.dropsRecovered) return;
     const data = entries.filter((entry) => entry.body.kind === 'data');
     this.#ports.log.keepRecovered(data);
@@ -119,7 +119,7 @@ export class TransferDesk {
   }
 
   /** As the leader, proposes the offered entries again. */
-  recoveredOffered(from: string, entries: readonly Entry[]): void {
+  recoveredOffered(from: string, entries: readonly RaftLogEntry[]): void {
     const { application, recover, self, send } = this.#ports;
     for (const entry of entries) {
       const write = writeOf(entry);
@@ -133,8 +133,8 @@ export class TransferDesk {
     }
   }
 
-  recoveredKept(entries: readonly Entry[]): void {
-    const isKept = (own: Entry) => entries.some((one) => one.index === own.index && one.term === own.term);
+  recoveredKept(entries: readonly RaftLogEntry[]): void {
+    const isKept = (own: RaftLogEntry) => entries.some((one) => one.index === own.index && one.term === own.term);
     const kept = this.#recovered.filter(isKept);
     if (kept.length === 0) return;
     this.#recovered = this.#recovered.filter((own) => !isKept(own));
@@ -146,14 +146,14 @@ export class TransferDesk {
    * Whether the group has to keep the entry: a client was told of it, or it was committed before a forced membership excluded
    * it.
    */
-  #isOwed(entry: Entry): boolean {
+  #isOwed(entry: RaftLogEntry): boolean {
     const write = writeOf(entry);
     return write !== undefined && (write.isToldEarly || entry.term < this.#ports.raft.lineage);
   }
 }
 
 /** The write inside of an entry, which may be a recovered one itself. A transaction is never recovered. */
-function writeOf({ body }: Entry): WriteCommand | undefined {
+function writeOf({ body }: RaftLogEntry): WriteCommand | undefined {
   if (body.kind !== 'data') return undefined;
   const command = decodeCommand(body.data);
   if (command.kind === 'transaction') return undefined;

@@ -9,10 +9,10 @@
  *     lineage 9    1  2  3' 4' 9          only a deposed leader and the forced side had 3', so the sides differ from 3 on
  */
 
-import type { Command } from './commands.ts';
+import type { SimulatedLogCommand } from './commands.ts';
 import type { AppliedWrite, ClientRecord, TransactionRecord } from './history.ts';
 
-export interface Forced {
+export interface ForcedMembershipPoint {
   /** The time at which a node first led by it. */
   readonly at: number;
   readonly lineage: number;
@@ -26,16 +26,16 @@ interface Sighting {
   /** The lineage that was known to the node that learnt of the commit. */
   readonly lineage: number;
   /** Undefined: the entry belongs to the group itself. */
-  readonly command: Command | undefined;
+  readonly command: SimulatedLogCommand | undefined;
 }
 
-export class Truth {
+export class AgreedLogOracle {
   readonly #applied = new Map<number, Sighting>();
-  #forced: Forced | undefined;
+  #forced: ForcedMembershipPoint | undefined;
   /** The first place at which the two sides have different entries. */
   #partedAt = Number.POSITIVE_INFINITY;
 
-  forced(forced: Forced): void {
+  forced(forced: ForcedMembershipPoint): void {
     this.#forced = forced;
   }
 

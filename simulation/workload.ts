@@ -6,17 +6,17 @@
  * another name, because a client makes one call at a time.
  */
 
-import type { AckPolicy, AckRule } from '../src/log/group/raft/ack-policy.ts';
-import type { Cluster } from './cluster.ts';
+import type { AckPolicy, AckPolicyWithTimeout } from '../src/log/group/raft/ack-policy.ts';
+import type { SimulatedCluster } from './cluster.ts';
 import { type AckPromise, absent, type ClientRecord, type ReadLevel, type WriteRecord } from './history.ts';
 import type { SeededRandom } from './random.ts';
 import type { ReadAnswer, ReadRequest, WriteAnswer } from './requests.ts';
 import type { SimulatedNode } from './simulated-node.ts';
-import { microsecondsOf, type World } from './world.ts';
+import { microsecondsOf, type SimulatedWorld } from './world.ts';
 
-export interface WorkloadOptions {
-  readonly world: World;
-  readonly cluster: Cluster;
+export interface SingleLeaderWorkloadOptions {
+  readonly world: SimulatedWorld;
+  readonly cluster: SimulatedCluster;
   readonly clients: number;
   readonly documents: number;
   readonly thinkMsMax: number;
@@ -41,13 +41,13 @@ const policies: readonly [AckPolicy, ...AckPolicy[]] = [
 ];
 const levels: readonly ReadLevel[] = ['linearizable', 'linearizable', 'session', 'bounded', 'eventual'];
 
-export class Workload {
-  readonly #options: WorkloadOptions;
+export class SingleLeaderWorkload {
+  readonly #options: SingleLeaderWorkloadOptions;
   readonly #records: ClientRecord[] = [];
   #isRunning = true;
   #lastValue = absent;
 
-  constructor(options: WorkloadOptions) {
+  constructor(options: SingleLeaderWorkloadOptions) {
     this.#options = options;
   }
 
@@ -93,14 +93,14 @@ class Client {
   readonly #isProbe: boolean;
   readonly #nodes: readonly SimulatedNode[];
   readonly #random: SeededRandom;
-  readonly #shared: ReturnType<Workload['shared']>;
+  readonly #shared: ReturnType<SingleLeaderWorkload['shared']>;
   readonly #known = new Map<string, number>();
   #calls = 0;
   /** The client's session token: the latest state that it has seen. */
   #seen = 0;
   #leader: string | undefined;
 
-  constructor(name: string, random: SeededRandom, workload: Workload, nodes?: readonly SimulatedNode[]) {
+  constructor(name: string, random: SeededRandom, workload: SingleLeaderWorkload, nodes?: readonly SimulatedNode[]) {
     this.#name = name;
     this.#isProbe = nodes !== undefined;
     this.#nodes = nodes ?? workload.shared().cluster.nodes;
@@ -195,15 +195,15 @@ class Client {
   /** Takes the first of answer and time-out. Then the client continues. */
   #once<Told>(finish: (told: Told | undefined) => void): (told: Told | undefined) => void {
     let isFinished = false;
-    const settle = (told: Told | undefined) => {
+    const complete = (told: Told | undefined) => {
       if (isFinished) return;
       isFinished = true;
       finish(told);
       this.think();
     };
     const timeoutMs = this.#isProbe ? timeoutMsMin : this.#random.between(timeoutMsMin, timeoutMsMax);
-    this.#shared.world.after(microsecondsOf(timeoutMs), () => settle(undefined));
-    return settle;
+    this.#shared.world.after(microsecondsOf(timeoutMs), () => complete(undefined));
+    return complete;
   }
 
   #learnFromWrite({ document, value, ack, result }: WriteRecord): void {
@@ -215,7 +215,7 @@ class Client {
     if (result.kind === 'conflict') this.#known.delete(document);
   }
 
-  #ackRule(): AckRule {
+  #ackRule(): AckPolicyWithTimeout {
     if (this.#isProbe) return { policy: policies[0], onTimeout: 'block', timeoutTicks: 1 };
     const onTimeout = this.#random.pick(['block', 'degrade', 'fail'] as const);
     return { policy: this.#random.pick(policies), onTimeout, timeoutTicks: this.#random.between(4, 40) };

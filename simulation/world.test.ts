@@ -1,9 +1,9 @@
 import { expect, it } from 'vitest';
 import { SimulatedClock } from './clock.ts';
-import { World } from './world.ts';
+import { SimulatedWorld } from './world.ts';
 
 it('lets events happen by time, and those of one moment in the order they were scheduled', () => {
-  const world = new World(1);
+  const world = new SimulatedWorld(1);
   const seen: string[] = [];
   for (const [name, at] of [
     ['c', 30],
@@ -20,7 +20,7 @@ it('lets events happen by time, and those of one moment in the order they were s
 });
 
 it('keeps the order of many events', () => {
-  const world = new World(1);
+  const world = new SimulatedWorld(1);
   const seen: number[] = [];
   for (let count = 0; count < 2_000; count += 1) {
     const at = world.random.between(0, 500);
@@ -32,7 +32,7 @@ it('keeps the order of many events', () => {
 });
 
 it('does not let happen what was cancelled', () => {
-  const world = new World(1);
+  const world = new SimulatedWorld(1);
   const seen: string[] = [];
   const cancel = world.after(10, () => seen.push('cancelled'));
   world.after(5, () => cancel());
@@ -41,7 +41,7 @@ it('does not let happen what was cancelled', () => {
 });
 
 it('stops when it is told that enough has happened', () => {
-  const world = new World(1);
+  const world = new SimulatedWorld(1);
   let count = 0;
   for (let at = 1; at <= 10; at += 1) world.after(at, () => (count += 1));
   world.runUntil(50, () => count === 3);
@@ -49,7 +49,7 @@ it('stops when it is told that enough has happened', () => {
 });
 
 it('has clocks that run fast and jump, while monotonic time only drifts', () => {
-  const world = new World(1);
+  const world = new SimulatedWorld(1);
   const clock = new SimulatedClock(world, 1.5);
   const before = clock.now();
   const rung: number[] = [];
@@ -64,7 +64,7 @@ it('has clocks that run fast and jump, while monotonic time only drifts', () => 
 
 it('gives equal fingerprints to equal events only', () => {
   const fingerprintOf = (...events: readonly [number, string][]) => {
-    const world = new World(1);
+    const world = new SimulatedWorld(1);
     for (const [at, what] of events) world.after(at, () => world.note('n1', what));
     world.runUntil(100);
     return world.trace.fingerprint();

@@ -11,14 +11,14 @@
 
 import { EventQueue } from './event-queue.ts';
 import { SeededRandom } from './random.ts';
-import { Trace } from './trace.ts';
+import { SimulationTrace } from './trace.ts';
 
 const traceLinesMax = 20_000;
 
 export type Callback<Values extends unknown[] = []> = (...values: Values) => void;
 
 /** Follows causes through a world. Each method gets a callback when its work begins, and returns the one to call in its place. */
-export interface Observer {
+export interface CausalityObserver {
   /** The callback continues the present event. */
   carry<Values extends unknown[]>(callback: Callback<Values>): Callback<Values>;
   timer(node: string, callback: Callback): Callback;
@@ -28,34 +28,34 @@ export interface Observer {
 /** The time and the events, which all parts of a world share. */
 interface Timeline {
   readonly queue: EventQueue;
-  readonly trace: Trace;
+  readonly trace: SimulationTrace;
   now: number;
-  observer?: Observer;
+  observer?: CausalityObserver;
 }
 
-export class World {
+export class SimulatedWorld {
   readonly seed: number;
   readonly random: SeededRandom;
-  readonly trace: Trace;
+  readonly trace: SimulationTrace;
   readonly #timeline: Timeline;
 
   constructor(seed: number, part?: { readonly random: SeededRandom; readonly timeline: Timeline }) {
     this.seed = seed;
     this.random = part?.random ?? new SeededRandom(seed);
-    this.#timeline = part?.timeline ?? { queue: new EventQueue(), trace: new Trace(traceLinesMax), now: 0 };
+    this.#timeline = part?.timeline ?? { queue: new EventQueue(), trace: new SimulationTrace(traceLinesMax), now: 0 };
     this.trace = this.#timeline.trace;
   }
 
   /** The same world with other random numbers, for one of several clusters in it. */
-  part(name: string): World {
-    return new World(this.seed, { random: this.random.fork(name), timeline: this.#timeline });
+  part(name: string): SimulatedWorld {
+    return new SimulatedWorld(this.seed, { random: this.random.fork(name), timeline: this.#timeline });
   }
 
-  observe(observer: Observer): void {
+  observe(observer: CausalityObserver): void {
     this.#timeline.observer = observer;
   }
 
-  get observer(): Observer | undefined {
+  get observer(): CausalityObserver | undefined {
     return this.#timeline.observer;
   }
 

@@ -7,16 +7,16 @@
  * has confirmed it, because the state of a deposed leader, or a write that may still vanish, proves nothing.
  */
 
-import type { AckOutcome, AckRule, Receipt } from '../src/log/group/raft/ack-policy.ts';
-import type { Membership } from '../src/log/group/raft/entry.ts';
-import { electors } from '../src/log/group/raft/membership.ts';
+import type { AckPolicyWithTimeout, ProposalAckOutcome, ProposalAckReceipt } from '../src/log/group/raft/ack-policy.ts';
+import type { RaftMembership } from '../src/log/group/raft/entry.ts';
+import { votingMembersOf } from '../src/log/group/raft/membership.ts';
 import { encodeCommand, type WriteCommand } from './commands.ts';
 import type { AckPromise } from './history.ts';
-import type { Answer, WriteAnswer, WriteRequest } from './requests.ts';
+import type { ResponseCallback, WriteAnswer, WriteRequest } from './requests.ts';
 
 interface Pending {
   readonly request: WriteRequest;
-  readonly answer: Answer<WriteAnswer>;
+  readonly answer: ResponseCallback<WriteAnswer>;
 }
 
 interface InFlight {
@@ -25,9 +25,9 @@ interface InFlight {
   index: number | undefined;
 }
 
-export interface WriteDeskPorts {
+export interface LogWriteHandlerPorts {
   readonly self: string;
-  readonly propose: (id: number, data: Uint8Array, ack: AckRule) => void;
+  readonly propose: (id: number, data: Uint8Array, ack: AckPolicyWithTimeout) => void;
   readonly nextId: () => number;
   readonly leader: () => string | undefined;
   /** Whether this node leads, and has applied all entries from before its term. */
@@ -36,24 +36,24 @@ export interface WriteDeskPorts {
   readonly appliedIndex: () => number;
   /** Calls back with true once the applied state is as new as that of any leader at the time of the call, or with false. */
   readonly readBarrier: (ready: (isReady: boolean) => void) => void;
-  readonly membership: () => Membership | undefined;
+  readonly membership: () => RaftMembership | undefined;
   readonly durableOn: (index: number, term: number) => readonly string[];
   readonly lineage: () => number;
   /** A planted bug: a recovered write becomes current if it wins by the rule for branches. */
   readonly letsLateWritesWin: boolean;
 }
 
-export class WriteDesk {
-  readonly #ports: WriteDeskPorts;
+export class LogWriteHandler {
+  readonly #ports: LogWriteHandlerPorts;
   readonly #pending = new Map<number, Pending>();
   /** By document, oldest first. The last write counts, or the one before it if the last one is rejected. */
   readonly #inFlight = new Map<string, readonly InFlight[]>();
 
-  constructor(ports: WriteDeskPorts) {
+  constructor(ports: LogWriteHandlerPorts) {
     this.#ports = ports;
   }
 
-  write(request: WriteRequest, answer: Answer<WriteAnswer>): void {
+  write(request: WriteRequest, answer: ResponseCallback<WriteAnswer>): void {
     const { propose, nextId, knowsWholeLog, leader } = this.#ports;
     if (!knowsWholeLog()) return answer({ kind: 'refused', leader: leader() });
     const held = this.#heldOf(request.document);
@@ -70,7 +70,7 @@ export class WriteDesk {
    * Recovers a write that only a deposed leader had, under `id`. It becomes current if there is no later write, and otherwise a
    * branch. Returns false if this leader does not know the whole log yet, and so cannot decide.
    */
-  recover(id: number, { document, expected, value }: WriteCommand, ack: AckRule): boolean {
+  recover(id: number, { document, expected, value }: WriteCommand, ack: AckPolicyWithTimeout): boolean {
     const { propose, knowsWholeLog, letsLateWritesWin } = this.#ports;
     if (!knowsWholeLog()) return false;
     const held = this.#heldOf(document);
@@ -88,18 +88,18 @@ export class WriteDesk {
 
   rejected(id: number, leader: string | undefined): void {
     this.#forgetInFlight((inFlight) => inFlight.id === id);
-    this.#settle(id, { kind: 'refused', leader });
+    this.#respond(id, { kind: 'refused', leader });
   }
 
-  acknowledged(id: number, outcome: AckOutcome, receipt: Receipt): void {
+  acknowledged(id: number, outcome: ProposalAckOutcome, receipt: ProposalAckReceipt): void {
     const pending = this.#pending.get(id);
     if (pending === undefined) return;
-    if (outcome === 'unknown' || outcome === 'timed_out') return this.#settle(id, { kind: 'unknown' });
+    if (outcome === 'unknown' || outcome === 'timed_out') return this.#respond(id, { kind: 'unknown' });
     const { index, term } = receipt;
     const ack = this.#promiseOf(pending.request, outcome);
     const durableOn = this.#membersAmong(this.#ports.durableOn(index, term));
     const { lineage, self: leader } = this.#ports;
-    this.#settle(id, { kind: 'acknowledged', index, term, leader, ack, durableOn, lineage: lineage() });
+    this.#respond(id, { kind: 'acknowledged', index, term, leader, ack, durableOn, lineage: lineage() });
   }
 
   /** Drops writes that are applied now. */
@@ -113,7 +113,7 @@ export class WriteDesk {
     this.#inFlight.clear();
   }
 
-  #proveConflict(request: WriteRequest, answer: Answer<WriteAnswer>): void {
+  #proveConflict(request: WriteRequest, answer: ResponseCallback<WriteAnswer>): void {
     this.#ports.readBarrier((isReady) => {
       const isConflict = isReady && this.#ports.appliedValue(request.document) !== request.expected;
       answer(
@@ -124,10 +124,10 @@ export class WriteDesk {
     });
   }
 
-  #promiseOf({ ack: { policy } }: WriteRequest, outcome: AckOutcome): AckPromise {
+  #promiseOf({ ack: { policy } }: WriteRequest, outcome: ProposalAckOutcome): AckPromise {
     if (outcome === 'degraded' || policy.kind === 'async') return { kind: 'async', disksMin: 1 };
     const membership = this.#ports.membership();
-    const size = membership === undefined ? 1 : electors(membership).length;
+    const size = membership === undefined ? 1 : votingMembersOf(membership).length;
     if (policy.kind === 'sync') return { kind: 'sync', disksMin: size };
     const disks = policy.followers === 'majority' ? Math.floor(size / 2) + 1 : policy.followers + 1;
     return { kind: 'semi-sync', disksMin: disks };
@@ -136,7 +136,7 @@ export class WriteDesk {
   #membersAmong(nodes: readonly string[]): readonly string[] {
     const membership = this.#ports.membership();
     if (membership === undefined) return nodes;
-    const counted = new Set<string>(electors(membership).map((member) => member.id));
+    const counted = new Set<string>(votingMembersOf(membership).map((member) => member.id));
     return nodes.filter((node) => counted.has(node));
   }
 
@@ -157,7 +157,7 @@ export class WriteDesk {
     }
   }
 
-  #settle(id: number, told: WriteAnswer): void {
+  #respond(id: number, told: WriteAnswer): void {
     this.#pending.get(id)?.answer(told);
     this.#pending.delete(id);
   }

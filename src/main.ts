@@ -1,10 +1,10 @@
 #!/usr/bin/env node
 /** The `tercet` command: finds the subcommand, and turns its errors into one line and an exit code. */
 
-import { unknown } from './cli/input/flags.ts';
+import { unknownNameError } from './cli/input/flags.ts';
 import { OptionsError } from './config/config.ts';
 import { TercetError } from './errors/errors.ts';
-import { version } from './runtime/version.ts';
+import { packageVersion } from './runtime/version.ts';
 import { DataDirectoryError } from './store/data-directory.ts';
 
 const help = `usage: tercet COMMAND [flags]
@@ -28,16 +28,16 @@ Tercet is a replicated JSON document database that speaks CouchDB's HTTP API.
 
 /** Each command loads its modules when it runs: most commands are short, and a whole node has most of the modules. */
 const commands = {
-  serve: async () => (await import('./cli/serve.ts')).serve,
-  dev: async () => (await import('./cli/dev.ts')).dev,
-  status: async () => (await import('./cli/status.ts')).status,
-  promote: async () => (await import('./cli/promote.ts')).promote,
-  switch: async () => (await import('./cli/switch.ts')).switchStrategy,
-  node: async () => (await import('./cli/node.ts')).node,
-  backup: async () => (await import('./cli/backup.ts')).backup,
-  restore: async () => (await import('./cli/restore.ts')).restore,
-  import: async () => (await import('./cli/import.ts')).importFile,
-  export: async () => (await import('./cli/export.ts')).exportFile,
+  serve: async () => (await import('./cli/serve.ts')).runServeCommand,
+  dev: async () => (await import('./cli/dev.ts')).runDevCommand,
+  status: async () => (await import('./cli/status.ts')).runStatusCommand,
+  promote: async () => (await import('./cli/promote.ts')).runPromoteLeaderCommand,
+  switch: async () => (await import('./cli/switch.ts')).runSwitchStrategyCommand,
+  node: async () => (await import('./cli/node.ts')).runClusterMembershipCommand,
+  backup: async () => (await import('./cli/backup.ts')).runBackupCommand,
+  restore: async () => (await import('./cli/restore.ts')).runRestoreCommand,
+  import: async () => (await import('./cli/import.ts')).runImportCommand,
+  export: async () => (await import('./cli/export.ts')).runExportCommand,
 } as const;
 
 async function run([command, ...rest]: readonly string[]): Promise<number | undefined> {
@@ -45,7 +45,7 @@ async function run([command, ...rest]: readonly string[]): Promise<number | unde
     return (await commands[command as keyof typeof commands]())(rest);
   switch (command) {
     case '--version':
-      process.stdout.write(`${version}\n`);
+      process.stdout.write(`${packageVersion}\n`);
       return 0;
     case undefined:
     case '--help':
@@ -54,12 +54,12 @@ async function run([command, ...rest]: readonly string[]): Promise<number | unde
       process.stdout.write(help);
       return 0;
     default:
-      throw unknown('command', `"${command}"`, [...Object.keys(commands), '--help', '--version']);
+      throw unknownNameError('command', `"${command}"`, [...Object.keys(commands), '--help', '--version']);
   }
 }
 
 /** A mistake of the operator is one sentence. A defect of the program shows where it happened. */
-function report(error: unknown): number {
+function reportError(error: unknown): number {
   const isDamage = error instanceof TercetError && error.code === 'damaged_data';
   const isMistake = error instanceof OptionsError || error instanceof DataDirectoryError || isDamage;
   process.stderr.write(`tercet: ${isMistake ? error.message : error instanceof Error ? error.stack : String(error)}\n`);
@@ -80,5 +80,5 @@ run(process.argv.slice(2)).then(
     // Without a code the command goes on; process.exit would cut off output that is still on its way to a pipe.
     if (code !== undefined) process.exitCode = code;
   },
-  (error: unknown) => process.exit(report(error)),
+  (error: unknown) => process.exit(reportError(error)),
 );

@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import { afterEach, beforeEach, expect, test, vi } from 'vitest';
 import { freePorts } from '../test/ports.ts';
 import { DataDirectoryError, OptionsError, openNode } from './node.ts';
-import { plainLine } from './runtime/pino-log.ts';
+import { formatLogLineForTerminal } from './runtime/pino-log.ts';
 
 let dataDirectory: string;
 beforeEach(() => {
@@ -47,7 +47,7 @@ test('a node that cannot open leaves nothing open behind it', async () => {
   await Promise.all([first.close(), second.close()]);
 });
 
-const patience = { timeout: 20_000, interval: 50 };
+const pollOptions = { timeout: 20_000, interval: 50 };
 
 test.each([
   [true, 'lease'],
@@ -57,11 +57,11 @@ test.each([
   const answered = (path: string, method = 'GET') => fetch(`${node.url}${path}`, { method });
   await vi.waitFor(async () => {
     expect((await answered('/ledger?strategy=single-leader', 'PUT')).status).not.toBe(503);
-  }, patience);
+  }, pollOptions);
   await vi.waitFor(async () => {
     const { headers } = await answered('/ledger/_all_docs');
     expect(headers.get('tercet-consistency')).toBe(`linearizable;by=${proof}`);
-  }, patience);
+  }, pollOptions);
   await node.close();
 });
 
@@ -85,7 +85,7 @@ test('who asks a node without a leader reads why its peers do not speak with it'
   await vi.waitFor(async () => {
     const reply = await fetch(`${nodes[0]?.url}/notes`, { method: 'PUT' });
     expect(await reply.json()).toEqual({ error: 'no_leader', reason: cause });
-  }, patience);
+  }, pollOptions);
   await Promise.all(nodes.map((node) => node.close()));
 });
 
@@ -105,7 +105,8 @@ test('a page from an origin that is named may call it', async () => {
 
 test('a line of the log reads as a sentence at a terminal', () => {
   const time = new Date('2026-01-02T03:04:05').getTime();
-  const line = (fields: object) => plainLine(JSON.stringify({ level: 40, time, node: 'n1', msg: 'slow', ...fields }));
+  const line = (fields: object) =>
+    formatLogLineForTerminal(JSON.stringify({ level: 40, time, node: 'n1', msg: 'slow', ...fields }));
   expect(line({})).toBe('03:04:05 n1 warn: slow\n');
   expect(line({ database: 'notes', ms: 7 })).toBe('03:04:05 n1 warn: slow (database: notes, ms: 7)\n');
   expect(line({ err: { stack: 'Error: x\n  at y' } })).toBe('03:04:05 n1 warn: slow\n  Error: x\n  at y\n');

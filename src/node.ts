@@ -12,60 +12,70 @@
  */
 
 import { join } from 'node:path';
-import { WrittenSettings } from './access/written-settings.ts';
+import { DynamicSettings } from './access/written-settings.ts';
 import { Cluster } from './cluster/cluster.ts';
-import { NodeCopyProgress } from './cluster/copy-progress.ts';
-import { NodeDepartures } from './cluster/departures.ts';
-import { openCluster } from './cluster/open-cluster.ts';
-import { Switches } from './cluster/switching/switches.ts';
-import { Filling } from './cluster/wholeness/filling.ts';
-import { guardWrites } from './cluster/wholeness/guarded-writes.ts';
-import { openStage } from './cluster/wholeness/stage.ts';
-import { Pages } from './collaborate/pages.ts';
+import { PeerCopyProgressTracker } from './cluster/copy-progress.ts';
+import { NodeRemovalDriver } from './cluster/departures.ts';
+import { openClusterLog } from './cluster/open-cluster.ts';
+import { StrategySwitchManager } from './cluster/switching/switches.ts';
+import { NodeBootstrapper } from './cluster/wholeness/filling.ts';
+import { addReadinessGuardsToWrites } from './cluster/wholeness/guarded-writes.ts';
+import { openReadinessStageTracker } from './cluster/wholeness/stage.ts';
+import { LiveDocumentRegistry } from './collaborate/pages.ts';
 import type { OpenOptions } from './config/config.ts';
-import { type NodeSettings, resolveOptions } from './config/config.ts';
-import { DocumentRepair } from './database/repair/document-repair.ts';
-import { NodeFunctions } from './functions/node-functions.ts';
-import { isWildcard, listen } from './http/listening.ts';
-import { InProcessClients, type InProcessFetch } from './http/server/in-process.ts';
-import { definitionsInUse } from './http/views/design-views.ts';
-import { NodeIndexes } from './indexes/indexes.ts';
-import { openReplicas } from './leaderless/open-replicas.ts';
-import { OwnersUpkeep } from './leaderless/owners/owners-upkeep.ts';
-import { Replicas } from './leaderless/replicas.ts';
-import { NodeGroups } from './log/group/node-groups.ts';
-import { diskOf, nodeIdOf } from './log/group/node-id.ts';
+import { type NodeSettings, resolveNodeOptions } from './config/config.ts';
+import { DocumentRepairTask } from './database/repair/document-repair.ts';
+import { DesignFunctionDispatcher } from './functions/node-functions.ts';
+import { isWildcardHost, listenOnHttpPort } from './http/listening.ts';
+import { type InProcessFetch, InProcessHttpClient } from './http/server/in-process.ts';
+import { listIndexDefinitionsInUse } from './http/views/design-views.ts';
+import { IndexManager } from './indexes/indexes.ts';
+import { openLeaderlessStrategy } from './leaderless/open-replicas.ts';
+import { ReplicaOwnerReconciler } from './leaderless/owners/owners-upkeep.ts';
+import { LeaderlessStrategy } from './leaderless/replicas.ts';
+import { RaftGroupRouter } from './log/group/node-groups.ts';
+import { buildNodeId, diskIdOf } from './log/group/node-id.ts';
 import { ReplicatedLog } from './log/replicated-log.ts';
-import { MovingIn } from './multi-leader/regions/moving-in.ts';
-import { Region } from './multi-leader/regions/region.ts';
-import { PeersOfClients } from './multi-leader/roaming-clients.ts';
-import { MultiLeader } from './multi-leader/stream/multi-leader.ts';
-import { WriteGate } from './replication/removal.ts';
-import { ledDatabases } from './replicator/ends.ts';
-import { createReplications } from './replicator/replications.ts';
-import { StoredReplications } from './replicator/stored-replications.ts';
-import { Certificates } from './runtime/certificates.ts';
-import { digest128 } from './runtime/digest.ts';
-import { Parts } from './runtime/parts.ts';
-import { checkNodeVersion } from './runtime/version.ts';
-import type { Strategies } from './services/strategy.ts';
-import { NodeSessions } from './sessions/sessions.ts';
-import type { Sharing } from './sharing/sharing.ts';
-import { SingleLeader } from './single-leader/single-leader.ts';
-import { diskRoom } from './store/disk-room.ts';
-import { NodeTraces } from './traces/traces.ts';
-import { createNodeAccess, createProviderTokens, createUserDatabases, requireWriter } from './wiring/access.ts';
-import { clusterRules, editReplicator } from './wiring/cluster.ts';
-import { createDatabases, followPlace, identify, loadDatabases } from './wiring/disk.ts';
+import { ReplacedReplicaMerger } from './multi-leader/regions/moving-in.ts';
+import { RegionManager } from './multi-leader/regions/region.ts';
+import { RoamingClientSync } from './multi-leader/roaming-clients.ts';
+import { MultiLeaderStrategy } from './multi-leader/stream/multi-leader.ts';
+import { LeavingNodeWriteGate } from './replication/removal.ts';
+import { createLeaderRoutedDatabases } from './replicator/ends.ts';
+import { createNodeReplicator } from './replicator/replications.ts';
+import { ReplicatorDatabaseMigration } from './replicator/stored-replications.ts';
+import { TlsCertificates } from './runtime/certificates.ts';
+import { sha256Digest128 } from './runtime/digest.ts';
+import { NodeLifecycle } from './runtime/parts.ts';
+import { checkNodeJsVersion } from './runtime/version.ts';
+import type { ReplicationStrategies } from './services/strategy.ts';
+import { SessionConsistencyManager } from './sessions/sessions.ts';
+import type { DatabaseSharing } from './sharing/sharing.ts';
+import { SingleLeaderStrategy } from './single-leader/single-leader.ts';
+import { readDiskSpace } from './store/disk-room.ts';
+import { WriteTracer } from './traces/traces.ts';
+import {
+  authorizeForwardedWrite,
+  createJwtVerifier,
+  createNodeAccessControl,
+  createPerUserDatabases,
+} from './wiring/access.ts';
+import { buildClusterOptions, createReplicatorDocumentWriter } from './wiring/cluster.ts';
+import {
+  createLocalDatabases,
+  establishNodeIdentity,
+  openStoredDatabases,
+  recordDataDirectoryLocation,
+} from './wiring/disk.ts';
 import type { Databases } from './wiring/embedded.ts';
-import { embeddedDatabases } from './wiring/embedded-guards.ts';
-import { createNodeApp } from './wiring/http.ts';
-import { linkToPeers } from './wiring/links.ts';
-import { type Machine, machineOf, portOn } from './wiring/machine.ts';
-import { openNetwork, tellOfOpenPeers } from './wiring/network.ts';
-import { createSharing } from './wiring/sharing.ts';
-import { addSwitchCopying } from './wiring/switch-copying.ts';
-import { openGuards } from './wiring/wholeness.ts';
+import { createEmbeddedDatabasesApi } from './wiring/embedded-guards.ts';
+import { createNodeHttpApp } from './wiring/http.ts';
+import { createMultiLeaderLinks } from './wiring/links.ts';
+import { createHttpPortListener, type HostMachine, hostMachineOf } from './wiring/machine.ts';
+import { openPeerNetwork, warnOfUnencryptedPeers } from './wiring/network.ts';
+import { createDatabaseSharing } from './wiring/sharing.ts';
+import { addStrategySwitchCopier } from './wiring/switch-copying.ts';
+import { openReadinessGuards } from './wiring/wholeness.ts';
 
 // biome-ignore lint/performance/noBarrelFile: this is the entry of the package, which must name what callers need.
 export {
@@ -83,7 +93,7 @@ export interface TercetNode {
   readonly name: string;
   /**
    * Where the node listens, without a slash at the end. If the options ask for port 0, this has the port that the system chose.
-   * With `listen: false` it is `http://localhost`, which only {@link fetch} understands.
+   * With `listenOnHttpPort: false` it is `http://localhost`, which only {@link fetch} understands.
    */
   readonly url: string;
   /**
@@ -111,37 +121,37 @@ export interface TercetNode {
  * @throws DataDirectoryError when the directory is in use, unreadable, damaged or of a newer version
  */
 export async function openNode(options: OpenOptions): Promise<TercetNode> {
-  checkNodeVersion(process.versions.node);
-  const settings = resolveOptions(options);
-  const parts = new Parts();
+  checkNodeJsVersion(process.versions.node);
+  const settings = resolveNodeOptions(options);
+  const parts = new NodeLifecycle();
   try {
-    return await assemble(settings, machineOf(options), parts);
+    return await assemble(settings, hostMachineOf(options), parts);
   } catch (error) {
     await parts.close();
     throw error;
   }
 }
 
-async function assemble(settings: NodeSettings, machine: Machine, parts: Parts): Promise<TercetNode> {
+async function assemble(settings: NodeSettings, machine: HostMachine, parts: NodeLifecycle): Promise<TercetNode> {
   const { dataDirectory, followerWrites, isInMemory, name, topology } = settings;
   const { clock, random } = machine;
   const log = machine.openLog(settings);
   const onDefect = (error: unknown) => log.error({ err: error }, 'a defect in replication');
-  const ports = { self: name, log, onDefect, clock, random, digest: digest128 };
+  const ports = { self: name, log, onDefect, clock, random, digest: sha256Digest128 };
 
   // The disk and the network.
-  const certificates = parts.add(await Certificates.open(settings.tls, ports));
+  const certificates = parts.add(await TlsCertificates.open(settings.tls, ports));
   const trust = () => ({ ...certificates.trust(), ...(machine.network && { agent: machine.network.agent }) });
-  const tokens = createProviderTokens(settings, ports, certificates.trust);
+  const tokens = createJwtVerifier(settings, ports, certificates.trust);
   if (tokens !== undefined) parts.add(tokens);
   const store = parts.add(await machine.openStore(settings, log));
-  const identity = await identify(settings, { ...ports, store }, trust);
-  const network = await openNetwork(settings, identity, trust, ports);
+  const identity = await establishNodeIdentity(settings, { ...ports, store }, trust);
+  const network = await openPeerNetwork(settings, identity, trust, ports);
   const { addresses, inbox, transport } = network;
   parts.add(inbox);
-  const functions = parts.add(new NodeFunctions());
-  const databases = parts.add(createDatabases({ ...ports, store }, functions));
-  const stage = await openStage(store, { hasPeers: addresses.peers().length > 0 });
+  const functions = parts.add(new DesignFunctionDispatcher());
+  const databases = parts.add(createLocalDatabases({ ...ports, store }, functions));
+  const stage = await openReadinessStageTracker(store, { hasPeers: addresses.peers().length > 0 });
   const { clusterUuid } = identity;
   const base = { ...ports, ...network, store, stage, functions, databases, clusterUuid };
   const peers = () => addresses.peers();
@@ -149,90 +159,98 @@ async function assemble(settings: NodeSettings, machine: Machine, parts: Parts):
   const isInTouch = (peer: string) => transport.linkState(peer).kind === 'up';
 
   // The three ways of a write: the cluster's log, the region's log, a quorum.
-  const traces: NodeTraces = parts.add(new NodeTraces({ ...base, members: () => members() }));
-  const groups = new NodeGroups(transport, inbox);
-  const ofLogs = { ...base, followerWrites, requireWriter, groups, watchPersist: traces.watchPersist };
-  const ofCluster = { ...ofLogs, ...clusterRules(settings, base), diskUuid: store.identity };
-  const clusterLog = parts.add(new ReplicatedLog('cluster', ofLogs));
-  const cluster = new Cluster(clusterLog, ofCluster);
+  const traces: WriteTracer = parts.add(new WriteTracer({ ...base, members: () => members() }));
+  const groups = new RaftGroupRouter(transport, inbox);
+  const logContext = {
+    ...base,
+    followerWrites,
+    requireWriter: authorizeForwardedWrite,
+    groups,
+    watchPersist: traces.watchPersist,
+  };
+  const clusterContext = { ...logContext, ...buildClusterOptions(settings, base), diskUuid: store.identity };
+  const clusterLog = parts.add(new ReplicatedLog('cluster', logContext));
+  const cluster = new Cluster(clusterLog, clusterContext);
   const members = () => cluster.status().members;
   const changeSettings = cluster.changeSettings.bind(cluster);
   const removal = () => cluster.removal();
-  const singleLeader = new SingleLeader({ ...base, cluster, replicated: clusterLog });
+  const singleLeader = new SingleLeaderStrategy({ ...base, cluster, replicated: clusterLog });
   const region = parts.add(
-    new Region({ ...ofLogs, name: settings.region, topology, members, changeSettings, removal }),
+    new RegionManager({ ...logContext, name: settings.region, topology, members, changeSettings, removal }),
   );
-  const leaderless = new Replicas({
+  const leaderless = new LeaderlessStrategy({
     ...ports,
     changeSettings,
-    disk: diskOf(nodeIdOf(name, store.identity)),
+    disk: diskIdOf(buildNodeId(name, store.identity)),
     renewedDisk: () => cluster.renewedDisk(),
     nodes: () => [name, ...peerNames()],
     members: () => addresses.replicaNodes(),
   });
 
   // The stored databases, and then the logs, which apply their entries to them.
-  const guards = await openGuards({ ...base, cluster, region, leaderless, peers: peerNames });
-  const { drops, keepsDropped, moving, wholeness } = guards;
-  const gate = new WriteGate(() => clock.monotonic());
-  await loadDatabases(databases, {
+  const guards = await openReadinessGuards({ ...base, cluster, region, leaderless, peers: peerNames });
+  const { drops, keepsDropped, moving, readiness } = guards;
+  const gate = new LeavingNodeWriteGate(() => clock.monotonic());
+  await openStoredDatabases(databases, {
     'single-leader': singleLeader.routeWrites,
-    'multi-leader': guardWrites(
+    'multi-leader': addReadinessGuardsToWrites(
       { ...guards, leaving: { gate, region } },
       (...opened) => region.routeWrites(...opened) ?? cluster.routeWrites(...opened),
     ),
-    leaderless: guardWrites(guards, leaderless.routeWrites),
+    leaderless: addReadinessGuardsToWrites(guards, leaderless.routeWrites),
   });
   const content = { openRecovery: singleLeader.openRecovery, region: () => region.id(), keepsDropped };
-  await region.open(parts.add(await openCluster(cluster, clusterLog, { ...ofCluster, ...content })));
+  await region.open(parts.add(await openClusterLog(cluster, clusterLog, { ...clusterContext, ...content })));
 
   // Copying and repair between replicas.
   let ownUrl: string | undefined;
-  const led = ledDatabases({
+  const led = createLeaderRoutedDatabases({
     databases,
-    create: (...wished) => cluster.createDatabase(...wished),
+    create: (...creation) => cluster.createDatabase(...creation),
     // A node without peers leads all its databases.
     ownUrl: () => (peers().length > 0 ? ownUrl : undefined),
   });
-  const onRefused = (passedOver: object) => log.warn(passedOver, 'a replication passes over a document');
-  const ofLasting = { ...base, cluster, isInTouch, edit: editReplicator(databases) };
-  const replications = parts.add(createReplications({ ...ofLasting, led, wholeness, onRefused }));
-  const links = linkToPeers({ ...base, region, replications, onRefused });
-  const ofCopies = { ...base, members, region: () => region.ofNode() };
-  const copyProgress = new NodeCopyProgress({
-    ...ofCopies,
+  const onRefused = (skipped: object) => log.warn(skipped, 'a replication passes over a document');
+  const replicatorContext = { ...base, cluster, isInTouch, edit: createReplicatorDocumentWriter(databases) };
+  const replications = parts.add(createNodeReplicator({ ...replicatorContext, led, readiness, onRefused }));
+  const links = createMultiLeaderLinks({ ...base, region, replications, onRefused });
+  const copyContext = { ...base, members, region: () => region.ofNode() };
+  const copyProgress = new PeerCopyProgressTracker({
+    ...copyContext,
     applied: () => cluster.status().applied,
     copiedFrom: links.copiedFrom,
     wantLink: (peer) => region.wantLink(peer),
-    lookAgain: links.lookAgain,
+    recheckSkipped: links.recheckSkipped,
   });
   const ownersWanted = () => owners.wanted();
   const storeLiveTexts = (): Promise<readonly string[]> => collaboration.storeAndDismiss();
-  const departures = new NodeDepartures({
-    ...ofCopies,
+  const departures = new NodeRemovalDriver({
+    ...copyContext,
     copyProgress,
     gate,
     leaderless,
     ownersWanted,
     storeLiveTexts,
   });
-  parts.add(new Filling({ ...base, cluster, region, copyProgress, members, peers: peerNames }));
+  parts.add(new NodeBootstrapper({ ...base, cluster, region, copyProgress, members, peers: peerNames }));
   const copyAll = async () => [...(await copyProgress.catchUp()), ...(await region.catchUp())];
-  const multiLeader = new MultiLeader({ ...base, copied: links.copied, peers: peerNames, copyAll });
-  const strategies: Strategies = { 'single-leader': singleLeader, 'multi-leader': multiLeader, leaderless };
-  const roamingClients = new PeersOfClients({ ...base, strategies, peers });
+  const multiLeader = new MultiLeaderStrategy({ ...base, copied: links.copied, peers: peerNames, copyAll });
+  const strategies: ReplicationStrategies = { 'single-leader': singleLeader, 'multi-leader': multiLeader, leaderless };
+  const roamingClients = new RoamingClientSync({ ...base, strategies, peers });
   parts.add(
-    await openReplicas(leaderless, {
+    await openLeaderlessStrategy(leaderless, {
       ...base,
       cluster,
       peers: peerNames,
-      isReplaying: () => stage.now === 'replaying',
-      onCaughtUp: (...told) => void roamingClients.tellCaughtUp(...told).catch(onDefect),
+      isReplaying: () => stage.current === 'replaying',
+      onCaughtUp: (...notice) => void roamingClients.notifyCaughtUp(...notice).catch(onDefect),
     }),
   );
-  const owners = parts.add(new OwnersUpkeep({ ...base, cluster, leaderless, isHeard: () => copyProgress.isHeard() }));
+  const owners = parts.add(
+    new ReplicaOwnerReconciler({ ...base, cluster, leaderless, isHeard: () => copyProgress.haveAllMembersApplied() }),
+  );
   parts.add(
-    new DocumentRepair({
+    new DocumentRepairTask({
       ...base,
       // The replicas of a region are equal, so a damaged one comes whole from another node.
       copiesFor: ({ region, strategy }) => (region === undefined ? strategies[strategy].copies : undefined),
@@ -245,15 +263,15 @@ async function assemble(settings: NodeSettings, machine: Machine, parts: Parts):
 
   // Services for clients.
   const users = () => (databases.has('_users') ? databases.get('_users') : undefined);
-  const written = new WrittenSettings({ ...base, users });
-  const sharing: Sharing = createSharing(settings, {
+  const written = new DynamicSettings({ ...base, users });
+  const sharing: DatabaseSharing = createDatabaseSharing(settings, {
     ...base,
     cluster,
     isOfUser: (database) => userDatabases.ownerOf(database) !== undefined,
     isAdmin: (user) => access.admins?.hashes().has(user) === true,
   });
-  const userDatabases = createUserDatabases(settings, { ...base, cluster, sharing, written });
-  const access = await createNodeAccess(settings, {
+  const userDatabases = createPerUserDatabases(settings, { ...base, cluster, sharing, written });
+  const access = await createNodeAccessControl(settings, {
     ...base,
     cluster,
     identity,
@@ -263,10 +281,10 @@ async function assemble(settings: NodeSettings, machine: Machine, parts: Parts):
     written,
   });
   const indexes = parts.add(
-    new NodeIndexes({
+    new IndexManager({
       ...base,
       directory: isInMemory ? undefined : join(dataDirectory, 'indexes'),
-      usedIn: definitionsInUse,
+      usedIn: listIndexDefinitionsInUse,
     }),
   );
   databases.limitSizes({
@@ -274,67 +292,71 @@ async function assemble(settings: NodeSettings, machine: Machine, parts: Parts):
     indexBytes: (database, options) => indexes.bytesOf(database, options),
   });
   databases.inherit((database) => sharing.inheritedBy(database));
-  const copying = addSwitchCopying(parts, { ...base, indexes });
-  const freeBytes = async () => (isInMemory ? undefined : (await diskRoom(dataDirectory))?.freeBytes);
-  const switches = parts.add(new Switches({ ...base, cluster, region, leaderless, wholeness, copying, freeBytes }));
-  const collaboration = new Pages({
+  const copying = addStrategySwitchCopier(parts, { ...base, indexes });
+  const freeBytes = async () => (isInMemory ? undefined : (await readDiskSpace(dataDirectory))?.freeBytes);
+  const switches = parts.add(
+    new StrategySwitchManager({ ...base, cluster, region, leaderless, readiness, copying, freeBytes }),
+  );
+  const collaboration = new LiveDocumentRegistry({
     ...base,
     node: name,
     documentBytesMax: settings.limits.documentBytesMax,
     memoryOfUserBytesMax: settings.limits.liveMemoryOfUserBytesMax,
     peers: peerNames,
     leader: (database) =>
-      (databases.replication(database).region === undefined ? cluster.status() : region.standing()).leader,
+      (databases.replication(database).region === undefined ? cluster.status() : region.regionStatus()).leader,
     isLeaving: () => departures.isLeaving() || cluster.removal() !== undefined,
     request: transport.request,
     onDefect: (error) => log.error({ err: error }, 'a defect in live editing'),
   });
-  const sessions = parts.add(new NodeSessions({ ...base, leaderless, peers: peerNames }));
-  const app = createNodeApp(
+  const sessions = parts.add(new SessionConsistencyManager({ ...base, leaderless, peers: peerNames }));
+  const app = createNodeHttpApp(
     settings,
     { ...base, certificates, written },
     {
       ...{ databases, access, functions, indexes, collaboration, replications, roamingClients, sessions },
-      ...{ cluster, region, leaderless, strategies, owners, wholeness, userDatabases, traces },
+      ...{ cluster, region, leaderless, strategies, owners, readiness, userDatabases, traces },
       ...{ departures, copyProgress, sharing, switches },
     },
   );
 
   // The port, and the parts that need it: the streams of peers arrive there, too.
-  const { fetch } = parts.add(new InProcessClients(app.server));
+  const { fetch } = parts.add(new InProcessHttpClient(app.server));
   let url = 'http://localhost';
-  const port = portOn(machine, app);
+  const port = createHttpPortListener(machine, app);
   const start = async () => {
     if (!settings.isListening) return;
-    url = await listen(port, settings);
-    if (!isInMemory) followPlace(settings, addresses, onDefect);
+    url = await listenOnHttpPort(port, settings);
+    if (!isInMemory) recordDataDirectoryLocation(settings, addresses, onDefect);
     // A certificate is for the name by which others know the node, which may differ from the address where it listens.
     ownUrl = settings.tls.cert === undefined ? url : (settings.advertise ?? url);
-    if (!isWildcard(settings.listen.host)) addresses.listensAt(url);
+    if (!isWildcardHost(settings.listen.host)) addresses.setListeningUrl(url);
   };
   parts.add({ start, close: port.close });
   parts.add(transport);
-  parts.add(userDatabases.upkeep);
-  parts.add(sharing.deletedAccounts);
+  parts.add(userDatabases.provisioner);
+  parts.add(sharing.deletedAccountCleanup);
   parts.add(links);
-  parts.add(new MovingIn({ ...base, scheduler: replications.scheduler, moving }));
-  parts.add(new StoredReplications({ ...ofLasting, peers }));
+  parts.add(new ReplacedReplicaMerger({ ...base, scheduler: replications.scheduler, moving }));
+  parts.add(new ReplicatorDatabaseMigration({ ...replicatorContext, peers }));
   parts.add(drops);
 
   // A node that closes first stores its open pages, while there is a leader. Then it hands over, and answers its last requests.
   parts.add({ close: () => app.leave(() => parts.handOver()) });
-  parts.add(wholeness);
+  parts.add(readiness);
   parts.add(collaboration);
 
   await parts.start();
-  tellOfOpenPeers(peers(), log);
+  warnOfUnencryptedPeers(peers(), log);
   if (settings.admins.size === 0) log.info({}, 'this node has no admin, so everybody may do everything');
   log.info({ url, data: dataDirectory, peers: peerNames() }, 'listening');
   return {
     name,
     url,
     fetch,
-    databases: embeddedDatabases(databases, wholeness, (err) => log.error({ err }, 'a listener of onUpdate threw')),
+    databases: createEmbeddedDatabasesApi(databases, readiness, (err) =>
+      log.error({ err }, 'a listener of onUpdate threw'),
+    ),
     close: () => parts.close(),
     renewCertificates: () => certificates.renew(),
   };

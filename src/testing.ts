@@ -2,11 +2,11 @@
 
 import { generateKeyPairSync, randomUUID, sign } from 'node:crypto';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { exportable } from './access/key-pair.ts';
+import { toExportableKeyPair } from './access/key-pair.ts';
 import { type NodeOptions, OptionsError, type ProviderOptions } from './config/config.ts';
-import type { PerUserOptions } from './config/per-user-settings.ts';
+import type { PerUserDatabaseOptions } from './config/per-user-settings.ts';
 import { openNode, type TercetNode } from './node.ts';
-import { choosePorts } from './runtime/free-ports.ts';
+import { findFreePorts } from './runtime/free-ports.ts';
 
 export interface TestClusterOptions
   extends Pick<
@@ -22,7 +22,7 @@ export interface TestClusterOptions
     | 'region'
     | 'sessionMinutes'
     | 'signUp'
-    | keyof PerUserOptions
+    | keyof PerUserDatabaseOptions
   > {
   /** The number of nodes, from 1 to 9. Default 3. */
   readonly nodes?: number;
@@ -44,10 +44,10 @@ export interface TestProvider {
   tokenFor(subject: string, roles?: readonly string[], claims?: Readonly<Record<string, unknown>>): string;
 }
 
-type Shown = Readonly<Record<string, unknown>>;
+type JsonResponse = Readonly<Record<string, unknown>>;
 
 const readyMsMax = 30_000;
-const lookMs = 10;
+const pollMs = 10;
 
 /**
  * Opens nodes that keep their data in memory and listen on free ports of 127.0.0.1. Resolves when all of them are ready.
@@ -59,7 +59,7 @@ const lookMs = 10;
 export async function openTestCluster({ nodes: count = 3, ...options }: TestClusterOptions = {}): Promise<TestCluster> {
   if (!Number.isInteger(count) || count < 1 || count > 9)
     throw new OptionsError(`A cluster for tests has 1 to 9 nodes, not ${count}.`);
-  const urls = (await choosePorts(0, count)).ports.map((port) => `http://127.0.0.1:${port}`);
+  const urls = (await findFreePorts(0, count)).ports.map((port) => `http://127.0.0.1:${port}`);
   const peers = Object.fromEntries(urls.map((url, at) => [`n${at + 1}`, url]));
   const common = {
     logLevel: 'error',
@@ -91,7 +91,7 @@ export async function openTestCluster({ nodes: count = 3, ...options }: TestClus
  * const anna = connect(cluster.urls, { token: () => tokenFor('anna', ['staff']) }); // her name is test:anna
  */
 export function testProvider(label = 'test'): TestProvider {
-  const { privateKey, publicKey } = exportable(generateKeyPairSync('ed25519'));
+  const { privateKey, publicKey } = toExportableKeyPair(generateKeyPairSync('ed25519'));
   const [issuer, audience] = [`urn:tercet:${label}`, 'tercet'];
   const keys = { keys: [publicKey.export({ format: 'jwk' })] };
   const encode = (part: object) => Buffer.from(JSON.stringify(part)).toString('base64url');
@@ -116,14 +116,14 @@ async function untilReady(nodes: readonly TercetNode[], { admins = {} }: TestClu
     node: TercetNode,
     path: string,
     init: RequestInit = {},
-    isDone = (_: Shown) => true,
+    isDone = (_: JsonResponse) => true,
   ): Promise<void> {
     for (;;) {
-      const answer = await node.fetch(path, { headers, ...init });
-      const text = await answer.text();
-      if (answer.ok && isDone(JSON.parse(text))) return;
+      const response = await node.fetch(path, { headers, ...init });
+      const text = await response.text();
+      if (response.ok && isDone(JSON.parse(text))) return;
       if (performance.now() > deadline) throw new Error(`${node.name} did not become ready: ${path} answers ${text}`);
-      await sleep(lookMs);
+      await sleep(pollMs);
     }
   }
   // A node drops a request for its vote until it has founded the group.

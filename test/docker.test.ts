@@ -8,8 +8,8 @@ import { tmpdir } from 'node:os';
 import { basename, dirname, join } from 'node:path';
 import { promisify } from 'node:util';
 import { expect, it, onTestFinished, vi } from 'vitest';
-import { readServeOptions } from '../src/cli/input/serve-options.ts';
-import { resolveOptions } from '../src/config/config.ts';
+import { readServeCommandOptions } from '../src/cli/input/serve-options.ts';
+import { resolveNodeOptions } from '../src/config/config.ts';
 import { openTestCluster } from '../src/testing.ts';
 import { root } from './end-to-end/build.ts';
 import { closedUrl, freePorts } from './ports.ts';
@@ -61,12 +61,12 @@ it('gives three nodes options that they take, each with its own volume and port'
   expect(services.map(({ name }) => name)).toEqual(['n1', 'n2', 'n3']);
   for (const [at, { name, text }] of services.entries()) {
     const [command, ...argv] = listIn(text, 'command');
-    const read = readServeOptions({ argv, environment, readFile: readFileSync });
+    const read = readServeCommandOptions({ argv, environment, readFile: readFileSync });
     expect([command, read]).toMatchObject([
       'serve',
       { options: { name, dataDirectory: last('VOLUME'), listen: `0.0.0.0:${last('EXPOSE')}` } },
     ]);
-    if (read.kind === 'options') expect(resolveOptions(read.options).peers).toHaveLength(2);
+    if (read.kind === 'options') expect(resolveNodeOptions(read.options).peers).toHaveLength(2);
     expect(environment.TERCET_PEERS).toContain(`${name}=http://${name}:${last('EXPOSE')}`);
     expect(listIn(text, 'volumes')).toEqual([`${name}:${last('VOLUME')}`]);
     expect(compose.split('\nvolumes:\n')[1]).toContain(`  ${name}:\n`);

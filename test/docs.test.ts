@@ -2,12 +2,12 @@ import { existsSync, readdirSync, readFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { describe, expect, it } from 'vitest';
-import { serveFlags } from '../src/cli/input/serve-options.ts';
+import { serveSettingFlags } from '../src/cli/input/serve-options.ts';
 import { adjustableLimits, limits } from '../src/config/config.ts';
 import { errorCodes, failure } from '../src/errors/errors.ts';
-import { ackNames } from '../src/http/input/ack-parameters.ts';
-import { leaderlessNames } from '../src/http/input/leaderless-parameters.ts';
-import { routes } from '../src/http/routes.ts';
+import { ackParameterNames } from '../src/http/input/ack-parameters.ts';
+import { leaderlessParameterNames } from '../src/http/input/leaderless-parameters.ts';
+import { httpRoutes } from '../src/http/routes.ts';
 
 const root = fileURLToPath(new URL('..', import.meta.url));
 const read = (path: string) => readFileSync(join(root, path), 'utf8');
@@ -96,7 +96,7 @@ describe('docs/reference/options.md', () => {
     expect(rows.get(name)?.[2] === 'yes').toBe(adjustableLimits.some((adjustable) => adjustable === name));
   });
 
-  it.each(Object.entries(serveFlags))('states the flag --%s and its variable', (name, flag) => {
+  it.each(Object.entries(serveSettingFlags))('states the flag --%s and its variable', (name, flag) => {
     const row = rows.get(`--${name} ${flag.value}`);
     expect(row?.[0]).toContain(`\`TERCET_${name.replaceAll('-', '_').toUpperCase()}\``);
   });
@@ -104,7 +104,7 @@ describe('docs/reference/options.md', () => {
   it('names no flag or limit that does not exist', () => {
     const known = [
       ...Object.keys(limits),
-      ...Object.entries(serveFlags).map(([name, { value }]) => `--${name} ${value}`),
+      ...Object.entries(serveSettingFlags).map(([name, { value }]) => `--${name} ${value}`),
     ];
     expect([...rows.keys()].filter((name) => !name.includes('/') && !known.includes(name))).toEqual([]);
   });
@@ -125,7 +125,7 @@ const pathsOfCouchdb: ReadonlySet<string> = new Set(
 );
 
 function ownEndpoints(): readonly string[] {
-  const { inDatabase, inDesign, server, unlessDatabase } = routes;
+  const { inDatabase, inDesign, server, unlessDatabase } = httpRoutes;
   const below = (start: string, table: ReadonlyMap<string, ReadonlyMap<string, unknown>>) =>
     [...table].flatMap(([name, methods]) =>
       pathsOfCouchdb.has(start + name) ? [] : [...methods.keys()].map((method) => `${method} ${start}${name}`),
@@ -148,7 +148,7 @@ describe('docs/reference/http-api.md', () => {
     expect(rows.get(code)?.[0]).toBe(String(failure(code).status));
   });
 
-  it.each([...ackNames, ...leaderlessNames])('names the setting %s', (name) => {
+  it.each([...ackParameterNames, ...leaderlessParameterNames])('names the setting %s', (name) => {
     expect(page).toContain(`\`${name}\``);
   });
 

@@ -1,14 +1,14 @@
 import { spawnSync } from 'node:child_process';
-import type { Address } from '../http-connection.ts';
+import type { HostAndPort } from '../http-connection.ts';
 import { startProcess, stopProcess } from '../processes.ts';
 import type { ClusterName } from '../rows.ts';
-import type { Protocol } from '../wires/wire.ts';
+import type { WireProtocol } from '../wires/wire.ts';
 
 export interface RunningCluster {
   /** Where clients connect, in turn. */
-  readonly addresses: readonly Address[];
+  readonly addresses: readonly HostAndPort[];
   /** The one that orders the writes. */
-  readonly leader: Address;
+  readonly leader: HostAndPort;
   /** The processes behind the addresses. */
   readonly pids: readonly number[];
   stop(): Promise<void>;
@@ -16,13 +16,13 @@ export interface RunningCluster {
 
 export interface ClusterSystem {
   readonly name: ClusterName;
-  readonly protocol: Protocol;
+  readonly protocol: WireProtocol;
   /** How it was run, for the report. */
   readonly description: string;
   start(directory: string): Promise<RunningCluster>;
 }
 
-export interface Program {
+export interface ProgramLaunchOptions {
   readonly command: string;
   readonly parameters: readonly string[];
   readonly directory: string;
@@ -36,7 +36,7 @@ const startSecondsMax = 30;
 
 /** Starts the programs, then waits until `isReady`; when that fails all of them are ended. */
 export async function startAll<Found>(
-  programs: readonly Program[],
+  programs: readonly ProgramLaunchOptions[],
   isReady: () => Promise<Found | undefined>,
 ): Promise<{
   readonly found: Found;
@@ -89,6 +89,6 @@ export function versionOf(command: string, parameters: readonly string[]): strin
   return stdout.split('\n')[0] ?? '';
 }
 
-export function local(port: number): Address {
+export function local(port: number): HostAndPort {
   return { host: '127.0.0.1', port };
 }

@@ -6,7 +6,7 @@ import { couchdbAdmin, couchdbEnvironment, installedCouchdb } from '../couchdb.t
 import { requestJson } from '../database-requests.ts';
 import { freePort } from '../processes.ts';
 import { groupDatabase } from '../wires/http.ts';
-import { type ClusterSystem, local, type Program, startAll } from './cluster.ts';
+import { type ClusterSystem, local, type ProgramLaunchOptions, startAll } from './cluster.ts';
 
 const names = ['c1', 'c2', 'c3'].map((name) => `${name}@127.0.0.1`);
 
@@ -19,13 +19,13 @@ export function couchdbCluster(): ClusterSystem {
     start: async (directory) => {
       // Erlang's nodes find each other through a name server. One that a node started would outlive the benchmark.
       const namePort = String(await freePort());
-      const nameServer: Program = {
+      const nameServer: ProgramLaunchOptions = {
         command: join(home, `erts-${erlang}/bin/epmd`),
         parameters: ['-address', '127.0.0.1', '-port', namePort],
         directory,
       };
       const shared = `-setcookie ${randomUUID()}\n-start_epmd false\n-kernel inet_dist_use_interface {127,0,0,1}\n`;
-      const [ports, nodes]: [number[], Program[]] = [[], []];
+      const [ports, nodes]: [number[], ProgramLaunchOptions[]] = [[], []];
       for (const name of names) {
         const port = await freePort();
         const own = await couchdbEnvironment(join(directory, name), port, `-name ${name}\n${shared}`);

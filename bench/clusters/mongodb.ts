@@ -1,9 +1,9 @@
 import { mkdir } from 'node:fs/promises';
 import { join } from 'node:path';
-import type { Address } from '../http-connection.ts';
+import type { HostAndPort } from '../http-connection.ts';
 import { freePort } from '../processes.ts';
 import { askMongoAdmin } from '../wires/mongodb.ts';
-import { type ClusterSystem, local, type Program, startAll, versionOf } from './cluster.ts';
+import { type ClusterSystem, local, type ProgramLaunchOptions, startAll, versionOf } from './cluster.ts';
 
 const setName = 'bench';
 
@@ -14,8 +14,8 @@ export function mongoReplicaSet(): ClusterSystem {
     protocol: 'mongodb',
     description: `MongoDB ${version}, a replica set of three, w: majority and j: true, on raw sockets`,
     start: async (directory) => {
-      const addresses: Address[] = [];
-      const programs: Program[] = [];
+      const addresses: HostAndPort[] = [];
+      const programs: ProgramLaunchOptions[] = [];
       for (const name of ['m1', 'm2', 'm3']) {
         const [port, data] = [await freePort(), join(directory, name)];
         await mkdir(data);
@@ -35,7 +35,7 @@ export function mongoReplicaSet(): ClusterSystem {
 }
 
 /** Takes one step; gives the primary once the two others follow it. */
-async function prepare(addresses: readonly Address[]): Promise<Address | undefined> {
+async function prepare(addresses: readonly HostAndPort[]): Promise<HostAndPort | undefined> {
   const states = await Promise.all(addresses.map((address) => askMongoAdmin(address, { hello: 1 })));
   const leader = addresses.find((_, at) => states[at]!.isWritablePrimary);
   const followers = states.filter((state) => state.secondary).length;

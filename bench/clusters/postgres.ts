@@ -6,7 +6,7 @@ import { chmod, chown, mkdir } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import { freePort } from '../processes.ts';
 import { benchUser, openPostgresWire, preparePostgres } from '../wires/postgres.ts';
-import { type ClusterSystem, local, type Program, startAll, versionOf } from './cluster.ts';
+import { type ClusterSystem, local, type ProgramLaunchOptions, startAll, versionOf } from './cluster.ts';
 
 const debianPrograms = '/usr/lib/postgresql/15/bin';
 
@@ -25,7 +25,7 @@ export function postgresPair(): ClusterSystem {
       const leader = { port: await freePort(), data: join(directory, 'leader') };
       const standby = { port: await freePort(), data: join(directory, 'standby') };
       run(join(home, 'initdb'), ['-A', 'trust', '-U', benchUser, '-D', leader.data], owner);
-      const program = ({ port, data }: typeof leader, extra: readonly string[]): Program => ({
+      const program = ({ port, data }: typeof leader, extra: readonly string[]): ProgramLaunchOptions => ({
         command: join(home, 'postgres'),
         parameters: ['-D', data, ...settings({ port: String(port), ...common }), ...extra],
         directory,

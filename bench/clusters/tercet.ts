@@ -4,12 +4,12 @@ import { fileURLToPath } from 'node:url';
 import { requestJson } from '../database-requests.ts';
 import { freePort } from '../processes.ts';
 import { groupDatabase } from '../wires/http.ts';
-import { type ClusterSystem, local, type Program, startAll } from './cluster.ts';
+import { type ClusterSystem, local, type ProgramLaunchOptions, startAll } from './cluster.ts';
 
 const main = fileURLToPath(new URL('../../dist/src/main.js', import.meta.url));
 const clusterUuid = '7e57'.repeat(8);
 
-export interface Member {
+export interface BenchClusterMember {
   readonly name: string;
   readonly region?: string;
   readonly port: number;
@@ -53,8 +53,8 @@ export function tercetCluster(profileDirectory: string | undefined, strategy: St
   };
 }
 
-export async function newMembers(count: number): Promise<readonly Member[]> {
-  const members: Member[] = [];
+export async function newMembers(count: number): Promise<readonly BenchClusterMember[]> {
+  const members: BenchClusterMember[] = [];
   for (const name of Array.from({ length: count }, (_, index) => `n${index + 1}`)) {
     const port = await freePort();
     members.push({ name, port, url: `http://127.0.0.1:${port}` });
@@ -64,23 +64,27 @@ export async function newMembers(count: number): Promise<readonly Member[]> {
 
 /** @throws Error when there is no build to run */
 export function programOf(
-  member: Member,
-  members: readonly Member[],
+  member: BenchClusterMember,
+  members: readonly BenchClusterMember[],
   directory: string,
   profileDirectory?: string,
-): Program {
+): ProgramLaunchOptions {
   if (!existsSync(main)) throw new Error(`${main} is missing; run npm run build`);
   const flags = serveFlags(member, members, directory);
   const parameters = [...profiling(profileDirectory, member), main, ...flags];
   return { command: process.execPath, parameters, directory };
 }
 
-function profiling(directory: string | undefined, { name }: Member): readonly string[] {
+function profiling(directory: string | undefined, { name }: BenchClusterMember): readonly string[] {
   if (directory === undefined) return [];
   return ['--cpu-prof', '--cpu-prof-dir', resolve(directory), '--cpu-prof-name', `${name}.cpuprofile`];
 }
 
-function serveFlags({ name, port, region }: Member, members: readonly Member[], directory: string): string[] {
+function serveFlags(
+  { name, port, region }: BenchClusterMember,
+  members: readonly BenchClusterMember[],
+  directory: string,
+): string[] {
   const peers = members.map((member) => `${member.name}=${member.url}`).join(',');
   const listen = ['--listen', `127.0.0.1:${port}`, '--data', join(directory, name)];
   const place = region === undefined ? [] : ['--region', region];
@@ -88,7 +92,7 @@ function serveFlags({ name, port, region }: Member, members: readonly Member[], 
 }
 
 /** The leader of the region, once all nodes are voters of it. */
-export async function regionLeader(members: readonly Member[]): Promise<Member | undefined> {
+export async function regionLeader(members: readonly BenchClusterMember[]): Promise<BenchClusterMember | undefined> {
   const { region } = (await requestJson(`${members.at(-1)?.url}/_cluster`)) as {
     region: { leader: string | null; nodes: readonly { kind: string }[] } | null;
   };
@@ -97,7 +101,10 @@ export async function regionLeader(members: readonly Member[]): Promise<Member |
 }
 
 /** The leader, once there is one and all nodes have the database. */
-export async function prepare(members: readonly Member[], query: string): Promise<Member | undefined> {
+export async function prepare(
+  members: readonly BenchClusterMember[],
+  query: string,
+): Promise<BenchClusterMember | undefined> {
   const [first] = members;
   const { leader } = (await requestJson(`${first?.url}/_cluster`)) as { leader: string | null };
   if (leader === null) return undefined;

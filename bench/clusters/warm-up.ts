@@ -1,4 +1,4 @@
-import type { PartContext } from '../parts/part.ts';
+import type { BenchPartContext } from '../parts/part.ts';
 import { loadCluster } from '../processes.ts';
 import type { ClusterSystem, RunningCluster } from './cluster.ts';
 
@@ -11,7 +11,7 @@ const windowSeconds = 5;
  * whether it was enough.
  */
 export async function warmUp(
-  { progress, settings }: Pick<PartContext, 'progress' | 'settings'>,
+  { progress, settings }: Pick<BenchPartContext, 'progress' | 'settings'>,
   part: string,
   { name, protocol }: ClusterSystem,
   { addresses }: RunningCluster,

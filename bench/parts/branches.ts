@@ -3,9 +3,9 @@
 import { createHash } from 'node:crypto';
 import { database, requestJson } from '../database-requests.ts';
 import { load } from '../processes.ts';
-import type { Sample } from '../rows.ts';
-import type { RunningNode, System } from '../systems.ts';
-import { inRounds, type Part, type PartContext } from './part.ts';
+import type { BenchSample } from '../rows.ts';
+import type { MeasuredSystem, RunningNode } from '../systems.ts';
+import { type BenchPart, type BenchPartContext, inRounds } from './part.ts';
 
 const branchesPerRequest = 500;
 const id = 'contended';
@@ -27,7 +27,11 @@ async function joinBranches(node: RunningNode, branches: number): Promise<number
   return (performance.now() - startedAt) / 1000;
 }
 
-async function measure({ settings }: PartContext, node: RunningNode, system: System): Promise<Sample[]> {
+async function measure(
+  { settings }: BenchPartContext,
+  node: RunningNode,
+  system: MeasuredSystem,
+): Promise<BenchSample[]> {
   const seconds = await joinBranches(node, settings.branches);
   const winner = (await requestJson(`${node.url}/${database}/${id}`)) as { _rev: string };
   const job = {
@@ -50,7 +54,7 @@ async function measure({ settings }: PartContext, node: RunningNode, system: Sys
   ];
 }
 
-export const branches: Part = {
+export const branches: BenchPart = {
   name: 'branches',
   rows: ['branches-load', 'branches-update', 'branches-read'],
   // pouchdb-server takes minutes for each update of such a document, so it is not waited for.

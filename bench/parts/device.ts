@@ -7,9 +7,9 @@ import { pageBundle } from '../../test/client/page-bundle.ts';
 import { launchProfile } from '../../test/end-to-end/chromium.ts';
 import { createDatabase, database, loadDocuments, requestJson } from '../database-requests.ts';
 import { deviceRows } from '../device-rows.ts';
-import { median, type Sample } from '../rows.ts';
+import { type BenchSample, median } from '../rows.ts';
 import type { RunningNode } from '../systems.ts';
-import { inDirectory, type Part, type PartContext, whileRunning } from './part.ts';
+import { type BenchPart, type BenchPartContext, inDirectory, whileRunning } from './part.ts';
 
 type DeviceRow = keyof typeof deviceRows;
 
@@ -59,12 +59,12 @@ async function measureIdle(page: Page) {
   return { 'device-idle': (100 * ((await busyMs()) - before)) / idleMs, 'device-idle-requests': requests };
 }
 
-async function measureRounds(context: PartContext, node: RunningNode): Promise<Sample[]> {
+async function measureRounds(context: BenchPartContext, node: RunningNode): Promise<BenchSample[]> {
   const { rounds, syncDocuments } = context.settings;
   await createDatabase(node);
   await loadDocuments(node, 'd', syncDocuments);
   context.describe('PouchDB 9 in Chromium: IndexedDB, batches of 500, one round');
-  const samples: Sample[] = [];
+  const samples: BenchSample[] = [];
   // PouchDB takes half a minute, so it has one round, between those of Tercet.
   for (const system of Array<'tercet' | 'pouchdb'>(rounds).fill('tercet').toSpliced(1, 0, 'pouchdb')) {
     context.progress(`replica in Chromium: ${system}`);
@@ -77,7 +77,7 @@ async function measureRounds(context: PartContext, node: RunningNode): Promise<S
   return samples;
 }
 
-export const device: Part = {
+export const device: BenchPart = {
   name: 'device',
   rows,
   async run(context) {

@@ -6,12 +6,12 @@
 import { rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { local, startAll, until } from '../clusters/cluster.ts';
-import { type Member, newMembers, prepare, programOf } from '../clusters/tercet.ts';
+import { type BenchClusterMember, newMembers, prepare, programOf } from '../clusters/tercet.ts';
 import { countDocuments, requestJson } from '../database-requests.ts';
 import { load, wholeCpuMicroseconds } from '../processes.ts';
-import type { RowId, Sample } from '../rows.ts';
+import type { BenchSample, RowId } from '../rows.ts';
 import { groupDatabase } from '../wires/http.ts';
-import { inDirectory, type Part, type PartContext } from './part.ts';
+import { type BenchPart, type BenchPartContext, inDirectory } from './part.ts';
 
 const documentsPerRequest = 500;
 const fillSecondsMax = 900;
@@ -22,7 +22,7 @@ function cpuOf(nodes: Iterable<Node>): number {
   return [...nodes].reduce((sum, { pids }) => sum + (wholeCpuMicroseconds(pids[0]!) ?? Number.NaN), 0);
 }
 
-function untilHas({ name, url }: Member, documents: number): Promise<unknown> {
+function untilHas({ name, url }: BenchClusterMember, documents: number): Promise<unknown> {
   const probe = async () =>
     (await countDocuments(`${url}/${groupDatabase}?consistency=eventual`)) === documents
       ? requestJson(`${url}/readyz`)
@@ -30,10 +30,10 @@ function untilHas({ name, url }: Member, documents: number): Promise<unknown> {
   return until(`${name} has ${documents} documents`, probe, fillSecondsMax);
 }
 
-async function measure({ progress, settings }: PartContext, directory: string): Promise<Sample[]> {
+async function measure({ progress, settings }: BenchPartContext, directory: string): Promise<BenchSample[]> {
   const members = await newMembers(3);
-  const nodes = new Map<Member, Node>();
-  const start = async (member: Member) => {
+  const nodes = new Map<BenchClusterMember, Node>();
+  const start = async (member: BenchClusterMember) => {
     const program = programOf(member, members, directory, settings.profileDirectory);
     nodes.set(member, await startAll([program], async () => true));
   };
@@ -82,7 +82,7 @@ async function measure({ progress, settings }: PartContext, directory: string): 
   }
 }
 
-export const growth: Part = {
+export const growth: BenchPart = {
   name: 'growth',
   rows: ['growth-rate', 'growth-first', 'growth-last', 'growth-fill', 'growth-fill-cpu'],
   run: async (context) => {

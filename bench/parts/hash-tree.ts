@@ -5,14 +5,14 @@
 
 import { fileURLToPath } from 'node:url';
 import type { ReplicatedRevision } from '../../src/database/model.ts';
-import { digestOf, type Revision } from '../../src/document/graph/revision.ts';
-import { digest128 } from '../../src/runtime/digest.ts';
+import { type Revision, revisionDigestOf } from '../../src/document/graph/revision.ts';
+import { sha256Digest128 } from '../../src/runtime/digest.ts';
 import { database } from '../database-requests.ts';
 import { cpuMicroseconds, freePort, load, startProcess, stopProcess, waitUntilAnswers } from '../processes.ts';
-import type { Sample } from '../rows.ts';
-import type { Settings } from '../settings.ts';
+import type { BenchSample } from '../rows.ts';
+import type { BenchSettings } from '../settings.ts';
 import { leaderless, openStore } from '../tree-node.ts';
-import { inDirectory, type Part, type PartContext } from './part.ts';
+import { type BenchPart, type BenchPartContext, inDirectory } from './part.ts';
 
 const nodeFile = fileURLToPath(new URL('../tree-node.ts', import.meta.url));
 const connections = 64;
@@ -32,12 +32,12 @@ interface Measured {
 
 /** A node that runs until the round is over, and what was written to it so far. */
 class MeasuredNode {
-  readonly #settings: Settings;
+  readonly #settings: BenchSettings;
   readonly #port: number;
   readonly #process: ReturnType<typeof startProcess>;
   #nextIndex = 0;
 
-  constructor(settings: Settings, at: { port: number; directory: string; kind: Kind }) {
+  constructor(settings: BenchSettings, at: { port: number; directory: string; kind: Kind }) {
     this.#settings = settings;
     this.#port = at.port;
     const parameters = ['--import', 'tsx', nodeFile, String(at.port), at.directory, at.kind];
@@ -78,8 +78,8 @@ class MeasuredNode {
 }
 
 /** The two kinds run side by side and take turns; each pair of neighbours gives a difference. */
-async function measureCost(context: PartContext): Promise<Sample[]> {
-  const samples: Sample[] = [];
+async function measureCost(context: BenchPartContext): Promise<BenchSample[]> {
+  const samples: BenchSample[] = [];
   for (let round = 1; round <= context.settings.rounds; round++) {
     context.progress(`hash-tree: PUT with and without, round ${round} of ${context.settings.rounds}`);
     const start = async (kind: Kind, directory: string) =>
@@ -102,7 +102,7 @@ async function measureCost(context: PartContext): Promise<Sample[]> {
   return samples;
 }
 
-async function measurePair(nodes: Readonly<Record<Kind, MeasuredNode>>, isReversed: boolean): Promise<Sample[]> {
+async function measurePair(nodes: Readonly<Record<Kind, MeasuredNode>>, isReversed: boolean): Promise<BenchSample[]> {
   const early = isReversed ? undefined : await nodes.plain.measure();
   const tree = await nodes.tree.measure();
   const plain = early ?? (await nodes.plain.measure());
@@ -121,19 +121,19 @@ async function measurePair(nodes: Readonly<Record<Kind, MeasuredNode>>, isRevers
   ];
 }
 
-function sampleOf(row: Sample['row'], value: number): Sample {
+function sampleOf(row: BenchSample['row'], value: number): BenchSample {
   return { row, system: 'tercet', value };
 }
 
 function revisionOf(index: number): ReplicatedRevision {
   const body = Buffer.from(`{"number":${index}}`);
-  const revision = `1-${digest128(body)}` as Revision;
-  const path = { start: 1, ids: [digestOf(revision)] };
+  const revision = `1-${sha256Digest128(body)}` as Revision;
+  const path = { start: 1, ids: [revisionDigestOf(revision)] };
   return { id: `d${String(index).padStart(9, '0')}`, revision, path, deleted: false, body, attachments: [] };
 }
 
 /** Opening reads the sums; a root after a write is what a round of anti-entropy sends. */
-async function measureRoot(context: PartContext, directory: string): Promise<Sample[]> {
+async function measureRoot(context: BenchPartContext, directory: string): Promise<BenchSample[]> {
   const { storedDocuments } = context.settings;
   context.progress(`hash-tree: loads ${storedDocuments} documents`);
   const loaded = await openStore(directory);
@@ -147,7 +147,7 @@ async function measureRoot(context: PartContext, directory: string): Promise<Sam
   const again = opened.databases.get(database);
   const after = again.leaderless?.tree.sums(0, [0]);
   if (before === undefined || before[0] !== after?.[0]) throw new Error('the root changed over a restart');
-  const samples: Sample[] = [];
+  const samples: BenchSample[] = [];
   for (let n = 0; n < rootsMeasured; n++) {
     await again.insert([revisionOf(storedDocuments + n)]);
     const startedAt = performance.now();
@@ -158,7 +158,7 @@ async function measureRoot(context: PartContext, directory: string): Promise<Sam
   return samples;
 }
 
-export const hashTree: Part = {
+export const merkleTree: BenchPart = {
   name: 'hash-tree',
   rows: [
     ...(['tree-put-without', 'tree-put', 'tree-cost'] as const),

@@ -15,13 +15,13 @@ import type { LoadResult } from '../load-client.ts';
 import { loadCluster } from '../processes.ts';
 import { type QuorumPeer, type QuorumRowId, quorumMeasurements, quorumPeers, quorumRows } from '../quorum-rows.ts';
 import { measureComparison } from '../replica-comparison.ts';
-import type { ClusterName, Sample } from '../rows.ts';
-import type { Settings } from '../settings.ts';
-import { inDirectory, type Part, type PartContext, preparedClusters } from './part.ts';
+import type { BenchSample, ClusterName } from '../rows.ts';
+import type { BenchSettings } from '../settings.ts';
+import { type BenchPart, type BenchPartContext, inDirectory, preparedClusters } from './part.ts';
 
 const unlimited = Number.MAX_SAFE_INTEGER;
 
-function findClusters(context: PartContext): ClusterSystem[] {
+function findClusters(context: BenchPartContext): ClusterSystem[] {
   const { profileDirectory } = context.settings;
   const known: readonly [string, () => ClusterSystem][] = [
     ['tercet', () => tercetCluster(profileDirectory, 'leaderless')],
@@ -34,10 +34,10 @@ function findClusters(context: PartContext): ClusterSystem[] {
 }
 
 async function measureRates(
-  settings: Settings,
+  settings: BenchSettings,
   system: ClusterSystem,
   cluster: RunningCluster,
-  samples: Sample[],
+  samples: BenchSample[],
 ): Promise<void> {
   const common = { protocol: system.protocol, addresses: cluster.addresses };
   const times = { warmUpSeconds: settings.warmUpSeconds, secondsMax: settings.secondsPerMeasurement };
@@ -61,15 +61,15 @@ async function measureRates(
   }
 }
 
-function sampleOf(row: QuorumRowId, system: ClusterName, result: LoadResult): Sample {
+function sampleOf(row: QuorumRowId, system: ClusterName, result: LoadResult): BenchSample {
   const { p50, p99 } = result.latenciesMs;
   return { row, system, value: result.requests / result.seconds, p50Ms: p50, p99Ms: p99 };
 }
 
-async function run(context: PartContext): Promise<readonly Sample[]> {
+async function run(context: BenchPartContext): Promise<readonly BenchSample[]> {
   const { settings, progress, problem } = context;
   const systems = findClusters(context);
-  const samples: Sample[] = [];
+  const samples: BenchSample[] = [];
   const attempt = async (what: string, measure: () => Promise<void>) => {
     progress(`leaderless: ${what}`);
     await measure().catch((error: Error) => problem(`leaderless, ${what}: ${error.message}`));
@@ -98,7 +98,7 @@ async function run(context: PartContext): Promise<readonly Sample[]> {
 }
 
 async function onCluster(
-  { directory }: PartContext,
+  { directory }: BenchPartContext,
   system: ClusterSystem,
   use: (cluster: RunningCluster) => Promise<void>,
 ): Promise<void> {
@@ -111,4 +111,4 @@ async function onCluster(
   }
 }
 
-export const leaderless: Part = { name: 'leaderless', rows: [...quorumRows.keys()], run };
+export const leaderless: BenchPart = { name: 'leaderless', rows: [...quorumRows.keys()], run };

@@ -7,8 +7,8 @@ import { database, requestJson } from '../database-requests.ts';
 import { type BenchEditor, keystrokes, type LiveProtocol, openBenchEditor, pastedText } from '../live-editors.ts';
 import { cachedPackage } from '../npm-cache.ts';
 import { freePort, residentBytes, startProcess, stopProcess } from '../processes.ts';
-import { median, type Sample } from '../rows.ts';
-import { inDirectory, type Part, type PartContext } from './part.ts';
+import { type BenchSample, median } from '../rows.ts';
+import { type BenchPart, type BenchPartContext, inDirectory } from './part.ts';
 
 const hocuspocusVersion = '3.4.4';
 const hocuspocusProgram = (port: number) => `
@@ -19,7 +19,7 @@ const typedSlowly = 300;
 const typedFast = 20_000;
 const pagesOpen = 1_000;
 const charactersOfPage = 1_000;
-const settleMs = 2_000;
+const idleMs = 2_000;
 
 interface LiveServer {
   readonly system: 'tercet' | 'hocuspocus';
@@ -28,7 +28,7 @@ interface LiveServer {
   readonly pid: number;
 }
 
-async function withTercet<T>(context: PartContext, use: (server: LiveServer) => Promise<T>): Promise<T> {
+async function withTercet<T>(context: BenchPartContext, use: (server: LiveServer) => Promise<T>): Promise<T> {
   return inDirectory(context, async (directory) => {
     const members = await newMembers(2);
     const programs = members.map((member) => programOf(member, members, directory));
@@ -110,7 +110,7 @@ async function updatesPerSecond(server: LiveServer): Promise<number> {
 /** Kilobytes of the server for a page with one editor. */
 async function kilobytesPerPage({ pid, protocol, urls }: LiveServer): Promise<number> {
   const text = pastedText(charactersOfPage);
-  await pause(settleMs);
+  await pause(idleMs);
   const before = residentBytes(pid)?.now ?? Number.NaN;
   const editors: BenchEditor[] = [];
   for (let at = 0; at < pagesOpen; at++) {
@@ -118,13 +118,13 @@ async function kilobytesPerPage({ pid, protocol, urls }: LiveServer): Promise<nu
     editor.send(text);
     editors.push(editor);
   }
-  await pause(settleMs);
+  await pause(idleMs);
   const after = residentBytes(pid)?.now ?? Number.NaN;
   for (const editor of editors) editor.close();
   return (after - before) / 1024 / pagesOpen;
 }
 
-async function measure(server: LiveServer): Promise<readonly Sample[]> {
+async function measure(server: LiveServer): Promise<readonly BenchSample[]> {
   const { system } = server;
   // First: memory that other measurements leave behind would be used again.
   const memory = await kilobytesPerPage(server);
@@ -140,11 +140,11 @@ async function measure(server: LiveServer): Promise<readonly Sample[]> {
   ];
 }
 
-export const liveEditing: Part = {
+export const liveEditing: BenchPart = {
   name: 'live-editing',
   rows: ['live-near', 'live-far', 'live-rate', 'live-memory'],
   run: async (context) => {
-    const samples: Sample[] = [];
+    const samples: BenchSample[] = [];
     context.describe(`Hocuspocus ${hocuspocusVersion}, documents in memory only`);
     for (let round = 1; round <= context.settings.rounds; round++) {
       context.progress(`live editing, round ${round} of ${context.settings.rounds}`);

@@ -4,9 +4,9 @@ import { readdir, stat } from 'node:fs/promises';
 import { join } from 'node:path';
 import { createDatabase, database, loadDocuments } from '../database-requests.ts';
 import { load, residentBytes } from '../processes.ts';
-import type { RowId, Sample } from '../rows.ts';
-import type { RunningNode, System } from '../systems.ts';
-import { inDirectory, type Part, type PartContext, whileRunning } from './part.ts';
+import type { BenchSample, RowId } from '../rows.ts';
+import type { MeasuredSystem, RunningNode } from '../systems.ts';
+import { type BenchPart, type BenchPartContext, inDirectory, whileRunning } from './part.ts';
 
 const megabyte = 1_000_000;
 
@@ -23,9 +23,13 @@ function memoryOf(node: RunningNode): { now: number; peak: number } {
   return resident;
 }
 
-async function measureLoaded(context: PartContext, system: System, directory: string): Promise<Sample[]> {
+async function measureLoaded(
+  context: BenchPartContext,
+  system: MeasuredSystem,
+  directory: string,
+): Promise<BenchSample[]> {
   const documents = context.settings.storedDocuments;
-  const sample = (row: RowId, value: number): Sample => ({ row, system: system.name, value });
+  const sample = (row: RowId, value: number): BenchSample => ({ row, system: system.name, value });
   return whileRunning(system, directory, async (node) => {
     await createDatabase(node);
     const result = await loadDocuments(node, 'd', documents);
@@ -40,7 +44,7 @@ async function measureLoaded(context: PartContext, system: System, directory: st
 }
 
 /** From starting the process until the database itself answers, which no node can do before it has opened it. */
-async function measureOpening(system: System, directory: string): Promise<Sample[]> {
+async function measureOpening(system: MeasuredSystem, directory: string): Promise<BenchSample[]> {
   const startedAt = performance.now();
   const node = await system.start(directory, database);
   const seconds = (performance.now() - startedAt) / 1000;
@@ -55,7 +59,7 @@ async function measureOpening(system: System, directory: string): Promise<Sample
 }
 
 /** Every document passes through the node once, as for a client that copies the database. */
-async function measureReading(system: System, directory: string): Promise<Sample[]> {
+async function measureReading(system: MeasuredSystem, directory: string): Promise<BenchSample[]> {
   return whileRunning(system, directory, async (node) => {
     await load({
       address: node.address,
@@ -71,11 +75,11 @@ async function measureReading(system: System, directory: string): Promise<Sample
   });
 }
 
-export const million: Part = {
+export const million: BenchPart = {
   name: 'million',
   rows: ['load-million', 'memory-loaded', 'memory-peak', 'disk-loaded', 'open', 'memory-opened', 'memory-read'],
   run: async (context) => {
-    const samples: Sample[] = [];
+    const samples: BenchSample[] = [];
     for (const system of context.systems) {
       context.progress(`million: ${system.name} loads ${context.settings.storedDocuments} documents`);
       try {

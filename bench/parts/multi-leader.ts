@@ -6,9 +6,9 @@ import { tercetCluster } from '../clusters/tercet.ts';
 import { warmUp } from '../clusters/warm-up.ts';
 import { countDocuments } from '../database-requests.ts';
 import { loadCluster } from '../processes.ts';
-import type { Sample } from '../rows.ts';
+import type { BenchSample } from '../rows.ts';
 import { groupDatabase } from '../wires/http.ts';
-import { inDirectory, type Part, type PartContext, preparedClusters } from './part.ts';
+import { type BenchPart, type BenchPartContext, inDirectory, preparedClusters } from './part.ts';
 
 /** Returns the milliseconds until all nodes have as many documents. */
 export async function untilCopied({ addresses }: RunningCluster): Promise<number> {
@@ -20,7 +20,11 @@ export async function untilCopied({ addresses }: RunningCluster): Promise<number
   return performance.now() - startedAt;
 }
 
-async function measure(context: PartContext, system: ClusterSystem, cluster: RunningCluster): Promise<Sample> {
+async function measure(
+  context: BenchPartContext,
+  system: ClusterSystem,
+  cluster: RunningCluster,
+): Promise<BenchSample> {
   const { secondsPerMeasurement: secondsMax, warmUpSeconds } = context.settings;
   const isTercet = system.name === 'tercet';
   await warmUp(context, 'multi-leader', system, cluster);
@@ -45,13 +49,13 @@ async function measure(context: PartContext, system: ClusterSystem, cluster: Run
   };
 }
 
-async function run(context: PartContext): Promise<readonly Sample[]> {
+async function run(context: BenchPartContext): Promise<readonly BenchSample[]> {
   const { profileDirectory, rounds } = context.settings;
   const systems = preparedClusters(context, [
     ['tercet', () => tercetCluster(profileDirectory, 'multi-leader')],
     ['etcd-grpc', etcdByGrpc],
   ]);
-  const samples: Sample[] = [];
+  const samples: BenchSample[] = [];
   for (let round = 1; round <= rounds; round++) {
     for (const system of round % 2 === 1 ? systems : systems.toReversed()) {
       context.progress(`multi-leader: ${system.name}, round ${round} of ${rounds}`);
@@ -64,4 +68,4 @@ async function run(context: PartContext): Promise<readonly Sample[]> {
   return samples;
 }
 
-export const multiLeader: Part = { name: 'multi-leader', rows: ['multi-leader-put'], run };
+export const multiLeader: BenchPart = { name: 'multi-leader', rows: ['multi-leader-put'], run };

@@ -3,13 +3,13 @@ import { join } from 'node:path';
 import type { ClusterSystem } from '../clusters/cluster.ts';
 import { couchdb } from '../couchdb.ts';
 import { createDatabase } from '../database-requests.ts';
-import type { RowId, Sample } from '../rows.ts';
-import type { Settings } from '../settings.ts';
-import type { RunningNode, System } from '../systems.ts';
+import type { BenchSample, RowId } from '../rows.ts';
+import type { BenchSettings } from '../settings.ts';
+import type { MeasuredSystem, RunningNode } from '../systems.ts';
 
-export interface PartContext {
-  readonly settings: Settings;
-  readonly systems: readonly System[];
+export interface BenchPartContext {
+  readonly settings: BenchSettings;
+  readonly systems: readonly MeasuredSystem[];
   /** For data directories; everything in it goes at the end. */
   readonly directory: string;
   /** Tells whoever waits what goes on. */
@@ -20,15 +20,15 @@ export interface PartContext {
   readonly problem: (text: string) => void;
 }
 
-export interface Part {
+export interface BenchPart {
   readonly name: string;
   readonly rows: readonly RowId[];
-  readonly run: (context: PartContext) => Promise<readonly Sample[]>;
+  readonly run: (context: BenchPartContext) => Promise<readonly BenchSample[]>;
 }
 
 /** Those of the known clusters that are asked for and are on this machine; why others are not is said in the report. */
 export function preparedClusters(
-  { settings, describe }: PartContext,
+  { settings, describe }: BenchPartContext,
   known: readonly (readonly [name: string, prepare: () => ClusterSystem])[],
 ): ClusterSystem[] {
   return known.flatMap(([name, prepare]) => {
@@ -45,7 +45,7 @@ export function preparedClusters(
 }
 
 /** CouchDB, if it is asked for and on this machine. Otherwise the report says why not. */
-export function preparedCouchdb({ describe, settings }: PartContext): readonly System[] {
+export function preparedCouchdb({ describe, settings }: BenchPartContext): readonly MeasuredSystem[] {
   if (!settings.systems.includes('couchdb')) return [];
   try {
     const system = couchdb();
@@ -57,7 +57,7 @@ export function preparedCouchdb({ describe, settings }: PartContext): readonly S
   }
 }
 
-export async function inDirectory<T>(context: PartContext, use: (directory: string) => Promise<T>): Promise<T> {
+export async function inDirectory<T>(context: BenchPartContext, use: (directory: string) => Promise<T>): Promise<T> {
   const directory = await mkdtemp(join(context.directory, 'node-'));
   try {
     return await use(directory);
@@ -67,7 +67,7 @@ export async function inDirectory<T>(context: PartContext, use: (directory: stri
 }
 
 export async function whileRunning<T>(
-  system: System,
+  system: MeasuredSystem,
   directory: string,
   use: (node: RunningNode) => Promise<T>,
 ): Promise<T> {
@@ -84,11 +84,11 @@ export async function whileRunning<T>(
  * and the turn's order changes, so that neither always meets the warmer machine. What fails is noted, the rest goes on.
  */
 export async function inRounds(
-  context: PartContext,
+  context: BenchPartContext,
   what: string,
-  measure: (node: RunningNode, system: System) => Promise<readonly Sample[]>,
-): Promise<readonly Sample[]> {
-  const samples: Sample[] = [];
+  measure: (node: RunningNode, system: MeasuredSystem) => Promise<readonly BenchSample[]>,
+): Promise<readonly BenchSample[]> {
+  const samples: BenchSample[] = [];
   for (let round = 1; round <= context.settings.rounds; round++) {
     const order = round % 2 === 1 ? context.systems : context.systems.toReversed();
     for (const system of order) {

@@ -10,13 +10,13 @@ import { setTimeout as pause } from 'node:timers/promises';
 import { until } from '../clusters/cluster.ts';
 import { newMembers, prepare, programOf, regionLeader } from '../clusters/tercet.ts';
 import { requestJson } from '../database-requests.ts';
-import { Devices } from '../devices.ts';
+import { LongPollingDevices } from '../devices.ts';
 import { HttpConnection, requestText } from '../http-connection.ts';
 import { peopleRows } from '../people-rows.ts';
 import { cpuMicroseconds, residentBytes } from '../processes.ts';
-import type { Sample } from '../rows.ts';
-import { type RunningNode, runProgram, type System } from '../systems.ts';
-import { inDirectory, type Part, type PartContext, preparedCouchdb } from './part.ts';
+import type { BenchSample } from '../rows.ts';
+import { type MeasuredSystem, type RunningNode, runProgram } from '../systems.ts';
+import { type BenchPart, type BenchPartContext, inDirectory, preparedCouchdb } from './part.ts';
 
 type PeopleRowId = keyof typeof peopleRows;
 type Note = (row: PeopleRowId, value: number) => void;
@@ -33,7 +33,7 @@ const few = 10;
 const missedWrites = 100;
 const connections = 8;
 
-async function tercetHost({ settings }: PartContext, directory: string): Promise<Host> {
+async function tercetHost({ settings }: BenchPartContext, directory: string): Promise<Host> {
   const isRegion = settings.peopleStrategy === 'region';
   const members = (await newMembers(3)).map((member) => ({
     ...member,
@@ -54,7 +54,7 @@ async function tercetHost({ settings }: PartContext, directory: string): Promise
   };
 }
 
-function couchdbHost(system: System, directory: string): Host {
+function couchdbHost(system: MeasuredSystem, directory: string): Host {
   return { query: 'q=1', starts: [() => system.start(directory)], ready: async () => {} };
 }
 
@@ -123,7 +123,7 @@ async function restart(host: Host, nodes: RunningNode[], databases: number, note
 }
 
 async function serveDevices(nodes: readonly RunningNode[], count: number, note: Note): Promise<void> {
-  const devices = new Devices(nodes.map(({ address }) => address));
+  const devices = new LongPollingDevices(nodes.map(({ address }) => address));
   try {
     const before = kilobytesOf(nodes);
     await devices.connect(count);
@@ -136,7 +136,7 @@ async function serveDevices(nodes: readonly RunningNode[], count: number, note: 
   }
 }
 
-async function measure({ progress, settings }: PartContext, host: Host, note: Note): Promise<void> {
+async function measure({ progress, settings }: BenchPartContext, host: Host, note: Note): Promise<void> {
   const { devices, idleSeconds, people } = settings;
   const nodes = await Promise.all(host.starts.map((start) => start()));
   const create = (from: number, to: number) =>
@@ -165,14 +165,14 @@ async function measure({ progress, settings }: PartContext, host: Host, note: No
   }
 }
 
-export const people: Part = {
+export const people: BenchPart = {
   name: 'people',
   rows: Object.keys(peopleRows) as PeopleRowId[],
   run: async (context) => {
     const { peopleStrategy, rounds } = context.settings;
     const systems = [...context.systems.filter(({ name }) => name === 'tercet'), ...preparedCouchdb(context)];
     context.describe(`for many people, tercet as three nodes (${peopleStrategy}) and CouchDB as one with q=1`);
-    const samples: Sample[] = [];
+    const samples: BenchSample[] = [];
     for (let round = 1; round <= rounds; round++) {
       for (const system of systems) {
         const { name } = system;

@@ -6,10 +6,10 @@
 import { database, loadDocuments, requestJson } from '../database-requests.ts';
 import { load } from '../processes.ts';
 import { type QueryMeasurement, type QueryRowId, queryPeers, queryRows } from '../query-rows.ts';
-import type { Sample } from '../rows.ts';
-import type { RunningNode, System } from '../systems.ts';
-import type { Load } from '../workloads.ts';
-import { inRounds, type Part, type PartContext, preparedCouchdb } from './part.ts';
+import type { BenchSample } from '../rows.ts';
+import type { MeasuredSystem, RunningNode } from '../systems.ts';
+import type { BenchWorkload } from '../workloads.ts';
+import { type BenchPart, type BenchPartContext, inRounds, preparedCouchdb } from './part.ts';
 
 const connections = 16;
 const rowsOfPage = 100;
@@ -22,10 +22,18 @@ const validation = `function (doc, old, user) {
   if (!doc._deleted && typeof doc.count !== 'number') throw { forbidden: 'A note has a count.' };
 }`;
 
-async function measure({ settings }: PartContext, node: RunningNode, system: System): Promise<Sample[]> {
+async function measure(
+  { settings }: BenchPartContext,
+  node: RunningNode,
+  system: MeasuredSystem,
+): Promise<BenchSample[]> {
   const { indexedDocuments: documents } = settings;
   const url = `${node.url}/${database}`;
-  const rate = async (kind: Load, seconds = settings.secondsPerMeasurement, warmUp = settings.warmUpSeconds) => {
+  const rate = async (
+    kind: BenchWorkload,
+    seconds = settings.secondsPerMeasurement,
+    warmUp = settings.warmUpSeconds,
+  ) => {
     const job = { address: node.address, database, load: kind, connections, firstIndex: 0 };
     const limits = { warmUpSeconds: warmUp, secondsMax: seconds, requestsMax: Number.MAX_SAFE_INTEGER };
     const { latenciesMs, requests, seconds: taken } = await load({ ...job, ...limits });
@@ -43,7 +51,7 @@ async function measure({ settings }: PartContext, node: RunningNode, system: Sys
   const page = `_design/first/_view/by_count?limit=${rowsOfPage}&startkey=`;
   const viewed = await rate({ kind: 'numbered-path', path: page, numbers: documents - rowsOfPage });
   await requestJson(`${url}/_index`, 'POST', { index: { fields: ['count'] } });
-  const find: Load = { kind: 'find', field: 'count', numbers: documents };
+  const find: BenchWorkload = { kind: 'find', field: 'count', numbers: documents };
   // The first query builds the index.
   await requestJson(`${url}/_find`, 'POST', { selector: { count: 1 } });
   const found = await rate(find);
@@ -57,7 +65,7 @@ async function measure({ settings }: PartContext, node: RunningNode, system: Sys
 
   await requestJson(`${url}/_design/rules`, 'PUT', { validate_doc_update: validation });
   const validated = await rate({ kind: 'put', prefix: 'judged-' });
-  const figures: Readonly<Record<QueryMeasurement, Omit<Sample, 'row' | 'system'>>> = {
+  const figures: Readonly<Record<QueryMeasurement, Omit<BenchSample, 'row' | 'system'>>> = {
     build: { value: documents / buildSeconds },
     view: viewed,
     find: found,
@@ -69,9 +77,9 @@ async function measure({ settings }: PartContext, node: RunningNode, system: Sys
 
 /** Each figure stands in a row for each system that Tercet is compared with. */
 function samplesOf(
-  { name: system }: System,
-  figures: Readonly<Record<QueryMeasurement, Omit<Sample, 'row' | 'system'>>>,
-): Sample[] {
+  { name: system }: MeasuredSystem,
+  figures: Readonly<Record<QueryMeasurement, Omit<BenchSample, 'row' | 'system'>>>,
+): BenchSample[] {
   return Object.entries(figures).flatMap(([measurement, figure]) =>
     queryPeers
       .filter((peer) => system === 'tercet' || system === peer)
@@ -79,7 +87,7 @@ function samplesOf(
   );
 }
 
-export const queries: Part = {
+export const queries: BenchPart = {
   name: 'queries',
   rows: [...queryRows.keys()],
   run: (context) => {

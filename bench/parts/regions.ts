@@ -6,14 +6,14 @@
 import { once } from 'node:events';
 import { type AddressInfo, connect, createServer, type Socket } from 'node:net';
 import { local, startAll, until } from '../clusters/cluster.ts';
-import { type Member, newMembers, prepare, programOf, tercetCluster } from '../clusters/tercet.ts';
+import { type BenchClusterMember, newMembers, prepare, programOf, tercetCluster } from '../clusters/tercet.ts';
 import { warmUp } from '../clusters/warm-up.ts';
 import { countDocuments, createDatabase, database, loadDocuments, requestJson } from '../database-requests.ts';
 import { loadCluster } from '../processes.ts';
 import { regionRows } from '../region-rows.ts';
-import type { Sample } from '../rows.ts';
-import type { System } from '../systems.ts';
-import { inDirectory, type Part, type PartContext, preparedCouchdb, whileRunning } from './part.ts';
+import type { BenchSample } from '../rows.ts';
+import type { MeasuredSystem } from '../systems.ts';
+import { type BenchPart, type BenchPartContext, inDirectory, preparedCouchdb, whileRunning } from './part.ts';
 
 const farMs = 100;
 const connections = 64;
@@ -43,16 +43,16 @@ async function farAway(port: number): Promise<{ readonly port: number; close(): 
 }
 
 /** The documents a second at which a region copies another one, after it was away while the documents were written. */
-function copyRate(context: PartContext, isFar: boolean): Promise<number> {
+function copyRate(context: BenchPartContext, isFar: boolean): Promise<number> {
   const { profileDirectory, replicatedDocuments: documents } = context.settings;
   return inDirectory(context, async (directory) => {
     const [seoul, oregon] = (await newMembers(2)).map((member, at) => ({
       ...member,
       region: ['seoul', 'oregon'][at]!,
-    })) as [Member, Member];
+    })) as [BenchClusterMember, BenchClusterMember];
     const far = await farAway(seoul.port);
     const seen = isFar ? { ...seoul, url: `http://127.0.0.1:${far.port}` } : seoul;
-    const start = (member: Member, members: readonly Member[]) =>
+    const start = (member: BenchClusterMember, members: readonly BenchClusterMember[]) =>
       startAll([programOf(member, members, directory, profileDirectory)], async () =>
         (await fetch(member.url)).ok ? member : undefined,
       );
@@ -77,7 +77,7 @@ function copyRate(context: PartContext, isFar: boolean): Promise<number> {
 }
 
 /** What CouchDB copies in a second from one server to another. */
-function couchdbRate(context: PartContext, system: System): Promise<number> {
+function couchdbRate(context: BenchPartContext, system: MeasuredSystem): Promise<number> {
   const documents = context.settings.replicatedDocuments;
   return inDirectory(context, (one) =>
     whileRunning(system, one, (source) =>
@@ -96,7 +96,7 @@ function couchdbRate(context: PartContext, system: System): Promise<number> {
   );
 }
 
-function putRate(context: PartContext, strategy: 'region' | 'single-leader'): Promise<number> {
+function putRate(context: BenchPartContext, strategy: 'region' | 'single-leader'): Promise<number> {
   const { profileDirectory, secondsPerMeasurement, warmUpSeconds } = context.settings;
   return inDirectory(context, async (directory) => {
     const system = tercetCluster(profileDirectory, strategy);
@@ -124,7 +124,7 @@ function putRate(context: PartContext, strategy: 'region' | 'single-leader'): Pr
   });
 }
 
-async function measure(context: PartContext, beside: System | undefined): Promise<readonly Sample[]> {
+async function measure(context: BenchPartContext, beside: MeasuredSystem | undefined): Promise<readonly BenchSample[]> {
   const near = await copyRate(context, false);
   const far = await copyRate(context, true);
   const inRegion = await putRate(context, 'region');
@@ -141,13 +141,13 @@ async function measure(context: PartContext, beside: System | undefined): Promis
   ];
 }
 
-export const regions: Part = {
+export const regions: BenchPart = {
   name: 'regions',
   rows: [...regionRows.keys()].filter((row) => row.startsWith('region-')),
   run: async (context) => {
     if (!context.settings.systems.includes('tercet')) return [];
     const [beside] = preparedCouchdb(context);
-    const samples: Sample[] = [];
+    const samples: BenchSample[] = [];
     for (let round = 1; round <= context.settings.rounds; round++) {
       context.progress(`regions: round ${round} of ${context.settings.rounds}`);
       samples.push(...(await measure(context, beside)));

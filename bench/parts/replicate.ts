@@ -1,11 +1,11 @@
 /** Two nodes, one full of documents; the other is asked to pull them all, once. */
 
 import { countDocuments, createDatabase, database, loadDocuments, requestJson } from '../database-requests.ts';
-import type { Sample } from '../rows.ts';
-import type { System } from '../systems.ts';
-import { inDirectory, type Part, type PartContext, whileRunning } from './part.ts';
+import type { BenchSample } from '../rows.ts';
+import type { MeasuredSystem } from '../systems.ts';
+import { type BenchPart, type BenchPartContext, inDirectory, whileRunning } from './part.ts';
 
-async function pullOnce(context: PartContext, system: System, sourceUrl: string): Promise<Sample[]> {
+async function pullOnce(context: BenchPartContext, system: MeasuredSystem, sourceUrl: string): Promise<BenchSample[]> {
   const documents = context.settings.replicatedDocuments;
   return inDirectory(context, (directory) =>
     whileRunning(system, directory, async (target) => {
@@ -23,13 +23,13 @@ async function pullOnce(context: PartContext, system: System, sourceUrl: string)
   );
 }
 
-export const replicate: Part = {
+export const replicate: BenchPart = {
   name: 'replicate',
   rows: ['replicate-time', 'replicate-rate'],
   run: async (context) => {
     const system = context.systems.find(({ name }) => name === 'tercet');
     if (system === undefined) return [];
-    const samples: Sample[] = [];
+    const samples: BenchSample[] = [];
     await inDirectory(context, (directory) =>
       whileRunning(system, directory, async (source) => {
         context.progress(`replicate: loading ${context.settings.replicatedDocuments} documents`);

@@ -2,15 +2,15 @@
 
 import { createDefaultDatabase, database, defaultDatabase, loadDocuments } from '../database-requests.ts';
 import { load } from '../processes.ts';
-import type { RowId, Sample } from '../rows.ts';
-import type { Settings } from '../settings.ts';
-import type { RunningNode, System } from '../systems.ts';
-import type { Load } from '../workloads.ts';
-import { inRounds, type Part } from './part.ts';
+import type { BenchSample, RowId } from '../rows.ts';
+import type { BenchSettings } from '../settings.ts';
+import type { MeasuredSystem, RunningNode } from '../systems.ts';
+import type { BenchWorkload } from '../workloads.ts';
+import { type BenchPart, inRounds } from './part.ts';
 
 interface Measurement {
   readonly row: RowId;
-  readonly load: Load;
+  readonly load: BenchWorkload;
   readonly connections: number;
   /** What one request counts for: documents or rows. */
   readonly itemsPerRequest: number;
@@ -19,11 +19,11 @@ interface Measurement {
 }
 
 async function measure(
-  settings: Settings,
+  settings: BenchSettings,
   node: RunningNode,
-  system: System,
+  system: MeasuredSystem,
   { row, load: kind, connections, itemsPerRequest, isDefault }: Measurement,
-): Promise<Sample> {
+): Promise<BenchSample> {
   if (isDefault === true) await createDefaultDatabase(node);
   const result = await load({
     address: node.address,
@@ -46,10 +46,10 @@ async function measure(
 
 function requestsPart(
   name: string,
-  preloaded: (settings: Settings) => number,
-  measurements: (settings: Settings) => readonly Measurement[],
+  preloaded: (settings: BenchSettings) => number,
+  measurements: (settings: BenchSettings) => readonly Measurement[],
   rows: readonly RowId[],
-): Part {
+): BenchPart {
   return {
     name,
     rows,
@@ -57,7 +57,7 @@ function requestsPart(
       inRounds(context, name, async (node, system) => {
         const { settings } = context;
         if (preloaded(settings) > 0) await loadDocuments(node, 'd', preloaded(settings));
-        const samples: Sample[] = [];
+        const samples: BenchSample[] = [];
         for (const measurement of measurements(settings)) {
           samples.push(await measure(settings, node, system, measurement));
         }
@@ -76,7 +76,7 @@ export const put = requestsPart(
   'put',
   () => 0,
   () => {
-    const writes = (connections: number): Load => ({ kind: 'put', prefix: `c${connections}-` });
+    const writes = (connections: number): BenchWorkload => ({ kind: 'put', prefix: `c${connections}-` });
     const here = connectionRows('put').map(({ row, connections }): Measurement => {
       return { row, connections, load: writes(connections), itemsPerRequest: 1 };
     });
@@ -91,7 +91,7 @@ export const get = requestsPart(
   (settings) => settings.feedDocuments,
   (settings) =>
     connectionRows('get').map(({ row, connections }) => {
-      const reads: Load = { kind: 'get', prefix: 'd', documents: settings.feedDocuments };
+      const reads: BenchWorkload = { kind: 'get', prefix: 'd', documents: settings.feedDocuments };
       return { row, connections, load: reads, itemsPerRequest: 1 };
     }),
   connectionRows('get').map(({ row }) => row),
@@ -103,7 +103,7 @@ export const bulk = requestsPart(
   'bulk',
   () => 0,
   () => {
-    const writes: Load = { kind: 'bulk', prefix: 'b', documentsPerRequest: bulkDocuments };
+    const writes: BenchWorkload = { kind: 'bulk', prefix: 'b', documentsPerRequest: bulkDocuments };
     return [{ row: 'bulk', connections: 1, load: writes, itemsPerRequest: bulkDocuments }];
   },
   ['bulk'],

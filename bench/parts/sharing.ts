@@ -2,17 +2,17 @@
 
 import { setTimeout as pause } from 'node:timers/promises';
 import { memoryStorage, openDevice } from '../../src/device/device.ts';
-import { makerOf } from '../../src/sharing/names.ts';
+import { creatorNameHashOf } from '../../src/sharing/names.ts';
 import { testProvider } from '../../src/testing.ts';
 import { until } from '../clusters/cluster.ts';
 import { newMembers, programOf } from '../clusters/tercet.ts';
 import { requestJson } from '../database-requests.ts';
 import { HttpConnection, requestText } from '../http-connection.ts';
 import { cpuMicroseconds } from '../processes.ts';
-import { median, type Sample } from '../rows.ts';
+import { type BenchSample, median } from '../rows.ts';
 import { sharingRows } from '../sharing-rows.ts';
 import { type RunningNode, runProgram } from '../systems.ts';
-import { inDirectory, type Part, type PartContext } from './part.ts';
+import { type BenchPart, type BenchPartContext, inDirectory } from './part.ts';
 
 type SharingRowId = keyof typeof sharingRows;
 type Note = (row: SharingRowId, value: number) => void;
@@ -26,7 +26,7 @@ const ofMaker = 20;
 const { providers, tokenFor } = testProvider('auth');
 
 const bearer = (subject: string) => `Authorization: Bearer ${tokenFor(subject)}`;
-const nameOf = (subject: string, number: number) => `list-${makerOf(`auth:${subject}`)}-${number}`;
+const nameOf = (subject: string, number: number) => `list-${creatorNameHashOf(`auth:${subject}`)}-${number}`;
 const signed = (request: string, header: string) => request.replace('\r\n', `\r\n${header}\r\n`);
 const asAdmin = ({ url }: RunningNode, path: string, method?: string, body?: unknown) =>
   requestJson(url.replace('//', '//root:word@') + path, method, body);
@@ -65,7 +65,7 @@ function* creations(group: string, count: number): Generator<string> {
   }
 }
 
-async function compareLogins({ settings }: PartContext, node: RunningNode, note: Note): Promise<void> {
+async function compareLogins({ settings }: BenchPartContext, node: RunningNode, note: Note): Promise<void> {
   const [database, account] = [nameOf(anna, 0), { name: 'ben', password: 'word' }];
   await asAdmin(node, '/_users/org.couchdb.user:ben', 'PUT', { ...account, type: 'user', roles: [] });
   await asAdmin(node, `/${database}/_people/ben`, 'PUT', { right: 'write' });
@@ -93,16 +93,16 @@ async function compareLogins({ settings }: PartContext, node: RunningNode, note:
   }
 }
 
-async function listTime({ settings }: PartContext, node: RunningNode): Promise<number> {
+async function listTime({ settings }: BenchPartContext, node: RunningNode): Promise<number> {
   const request = signed(requestText('GET', '/_shared'), bearer(anna));
   await sendAll(node, 1, repeated(request, settings.warmUpSeconds));
   return median(await sendAll(node, 1, repeated(request, settings.secondsPerMeasurement)));
 }
 
-async function watchIdleDevice({ settings }: PartContext, node: RunningNode, note: Note): Promise<void> {
+async function watchIdleDevice({ settings }: BenchPartContext, node: RunningNode, note: Note): Promise<void> {
   await sendAll(node, 8, creations('host', ofDevice));
   const all = (await asAdmin(node, '/_all_dbs')) as string[];
-  const names = all.filter((name) => name.startsWith('list-') && !name.includes(makerOf(`auth:${anna}`)));
+  const names = all.filter((name) => name.startsWith('list-') && !name.includes(creatorNameHashOf(`auth:${anna}`)));
   for (const name of names) await asAdmin(node, `/${name}/_people/auth:cleo`, 'PUT', { right: 'write' });
   const open = new Set<symbol>();
   let requests = 0;
@@ -132,7 +132,7 @@ async function watchIdleDevice({ settings }: PartContext, node: RunningNode, not
   }
 }
 
-async function measure(context: PartContext, node: RunningNode, note: Note): Promise<void> {
+async function measure(context: BenchPartContext, node: RunningNode, note: Note): Promise<void> {
   await until('somebody leads', () => asAdmin(node, '/_users'));
   await asAdmin(node, '/_templates', 'PUT');
   await asAdmin(node, '/_templates/_design/list', 'PUT', { replication: { strategy: 'multi-leader' } });
@@ -152,12 +152,12 @@ async function measure(context: PartContext, node: RunningNode, note: Note): Pro
   note('shared-list-growth', amongMany / amongFew);
 }
 
-export const sharing: Part = {
+export const sharing: BenchPart = {
   name: 'sharing',
   rows: Object.keys(sharingRows) as SharingRowId[],
   run: (context) =>
     inDirectory(context, async (directory) => {
-      const samples: Sample[] = [];
+      const samples: BenchSample[] = [];
       if (!context.settings.systems.includes('tercet')) return samples;
       const members = await newMembers(1);
       const program = programOf(members[0]!, members, directory, context.settings.profileDirectory);

@@ -20,15 +20,15 @@ import { tercetCluster } from '../clusters/tercet.ts';
 import { warmUp } from '../clusters/warm-up.ts';
 import type { LoadResult } from '../load-client.ts';
 import { loadCluster } from '../processes.ts';
-import type { Sample } from '../rows.ts';
-import type { Settings } from '../settings.ts';
-import { type Part, type PartContext, preparedClusters } from './part.ts';
+import type { BenchSample } from '../rows.ts';
+import type { BenchSettings } from '../settings.ts';
+import { type BenchPart, type BenchPartContext, preparedClusters } from './part.ts';
 
 const putConnections = [1, 16, 64, 256] as const;
 const getConnections = 64;
 const unlimited = Number.MAX_SAFE_INTEGER;
 
-function findClusters(context: PartContext): ClusterSystem[] {
+function findClusters(context: BenchPartContext): ClusterSystem[] {
   const known: Readonly<Record<'tercet' | ClusterPeer, () => ClusterSystem>> = {
     tercet: () => tercetCluster(context.settings.profileDirectory, 'single-leader'),
     ...{ 'etcd-http': etcdByGateway, 'etcd-grpc': etcdByGrpc, redis: redisPair, postgres: postgresPair },
@@ -38,10 +38,10 @@ function findClusters(context: PartContext): ClusterSystem[] {
 
 /** Adds what it finds to the samples as it goes, so that a failure leaves what came before it. */
 async function measure(
-  settings: Settings,
+  settings: BenchSettings,
   system: ClusterSystem,
   cluster: RunningCluster,
-  samples: Sample[],
+  samples: BenchSample[],
 ): Promise<void> {
   const { protocol } = system;
   const name = system.name as 'tercet' | ClusterPeer;
@@ -65,13 +65,13 @@ async function measure(
   samples.push(...samplesOf(name, 'get-64', read));
 }
 
-function sampleOf(row: ClusterRowId, system: 'tercet' | ClusterPeer, result: LoadResult): Sample {
+function sampleOf(row: ClusterRowId, system: 'tercet' | ClusterPeer, result: LoadResult): BenchSample {
   const { p50, p99 } = result.latenciesMs;
   return { row, system, value: result.requests / result.seconds, p50Ms: p50, p99Ms: p99 };
 }
 
 /** Tercet's value stands in every line that compares it, another system's in its own lines. */
-function samplesOf(system: 'tercet' | ClusterPeer, measurement: ClusterMeasurement, result: LoadResult): Sample[] {
+function samplesOf(system: 'tercet' | ClusterPeer, measurement: ClusterMeasurement, result: LoadResult): BenchSample[] {
   const peers: readonly ClusterPeer[] = system === 'tercet' ? clusterPeers : [system];
   return peers.flatMap((peer) => {
     const slow: ClusterRowId = `group-${measurement}-p99-${peer}`;
@@ -80,10 +80,10 @@ function samplesOf(system: 'tercet' | ClusterPeer, measurement: ClusterMeasureme
   });
 }
 
-async function run(context: PartContext): Promise<readonly Sample[]> {
+async function run(context: BenchPartContext): Promise<readonly BenchSample[]> {
   const { settings, directory, progress, problem } = context;
   const systems = findClusters(context);
-  const samples: Sample[] = [];
+  const samples: BenchSample[] = [];
   for (let round = 1; round <= settings.rounds; round++) {
     for (const system of round % 2 === 1 ? systems : systems.toReversed()) {
       progress(`single-leader: ${system.name}, round ${round} of ${settings.rounds}`);
@@ -106,4 +106,4 @@ async function run(context: PartContext): Promise<readonly Sample[]> {
   return samples;
 }
 
-export const singleLeader: Part = { name: 'single-leader', rows: [...clusterRows.keys()], run };
+export const singleLeader: BenchPart = { name: 'single-leader', rows: [...clusterRows.keys()], run };

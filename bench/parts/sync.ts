@@ -2,10 +2,10 @@
 
 import { countDocuments, database, loadDocuments } from '../database-requests.ts';
 import { syncPouch } from '../processes.ts';
-import type { Sample } from '../rows.ts';
-import { inRounds, type Part, type PartContext } from './part.ts';
+import type { BenchSample } from '../rows.ts';
+import { type BenchPart, type BenchPartContext, inRounds } from './part.ts';
 
-async function pushes(context: PartContext): Promise<readonly Sample[]> {
+async function pushes(context: BenchPartContext): Promise<readonly BenchSample[]> {
   const documents = context.settings.syncDocuments;
   return inRounds(context, 'PouchDB push', async (node, system) => {
     const url = `${node.url}/${database}`;
@@ -16,7 +16,7 @@ async function pushes(context: PartContext): Promise<readonly Sample[]> {
   });
 }
 
-async function pulls(context: PartContext): Promise<readonly Sample[]> {
+async function pulls(context: BenchPartContext): Promise<readonly BenchSample[]> {
   const documents = context.settings.syncDocuments;
   return inRounds(context, 'PouchDB pull', async (node, system) => {
     await loadDocuments(node, 'd', documents);
@@ -25,7 +25,7 @@ async function pulls(context: PartContext): Promise<readonly Sample[]> {
   });
 }
 
-export const sync: Part = {
+export const sync: BenchPart = {
   name: 'sync',
   rows: ['push', 'pull'],
   run: async (context) => [...(await pushes(context)), ...(await pulls(context))],

@@ -16,11 +16,11 @@ import { mongoReplicaSet } from '../clusters/mongodb.ts';
 import { tercetCluster } from '../clusters/tercet.ts';
 import { warmUp } from '../clusters/warm-up.ts';
 import { cpuMicroseconds, loadCluster, wholeCpuMicroseconds } from '../processes.ts';
-import type { Sample } from '../rows.ts';
+import type { BenchSample } from '../rows.ts';
 import { gapMs } from '../three-nodes/gap.ts';
-import { type Figure, rowsIn, samplesOf } from '../three-nodes/rows.ts';
+import { rowsIn, samplesOf, type ThreeNodesMeasurement } from '../three-nodes/rows.ts';
 import { untilCopied } from './multi-leader.ts';
-import { inDirectory, type Part, type PartContext, preparedClusters } from './part.ts';
+import { type BenchPart, type BenchPartContext, inDirectory, preparedClusters } from './part.ts';
 
 /** Each with the word of `--systems` that asks for it. */
 const known = {
@@ -33,13 +33,13 @@ const known = {
 } as const;
 
 type Name = keyof typeof known;
-type Turn = readonly [figure: Figure, cluster: Name, library?: 'tercet-client' | 'etcd-npm'];
+type RateMeasurement = readonly [figure: ThreeNodesMeasurement, cluster: Name, library?: 'tercet-client' | 'etcd-npm'];
 
 interface Running extends RunningCluster {
   readonly system: ClusterSystem;
 }
 
-const turns: readonly Turn[] = [
+const measurements: readonly RateMeasurement[] = [
   ['put-leader', 'couchdb'],
   ['put-leader', 'mongodb'],
   ['put-leader', 'single-leader'],
@@ -70,22 +70,27 @@ function cpuOf({ pids }: RunningCluster, read: (pid: number) => number | undefin
   return pids.reduce((sum, pid) => sum + (read(pid) ?? Number.NaN), 0);
 }
 
-function connectionsOf(figure: Figure, { addresses, leader }: RunningCluster) {
+function connectionsOf(figure: ThreeNodesMeasurement, { addresses, leader }: RunningCluster) {
   if (figure === 'put-leader') return { addresses: [leader], connections: 1 };
   if (figure === 'put-follower')
     return { addresses: [addresses.find(({ port }) => port !== leader.port)!], connections: 1 };
   return { addresses: /(64|client)-leader$/.test(figure) ? [leader] : addresses, connections: 64 };
 }
 
-async function measureRate({ settings }: PartContext, cluster: Running, turn: Turn, round: number): Promise<Sample[]> {
-  const [figure, , library] = turn;
+async function measureRate(
+  { settings }: BenchPartContext,
+  cluster: Running,
+  measurement: RateMeasurement,
+  round: number,
+): Promise<BenchSample[]> {
+  const [figure, , library] = measurement;
   const cpuBefore = cpuOf(cluster, wholeCpuMicroseconds);
   const { clientMicroseconds, latenciesMs, nextIndex, requests, seconds } = await loadCluster({
     protocol: library ?? cluster.system.protocol,
     ...connectionsOf(figure, cluster),
     load: figure.startsWith('get')
       ? { kind: 'get', prefix: 'd', documents: settings.groupDocuments }
-      : { kind: 'put', prefix: `t${round}-${turns.indexOf(turn)}-` },
+      : { kind: 'put', prefix: `t${round}-${measurements.indexOf(measurement)}-` },
     warmUpSeconds: figure === 'put-cold' ? 0 : settings.turns.leadInSeconds,
     secondsMax: settings.turns.seconds,
     requestsMax: Number.MAX_SAFE_INTEGER,
@@ -101,7 +106,10 @@ async function measureRate({ settings }: PartContext, cluster: Running, turn: Tu
   });
 }
 
-async function* measureRates(context: PartContext, running: ReadonlyMap<Name, Running>): AsyncIterable<Sample[]> {
+async function* measureRates(
+  context: BenchPartContext,
+  running: ReadonlyMap<Name, Running>,
+): AsyncIterable<BenchSample[]> {
   const { progress, settings } = context;
   const hasNpmClient = preparedClusters(context, [['etcd-npm', etcdByNpmClient]]).length > 0;
   const warming = { progress, settings: { ...settings, groupWarmUpSeconds: settings.turns.warmUpSeconds } };
@@ -111,19 +119,22 @@ async function* measureRates(context: PartContext, running: ReadonlyMap<Name, Ru
     if (name === 'multi-leader') await untilCopied(cluster);
   }
   for (let round = 1; round <= settings.rounds; round++) {
-    for (const turn of round % 2 === 1 ? turns : turns.toReversed()) {
-      const cluster = running.get(turn[1]);
-      if (cluster === undefined || (turn[2] === 'etcd-npm' && !hasNpmClient)) continue;
-      progress(`three-nodes: ${turn.join(', ')}, round ${round} of ${settings.rounds}`);
-      yield measureRate(context, cluster, turn, round).catch((error: Error) => {
-        context.problem(`three-nodes, ${turn.join(', ')}: ${error.message}`);
+    for (const measurement of round % 2 === 1 ? measurements : measurements.toReversed()) {
+      const cluster = running.get(measurement[1]);
+      if (cluster === undefined || (measurement[2] === 'etcd-npm' && !hasNpmClient)) continue;
+      progress(`three-nodes: ${measurement.join(', ')}, round ${round} of ${settings.rounds}`);
+      yield measureRate(context, cluster, measurement, round).catch((error: Error) => {
+        context.problem(`three-nodes, ${measurement.join(', ')}: ${error.message}`);
         return [];
       });
     }
   }
 }
 
-async function* measureIdle(context: PartContext, running: ReadonlyMap<Name, Running>): AsyncIterable<Sample[]> {
+async function* measureIdle(
+  context: BenchPartContext,
+  running: ReadonlyMap<Name, Running>,
+): AsyncIterable<BenchSample[]> {
   context.progress('idle');
   const clusters = [...running.values()];
   const watchedMs = 1_000 * context.settings.idleSeconds;
@@ -138,10 +149,10 @@ async function* measureIdle(context: PartContext, running: ReadonlyMap<Name, Run
 
 /** Runs those of the named clusters that are asked for and installed, all at once. */
 async function* whileAllRun(
-  context: PartContext,
+  context: BenchPartContext,
   names: readonly Name[],
   measure: typeof measureRates,
-): AsyncIterable<Sample[]> {
+): AsyncIterable<BenchSample[]> {
   const running = new Map<Name, Running>();
   try {
     for (const name of names)
@@ -153,7 +164,7 @@ async function* whileAllRun(
   }
 }
 
-async function* measureGaps(context: PartContext): AsyncIterable<Sample[]> {
+async function* measureGaps(context: BenchPartContext): AsyncIterable<BenchSample[]> {
   const { progress, settings } = context;
   for (const system of preparedClusters(context, [known['single-leader'], ['etcd-http', etcdByGateway]]))
     for (const [figure, signal] of [
@@ -171,9 +182,9 @@ async function* measureGaps(context: PartContext): AsyncIterable<Sample[]> {
 }
 
 /** A failure leaves the samples that came before it. */
-function partOf(name: string, rows: Part['rows'], measure: typeof measureGaps): Part {
-  async function run(context: PartContext): Promise<readonly Sample[]> {
-    const samples: Sample[] = [];
+function partOf(name: string, rows: BenchPart['rows'], measure: typeof measureGaps): BenchPart {
+  async function run(context: BenchPartContext): Promise<readonly BenchSample[]> {
+    const samples: BenchSample[] = [];
     try {
       for await (const some of measure(context)) samples.push(...some);
     } catch (error) {

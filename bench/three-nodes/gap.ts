@@ -5,7 +5,7 @@
 
 import { setTimeout as pause } from 'node:timers/promises';
 import { type RunningCluster, until } from '../clusters/cluster.ts';
-import { openWire, type Protocol, type Wire } from '../wires/wire.ts';
+import { openWire, type WireConnection, type WireProtocol } from '../wires/wire.ts';
 import { documentId, documentText } from '../workloads.ts';
 
 const everyMs = 5;
@@ -16,12 +16,12 @@ const writesAfterMin = 50;
 /** Leaves the cluster without that leader. */
 export async function gapMs(
   { addresses, leader, pids }: RunningCluster,
-  protocol: Protocol,
+  protocol: WireProtocol,
   signal: 'SIGKILL' | 'SIGSTOP',
 ): Promise<number> {
   const pid = pids[addresses.findIndex(({ port }) => port === leader.port)]!;
   const followers = addresses.filter(({ port }) => port !== leader.port);
-  const [wires, free]: [Wire[], Wire[]] = [[], []];
+  const [wires, free]: [WireConnection[], WireConnection[]] = [[], []];
   const acknowledgedAt: number[] = [];
   let sent = 0;
   async function write(index: number): Promise<void> {

@@ -1,6 +1,6 @@
 /** The lines of the parts `three-nodes`, `idle` and `failover`. Each names a figure of Tercet, and the figures of another system that it stands beside. */
 
-import type { ClusterName, Peer, RowDefinition, Sample, Unit } from '../rows.ts';
+import type { BenchSample, ClusterName, ComparisonBaseline, MeasurementUnit, RowDefinition } from '../rows.ts';
 
 type Put =
   | 'leader'
@@ -12,23 +12,27 @@ type Put =
   | 'client'
   | 'client-leader'
   | 'cold';
-export type Figure = `put-${Put}` | `get-${'64' | '64-leader' | 'client'}` | `gap-${'killed' | 'silent'}` | 'idle';
+export type ThreeNodesMeasurement =
+  | `put-${Put}`
+  | `get-${'64' | '64-leader' | 'client'}`
+  | `gap-${'killed' | 'silent'}`
+  | 'idle';
 
-export type ThreeNodesRowId = `three-${Figure}-${Peer}`;
+export type ThreeNodesRowId = `three-${ThreeNodesMeasurement}-${ComparisonBaseline}`;
 
 interface Line {
   readonly title: string;
-  readonly unit?: Unit;
+  readonly unit?: MeasurementUnit;
   /** The best of these figures of the other system counts. By default it is the figure of the same name. */
-  readonly against?: readonly Figure[];
+  readonly against?: readonly ThreeNodesMeasurement[];
   /** How many times as good Tercet aims to be. Null: no aim. */
-  readonly aims: Partial<Record<Peer, number | null>>;
+  readonly aims: Partial<Record<ComparisonBaseline, number | null>>;
 }
 
-const puts: readonly Figure[] = ['put-64', 'put-64-leader'];
-const gets: readonly Figure[] = ['get-64', 'get-64-leader'];
+const puts: readonly ThreeNodesMeasurement[] = ['put-64', 'put-64-leader'];
+const gets: readonly ThreeNodesMeasurement[] = ['get-64', 'get-64-leader'];
 
-const lines: Readonly<Record<Figure, Line>> = {
+const lines: Readonly<Record<ThreeNodesMeasurement, Line>> = {
   'put-leader': {
     title: 'PUT, 1 connection to the leader',
     aims: { 'etcd-grpc': 1.1, mongodb: null, couchdb: null },
@@ -86,15 +90,15 @@ const lines: Readonly<Record<Figure, Line>> = {
 };
 
 interface Comparison extends RowDefinition {
-  readonly figure: Figure;
-  readonly against: readonly Figure[];
-  readonly beside: Peer;
+  readonly figure: ThreeNodesMeasurement;
+  readonly against: readonly ThreeNodesMeasurement[];
+  readonly beside: ComparisonBaseline;
 }
 
 export const threeNodesRows: ReadonlyMap<ThreeNodesRowId, Comparison> = new Map(
-  (Object.keys(lines) as Figure[]).flatMap((figure) => {
+  (Object.keys(lines) as ThreeNodesMeasurement[]).flatMap((figure) => {
     const { against = [figure], aims, title, unit = 'requests/s' } = lines[figure];
-    return (Object.keys(aims) as Peer[]).map((beside): [ThreeNodesRowId, Comparison] => {
+    return (Object.keys(aims) as ComparisonBaseline[]).map((beside): [ThreeNodesRowId, Comparison] => {
       const atLeast = aims[beside];
       const aim = atLeast ? ({ target: { kind: 'times_peer', atLeast } } as const) : {};
       return [`three-${figure}-${beside}`, { title: `three nodes: ${title}`, unit, figure, against, beside, ...aim }];
@@ -102,13 +106,17 @@ export const threeNodesRows: ReadonlyMap<ThreeNodesRowId, Comparison> = new Map(
   }),
 );
 
-export function rowsIn(unit: Unit): readonly ThreeNodesRowId[] {
+export function rowsIn(unit: MeasurementUnit): readonly ThreeNodesRowId[] {
   return [...threeNodesRows].flatMap(([id, row]) => (row.unit === unit ? [id] : []));
 }
 
 /** A figure stands in every row that compares it. */
-export function samplesOf(name: ClusterName, figure: Figure, found: Omit<Sample, 'row' | 'system'>): Sample[] {
-  return [...threeNodesRows].flatMap(([row, { against, beside, figure: own }]): Sample[] => {
+export function samplesOf(
+  name: ClusterName,
+  figure: ThreeNodesMeasurement,
+  found: Omit<BenchSample, 'row' | 'system'>,
+): BenchSample[] {
+  return [...threeNodesRows].flatMap(([row, { against, beside, figure: own }]): BenchSample[] => {
     if (name === 'tercet' && own === figure) return [{ row, system: name, ...found }];
     const isBeside = name === (beside === 'warm' || beside === 'single-requests' ? 'tercet' : beside);
     return isBeside && against.includes(figure) ? [{ row, system: beside, way: figure, ...found }] : [];

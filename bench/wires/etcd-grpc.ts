@@ -7,9 +7,9 @@
  */
 
 import { connect, type Socket } from 'node:net';
-import type { Address } from '../http-connection.ts';
+import type { HostAndPort } from '../http-connection.ts';
 import { documentBytes } from '../workloads.ts';
-import type { Wire } from './wire.ts';
+import type { WireConnection } from './wire.ts';
 
 const types = { data: 0, headers: 1, reset: 3, settings: 4, ping: 6, goAway: 7, windowUpdate: 8 };
 const flags = { none: 0, endStream: 1, acknowledge: 1, endHeaders: 4 };
@@ -21,7 +21,7 @@ const postOverHttp = '\x83\x86';
 
 const channels = new Map<string, Channel>();
 
-export async function openGrpcWire(address: Address): Promise<Wire> {
+export async function openGrpcWire(address: HostAndPort): Promise<WireConnection> {
   const name = `${address.host}:${address.port}`;
   const channel = channels.get(name) ?? new Channel(address);
   channels.set(name, channel);
@@ -55,13 +55,13 @@ class Channel {
   #unsent = '';
   #received: Buffer = Buffer.alloc(0);
 
-  constructor({ host, port }: Address) {
+  constructor({ host, port }: HostAndPort) {
     this.#socket = connect({ host, port, noDelay: true });
     this.#socket.on('data', (bytes) => this.#receive(bytes));
     this.#socket.on('error', (error) => this.#fail(error));
     this.#socket.on('close', () => this.#fail(new Error('etcd closed the connection')));
-    const roomForAllAnswers = frame(types.windowUpdate, flags.none, 0, uint32(0x7f00_0000));
-    this.#send(preface + frame(types.settings, flags.none, 0, '') + roomForAllAnswers);
+    const windowForAllResponses = frame(types.windowUpdate, flags.none, 0, uint32(0x7f00_0000));
+    this.#send(preface + frame(types.settings, flags.none, 0, '') + windowForAllResponses);
   }
 
   /** Gives the size of the answer. */

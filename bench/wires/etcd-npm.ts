@@ -4,9 +4,9 @@
  */
 
 import { createRequire } from 'node:module';
-import type { Address } from '../http-connection.ts';
+import type { HostAndPort } from '../http-connection.ts';
 import { cachedPackage } from '../npm-cache.ts';
-import type { Wire } from './wire.ts';
+import type { WireConnection } from './wire.ts';
 
 const etcdClientVersion = '1.1.2';
 
@@ -27,7 +27,7 @@ export function etcdClientDirectory(): string {
 
 const clients = new Map<string, EtcdClient>();
 
-export async function openNpmWire({ host, port }: Address): Promise<Wire> {
+export async function openNpmWire({ host, port }: HostAndPort): Promise<WireConnection> {
   const hosts = `http://${host}:${port}`;
   const client = clients.get(hosts) ?? newClient(hosts);
   clients.set(hosts, client);

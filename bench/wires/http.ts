@@ -1,9 +1,9 @@
-import { type Address, HttpConnection, requestText } from '../http-connection.ts';
-import type { Wire } from './wire.ts';
+import { type HostAndPort, HttpConnection, requestText } from '../http-connection.ts';
+import type { WireConnection } from './wire.ts';
 
 export const groupDatabase = 'bench';
 
-export async function openTercetWire(address: Address): Promise<Wire> {
+export async function openTercetWire(address: HostAndPort): Promise<WireConnection> {
   const send = sender(await HttpConnection.open(address));
   return {
     put: (key, value) => send.request(requestText('PUT', `/${groupDatabase}/${key}`, value)),
@@ -13,7 +13,7 @@ export async function openTercetWire(address: Address): Promise<Wire> {
 }
 
 /** etcd's gateway turns JSON with base64 into its gRPC. */
-export async function openGatewayWire(address: Address): Promise<Wire> {
+export async function openGatewayWire(address: HostAndPort): Promise<WireConnection> {
   const send = sender(await HttpConnection.open(address));
   const base64 = (text: string) => Buffer.from(text).toString('base64');
   return {

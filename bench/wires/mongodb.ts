@@ -3,9 +3,9 @@
  * https://www.mongodb.com/docs/manual/reference/mongodb-wire-protocol/ and https://bsonspec.org/spec.html
  */
 
-import type { Address } from '../http-connection.ts';
+import type { HostAndPort } from '../http-connection.ts';
 import { AnsweringSocket } from './socket.ts';
-import type { Wire } from './wire.ts';
+import type { WireConnection } from './wire.ts';
 
 type Fields = Readonly<Record<string, unknown>>;
 
@@ -17,7 +17,7 @@ const types = { double: 1, string: 2, document: 3, array: 4, boolean: 8, int32: 
 const skippedBytes: Readonly<Record<number, number>> = { 7: 12, 9: 8, 10: 0, 17: 8, 18: 8 };
 const onMostDisks = { w: 'majority', j: true };
 
-export async function openMongoWire(address: Address): Promise<Wire> {
+export async function openMongoWire(address: HostAndPort): Promise<WireConnection> {
   const socket = await AnsweringSocket.open(address, endOfAnswer);
   return {
     put: async (_key, value) => {
@@ -31,7 +31,7 @@ export async function openMongoWire(address: Address): Promise<Wire> {
 }
 
 /** Gives the plain fields at the top of the answer. */
-export async function askMongoAdmin(address: Address, command: Fields): Promise<Fields> {
+export async function askMongoAdmin(address: HostAndPort, command: Fields): Promise<Fields> {
   const socket = await AnsweringSocket.open(address, endOfAnswer);
   return run(socket, { ...command, $db: 'admin' }).finally(() => socket.close());
 }

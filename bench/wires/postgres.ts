@@ -3,9 +3,9 @@
  * Messages: a letter, a length of 32 bits that counts itself, a body. https://www.postgresql.org/docs/15/protocol.html
  */
 
-import type { Address } from '../http-connection.ts';
+import type { HostAndPort } from '../http-connection.ts';
 import { AnsweringSocket } from './socket.ts';
-import type { Wire } from './wire.ts';
+import type { WireConnection } from './wire.ts';
 
 export const benchUser = 'bench';
 const benchDatabase = 'postgres';
@@ -16,7 +16,7 @@ const dataRow = 0x44;
 
 const createTable = 'CREATE TABLE IF NOT EXISTS bench (id text PRIMARY KEY, body text NOT NULL)';
 
-export async function openPostgresWire(address: Address): Promise<Wire> {
+export async function openPostgresWire(address: HostAndPort): Promise<WireConnection> {
   const socket = await connected(address);
   await checked(
     socket,
@@ -38,13 +38,13 @@ export async function openPostgresWire(address: Address): Promise<Wire> {
   };
 }
 
-export async function preparePostgres(address: Address): Promise<void> {
+export async function preparePostgres(address: HostAndPort): Promise<void> {
   const socket = await connected(address);
   await checked(socket, message('Q', text(createTable)));
   socket.close();
 }
 
-async function connected(address: Address): Promise<AnsweringSocket> {
+async function connected(address: HostAndPort): Promise<AnsweringSocket> {
   const socket = await AnsweringSocket.open(address, endOfAnswer);
   const body = Buffer.concat([int32(protocolVersion), ...['user', benchUser, 'database', benchDatabase, ''].map(text)]);
   await checked(socket, Buffer.concat([int32(body.length + 4), body]));

@@ -1,12 +1,12 @@
 /** Redis: every SET is followed by a WAIT for one replica in the same write, and both must succeed. */
 
-import type { Address } from '../http-connection.ts';
+import type { HostAndPort } from '../http-connection.ts';
 import { AnsweringSocket } from './socket.ts';
-import type { Wire } from './wire.ts';
+import type { WireConnection } from './wire.ts';
 
 const replicaWaitMs = 1_000;
 
-export async function openRedisWire(address: Address): Promise<Wire> {
+export async function openRedisWire(address: HostAndPort): Promise<WireConnection> {
   const socket = await AnsweringSocket.open(address, endOfAnswer);
   const waitForReplica = command('WAIT', '1', String(replicaWaitMs));
   return {

@@ -1,5 +1,5 @@
 import { connect, type Socket } from 'node:net';
-import type { Address } from '../http-connection.ts';
+import type { HostAndPort } from '../http-connection.ts';
 
 /** Finds whole answers in what has arrived: how many bytes the first takes, undefined while it is not whole. */
 type Measure = (bytes: Buffer) => number | undefined;
@@ -19,7 +19,7 @@ export class AnsweringSocket {
     socket.on('close', () => this.#fail(new Error('the other side closed the connection')));
   }
 
-  static open({ host, port }: Address, measure: Measure): Promise<AnsweringSocket> {
+  static open({ host, port }: HostAndPort, measure: Measure): Promise<AnsweringSocket> {
     return new Promise((resolve, reject) => {
       const socket = connect({ host, port, noDelay: true });
       socket.once('error', reject);

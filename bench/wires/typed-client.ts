@@ -1,13 +1,13 @@
 /** Tercet through its typed client. All wires to one node share a client, as those of etcd's npm client do. */
 
 import { connect, type Database } from '../../src/client/client.ts';
-import type { Address } from '../http-connection.ts';
+import type { HostAndPort } from '../http-connection.ts';
 import { groupDatabase } from './http.ts';
-import type { Wire } from './wire.ts';
+import type { WireConnection } from './wire.ts';
 
 const databases = new Map<string, Database<object>>();
 
-export async function openClientWire({ host, port }: Address): Promise<Wire> {
+export async function openClientWire({ host, port }: HostAndPort): Promise<WireConnection> {
   const url = `http://${host}:${port}`;
   const database = databases.get(url) ?? connect(url, { strict: true }).database<object>(groupDatabase);
   databases.set(url, database);

@@ -1,6 +1,6 @@
-/** How the load client speaks to a cluster: one {@link Wire} is one connection with one request on its way. */
+/** How the load client speaks to a cluster: one {@link WireConnection} is one connection with one request on its way. */
 
-import type { Address } from '../http-connection.ts';
+import type { HostAndPort } from '../http-connection.ts';
 import { openGrpcWire } from './etcd-grpc.ts';
 import { openNpmWire } from './etcd-npm.ts';
 import { openGatewayWire, openTercetWire } from './http.ts';
@@ -9,7 +9,7 @@ import { openPostgresWire } from './postgres.ts';
 import { openRedisWire } from './redis.ts';
 import { openClientWire } from './typed-client.ts';
 
-export type Protocol =
+export type WireProtocol =
   | 'tercet'
   | 'tercet-client'
   | 'etcd-http'
@@ -19,7 +19,7 @@ export type Protocol =
   | 'redis'
   | 'postgres';
 
-export interface Wire {
+export interface WireConnection {
   /** Resolves once the cluster says that the value is as durable as it was asked to make it. */
   put(key: string, value: string): Promise<void>;
   /** Rejects when there is no such value. */
@@ -27,7 +27,7 @@ export interface Wire {
   close(): void;
 }
 
-export function openWire(protocol: Protocol, address: Address): Promise<Wire> {
+export function openWire(protocol: WireProtocol, address: HostAndPort): Promise<WireConnection> {
   switch (protocol) {
     case 'tercet':
       return openTercetWire(address);

@@ -4,7 +4,7 @@ import { useState } from 'preact/hooks';
 import { ask } from '../api/requests.ts';
 import { isAdmin, person } from '../api/session.ts';
 import { type DocumentRow, findDocuments } from '../documents/finding.ts';
-import { changeMembers, createStored, deleteStored } from '../documents/stored.ts';
+import { changeFields, createStored, deleteStored } from '../documents/stored.ts';
 import { useAnswer } from '../parts/answers.ts';
 import { DeleteButton } from '../parts/delete-button.tsx';
 import { Field, LinesField, linesOf } from '../parts/field.tsx';
@@ -83,7 +83,7 @@ function UserRow({
   const edit = async (field: (name: string) => string) => {
     const typed = linesOf(field('roles'), roles);
     // A new password must not bring back a role that somebody has taken away meanwhile.
-    await changeMembers(
+    await changeFields(
       { db, id },
       { password: field('password') || undefined, ...(typed !== roles && { roles: typed }) },
     );
@@ -135,7 +135,7 @@ function Leaving({ name }: { readonly name: string }) {
 function OwnPassword() {
   const [isSaved, setSaved] = useState(false);
   const change = async (field: (name: string) => string) => {
-    await changeMembers({ db, id: userIdPrefix + person.value?.name }, { password: field('password') });
+    await changeFields({ db, id: userIdPrefix + person.value?.name }, { password: field('password') });
     setSaved(true);
   };
   return (

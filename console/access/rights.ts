@@ -1,6 +1,6 @@
 /** Reads and changes who may do what in a database. */
 
-import { writeJsonText } from '../../src/document/json/json-text.ts';
+import { stringifyLosslessJson } from '../../src/document/json/json-text.ts';
 import { isAddressable, pathOf } from '../api/paths.ts';
 import { ask, request } from '../api/requests.ts';
 import { isAdmin, person } from '../api/session.ts';
@@ -84,7 +84,7 @@ export async function readSecurity(db: string): Promise<Security> {
 }
 
 export async function writeSecurity(db: string, security: Security): Promise<void> {
-  await request(pathOf(db, '_security'), { method: 'PUT', body: writeJsonText(security) });
+  await request(pathOf(db, '_security'), { method: 'PUT', body: stringifyLosslessJson(security) });
 }
 
 /**

@@ -1,7 +1,7 @@
 /** The members and admins of a `_security` as lists of lines. All else in the object stays as it is. */
 
 import { useState } from 'preact/hooks';
-import { writeJsonText } from '../../src/document/json/json-text.ts';
+import { stringifyLosslessJson } from '../../src/document/json/json-text.ts';
 import { isAdmin } from '../api/session.ts';
 import { useAction, useAnswer } from '../parts/answers.ts';
 import { LinesField, linesOf, submitted } from '../parts/field.tsx';
@@ -48,7 +48,8 @@ function Lists({ db, first, onSaved }: SecurityFormProps & { readonly first: Sec
   const save = async () => {
     // `_security` has no revision, so the node would let an old page undo the changes of others.
     const latest = await readSecurity(db);
-    if (writeJsonText(listsOf(latest)) !== writeJsonText(listsOf(stored))) throw new Error(words().changed);
+    if (stringifyLosslessJson(listsOf(latest)) !== stringifyLosslessJson(listsOf(stored)))
+      throw new Error(words().changed);
     await writeSecurity(db, { ...latest, ...listsOf(typed) });
     onSaved?.();
     setStored(await readSecurity(db));

@@ -4,7 +4,7 @@
  */
 
 import { dictionary } from '../../examples/shared/language.ts';
-import { subcodeInWords } from '../../src/errors/error-messages.ts';
+import { errorSubcodeFromReason } from '../../src/errors/error-messages.ts';
 import { askedNode, leaveNode } from './nodes.ts';
 import { type Query, queryText } from './paths.ts';
 import { person, untilSignedIn } from './session.ts';
@@ -32,7 +32,7 @@ export interface Asking {
   /** A 401 is an error like others, and opens no dialog. */
   readonly withoutSignIn?: boolean;
   /** The node counts as silent when its answer does not begin in this time. */
-  readonly patienceMs?: number;
+  readonly headerTimeoutMs?: number;
 }
 
 /** The node's refusal, with its reason as the message. The status is 0 when no node answered. */
@@ -49,7 +49,7 @@ export class Refusal extends Error {
 
 /** Whether a read found only the deletion of a document. */
 export function isDeletion(error: unknown): boolean {
-  return error instanceof Refusal && subcodeInWords(error.status, error.message) === 'deleted';
+  return error instanceof Refusal && errorSubcodeFromReason(error.status, error.message) === 'deleted';
 }
 
 export function hasStatus(error: unknown, status: number): boolean {
@@ -63,10 +63,10 @@ export async function ask<T>(path: string, asking?: Asking): Promise<T> {
 
 /** Gives a successful answer, or throws a {@link Refusal}. */
 export async function request(path: string, asking: Asking = {}): Promise<Response> {
-  const asker = person.peek();
+  const requester = person.peek();
   let answer = await fromAnyNode(path, asking);
   // A slow refusal may arrive after the person has signed in.
-  if (answer.status === 401 && !asking.withoutSignIn && (person.peek() !== asker || (await untilSignedIn())))
+  if (answer.status === 401 && !asking.withoutSignIn && (person.peek() !== requester || (await untilSignedIn())))
     answer = await fromAnyNode(path, asking);
   if (answer.ok) return answer;
   const { reason, error } = isJson(answer) ? await answer.json() : ({} as Record<string, string>);
@@ -86,9 +86,9 @@ async function fromAnyNode(path: string, asking: Asking): Promise<Response> {
 
 /** Undefined: the node is silent. */
 async function fromNode(node: string, path: string, asking: Asking): Promise<Response | undefined> {
-  const { method = 'GET', query = {}, body = null, headers, signal, patienceMs } = asking;
-  const patience = new AbortController();
-  const timer = patienceMs === undefined ? undefined : setTimeout(() => patience.abort(), patienceMs);
+  const { method = 'GET', query = {}, body = null, headers, signal, headerTimeoutMs } = asking;
+  const controller = new AbortController();
+  const timer = headerTimeoutMs === undefined ? undefined : setTimeout(() => controller.abort(), headerTimeoutMs);
   const sent = new Request(node + path + queryText(query), {
     method,
     credentials: 'include',
@@ -99,11 +99,11 @@ async function fromNode(node: string, path: string, asking: Asking): Promise<Res
       ...headers,
     },
     body: body === null || typeof body === 'string' || body instanceof Blob ? body : JSON.stringify(body),
-    signal: signal === undefined ? patience.signal : AbortSignal.any([signal, patience.signal]),
+    signal: signal === undefined ? controller.signal : AbortSignal.any([signal, controller.signal]),
   });
   // A frozen node keeps its connections open, so reads leave it when the page does.
   const stopWatching = askedNode.subscribe((asked) => {
-    if (asked !== node && isRead(asking)) patience.abort();
+    if (asked !== node && isRead(asking)) controller.abort();
   });
   try {
     const answer = await fetch(sent);

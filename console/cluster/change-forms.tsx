@@ -1,9 +1,9 @@
 /** The dialogs that change the leader and the members. Each says what would happen before it does anything. */
 
 import { useState } from 'preact/hooks';
-import { namesOf, type Situation } from '../../src/overview/core/situation.ts';
-import type { ShownRemoval } from '../../src/overview/core/status-answers.ts';
-import { majorityOf } from '../../src/replication/quorum.ts';
+import { nodeNamesOf, type ObservedClusterState } from '../../src/overview/core/situation.ts';
+import type { RemovalPlanResponse } from '../../src/overview/core/status-answers.ts';
+import { majoritySizeOf } from '../../src/replication/quorum.ts';
 import { pathOf } from '../api/paths.ts';
 import { ask } from '../api/requests.ts';
 import { type Answer, useAnswer } from '../parts/answers.ts';
@@ -14,7 +14,7 @@ import { words } from './change-words.ts';
 
 interface FormProps {
   readonly node: string;
-  readonly now: Situation;
+  readonly now: ObservedClusterState;
   readonly frame: { readonly title: string; readonly verb: string; readonly onClose: () => void };
   readonly tell: (outcome: string, warning?: string) => void;
 }
@@ -64,7 +64,7 @@ export function Forcing(props: FormProps) {
 export function Removing({ frame, node, tell }: FormProps) {
   const [force, setForce] = useState(false);
   const path = pathOf('_cluster', 'nodes', node);
-  const plan = useAnswer(() => ask<ShownRemoval>(`${path}/removal`, { query: { force } }), [path, force]);
+  const plan = useAnswer(() => ask<RemovalPlanResponse>(`${path}/removal`, { query: { force } }), [path, force]);
   const submit = async (field: Fields) => {
     confirm(plan, field('name').trim() === node);
     tell(words().removed(node), (await ask<Told>(path, { method: 'DELETE', query: { force } })).warning);
@@ -143,18 +143,18 @@ function confirm(plan: Answer<Told>, isNamed: boolean): void {
 }
 
 /** A single voter gives two nodes their votes in one change. */
-function partnerIn({ answering, group }: Situation, node: string): string | undefined {
-  const learners = namesOf(answering.filter(({ cluster }) => cluster.kind === 'learner'));
+function partnerIn({ answering, group }: ObservedClusterState, node: string): string | undefined {
+  const learners = nodeNamesOf(answering.filter(({ cluster }) => cluster.kind === 'learner'));
   return group.electors.length === 1 ? learners.find((name) => name !== node) : undefined;
 }
 
-function newVoteText({ group: { electors, missing } }: Situation, partner: string | undefined): string {
+function newVoteText({ group: { electors, missing } }: ObservedClusterState, partner: string | undefined): string {
   if (missing.length > 0) return words().givesWay(missing.join(', '));
   const voters = electors.length + (partner ? 2 : 1);
   return `${partner ? words().together(partner) : ''} ${quorumText(voters, voters)}`;
 }
 
 function quorumText(voters: number, inTouch: number): string {
-  const needed = majorityOf(Math.max(1, voters));
+  const needed = majoritySizeOf(Math.max(1, voters));
   return `${words().quorum(voters, needed)} ${inTouch === needed ? words().noSpare : ''}`;
 }

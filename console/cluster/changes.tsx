@@ -1,42 +1,48 @@
 /** The changes that an operator makes to a cluster, and their buttons. */
 
-import type { OverviewNode } from '../../src/overview/core/overview.ts';
-import { namesOf, type Situation } from '../../src/overview/core/situation.ts';
+import type { ClusterOverviewNode } from '../../src/overview/core/overview.ts';
+import { nodeNamesOf, type ObservedClusterState } from '../../src/overview/core/situation.ts';
 import { Adding, Forcing, Leading, Removing, Voting } from './change-forms.tsx';
 import { words } from './change-words.ts';
 import { clusterNow, exactTime } from './times.ts';
 
 const forms = { add: Adding, lead: Leading, force: Forcing, vote: Voting, remove: Removing };
 
-export interface Wish {
+export interface RequestedClusterChange {
   readonly change: keyof typeof forms;
   readonly node: string;
 }
 
 export function changesFor(
-  { cluster, name }: OverviewNode,
-  { answering, group, view }: Situation,
-): readonly Wish['change'][] {
-  const kind = namesOf(answering).includes(name) && !cluster?.disk ? cluster?.kind : undefined;
+  { cluster, name }: ClusterOverviewNode,
+  { answering, group, view }: ObservedClusterState,
+): readonly RequestedClusterChange['change'][] {
+  const kind = nodeNamesOf(answering).includes(name) && !cluster?.disk ? cluster?.kind : undefined;
   if (group.spare < 0) return kind === 'voter' || kind === 'learner' ? ['force'] : [];
-  const known = [...namesOf(view.nodes), ...(view.left_behind ?? [])];
-  const changes: Wish['change'][] = [];
+  const known = [...nodeNamesOf(view.nodes), ...(view.left_behind ?? [])];
+  const changes: RequestedClusterChange['change'][] = [];
   if (kind === 'voter' && group.leader !== name) changes.push('lead');
   if (kind === 'learner' && group.leader) changes.push('vote');
   if (known.length > 1 && known.includes(name) && group.leader) changes.push('remove');
   return changes;
 }
 
-export function ChangeButton({ wish, onWish }: { readonly wish: Wish; readonly onWish: (wish: Wish) => void }) {
+export function ChangeButton({
+  requested,
+  onRequest,
+}: {
+  readonly requested: RequestedClusterChange;
+  readonly onRequest: (requested: RequestedClusterChange) => void;
+}) {
   return (
-    <button type="button" aria-label={titleOf(wish)} onClick={() => onWish(wish)}>
-      {words().verbs[wish.change]}
+    <button type="button" aria-label={titleOf(requested)} onClick={() => onRequest(requested)}>
+      {words().verbs[requested.change]}
     </button>
   );
 }
 
-interface ChangeDialogProps extends Wish {
-  readonly now: Situation;
+interface ChangeDialogProps extends RequestedClusterChange {
+  readonly now: ObservedClusterState;
   readonly onDone: (outcome: string) => void;
   readonly onClose: () => void;
 }
@@ -48,6 +54,6 @@ export function ChangeDialog({ change, node, now, onClose, onDone }: ChangeDialo
   return <Form node={node} now={now} frame={frame} tell={tell} />;
 }
 
-function titleOf({ change, node }: Wish): string {
+function titleOf({ change, node }: RequestedClusterChange): string {
   return node === '' ? words().verbs[change] : `${words().verbs[change]}: ${node}`;
 }

@@ -1,15 +1,15 @@
 /** The first page: figures, the nodes by region, the epochs, and the events. */
 
 import { useState } from 'preact/hooks';
-import type { OverviewNode } from '../../src/overview/core/overview.ts';
-import { databaseCount, type Situation } from '../../src/overview/core/situation.ts';
-import { majorityOf } from '../../src/replication/quorum.ts';
+import type { ClusterOverviewNode } from '../../src/overview/core/overview.ts';
+import { type ObservedClusterState, totalDatabaseCount } from '../../src/overview/core/situation.ts';
+import { majoritySizeOf } from '../../src/replication/quorum.ts';
 import { shownCount } from '../parts/figures.ts';
 import { linkTo } from '../shell/place.ts';
-import { ChangeButton, ChangeDialog, type Wish } from './changes.tsx';
+import { ChangeButton, ChangeDialog, type RequestedClusterChange } from './changes.tsx';
 import { EpochLines } from './epoch-lines.tsx';
 import { EventList } from './event-list.tsx';
-import { verdict, WithCommands } from './headline.tsx';
+import { healthSummary, WithCommands } from './headline.tsx';
 import { NodeCard } from './node-card.tsx';
 import { clusterNow, exactTime } from './times.ts';
 import { failure, overview, situation } from './watch.ts';
@@ -18,7 +18,7 @@ import './cluster.css';
 
 export function ClusterPage() {
   // The dialog belongs to the page, because a change takes away the button that began it.
-  const [wish, setWish] = useState<Wish | undefined>(undefined);
+  const [requested, setRequested] = useState<RequestedClusterChange | undefined>(undefined);
   const [outcome, setOutcome] = useState('');
   const now = situation.value;
   if (now === undefined) return <h1>{words().cluster}</h1>;
@@ -27,12 +27,14 @@ export function ClusterPage() {
       <div class="heading">
         <h1>{words().cluster}</h1>
         <small class="cluster-seen">{words().seenFrom(now.asked.name, exactTime(clusterNow()))}</small>
-        {!failure.value && now.group.leader && <ChangeButton wish={{ change: 'add', node: '' }} onWish={setWish} />}
+        {!failure.value && now.group.leader && (
+          <ChangeButton requested={{ change: 'add', node: '' }} onRequest={setRequested} />
+        )}
       </div>
       <p class={outcome ? 'note' : 'unseen'} role="status">
         {outcome}
       </p>
-      {verdict.value?.others.map(({ action, cause, what }) => (
+      {healthSummary.value?.others.map(({ action, cause, what }) => (
         <p key={cause} class="note warn">
           <span>
             <strong>{what}</strong> <WithCommands text={action} />
@@ -46,7 +48,7 @@ export function ClusterPage() {
             <h2>{region === null ? words().nodes : words().region(region)}</h2>
             <div>
               {nodes.map((node) => (
-                <NodeCard key={node.name} node={node} now={now} onWish={setWish} />
+                <NodeCard key={node.name} node={node} now={now} onRequest={setRequested} />
               ))}
             </div>
           </section>
@@ -56,22 +58,24 @@ export function ClusterPage() {
         <EpochLines now={now} />
         <EventList />
       </div>
-      {wish && <ChangeDialog {...wish} now={now} onDone={setOutcome} onClose={() => setWish(undefined)} />}
+      {requested && (
+        <ChangeDialog {...requested} now={now} onDone={setOutcome} onClose={() => setRequested(undefined)} />
+      )}
     </>
   );
 }
 
-function Figures({ now: { answering, catalog, group, view } }: { readonly now: Situation }) {
+function Figures({ now: { answering, catalog, group, view } }: { readonly now: ObservedClusterState }) {
   const voters = group.electors.length;
   const conflicts = Math.max(...answering.map(({ health }) => health?.open_conflicts ?? 0));
   const figures = {
     voters: (
       <span class={group.missing.length === 0 ? '' : group.spare < 0 ? 'bad' : 'warn'}>
-        {voters - group.missing.length} / {voters} <small>{words().needed(majorityOf(Math.max(1, voters)))}</small>
+        {voters - group.missing.length} / {voters} <small>{words().needed(majoritySizeOf(Math.max(1, voters)))}</small>
       </span>
     ),
     committed: shownCount(view.commit),
-    databases: <a href={linkTo('databases')}>{shownCount(catalog && databaseCount(catalog))}</a>,
+    databases: <a href={linkTo('databases')}>{shownCount(catalog && totalDatabaseCount(catalog))}</a>,
     conflicts: <a href={linkTo('conflicts')}>{shownCount(conflicts)}</a>,
   };
   return (
@@ -86,12 +90,12 @@ function Figures({ now: { answering, catalog, group, view } }: { readonly now: S
   );
 }
 
-function nodesByRegion({ view }: Situation): ReadonlyMap<string | null, readonly OverviewNode[]> {
+function nodesByRegion({ view }: ObservedClusterState): ReadonlyMap<string | null, readonly ClusterOverviewNode[]> {
   const listed = overview.value?.nodes ?? [];
   const behind = (view.left_behind ?? [])
     .filter((name) => listed.every((node) => node.name !== name))
     .map((name) => ({ name, url: null, region: null, answers: false }));
-  const regions = new Map<string | null, readonly OverviewNode[]>();
+  const regions = new Map<string | null, readonly ClusterOverviewNode[]>();
   for (const node of [...listed, ...behind]) regions.set(node.region, [...(regions.get(node.region) ?? []), node]);
   return regions;
 }

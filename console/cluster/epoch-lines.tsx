@@ -1,7 +1,7 @@
 /** One line of epochs for the cluster, and one for each region. It ends at the present, and scrolls back. */
 
 import { Fragment } from 'preact';
-import type { Situation } from '../../src/overview/core/situation.ts';
+import type { ObservedClusterState } from '../../src/overview/core/situation.ts';
 import { epochClass, roleSymbol } from '../diagram/epochs.ts';
 import { shownSpan } from '../parts/spans.ts';
 import { type Epoch, epochsOf } from './history.ts';
@@ -11,7 +11,7 @@ import { words } from './words.ts';
 
 const epochsShownMax = 100;
 
-export function EpochLines({ now: { group, regions, view } }: { readonly now: Situation }) {
+export function EpochLines({ now: { group, regions, view } }: { readonly now: ObservedClusterState }) {
   return (
     <section class="card">
       <h2>{words().epochs}</h2>

@@ -19,8 +19,7 @@ const words = dictionary({
     member: (node: string, kind: string) => `${node} is now a ${kind}`,
     removed: (node: string) => `${node} is no member any more`,
     link: (peer: string, isUp: boolean) => `The link to ${peer} is ${isUp ? 'back' : 'lost'}`,
-    disk: (trouble: string | null): string =>
-      trouble ? `The disk takes no writes (${trouble})` : 'The disk works again',
+    disk: (fault: string | null): string => (fault ? `The disk takes no writes (${fault})` : 'The disk works again'),
     replication: (failing: number): string => (failing ? `Failing replications: ${failing}` : 'No replication fails'),
     conflict: (database: string, isOpen: boolean) => `${database} has ${isOpen ? '' : 'no more '}conflicts`,
   },
@@ -33,7 +32,7 @@ const words = dictionary({
     member: (node, kind) => `${node} 노드가 ${kind === 'voter' ? '투표 노드' : roleName(kind)}가 됨`,
     removed: (node) => `${node} 노드가 멤버에서 빠짐`,
     link: (peer, isUp) => `${peer} 노드와 ${isUp ? '다시 연결됨' : '연결이 끊김'}`,
-    disk: (trouble) => (trouble ? `디스크에 쓸 수 없음(${trouble})` : '디스크가 복구됨'),
+    disk: (fault) => (fault ? `디스크에 쓸 수 없음(${fault})` : '디스크가 복구됨'),
     replication: (failing) => (failing ? `복제 작업 ${failing}개 실패` : '실패하는 복제 작업 없음'),
     conflict: (database, isOpen) => `${database}: ${isOpen ? '충돌 발생' : '충돌이 모두 해결됨'}`,
   },
@@ -50,9 +49,9 @@ export function EventList() {
       <h2>{words().events}</h2>
       <ol class="cluster-events">
         {incidents.value.slice(0, count).map(({ event, nodes }) => {
-          const [text, isTrouble] = describe(event);
+          const [text, isFault] = describe(event);
           return (
-            <li key={event.id} class={isTrouble ? 'warn' : 'good'}>
+            <li key={event.id} class={isFault ? 'warn' : 'good'}>
               <time dateTime={event.at}>{exactTime(Date.parse(event.at))}</time>
               <span>{text}</span>
               <small>{words().at([...nodes].sort().join(', '))}</small>
@@ -69,7 +68,7 @@ export function EventList() {
   );
 }
 
-function describe(event: ClusterEvent): readonly [text: string, isTrouble: boolean] {
+function describe(event: ClusterEvent): readonly [text: string, isFault: boolean] {
   const text = words();
   switch (event.kind) {
     case 'role': {

@@ -4,9 +4,9 @@ import { computed } from '@preact/signals';
 import { CircleCheck, OctagonAlert, TriangleAlert } from 'lucide-preact';
 import { useEffect } from 'preact/hooks';
 import { dictionary } from '../../examples/shared/language.ts';
-import { english } from '../../src/overview/core/sentences.ts';
-import { korean } from '../../src/overview/core/sentences-korean.ts';
-import { type Verdict, verdictOf } from '../../src/overview/core/verdict.ts';
+import { englishHealthMessages } from '../../src/overview/core/sentences.ts';
+import { koreanHealthMessages } from '../../src/overview/core/sentences-korean.ts';
+import { type HealthSummary, summarizeClusterHealth } from '../../src/overview/core/verdict.ts';
 import { hasStatus } from '../api/requests.ts';
 import { untilSignedIn } from '../api/session.ts';
 import { timeBefore } from './times.ts';
@@ -14,13 +14,13 @@ import { failure, overview, watchCluster } from './watch.ts';
 import { words } from './words.ts';
 import './headline.css';
 
-const sentences = dictionary({ en: english, ko: korean });
+const sentences = dictionary({ en: englishHealthMessages, ko: koreanHealthMessages });
 const icons = { good: CircleCheck, warn: TriangleAlert, bad: OctagonAlert };
 
-export const verdict = computed((): Verdict | undefined => {
+export const healthSummary = computed((): HealthSummary | undefined => {
   const error = failure.value;
-  if (error === undefined) return overview.value && verdictOf(overview.value, sentences(), timeBefore);
-  const unknown = verdictOf(undefined, sentences(), timeBefore);
+  if (error === undefined) return overview.value && summarizeClusterHealth(overview.value, sentences(), timeBefore);
+  const unknown = summarizeClusterHealth(undefined, sentences(), timeBefore);
   if (hasStatus(error, 401)) return { ...unknown, what: words().signedOut, action: '' };
   if (!hasStatus(error, 0)) return { ...unknown, what: words().noOverview, action: error.message };
   return overview.value ? { ...unknown, what: words().lost(overview.value.node, timeBefore(0)) } : unknown;
@@ -28,13 +28,13 @@ export const verdict = computed((): Verdict | undefined => {
 
 /** The beginning of the tab's title while something is wrong. */
 export const warning = computed(() => {
-  const { tone = 'good', what } = verdict.value ?? {};
+  const { tone = 'good', what } = healthSummary.value ?? {};
   return tone !== 'good' && `${tone === 'bad' ? '⛔' : '⚠️'} ${what}`;
 });
 
 export function Headline() {
   useEffect(watchCluster, []);
-  const { action = '', cause, effect, tone, what = words().asking } = verdict.value ?? {};
+  const { action = '', cause, effect, tone, what = words().asking } = healthSummary.value ?? {};
   const Icon = tone && icons[tone];
   return (
     <div class={`headline ${tone ?? ''}`}>

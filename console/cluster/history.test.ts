@@ -1,15 +1,20 @@
 import { expect, test } from 'vitest';
-import type { ClusterEvent, Fact } from '../../src/overview/core/events.ts';
+import type { ClusterEvent, ClusterEventPayload } from '../../src/overview/core/events.ts';
 import { epochsOf, incidentsOf, withEvents } from './history.ts';
 
-const seen = (ms: number, node: string, fact: Fact): ClusterEvent => ({
+const seen = (ms: number, node: string, fact: ClusterEventPayload): ClusterEvent => ({
   ...fact,
   node,
   id: `${node}-${ms}`,
   at: new Date(ms).toISOString(),
 });
-const led = (term: number, leader: string | null): Fact => ({ kind: 'role', role: 'follower', term, leader });
-const link = (up: boolean): Fact => ({ kind: 'link', peer: 'n1', up });
+const led = (term: number, leader: string | null): ClusterEventPayload => ({
+  kind: 'role',
+  role: 'follower',
+  term,
+  leader,
+});
+const link = (up: boolean): ClusterEventPayload => ({ kind: 'link', peer: 'n1', up });
 
 test('a follower that is cut off for a while does not lengthen the time without a leader', () => {
   const events = [

@@ -1,6 +1,6 @@
 /** Turns the events of all nodes into one history: the epochs of a group, and each incident once. */
 
-import { type ClusterEvent, subjectOf } from '../../src/overview/core/events.ts';
+import { type ClusterEvent, clusterEventKeyOf } from '../../src/overview/core/events.ts';
 
 /** A node keeps as many. */
 export const eventsPerNodeMax = 1_000;
@@ -65,7 +65,7 @@ export function incidentsOf(events: readonly ClusterEvent[]): readonly Incident[
   for (const event of events) {
     // An id names the run of its node, and ends with a number.
     const run = event.id.replace(/-\d+$/, '');
-    const [subject, meaning] = [`${run} ${subjectOf(event)}`, meaningOf(event)];
+    const [subject, meaning] = [`${run} ${clusterEventKeyOf(event)}`, meaningOf(event)];
     const before = stateOf.get(subject);
     stateOf.set(subject, meaning);
     // A node that starts links to each of the others, and has no leader yet.
@@ -88,7 +88,7 @@ function belongsTo(event: ClusterEvent, incident: Incident): boolean {
 }
 
 function meaningOf(event: ClusterEvent): string {
-  if (event.kind === 'role') return `${subjectOf(event)} ${event.leader && event.term}`;
+  if (event.kind === 'role') return `${clusterEventKeyOf(event)} ${event.leader && event.term}`;
   return JSON.stringify({ ...event, id: undefined, at: undefined, node: undefined });
 }
 

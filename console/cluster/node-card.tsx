@@ -1,26 +1,30 @@
 /** One node: its role, how far it is, its disk, and the changes that apply to it. */
 
-import { isLow, lagMsMax } from '../../src/overview/core/findings.ts';
-import type { OverviewNode } from '../../src/overview/core/overview.ts';
-import { namesOf, type Situation } from '../../src/overview/core/situation.ts';
-import type { ShownLink } from '../../src/overview/core/status-answers.ts';
+import { healthyLagMsMax, isDiskSpaceLow } from '../../src/overview/core/findings.ts';
+import type { ClusterOverviewNode } from '../../src/overview/core/overview.ts';
+import { nodeNamesOf, type ObservedClusterState } from '../../src/overview/core/situation.ts';
+import type { ReplicationLinkJson } from '../../src/overview/core/status-answers.ts';
 import { hasStatus } from '../api/requests.ts';
 import { epochClass, roleName, roleSymbol } from '../diagram/epochs.ts';
 import { shownBytes, shownCount } from '../parts/figures.ts';
 import { shownSpan } from '../parts/spans.ts';
 import { Activity } from './activity.tsx';
-import { ChangeButton, changesFor, type Wish } from './changes.tsx';
+import { ChangeButton, changesFor, type RequestedClusterChange } from './changes.tsx';
 import { failure } from './watch.ts';
 import { words } from './words.ts';
 
 interface NodeProps {
-  readonly node: OverviewNode;
-  readonly now: Situation;
+  readonly node: ClusterOverviewNode;
+  readonly now: ObservedClusterState;
 }
 
 type Row = readonly [label: string, value: string, isAlarming?: boolean];
 
-export function NodeCard({ node, now, onWish }: NodeProps & { readonly onWish: (wish: Wish) => void }) {
+export function NodeCard({
+  node,
+  now,
+  onRequest,
+}: NodeProps & { readonly onRequest: (requested: RequestedClusterChange) => void }) {
   const { cluster, name, url } = node;
   const state = stateOf({ node, now });
   const role = (cluster?.kind === 'voter' ? cluster.role : cluster?.kind) ?? '';
@@ -37,7 +41,7 @@ export function NodeCard({ node, now, onWish }: NodeProps & { readonly onWish: (
           <p>
             {state ? words().states[state] : roleName(role)}
             {leadsRegion && ` · ${words().leadsRegion}`}
-            {!state && cluster?.filling && ` · ${words().filling}`}
+            {!state && cluster?.filling && ` · ${words().bootstrapping}`}
           </p>
         </div>
         {term !== undefined && <span class="badge">{words().epoch(term)}</span>}
@@ -49,7 +53,7 @@ export function NodeCard({ node, now, onWish }: NodeProps & { readonly onWish: (
         </small>
         {!failure.value &&
           changesFor(node, now).map((change) => (
-            <ChangeButton key={change} wish={{ change, node: name }} onWish={onWish} />
+            <ChangeButton key={change} requested={{ change, node: name }} onRequest={onRequest} />
           ))}
       </footer>
     </article>
@@ -61,13 +65,13 @@ function stateOf({ node: { cluster, late, name }, now: { answering, asked, view 
   if (failure.value) return name === asked.name && hasStatus(failure.value, 0) ? 'silent' : 'unknown';
   if (view.left_behind?.includes(name)) return 'behind';
   if (cluster === undefined) return late ? 'late' : 'silent';
-  if (!namesOf(answering).includes(name)) return 'stranger';
+  if (!nodeNamesOf(answering).includes(name)) return 'stranger';
   if (cluster.kind === null) return cluster.removed ? 'removed' : 'idle';
   return cluster.role === 'leader' && cluster.term < view.term ? 'deposed' : undefined;
 }
 
 function Figures(props: NodeProps) {
-  const room = props.node.health?.room;
+  const diskSpace = props.node.health?.room;
   return (
     <div>
       <dl>
@@ -79,8 +83,12 @@ function Figures(props: NodeProps) {
           </div>
         ))}
       </dl>
-      {room && (
-        <progress aria-label={words().diskUsed} max={room.size_bytes} value={room.size_bytes - room.free_bytes} />
+      {diskSpace && (
+        <progress
+          aria-label={words().diskUsed}
+          max={diskSpace.size_bytes}
+          value={diskSpace.size_bytes - diskSpace.free_bytes}
+        />
       )}
     </div>
   );
@@ -95,16 +103,17 @@ function rowsOf({ node: { cluster, health, last_heard_ms: silentMs, name }, now 
   else if (silentMs) rows.push([text.silentFor, shownSpan(silentMs), true]);
   // A new leader counts its whole log as missing on a member that has not answered it.
   const isKnown = typeof entries === 'number' && (cluster !== undefined || entries < now.view.commit);
-  rows.push([text.lag, isKnown ? lag : '–', (lagMs ?? 0) > lagMsMax]);
+  rows.push([text.lag, isKnown ? lag : '–', (lagMs ?? 0) > healthyLagMsMax]);
   rows.push(...(cluster?.links ?? []).map(linkRow));
   if (health) rows.push([text.hints, shownCount(health.hints)]);
   if (cluster?.disk) rows.push([text.disk, text.noWrites, true]);
-  else if (health?.room) rows.push([text.disk, text.free(shownBytes(health.room.free_bytes)), isLow(health.room)]);
+  else if (health?.room)
+    rows.push([text.disk, text.free(shownBytes(health.room.free_bytes)), isDiskSpaceLow(health.room)]);
   return rows;
 }
 
-function linkRow({ changes_pending: pending, error, from, lag_ms: lagMs = 0 }: ShownLink): Row {
+function linkRow({ changes_pending: pending, error, from, lag_ms: lagMs = 0 }: ReplicationLinkJson): Row {
   const text = words();
   if (pending === null || error) return [text.from(from), error ? text.states.silent : '–', Boolean(error)];
-  return [text.from(from), pending === 0 ? text.current : text.waiting(shownCount(pending)), lagMs > lagMsMax];
+  return [text.from(from), pending === 0 ? text.current : text.waiting(shownCount(pending)), lagMs > healthyLagMsMax];
 }

@@ -5,8 +5,8 @@
 
 import { batch, computed, signal } from '@preact/signals';
 import type { ClusterEvent } from '../../src/overview/core/events.ts';
-import type { Overview } from '../../src/overview/core/overview.ts';
-import { situationOf } from '../../src/overview/core/situation.ts';
+import type { ClusterOverview } from '../../src/overview/core/overview.ts';
+import { observedClusterStateOf } from '../../src/overview/core/situation.ts';
 import { learnNodes } from '../api/nodes.ts';
 import { ask, hasStatus } from '../api/requests.ts';
 import { person, untilSignedIn } from '../api/session.ts';
@@ -17,15 +17,15 @@ const everyMs = 1_000;
 const hiddenEveryMs = 10_000;
 /** The events of one election lead to few questions. */
 const gatherMs = 50;
-const patienceMs = 1_500;
+const headerTimeoutMs = 1_500;
 /** The patience ends with the first byte of the answer, and a node may freeze after that. */
 const wholeAnswerMsMax = 15_000;
 const eventsAsked = { all: eventsPerNodeMax, latest: 10 };
 
 /** The last one that came. It is outdated while there is a {@link failure}. */
-export const overview = signal<Overview | undefined>(undefined);
+export const overview = signal<ClusterOverview | undefined>(undefined);
 export const failure = signal<Error | undefined>(undefined);
-export const situation = computed(() => overview.value && situationOf(overview.value));
+export const situation = computed(() => overview.value && observedClusterStateOf(overview.value));
 /** The events of all nodes, oldest first. The page keeps those of a node that has died. */
 export const events = signal<readonly ClusterEvent[]>([]);
 
@@ -58,24 +58,24 @@ export function watchCluster(): () => void {
 
 async function look(): Promise<void> {
   const query = { limit: 0, events: hasGap ? eventsAsked.all : eventsAsked.latest };
-  const [last, asker] = [failure.peek(), person.peek()];
+  const [last, requester] = [failure.peek(), person.peek()];
   try {
     const asking = {
       query,
       // A slow line gets more time at the second attempt.
-      patienceMs: last ? 4 * patienceMs : patienceMs,
+      headerTimeoutMs: last ? 4 * headerTimeoutMs : headerTimeoutMs,
       signal: AbortSignal.timeout(wholeAnswerMsMax),
       // The old sentence must not stay on the page while the sign-in waits for a person.
       withoutSignIn: true,
     };
-    take(await ask<Overview>('_cluster/overview', asking));
+    take(await ask<ClusterOverview>('_cluster/overview', asking));
   } catch (error) {
     failure.value = error as Error;
-    if (hasStatus(error, 401) && !hasStatus(last, 401) && person.peek() === asker) void untilSignedIn();
+    if (hasStatus(error, 401) && !hasStatus(last, 401) && person.peek() === requester) void untilSignedIn();
   }
 }
 
-function take(next: Overview): void {
+function take(next: ClusterOverview): void {
   const known = new Set(events.peek().map(({ id }) => id));
   const told = next.nodes.map((node) => node.events ?? []);
   hasGap = told.some((some) => some.length === eventsAsked.latest && !known.has(some[0]!.id));

@@ -20,7 +20,7 @@ export const words = dictionary({
     nodes: 'Nodes',
     region: (name: string) => `Region ${name}`,
     leadsRegion: 'leads the region',
-    filling: 'catching up',
+    bootstrapping: 'catching up',
     states: {
       silent: 'no answer',
       late: 'slow to answer',
@@ -70,7 +70,7 @@ export const words = dictionary({
     nodes: '노드',
     region: (name) => `${name} 리전`,
     leadsRegion: '리전 리더',
-    filling: '따라잡는 중',
+    bootstrapping: '따라잡는 중',
     states: {
       silent: '응답 없음',
       late: '응답 늦음',

@@ -8,7 +8,7 @@ import { useAction, useAnswer } from '../parts/answers.ts';
 import { Loading } from '../parts/listing.tsx';
 import { Problem } from '../parts/problem.tsx';
 import { linkBack, linkTo } from '../shell/place.ts';
-import { type Decision, readConflict, settle } from './conflict.ts';
+import { type Decision, readConflict, resolveConflict } from './conflict.ts';
 import { HandMerge } from './hand-merge.tsx';
 import { Sides } from './sides.tsx';
 import { words } from './words.ts';
@@ -28,7 +28,7 @@ export function ConflictPage({ db, id }: Address) {
   const winner = conflict.revisions[0]!;
   const decide = async (decision: Decision, kind: Outcome['kind'] = 'settled') => {
     try {
-      const rev = await settle(conflict, decision, outcome ? [outcome.rev] : conflict.revisions);
+      const rev = await resolveConflict(conflict, decision, outcome ? [outcome.rev] : conflict.revisions);
       setOutcome({ kind, rev, kept: 'keep' in decision ? decision.keep : undefined });
     } catch (cause) {
       if (!hasStatus(cause, 409)) throw cause;

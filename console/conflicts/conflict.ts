@@ -1,7 +1,7 @@
 /** Reads the sides of a conflict, and settles it. */
 
-import { writeJsonText } from '../../src/document/json/json-text.ts';
-import { type Difference, differences } from '../../src/document/merge/differences.ts';
+import { stringifyLosslessJson } from '../../src/document/json/json-text.ts';
+import { diffDocumentFields, type FieldDifference } from '../../src/document/merge/differences.ts';
 import { documentPath, pathOf } from '../api/paths.ts';
 import { ask, request } from '../api/requests.ts';
 import type { Authored } from '../documents/revision-name.tsx';
@@ -20,7 +20,7 @@ export interface Conflict extends Address {
   readonly sides: readonly (Authored & Stored)[];
   /** Of all sides. */
   readonly revisions: readonly string[];
-  readonly differences: readonly (Difference & { readonly isClash: boolean })[];
+  readonly differences: readonly (FieldDifference & { readonly isClash: boolean })[];
 }
 
 /** An explanation leaves out long values, so the differences come from the documents. */
@@ -32,7 +32,7 @@ export async function readConflict({ db, id }: Address): Promise<Conflict> {
     ...told.sides.filter((side) => !side.too_long).map(async (side) => ({ ...side, ...(await read(side.rev)) })),
   ]);
   const unnamed = told.side_count === undefined ? [] : sides[0]!.conflicts;
-  const found = differences(contentOf(base), sides.map(contentOf));
+  const found = diffDocumentFields(contentOf(base), sides.map(contentOf));
   return {
     db,
     id,
@@ -45,7 +45,7 @@ export async function readConflict({ db, id }: Address): Promise<Conflict> {
 
 export function proposalFor({ sides, differences: found }: Conflict) {
   const { _attachments: digests, ...body } = applyChanges(contentOf(sides[0]), found);
-  return { body: writeJsonText(body), digests: digests as Readonly<Record<string, string>> };
+  return { body: stringifyLosslessJson(body), digests: digests as Readonly<Record<string, string>> };
 }
 
 export type Decision = { readonly keep: string } | { readonly text: string };
@@ -54,7 +54,11 @@ export type Decision = { readonly keep: string } | { readonly text: string };
  * @param seen the leaves that the person knows. The node refuses when there are others
  * @returns the new revision
  */
-export async function settle(conflict: Conflict, decision: Decision, seen: readonly string[]): Promise<string> {
+export async function resolveConflict(
+  conflict: Conflict,
+  decision: Decision,
+  seen: readonly string[],
+): Promise<string> {
   const { db, id } = conflict;
   const body =
     'keep' in decision

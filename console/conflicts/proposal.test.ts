@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { differences } from '../../src/document/merge/differences.ts';
+import { diffDocumentFields } from '../../src/document/merge/differences.ts';
 import { applyChanges, isClash } from './proposal.ts';
 
 test.each([
@@ -9,7 +9,7 @@ test.each([
   ['a member called __proto__', '{}', ['{}', '{"__proto__":{"a":1}}'], '{"__proto__":{"a":1}}', 0],
 ])('proposes a merge for %s', (_, base, sides, merged, clashes) => {
   const found = [
-    ...differences(
+    ...diffDocumentFields(
       JSON.parse(base),
       sides.map((side) => JSON.parse(side)),
     ),

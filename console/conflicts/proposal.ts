@@ -1,22 +1,22 @@
 /** A merge for a person to begin with. Unlike the nodes' rule, it does not give up at a clash. */
 
-import { writeJsonText } from '../../src/document/json/json-text.ts';
+import { stringifyLosslessJson } from '../../src/document/json/json-text.ts';
 import type { JsonObject } from '../../src/document/json/json-values.ts';
-import type { Difference, FieldValue } from '../../src/document/merge/differences.ts';
+import type { FieldDifference, FieldValueOrMissing } from '../../src/document/merge/differences.ts';
 
 /** Nodes send members in one order, so equal values have equal texts. */
-function changesOf({ before, values }: Difference): readonly FieldValue[] {
-  const distinct = new Map(values.map((value) => [writeJsonText(value), value]));
-  distinct.delete(writeJsonText(before));
+function changesOf({ before, values }: FieldDifference): readonly FieldValueOrMissing[] {
+  const distinct = new Map(values.map((value) => [stringifyLosslessJson(value), value]));
+  distinct.delete(stringifyLosslessJson(before));
   return [...distinct.values()];
 }
 
-export function isClash(difference: Difference): boolean {
+export function isClash(difference: FieldDifference): boolean {
   return changesOf(difference).length > 1;
 }
 
 /** Changes `content`, which is that of any side: each field gets the value of the first side that changed it. */
-export function applyChanges(content: JsonObject, differences: readonly Difference[]): JsonObject {
+export function applyChanges(content: JsonObject, differences: readonly FieldDifference[]): JsonObject {
   for (const difference of differences) {
     const [change = difference.before] = changesOf(difference);
     const name = difference.path.at(-1)!;

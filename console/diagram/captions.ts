@@ -69,16 +69,16 @@ export function eventCaption(plane: Plane, event: Arrow | Mark): Caption {
 export function timeCaptions(plane: Plane, chart: Chart, scale: Scale, until: number): Caption[] {
   const sign = scale.folds.length > 0 ? '+' : '';
   const ticks = [0, 0.25, 0.5, 0.75, 1].map(scale.timeOf);
-  const stretches =
+  const spans =
     scale.folds.length > 0
       ? scale.folds.map((fold) => ({ ...fold, length: fold.to - fold.from }))
       : ticks.map((at) => ({ from: at, to: at, length: at - chart.from }));
-  return stretches
+  return spans
     .filter(({ to }) => to <= until)
     .sort((left, right) => right.length - left.length)
-    .map((stretch) => {
-      const { x, y, width, height } = plane.across(stretch);
+    .map((span) => {
+      const { x, y, width, height } = plane.across(span);
       const place = plane.isDown ? { x: x / 2, y: y + height / 2 } : { x: x + width / 2, y: y + height + 9 };
-      return { text: sign + durationText(stretch.length), kind: 'time', places: [place] };
+      return { text: sign + durationText(span.length), kind: 'time', places: [place] };
     });
 }

@@ -21,19 +21,19 @@ export interface Plane {
   readonly timeStart: number;
   point(lane: string, at: number): Point;
   /** A stretch of time over all lanes. */
-  across(stretch: { readonly from: number; readonly to: number }): Box;
+  across(span: { readonly from: number; readonly to: number }): Box;
 }
 
 const narrowWidthMax = 560;
 
-export function planeOf(chart: Chart, scale: Scale, room: { width: number; laneGap: number }): Plane {
-  const { width } = room;
+export function planeOf(chart: Chart, scale: Scale, available: { width: number; laneGap: number }): Plane {
+  const { width } = available;
   const isDown = width <= narrowWidthMax;
   const count = chart.lanes.length;
   const time = isDown
     ? { start: 40, length: Math.min(2_400, Math.max(520, scale.units * 18)) }
     : { start: 92, length: width - 112 };
-  const space = isDown ? { start: 52, length: width - 56 } : { start: 0, length: count * room.laneGap + 22 };
+  const space = isDown ? { start: 52, length: width - 56 } : { start: 0, length: count * available.laneGap + 22 };
   const margin = isDown ? 0 : 11;
   const lanes = new Map(
     chart.lanes.map(({ name }, index) => [name, margin + ((index + 0.5) / count) * (space.length - 2 * margin)]),

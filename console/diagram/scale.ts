@@ -26,11 +26,11 @@ export function linearScale({ from, to }: Pick<Chart, 'from' | 'to'>): Scale {
 export function foldedScale({ arrows, marks, from, to }: Chart): Scale {
   const flights = arrows.filter(({ weight, at, endsAt }) => weight !== 'quiet' && endsAt > Math.max(at, from));
   if (flights.length === 0 || to <= from) return linearScale({ from, to });
-  const moments = [
+  const eventTimes = [
     ...flights.flatMap(({ at, endsAt }) => [at, endsAt]),
     ...marks.filter(({ weight }) => weight !== 'quiet').map(({ at }) => at),
   ];
-  const times = [...new Set([from, to, ...moments.filter((at) => at > from && at < to)])].sort(ascending);
+  const times = [...new Set([from, to, ...eventTimes.filter((at) => at > from && at < to)])].sort(ascending);
   const usual = flights.map(({ at, endsAt }) => endsAt - at).sort(ascending)[flights.length >> 1]!;
   const gaps = times.slice(1).map((end, index) => ({ from: times[index]!, to: end }));
   const lengths = gaps

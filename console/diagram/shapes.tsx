@@ -22,9 +22,9 @@ export function LaneShape({ plane, lane, chart }: LaneProps) {
 
 export function LaneName({ plane, lane, chart }: LaneProps) {
   const start = plane.point(lane.name, chart.from);
-  const room = plane.isDown ? plane.across(chart).width / chart.lanes.length - 4 : start.x - 16;
+  const widthMax = plane.isDown ? plane.across(chart).width / chart.lanes.length - 4 : start.x - 16;
   const place = plane.isDown ? { x: start.x, y: start.y - 24 } : { x: start.x - 12, y: start.y };
-  const squeezed = textWidth(lane.label) * 1.1 > room && { textLength: room };
+  const squeezed = textWidth(lane.label) * 1.1 > widthMax && { textLength: widthMax };
   return (
     <text class={laneClass(lane)} {...place} {...squeezed} lengthAdjust="spacingAndGlyphs">
       {lane.label}
@@ -78,7 +78,7 @@ function markShape(plane: Plane, { lane, at }: Mark) {
 function head(from: Point, to: Point): string {
   const angle = Math.atan2(to.y - from.y, to.x - from.x);
   const barbs = [angle - 0.38, angle + 0.38].map(
-    (turn) => `${to.x - 5.5 * Math.cos(turn)} ${to.y - 5.5 * Math.sin(turn)}`,
+    (barbAngle) => `${to.x - 5.5 * Math.cos(barbAngle)} ${to.y - 5.5 * Math.sin(barbAngle)}`,
   );
   return `M${to.x} ${to.y}L${barbs.join('L')}z`;
 }

@@ -1,7 +1,7 @@
 /** One revision, with what it changed in another one. */
 
 import type { JsonObject } from '../../src/document/json/json-values.ts';
-import { differences } from '../../src/document/merge/differences.ts';
+import { diffDocumentFields } from '../../src/document/merge/differences.ts';
 import { shortRevision } from '../documents/revision-name.tsx';
 import { type Address, contentOf, readStored } from '../documents/stored.ts';
 import { words } from '../documents/words.ts';
@@ -15,7 +15,7 @@ import type { History } from './history.ts';
 const nothing = 'nothing';
 
 export function changesBetween(before: JsonObject, after: JsonObject): readonly ChangedField[] {
-  return Array.from(differences({}, [before, after]), ({ path, values }) => ({
+  return Array.from(diffDocumentFields({}, [before, after]), ({ path, values }) => ({
     path,
     before: values[0]!,
     after: values[1]!,

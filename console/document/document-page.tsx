@@ -46,7 +46,7 @@ function Opened({ open }: { readonly open: OpenDocument }) {
       )}
       {conflicts.length > 0 && (
         <p class="note warn">
-          {words().inConflict} <a href={linkTo('conflicts', { db, id })}>{words().settle}</a>
+          {words().inConflict} <a href={linkTo('conflicts', { db, id })}>{words().resolve}</a>
         </p>
       )}
       <div class="document">

@@ -59,7 +59,7 @@ export class OpenDocument {
 
   /** Writes nothing while the draft is overtaken. */
   save(): Promise<void> {
-    return this.#inTurn(async () => {
+    return this.#enqueueWrite(async () => {
       try {
         await this.#writeDraft();
       } catch (error) {
@@ -73,14 +73,14 @@ export class OpenDocument {
 
   /** Another write to the document, beside the draft. */
   change(write: (stored: Stored) => Promise<unknown>): Promise<unknown> {
-    return this.#inTurn(() => write(this.stored.value).finally(() => this.#refresh()));
+    return this.#enqueueWrite(() => write(this.stored.value).finally(() => this.#refresh()));
   }
 
   /** Each write needs the revision of the one before. */
-  #inTurn<T>(write: () => Promise<T>): Promise<T> {
-    const turn = this.#writes.then(write, write);
-    this.#writes = turn;
-    return turn;
+  #enqueueWrite<T>(write: () => Promise<T>): Promise<T> {
+    const queued = this.#writes.then(write, write);
+    this.#writes = queued;
+    return queued;
   }
 
   async #writeDraft(): Promise<void> {

@@ -32,7 +32,7 @@ export function RevisionGraph({ history: { rev: winner, revisions } }: { readonl
             cx={lanes[row]! * gap}
             cy={row * rowHeight}
             r={0.32}
-            class={tones[standingOf(revision, winner)]}
+            class={tones[revisionStatusOf(revision, winner)]}
           />
         ))}
       </svg>
@@ -51,7 +51,7 @@ function curveOf({ from, to, lane }: Line, lanes: readonly number[], gap: number
   return `M${start} ${top}Q${middle} ${top} ${middle} ${top + bend}V${bottom - bend}Q${middle} ${bottom} ${end} ${bottom}`;
 }
 
-function standingOf({ rev, deleted, leaf, available }: ListedRevision, winner: string) {
+function revisionStatusOf({ rev, deleted, leaf, available }: ListedRevision, winner: string) {
   if (deleted) return 'deleted';
   if (leaf) return rev === winner ? 'winner' : 'conflict';
   return available ? 'earlier' : 'gone';
@@ -59,13 +59,13 @@ function standingOf({ rev, deleted, leaf, available }: ListedRevision, winner: s
 
 function Row({ revision, winner }: { readonly revision: ListedRevision; readonly winner: string }) {
   const { rev, parents, available } = revision;
-  const standing = standingOf(revision, winner);
+  const status = revisionStatusOf(revision, winner);
   return (
     <li>
       <a href={available ? linkWith({ rev, with: undefined }) : undefined} aria-current={rev === place.value.query.rev}>
         <span>
           <RevisionName rev={rev} />{' '}
-          {standing !== 'earlier' && <span class={`badge ${tones[standing]}`}>{words()[standing]}</span>}{' '}
+          {status !== 'earlier' && <span class={`badge ${tones[status]}`}>{words()[status]}</span>}{' '}
           {parents.length > 1 && <span class="badge">{words().merge}</span>}
         </span>
         <small>{shownAuthor(revision)}</small>

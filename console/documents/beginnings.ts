@@ -1,11 +1,11 @@
 /** The first members of documents, for lists. A page of whole bodies could have 200 MB, so the reading breaks off in a long one. */
 
-import { writeJsonText } from '../../src/document/json/json-text.ts';
+import { stringifyLosslessJson } from '../../src/document/json/json-text.ts';
 import type { JsonObject } from '../../src/document/json/json-values.ts';
 import { pathOf } from '../api/paths.ts';
 import { request } from '../api/requests.ts';
 import { readObject } from '../json/reading.ts';
-import { membersOf, objectText } from '../json/text.ts';
+import { fieldTextsOf, objectText } from '../json/text.ts';
 
 const beginningCharactersMax = 32_000;
 
@@ -30,7 +30,7 @@ export async function readBeginnings(
   );
   const loaded = new Map<unknown, JsonObject>();
   for (let isCut = true; isCut && wanted.size > 0; ) {
-    const body = writeJsonText({ selector: { _id: { $in: [...wanted] } }, limit: wanted.size });
+    const body = stringifyLosslessJson({ selector: { _id: { $in: [...wanted] } }, limit: wanted.size });
     const answer = await request(pathOf(db, '_find'), { method: 'POST', isRead: true, body, signal });
     const read = await linesUntilLong(answer);
     const { size } = wanted;
@@ -49,7 +49,7 @@ export async function readBeginnings(
 function documentsIn(lines: readonly string[]): readonly JsonObject[] {
   return lines
     .filter((line) => line.startsWith('{"_id"'))
-    .map((line) => readObject(objectText(membersOf(line.slice(0, beginningCharactersMax).replace(/,$/, '')))));
+    .map((line) => readObject(objectText(fieldTextsOf(line.slice(0, beginningCharactersMax).replace(/,$/, '')))));
 }
 
 async function linesUntilLong(answer: Response): Promise<{ lines: readonly string[]; isCut: boolean }> {

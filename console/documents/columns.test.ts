@@ -1,6 +1,6 @@
 import fc from 'fast-check';
 import { expect, test } from 'vitest';
-import { parseFieldPath, valueAt } from '../../src/document/json/field-paths.ts';
+import { parseFieldPath, valueAtFieldPath } from '../../src/document/json/field-paths.ts';
 import { columnsOf, fieldsAskedBy, fieldsOf } from './columns.ts';
 
 test('each field that is offered leads to a value of the document', () => {
@@ -8,7 +8,8 @@ test('each field that is offered leads to a value of the document', () => {
   const object = (value: fc.Arbitrary<unknown>) => fc.dictionary(name, value, { maxKeys: 4 });
   fc.assert(
     fc.property(object(fc.oneof(fc.integer(), object(fc.oneof(fc.integer(), object(fc.integer()))))), (document) => {
-      for (const field of fieldsOf([document])) expect(valueAt(document, parseFieldPath(field)), field).toBeDefined();
+      for (const field of fieldsOf([document]))
+        expect(valueAtFieldPath(document, parseFieldPath(field)), field).toBeDefined();
     }),
     { numRuns: 1_000 },
   );

@@ -1,6 +1,6 @@
 /** Which fields documents have, and which of them a list shows when the person names none. */
 
-import { writeFieldPath } from '../../src/document/json/field-paths.ts';
+import { formatFieldPath } from '../../src/document/json/field-paths.ts';
 import { isJsonObject, type JsonObject } from '../../src/document/json/json-values.ts';
 
 const columnsMax = 6;
@@ -25,7 +25,7 @@ function pathsIn(object: JsonObject, above: readonly string[]): readonly (readon
 export function fieldsOf(documents: readonly JsonObject[]): readonly string[] {
   const weights = new Map<string, number>();
   for (const path of documents.flatMap((document) => pathsIn(document, []))) {
-    const field = writeFieldPath(path);
+    const field = formatFieldPath(path);
     // Fields at the top go before nested ones, so that one object does not take all columns.
     weights.set(field, (weights.get(field) ?? (headings.test(field) ? 0.5 : -0.1 * path.length)) + 1);
   }

@@ -1,7 +1,7 @@
 /** One page of documents. It has ids, revisions and some fields, and never long bodies. */
 
-import { parseFieldPath, valueAt } from '../../src/document/json/field-paths.ts';
-import { writeJsonText } from '../../src/document/json/json-text.ts';
+import { parseFieldPath, valueAtFieldPath } from '../../src/document/json/field-paths.ts';
+import { stringifyLosslessJson } from '../../src/document/json/json-text.ts';
 import { isJsonObject, type JsonObject } from '../../src/document/json/json-values.ts';
 import { endOfPrefix, pathOf, rangeOf } from '../api/paths.ts';
 import { ask, request } from '../api/requests.ts';
@@ -86,7 +86,7 @@ export async function sampleFields(db: string, signal: AbortSignal): Promise<rea
 }
 
 function valuesOf(document: unknown, fields: readonly string[]): readonly unknown[] {
-  return fields.map((field) => valueAt(document, parseFieldPath(field)));
+  return fields.map((field) => valueAtFieldPath(document, parseFieldPath(field)));
 }
 
 async function byId({ db, prefix, from }: Search, signal: AbortSignal): Promise<Found> {
@@ -103,7 +103,7 @@ async function byQuery(search: Search, signal: AbortSignal): Promise<Found> {
   const { db, from } = search;
   const query = queryOf(search);
   const fields = [...new Set([...search.fields, ...(Array.isArray(query.fields) ? query.fields : [])])];
-  const body = writeJsonText({
+  const body = stringifyLosslessJson({
     ...query,
     ...(from !== undefined && { bookmark: from, skip: 0 }),
     fields: ['_id', '_rev', ...fields],

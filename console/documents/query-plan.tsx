@@ -1,7 +1,7 @@
 /** Says which index a query read and how much, and offers to create the index that it lacks. */
 
 import { dictionary } from '../../examples/shared/language.ts';
-import { writeJsonText } from '../../src/document/json/json-text.ts';
+import { stringifyLosslessJson } from '../../src/document/json/json-text.ts';
 import { useIsAdminOf } from '../access/own-right.ts';
 import { pathOf } from '../api/paths.ts';
 import { ask } from '../api/requests.ts';
@@ -53,7 +53,7 @@ interface Explained {
 }
 
 export async function explain(search: Search, signal: AbortSignal): Promise<Plan> {
-  const body = writeJsonText({ ...queryOf(search), bookmark: search.from });
+  const body = stringifyLosslessJson({ ...queryOf(search), bookmark: search.from });
   const asking = { method: 'POST', isRead: true, body, signal } as const;
   const explained = await ask<Explained>(pathOf(search.db, '_explain'), asking);
   const { index, index_candidates: others, ranges = [], missing_indexes: missing = [] } = explained;

@@ -4,7 +4,7 @@ import type { JsonObject } from '../../src/document/json/json-values.ts';
 import { documentPath, pathOf } from '../api/paths.ts';
 import { hasStatus, request } from '../api/requests.ts';
 import { checkObject, readObject } from '../json/reading.ts';
-import { membersOf, objectText } from '../json/text.ts';
+import { fieldTextsOf, objectText } from '../json/text.ts';
 import { words } from './words.ts';
 
 export interface Address {
@@ -30,21 +30,21 @@ export interface Stored extends Address {
 /** Without `rev`, the winner. */
 export async function readStored({ db, id }: Address, rev?: string): Promise<Stored> {
   const answer = await request(documentPath(db, id), { query: { rev, conflicts: true } });
-  const members = membersOf(await answer.text());
+  const fields = fieldTextsOf(await answer.text());
   return {
     db,
-    id: take(members, '_id', id),
-    rev: take(members, '_rev', ''),
-    isDeleted: take(members, '_deleted', false),
-    conflicts: take(members, '_conflicts', []),
-    attachments: take(members, '_attachments', {}),
-    body: objectText(members),
+    id: take(fields, '_id', id),
+    rev: take(fields, '_rev', ''),
+    isDeleted: take(fields, '_deleted', false),
+    conflicts: take(fields, '_conflicts', []),
+    attachments: take(fields, '_attachments', {}),
+    body: objectText(fields),
   };
 }
 
-function take<T>(members: Map<string, string>, name: string, otherwise: T): T {
-  const text = members.get(name);
-  members.delete(name);
+function take<T>(fields: Map<string, string>, name: string, otherwise: T): T {
+  const text = fields.get(name);
+  fields.delete(name);
   return text === undefined ? otherwise : JSON.parse(text);
 }
 
@@ -58,14 +58,14 @@ interface Envelope {
 /** The document around a body. A pasted `_rev` does not count. Throws when the body is not a JSON object. */
 export function documentText({ id, rev, attachments }: Envelope, body: string): string {
   checkObject(body);
-  const members = membersOf(body);
-  if (id !== '' && take(members, '_id', id) !== id) throw new Error(words().otherId);
-  const files = { ...attachments, ...take(members, '_attachments', {}) };
-  members.delete('_rev');
-  if (id !== '') members.set('_id', JSON.stringify(id));
-  if (rev !== undefined) members.set('_rev', JSON.stringify(rev));
-  if (Object.keys(files).length > 0) members.set('_attachments', JSON.stringify(files));
-  return objectText(members);
+  const fields = fieldTextsOf(body);
+  if (id !== '' && take(fields, '_id', id) !== id) throw new Error(words().otherId);
+  const files = { ...attachments, ...take(fields, '_attachments', {}) };
+  fields.delete('_rev');
+  if (id !== '') fields.set('_id', JSON.stringify(id));
+  if (rev !== undefined) fields.set('_rev', JSON.stringify(rev));
+  if (Object.keys(files).length > 0) fields.set('_attachments', JSON.stringify(files));
+  return objectText(fields);
 }
 
 export interface Written {
@@ -86,14 +86,14 @@ export function createStored(address: Address, body: string): Promise<Written> {
 }
 
 /** Sets members of the present revision, and removes those that are undefined. */
-export async function changeMembers(address: Address, changes: JsonObject): Promise<void> {
+export async function changeFields(address: Address, changes: JsonObject): Promise<void> {
   const stored = await readStored(address);
-  const members = membersOf(stored.body);
+  const fields = fieldTextsOf(stored.body);
   for (const [name, value] of Object.entries(changes)) {
-    if (value === undefined) members.delete(name);
-    else members.set(name, JSON.stringify(value));
+    if (value === undefined) fields.delete(name);
+    else fields.set(name, JSON.stringify(value));
   }
-  await writeStored(stored, objectText(members));
+  await writeStored(stored, objectText(fields));
 }
 
 export async function deleteStored({ db, id, rev }: Address & { readonly rev: string }): Promise<void> {

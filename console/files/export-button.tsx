@@ -1,7 +1,7 @@
 /** Downloads documents as a file, by the code of `tercet export`. */
 
 import { useEffect, useRef, useState } from 'preact/hooks';
-import { writeJsonText } from '../../src/document/json/json-text.ts';
+import { stringifyLosslessJson } from '../../src/document/json/json-text.ts';
 import type { JsonObject } from '../../src/document/json/json-values.ts';
 import type { ExportFormat } from '../../src/files/export-documents.ts';
 import { fieldsInList, listCompletions } from '../documents/completions.ts';
@@ -77,7 +77,7 @@ function ExportDialog({ db, selector, fields, known, onClose }: ExportProps & { 
         <label class="check">
           <input type="checkbox" name="found" defaultChecked />
           <span>
-            <b>{words().onlyFound}</b> <code>{writeJsonText(selector)}</code>
+            <b>{words().onlyFound}</b> <code>{stringifyLosslessJson(selector)}</code>
           </span>
         </label>
       )}

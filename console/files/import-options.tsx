@@ -1,6 +1,6 @@
 /** The options that settle what the content of a file does not tell, and the way from a remark to its option. */
 
-import type { OptionName } from '../../src/files/rows.ts';
+import type { ImportExportOptionName } from '../../src/files/rows.ts';
 import { fieldsInList } from '../documents/completions.ts';
 import { Field, submitted } from '../parts/field.tsx';
 import type { ImportOptions } from './imports.ts';
@@ -91,7 +91,7 @@ export function OptionsForm({ options, fields, isTable, isDisabled, onChange }: 
   );
 }
 
-export function OptionButton({ option }: { readonly option: OptionName | undefined }) {
+export function OptionButton({ option }: { readonly option: ImportExportOptionName | undefined }) {
   if (option === undefined) return null;
   const show = () => {
     const field = document.querySelector<HTMLElement>(`#${formId} [name="${option}"]`)!;

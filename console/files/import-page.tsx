@@ -1,7 +1,7 @@
 import './files.css';
 import { useRef } from 'preact/hooks';
-import { parseFieldPath, valueAt } from '../../src/document/json/field-paths.ts';
-import { FileFault, type Remark } from '../../src/files/rows.ts';
+import { parseFieldPath, valueAtFieldPath } from '../../src/document/json/field-paths.ts';
+import { ImportExportError, type ImportRowDiagnostic } from '../../src/files/rows.ts';
 import { fieldsOf } from '../documents/columns.ts';
 import { words as documentWords } from '../documents/words.ts';
 import { useAnswer } from '../parts/answers.ts';
@@ -115,7 +115,7 @@ function FirstDocuments({
             <tr key={`${line} ${id}`}>
               <td class="number quiet">{shownCount(line)}</td>
               {fields.map((field) => (
-                <ValueCell key={field} value={valueAt(document, parseFieldPath(field))} />
+                <ValueCell key={field} value={valueAtFieldPath(document, parseFieldPath(field))} />
               ))}
               <ValueCell value={id} />
             </tr>
@@ -155,7 +155,7 @@ function remarkColumns() {
   return [[words().line, 'number narrow'], [words().remark]] as const;
 }
 
-function remarkRow({ kind, line, text, option }: Remark) {
+function remarkRow({ kind, line, text, option }: ImportRowDiagnostic) {
   return (
     <tr key={`${line} ${text}`}>
       <td class="number">{shownCount(line)}</td>
@@ -177,7 +177,7 @@ function Fault({ error }: { readonly error: Error | undefined }) {
   return (
     <p class="note bad" role="alert">
       <span>{error.message}</span>
-      <OptionButton option={error instanceof FileFault ? error.option : undefined} />
+      <OptionButton option={error instanceof ImportExportError ? error.option : undefined} />
     </p>
   );
 }

@@ -1,9 +1,9 @@
 /** Previews a file and imports it, by the code of `tercet import`. */
 
-import { chunksOf } from '../../src/files/chunks.ts';
+import { iterateByteStream } from '../../src/files/chunks.ts';
 import { importRows } from '../../src/files/import-rows.ts';
-import { type ReadFile, readFile } from '../../src/files/read-file.ts';
-import { type DocumentRow, FileFault, type Remark } from '../../src/files/rows.ts';
+import { type OpenedImportFile, openImportFile } from '../../src/files/read-file.ts';
+import { type ImportDocumentRow, ImportExportError, type ImportRowDiagnostic } from '../../src/files/rows.ts';
 import { type Import, type ImportRun, importOf, isRunning } from './imports.ts';
 import { postTo } from './posting.ts';
 
@@ -11,23 +11,23 @@ const previewRowsMax = 10;
 const pieceBytes = 65_536;
 export const remarksMax = 1_000;
 
-export interface Preview extends Omit<ReadFile, 'rows'> {
-  readonly documents: readonly DocumentRow[];
-  readonly remarks: readonly Remark[];
+export interface Preview extends Omit<OpenedImportFile, 'rows'> {
+  readonly documents: readonly ImportDocumentRow[];
+  readonly remarks: readonly ImportRowDiagnostic[];
   /** The rows before it can be imported. */
-  readonly fault?: FileFault;
+  readonly fault?: ImportExportError;
 }
 
 export async function previewOf({ file, options }: Import): Promise<Preview> {
-  const { rows, ...found } = await readFile(file.stream(), options);
-  const preview = { ...found, documents: [] as DocumentRow[], remarks: [] as Remark[] };
+  const { rows, ...found } = await openImportFile(file.stream(), options);
+  const preview = { ...found, documents: [] as ImportDocumentRow[], remarks: [] as ImportRowDiagnostic[] };
   try {
     for await (const row of rows) {
       const count = row.kind === 'document' ? preview.documents.push(row) : preview.remarks.push(row);
       if (count === previewRowsMax) break;
     }
   } catch (error) {
-    if (!(error instanceof FileFault)) throw error;
+    if (!(error instanceof ImportExportError)) throw error;
     return { ...preview, fault: error };
   }
   return preview;
@@ -44,7 +44,7 @@ export async function startImport(db: string): Promise<void> {
   const { file, options } = present.value!;
   let bytes = 0;
   async function* counted(): AsyncGenerator<Uint8Array> {
-    for await (const chunk of chunksOf(file.stream())) {
+    for await (const chunk of iterateByteStream(file.stream())) {
       // A browser gives megabytes at once. The progress would jump, and the page would stand still while it reads them.
       for (let at = 0; at < chunk.length; at += pieceBytes) {
         bytes += Math.min(pieceBytes, chunk.length - at);
@@ -55,7 +55,7 @@ export async function startImport(db: string): Promise<void> {
   const none = { created: 0, unchanged: 0, replaced: 0, bad: 0 };
   present.value = { file, options, run: { state: 'running', bytes, counts: none, remarks: [] } };
   try {
-    const { rows } = await readFile(counted(), options);
+    const { rows } = await openImportFile(counted(), options);
     for await (const { counts, remarks } of importRows(rows, postTo(db), options)) {
       const { remarks: earlier, state } = present.value.run!;
       amend(db, { bytes, counts, remarks: [...earlier, ...remarks].slice(0, remarksMax) });

@@ -2,16 +2,16 @@
 
 import { type Signal, signal } from '@preact/signals';
 import type { ImportCounts } from '../../src/files/import-rows.ts';
-import type { ReadOptions, Remark } from '../../src/files/rows.ts';
+import type { ImportFileOptions, ImportRowDiagnostic } from '../../src/files/rows.ts';
 
-export type ImportOptions = ReadOptions & { readonly overwrite?: boolean | undefined };
+export type ImportOptions = ImportFileOptions & { readonly overwrite?: boolean | undefined };
 
 export interface ImportRun {
   readonly state: 'running' | 'stopping' | 'stopped' | 'failed' | 'done';
   readonly bytes: number;
   readonly counts: ImportCounts;
   /** The first ones. */
-  readonly remarks: readonly Remark[];
+  readonly remarks: readonly ImportRowDiagnostic[];
   readonly error?: Error;
 }
 

@@ -1,9 +1,9 @@
-import type { Post } from '../../src/files/stored-documents.ts';
+import type { PostJsonToDatabase } from '../../src/files/stored-documents.ts';
 import { pathOf } from '../api/paths.ts';
 import { request } from '../api/requests.ts';
 
 /** How the code that the console shares with the command line reaches a database. */
-export function postTo(db: string, signal?: AbortSignal): Post {
+export function postTo(db: string, signal?: AbortSignal): PostJsonToDatabase {
   return (path, body) =>
     request(pathOf(db) + path, { method: 'POST', body, isRead: !path.startsWith('/_bulk_docs'), signal });
 }

@@ -1,5 +1,5 @@
 import { useState } from 'preact/hooks';
-import { writeJsonText } from '../../src/document/json/json-text.ts';
+import { stringifyLosslessJson } from '../../src/document/json/json-text.ts';
 import { useIsAdminOf } from '../access/own-right.ts';
 import { fieldsInList, listCompletions } from '../documents/completions.ts';
 import { sampleFields } from '../documents/finding.ts';
@@ -66,7 +66,7 @@ export function IndexesPage({ db }: { readonly db: string }) {
               {fieldsOfIndex(index).join(', ')}
               {index.def.partial_filter_selector && (
                 <small class="owner">
-                  {words().only} {writeJsonText(index.def.partial_filter_selector)}
+                  {words().only} {stringifyLosslessJson(index.def.partial_filter_selector)}
                 </small>
               )}
             </td>

@@ -1,6 +1,6 @@
 /** The indexes of queries, and how far the index of a design document is. */
 
-import { writeJsonText } from '../../src/document/json/json-text.ts';
+import { stringifyLosslessJson } from '../../src/document/json/json-text.ts';
 import type { JsonObject } from '../../src/document/json/json-values.ts';
 import { documentPath, pathOf } from '../api/paths.ts';
 import { ask, request } from '../api/requests.ts';
@@ -37,16 +37,16 @@ export async function readIndexState(db: string, design: string, signal: AbortSi
   return (await ask<{ view_index: IndexState }>(`${documentPath(db, design)}/_info`, { signal })).view_index;
 }
 
-interface IndexWish {
+interface CreateIndexOptions {
   readonly fields: readonly string[];
   /** Empty: the fields name it. */
   readonly name?: string;
   readonly filter?: JsonObject | undefined;
 }
 
-export async function createIndex(db: string, { fields, name, filter }: IndexWish): Promise<void> {
+export async function createIndex(db: string, { fields, name, filter }: CreateIndexOptions): Promise<void> {
   const index = { fields, ...(filter && { partial_filter_selector: filter }) };
-  const body = writeJsonText({ index, name: name || `by-${fields.join('-')}` });
+  const body = stringifyLosslessJson({ index, name: name || `by-${fields.join('-')}` });
   await ask(pathOf(db, '_index'), { method: 'POST', body });
 }
 

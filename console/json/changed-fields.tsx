@@ -2,10 +2,10 @@
 
 import { useMemo } from 'preact/hooks';
 import { dictionary } from '../../examples/shared/language.ts';
-import { writeFieldPath } from '../../src/document/json/field-paths.ts';
-import { writeJsonText } from '../../src/document/json/json-text.ts';
-import type { FieldValue } from '../../src/document/merge/differences.ts';
-import { marksOf } from './marks.ts';
+import { formatFieldPath } from '../../src/document/json/field-paths.ts';
+import { stringifyLosslessJson } from '../../src/document/json/json-text.ts';
+import type { FieldValueOrMissing } from '../../src/document/merge/differences.ts';
+import { diffTexts } from './marks.ts';
 
 const words = dictionary({
   en: {
@@ -30,8 +30,8 @@ const fieldsMax = 100;
 
 export interface ChangedField {
   readonly path: readonly string[];
-  readonly before: FieldValue;
-  readonly after: FieldValue;
+  readonly before: FieldValueOrMissing;
+  readonly after: FieldValueOrMissing;
   readonly isClash?: boolean;
 }
 
@@ -41,7 +41,7 @@ export function ChangedFields({ fields }: { readonly fields: readonly ChangedFie
     <div>
       <dl class="fields">
         {fields.slice(0, fieldsMax).map((field) => (
-          <ShownField key={writeFieldPath(field.path)} {...field} />
+          <ShownField key={formatFieldPath(field.path)} {...field} />
         ))}
       </dl>
       {fields.length > fieldsMax && <p class="note warn">{words().more(fields.length - fieldsMax)}</p>}
@@ -52,15 +52,15 @@ export function ChangedFields({ fields }: { readonly fields: readonly ChangedFie
 function ShownField({ path, before, after, isClash }: ChangedField) {
   const isFile = path[0] === '_attachments';
   const shown = isFile ? fileOf : textOf;
-  const marks = useMemo(() => marksOf(shown(before), shown(after)), [shown, before, after]);
+  const segments = useMemo(() => diffTexts(shown(before), shown(after)), [shown, before, after]);
   return (
     <div>
       <dt>
-        {isFile ? `${words().attachment} ${path[1]}` : writeFieldPath(path)}{' '}
+        {isFile ? `${words().attachment} ${path[1]}` : formatFieldPath(path)}{' '}
         {isClash && <span class="badge warn">{words().clash}</span>}
       </dt>
       <dd class="mono">
-        {marks.map(({ kind, text }) =>
+        {segments.map(({ kind, text }) =>
           kind === 'added' ? <ins>{text}</ins> : kind === 'removed' ? <del>{text}</del> : text,
         )}
         {after.kind === 'missing' && <i class="quiet">{words().missing}</i>}
@@ -70,12 +70,12 @@ function ShownField({ path, before, after, isClash }: ChangedField) {
 }
 
 /** The value of an attachment is its digest, such as `md5-mKX1N8Ru…`. */
-function fileOf(field: FieldValue): string {
+function fileOf(field: FieldValueOrMissing): string {
   return field.kind === 'missing' ? '' : `${words().file} ${String(field.value).slice(4, 12)}`;
 }
 
 /** Strings keep their line breaks, so that prose reads as prose. */
-function textOf(field: FieldValue): string {
+function textOf(field: FieldValueOrMissing): string {
   if (field.kind === 'missing') return '';
-  return typeof field.value === 'string' ? `"${field.value}"` : writeJsonText(field.value);
+  return typeof field.value === 'string' ? `"${field.value}"` : stringifyLosslessJson(field.value);
 }

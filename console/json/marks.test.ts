@@ -1,14 +1,14 @@
 import fc from 'fast-check';
 import { expect, test } from 'vitest';
-import { marksOf } from './marks.ts';
+import { diffTexts } from './marks.ts';
 
 test('the marks of short texts give both texts back', () => {
   const text = fc.string({ unit: 'grapheme' });
   fc.assert(
     fc.property(text, text, (before, after) => {
       const without = (kind: string) =>
-        marksOf(before, after)
-          .flatMap((mark) => (mark.kind === kind ? [] : mark.text))
+        diffTexts(before, after)
+          .flatMap((segment) => (segment.kind === kind ? [] : segment.text))
           .join('');
       expect([without('added'), without('removed')]).toEqual([before, after]);
     }),
@@ -17,10 +17,10 @@ test('the marks of short texts give both texts back', () => {
 
 test('shows one changed word among megabytes, with little around it', () => {
   const filler = 'some words '.repeat(100_000);
-  const marks = marksOf(`${filler}서울역 ${filler}`, `${filler}부산역 ${filler}`);
-  expect(marks.filter(({ kind }) => kind !== 'same')).toEqual([
+  const segments = diffTexts(`${filler}서울역 ${filler}`, `${filler}부산역 ${filler}`);
+  expect(segments.filter(({ kind }) => kind !== 'same')).toEqual([
     { kind: 'removed', text: '서울역' },
     { kind: 'added', text: '부산역' },
   ]);
-  expect(marks.map(({ text }) => text).join('').length).toBeLessThan(1_000);
+  expect(segments.map(({ text }) => text).join('').length).toBeLessThan(1_000);
 });

@@ -2,7 +2,7 @@
 
 import { diffArrays } from 'diff';
 
-export interface Mark {
+export interface DiffSegment {
   readonly kind: 'same' | 'added' | 'removed';
   readonly text: string;
 }
@@ -14,15 +14,15 @@ const editsMax = 300;
 /** A number is one word, and so is a run of letters of any script. */
 const word = /\d+(?:\.\d+)?|[\p{L}\p{M}]+|\s+|./gsu;
 
-export function marksOf(before: string, after: string): readonly Mark[] {
+export function diffTexts(before: string, after: string): readonly DiffSegment[] {
   if (before === after) return [{ kind: 'same', text: shortened(after, sameCharactersMax) }];
   const { head, tail } = equalEnds(before, after);
-  const marks: Mark[] = [
+  const segments: DiffSegment[] = [
     { kind: 'same', text: after.slice(0, head) },
-    ...wordMarks(before.slice(head, before.length - tail), after.slice(head, after.length - tail)),
+    ...diffWords(before.slice(head, before.length - tail), after.slice(head, after.length - tail)),
     { kind: 'same', text: after.slice(after.length - tail) },
   ];
-  return marks
+  return segments
     .filter(({ text }) => text !== '')
     .map(({ kind, text }) => ({
       kind,
@@ -40,7 +40,7 @@ function equalEnds(before: string, after: string): { head: number; tail: number 
   return { head: Math.max(0, head - margin), tail: Math.max(0, tail - margin) };
 }
 
-function wordMarks(before: string, after: string): readonly Mark[] {
+function diffWords(before: string, after: string): readonly DiffSegment[] {
   const changes =
     before.length + after.length <= comparedCharactersMax &&
     diffArrays(before.match(word) ?? [], after.match(word) ?? [], { maxEditLength: editsMax });

@@ -1,5 +1,5 @@
 import { dictionary } from '../../examples/shared/language.ts';
-import { readJsonText } from '../../src/document/json/json-text.ts';
+import { parseLosslessJson } from '../../src/document/json/json-text.ts';
 import { isJsonObject, type JsonObject } from '../../src/document/json/json-values.ts';
 
 const words = dictionary({
@@ -11,7 +11,7 @@ const words = dictionary({
 export function readObject(text: string): JsonObject {
   let value: unknown;
   try {
-    value = readJsonText(new TextEncoder().encode(text));
+    value = parseLosslessJson(new TextEncoder().encode(text));
   } catch (cause) {
     throw new Error(`${words().broken}: ${(cause as Error).message}`, { cause });
   }

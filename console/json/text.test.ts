@@ -1,6 +1,6 @@
 import fc from 'fast-check';
 import { expect, test } from 'vitest';
-import { indented, membersOf, objectText } from './text.ts';
+import { fieldTextsOf, indented, objectText } from './text.ts';
 
 const objects = fc.dictionary(fc.string(), fc.jsonValue({ maxDepth: 5 }));
 
@@ -15,7 +15,7 @@ test('indents as JSON.stringify does', () => {
 test('takes an object apart and puts it together, with any white space', () => {
   fc.assert(
     fc.property(objects, fc.nat(2), (value, spaces) => {
-      const text = objectText(membersOf(` ${JSON.stringify(value, null, spaces)}\n`));
+      const text = objectText(fieldTextsOf(` ${JSON.stringify(value, null, spaces)}\n`));
       expect(JSON.stringify(JSON.parse(text))).toBe(JSON.stringify(value));
     }),
   );
@@ -23,5 +23,5 @@ test('takes an object apart and puts it together, with any white space', () => {
 
 test('keeps numbers that JavaScript would change', () => {
   const text = '{"id":9007199254740993,"part":0.10000000000000000001}';
-  expect(objectText(membersOf(indented(text)))).toBe(text);
+  expect(objectText(fieldTextsOf(indented(text)))).toBe(text);
 });

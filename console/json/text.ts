@@ -31,20 +31,20 @@ export function indented(text: string): string {
 }
 
 /** The members of an object, each with the text of its value. */
-export function membersOf(text: string): Map<string, string> {
-  const members = new Map<string, string>();
+export function fieldTextsOf(text: string): Map<string, string> {
+  const fields = new Map<string, string>();
   let name: string | undefined;
   let from = text.indexOf('{') + 1;
   eachSign(text, (sign, at, depth) => {
     if (depth > 1 || (depth === 1 && sign !== ':' && sign !== ',')) return;
     const piece = text.slice(from, at).trim();
     if (sign === ':') name = JSON.parse(piece);
-    else if (name !== undefined) members.set(name, piece);
+    else if (name !== undefined) fields.set(name, piece);
     from = at + 1;
   });
-  return members;
+  return fields;
 }
 
-export function objectText(members: ReadonlyMap<string, string>): string {
-  return `{${[...members].map(([name, value]) => `${JSON.stringify(name)}:${value}`).join(',')}}`;
+export function objectText(fields: ReadonlyMap<string, string>): string {
+  return `{${[...fields].map(([name, value]) => `${JSON.stringify(name)}:${value}`).join(',')}}`;
 }

@@ -13,7 +13,7 @@ import { Acting } from './panels/acting.tsx';
 import { Chapters } from './panels/chapters.tsx';
 import { Details } from './panels/details.tsx';
 import { JustNow, Why } from './panels/events.tsx';
-import { HashTree } from './panels/hash-tree.tsx';
+import { MerkleTreePanel } from './panels/hash-tree.tsx';
 import { Legend } from './panels/legend.tsx';
 import { QuorumPanel } from './panels/quorum.tsx';
 import { Stage } from './stage/stage.tsx';
@@ -128,5 +128,5 @@ function Panel({ experiment }: { experiment: Experiment }) {
 
 function LastComparison({ experiment: { player, run } }: { experiment: Experiment }) {
   const comparison = comparisonAt(run.value, player.time.value);
-  return comparison ? <HashTree player={player} comparison={comparison} /> : null;
+  return comparison ? <MerkleTreePanel player={player} comparison={comparison} /> : null;
 }

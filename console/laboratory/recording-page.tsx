@@ -3,7 +3,7 @@
 import { signal } from '@preact/signals';
 import { useMemo } from 'preact/hooks';
 import { dictionary } from '../../examples/shared/language.ts';
-import type { Place } from '../../simulation/laboratory/setup.ts';
+import type { LabParticipant } from '../../simulation/laboratory/setup.ts';
 import type { Chart } from '../diagram/chart.ts';
 import { Portrait } from './figures/person.tsx';
 import { JustNow, Why } from './panels/events.tsx';
@@ -45,11 +45,11 @@ export function RecordingPage({ chart }: { chart: Chart }) {
 function Scene({ player }: { player: Player }) {
   const { lanes, marks } = player.chart.value;
   const places = useMemo(
-    () => lanes.map(({ name, isPerson }): Place => ({ name, kind: isPerson ? 'client' : 'node' })),
+    () => lanes.map(({ name, isPerson }): LabParticipant => ({ name, kind: isPerson ? 'client' : 'node' })),
     [lanes],
   );
   const passed = marks.filter(({ at }) => at <= player.time.value);
-  function figure({ name }: Place) {
+  function figure({ name }: LabParticipant) {
     const { label, isPerson } = lanes.find((lane) => lane.name === name)!;
     if (isPerson) return <Portrait name={label} />;
     return (

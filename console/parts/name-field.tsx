@@ -3,7 +3,7 @@
 import type { ComponentProps } from 'preact';
 import { useId, useState } from 'preact/hooks';
 import { dictionary } from '../../examples/shared/language.ts';
-import { nearest } from '../../src/errors/nearest-name.ts';
+import { findMostSimilarName } from '../../src/errors/nearest-name.ts';
 import { useAnswer } from './answers.ts';
 import { Field } from './field.tsx';
 
@@ -60,6 +60,6 @@ async function lookUp(names: NameList, name: string, signal: AbortSignal) {
 
 /** Empty if no known name is similar. */
 export function didYouMean(name: string, known: readonly string[]): string {
-  const near = nearest(name, known);
+  const near = findMostSimilarName(name, known);
   return near === undefined ? '' : words().meant(near);
 }

@@ -1,6 +1,6 @@
 import { ask } from '../api/requests.ts';
 import { Owner } from '../databases/database-table.tsx';
-import { changeMembers, deleteStored, readStored } from '../documents/stored.ts';
+import { changeFields, deleteStored, readStored } from '../documents/stored.ts';
 import { useAction } from '../parts/answers.ts';
 import { DeleteButton } from '../parts/delete-button.tsx';
 import { shownCount } from '../parts/figures.ts';
@@ -99,7 +99,7 @@ function JobActions({ job, onChange }: JobProps) {
   const act = () =>
     address === undefined
       ? ask('_replicate', { method: 'POST', body: { replication_id: job.id, cancel: true } })
-      : changeMembers(address, { ...withoutEnd, ...(verb === 'pause' && { _replication_state: 'paused' }) });
+      : changeFields(address, { ...withoutEnd, ...(verb === 'pause' && { _replication_state: 'paused' }) });
   return (
     <div class="row-actions">
       <button type="button" aria-busy={action.isBusy} onClick={() => action.run(() => act().then(onChange))}>

@@ -3,7 +3,7 @@ import type { JsonObject } from '../../src/document/json/json-values.ts';
 import { rangeOf } from '../api/paths.ts';
 import { ask } from '../api/requests.ts';
 import { overview } from '../cluster/watch.ts';
-import { changeMembers, createStored, readStored } from '../documents/stored.ts';
+import { changeFields, createStored, readStored } from '../documents/stored.ts';
 import { useAnswer } from '../parts/answers.ts';
 import { Field } from '../parts/field.tsx';
 import { FormButton } from '../parts/form-dialog.tsx';
@@ -28,7 +28,7 @@ export const withoutEnd = {
 };
 
 /** Only members without numbers are used, so `JSON.parse` does no harm. */
-async function readMembers(id: string): Promise<JsonObject> {
+async function readFields(id: string): Promise<JsonObject> {
   return JSON.parse((await readStored({ db, id })).body);
 }
 
@@ -68,9 +68,9 @@ export function NewReplication({ onDone }: { readonly onDone: () => void }) {
 
 export function EditReplication({ id, onDone }: { readonly id: string; readonly onDone: () => void }) {
   const save = async (field: Fields) => {
-    const before = await readMembers(id);
+    const before = await readFields(id);
     const isPaused = before._replication_state === 'paused';
-    await changeMembers({ db, id }, { ...(await tried(field, before)), ...(!isPaused && withoutEnd) });
+    await changeFields({ db, id }, { ...(await tried(field, before)), ...(!isPaused && withoutEnd) });
   };
   return (
     <FormButton
@@ -85,7 +85,7 @@ export function EditReplication({ id, onDone }: { readonly id: string; readonly 
 }
 
 function StoredFields({ id }: { readonly id: string }) {
-  const answer = useAnswer(() => readMembers(id), [id]);
+  const answer = useAnswer(() => readFields(id), [id]);
   if (answer.value) return <ReplicationFields stored={answer.value} />;
   return answer.isLoading ? <Loading /> : <Problem of={answer} />;
 }

@@ -2,7 +2,7 @@
 
 import { useState } from 'preact/hooks';
 import type { LeaderlessPreset, LeaderlessSettings } from '../../src/leaderless/core/leaderless-settings.ts';
-import { overlaps, presets } from '../../src/leaderless/core/presets.ts';
+import { doReadWriteQuorumsOverlap, leaderlessPresets } from '../../src/leaderless/core/presets.ts';
 import { pathOf } from '../api/paths.ts';
 import { ask } from '../api/requests.ts';
 import type { Replication } from '../databases/infos.ts';
@@ -40,7 +40,7 @@ function offersFor({ strategy, ack, n = 1 }: Settings): { readonly [name in Name
         r: upToN(1),
         pw: upToN(0),
         pr: upToN(0),
-        preset: Object.keys(presets),
+        preset: Object.keys(leaderlessPresets),
         resolver: ['siblings', 'merge', 'last-write-wins'],
         quorum: ['sloppy', 'strict'],
         read_repair: ['async', 'blocking', 'off'],
@@ -57,7 +57,7 @@ function offersFor({ strategy, ack, n = 1 }: Settings): { readonly [name in Name
 /** A preset sets several values, and the form shows them before they are saved. */
 function withPreset(name: Name, value: Value): Values {
   if (name !== 'preset') return { [name]: value };
-  const { readRepair, antiEntropy, ...others } = presets[value as LeaderlessPreset];
+  const { readRepair, antiEntropy, ...others } = leaderlessPresets[value as LeaderlessPreset];
   return { preset: value, read_repair: readRepair, anti_entropy: antiEntropy, ...others };
 }
 
@@ -117,7 +117,7 @@ export function SettingsForm({ db, stored, mayChange, onSaved }: SettingsFormPro
       <Risk resolver={shown.resolver}>{shown.n === undefined ? riskOf(shown) : replicasRisk(shown)}</Risk>
       {isNewRule && (
         <p class="note warn" role="alert">
-          {words().settles}
+          {words().resolvesOpenConflicts}
         </p>
       )}
       <Problem of={action} />
@@ -142,7 +142,7 @@ export function SettingsForm({ db, stored, mayChange, onSaved }: SettingsFormPro
 }
 
 function replicasRisk(settings: Settings): string {
-  const reads = overlaps(settings as unknown as LeaderlessSettings) ? words().meets : words().misses;
+  const reads = doReadWriteQuorumsOverlap(settings as unknown as LeaderlessSettings) ? words().meets : words().misses;
   return `${words().replicasRisk(settings.w!)} ${reads}`;
 }
 

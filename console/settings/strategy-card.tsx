@@ -94,17 +94,21 @@ export function StrategyCard({ db, stored, onChange }: StrategyCardProps) {
   );
 }
 
-function Progress({ running: { progress, nodes, hindrances, setback, tries } }: { readonly running: Switch }) {
+function Progress({
+  running: { progress, nodes, hindrances: blockers, setback, tries },
+}: {
+  readonly running: Switch;
+}) {
   // Every switch waits for busy nodes, so that is no warning.
-  const waits = hindrances.filter(({ code }) => code === 'busy');
-  const troubles = [
-    ...hindrances.filter((each) => !waits.includes(each)).map(({ text }) => text),
+  const waits = blockers.filter(({ code }) => code === 'busy');
+  const warnings = [
+    ...blockers.filter((each) => !waits.includes(each)).map(({ text }) => text),
     ...(setback === null ? [] : [`${words().setback(tries)} ${setback}`]),
   ];
   return (
     <>
       <progress aria-label={words().progress} max={100} value={progress} />
-      {troubles.map((text) => (
+      {warnings.map((text) => (
         <p key={text} class="note warn" role="alert">
           {text}
         </p>

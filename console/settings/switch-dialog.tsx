@@ -97,7 +97,7 @@ export function SwitchDialog({ db, present, onBegun, onClose }: SwitchDialogProp
 }
 
 function Consequences({
-  plan: { to, copies, drops, pause_ms_max: pauseMs, promises, hindrances },
+  plan: { to, copies, drops, pause_ms_max: pauseMs, promises, hindrances: blockers },
 }: {
   readonly plan: DryRun;
 }) {
@@ -106,9 +106,9 @@ function Consequences({
   );
   const parts = [
     [
-      words().hindrances,
-      hindrances.length === 0 ? [words().noHindrances] : hindrances.map(({ text }) => text),
-      hindrances.length > 0 ? 'note warn' : '',
+      words().blockers,
+      blockers.length === 0 ? [words().noBlockers] : blockers.map(({ text }) => text),
+      blockers.length > 0 ? 'note warn' : '',
     ],
     [
       words().copied,

@@ -1,15 +1,15 @@
 /** Turns a trace into the chart of the laboratory's diagram. */
 
-import type { MessageKind, Trace, TraceEvent } from '../../src/traces/core/trace.ts';
+import type { TracedMessageKind, WriteTrace, WriteTraceEvent } from '../../src/traces/core/trace.ts';
 import type { Arrow, Band, Chart, Mark } from '../diagram/chart.ts';
 import { roleSymbol } from '../diagram/epochs.ts';
 import { words } from './words.ts';
 
 /** No node can have this name. */
 const client = '@client';
-const carryingData: readonly MessageKind[] = ['forward', 'append', 'insert', 'copy'];
+const carryingData: readonly TracedMessageKind[] = ['forward', 'append', 'insert', 'copy'];
 
-export function chartOf({ events, nodes }: Trace): Chart {
+export function chartOf({ events, nodes }: WriteTrace): Chart {
   // A message with both ends is one arrow, which has the id of its sending.
   const drawn = events
     .filter(({ sent }) => sent === undefined)
@@ -38,7 +38,7 @@ export function chartOf({ events, nodes }: Trace): Chart {
   };
 }
 
-function shapeOf({ arrivesAt, at, cause, from = '', id, kind, message, node, to = '' }: TraceEvent): Arrow | Mark {
+function shapeOf({ arrivesAt, at, cause, from = '', id, kind, message, node, to = '' }: WriteTraceEvent): Arrow | Mark {
   const { oneEnd, steps } = words();
   const incident = { id, at, cause };
   switch (kind) {

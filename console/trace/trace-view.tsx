@@ -1,7 +1,7 @@
 /** One trace: what the client waited for, the diagram, and its steps as a table. */
 
 import { useEffect, useState } from 'preact/hooks';
-import type { Trace } from '../../src/traces/core/trace.ts';
+import type { WriteTrace } from '../../src/traces/core/trace.ts';
 import { pathOf } from '../api/paths.ts';
 import { ask } from '../api/requests.ts';
 import { type Chart, causesOf } from '../diagram/chart.ts';
@@ -16,12 +16,12 @@ import { words } from './words.ts';
 
 const lookAgainMs = 400;
 /** The way back from the laboratory shows the trace, also when the nodes have forgotten it. */
-const seen = new Map<string, Trace>();
+const seen = new Map<string, WriteTrace>();
 
 export function TraceView({ id }: { readonly id: string }) {
   const answer = useAnswer(
     async (signal) => {
-      const trace = await ask<Trace>(pathOf('_cluster', 'traces', id), { signal });
+      const trace = await ask<WriteTrace>(pathOf('_cluster', 'traces', id), { signal });
       seen.set(id, trace);
       return trace;
     },
@@ -35,7 +35,7 @@ export function TraceView({ id }: { readonly id: string }) {
   return trace ? <Drawn trace={trace} /> : <Problem of={answer} />;
 }
 
-function Drawn({ trace }: { readonly trace: Trace }) {
+function Drawn({ trace }: { readonly trace: WriteTrace }) {
   const [picked, pick] = useState<number | undefined>(undefined);
   const chart = chartOf(trace);
   const answer = trace.events.find(({ kind }) => kind === 'answered');

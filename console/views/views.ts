@@ -4,7 +4,7 @@ import { isJsonObject, type JsonObject } from '../../src/document/json/json-valu
 import { pathOf } from '../api/paths.ts';
 import { ask, hasStatus } from '../api/requests.ts';
 import { deleteStored, readStored, writeStored } from '../documents/stored.ts';
-import { membersOf, objectText } from '../json/text.ts';
+import { fieldTextsOf, objectText } from '../json/text.ts';
 import { words } from './words.ts';
 
 export const designPrefix = '_design/';
@@ -56,21 +56,21 @@ export async function changeView(db: string, { id, name }: ViewName, { before, a
   const stored = await readStored({ db, id }).catch((error) => {
     if (!hasStatus(error, 404)) throw error;
   });
-  const design = membersOf(stored?.body ?? '{}');
+  const design = fieldTextsOf(stored?.body ?? '{}');
   if (design.get('language') === '"query"') throw new Error(words().ofIndexes);
-  const views = membersOf(design.get('views') ?? '{}');
+  const views = fieldTextsOf(design.get('views') ?? '{}');
   const present = views.get(name) ?? '{}';
   if (!isSameSource(sourceOf(JSON.parse(present)), before)) throw new Error(before ? words().changed : words().taken);
   if (after === undefined) views.delete(name);
   else {
-    const view = membersOf(present).set('map', JSON.stringify(after.map));
+    const view = fieldTextsOf(present).set('map', JSON.stringify(after.map));
     if (after.reduce === '') view.delete('reduce');
     else view.set('reduce', JSON.stringify(after.reduce));
     views.set(name, objectText(view));
   }
   design.set('views', objectText(views));
   const others = [...design.keys(), ...Object.keys(stored?.attachments ?? {})].filter(
-    (member) => member !== 'views' && member !== 'language',
+    (field) => field !== 'views' && field !== 'language',
   );
   if (stored && views.size === 0 && others.length === 0) await deleteStored(stored);
   else await writeStored(stored ?? { db, id }, objectText(design));

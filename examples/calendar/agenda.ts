@@ -14,7 +14,7 @@ import {
   occurrencesWithin,
   touches,
 } from './events/occurrences.ts';
-import { type Stretch, stretchesOf } from './events/stretches.ts';
+import { type SeriesSegment, segmentsOf } from './events/stretches.ts';
 import { addDays, type Days, dayOf, deviceZone, localTime, minuteMs } from './events/times.ts';
 
 export interface Item extends Occurrence {
@@ -41,12 +41,12 @@ export function chooseDay(day: string): void {
 }
 
 /** A stretch with the document that it is a part of. */
-type Part = Stretch & { readonly whole: Item['event'] };
+type Part = SeriesSegment & { readonly whole: Item['event'] };
 
 const partsByEvent = new WeakMap<CalendarEvent, readonly Part[]>();
 
 function partsOf(whole: Item['event']): readonly Part[] {
-  const make = () => orNone(whole, () => stretchesOf(whole).map((stretch) => ({ ...stretch, whole })));
+  const make = () => orNone(whole, () => segmentsOf(whole).map((segment) => ({ ...segment, whole })));
   return partsByEvent.get(whole) ?? partsByEvent.set(whole, make()).get(whole)!;
 }
 

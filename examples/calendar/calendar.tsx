@@ -83,13 +83,13 @@ function OpenEvent() {
 
 function Tools() {
   const day = chosenDay.value;
-  const turn = (step: number) => chooseDay(view.value === 'week' ? addDays(day, 7 * step) : addMonths(day, step));
+  const moveBy = (step: number) => chooseDay(view.value === 'week' ? addDays(day, 7 * step) : addMonths(day, step));
   return (
     <div class="tools">
       <div>
         <h2 aria-live="polite">{format(day, { year: 'numeric', month: 'long' })}</h2>
-        <IconButton icon={ChevronLeft} label={words().previous} onClick={() => turn(-1)} />
-        <IconButton icon={ChevronRight} label={words().next} onClick={() => turn(1)} />
+        <IconButton icon={ChevronLeft} label={words().previous} onClick={() => moveBy(-1)} />
+        <IconButton icon={ChevronRight} label={words().next} onClick={() => moveBy(1)} />
         <button type="button" onClick={() => chooseDay(today.value)}>
           {words().today}
         </button>

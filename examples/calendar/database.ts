@@ -6,7 +6,7 @@ import { commonPlace, openPlaces, type Place } from '../shared/places/places.ts'
 import { toast } from '../shared/toast.tsx';
 import { country } from './countries.ts';
 import type { CalendarEvent, Entry } from './events/event.ts';
-import { change, type Edit, type Members, remove, type Scope } from './events/series.ts';
+import { change, type Edit, type EventFields, remove, type Scope } from './events/series.ts';
 import { words } from './words.ts';
 
 export type Calendar = Place<Entry>;
@@ -47,9 +47,9 @@ export function isStored(event: CalendarEvent): event is StoredEvent {
 }
 
 export async function saveEvent(calendar: Calendar, edit: Edit, scope: Scope): Promise<void> {
-  const members = change(edit, scope);
-  if (!isStored(edit.event)) await calendar.add({ ...edit.event, ...members });
-  else if (Object.keys(edit.changes).length > 0) toast(words().changed, await write(calendar, edit.event, members));
+  const fields = change(edit, scope);
+  if (!isStored(edit.event)) await calendar.add({ ...edit.event, ...fields });
+  else if (Object.keys(edit.changes).length > 0) toast(words().changed, await write(calendar, edit.event, fields));
 }
 
 export async function removeEvent(calendar: Calendar, edit: Edit, scope: Scope): Promise<void> {
@@ -63,11 +63,11 @@ export async function removeEvent(calendar: Calendar, edit: Edit, scope: Scope):
 
 type Undo = () => Promise<unknown>;
 
-async function write(calendar: Calendar, seen: StoredEvent, members: Members): Promise<Undo> {
+async function write(calendar: Calendar, seen: StoredEvent, fields: EventFields): Promise<Undo> {
   const before = (await calendar.database.get(seen._id)) ?? seen;
-  const after = await calendar.save(seen, members);
+  const after = await calendar.save(seen, fields);
   return () =>
-    calendar.save(after, Object.fromEntries(Object.keys(members).map((name) => [name, Reflect.get(before, name)])));
+    calendar.save(after, Object.fromEntries(Object.keys(fields).map((name) => [name, Reflect.get(before, name)])));
 }
 
 async function removeWhole({ database }: Calendar, id: string): Promise<Undo | undefined> {

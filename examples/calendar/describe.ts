@@ -127,20 +127,20 @@ const seriesAt = (event: CalendarEvent, key: string): CalendarEvent => ({
 
 /** One line for each change about which the sides disagree: "From 22 Dec · Place: Hall". Without sides, all changes. */
 function describeChanges(
-  member: 'exceptions' | 'following',
+  changesField: 'exceptions' | 'following',
   event: CalendarEvent,
   sides: readonly CalendarEvent[],
 ): string {
-  const versions = sides.length > 0 ? sides.map((side) => side[member] ?? {}) : [event[member] ?? {}, {}];
+  const versions = sides.length > 0 ? sides.map((side) => side[changesField] ?? {}) : [event[changesField] ?? {}, {}];
   const lines = namesThatDiffer(versions).flatMap((key) => {
     const day = format(dayOf(usualAt(event, key).when), { ...date, weekday: 'short' });
-    if (event[member]?.[key] === 'deleted') return [`${day} · ${words().deleted}`];
-    const value = { ...seriesAt(event, key), ...(member === 'exceptions' && detailsAt(event, key)) };
+    if (event[changesField]?.[key] === 'deleted') return [`${day} · ${words().deleted}`];
+    const value = { ...seriesAt(event, key), ...(changesField === 'exceptions' && detailsAt(event, key)) };
     const changes = versions.map((version) => version[key]).map((own) => (typeof own === 'object' ? own : {}));
     return namesThatDiffer(changes).map((name) => {
       const field = name === 'days' ? 'repeat' : name;
       const text = Reflect.get(inWords, field)?.(value) ?? Reflect.get(value, field) ?? '';
-      return `${member === 'following' ? words().from(day) : day} · ${labelOf(field)}: ${text}`;
+      return `${changesField === 'following' ? words().from(day) : day} · ${labelOf(field)}: ${text}`;
     });
   });
   return lines.join('\n');

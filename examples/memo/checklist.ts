@@ -43,10 +43,10 @@ class Box extends WidgetType {
 
 function tick(view: EditorView, at = view.state.selection.main.head): boolean {
   const line = view.state.doc.lineAt(at);
-  const mark = item.exec(line.text)?.[1];
-  if (mark === undefined || view.state.readOnly) return false;
+  const marker = item.exec(line.text)?.[1];
+  if (marker === undefined || view.state.readOnly) return false;
   const from = line.from + '- ['.length;
-  view.dispatch({ changes: { from, to: from + mark.length, insert: mark.trim() ? ' ' : 'x' } });
+  view.dispatch({ changes: { from, to: from + marker.length, insert: marker.trim() ? ' ' : 'x' } });
   return true;
 }
 
@@ -67,23 +67,23 @@ export function toggleChecklist(view: EditorView): void {
 
 const decorator = new MatchDecorator({
   regexp: new RegExp(item, 'gi'),
-  decoration: ({ 0: box, 1: mark = '', input }) =>
-    Decoration.replace({ widget: new Box(mark.trim() !== '', input.slice(box.length)) }),
+  decoration: ({ 0: box, 1: marker = '', input }) =>
+    Decoration.replace({ widget: new Box(marker.trim() !== '', input.slice(box.length)) }),
 });
 
 const boxes = ViewPlugin.define(
   (view) => ({
-    marks: decorator.createDeco(view),
+    decorations: decorator.createDeco(view),
     update(update: ViewUpdate) {
-      this.marks = decorator.updateDeco(update, this.marks);
+      this.decorations = decorator.updateDeco(update, this.decorations);
     },
   }),
-  { decorations: ({ marks }) => marks },
+  { decorations: ({ decorations }) => decorations },
 );
 
 export const checklist = [
   boxes,
-  EditorView.atomicRanges.of((view) => view.plugin(boxes)?.marks ?? Decoration.none),
+  EditorView.atomicRanges.of((view) => view.plugin(boxes)?.decorations ?? Decoration.none),
   keymap.of([
     { key: 'Enter', run: continueList },
     { key: 'Mod-Enter', run: (view) => tick(view) },

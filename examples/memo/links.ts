@@ -32,10 +32,10 @@ const decorator = new MatchDecorator({
 
 export const links = ViewPlugin.define(
   (view) => ({
-    marks: decorator.createDeco(view),
+    decorations: decorator.createDeco(view),
     update(update: ViewUpdate) {
-      this.marks = decorator.updateDeco(update, this.marks);
+      this.decorations = decorator.updateDeco(update, this.decorations);
     },
   }),
-  { decorations: ({ marks }) => marks },
+  { decorations: ({ decorations }) => decorations },
 );

@@ -15,7 +15,7 @@ export interface Clash<T> extends Conflict<Edited<T>> {
   /** The fields that several sides changed to different values. */
   readonly fields: readonly string[];
   /** Ends the conflict with the values that `chosen` has in these fields. */
-  settle(chosen: object): Promise<unknown>;
+  resolve(chosen: object): Promise<unknown>;
 }
 
 export async function clashOf<T>(
@@ -26,10 +26,10 @@ export async function clashOf<T>(
   const edits = documents.flatMap(({ edited }) => editsIn(edited));
   const edited = Object.fromEntries(edits.toSorted(([, one], [, other]) => one.at.localeCompare(other.at)));
   const texts = documents.some((document) => 'text' in document) && (await import('tercet/text')).mergeTexts(conflict);
-  const settled = { edited, ...texts };
+  const premerged = { edited, ...texts };
   const fieldsWith = (chosen: object) =>
     Object.entries(merge(conflict.ancestor, documents, chosen) as object).filter(
-      ([field]) => !field.startsWith('_') && !(field in settled),
+      ([field]) => !field.startsWith('_') && !(field in premerged),
     );
   const outcomes = documents.map((document) => new Map(fieldsWith(document)));
   const dependsOnChoice = (field: string) => byContent(outcomes.map((outcome) => outcome.get(field))).size > 1;
@@ -45,8 +45,8 @@ export async function clashOf<T>(
       return { ...side, user: names || side.user, time: own.at(-1)?.at ?? side.time };
     }),
     fields,
-    settle: (chosen) =>
-      database.settle(conflict, { merged: { ...(Object.fromEntries(fieldsWith(chosen)) as T), ...settled } }),
+    resolve: (chosen) =>
+      database.settle(conflict, { merged: { ...(Object.fromEntries(fieldsWith(chosen)) as T), ...premerged } }),
   };
 }
 
@@ -60,11 +60,11 @@ function writesOf(
   const values = others.flatMap((other) =>
     fields.flatMap((field) => changesOf(Reflect.get(other, field), Reflect.get(side, field), [field])),
   );
-  const hashes = new Map(values.map(({ member, hash }) => [member, hash]));
+  const hashes = new Map(values.map(({ member: fieldPath, hash }) => [fieldPath, hash]));
   return editsIn(side.edited)
     .flatMap(([device, { by, wrote = [] }]) => {
       const since = ancestor?.edited?.[device]?.at ?? '';
-      const own = wrote.filter(({ member, hash, at }) => hashes.get(member) === hash && at > since);
+      const own = wrote.filter(({ member: fieldPath, hash, at }) => hashes.get(fieldPath) === hash && at > since);
       return own.map(({ at }) => ({ by, at }));
     })
     .sort((one, other) => one.at.localeCompare(other.at));
@@ -83,11 +83,11 @@ function merge(before: unknown, sides: readonly unknown[], chosen: unknown): unk
   changed.delete(JSON.stringify(before));
   if (changed.size <= 1) return [...changed.values(), before][0];
   if (!sides.every(isObject)) return chosen;
-  const members = [...new Set(sides.flatMap(Object.keys))].map((name) => {
-    const memberOf = (value: unknown) => (isObject(value) ? value[name] : undefined);
-    return [name, merge(memberOf(before), sides.map(memberOf), memberOf(chosen))];
+  const fields = [...new Set(sides.flatMap(Object.keys))].map((name) => {
+    const fieldOf = (value: unknown) => (isObject(value) ? value[name] : undefined);
+    return [name, merge(fieldOf(before), sides.map(fieldOf), fieldOf(chosen))];
   });
-  return Object.fromEntries(members);
+  return Object.fromEntries(fields);
 }
 
 function byContent(values: readonly unknown[]): Map<string, unknown> {

@@ -11,7 +11,7 @@ export type Edited<T> = T & { readonly edited?: Edits };
 export type Stored<T> = Doc<Edited<T>>;
 export type Collection<T extends object> = ReturnType<typeof openCollection<T>>;
 
-const fillingMs = 1_000;
+const bootstrapWaitMs = 1_000;
 /** This document has the name that people gave to a shared database. */
 export const labelId = 'place~label';
 
@@ -32,7 +32,7 @@ export function openCollection<T extends object>(name: string, options: Database
       // Drawing each batch of a first sync would take longer than the sync.
       if (database.sync.state === 'syncing' && !database.sync.isFilled)
         await database
-          .synced({ deadlineMs: fillingMs })
+          .synced({ deadlineMs: bootstrapWaitMs })
           .catch((error) => error instanceof TercetError || reportError(error));
     }
   }
@@ -41,13 +41,13 @@ export function openCollection<T extends object>(name: string, options: Database
     for await (const all of database.liveConflicts()) {
       const clashes = await Promise.all(all.map((conflict) => clashOf(database, conflict)));
       conflicts.value = clashes.filter(({ fields }) => fields.length > 0);
-      for (const { id, fields, sides, settle } of clashes) {
+      for (const { id, fields, sides, resolve } of clashes) {
         if (fields.length > 0 || database.sync.refused.some((refused) => refused.id === id)) continue;
         const { document } = sides[0]!;
         // A node would refuse a reader's merge, and the reader would be told of a change that they never made.
         if (!(await database.mayWrite(document)).allowed) continue;
         // No person has to decide. If another side has come meanwhile, the next round has it.
-        await settle(document).catch((error) => error instanceof ConflictError || reportError(error));
+        await resolve(document).catch((error) => error instanceof ConflictError || reportError(error));
       }
     }
   }

@@ -55,7 +55,7 @@ export function ConflictInbox<T>({ clashes, shown }: { clashes: readonly Clash<T
 }
 
 function ClashCard<T>({ clash, shown }: { clash: Clash<T>; shown: Shown<T> }) {
-  const { ancestor, fields, sides, settle } = clash;
+  const { ancestor, fields, sides, resolve } = clash;
   const [isByHand, setByHand] = useState(false);
   const documents = sides.map(({ document }) => document);
   const first = documents[0]!;
@@ -87,7 +87,7 @@ function ClashCard<T>({ clash, shown }: { clash: Clash<T>; shown: Shown<T> }) {
               {user || words().somebody} <small>{time && shortTime(time)}</small>
             </h4>
             {valuesOf(document)}
-            <button type="button" onClick={() => settle(document)}>
+            <button type="button" onClick={() => resolve(document)}>
               {words().keep}
             </button>
           </section>
@@ -102,7 +102,7 @@ function ClashCard<T>({ clash, shown }: { clash: Clash<T>; shown: Shown<T> }) {
         <form
           onSubmit={(event) => {
             event.preventDefault();
-            void settle({ ...first, ...Object.fromEntries(new FormData(event.currentTarget)) });
+            void resolve({ ...first, ...Object.fromEntries(new FormData(event.currentTarget)) });
           }}
         >
           {fields.map((field) => (

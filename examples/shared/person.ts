@@ -43,7 +43,9 @@ export function withEdit(seen: { readonly edited?: Edits } = {}, changes: object
   const edits = Object.fromEntries(editsIn(seen.edited));
   const at = new Date().toISOString();
   const written = changesOf(seen, { ...seen, ...changes }).map((change) => ({ ...change, at }));
-  const earlier = edits[device]?.wrote?.filter(({ member }) => written.every((each) => each.member !== member));
+  const earlier = edits[device]?.wrote?.filter(({ member: fieldPath }) =>
+    written.every((each) => each.member !== fieldPath),
+  );
   const wrote = [...written, ...(earlier ?? [])].slice(0, writesMax);
   return { ...edits, [device]: { by: personName.value, at, ...(wrote.length > 0 && { wrote }) } };
 }

@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest';
-import { write } from '../../test/support/history-records.ts';
+import { ackedWriteRecord } from '../../test/support/history-records.ts';
 import { absent } from '../history.ts';
 import { FencingChecker } from './fencing.ts';
 
@@ -11,7 +11,7 @@ describe('fencing', () => {
     checker.see({ at: 2, node: 'n1', term: 2, isLeader: false, lineage: 0 });
     checker.seeApplied({ at: 0, node: 'n1', index: 1, lineage: 0, content: 'write 7' });
     checker.seeApplied({ at: 0, node: 'n2', index: 1, lineage: 0, content: 'write 7' });
-    expect(checker.finish([write(absent, 1, { from: 0 })])).toEqual([]);
+    expect(checker.finish([ackedWriteRecord(absent, 1, { from: 0 })])).toEqual([]);
   });
 
   it('flags two nodes that lead in one term', () => {
@@ -25,7 +25,7 @@ describe('fencing', () => {
   it('flags an acknowledgement by a node that does not lead the term', () => {
     const checker = new FencingChecker();
     checker.see({ at: 0, node: 'n2', term: 1, isLeader: true, lineage: 0 });
-    expect(checker.finish([write(absent, 1, { from: 0 })])).toHaveLength(1);
+    expect(checker.finish([ackedWriteRecord(absent, 1, { from: 0 })])).toHaveLength(1);
   });
 
   it('flags a term that goes down after something was promised in it', () => {

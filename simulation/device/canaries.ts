@@ -1,12 +1,19 @@
 /** Planted bugs of devices; see ../canaries.ts. Each replaces one function of src/device/core, or the nodes' judgement of visits. */
 
-import type { Entry } from '../../src/device/core/entry.ts';
-import { offerOf, sealed, taken } from '../../src/device/core/offers.ts';
-import { stepPace } from '../../src/device/core/pace.ts';
-import { changeFor } from '../../src/device/core/pulled.ts';
-import { judgeTrail } from '../../src/replication/visits.ts';
+import type { DeviceDocumentEntry } from '../../src/device/core/entry.ts';
+import { applyPushAcknowledgement, buildPushOffer, freezeDraftRevisions } from '../../src/device/core/offers.ts';
+import { stepSyncSchedule } from '../../src/device/core/pace.ts';
+import { replicaChangeFromPull } from '../../src/device/core/pulled.ts';
+import { decideDeviceSync } from '../../src/replication/visits.ts';
 
-export const productionCore = { changeFor, judgeTrail, offerOf, sealed, stepPace, taken };
+export const productionCore = {
+  replicaChangeFromPull,
+  decideDeviceSync,
+  buildPushOffer,
+  freezeDraftRevisions,
+  stepSyncSchedule,
+  applyPushAcknowledgement,
+};
 
 export type DeviceCore = typeof productionCore;
 
@@ -25,8 +32,8 @@ export const deviceBugs: Readonly<Record<string, PlantedDeviceBug>> = {
     checker: 'words',
     seedFirst: 4,
     canary: {
-      offerOf(entry) {
-        const offer = offerOf(entry);
+      buildPushOffer(entry) {
+        const offer = buildPushOffer(entry);
         return { ...offer, revisions: offer.revisions.filter(({ rev }) => rev === entry.versions[0]?.rev) };
       },
     },
@@ -35,16 +42,18 @@ export const deviceBugs: Readonly<Record<string, PlantedDeviceBug>> = {
     explanation: 'an edit that is made while the sync is at work waits for the next edit',
     checker: 'liveness',
     canary: {
-      stepPace: (pace, event) =>
-        event.kind === 'wish' && event.work === 'push' && pace.running ? { pace } : stepPace(pace, event),
+      stepSyncSchedule: (schedule, event) =>
+        event.kind === 'wish' && event.work === 'push' && schedule.running
+          ? { schedule }
+          : stepSyncSchedule(schedule, event),
     },
   },
   'push-not-repeated': {
     explanation: 'a push that failed is not tried again',
     checker: 'liveness',
     canary: {
-      stepPace: (pace, event) =>
-        stepPace(pace, event.kind === 'ended' && pace.running === 'push' ? { kind: 'ended' } : event),
+      stepSyncSchedule: (pace, event) =>
+        stepSyncSchedule(pace, event.kind === 'ended' && pace.running === 'push' ? { kind: 'ended' } : event),
     },
     seedFirst: 2,
   },
@@ -52,16 +61,16 @@ export const deviceBugs: Readonly<Record<string, PlantedDeviceBug>> = {
     explanation: "a node's answer also counts for edits that were made after the offer",
     checker: 'words',
     seedFirst: 2,
-    canary: { taken: (entry) => taken(entry, offerOf(entry)) },
+    canary: { applyPushAcknowledgement: (entry) => applyPushAcknowledgement(entry, buildPushOffer(entry)) },
   },
   'lost-version-dropped': {
     explanation: "after a restore a device drops other people's versions that the node lacks",
     checker: 'last-copy',
     seedFirst: 49,
     canary: {
-      changeFor(...all) {
-        const change = changeFor(...all);
-        const withoutLost = (entry: Entry) => ({
+      replicaChangeFromPull(...all) {
+        const change = replicaChangeFromPull(...all);
+        const withoutLost = (entry: DeviceDocumentEntry) => ({
           ...entry,
           refused: entry.refused?.filter(({ history }) => !history),
         });
@@ -74,7 +83,8 @@ export const deviceBugs: Readonly<Record<string, PlantedDeviceBug>> = {
     checker: 'equality',
     seedFirst: 43,
     canary: {
-      changeFor: (pages, pulled, writing) => changeFor(pages, { ...pulled, rewound: false }, writing),
+      replicaChangeFromPull: (pages, pulled, writing) =>
+        replicaChangeFromPull(pages, { ...pulled, rewound: false }, writing),
     },
   },
   'lag-unnoticed': {
@@ -82,7 +92,7 @@ export const deviceBugs: Readonly<Record<string, PlantedDeviceBug>> = {
     checker: 'synced',
     seedFirst: 2,
     canary: {
-      judgeTrail(trail, found, nowMs) {
+      decideDeviceSync(trail, found, nowMs) {
         const isOverdue = trail.visits.some(({ ms }, at) => found[at] !== 'here' && ms < nowMs - 10_000);
         return isOverdue ? { kind: 'compares', trail: { visits: [] } } : { kind: 'covered', trail };
       },
@@ -93,13 +103,14 @@ export const deviceBugs: Readonly<Record<string, PlantedDeviceBug>> = {
     checker: 'false-loss',
     seedFirst: 6,
     canary: {
-      changeFor: (pages, pulled, writing) => changeFor(pages, { ...pulled, lag: undefined }, writing),
+      replicaChangeFromPull: (pages, pulled, writing) =>
+        replicaChangeFromPull(pages, { ...pulled, lag: undefined }, writing),
     },
   },
   'offered-save-replaced': {
     explanation: 'a draft replaces a save that is on its way to a node',
     checker: 'own-conflict',
     seedFirst: 4,
-    canary: { sealed: (entry) => entry },
+    canary: { freezeDraftRevisions: (entry) => entry },
   },
 };

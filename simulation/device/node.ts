@@ -1,34 +1,39 @@
 /** A node as phones see it. It joins, copies and settles as a simulated region does, and answers like `_sync`. */
 
-import type { StrategyName } from '../../src/config/strategies.ts';
-import { joinPlaces, OtherFeeds } from '../../src/database/feed/other-feeds.ts';
-import { bytesOf, textOf } from '../../src/device/core/edits.ts';
-import type { Offer } from '../../src/device/core/offers.ts';
-import type { Pulled } from '../../src/device/core/pulled.ts';
+import type { ReplicationStrategyName } from '../../src/config/strategies.ts';
+import { mergeFeedPositions, PeerFeedPositionTracker } from '../../src/database/feed/other-feeds.ts';
+import { decodeUtf8, encodeUtf8 } from '../../src/device/core/edits.ts';
+import type { PushOffer } from '../../src/device/core/offers.ts';
+import type { PulledBatch } from '../../src/device/core/pulled.ts';
 import type { Revision } from '../../src/document/graph/revision.ts';
-import { goneDocument, type SyncedDocument, syncedDocument } from '../../src/document/synced-document.ts';
-import { type Chapter, chapterAt, isWithin, withChapter } from '../../src/replication/chapters.ts';
-import { type Position, resumeFrom } from '../../src/replication/position.ts';
-import type { Trail, Visit, Whereabouts } from '../../src/replication/visits.ts';
+import { buildSyncedDocument, removedSyncedDocument, type SyncedDocument } from '../../src/document/synced-document.ts';
+import {
+  appendFeedChapter,
+  type FeedChapter,
+  feedChapterAt,
+  isPositionInFeed,
+} from '../../src/replication/chapters.ts';
+import { type FeedPosition, resumeSequenceOf } from '../../src/replication/position.ts';
+import type { DeviceReplicaVisit, DeviceVisitHistory, SessionDataLocation } from '../../src/replication/visits.ts';
 import { noRegionsCanary } from '../regions/canaries.ts';
 import {
-  type Content,
   changesSince,
   emptyContent,
   join,
   missingOf,
   openRevisions,
+  type SimulatedReplicaContent,
   type ToldRevision,
 } from '../regions/content.ts';
-import { conflictsIn, settled } from '../regions/settling.ts';
+import { conflictsIn, resolvingRevisions } from '../regions/settling.ts';
 import type { DeviceCore } from './canaries.ts';
 
 /** Both are small, so that phones often get a part of the changes, and a history with a gap. */
 const rowsMax = 3;
 const recentGenerations = 3;
 
-export interface SyncCluster extends Pick<DeviceCore, 'judgeTrail'> {
-  readonly strategy: StrategyName;
+export interface SyncCluster extends Pick<DeviceCore, 'decideDeviceSync'> {
+  readonly strategy: ReplicationStrategyName;
   readonly rule: 'merge' | undefined;
   readonly nodes: readonly SyncNode[];
   readonly nowMs: () => number;
@@ -39,13 +44,13 @@ export interface SyncCluster extends Pick<DeviceCore, 'judgeTrail'> {
 /** A phone keeps this as JSON. */
 interface PhonePosition {
   /** Its places in this feed and in others. */
-  readonly since: readonly Position[];
-  readonly trail: Trail;
+  readonly since: readonly FeedPosition[];
+  readonly trail: DeviceVisitHistory;
 }
 
 interface Directory {
-  readonly content: Content;
-  readonly chapters: readonly Chapter[];
+  readonly content: SimulatedReplicaContent;
+  readonly chapters: readonly FeedChapter[];
 }
 
 export class SyncNode {
@@ -56,8 +61,8 @@ export class SyncNode {
   restores = 0;
   /** Phones reach it, and the other nodes do not. */
   isCutOff = false;
-  #chapters: readonly Chapter[] = [{ name: '0', after: 0 }];
-  #otherFeeds = new OtherFeeds();
+  #chapters: readonly FeedChapter[] = [{ name: '0', after: 0 }];
+  #otherFeeds = new PeerFeedPositionTracker();
   readonly #cluster: SyncCluster;
 
   constructor(name: string, cluster: SyncCluster) {
@@ -72,20 +77,20 @@ export class SyncNode {
   restore({ chapters, content }: Directory): void {
     this.restores += 1;
     this.content = content;
-    this.#chapters = withChapter(chapters, { name: String(this.restores), after: content.sequence });
-    this.#otherFeeds = new OtherFeeds();
+    this.#chapters = appendFeedChapter(chapters, { name: String(this.restores), after: content.sequence });
+    this.#otherFeeds = new PeerFeedPositionTracker();
   }
 
-  pull(position: string | undefined, ids: readonly string[]): Omit<Pulled, 'isResumed'> {
-    const { judgeTrail, nowMs, rule } = this.#cluster;
+  pull(position: string | undefined, ids: readonly string[]): Omit<PulledBatch, 'isResumed'> {
+    const { decideDeviceSync, nowMs, rule } = this.#cluster;
     const told: PhonePosition = position ? JSON.parse(position) : { since: [], trail: { visits: [] } };
     const feed = this.#positionAt().incarnation;
     const own = told.trail.visits.find((visit) => visit.feed === feed);
     const others = told.trail.visits.filter((visit) => visit !== own);
     const found = others.map((visit) => this.#locate(visit));
-    const { kind, trail } = judgeTrail({ ...told.trail, visits: others }, found, nowMs());
+    const { kind, trail } = decideDeviceSync({ ...told.trail, visits: others }, found, nowMs());
     const end = this.#positionAt();
-    const place = resumeFrom(told.since, end, this.#chapters);
+    const place = resumeSequenceOf(told.since, end, this.#chapters);
     const rewound =
       kind === 'compares' ||
       (place === 0 && (told.since[0]?.place ?? 0) > 0) ||
@@ -93,7 +98,7 @@ export class SyncNode {
     const { pending, rows, through } = changesSince(this.content, rewound ? 0 : place, rowsMax);
     const named = rewound ? [] : told.since.filter(({ incarnation }) => incarnation !== feed);
     const next: PhonePosition = {
-      since: [this.#positionAt(through), ...joinPlaces(this.#otherFeeds.seenAt(through), named)],
+      since: [this.#positionAt(through), ...mergeFeedPositions(this.#otherFeeds.seenAt(through), named)],
       trail: {
         ...trail,
         visits: [{ feed, place: end.place, chapter: end.chapter, ms: nowMs() }, ...trail.visits],
@@ -116,11 +121,11 @@ export class SyncNode {
   }
 
   /** A leaderless write also reaches some other replicas, which learn nothing of this node's feed by it. */
-  take({ id, revisions }: Offer): void {
+  take({ id, revisions }: PushOffer): void {
     const { chance, strategy } = this.#cluster;
     const others = strategy === 'leaderless' ? this.#inTouch().filter(() => chance(0.5)) : [];
     for (const node of [this, ...others])
-      node.#join(revisions.map((revision) => ({ ...revision, id, body: bytesOf(revision.body) })));
+      node.#join(revisions.map((revision) => ({ ...revision, id, body: encodeUtf8(revision.body) })));
   }
 
   copyFrom(other: SyncNode): void {
@@ -130,34 +135,34 @@ export class SyncNode {
     this.#join(openRevisions(content, missingOf(this.content, rows)));
     for (const position of [other.#positionAt(), ...other.#otherFeeds.seenAt(content.sequence)])
       if (position.incarnation !== this.#positionAt().incarnation)
-        this.#otherFeeds.note(this.content.sequence, position);
+        this.#otherFeeds.record(this.content.sequence, position);
   }
 
   read(id: string, generations?: number): SyncedDocument {
     const document = this.content.documents.get(id);
     const versionOf = (rev: Revision) => {
       const held = document?.bodies.get(rev);
-      return held && { rev, body: textOf(held.body) };
+      return held && { rev, body: decodeUtf8(held.body) };
     };
-    return document ? syncedDocument(id, document.graph, versionOf, generations) : goneDocument(id);
+    return document ? buildSyncedDocument(id, document.graph, versionOf, generations) : removedSyncedDocument(id);
   }
 
-  #positionAt(place = this.content.sequence): Position {
-    return { incarnation: `${this.name}.${this.instance}`, place, chapter: chapterAt(this.#chapters, place) };
+  #positionAt(place = this.content.sequence): FeedPosition {
+    return { incarnation: `${this.name}.${this.instance}`, place, chapter: feedChapterAt(this.#chapters, place) };
   }
 
   #inTouch(): readonly SyncNode[] {
     return this.#cluster.nodes.filter((node) => node !== this && !node.isCutOff && !this.isCutOff);
   }
 
-  #holds({ chapter, feed, place }: Omit<Visit, 'ms'>): boolean {
+  #holds({ chapter, feed, place }: Omit<DeviceReplicaVisit, 'ms'>): boolean {
     if (feed === this.#positionAt().incarnation)
-      return isWithin(this.#chapters, { chapter, place }, this.content.sequence);
+      return isPositionInFeed(this.#chapters, { chapter, place }, this.content.sequence);
     return place === 0 || this.#otherFeeds.includes({ incarnation: feed, place, chapter });
   }
 
   /** As src/sessions does. A leaderless replica fetches the data, which may take longer than a request waits. */
-  #locate(visit: Visit): Whereabouts {
+  #locate(visit: DeviceReplicaVisit): SessionDataLocation {
     const { chance, nodes, strategy } = this.#cluster;
     if (this.#holds(visit)) return 'here';
     const peers = this.#inTouch();
@@ -173,7 +178,7 @@ export class SyncNode {
     if (joined === this.content) return;
     const settings = { canary: noRegionsCanary, rule: this.#cluster.rule ?? ('keep' as const) };
     this.content = conflictsIn(joined)
-      .flatMap((id) => settled(joined, id, settings))
+      .flatMap((id) => resolvingRevisions(joined, id, settings))
       .reduce(join, joined);
     this.#cluster.onChange(this);
   }

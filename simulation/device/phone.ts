@@ -1,28 +1,28 @@
 /** A phone: the cores of src/device, with a simulated line and storage in place of the drivers that need a browser. */
 
-import { digest128 } from '../../src/client/sha256.ts';
-import { isUnsent, type Writing } from '../../src/device/core/entry.ts';
-import { mergerOf } from '../../src/device/core/merger.ts';
-import { refuse } from '../../src/device/core/offers.ts';
-import { firstPace, type PaceEvent, troubleOf } from '../../src/device/core/pace.ts';
-import { type Change, type Page, Pages } from '../../src/device/core/pages.ts';
-import { factsAfterPush } from '../../src/device/core/pulled.ts';
-import { Receipts } from '../../src/device/core/receipts.ts';
+import { portableDigest128 } from '../../src/client/sha256.ts';
+import { type DeviceWriteContext, hasUnsentRevisions } from '../../src/device/core/entry.ts';
+import { createFieldMerger } from '../../src/device/core/merger.ts';
+import { applyPushRefusal } from '../../src/device/core/offers.ts';
+import { initialSyncSchedule, type SyncScheduleEvent, syncFailureOf } from '../../src/device/core/pace.ts';
+import { type DeviceReplicaChange, type DeviceStoragePage, PagedReplicaState } from '../../src/device/core/pages.ts';
+import { syncMetadataAfterPush } from '../../src/device/core/pulled.ts';
+import { PushReceipts } from '../../src/device/core/receipts.ts';
 import type { SeededRandom } from '../random.ts';
-import { microsecondsOf, type World } from '../world.ts';
+import { microsecondsOf, type SimulatedWorld } from '../world.ts';
 import type { DeviceCore } from './canaries.ts';
 import type { SyncNode } from './node.ts';
 
 const refusal = { error: 'forbidden', reason: 'This person only reads.' };
 
 /** A node as it was at one of its answers. */
-export interface Heard extends Pick<SyncNode, 'content' | 'restores'> {
+export interface ObservedNodeState extends Pick<SyncNode, 'content' | 'restores'> {
   readonly node: SyncNode;
 }
 
-export class Phone {
+export class SyncingPhone {
   readonly name: string;
-  pages = new Pages();
+  pages = new PagedReplicaState();
   node: SyncNode;
   /** The chance that a request is lost, and that an answer is. */
   loss = 0;
@@ -30,23 +30,23 @@ export class Phone {
   mayWrite = true;
   requests = 0;
   /** Is called at each moment at which the phone says `synced`, with the last pull. */
-  onSynced: (heard: Heard) => void = () => {};
-  readonly #world: World;
+  onSynced: (heard: ObservedNodeState) => void = () => {};
+  readonly #world: SimulatedWorld;
   readonly #nodes: readonly SyncNode[];
   readonly #core: DeviceCore;
   readonly #random: SeededRandom;
-  #stored: readonly Page[] = [];
+  #stored: readonly DeviceStoragePage[] = [];
   /** The pages after the last durable write. */
-  #durable: readonly Page[] = [];
-  #pace = firstPace;
-  #receipts = new Receipts();
+  #durable: readonly DeviceStoragePage[] = [];
+  #pace = initialSyncSchedule;
+  #receipts = new PushReceipts();
   #isResumed = true;
   #isBehind = true;
   #answerer: SyncNode | undefined;
-  #heard: Heard | undefined;
+  #heard: ObservedNodeState | undefined;
   #life = 0;
 
-  constructor(name: string, world: World, nodes: readonly SyncNode[], core: DeviceCore) {
+  constructor(name: string, world: SimulatedWorld, nodes: readonly SyncNode[], core: DeviceCore) {
     this.name = name;
     this.#world = world;
     this.#nodes = nodes;
@@ -56,14 +56,14 @@ export class Phone {
     this.restart();
   }
 
-  get writing(): Writing {
+  get writing(): DeviceWriteContext {
     return {
-      digest: digest128,
+      digest: portableDigest128,
       rule: this.pages.facts.rule && 'merge',
       user: this.name,
       ms: this.#world.now() / 1_000,
       writer: this.name,
-      merger: mergerOf(),
+      merger: createFieldMerger(),
     };
   }
 
@@ -71,10 +71,10 @@ export class Phone {
   restart(): void {
     this.#life += 1;
     if (this.#random.chance(0.5)) this.#stored = this.#durable;
-    this.pages = new Pages();
-    for (const page of this.#stored) this.pages.take(page);
-    this.#pace = firstPace;
-    this.#receipts = new Receipts();
+    this.pages = new PagedReplicaState();
+    for (const page of this.#stored) this.pages.apply(page);
+    this.#pace = initialSyncSchedule;
+    this.#receipts = new PushReceipts();
     this.#isResumed = true;
     this.#isBehind = true;
     this.step({ kind: 'wake' });
@@ -83,9 +83,9 @@ export class Phone {
   /** Its node has stopped and started again, which ends every request on its way. */
   breakLine(): void {
     this.#life += 1;
-    this.#receipts.doubt();
+    this.#receipts.forgetNode();
     this.#isResumed = true;
-    if (this.#pace.running) this.step({ kind: 'ended', trouble: { state: 'offline', reason: 'restarted' } });
+    if (this.#pace.running) this.step({ kind: 'ended', failure: { state: 'offline', reason: 'restarted' } });
     else this.step({ kind: 'wake' });
   }
 
@@ -97,22 +97,22 @@ export class Phone {
   }
 
   /** False when there is no room. */
-  store(change: Change | undefined, access: 'durable' | 'relaxed'): boolean {
+  store(change: DeviceReplicaChange | undefined, access: 'durable' | 'relaxed'): boolean {
     if (change === undefined) return true;
     if (this.isFull) return false;
     const { added, removed } = this.pages.plan(change, 'first');
     this.#stored = [...this.#stored.filter(({ number }) => !removed.includes(number)), ...added.map(([page]) => page)];
     if (access === 'durable') this.#durable = this.#stored;
-    for (const [page, entries] of added) this.pages.take(page, entries);
-    if (this.#open().some(isUnsent)) this.step({ kind: 'wish', work: 'push' });
+    for (const [page, entries] of added) this.pages.apply(page, entries);
+    if (this.#open().some(hasUnsentRevisions)) this.step({ kind: 'wish', work: 'push' });
     this.#show();
     return true;
   }
 
-  step(event: PaceEvent): void {
+  step(event: SyncScheduleEvent): void {
     this.#world.note(this.name, event.kind, event);
-    const { pace, start, wakeAfterMs } = this.#core.stepPace(this.#pace, event);
-    this.#pace = pace;
+    const { schedule, start, wakeAfterMs } = this.#core.stepSyncSchedule(this.#pace, event);
+    this.#pace = schedule;
     if (wakeAfterMs !== undefined) this.#after(wakeAfterMs, () => this.step({ kind: 'wake' }));
     if (start !== undefined) this.#after(0, () => (start === 'pull' ? this.#pull() : this.#push()));
     this.#show();
@@ -120,8 +120,9 @@ export class Phone {
 
   #show(): void {
     const { isFilled, refillsFrom } = this.pages.facts;
-    const differs = refillsFrom !== undefined || this.#open().some((entry) => isUnsent(entry) || entry.isStale);
-    if (isFilled && !differs && !this.#isBehind && !troubleOf(this.#pace)) this.onSynced(this.#heard!);
+    const differs =
+      refillsFrom !== undefined || this.#open().some((entry) => hasUnsentRevisions(entry) || entry.isStale);
+    if (isFilled && !differs && !this.#isBehind && !syncFailureOf(this.#pace)) this.onSynced(this.#heard!);
   }
 
   #pull(): void {
@@ -133,13 +134,17 @@ export class Phone {
       ([pulled, heard]) => {
         this.#isBehind = true;
         this.#heard = heard;
-        const change = this.#core.changeFor(this.pages, { ...pulled, isResumed: this.#isResumed }, this.writing);
+        const change = this.#core.replicaChangeFromPull(
+          this.pages,
+          { ...pulled, isResumed: this.#isResumed },
+          this.writing,
+        );
         const isStored = this.store(change, 'relaxed');
-        const hasMore = pulled.end === 'more' || (!pulled.lag && !stale().every(isUnsent));
+        const hasMore = pulled.end === 'more' || (!pulled.lag && !stale().every(hasUnsentRevisions));
         if (hasMore) this.step({ kind: 'wish', work: 'pull' });
         else if (isStored) this.#isResumed = false;
         if (isStored && !hasMore && pulled.lag)
-          return this.step({ kind: 'ended', trouble: { state: 'syncing', reason: pulled.lag } });
+          return this.step({ kind: 'ended', failure: { state: 'syncing', reason: pulled.lag } });
         this.#isBehind = hasMore || !isStored;
         this.#end(isStored);
       },
@@ -147,17 +152,17 @@ export class Phone {
   }
 
   #push(): void {
-    const { offerOf, sealed, taken } = this.#core;
+    const { buildPushOffer, freezeDraftRevisions, applyPushAcknowledgement } = this.#core;
     const receipts = this.#receipts;
     const taker = `${this.node.name} ${this.pages.facts.comparison}`;
-    if (!this.store(receipts.doubted(taker)?.(this.pages), 'durable')) return this.#end(false);
+    if (!this.store(receipts.resend(taker)?.(this.pages), 'durable')) return this.#end(false);
     receipts.moveTo(taker);
-    const unsent = this.#open().filter(isUnsent);
+    const unsent = this.#open().filter(hasUnsentRevisions);
     if (unsent.length === 0) return this.#end(true);
-    const entries = unsent.map(sealed);
+    const entries = unsent.map(freezeDraftRevisions);
     if (entries.some((entry, at) => entry !== unsent[at]) && !this.store({ entries }, 'durable'))
       return this.#end(false);
-    const offers = entries.map((entry) => receipts.shortened(offerOf(entry)));
+    const offers = entries.map((entry) => receipts.shortened(buildPushOffer(entry)));
     this.#ask(
       (node) => {
         if (this.mayWrite) for (const offer of offers) node.take(offer);
@@ -165,9 +170,11 @@ export class Phone {
       },
       (isTaken) => {
         if (isTaken) receipts.add(offers, this.writing.ms);
-        const answered = offers.map((offer) => (isTaken ? taken : refuse)(this.pages.entry(offer.id), offer, refusal));
+        const answered = offers.map((offer) =>
+          (isTaken ? applyPushAcknowledgement : applyPushRefusal)(this.pages.entry(offer.id), offer, refusal),
+        );
         if (answered.some(({ isStale }) => isStale)) this.step({ kind: 'wish', work: 'pull' });
-        this.#end(this.store({ entries: answered, facts: factsAfterPush(this.pages) }, 'relaxed'));
+        this.#end(this.store({ entries: answered, facts: syncMetadataAfterPush(this.pages) }, 'relaxed'));
       },
     );
   }
@@ -191,18 +198,18 @@ export class Phone {
     this.#after(this.#random.between(1, 60), () => {
       if (!this.#random.chance(this.loss)) return arrive();
       this.node = this.#random.pick(this.#nodes);
-      this.#receipts.doubt();
+      this.#receipts.forgetNode();
       this.#isResumed = true;
-      this.step({ kind: 'ended', trouble: { state: 'offline', reason: 'lost' } });
+      this.step({ kind: 'ended', failure: { state: 'offline', reason: 'lost' } });
     });
   }
 
   #end(isStored: boolean): void {
-    this.step(isStored ? { kind: 'ended' } : { kind: 'ended', trouble: { state: 'full', reason: 'no room' } });
+    this.step(isStored ? { kind: 'ended' } : { kind: 'ended', failure: { state: 'full', reason: 'no room' } });
   }
 
   #open() {
-    return [...this.pages.open.values()];
+    return [...this.pages.pending.values()];
   }
 
   #after(ms: number, event: () => void): void {

@@ -4,19 +4,19 @@
  * silent.
  */
 
-import { strategyNames } from '../../src/config/strategies.ts';
-import { isUnsent, sidesIn } from '../../src/device/core/entry.ts';
-import { nodeOf } from '../../src/document/graph/revision-graph.ts';
-import { readHistory, sidesOf } from '../../src/document/synced-document.ts';
+import { replicationStrategyNames } from '../../src/config/strategies.ts';
+import { hasUnsentRevisions, liveLeafVersionsOf } from '../../src/device/core/entry.ts';
+import { findRevisionNode } from '../../src/document/graph/revision-graph.ts';
+import { liveLeafRevisionsOf, parseRevisionHistory } from '../../src/document/synced-document.ts';
 import { findFailure } from '../failure.ts';
 import type { Violation } from '../history.ts';
 import type { SeededRandom } from '../random.ts';
 import type { RunSummary } from '../run.ts';
-import { microsecondsOf, World } from '../world.ts';
+import { microsecondsOf, SimulatedWorld } from '../world.ts';
 import { deviceBugs, productionCore } from './canaries.ts';
 import { type SyncCluster, SyncNode } from './node.ts';
-import { Person, wordsIn } from './person.ts';
-import { type Heard, Phone } from './phone.ts';
+import { SimulatedDeviceUser, wordsIn } from './person.ts';
+import { type ObservedNodeState, SyncingPhone } from './phone.ts';
 
 export const deviceProfile = 'devices';
 
@@ -33,18 +33,18 @@ const healingRounds = 20;
 const nodeMsPerMs = 20;
 
 export function strategyOfSeed(seed: number) {
-  return strategyNames[seed % strategyNames.length]!;
+  return replicationStrategyNames[seed % replicationStrategyNames.length]!;
 }
 
 export function runDevices({ bug = '', nodes: phones, seconds, seed }: DeviceRunOptions): RunSummary {
-  const world = new World(seed);
+  const world = new SimulatedWorld(seed);
   const random = world.random.fork('people');
   const rule = random.chance(0.7) ? 'merge' : undefined;
   const core = { ...productionCore, ...deviceBugs[bug]?.canary };
   const strategy = strategyOfSeed(seed);
   const nodes: SyncNode[] = [];
   const cluster: SyncCluster = {
-    judgeTrail: core.judgeTrail,
+    decideDeviceSync: core.decideDeviceSync,
     strategy,
     rule,
     nodes,
@@ -57,9 +57,9 @@ export function runDevices({ bug = '', nodes: phones, seconds, seed }: DeviceRun
   // The replicas of a log answer as one, and a leader that is lost with its last writes is a restore.
   const count = strategy === 'single-leader' ? 1 : random.between(2, 3);
   nodes.push(...['n1', 'n2', 'n3'].slice(0, count).map((name) => new SyncNode(name, cluster)));
-  const people: Person[] = Array.from(
+  const people: SimulatedDeviceUser[] = Array.from(
     { length: phones },
-    (_, at) => new Person(new Phone(`p${at}`, world, nodes, core), random),
+    (_, at) => new SimulatedDeviceUser(new SyncingPhone(`p${at}`, world, nodes, core), random),
   );
   const hasRestores = seed % 2 === 1;
   let backup = nodes.map((node) => node.backUp());
@@ -82,7 +82,7 @@ export function runDevices({ bug = '', nodes: phones, seconds, seed }: DeviceRun
     for (const [phone, words] of shown) {
       // A phone may lose its last pull with the battery.
       if (phone.store({}, 'durable'))
-        for (const word of wordsIn([...phone.pages.entries.values()].flatMap(sidesIn))) words.add(word);
+        for (const word of wordsIn([...phone.pages.entries.values()].flatMap(liveLeafVersionsOf))) words.add(word);
       if (restored.includes(phone.node)) phone.breakLine();
     }
   }
@@ -139,10 +139,10 @@ export function runDevices({ bug = '', nodes: phones, seconds, seed }: DeviceRun
 /** Only the rights of this phone change. */
 const unsteadyPhone = 'p0';
 
-function act(person: Person, random: SeededRandom): void {
+function act(person: SimulatedDeviceUser, random: SeededRandom): void {
   const { phone } = person;
   if (random.chance(0.75)) return person.type();
-  if (random.chance(0.5)) return person.settle();
+  if (random.chance(0.5)) return person.resolveConflict();
   if (random.chance(0.3)) return phone.restart();
   phone.loss = random.pick([0, 0, 0.2, 1]);
   phone.isFull = random.chance(0.15);
@@ -150,7 +150,10 @@ function act(person: Person, random: SeededRandom): void {
 }
 
 /** A phone that says `synced` shows only what its node has, and knows all that the node had at its last answer. */
-function* untruthsOf({ name, pages }: Phone, { content, node, restores }: Heard): Iterable<Violation> {
+function* untruthsOf(
+  { name, pages }: SyncingPhone,
+  { content, node, restores }: ObservedNodeState,
+): Iterable<Violation> {
   const untruth = (what: string) => ({
     checker: 'synced',
     message: `${name} says synced at ${node.name}, ${what}`,
@@ -158,32 +161,36 @@ function* untruthsOf({ name, pages }: Phone, { content, node, restores }: Heard)
   // No phone can know of a restore before its next request.
   for (const entry of node.restores === restores ? pages.entries.values() : []) {
     const graph = node.content.documents.get(entry.id)?.graph;
-    for (const { rev } of sidesIn(entry))
-      if (!graph || !nodeOf(graph, rev)) yield untruth(`which lacks ${rev} of ${entry.id}`);
+    for (const { rev } of liveLeafVersionsOf(entry))
+      if (!graph || !findRevisionNode(graph, rev)) yield untruth(`which lacks ${rev} of ${entry.id}`);
   }
   for (const [id, { graph }] of content.documents)
-    for (const side of sidesOf(graph))
-      if (!nodeOf(readHistory(pages.entry(id).history), side)) yield untruth(`and lacks ${side} of ${id}`);
+    for (const side of liveLeafRevisionsOf(graph))
+      if (!findRevisionNode(parseRevisionHistory(pages.entry(id).history), side))
+        yield untruth(`and lacks ${side} of ${id}`);
 }
 
 /** Nothing is lost while all nodes are in touch and keep their data, however slowly they copy. */
-function* lossesOf({ name, pages }: Phone): Iterable<Violation> {
-  for (const { id, refused = [] } of pages.open.values())
+function* lossesOf({ name, pages }: SyncingPhone): Iterable<Violation> {
+  for (const { id, refused = [] } of pages.pending.values())
     if (refused.some(({ error }) => error === 'lost'))
       yield { checker: 'false-loss', message: `${name} takes a version of ${id} for lost` };
 }
 
 function* violationsOf(
-  { phone: { name, node, pages, requests }, typed }: Person,
+  { phone: { name, node, pages, requests }, typed }: SimulatedDeviceUser,
   shown: ReadonlySet<string>,
 ): Iterable<Violation> {
   const entries = [...pages.entries.values()];
-  if (entries.some(isUnsent)) return yield { checker: 'liveness', message: `${name} does not send its edits` };
+  if (entries.some(hasUnsentRevisions))
+    return yield { checker: 'liveness', message: `${name} does not send its edits` };
   if (requests > 0) yield { checker: 'cost', message: `${name} makes ${requests} requests at rest` };
   const documents = [...new Set([...node.content.documents.keys(), ...pages.entries.keys()])].map((id) =>
     node.read(id),
   );
-  const kept = new Set(wordsIn([...documents.flatMap(sidesIn), ...entries.flatMap(({ refused = [] }) => refused)]));
+  const kept = new Set(
+    wordsIn([...documents.flatMap(liveLeafVersionsOf), ...entries.flatMap(({ refused = [] }) => refused)]),
+  );
   const lost = typed.filter((word) => !kept.has(word));
   if (lost.length > 0)
     yield {
@@ -194,7 +201,7 @@ function* violationsOf(
   if (dropped.length > 0) yield { checker: 'last-copy', message: `${name} has dropped ${dropped.join(', ')}` };
   for (const document of documents) {
     const [here, there] = [pages.entry(document.id), document].map((each) =>
-      sidesIn(each)
+      liveLeafVersionsOf(each)
         .map(({ rev }) => rev)
         .join(),
     );

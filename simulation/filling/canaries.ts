@@ -1,55 +1,59 @@
 /** Planted bugs of nodes that are being filled, and of drops; see ../canaries.ts. Most of them wrap a production core. */
 
-import { decideRegion } from '../../src/multi-leader/core/regions.ts';
-import { UnconfirmedWrites } from '../../src/replication/unconfirmed-writes.ts';
-import { firstStage, gapOf, nextStage } from '../../src/replication/wholeness.ts';
+import { decideRegionFormation } from '../../src/multi-leader/core/regions.ts';
+import { UnconfirmedWriteTracker } from '../../src/replication/unconfirmed-writes.ts';
+import { initialReadinessStage, nextReadinessStage, notReadyReasonOf } from '../../src/replication/wholeness.ts';
 
 export const productionDecisions = {
-  decideRegion,
-  firstStage,
-  gapOf,
-  nextStage,
-  UnconfirmedWrites,
+  decideRegionFormation,
+  initialReadinessStage,
+  notReadyReasonOf,
+  nextReadinessStage,
+  UnconfirmedWriteTracker,
   /** Whether a fetched state keeps replicas as a drop does. */
   keepsAtState: true,
   /** Whether a replica that is kept gets the writes that are in the region's log only. */
   appliesRest: true,
 };
 
-export type Decisions = Readonly<typeof productionDecisions>;
+export type BootstrapDecisions = Readonly<typeof productionDecisions>;
 
-interface PlantedFillingBug {
+interface PlantedBootstrapBug {
   readonly explanation: string;
-  readonly canary: Partial<Decisions>;
+  readonly canary: Partial<BootstrapDecisions>;
   /** The checker that must find it. */
   readonly checker: string;
   /** The first seed to try, so that tests do not have to search for a rare moment. Default 1. */
   readonly seedFirst?: number;
 }
 
-export const fillingBugs: Readonly<Record<string, PlantedFillingBug>> = {
+export const bootstrapBugs: Readonly<Record<string, PlantedBootstrapBug>> = {
   'answers-in-replay': {
     explanation: "a node answers from the databases of long ago while it replays the cluster's log",
-    canary: { gapOf: (facts, use) => (facts.stage === 'replaying' ? undefined : gapOf(facts, use)) },
+    canary: {
+      notReadyReasonOf: (facts, use) => (facts.stage === 'replaying' ? undefined : notReadyReasonOf(facts, use)),
+    },
     checker: 'wholeness',
   },
   'stage-forgotten': {
     explanation: 'a node that restarts while it is being filled takes its disk for a whole one',
-    canary: { firstStage: (facts) => firstStage({ ...facts, stored: undefined }) },
+    canary: { initialReadinessStage: (facts) => initialReadinessStage({ ...facts, stored: undefined }) },
     checker: 'wholeness',
     seedFirst: 28,
   },
   'whole-without-copy': {
     explanation: "a node is whole at the end of the cluster's log, with empty multi-leader databases",
-    canary: { nextStage: (stage, facts) => nextStage(stage, { ...facts, hasPulledDatabases: false }) },
+    canary: {
+      nextReadinessStage: (stage, facts) => nextReadinessStage(stage, { ...facts, hasPulledDatabases: false }),
+    },
     checker: 'wholeness',
     seedFirst: 5,
   },
   'silent-region-ignored': {
     explanation: 'an emptied node that does not reach its region copies from another one, and goes on alone',
     canary: {
-      nextStage: (stage, facts) =>
-        nextStage(stage, {
+      nextReadinessStage: (stage, facts) =>
+        nextReadinessStage(stage, {
           ...facts,
           sources: facts.sources?.filter(({ progress }) => progress !== 'silent'),
         }),
@@ -59,44 +63,44 @@ export const fillingBugs: Readonly<Record<string, PlantedFillingBug>> = {
   },
   'writes-while-entering': {
     explanation: "a node takes writes with its one disk while it fetches its region's state",
-    canary: { gapOf: (facts, use) => gapOf({ ...facts, place: 'alone' }, use) },
+    canary: { notReadyReasonOf: (facts, use) => notReadyReasonOf({ ...facts, place: 'alone' }, use) },
     checker: 'majority',
     seedFirst: 3,
   },
   'emptied-twice': {
     explanation: 'an emptied node of a region takes writes at once, and loses them with its next disk',
-    canary: { gapOf: (facts, use) => (use === 'write' ? undefined : gapOf(facts, use)) },
+    canary: { notReadyReasonOf: (facts, use) => (use === 'write' ? undefined : notReadyReasonOf(facts, use)) },
     checker: 'durability',
     seedFirst: 6,
   },
   'waits-inside-region': {
     explanation: 'the state of its region does not make a node whole',
-    canary: { nextStage: (stage, facts) => nextStage(stage, { ...facts, isRegionCurrent: false }) },
+    canary: { nextReadinessStage: (stage, facts) => nextReadinessStage(stage, { ...facts, isRegionCurrent: false }) },
     checker: 'liveness',
     seedFirst: 3,
   },
   'answers-while-moving': {
     explanation: 'a node answers from the replica of its region before its own documents are in it',
-    canary: { gapOf: (facts, use) => gapOf({ ...facts, isMovingIn: false }, use) },
+    canary: { notReadyReasonOf: (facts, use) => notReadyReasonOf({ ...facts, isMovingIn: false }, use) },
     checker: 'wholeness',
     seedFirst: 4,
   },
   'empty-founder': {
     explanation: 'a node founds the group of its region before it is filled',
-    canary: { decideRegion: (facts) => decideRegion({ ...facts, isFilling: false }) },
+    canary: { decideRegionFormation: (facts) => decideRegionFormation({ ...facts, isBootstrapping: false }) },
     seedFirst: 952,
     checker: 'wholeness',
   },
   'waits-for-leader': {
     explanation: 'a whole node that starts while it is cut off waits for a leader without end',
-    canary: { nextStage: (stage, facts) => nextStage(stage, { ...facts, sinceStartMs: 0 }) },
+    canary: { nextReadinessStage: (stage, facts) => nextReadinessStage(stage, { ...facts, sinceStartMs: 0 }) },
     checker: 'availability',
     seedFirst: 148,
   },
   'drop-deletes-all': {
     explanation: 'a drop deletes a replica with writes that were acknowledged after it',
     canary: {
-      UnconfirmedWrites: class extends UnconfirmedWrites {
+      UnconfirmedWriteTracker: class extends UnconfirmedWriteTracker {
         override drop() {
           return 'delete' as const;
         }
@@ -107,7 +111,7 @@ export const fillingBugs: Readonly<Record<string, PlantedFillingBug>> = {
   'notes-in-memory': {
     explanation: 'a restart forgets which databases have unconfirmed writes',
     canary: {
-      UnconfirmedWrites: class extends UnconfirmedWrites {
+      UnconfirmedWriteTracker: class extends UnconfirmedWriteTracker {
         constructor() {
           super([]);
         }
@@ -119,7 +123,7 @@ export const fillingBugs: Readonly<Record<string, PlantedFillingBug>> = {
   'confirms-too-much': {
     explanation: 'a read barrier also confirms writes that came after it began',
     canary: {
-      UnconfirmedWrites: class extends UnconfirmedWrites {
+      UnconfirmedWriteTracker: class extends UnconfirmedWriteTracker {
         override confirm() {
           return super.confirm(this.beginRound());
         }

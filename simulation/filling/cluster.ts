@@ -1,12 +1,12 @@
 /** The members of a run, which of them reach each other, and the logs on which they agree. */
 
-import { type CatalogEntry, Disk, type RegionGroup, type Replica } from './model.ts';
+import { BootstrapDisk, type BootstrapReplica, type CatalogEntry, type RegionGroup } from './model.ts';
 
-export class Machine {
+export class BootstrapMachine {
   readonly name: string;
   /** See `--region`. */
   region: string | undefined;
-  disk = new Disk();
+  disk = new BootstrapDisk();
   isUp = false;
   /** Machines that are cut off reach only each other. */
   isCutOff = false;
@@ -17,27 +17,31 @@ export class Machine {
   }
 }
 
-export class FillingCluster {
-  readonly machines: Machine[] = [];
+export class BootstrapCluster {
+  readonly machines: BootstrapMachine[] = [];
   readonly catalog: CatalogEntry[] = [];
 
   /** The machine itself is among them. */
-  reachedBy({ isCutOff }: Machine): readonly Machine[] {
+  reachedBy({ isCutOff }: BootstrapMachine): readonly BootstrapMachine[] {
     return this.machines.filter((other) => other.isUp && other.isCutOff === isCutOff);
   }
 
-  hasLeader(machine: Machine): boolean {
+  hasLeader(machine: BootstrapMachine): boolean {
     return this.reachedBy(machine).length * 2 > this.machines.length;
   }
 
   /** The group of the machine's region, if a member of it answers. */
-  groupNear(machine: Machine): RegionGroup | undefined {
+  groupNear(machine: BootstrapMachine): RegionGroup | undefined {
     const groups = this.reachedBy(machine).map(({ disk }) => disk.region?.group);
     return groups.find((group) => group !== undefined && group.region === machine.region);
   }
 
   /** Brings the log of a group to the members in reach, with one more entry if given. Returns their disks; undefined: too few. */
-  agree(machine: Machine, { log, members }: RegionGroup, entry?: Replica): readonly Disk[] | undefined {
+  agree(
+    machine: BootstrapMachine,
+    { log, members }: RegionGroup,
+    entry?: BootstrapReplica,
+  ): readonly BootstrapDisk[] | undefined {
     const disks = this.reachedBy(machine).flatMap(({ disk, name }) => (members.get(name) === disk ? [disk] : []));
     if (disks.length * 2 <= members.size) return undefined;
     if (entry !== undefined) log.push(entry);

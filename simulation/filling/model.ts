@@ -3,7 +3,7 @@
  * when a majority is in touch, and each node applies it at its own pace: the profiles of ../profiles.ts run Raft itself.
  */
 
-import type { Stage } from '../../src/replication/wholeness.ts';
+import type { NodeReadinessStage } from '../../src/replication/wholeness.ts';
 
 export interface KnownDatabase {
   readonly name: string;
@@ -18,7 +18,7 @@ export type CatalogEntry =
   | { readonly kind: 'other' };
 
 /** Each write makes a document of its own, named by a number. */
-export interface Replica {
+export interface BootstrapReplica {
   readonly database: KnownDatabase;
   readonly documents: Set<number>;
 }
@@ -26,22 +26,22 @@ export interface Replica {
 export interface RegionGroup {
   readonly region: string;
   /** The disk with which each member votes. An emptied member counts against the majority until it has the state again. */
-  readonly members: Map<string, Disk>;
-  readonly log: Replica[];
+  readonly members: Map<string, BootstrapDisk>;
+  readonly log: BootstrapReplica[];
 }
 
-export class Disk {
-  stage: Stage | undefined;
+export class BootstrapDisk {
+  stage: NodeReadinessStage | undefined;
   applied = 0;
-  readonly replicas = new Map<string, Replica>();
+  readonly replicas = new Map<string, BootstrapReplica>();
   /** Own replicas that those of the region have replaced. */
-  moving: Replica[] = [];
+  moving: BootstrapReplica[] = [];
   /** Replicas of dropped databases. */
-  readonly kept: Replica[] = [];
+  readonly kept: BootstrapReplica[] = [];
   readonly notes = new Set<string>();
   region: { readonly group: RegionGroup; received: number; applied: number } | undefined;
 
-  replicaOf(database: KnownDatabase): Replica | undefined {
+  replicaOf(database: KnownDatabase): BootstrapReplica | undefined {
     const replica = this.replicas.get(database.name);
     return replica?.database === database ? replica : undefined;
   }
@@ -50,7 +50,7 @@ export class Disk {
     return [...this.replicas.values(), ...this.moving, ...this.kept].some(({ documents }) => documents.has(document));
   }
 
-  add({ database, documents }: Replica): void {
+  add({ database, documents }: BootstrapReplica): void {
     for (const document of documents) this.replicaOf(database)?.documents.add(document);
   }
 

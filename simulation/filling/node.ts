@@ -1,55 +1,61 @@
 /** One run of a node, from its start to its crash. The production cores make its decisions. */
 
-import type { RegionStanding } from '../../src/multi-leader/core/regions.ts';
-import type { UnconfirmedWrites } from '../../src/replication/unconfirmed-writes.ts';
+import type { RegionStatus } from '../../src/multi-leader/core/regions.ts';
+import type { UnconfirmedWriteTracker } from '../../src/replication/unconfirmed-writes.ts';
 import {
-  isFilling,
-  mayPull,
-  type RegionPlace,
-  type Source,
-  type Stage,
-  type Use,
+  type BootstrapSource,
+  type DatabaseAccessKind,
+  isBootstrapStage,
+  mayPullFromLeaders,
+  type NodeReadinessStage,
+  type RegionJoinState,
 } from '../../src/replication/wholeness.ts';
 import type { SeededRandom } from '../random.ts';
-import { microsecondsOf, type World } from '../world.ts';
-import type { Decisions } from './canaries.ts';
-import type { FillingCluster, Machine } from './cluster.ts';
-import { type Disk, databasesAfter, type KnownDatabase, type RegionGroup, type Replica } from './model.ts';
+import { microsecondsOf, type SimulatedWorld } from '../world.ts';
+import type { BootstrapDecisions } from './canaries.ts';
+import type { BootstrapCluster, BootstrapMachine } from './cluster.ts';
+import {
+  type BootstrapDisk,
+  type BootstrapReplica,
+  databasesAfter,
+  type KnownDatabase,
+  type RegionGroup,
+} from './model.ts';
 
 const tickMs = 50;
 const announcedMs = 1_000;
 
 export interface NodeContext {
-  readonly world: World;
+  readonly world: SimulatedWorld;
   readonly random: SeededRandom;
-  readonly cluster: FillingCluster;
-  readonly decisions: Decisions;
+  readonly cluster: BootstrapCluster;
+  readonly decisions: BootstrapDecisions;
 }
 
-export class FillingNode {
-  readonly machine: Machine;
+export class BootstrapNode {
+  readonly machine: BootstrapMachine;
   readonly #context: NodeContext;
-  readonly #disk: Disk;
-  readonly #writes: UnconfirmedWrites;
+  readonly #disk: BootstrapDisk;
+  readonly #writes: UnconfirmedWriteTracker;
   readonly #startedAt: number;
   /** The chance that a piece of background work goes on in a tick. */
   readonly #pace: number;
   /** What each other disk had when it was first asked. */
-  readonly #goals = new Map<Disk, readonly Replica[]>();
-  #stage: Stage;
+  readonly #goals = new Map<BootstrapDisk, readonly BootstrapReplica[]>();
+  #stage: NodeReadinessStage;
   #isCatalogCurrent = false;
   #isOver = false;
 
-  constructor(context: NodeContext, machine: Machine) {
+  constructor(context: NodeContext, machine: BootstrapMachine) {
     const { decisions, random, world } = context;
     const { disk } = machine;
     this.machine = machine;
     this.#context = context;
     this.#disk = disk;
-    this.#writes = new decisions.UnconfirmedWrites(disk.notes);
+    this.#writes = new decisions.UnconfirmedWriteTracker(disk.notes);
     this.#startedAt = world.now();
     this.#pace = random.pick([0.15, 0.4, 0.9]);
-    this.#stage = decisions.firstStage({
+    this.#stage = decisions.initialReadinessStage({
       stored: disk.stage,
       hasAppliedLog: disk.applied > 0,
       hasPeers: true,
@@ -71,27 +77,27 @@ export class FillingNode {
   // --- clients
 
   /** The replica from which the node answers, or the reason why it refuses. */
-  admit(name: string, use: Use): Replica | string {
+  admit(name: string, use: DatabaseAccessKind): BootstrapReplica | string {
     const replica = this.#disk.replicas.get(name);
     if (replica === undefined) return 'unknown';
     if (this.#writes.isClosed(replica.database.identity)) return 'dropping';
     const isMovingIn = this.#disk.moving.some(({ database }) => database === replica.database);
     const facts = { stage: this.#stage, place: this.#place, content: 'pulled', isMovingIn } as const;
-    const gap = this.#context.decisions.gapOf(facts, use);
+    const gap = this.#context.decisions.notReadyReasonOf(facts, use);
     if (gap !== undefined) return gap;
     return this.#place === 'inside' && use === 'read' && !this.#isRegionCurrent() ? 'no_leader' : replica;
   }
 
   /** A write that is refused never calls back. */
-  write(written: Replica, acknowledged: () => void): void {
+  write(written: BootstrapReplica, acknowledged: () => void): void {
     if (!this.#store(written)) return;
     const { database } = written;
     const ask = (): void => {
       if (this.#disk.replicaOf(database) === undefined) return;
-      const verdict = this.#writes.write(database.identity);
-      if (verdict === 'note') this.#disk.notes.add(database.identity);
-      if (verdict === 'acknowledge') acknowledged();
-      else if (verdict !== 'refuse') this.#soon(ask);
+      const decision = this.#writes.write(database.identity);
+      if (decision === 'note') this.#disk.notes.add(database.identity);
+      if (decision === 'acknowledge') acknowledged();
+      else if (decision !== 'refuse') this.#soon(ask);
     };
     this.#soon(ask);
   }
@@ -102,7 +108,7 @@ export class FillingNode {
     this.#confirm();
   }
 
-  #store(written: Replica): boolean {
+  #store(written: BootstrapReplica): boolean {
     const group = this.#disk.region?.group;
     if (group !== undefined) return this.#context.cluster.agree(this.machine, group, written) !== undefined;
     this.#disk.add(written);
@@ -116,9 +122,9 @@ export class FillingNode {
     const goesOn = () => random.chance(this.#pace);
     if (cluster.hasLeader(this.machine) && goesOn()) this.#followCatalog();
     if (goesOn()) this.#tendRegion();
-    if (goesOn() && mayPull(this.#stage, this.#place)) this.#pull();
+    if (goesOn() && mayPullFromLeaders(this.#stage, this.#place)) this.#pull();
     if (goesOn() && random.chance(0.3)) this.#moveIn();
-    if (goesOn() && this.#writes.hasNotes) this.#confirm();
+    if (goesOn() && this.#writes.hasMarkers) this.#confirm();
     if (this.#stage !== 'whole') this.#advance();
     this.#after(tickMs, () => this.#tick());
   }
@@ -142,7 +148,7 @@ export class FillingNode {
     this.#note(isState ? 'fetched' : 'applied', end);
   }
 
-  #keep(replica: Replica): void {
+  #keep(replica: BootstrapReplica): void {
     const { kept, region } = this.#disk;
     if (region !== undefined && this.#context.decisions.appliesRest) {
       const rest = region.group.log.slice(region.applied, region.received);
@@ -182,7 +188,7 @@ export class FillingNode {
 
   // --- the region
 
-  get #place(): RegionPlace {
+  get #place(): RegionJoinState {
     if (this.#disk.region !== undefined) return 'inside';
     return this.#context.cluster.groupNear(this.machine) === undefined ? 'alone' : 'outside';
   }
@@ -205,10 +211,10 @@ export class FillingNode {
     if (region === undefined) return;
     const reached = cluster.reachedBy(this.machine);
     const others = new Map(
-      this.#others.map((other) => [other.name, reached.includes(other) ? standingOf(other) : undefined]),
+      this.#others.map((other) => [other.name, reached.includes(other) ? regionStatusOf(other) : undefined]),
     );
-    const facts = { self, region, others, isPatienceOver: false, isFilling: isFilling(this.#stage) };
-    const { kind } = decisions.decideRegion(facts);
+    const facts = { self, region, others, hasWaitTimedOut: false, isBootstrapping: isBootstrapStage(this.#stage) };
+    const { kind } = decisions.decideRegionFormation(facts);
     if (kind === 'found') this.#belong({ region, members: new Map(), log: [] }, 0);
     if (kind === 'join' && random.chance(0.2)) this.#fetchState(cluster.groupNear(this.machine)!);
   }
@@ -256,7 +262,7 @@ export class FillingNode {
       });
     }
     const asks = this.#stage === 'copying' && this.#place !== 'inside';
-    const next = decisions.nextStage(this.#stage, {
+    const next = decisions.nextReadinessStage(this.#stage, {
       sinceStartMs: this.sinceStartMs,
       isCatalogCurrent: this.#isCatalogCurrent,
       knowsLeader: cluster.hasLeader(this.machine),
@@ -268,9 +274,9 @@ export class FillingNode {
     if (next !== this.#stage) this.#enter(next);
   }
 
-  #sourceOf(other: Machine): Source {
+  #sourceOf(other: BootstrapMachine): BootstrapSource {
     const { disk, name } = other;
-    const isOfRegion = this.machine.region !== undefined && standingOf(other).region === this.machine.region;
+    const isOfRegion = this.machine.region !== undefined && regionStatusOf(other).region === this.machine.region;
     if (!this.#context.cluster.reachedBy(this.machine).includes(other))
       return { name, progress: 'silent', isWhole: false, mayHaveGroup: isOfRegion };
     const goal =
@@ -289,13 +295,13 @@ export class FillingNode {
     };
   }
 
-  #enter(stage: Stage): void {
+  #enter(stage: NodeReadinessStage): void {
     this.#stage = stage;
-    this.#disk.stage = isFilling(stage) ? stage : undefined;
+    this.#disk.stage = isBootstrapStage(stage) ? stage : undefined;
     this.#note('stage', stage);
   }
 
-  get #others(): readonly Machine[] {
+  get #others(): readonly BootstrapMachine[] {
     return this.#context.cluster.machines.filter((other) => other !== this.machine);
   }
 
@@ -314,7 +320,7 @@ export class FillingNode {
   }
 }
 
-function standingOf({ disk, region }: Machine): RegionStanding {
+function regionStatusOf({ disk, region }: BootstrapMachine): RegionStatus {
   const group = disk.region?.group;
   const members = [...(group?.members.keys() ?? [])];
   return {

@@ -1,12 +1,12 @@
 /** Sees every disk and every answer, and checks the promises to clients. It asks none of the cores. */
 
 import type { Violation } from '../history.ts';
-import type { World } from '../world.ts';
-import type { FillingCluster, Machine } from './cluster.ts';
-import { type Disk, databasesAfter, type KnownDatabase, type Replica } from './model.ts';
+import type { SimulatedWorld } from '../world.ts';
+import type { BootstrapCluster, BootstrapMachine } from './cluster.ts';
+import { type BootstrapDisk, type BootstrapReplica, databasesAfter, type KnownDatabase } from './model.ts';
 
 /** How long a client waits for a node that has just started. */
-const patienceMs = 4_000;
+const clientTimeoutMs = 4_000;
 /** How long a node may need to notice that it has no leader. */
 const noticeMs = 100;
 
@@ -22,7 +22,7 @@ interface Written {
 }
 
 interface Acknowledged extends Written {
-  readonly disk: Disk;
+  readonly disk: BootstrapDisk;
   /** Whether the drop of the database was committed before. */
   readonly isLate: boolean;
   /** Whether the node had to give the write to a majority of its region. */
@@ -31,23 +31,23 @@ interface Acknowledged extends Written {
   isExcused: boolean;
 }
 
-export class FillingOracle {
+export class BootstrapOracle {
   readonly acknowledged: Acknowledged[] = [];
-  readonly #world: World;
-  readonly #cluster: FillingCluster;
+  readonly #world: SimulatedWorld;
+  readonly #cluster: BootstrapCluster;
   readonly #violations: Violation[] = [];
   /** The documents that every answer from a disk has to show: those that all others had before it, and its own writes. */
-  readonly #owed = new Map<Disk, Written[]>();
+  readonly #owed = new Map<BootstrapDisk, Written[]>();
   /** The length of the cluster's log when each new disk came. */
-  readonly #madeAt = new Map<Disk, number>();
+  readonly #madeAt = new Map<BootstrapDisk, number>();
 
-  constructor(world: World, cluster: FillingCluster) {
+  constructor(world: SimulatedWorld, cluster: BootstrapCluster) {
     this.#world = world;
     this.#cluster = cluster;
   }
 
   /** Call this when the machine has an empty disk. @param lost the disk that it had before */
-  newDisk({ disk }: Machine, lost?: Disk): void {
+  newDisk({ disk }: BootstrapMachine, lost?: BootstrapDisk): void {
     const others = this.#cluster.machines.flatMap((other) => (other.disk === disk ? [] : [other.disk]));
     const common = this.acknowledged.filter(({ database, document }) =>
       others.every((other) => other.replicaOf(database)?.documents.has(document)),
@@ -60,7 +60,7 @@ export class FillingOracle {
     }
   }
 
-  answered({ disk, name }: Machine, { database, documents }: Replica): void {
+  answered({ disk, name }: BootstrapMachine, { database, documents }: BootstrapReplica): void {
     if (this.#isDropped(database, this.#madeAt.get(disk) ?? 0))
       this.#fail('wholeness', `${name} answers from ${database.identity}, which was dropped before its disk came`);
     if (this.#isDropped(database)) return;
@@ -70,7 +70,7 @@ export class FillingOracle {
   }
 
   /** Call this when a node begins a write, and the result when it acknowledges it. */
-  writing(machine: Machine, written: Written): () => void {
+  writing(machine: BootstrapMachine, written: Written): () => void {
     const { disk, name, region } = machine;
     const isMember = this.#cluster.machines.some((other) => {
       const group = other.disk.region?.group;
@@ -92,8 +92,8 @@ export class FillingOracle {
     };
   }
 
-  refused(machine: Machine, { reason, sinceFaultMs, sinceStartMs }: Refusal): void {
-    if (sinceStartMs <= patienceMs || sinceFaultMs <= noticeMs) return;
+  refused(machine: BootstrapMachine, { reason, sinceFaultMs, sinceStartMs }: Refusal): void {
+    if (sinceStartMs <= clientTimeoutMs || sinceFaultMs <= noticeMs) return;
     const { disk, name, region } = machine;
     const isOnItsOwn = region === undefined && disk.region === undefined && !this.#cluster.hasLeader(machine);
     const isWhole = disk.stage === undefined && disk.moving.length === 0;

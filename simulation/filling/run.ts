@@ -6,37 +6,37 @@
 import { findFailure } from '../failure.ts';
 import type { Violation } from '../history.ts';
 import type { RunSummary } from '../run.ts';
-import { microsecondsOf, World } from '../world.ts';
-import type { Decisions } from './canaries.ts';
-import { FillingCluster, Machine } from './cluster.ts';
-import { Disk, databasesAfter } from './model.ts';
-import { FillingNode, type NodeContext } from './node.ts';
-import { FillingOracle } from './oracle.ts';
+import { microsecondsOf, SimulatedWorld } from '../world.ts';
+import type { BootstrapDecisions } from './canaries.ts';
+import { BootstrapCluster, BootstrapMachine } from './cluster.ts';
+import { BootstrapDisk, databasesAfter } from './model.ts';
+import { BootstrapNode, type NodeContext } from './node.ts';
+import { BootstrapOracle } from './oracle.ts';
 
-export const fillingProfile = 'filling';
+export const bootstrapProfile = 'filling';
 
-export interface FillingRunOptions {
+export interface BootstrapRunOptions {
   readonly seed: number;
   /** The number of founders. One more node joins. */
   readonly nodes: number;
   /** Simulated seconds in which faults may happen. */
   readonly seconds: number;
-  readonly decisions: Decisions;
+  readonly decisions: BootstrapDecisions;
 }
 
 const databaseNames = ['notes', 'plans'];
 const region = 'seoul';
 /** The first by name, so that it would found a region. */
 const newcomer = 'n0';
-const settleSecondsMax = 120;
+const drainSecondsMax = 120;
 
-export function runFilling({ decisions, nodes, seconds, seed }: FillingRunOptions): RunSummary {
-  const world = new World(seed);
-  const run = new FillingRun({
+export function runBootstrap({ decisions, nodes, seconds, seed }: BootstrapRunOptions): RunSummary {
+  const world = new SimulatedWorld(seed);
+  const run = new BootstrapRun({
     world,
     decisions,
     random: world.random.fork('filling'),
-    cluster: new FillingCluster(),
+    cluster: new BootstrapCluster(),
   });
   const failure = findFailure(new Set(['liveness']), () => run.play({ nodes, seconds }));
   return {
@@ -48,25 +48,26 @@ export function runFilling({ decisions, nodes, seconds, seed }: FillingRunOption
   };
 }
 
-class FillingRun {
-  readonly oracle: FillingOracle;
+class BootstrapRun {
+  readonly oracle: BootstrapOracle;
   readonly #context: NodeContext;
-  readonly #nodes = new Map<Machine, FillingNode>();
+  readonly #nodes = new Map<BootstrapMachine, BootstrapNode>();
   #documents = 0;
   #struckAt = 0;
   #isCalm = false;
 
   constructor(context: NodeContext) {
     this.#context = context;
-    this.oracle = new FillingOracle(context.world, context.cluster);
+    this.oracle = new BootstrapOracle(context.world, context.cluster);
   }
 
-  play({ nodes, seconds }: Pick<FillingRunOptions, 'nodes' | 'seconds'>): readonly Violation[] {
+  play({ nodes, seconds }: Pick<BootstrapRunOptions, 'nodes' | 'seconds'>): readonly Violation[] {
     const { cluster, random, world } = this.#context;
     const runFor = (runMs: number) => world.runUntil(world.now() + microsecondsOf(runMs));
     const inRegion = random.pick([0, 1, 3, 3]);
     cluster.catalog.push({ kind: 'other' });
-    for (let at = 1; at <= nodes; at += 1) this.#add(new Machine(`n${at}`, at <= inRegion ? region : undefined));
+    for (let at = 1; at <= nodes; at += 1)
+      this.#add(new BootstrapMachine(`n${at}`, at <= inRegion ? region : undefined));
     runFor(2_000);
     this.#repeat(40, () => this.#ask());
     this.#repeat(300, () => this.#changeCatalog());
@@ -79,7 +80,7 @@ class FillingRun {
       if (!machine.isUp) this.#restart(machine);
     }
     runFor(2_000);
-    for (let second = 0; second < settleSecondsMax && this.oracle.outstanding().length > 0; second += 5) runFor(5_000);
+    for (let second = 0; second < drainSecondsMax && this.oracle.outstanding().length > 0; second += 5) runFor(5_000);
     return this.oracle.violations();
   }
 
@@ -125,9 +126,9 @@ class FillingRun {
 
   #strike(): void {
     const { cluster, random, world } = this.#context;
-    const unfilled = cluster.machines.filter((machine) => this.#isUnfilled(machine));
+    const bootstrapping = cluster.machines.filter((machine) => this.#isBootstrapping(machine));
     // A node that is being filled is struck again more often than the others.
-    const machine = random.pick(unfilled.length > 0 && random.chance(0.5) ? unfilled : cluster.machines);
+    const machine = random.pick(bootstrapping.length > 0 && random.chance(0.5) ? bootstrapping : cluster.machines);
     const fault = random.pick(['cut', 'cut', 'mend', 'crash', 'empty', 'move', 'join'] as const);
     this.#struckAt = world.now();
     world.note('nemesis', fault, machine.name);
@@ -136,41 +137,45 @@ class FillingRun {
     else if (fault === 'crash') {
       this.#nodes.get(machine)!.crash();
       this.#within(1_500, () => machine.isUp || this.#restart(machine));
-    } else if (fault === 'empty' && unfilled.every((each) => each === machine)) this.#empty(machine);
-    else if (fault === 'move' && unfilled.length === 0) {
+    } else if (fault === 'empty' && bootstrapping.every((each) => each === machine)) this.#empty(machine);
+    else if (fault === 'move' && bootstrapping.length === 0) {
       const elsewhere = random.chance(0.5) ? undefined : `of ${machine.name}`;
       machine.region = machine.region === region ? elsewhere : region;
       this.#restart(machine);
-    } else if (fault === 'join' && unfilled.length === 0 && cluster.machines.every(({ name }) => name !== newcomer))
-      this.#add(new Machine(newcomer, random.chance(0.7) ? region : undefined));
+    } else if (
+      fault === 'join' &&
+      bootstrapping.length === 0 &&
+      cluster.machines.every(({ name }) => name !== newcomer)
+    )
+      this.#add(new BootstrapMachine(newcomer, random.chance(0.7) ? region : undefined));
   }
 
   /** Leaves most disks of the region whole. */
-  #empty(machine: Machine): void {
+  #empty(machine: BootstrapMachine): void {
     const lost = machine.disk;
     const isAnyLeaving = this.#context.cluster.machines.some(
       (each) => each.disk.region !== undefined && each.region !== region,
     );
     if (isAnyLeaving || (lost.region !== undefined && lost.region.group.members.size < 3)) return;
-    machine.disk = new Disk();
+    machine.disk = new BootstrapDisk();
     this.oracle.newDisk(machine, lost);
     this.#restart(machine);
   }
 
-  #isUnfilled({ disk, name }: Machine): boolean {
+  #isBootstrapping({ disk, name }: BootstrapMachine): boolean {
     const votes = this.#context.cluster.machines.map((other) => other.disk.region?.group.members.get(name) ?? disk);
     return disk.stage !== undefined || votes.some((voting) => voting !== disk);
   }
 
-  #add(machine: Machine): void {
+  #add(machine: BootstrapMachine): void {
     this.#context.cluster.machines.push(machine);
     this.oracle.newDisk(machine);
     this.#restart(machine);
   }
 
-  #restart(machine: Machine): void {
+  #restart(machine: BootstrapMachine): void {
     this.#nodes.get(machine)?.crash();
-    this.#nodes.set(machine, new FillingNode(this.#context, machine));
+    this.#nodes.set(machine, new BootstrapNode(this.#context, machine));
   }
 
   #repeat(pauseMsMax: number, work: () => void): void {

@@ -1,13 +1,22 @@
 import { describe, expect, it } from 'vitest';
-import { acted, all, answers, outcomes, played, sent, shown, states } from '../../test/support/laboratory-runs.ts';
-import type { Run } from './run.ts';
-import type { Action } from './setup.ts';
+import {
+  clientResponsesOf,
+  eventsOfKind,
+  formatClientOutcomes,
+  lastActionOfKind,
+  nodeStatesOfRun,
+  playScenario,
+  sentMessagesOfKind,
+  valuesOnRunningNodes,
+} from '../../test/support/laboratory-runs.ts';
+import type { LabRun } from './run.ts';
+import type { LabAction } from './setup.ts';
 
-const write = (node: string, value: string): Action => ({ kind: 'write', client: 'minsu', node, value });
-const read = (node: string): Action => ({ kind: 'read', client: 'minsu', node });
+const write = (node: string, value: string): LabAction => ({ kind: 'write', client: 'minsu', node, value });
+const read = (node: string): LabAction => ({ kind: 'read', client: 'minsu', node });
 
 /** The chain of causes, the first one first. */
-function why(run: Run, { id }: { readonly id: number }): string {
+function why(run: LabRun, { id }: { readonly id: number }): string {
   return run
     .causes(id)
     .toReversed()
@@ -22,7 +31,7 @@ describe.each([
   ['leaderless', 2],
 ])('%s', (_, story) => {
   it('loses requests to a dead node, keeps its disk, and delays requests to a paused node', async () => {
-    const run = await played(
+    const run = await playScenario(
       'free-play',
       story,
       [1_500, write('n1', 'a')],
@@ -33,18 +42,23 @@ describe.each([
       [3_000, read('n1')],
       [3_200, { kind: 'resume', node: 'n1' }],
     );
-    expect(outcomes(run)).toBe('ok a, silence b, ok a');
-    expect(answers(run)[2]!.at).toBeGreaterThan(3_200_000);
-    expect(why(run, all(run, 'answered')[1]!)).toMatch(/^read! read /);
+    expect(formatClientOutcomes(run)).toBe('ok a, silence b, ok a');
+    expect(clientResponsesOf(run)[2]!.at).toBeGreaterThan(3_200_000);
+    expect(why(run, eventsOfKind(run, 'answered')[1]!)).toMatch(/^read! read /);
   });
 
   it('takes a write that arrives right after a restart', async () => {
-    const run = await played('free-play', story, [1_500, { kind: 'restart', node: 'n1' }], [1_500, write('n1', 'a')]);
-    expect(outcomes(run)).toBe('ok a');
+    const run = await playScenario(
+      'free-play',
+      story,
+      [1_500, { kind: 'restart', node: 'n1' }],
+      [1_500, write('n1', 'a')],
+    );
+    expect(formatClientOutcomes(run)).toBe('ok a');
   });
 
   it('cuts one direction alone, and slows a node', async () => {
-    const run = await played(
+    const run = await playScenario(
       'free-play',
       story,
       [1_500, { kind: 'cut', from: 'n1', to: 'minsu', isOneWay: true }],
@@ -52,37 +66,37 @@ describe.each([
       [3_000, { kind: 'slow', node: 'n2', ms: 100 }],
       [3_000, read('n2')],
     );
-    expect(outcomes(run)).toBe('silence a, ok a');
-    expect(answers(run)[1]!.took).toBeGreaterThan(200_000);
-    expect(why(run, all(run, 'lost')[0]!)).toBe('cut! lost');
+    expect(formatClientOutcomes(run)).toBe('silence a, ok a');
+    expect(clientResponsesOf(run)[1]!.took).toBeGreaterThan(200_000);
+    expect(why(run, eventsOfKind(run, 'lost')[0]!)).toBe('cut! lost');
   });
 });
 
 it('keeps a node silent that is paused while its disk writes', async () => {
-  const { arrivesAt, to } = sent(await played('no-order'), 'join')[0]!;
-  const run = await played(
+  const { arrivesAt, to } = sentMessagesOfKind(await playScenario('no-order'), 'join')[0]!;
+  const run = await playScenario(
     'no-order',
     0,
     [Math.ceil(arrivesAt / 1_000), { kind: 'pause', node: to }],
     [500, { kind: 'resume', node: to }],
   );
-  expect(sent(run, 'durable').find(({ from }) => from === to)!.at).toBe(500_000);
+  expect(sentMessagesOfKind(run, 'durable').find(({ from }) => from === to)!.at).toBe(500_000);
 });
 
 it('has one fingerprint for any order of the members of an action', async () => {
-  const one = await played('no-order', 0, [900, { kind: 'kill', node: 'n1' }]);
-  const other = await played('no-order', 0, [900, { node: 'n1', kind: 'kill' }]);
+  const one = await playScenario('no-order', 0, [900, { kind: 'kill', node: 'n1' }]);
+  const other = await playScenario('no-order', 0, [900, { node: 'n1', kind: 'kill' }]);
   expect(other.fingerprint()).toBe(one.fingerprint());
 });
 
 it('lets a fast clock send more heartbeats', async () => {
-  const run = await played('free-play', 2, [0, { kind: 'skew', node: 'n1', ms: 0, percent: 200 }]);
-  const count = (node: string) => sent(run, 'heartbeat').filter(({ from }) => from === node).length;
+  const run = await playScenario('free-play', 2, [0, { kind: 'skew', node: 'n1', ms: 0, percent: 200 }]);
+  const count = (node: string) => sentMessagesOfKind(run, 'heartbeat').filter(({ from }) => from === node).length;
   expect(count('n1') / count('n2')).toBeCloseTo(2, 0);
 });
 
 it('changes R and W from a moment on, and N for the whole run', async () => {
-  const run = await played(
+  const run = await playScenario(
     'free-play',
     2,
     [100, write('n5', 'a')],
@@ -90,72 +104,72 @@ it('changes R and W from a moment on, and N for the whole run', async () => {
     [500, write('n1', 'b')],
     [700, read('n2')],
   );
-  expect(answers(run).map(({ copies }) => copies.length)).toEqual([2, 4, 3]);
-  expect(shown(run)).toEqual(['b', 'b', 'b', 'b', '']);
+  expect(clientResponsesOf(run).map(({ copies }) => copies.length)).toEqual([2, 4, 3]);
+  expect(valuesOnRunningNodes(run)).toEqual(['b', 'b', 'b', 'b', '']);
 });
 
 it('records a quorum with the N that the run really has', async () => {
-  const run = await played('n-r-w', 0, [2_000, { kind: 'quorum', n: 3, r: 1, w: 1 }]);
-  expect(all(run, 'acted').flatMap(({ action }) => (action.kind === 'quorum' ? action : []))).toEqual([
+  const run = await playScenario('n-r-w', 0, [2_000, { kind: 'quorum', n: 3, r: 1, w: 1 }]);
+  expect(eventsOfKind(run, 'acted').flatMap(({ action }) => (action.kind === 'quorum' ? action : []))).toEqual([
     { kind: 'quorum', n: 3, r: 3, w: 2 },
     { kind: 'quorum', n: 3, r: 1, w: 1 },
   ]);
 });
 
 it('explains no message by a read when nobody reads', async () => {
-  const run = await played('appointed-leader');
-  expect(sent(run, 'read_index_request')).toEqual([]);
-  expect(why(run, sent(run, 'greeting')[0]!)).toBe('kill! timer greeting');
+  const run = await playScenario('appointed-leader');
+  expect(sentMessagesOfKind(run, 'read_index_request')).toEqual([]);
+  expect(why(run, sentMessagesOfKind(run, 'greeting')[0]!)).toBe('kill! timer greeting');
 });
 
 it.each([0, 1])('hands the lead to the promoted node %i', async (index) => {
-  const run = await played('free-play', 0, [2_000, { kind: 'promote', node: `n${index + 1}` }]);
-  expect(states(run)[index]!.role).toBe('leader');
+  const run = await playScenario('free-play', 0, [2_000, { kind: 'promote', node: `n${index + 1}` }]);
+  expect(nodeStatesOfRun(run)[index]!.role).toBe('leader');
 });
 
 it('settles a conflict by a write only after a read of both sides', async () => {
-  const blind = await played('two-datacenters', 0, [8_000, write('n1', 'Ulsan')]);
-  const informed = await played('two-datacenters', 0, [7_900, read('n1')], [8_000, write('n1', 'Ulsan')]);
-  expect(shown(blind)[1]).toMatch(/\+Ulsan$/);
-  expect(shown(informed)).toEqual(['Ulsan', 'Ulsan']);
+  const blind = await playScenario('two-datacenters', 0, [8_000, write('n1', 'Ulsan')]);
+  const informed = await playScenario('two-datacenters', 0, [7_900, read('n1')], [8_000, write('n1', 'Ulsan')]);
+  expect(valuesOnRunningNodes(blind)[1]).toMatch(/\+Ulsan$/);
+  expect(valuesOnRunningNodes(informed)).toEqual(['Ulsan', 'Ulsan']);
 });
 
 it('ends the chapters at the first action, and the script only on request', async () => {
   const [disturbed, left] = [
-    await played('no-order', 0, [1, { kind: 'heal' }]),
-    await played('no-order', 0, [1, { kind: 'leave' }]),
+    await playScenario('no-order', 0, [1, { kind: 'heal' }]),
+    await playScenario('no-order', 0, [1, { kind: 'leave' }]),
   ];
   expect(disturbed.chapters).toHaveLength(1);
-  expect(answers(disturbed)).toHaveLength(6);
-  expect(answers(left)).toEqual([]);
+  expect(clientResponsesOf(disturbed)).toHaveLength(6);
+  expect(clientResponsesOf(left)).toEqual([]);
 });
 
 describe('causes', () => {
   it('lead from an answer over the disk of a follower to its request, also if the disk was busy', async () => {
-    const run = await played(
+    const run = await playScenario(
       'appointed-leader',
       0,
       [100, { kind: 'leave' }],
       [1_000, write('n1', 'a')],
       [1_001, write('n1', 'b')],
     );
-    for (const answer of all(run, 'answered')) {
+    for (const answer of eventsOfKind(run, 'answered')) {
       expect(why(run, answer)).toBe('write! write append_request persisted append_accepted write_ok answered');
       expect(run.causes(answer.id).at(-1)!.id).toBe(answer.answer.asked);
     }
-    expect(outcomes(run)).toBe('ok a, ok b');
+    expect(formatClientOutcomes(run)).toBe('ok a, ok b');
   });
 
   it('lead from an election to the fault that silenced the leader', async () => {
-    const run = await played('leader-cut-off');
-    expect(why(run, sent(run, 'vote_granted').at(-1)!)).toMatch(/^isolate! timer pre_vote_request /);
-    expect(why(run, sent(run, 'recovered')[0]!)).toMatch(/append_request changed recovered$/);
+    const run = await playScenario('leader-cut-off');
+    expect(why(run, sentMessagesOfKind(run, 'vote_granted').at(-1)!)).toMatch(/^isolate! timer pre_vote_request /);
+    expect(why(run, sentMessagesOfKind(run, 'recovered')[0]!)).toMatch(/append_request changed recovered$/);
   });
 
   it('lead from a leader that steps down on waking to its pause', async () => {
-    const run = await played('sleeping-leader', 1);
-    const { at, node } = acted(run, 'resume');
-    const change = all(run, 'changed').find((one) => one.at >= at && one.state.role === 'follower')!;
+    const run = await playScenario('sleeping-leader', 1);
+    const { at, node } = lastActionOfKind(run, 'resume');
+    const change = eventsOfKind(run, 'changed').find((one) => one.at >= at && one.state.role === 'follower')!;
     expect(change.node).toBe(node);
     expect(why(run, change)).toBe('pause! timer changed');
   });
@@ -166,8 +180,8 @@ describe('causes', () => {
       ['no-failover', /^write! write timer persisted changed hint /],
       ['versions-6-and-7', /^read! read ask_digest digest ask_document document repair /],
     ] as const) {
-      const run = await played(id);
-      expect(why(run, all(run, 'changed').at(-1)!)).toMatch(chain);
+      const run = await playScenario(id);
+      expect(why(run, eventsOfKind(run, 'changed').at(-1)!)).toMatch(chain);
     }
   });
 });

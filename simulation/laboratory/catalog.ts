@@ -1,9 +1,9 @@
 /** The list of scenarios. Each is loaded on demand, together with the code of its strategy. */
 
 import { checkAmong } from './limits.ts';
-import type { Listed, Scenario } from './run.ts';
+import type { Scenario, ScenarioListing } from './run.ts';
 
-interface Entry extends Listed {
+interface Entry extends ScenarioListing {
   readonly load: () => Promise<Pick<Scenario, 'stories'>>;
 }
 

@@ -7,22 +7,22 @@
  * Scripts wait for events in the same words.
  */
 
-import type { Happening, HappeningOf, NodeState, Told } from './happening.ts';
-import type { Action } from './setup.ts';
+import type { LabClientResponse, LabEvent, LabEventOf, NodeState } from './happening.ts';
+import type { LabAction } from './setup.ts';
 
-export interface Claims {
+export interface ChapterClaims {
   /** Events since the chapter before. */
-  readonly before?: Sequence;
+  readonly before?: ClaimSequence;
   /** The states that the picture shows at this chapter. */
   readonly now?: readonly Pattern<StateFact>[];
   /** Events until the next chapter. */
-  readonly after?: Sequence;
+  readonly after?: ClaimSequence;
 }
 
 /** Events in this order. Those of an inner list come in any order, and `never` holds for the whole stretch. */
-export type Sequence = readonly (Claim | readonly Claim[] | { readonly never: Claim })[];
+export type ClaimSequence = readonly (EventClaim | readonly EventClaim[] | { readonly never: EventClaim })[];
 
-export type Claim = Pattern<Fact>;
+export type EventClaim = Pattern<Fact>;
 
 /** Each member is a value or a test of the value. A list equals another one with the same items in any order. */
 type Pattern<Whole> = Whole extends unknown
@@ -31,7 +31,7 @@ type Pattern<Whole> = Whole extends unknown
 
 type Fact =
   | {
-      readonly did: Action['kind'];
+      readonly did: LabAction['kind'];
       readonly node?: string;
       readonly client?: string;
       readonly value?: string;
@@ -61,13 +61,13 @@ interface StateFact extends Pick<NodeState, 'status' | 'role' | 'kept' | 'source
   readonly parents: readonly number[];
 }
 
-interface AnswerFact extends Pick<Told, 'outcome' | 'values' | 'copies'> {
+interface AnswerFact extends Pick<LabClientResponse, 'outcome' | 'values' | 'copies'> {
   readonly told: string;
   readonly by: string;
   readonly ms: number;
 }
 
-export function fits(claim: Claim, fact: Fact | undefined): boolean {
+export function fits(claim: EventClaim, fact: Fact | undefined): boolean {
   const given = new Map(Object.entries(fact ?? {}));
   return Object.entries(claim).every(([key, wanted]) => {
     const value = given.get(key);
@@ -78,7 +78,7 @@ export function fits(claim: Claim, fact: Fact | undefined): boolean {
 }
 
 /** Undefined: no text speaks of such a happening. */
-export function factOf(happening: Happening, events: readonly Happening[]): Fact | undefined {
+export function factOf(happening: LabEvent, events: readonly LabEvent[]): Fact | undefined {
   switch (happening.kind) {
     case 'acted':
       return { did: happening.action.kind, ...happening.action };
@@ -86,7 +86,7 @@ export function factOf(happening: Happening, events: readonly Happening[]): Fact
       return { sent: happening.message.kind, ...messageFact(happening) };
     case 'arrived':
     case 'lost': {
-      const sent = events[happening.sent] as HappeningOf<'sent'>;
+      const sent = events[happening.sent] as LabEventOf<'sent'>;
       const { kind } = sent.message;
       return { ...(happening.kind === 'lost' ? { lost: kind } : { arrived: kind }), ...messageFact(sent) };
     }
@@ -102,7 +102,7 @@ export function factOf(happening: Happening, events: readonly Happening[]): Fact
   }
 }
 
-function messageFact({ from, message: { epoch, values }, to }: HappeningOf<'sent'>): MessageFact {
+function messageFact({ from, message: { epoch, values }, to }: LabEventOf<'sent'>): MessageFact {
   return { from, to, epoch, values };
 }
 

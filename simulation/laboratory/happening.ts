@@ -4,26 +4,26 @@
  * Times are whole microseconds since the beginning. A value is the text of a document, which may have several lines.
  */
 
-import type { Action } from './setup.ts';
+import type { LabAction } from './setup.ts';
 
-export type Happening = {
+export type LabEvent = {
   /** The index in the list of the run, which is ordered by time. */
   readonly id: number;
   readonly at: number;
   /** The earlier happening that led to this one. Only `acted` and `timer` may have none. */
   readonly cause?: number;
-} & Occurrence;
+} & LabEventPayload;
 
-export type Occurrence =
+export type LabEventPayload =
   /** The action names places, never roles. */
-  | { readonly kind: 'acted'; readonly action: Action; readonly by: 'script' | 'person' }
+  | { readonly kind: 'acted'; readonly action: LabAction; readonly by: 'script' | 'person' }
   /** A timer of this place ran out. Timers without consequences are left out. */
   | { readonly kind: 'timer'; readonly node: string }
   | {
       readonly kind: 'sent';
       readonly from: string;
       readonly to: string;
-      readonly message: Said;
+      readonly message: LabMessage;
       /** The time of its `arrived` or `lost`, which may be after the end of the run. */
       readonly arrivesAt: number;
     }
@@ -33,12 +33,12 @@ export type Occurrence =
   /** The disk of the node finished a write. */
   | { readonly kind: 'persisted'; readonly node: string }
   | { readonly kind: 'changed'; readonly node: string; readonly state: NodeState }
-  | { readonly kind: 'answered'; readonly client: string; readonly answer: Told };
+  | { readonly kind: 'answered'; readonly client: string; readonly answer: LabClientResponse };
 
-export type HappeningOf<Kind extends Happening['kind']> = Extract<Happening, { readonly kind: Kind }>;
+export type LabEventOf<Kind extends LabEvent['kind']> = Extract<LabEvent, { readonly kind: Kind }>;
 
 /** The content of a message. */
-export interface Said {
+export interface LabMessage {
   /** The key of its words in `Run.messages`. */
   readonly kind: string;
   /** `routine`: heartbeats and other messages that also flow while nothing happens. */
@@ -97,7 +97,7 @@ export interface ShownRevision {
 }
 
 /** The end of a client's request. */
-export interface Told {
+export interface LabClientResponse {
   readonly request: 'write' | 'read';
   /**
    * `refused`, `conflict`: nothing was written. `partial`: fewer than W replicas confirmed the write. `unknown`: the node cannot

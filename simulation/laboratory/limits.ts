@@ -1,6 +1,6 @@
 /** The limits of a run. A link comes from anybody, and must not keep a page busy for long. */
 
-import type { Text } from './run.ts';
+import type { BilingualText } from './run.ts';
 
 export const limits = {
   actions: 100,
@@ -18,15 +18,15 @@ export const limits = {
 
 /** A link or an action that cannot be played. */
 export class LaboratoryError extends Error {
-  readonly text: Text;
+  readonly text: BilingualText;
 
-  constructor(text: Text) {
+  constructor(text: BilingualText) {
     super(text.en);
     this.text = text;
   }
 }
 
-export function invalid(name: string, given: unknown, expected: Text): LaboratoryError {
+export function invalid(name: string, given: unknown, expected: BilingualText): LaboratoryError {
   const shown = `"${String(given ?? '')
     .slice(0, 60)
     .replace(/\p{C}/gu, '?')}"`;

@@ -1,9 +1,9 @@
 import { spawnSync } from 'node:child_process';
 import fc from 'fast-check';
 import { expect, it } from 'vitest';
-import { played } from '../../test/support/laboratory-runs.ts';
+import { playScenario } from '../../test/support/laboratory-runs.ts';
 import { LaboratoryError } from './limits.ts';
-import { type Link, parseLink, renderLink } from './link.ts';
+import { type LabRunLink, parseLink, renderLink } from './link.ts';
 import { replay } from './replay.ts';
 
 const write = (value: string) => ({ kind: 'write', client: 'minsu', node: 'n1', value }) as const;
@@ -13,7 +13,7 @@ it('keeps any text, also when a program on the way encodes the commas', () => {
   fc.assert(
     fc.property(fc.string({ unit, minLength: 1 }), (text) => {
       const actions = [{ at: 5, action: { ...write(text), document: text, line: 0 } }];
-      const link: Link = {
+      const link: LabRunLink = {
         scenario: 'free-play',
         story: 1,
         seed: 0,
@@ -58,7 +58,7 @@ it.each([
 });
 
 it('replays a link in another process, and notices a change of contents alone', async () => {
-  const run = await played('no-order', 0, [900, write('Tea')]);
+  const run = await playScenario('no-order', 0, [900, write('Tea')]);
   const link = `http://localhost/_console/#${renderLink({ scenario: 'no-order', story: 0, ...run.choices, fingerprint: run.fingerprint() })}`;
   const { status, stdout } = spawnSync(process.execPath, ['--import', 'tsx', 'simulation/main.ts', '--link', link], {
     encoding: 'utf8',

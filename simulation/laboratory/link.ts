@@ -6,9 +6,9 @@
 
 import { firstScenario } from './catalog.ts';
 import { checkAmong, checkWhole, invalid, limits } from './limits.ts';
-import type { Action, Choices, TimedAction } from './setup.ts';
+import type { LabAction, LabRunChoices, TimedAction } from './setup.ts';
 
-export interface Link extends Choices {
+export interface LabRunLink extends LabRunChoices {
   readonly scenario: string;
   /** The index among the stories of the scenario. */
   readonly story: number;
@@ -19,7 +19,7 @@ export interface Link extends Choices {
 }
 
 /** The members of each action in their order. Those with a question mark may be empty. */
-const members: Readonly<Record<Action['kind'], readonly string[]>> = {
+const members: Readonly<Record<LabAction['kind'], readonly string[]>> = {
   write: ['client', 'node', 'value', 'document?', 'ack?', 'line?'],
   read: ['client', 'node', 'document?', 'consistency?'],
   kill: ['node'],
@@ -41,7 +41,7 @@ const members: Readonly<Record<Action['kind'], readonly string[]>> = {
 };
 const numbers = ['line', 'ms', 'percent', 'n', 'r', 'w'];
 
-export function renderLink({ actions, at, fingerprint, scenario, seed, story, until }: Link): string {
+export function renderLink({ actions, at, fingerprint, scenario, seed, story, until }: LabRunLink): string {
   const query = new URLSearchParams({ scenario });
   if (story > 0) query.set('story', `${story}`);
   query.set('seed', `${seed}`);
@@ -53,7 +53,7 @@ export function renderLink({ actions, at, fingerprint, scenario, seed, story, un
 }
 
 /** Takes a URL or its fragment, and checks its form. Playing checks whether the actions fit the story. */
-export function parseLink(url: string): Link {
+export function parseLink(url: string): LabRunLink {
   checkWhole('link length', url.length, 0, limits.linkLength);
   const fragment = url.slice(url.indexOf('#') + 1).trim();
   const query = new URLSearchParams(fragment.replace(/^[^?=]*\?/, ''));
@@ -84,7 +84,7 @@ function renderAction({ action, at }: TimedAction): string {
 
 function parseAction(text: string): TimedAction {
   const [at = '', named, ...texts] = text.split(',');
-  const kind = checkAmong('do', named, Object.keys(members) as Action['kind'][]);
+  const kind = checkAmong('do', named, Object.keys(members) as LabAction['kind'][]);
   const isWhole = members[kind].every((member, index) => member.endsWith('?') || texts[index]);
   if (!isWhole || texts.length > members[kind].length) {
     const form = ['at', kind, ...members[kind]].join(',');

@@ -1,8 +1,8 @@
 /** The places, regions, documents and values of the scenarios in both languages. */
 
-import type { Text } from './run.ts';
+import type { BilingualText } from './run.ts';
 
-const words = new Map<string, Text>([
+const words = new Map<string, BilingualText>([
   ['minsu', { en: 'Minsu', ko: '민수' }],
   ['jiyeong', { en: 'Jiyeong', ko: '지영' }],
   ['emma', { en: 'Emma', ko: '엠마' }],
@@ -50,7 +50,7 @@ const words = new Map<string, Text>([
 ]);
 
 /** Translates line by line. Any other text stays as it is. */
-export function wordFor(text: string): Text {
+export function wordFor(text: string): BilingualText {
   const lines = text.split('\n').map((line) => words.get(line) ?? { en: line, ko: line });
   return { en: lines.map(({ en }) => en).join('\n'), ko: lines.map(({ ko }) => ko).join('\n') };
 }

@@ -1,15 +1,21 @@
 import { describe, expect, it } from 'vitest';
-import { all, answers, isWide, seeds, states } from '../../test/support/laboratory-runs.ts';
+import {
+  clientResponsesOf,
+  eventsOfKind,
+  isWideSeedSearch,
+  laboratorySeeds,
+  nodeStatesOfRun,
+} from '../../test/support/laboratory-runs.ts';
 import { SeededRandom } from '../random.ts';
 import { catalog, loadScenario } from './catalog.ts';
 import { namesOf } from './engine/stage.ts';
 import { waitsOf } from './engine/waits.ts';
-import type { Happening, HappeningOf } from './happening.ts';
+import type { LabEvent, LabEventOf } from './happening.ts';
 import { parseLink, renderLink } from './link.ts';
-import type { Run } from './run.ts';
-import type { Action, Setup, TimedAction } from './setup.ts';
+import type { LabRun } from './run.ts';
+import type { LabAction, LabSetup, TimedAction } from './setup.ts';
 
-function randomAction(random: SeededRandom, setup: Setup): Action {
+function randomAction(random: SeededRandom, setup: LabSetup): LabAction {
   const node = random.pick(namesOf(setup, 'node', 'phone'));
   const [from, to] = random.sample(setup.places, 2).map(({ name }) => name) as [string, string];
   const asking = {
@@ -18,12 +24,12 @@ function randomAction(random: SeededRandom, setup: Setup): Action {
   };
   const write = { kind: 'write', ...asking, value: random.hex(3) } as const;
   const n = random.between(1, namesOf(setup, 'node').length);
-  const special: Record<Setup['strategy'], Action> = {
+  const special: Record<LabSetup['strategy'], LabAction> = {
     'single-leader': { kind: 'promote', node },
     'multi-leader': { ...write, line: random.between(0, 3) },
     leaderless: { kind: 'quorum', n, r: random.between(1, n), w: random.between(1, n) },
   };
-  return random.pick<Action>([
+  return random.pick<LabAction>([
     write,
     { ...write, ack: random.pick(['async', 'sync'] as const) },
     { ...write, document: '__proto__, 여행' },
@@ -38,7 +44,7 @@ function randomAction(random: SeededRandom, setup: Setup): Action {
 }
 
 /** Many actions follow each other without a pause. */
-function randomActions(random: SeededRandom, setup: Setup): TimedAction[] {
+function randomActions(random: SeededRandom, setup: LabSetup): TimedAction[] {
   let at = random.pick([0, 600_000]);
   return Array.from({ length: 24 }, () => {
     at += random.between(0, random.pick([0, 10_000, 500_000]));
@@ -46,7 +52,7 @@ function randomActions(random: SeededRandom, setup: Setup): TimedAction[] {
   });
 }
 
-function isPossible(run: Run, one: Happening): boolean {
+function isPossible(run: LabRun, one: LabEvent): boolean {
   const isRoot = one.kind === 'acted' || one.kind === 'timer';
   if (one.cause === undefined ? !isRoot : one.cause >= one.id) return false;
   if (one.kind === 'lost') return run.events[one.cause!]!.kind === 'acted';
@@ -58,24 +64,28 @@ function isPossible(run: Run, one: Happening): boolean {
 
 const faultKinds = ['kill', 'restart', 'pause', 'isolate', 'cut', 'slow'];
 
-function expectWholeRecord(run: Run): void {
+function expectWholeRecord(run: LabRun): void {
   expect(run.events.filter((one) => !isPossible(run, one))).toEqual([]);
-  const landed = new Map([...all(run, 'arrived'), ...all(run, 'lost')].map(({ at, sent }) => [sent, at]));
+  const landed = new Map(
+    [...eventsOfKind(run, 'arrived'), ...eventsOfKind(run, 'lost')].map(({ at, sent }) => [sent, at]),
+  );
   expect(
-    all(run, 'sent').filter(({ arrivesAt, id }) => arrivesAt <= run.endsAt && landed.get(id) !== arrivesAt),
+    eventsOfKind(run, 'sent').filter(({ arrivesAt, id }) => arrivesAt <= run.endsAt && landed.get(id) !== arrivesAt),
   ).toEqual([]);
-  const requests = all(run, 'acted').filter(({ action }) => 'client' in action);
-  expect(answers(run).map(({ asked }) => asked)).toEqual(requests.map(({ id }) => id));
-  for (const { asked, at, outcome } of answers(run).filter(({ outcome }) => !['ok', 'conflict'].includes(outcome))) {
+  const requests = eventsOfKind(run, 'acted').filter(({ action }) => 'client' in action);
+  expect(clientResponsesOf(run).map(({ asked }) => asked)).toEqual(requests.map(({ id }) => id));
+  for (const { asked, at, outcome } of clientResponsesOf(run).filter(
+    ({ outcome }) => !['ok', 'conflict'].includes(outcome),
+  )) {
     const waits = waitsOf(run, asked, at);
-    const faults = waits.flatMap((wait) => wait.faults).map((id) => run.events[id] as HappeningOf<'acted'>);
+    const faults = waits.flatMap((wait) => wait.faults).map((id) => run.events[id] as LabEventOf<'acted'>);
     expect(waits, `${outcome} ${asked}`).not.toEqual([]);
     expect(faults.filter((fault) => fault.at > at || !faultKinds.includes(fault.action.kind))).toEqual([]);
   }
 }
 
 describe.each(['single-leader', 'multi-leader', 'leaderless'])('random actions on five %s nodes', (strategy) => {
-  it.each(seeds.filter((seed) => seed % (isWide ? 3 : 10) === 1))(
+  it.each(laboratorySeeds.filter((seed) => seed % (isWideSeedSearch ? 3 : 10) === 1))(
     'end with equal replicas after healing, with seed %i',
     async (seed) => {
       const story = (await loadScenario('free-play')).stories.find(({ setup }) => setup.strategy === strategy)!;
@@ -87,11 +97,11 @@ describe.each(['single-leader', 'multi-leader', 'leaderless'])('random actions o
         until: at + 7_000_000,
       });
       expectWholeRecord(run);
-      const [first, ...others] = states(run)
+      const [first, ...others] = nodeStatesOfRun(run)
         .filter(({ role }) => role !== 'stand_in')
         .map(({ documents }) => documents.map(({ graph: _, ...shown }) => shown));
       for (const other of others) expect(other).toEqual(first);
-      const written = answers(run).filter(({ outcome, request }) => request === 'write' && outcome === 'ok');
+      const written = clientResponsesOf(run).filter(({ outcome, request }) => request === 'write' && outcome === 'ok');
       expect(first!.map(({ id }) => id)).toEqual(expect.arrayContaining(written.map(({ document }) => document)));
     },
   );
@@ -111,8 +121,8 @@ const kinds = [
   'no-order',
 ];
 
-describe.each(isWide ? catalog.map(({ id }) => id) : kinds)('random actions in %s', (id) => {
-  it.each(seeds.filter((seed) => seed % 10 === 1))(
+describe.each(isWideSeedSearch ? catalog.map(({ id }) => id) : kinds)('random actions in %s', (id) => {
+  it.each(laboratorySeeds.filter((seed) => seed % 10 === 1))(
     'leave the past alone, and fit into a link, with seed %i',
     async (seed) => {
       const random = new SeededRandom(seed).fork(id);

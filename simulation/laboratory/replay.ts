@@ -2,10 +2,10 @@
 
 import { renderLine } from '../trace.ts';
 import { loadScenario } from './catalog.ts';
-import type { Happening, NodeState } from './happening.ts';
+import type { LabEvent, NodeState } from './happening.ts';
 import { checkWhole, invalid } from './limits.ts';
 import { parseLink } from './link.ts';
-import type { Run } from './run.ts';
+import type { LabRun } from './run.ts';
 
 /** @throws LaboratoryError */
 export async function replay(url: string): Promise<{ readonly text: string; readonly differs: boolean }> {
@@ -36,7 +36,7 @@ export async function replay(url: string): Promise<{ readonly text: string; read
 }
 
 /** Subject, verb and detail. Empty for heartbeats and other happenings that would bury the story. */
-function wordsOf(happening: Happening, run: Run): readonly string[] {
+function wordsOf(happening: LabEvent, run: LabRun): readonly string[] {
   switch (happening.kind) {
     case 'acted': {
       const { kind, ...members } = happening.action;

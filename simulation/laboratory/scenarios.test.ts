@@ -1,21 +1,31 @@
 import { describe, expect, it } from 'vitest';
-import { all, answers, isWide, outcomes, played, seeds, shown, states } from '../../test/support/laboratory-runs.ts';
+import {
+  clientResponsesOf,
+  eventsOfKind,
+  formatClientOutcomes,
+  isWideSeedSearch,
+  laboratorySeeds,
+  nodeStatesOfRun,
+  playScenario,
+  valuesOnRunningNodes,
+} from '../../test/support/laboratory-runs.ts';
 import { catalog, loadScenario } from './catalog.ts';
-import { type Claim, type Claims, factOf, fits, type Sequence, stateFact } from './claims.ts';
-import type { Happening } from './happening.ts';
+import { type ChapterClaims, type ClaimSequence, type EventClaim, factOf, fits, stateFact } from './claims.ts';
+import type { LabEvent } from './happening.ts';
 import { wordFor } from './names.ts';
-import type { Run, Text } from './run.ts';
-import type { Action } from './setup.ts';
+import type { BilingualText, LabRun } from './run.ts';
+import type { LabAction } from './setup.ts';
 
-const asking = (run: Run) => run.chapters.find(({ question }) => question)!.at;
+const asking = (run: LabRun) => run.chapters.find(({ question: quiz }) => quiz)!.at;
 
 const written = (claims: unknown) =>
   JSON.stringify(claims, (_, value) => (typeof value === 'function' ? `${value}` : value));
 
 /** The claims of a sequence that these events do not bear out. */
-function unmetIn(sequence: Sequence, stretch: readonly Happening[], run: Run): Sequence {
-  const facts = stretch.map((one) => factOf(one, run.events));
-  const find = (claim: Claim, from: number) => facts.findIndex((fact, index) => index >= from && fits(claim, fact));
+function unmetIn(sequence: ClaimSequence, span: readonly LabEvent[], run: LabRun): ClaimSequence {
+  const facts = span.map((one) => factOf(one, run.events));
+  const find = (claim: EventClaim, from: number) =>
+    facts.findIndex((fact, index) => index >= from && fits(claim, fact));
   let next = 0;
   return sequence.filter((step) => {
     if ('never' in step) return find(step.never, 0) >= 0;
@@ -25,7 +35,7 @@ function unmetIn(sequence: Sequence, stretch: readonly Happening[], run: Run): S
   });
 }
 
-function unmetClaims(run: Run): string[] {
+function unmetClaims(run: LabRun): string[] {
   return run.chapters.flatMap(({ at, claims, firstEvent, title }, index) => {
     const { before = [], now = [], after = [] } = claims;
     const [from, to] = [run.chapters[index - 1]?.firstEvent ?? firstEvent, run.chapters[index + 1]?.firstEvent];
@@ -39,10 +49,10 @@ function unmetClaims(run: Run): string[] {
 }
 
 /** The number of disks that the policy on the label of a write promises. */
-function expectTruePolicies(run: Run): void {
+function expectTruePolicies(run: LabRun): void {
   if (run.setup.strategy !== 'single-leader') return;
-  for (const { asked, copies, outcome } of answers(run)) {
-    const { action } = all(run, 'acted').find(({ id }) => id === asked)!;
+  for (const { asked, copies, outcome } of clientResponsesOf(run)) {
+    const { action } = eventsOfKind(run, 'acted').find(({ id }) => id === asked)!;
     if (action.kind !== 'write' || outcome !== 'ok') continue;
     const disks = { async: [1], 'semi-sync': [2, 3], sync: [3] }[action.ack ?? run.setup.settings.ack!];
     expect(disks).toContain(copies.length);
@@ -52,35 +62,35 @@ function expectTruePolicies(run: Run): void {
 /** Names and units that Korean writes in Latin letters. */
 const latinInKorean = /\b([env]\d|[NRW]|Tercet|CAP|ID)\b|(?<=\d)ms/g;
 
-function expectBothLanguages(texts: readonly Text[]): void {
+function expectBothLanguages(texts: readonly BilingualText[]): void {
   expect(JSON.stringify(texts)).not.toMatch(/undefined|NaN|\[object/);
-  const isMixed = ({ en, ko }: Text) => /[가-힣]/.test(en) || /[a-z]/i.test(ko.replace(latinInKorean, ''));
+  const isMixed = ({ en, ko }: BilingualText) => /[가-힣]/.test(en) || /[a-z]/i.test(ko.replace(latinInKorean, ''));
   expect(texts.filter(isMixed)).toEqual([]);
 }
 
-function expectWholeStory(run: Run): void {
+function expectWholeStory(run: LabRun): void {
   const { chapters, endsAt } = run;
   // A script that waits in vain would end seconds after its last chapter.
   expect(endsAt - chapters.at(-1)!.at).toBeLessThan(1_000_000);
   expect(new Set(chapters.map(({ at }) => at)).size).toBe(chapters.length);
   expect(chapters.filter(({ claims }) => Object.keys(claims).length === 0)).toEqual([]);
-  const [question, ...others] = chapters.slice(0, -1).flatMap((chapter) => chapter.question ?? []);
+  const [quiz, ...others] = chapters.slice(0, -1).flatMap((chapter) => chapter.question ?? []);
   expect(others).toEqual([]);
-  expect(question!.options[question!.right]).toBeDefined();
-  const values = all(run, 'changed').flatMap(({ state }) => [
+  expect(quiz!.options[quiz!.right]).toBeDefined();
+  const values = eventsOfKind(run, 'changed').flatMap(({ state }) => [
     ...(state.log ?? []).flatMap(({ value }) => value ?? []),
     ...state.documents.flatMap(({ id, values }) => [id, ...values]),
   ]);
   expectBothLanguages([
     ...chapters.flatMap(({ text, title }) => [title, text]),
-    ...[question!.text, ...question!.options, question!.answer],
+    ...[quiz!.text, ...quiz!.options, quiz!.answer],
     ...Object.values(run.messages).flatMap(({ label, why }) => [label, why]),
     ...[...new Set(values)].map(wordFor),
   ]);
 }
 
 describe.each(catalog)('$id', ({ id, summary, title, topic }) => {
-  it.each(seeds)('shows all that its texts claim, with seed %i', async (seed) => {
+  it.each(laboratorySeeds)('shows all that its texts claim, with seed %i', async (seed) => {
     for (const story of (await loadScenario(id)).stories) {
       const run = story.play({ seed, actions: [] });
       expect(unmetClaims(run)).toEqual([]);
@@ -92,9 +102,9 @@ describe.each(catalog)('$id', ({ id, summary, title, topic }) => {
 });
 
 it('finds a claim false that has the wrong event, order, stretch or state', async () => {
-  const run = await played('wait-for-nobody');
+  const run = await playScenario('wait-for-nobody');
   const [saved, sent] = [{ told: 'minsu' }, { sent: 'append_request', values: ['Seoul'] }];
-  const unmet = (claims: Claims) =>
+  const unmet = (claims: ChapterClaims) =>
     unmetClaims({ ...run, chapters: run.chapters.with(1, { ...run.chapters[1]!, claims }) }).length;
   expect(unmet({ before: [sent, saved, { never: { sent: 'fenced' } }] })).toBe(0);
   expect(unmet({ before: [[saved, sent]] })).toBe(0);
@@ -111,8 +121,8 @@ it('finds a claim false that has the wrong event, order, stretch or state', asyn
 it('shows the first election only in the first scenario', async () => {
   const showing: string[] = [];
   for (const { id } of catalog) {
-    const run = await played(id);
-    const elected = all(run, 'changed').find(({ state }) => state.log && state.role === 'leader');
+    const run = await playScenario(id);
+    const elected = eventsOfKind(run, 'changed').find(({ state }) => state.log && state.role === 'leader');
     if (elected !== undefined && elected.at > run.beginsAt) showing.push(id);
   }
   // An appointment is the topic of the second one.
@@ -129,18 +139,18 @@ it('opens every story of release 0.3.0 under its name and number', async () => {
 
 describe('what a text says would have happened', () => {
   it('happens to a write on the small side of a cut with W = 1', async () => {
-    const at = asking(await played('only-a-cut-asks', 2)) / 1_000;
-    const run = await played('only-a-cut-asks', 2, [Math.ceil(at), { kind: 'quorum', n: 3, r: 2, w: 1 }]);
-    expect(outcomes(run)).toBe('ok Seoul, ok Busan, ok Jeju');
+    const at = asking(await playScenario('only-a-cut-asks', 2)) / 1_000;
+    const run = await playScenario('only-a-cut-asks', 2, [Math.ceil(at), { kind: 'quorum', n: 3, r: 2, w: 1 }]);
+    expect(formatClientOutcomes(run)).toBe('ok Seoul, ok Busan, ok Jeju');
   });
 
   it('happens to two edits of one paragraph', async () => {
-    const edit = (client: string, node: string, value: string): [number, Action] => [
+    const edit = (client: string, node: string, value: string): [number, LabAction] => [
       5_000,
       { kind: 'write', client, node, value, line: 0 },
     ];
-    const run = await played('wiki-for-two', 0, edit('minsu', 'n1', 'a'), edit('emma', 'n2', 'b'));
-    expect(new Set(shown(run))).toEqual(new Set(['a\nTwo nights+b\nTwo nights']));
+    const run = await playScenario('wiki-for-two', 0, edit('minsu', 'n1', 'a'), edit('emma', 'n2', 'b'));
+    expect(new Set(valuesOnRunningNodes(run))).toEqual(new Set(['a\nTwo nights+b\nTwo nights']));
   });
 });
 
@@ -158,7 +168,7 @@ it.each([
 ])('finds stale reads exactly if R + W ≤ N, with N = %i, R = %i and W = %i', async (n, r, w) => {
   const { stories } = await loadScenario('n-r-w');
   // The quorum of the story gets all 2,000 reads.
-  const enough = isWide || (n === 5 && r === 4) ? 2_000 : 200;
+  const enough = isWideSeedSearch || (n === 5 && r === 4) ? 2_000 : 200;
   let last = { reads: 0, stale: 0 };
   for (last of stories[0]!.survey!({ n, r, w }, n * r + w)) if (last.stale > 0 || last.reads >= enough) break;
   if (r + w <= n) expect(last.stale).toBeGreaterThan(0);
@@ -177,7 +187,7 @@ it.each(['leader', 'follower'])(
       { at: at + 3_000_000, action: { kind: 'restart', node } },
     ] as const;
     const run = story.play({ seed: 1, actions });
-    for (const { log } of states(run))
+    for (const { log } of nodeStatesOfRun(run))
       expect(log!.flatMap(({ value }) => value ?? [])).toEqual(['prepare', 'close', 'reopen', 'close', 'succeed']);
   },
 );

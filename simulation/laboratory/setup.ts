@@ -1,14 +1,14 @@
 /** The cluster with which a run begins, and the actions that change it. */
 
-export interface Setup {
+export interface LabSetup {
   readonly strategy: 'single-leader' | 'multi-leader' | 'leaderless';
-  readonly places: readonly Place[];
+  readonly places: readonly LabParticipant[];
   /** The document of requests that name none. */
   readonly document: string;
-  readonly settings: Settings;
+  readonly settings: LabStrategySettings;
 }
 
-export interface Place {
+export interface LabParticipant {
   readonly name: string;
   /** A phone is a client with a replica of its own. */
   readonly kind: 'node' | 'client' | 'phone';
@@ -17,15 +17,15 @@ export interface Place {
 }
 
 /** Each strategy reads its own settings. */
-export interface Settings {
-  readonly ack?: Ack;
+export interface LabStrategySettings {
+  readonly ack?: LabAckPolicy;
   readonly isAppointed?: boolean;
   /** The last node is no member at first, and asks to join once it runs. Logs are short, so it needs a snapshot. */
   readonly hasNewcomer?: boolean;
   /** By default every node copies from all others. */
   readonly topology?: 'all' | 'ring' | `star:${string}`;
   readonly resolver?: 'keep' | 'merge' | 'last-write-wins';
-  readonly quorum?: Quorum;
+  readonly quorum?: LabQuorum;
   readonly preset?: 'dynamo' | 'voldemort';
   readonly hasHints?: boolean;
   /** Stand-ins count for R and W, whatever the preset says. */
@@ -36,17 +36,17 @@ export interface Settings {
   readonly switchesTo?: 'single-leader';
 }
 
-export interface Quorum {
+export interface LabQuorum {
   readonly n: number;
   readonly r: number;
   readonly w: number;
 }
 
-export type Ack = 'async' | 'semi-sync' | 'sync';
-export type Consistency = 'eventual' | 'session' | 'linearizable';
+export type LabAckPolicy = 'async' | 'semi-sync' | 'sync';
+export type LabReadConsistency = 'eventual' | 'session' | 'linearizable';
 
-export type Action =
-  | Request
+export type LabAction =
+  | LabClientRequest
   /** `restart` starts a node, and kills it first if it runs. `promote` is for single-leader only. */
   | { readonly kind: 'kill' | 'restart' | 'pause' | 'resume' | 'promote'; readonly node: string }
   /** Begins the switch of the settings, if the node leads. */
@@ -59,31 +59,31 @@ export type Action =
   /** The wall clock is `ms` ahead, and timers run at `percent` of the true speed, by default 100. */
   | { readonly kind: 'skew'; readonly node: string; readonly ms: number; readonly percent?: number }
   /** Leaderless only. R and W count from now on. A database gets its N at creation, so the last N counts for the whole run. */
-  | ({ readonly kind: 'quorum' } & Quorum)
+  | ({ readonly kind: 'quorum' } & LabQuorum)
   /** `begin` opens every run. `heal` ends all faults. `leave` ends the script. */
   | { readonly kind: 'begin' | 'heal' | 'leave' };
 
 /** `client` asks `node`. A phone uses its own replica, whichever node is named. */
-export type Request = { readonly client: string; readonly node: string; readonly document?: string } & (
+export type LabClientRequest = { readonly client: string; readonly node: string; readonly document?: string } & (
   | {
       readonly kind: 'write';
       readonly value: string;
       /** Single-leader only. */
-      readonly ack?: Ack;
+      readonly ack?: LabAckPolicy;
       /** Multi-leader only: the line to replace, counted from 0. By default the value replaces all lines. */
       readonly line?: number;
     }
-  | { readonly kind: 'read'; readonly consistency?: Consistency }
+  | { readonly kind: 'read'; readonly consistency?: LabReadConsistency }
 );
 
 export interface TimedAction {
   /** Whole microseconds. The action follows everything else that happens at this time. */
   readonly at: number;
-  readonly action: Action;
+  readonly action: LabAction;
 }
 
 /** The choices of a person. Together with a story they give one run. */
-export interface Choices {
+export interface LabRunChoices {
   readonly seed: number;
   readonly actions: readonly TimedAction[];
   /** The run lasts at least until this time. It always outlasts the script and the last action. */

@@ -1,20 +1,20 @@
 /** Planted bugs of the rules; see ../canaries.ts. Each replaces one function of production. */
 
-import { ageOf } from '../../src/device/core/ages.ts';
-import { bytesOf, textOf } from '../../src/device/core/edits.ts';
+import { editAgeMsOf } from '../../src/device/core/ages.ts';
+import { decodeUtf8, encodeUtf8 } from '../../src/device/core/edits.ts';
 import { commonAncestor } from '../../src/document/graph/ancestors.ts';
-import { type Merging, mergeLeaves } from '../../src/document/merge/merge-leaves.ts';
-import { merged, type ResolvableLeaf, type Settlement } from '../../src/document/merge/resolve.ts';
-import { authorOf } from '../../src/document/stamp.ts';
+import { type LeafMergeInput, mergeConflictingLeaves } from '../../src/document/merge/merge-leaves.ts';
+import { type ConflictResolution, createMergeRevision, type ResolvableLeaf } from '../../src/document/merge/resolve.ts';
+import { parseStampAuthor } from '../../src/document/stamp.ts';
 import { readMembers, writeMembers } from './bodies.ts';
 
 export const productionRules = {
-  ageOf,
-  mergeLeaves,
-  deletesDocument: ({ stamp }: ResolvableLeaf) => stamp !== undefined && authorOf(stamp).deletes === 'document',
+  editAgeMsOf,
+  mergeConflictingLeaves,
+  deletesDocument: ({ stamp }: ResolvableLeaf) => stamp !== undefined && parseStampAuthor(stamp).deletes === 'document',
 };
 
-export type Rules = typeof productionRules;
+export type ResolverFunctions = typeof productionRules;
 
 export type LawfulRule = 'merge' | 'last-write-wins';
 
@@ -24,25 +24,25 @@ interface PlantedRuleBug {
   readonly rule: LawfulRule;
   /** The first seed to try, so that tests do not have to search for a rare moment. Default 1. */
   readonly seedFirst?: number;
-  readonly canary: Partial<Rules>;
+  readonly canary: Partial<ResolverFunctions>;
 }
 
 export const lawBugs: Readonly<Record<string, PlantedRuleBug>> = {
   'single-ancestor': {
     explanation: 'a merge compares its sides with one common ancestor, although merges that crossed have several',
     rule: 'merge',
-    canary: { mergeLeaves: mergeFromOneAncestor },
+    canary: { mergeConflictingLeaves: mergeFromOneAncestor },
     seedFirst: 11,
   },
   'time-of-arrival': {
     explanation: "a device's edit counts as made when it arrives",
     rule: 'last-write-wins',
-    canary: { ageOf: (revision, nowMs) => ageOf(revision, nowMs) && 0 },
+    canary: { editAgeMsOf: (revision, nowMs) => editAgeMsOf(revision, nowMs) && 0 },
   },
   'ended-side-wins': {
     explanation: "a device's deletion of one side of a conflict counts as that of the document",
     rule: 'last-write-wins',
-    canary: { ageOf: (revision, nowMs) => ageOf({ ...revision, endsAll: true }, nowMs) },
+    canary: { editAgeMsOf: (revision, nowMs) => editAgeMsOf({ ...revision, endsAll: true }, nowMs) },
     seedFirst: 53,
   },
   'deletion-unnoticed': {
@@ -54,11 +54,11 @@ export const lawBugs: Readonly<Record<string, PlantedRuleBug>> = {
 };
 
 /** The three-way merge of release 0.3.0. */
-function mergeFromOneAncestor({ history, leaves, neverEnds }: Merging): Settlement {
+function mergeFromOneAncestor({ history, leaves, neverEnds }: LeafMergeInput): ConflictResolution {
   const live = leaves.filter(({ deleted }) => !deleted);
   if (live.length < 2) return { kind: 'settled' };
   const revisions = live.map(({ revision }) => revision);
-  const bodies = live.map(({ body }) => textOf(body));
+  const bodies = live.map(({ body }) => decodeUtf8(body));
   const isSame = new Set(bodies).size === 1;
   if (isSame && !neverEnds) return { kind: 'ended', revisions: revisions.slice(1) };
   const ancestor = commonAncestor(history.graph, revisions);
@@ -68,13 +68,13 @@ function mergeFromOneAncestor({ history, leaves, neverEnds }: Merging): Settleme
       ? undefined
       : history.contentOf(ancestor);
   if (base === undefined) return { kind: 'kept' };
-  const [before, sides] = [readMembers(textOf(base.body)), bodies.map(readMembers)];
+  const [before, sides] = [readMembers(decodeUtf8(base.body)), bodies.map(readMembers)];
   const members = { ...before };
   for (const name of Object.keys(Object.assign({}, before, ...sides))) {
     const changed = new Set(sides.map((side) => side[name]).filter((value) => value !== before[name]));
     if (changed.size > 1) return { kind: 'kept' };
     for (const value of changed) members[name] = value;
   }
-  const content = { deleted: false, attachments: [], body: bytesOf(writeMembers(members)) };
-  return merged(live, content, undefined, history.digest);
+  const content = { deleted: false, attachments: [], body: encodeUtf8(writeMembers(members)) };
+  return createMergeRevision(live, content, undefined, history.digest);
 }

@@ -6,36 +6,36 @@
 import type { SeededRandom } from '../random.ts';
 
 /** A name with a dot is that of a member in a nested object. */
-export type Members = Readonly<Record<string, number | undefined>>;
+export type FieldValues = Readonly<Record<string, number | undefined>>;
 
-export interface Screen {
+export interface AuthorView {
   readonly author: string;
   readonly hasClock: boolean;
-  readonly maySettle: boolean;
+  readonly mayResolve: boolean;
   /** The winner first. */
-  readonly sides: readonly Members[];
+  readonly sides: readonly FieldValues[];
   /** The content of the deletion that a document without sides shows. */
-  readonly tombstone?: Members | undefined;
+  readonly tombstone?: FieldValues | undefined;
 }
 
-export interface Wish {
+export interface PlannedEdit {
   /** The places of the sides that the edit replaces. */
   readonly of: readonly number[];
-  readonly members: Members;
+  readonly members: FieldValues;
   readonly deleted?: boolean;
 }
 
-export interface Oracle {
-  readonly first: Members;
+export interface ResolverOracle {
+  readonly first: FieldValues;
   /** Chooses an edit, and notes it. */
-  next(screen: Screen, random: SeededRandom): Wish;
+  next(screen: AuthorView, random: SeededRandom): PlannedEdit;
   /** What is wrong with these sides, once all replicas have all edits. */
-  faults(sides: readonly Members[]): readonly string[];
+  faults(sides: readonly FieldValues[]): readonly string[];
 }
 
 /** A member's values are those of its writes that no other write of it had seen. */
-export class MergeOracle implements Oracle {
-  readonly first: Members;
+export class MergeOracle implements ResolverOracle {
+  readonly first: FieldValues;
   readonly #unseen = new Map<string, Set<number | undefined>>();
   /** A member is removed at most once, so that its absence tells of one write, too. */
   readonly #removed = new Set<string>();
@@ -50,18 +50,18 @@ export class MergeOracle implements Oracle {
     for (const name of names) this.#unseen.set(name, new Set([0]));
   }
 
-  next({ author, maySettle, sides }: Screen, random: SeededRandom): Wish {
+  next({ author, mayResolve, sides }: AuthorView, random: SeededRandom): PlannedEdit {
     const names = Object.keys(this.first);
     const isShared = this.#isShared;
-    const settles = isShared && maySettle && sides.length > 1 && random.chance(0.3);
+    const resolves = isShared && mayResolve && sides.length > 1 && random.chance(0.3);
     const own = sides.findIndex((side) => this.#unseen.get(author)!.has(side[author]));
     const one = isShared ? random.pick([0, random.between(0, sides.length - 1)]) : Math.max(own, 0);
-    const of = settles ? [...sides.keys()] : [one];
+    const of = resolves ? [...sides.keys()] : [one];
     const seen = of.map((at) => sides[at]!);
     const differing = names.filter((name) => seen.some((side) => side[name] !== seen[0]![name]));
     const members = { ...seen[0] };
     for (const name of new Set([...differing, isShared && random.chance(0.3) ? random.pick(names) : author])) {
-      const removes = !settles && !this.#removed.has(name) && random.chance(0.1);
+      const removes = !resolves && !this.#removed.has(name) && random.chance(0.1);
       if (removes) this.#removed.add(name);
       members[name] = removes ? undefined : ++this.#values;
       for (const side of seen) this.#unseen.get(name)!.delete(side[name]);
@@ -70,7 +70,7 @@ export class MergeOracle implements Oracle {
     return { of, members };
   }
 
-  faults(sides: readonly Members[]): readonly string[] {
+  faults(sides: readonly FieldValues[]): readonly string[] {
     const faults = [...this.#unseen].flatMap(([name, values]) => {
       const shown = new Set(sides.map((side) => side[name]));
       const isLawful = [...values].every((value) => shown.has(value)) && shown.size === values.size;
@@ -82,12 +82,12 @@ export class MergeOracle implements Oracle {
 }
 
 /** The latest edit stays, and beside it each one whose time nobody knows. */
-export class TimeOracle implements Oracle {
-  readonly first: Members = { edit: 0 };
+export class TimeOracle implements ResolverOracle {
+  readonly first: FieldValues = { edit: 0 };
   /** In the order in which they were made. */
   readonly #edits = [{ isTimed: true, deleted: false, isReplaced: false }];
 
-  next({ hasClock, sides, tombstone }: Screen, random: SeededRandom): Wish {
+  next({ hasClock, sides, tombstone }: AuthorView, random: SeededRandom): PlannedEdit {
     const of = sides.length === 0 ? [] : [random.between(0, sides.length - 1)];
     const deleted = sides.length > 0 && random.chance(0.2);
     const base = (sides[of[0] ?? 0] ?? tombstone)?.edit;
@@ -97,7 +97,7 @@ export class TimeOracle implements Oracle {
     return { of, deleted, members: { edit: this.#edits.length - 1 } };
   }
 
-  faults(sides: readonly Members[]): readonly string[] {
+  faults(sides: readonly FieldValues[]): readonly string[] {
     const edits = this.#edits;
     const latest = edits.findLast(({ isTimed }) => isTimed)!;
     const lawful = edits.flatMap((edit, number) =>

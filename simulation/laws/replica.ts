@@ -3,20 +3,25 @@
  * src/database/conflicts, and leaves every decision to the code of src/document.
  */
 
-import type { StrategyName } from '../../src/config/strategies.ts';
-import { bytesOf, textOf } from '../../src/device/core/edits.ts';
-import type { OfferedRevision } from '../../src/device/core/offers.ts';
-import { markUnstored } from '../../src/document/graph/graph-trimming.ts';
+import type { ReplicationStrategyName } from '../../src/config/strategies.ts';
+import { decodeUtf8, encodeUtf8 } from '../../src/device/core/edits.ts';
+import type { PushOfferRevision } from '../../src/device/core/offers.ts';
+import { flagBodiesCompacted } from '../../src/document/graph/graph-trimming.ts';
 import type { Revision } from '../../src/document/graph/revision.ts';
-import { emptyGraph, isLeaf } from '../../src/document/graph/revision-graph.ts';
-import { derivedTombstone, hasDerivedForm } from '../../src/document/graph/tree-projection.ts';
-import { Runs } from '../../src/document/merge/edit-marks.ts';
-import { resolveByTime, settleByTime } from '../../src/document/merge/last-write-wins.ts';
-import { writeMarks } from '../../src/document/merge/marks.ts';
-import type { ResolvableLeaf, Settlement } from '../../src/document/merge/resolve.ts';
-import { type History, marksOfOwn, outlinedMarks, traced } from '../../src/document/merge/traced-marks.ts';
-import { type Author, nextStampTime, stampedAuthor, stampOfDeviceEdit } from '../../src/document/stamp.ts';
-import { type SyncedDocument, syncedDocument } from '../../src/document/synced-document.ts';
+import { emptyRevisionGraph, isLeafRevision } from '../../src/document/graph/revision-graph.ts';
+import { derivedTombstoneIdOf, looksLikeDerivedTombstone } from '../../src/document/graph/tree-projection.ts';
+import { FieldWriteIdAllocator } from '../../src/document/merge/edit-marks.ts';
+import { mergeByLastWriteWins, resolveByLastWriteWins } from '../../src/document/merge/last-write-wins.ts';
+import { encodeFieldVersions } from '../../src/document/merge/marks.ts';
+import type { ConflictResolution, ResolvableLeaf } from '../../src/document/merge/resolve.ts';
+import {
+  type DocumentHistory,
+  fieldVersionsAfterCompaction,
+  fieldVersionsForLocalEdit,
+  traceFieldVersions,
+} from '../../src/document/merge/traced-marks.ts';
+import { formatStampAuthor, hlcStampOfDeviceEdit, nextHlcTime, type StampAuthor } from '../../src/document/stamp.ts';
+import { buildSyncedDocument, type SyncedDocument } from '../../src/document/synced-document.ts';
 import { digest128 as digest } from '../digest.ts';
 import {
   changesSince,
@@ -30,160 +35,163 @@ import {
   type ToldRevision,
 } from '../regions/content.ts';
 import { readMembers, writeMembers } from './bodies.ts';
-import type { LawfulRule, Rules } from './canaries.ts';
-import type { Screen, Wish } from './oracles.ts';
+import type { LawfulRule, ResolverFunctions } from './canaries.ts';
+import type { AuthorView, PlannedEdit } from './oracles.ts';
 
-export interface MarkedRevision extends ToldRevision {
+export interface VersionedRevision extends ToldRevision {
   readonly marks?: string | undefined;
 }
 
-export interface ReplicaOptions {
+export interface MergingReplicaOptions {
   readonly name: string;
   /** Undefined for PouchDB. */
-  readonly strategy?: StrategyName;
+  readonly strategy?: ReplicationStrategyName;
   readonly rule: LawfulRule;
-  readonly rules: Rules;
+  readonly rules: ResolverFunctions;
   readonly nowMs: () => number;
 }
 
 const id = 'plan';
 
-export class Replica {
+export class MergingReplica {
   readonly name: string;
   content = emptyContent;
   /** For each other replica, a sequence at which it had no news for this one. */
-  readonly hasHeard = new Map<Replica, number>();
-  readonly #options: ReplicaOptions;
-  readonly #marks = new Map<Revision, string | undefined>();
+  readonly hasHeard = new Map<MergingReplica, number>();
+  readonly #options: MergingReplicaOptions;
+  readonly #fieldVersions = new Map<Revision, string | undefined>();
   /** A single-leader database keeps marks once a device has brought some, which has happened here for another document. */
-  readonly #keepsMarks: boolean;
-  #runs: Runs;
+  readonly #keepsFieldVersions: boolean;
+  #runs: FieldWriteIdAllocator;
   #lives = 0;
-  #settled = 0;
+  #resolvedSequence = 0;
 
-  constructor(options: ReplicaOptions) {
+  constructor(options: MergingReplicaOptions) {
     this.name = options.name;
     this.#options = options;
-    this.#keepsMarks = options.rule === 'merge' && options.strategy !== undefined;
-    this.#runs = new Runs(this.name);
+    this.#keepsFieldVersions = options.rule === 'merge' && options.strategy !== undefined;
+    this.#runs = new FieldWriteIdAllocator(this.name);
   }
 
   /** Runs are all that a node keeps only in its memory. */
   restart(): void {
-    this.#runs = new Runs(`${this.name} ${++this.#lives}`);
+    this.#runs = new FieldWriteIdAllocator(`${this.name} ${++this.#lives}`);
   }
 
   get sides(): readonly Revision[] {
     return this.#leaves().flatMap(({ deleted, revision }) => (deleted ? [] : [revision]));
   }
 
-  screen(): Screen {
+  screen(): AuthorView {
     const isNode = this.#options.strategy !== undefined;
-    const shown = this.#leaves().map(({ body }) => readMembers(textOf(body)));
+    const shown = this.#leaves().map(({ body }) => readMembers(decodeUtf8(body)));
     const sides = shown.slice(0, this.sides.length);
-    return { author: this.name, hasClock: isNode, maySettle: isNode, sides, tombstone: shown[0] };
+    return { author: this.name, hasClock: isNode, mayResolve: isNode, sides, tombstone: shown[0] };
   }
 
-  edit({ deleted = false, members, of }: Wish): void {
+  edit({ deleted = false, members, of }: PlannedEdit): void {
     const { name: node, nowMs, strategy } = this.#options;
     const { sides } = this;
     const [base, ...others] = of.map((at) => sides[at]!);
-    const deletes: Author['deletes'] = deleted ? (sides.length > 1 ? 'side' : 'document') : undefined;
-    const author = stampedAuthor({ node, user: undefined, isBringer: false, deletes });
-    const stamp = strategy && { ...nextStampTime(this.content.seen, nowMs()), node: author };
+    const deletes: StampAuthor['deletes'] = deleted ? (sides.length > 1 ? 'side' : 'document') : undefined;
+    const author = formatStampAuthor({ node, user: undefined, isArrivalTime: false, deletes });
+    const stamp = strategy && { ...nextHlcTime(this.content.seen, nowMs()), node: author };
     const edit = {
       id,
       base,
       deleted,
-      body: bytesOf(writeMembers(members)),
+      body: encodeUtf8(writeMembers(members)),
       ...(others.length > 0 && { sides }),
     };
     const made = editedRevision(this.content, edit, stamp)!;
     this.#write(made, () => {
-      if (this.#keepsMarks)
-        this.#marks.set(made.revision, marksOfOwn(this.#history, made.revision, { digest, runs: this.#runs }));
+      if (this.#keepsFieldVersions)
+        this.#fieldVersions.set(
+          made.revision,
+          fieldVersionsForLocalEdit(this.#history, made.revision, { digest, runs: this.#runs }),
+        );
     });
   }
 
   /** The leaves that the other replica lacks. PouchDB knows only trees. */
-  newsFor(other: Replica): readonly MarkedRevision[] {
+  newsFor(other: MergingReplica): readonly VersionedRevision[] {
     const leaves = openRevisions(this.content, missingOf(other.content, changesSince(this.content, 0, 1).rows));
     return this.#options.strategy && other.#options.strategy
-      ? leaves.map((leaf) => ({ ...leaf, marks: this.#marks.get(leaf.revision) }))
+      ? leaves.map((leaf) => ({ ...leaf, marks: this.#fieldVersions.get(leaf.revision) }))
       : leaves.map(({ parents, stamp, ...leaf }) => leaf);
   }
 
-  take(revisions: readonly MarkedRevision[]): void {
+  take(revisions: readonly VersionedRevision[]): void {
     for (const told of revisions) {
-      const { marks, revision } = told;
+      const { marks: fieldVersions, revision } = told;
       const wasStored = this.#document.bodies.has(revision);
       this.content = join(this.content, told);
-      this.#mark(revision, marks, wasStored);
+      this.#storeFieldVersions(revision, fieldVersions, wasStored);
     }
   }
 
-  takeFromDevice(offered: readonly (OfferedRevision & { readonly ageMs: number | undefined })[]): void {
+  takeFromDevice(offered: readonly (PushOfferRevision & { readonly ageMs: number | undefined })[]): void {
     const arrival = { ms: Math.floor(this.#options.nowMs()), counter: 0, node: `>${this.name}` };
-    for (const { ageMs, body, deleted, marks, parents, path, revision } of offered) {
+    for (const { ageMs, body, deleted, marks: fieldVersions, parents, path, revision } of offered) {
       const { bodies } = this.#document;
       const nearest = path.ids
         .map((each, back) => `${path.start - back}-${each}` as Revision)
         .find((each) => bodies.has(each));
       const before = [...parents, ...(nearest ? [nearest] : [])].flatMap((each) => bodies.get(each)?.stamp ?? []);
       const isNew = nearest !== revision;
-      const stamp = ageMs !== undefined && isNew ? stampOfDeviceEdit(arrival, { ageMs, deleted }, before) : arrival;
-      this.#write({ id, revision, parents, path, deleted, body: bytesOf(body), stamp }, () =>
-        this.#mark(revision, marks, !isNew),
+      const stamp = ageMs !== undefined && isNew ? hlcStampOfDeviceEdit(arrival, { ageMs, deleted }, before) : arrival;
+      this.#write({ id, revision, parents, path, deleted, body: encodeUtf8(body), stamp }, () =>
+        this.#storeFieldVersions(revision, fieldVersions, !isNew),
       );
     }
   }
 
   readForDevice(): SyncedDocument {
     const { bodies, graph } = this.#document;
-    return syncedDocument(id, graph, (rev) => {
+    return buildSyncedDocument(id, graph, (rev) => {
       const held = bodies.get(rev);
-      return held && { rev, body: textOf(held.body), marks: this.#marks.get(rev) };
+      return held && { rev, body: decodeUtf8(held.body), marks: this.#fieldVersions.get(rev) };
     });
   }
 
   /** Applies the rule once, if the document has changed. */
-  settle(): void {
-    if (this.#settled === this.content.sequence) return;
-    this.#settled = this.content.sequence;
-    const settlement = this.#settlement();
-    if (settlement.kind === 'ended') for (const side of settlement.revisions) this.#end(side);
-    if (settlement.kind !== 'merged') return;
-    for (const { attachments, ...merge } of [settlement.revision, ...(settlement.further ?? [])])
+  resolveConflict(): void {
+    if (this.#resolvedSequence === this.content.sequence) return;
+    this.#resolvedSequence = this.content.sequence;
+    const resolution = this.#resolution();
+    if (resolution.kind === 'ended') for (const side of resolution.revisions) this.#end(side);
+    if (resolution.kind !== 'merged') return;
+    for (const { attachments, ...merge } of [resolution.revision, ...(resolution.further ?? [])])
       this.take([{ ...madeRevision(this.#document.graph, { id, ...merge }), marks: merge.marks }]);
   }
 
   compact(): void {
     const [document, history] = [this.#document, this.#history];
-    const bodies = new Map([...document.bodies].filter(([revision]) => isLeaf(document.graph, revision)));
-    for (const revision of this.#keepsMarks ? document.bodies.keys() : [])
-      if (!bodies.has(revision)) this.#marks.set(revision, outlinedMarks(history, revision));
-    const graph = markUnstored(document.graph, () => false);
+    const bodies = new Map([...document.bodies].filter(([revision]) => isLeafRevision(document.graph, revision)));
+    for (const revision of this.#keepsFieldVersions ? document.bodies.keys() : [])
+      if (!bodies.has(revision)) this.#fieldVersions.set(revision, fieldVersionsAfterCompaction(history, revision));
+    const graph = flagBodiesCompacted(document.graph, () => false);
     this.content = { ...this.content, documents: new Map([[id, { ...document, bodies, graph }]]) };
   }
 
-  #settlement(): Settlement {
+  #resolution(): ConflictResolution {
     const { rule, rules, strategy } = this.#options;
-    const leaves = this.#leaves().filter(({ revision }) => !hasDerivedForm(revision));
+    const leaves = this.#leaves().filter(({ revision }) => !looksLikeDerivedTombstone(revision));
     const neverEnds = strategy === 'leaderless';
-    if (this.#merges) return rules.mergeLeaves({ rule: 'merge', leaves, history: this.#history, neverEnds });
+    if (this.#merges) return rules.mergeConflictingLeaves({ rule: 'merge', leaves, history: this.#history, neverEnds });
     if (rule === 'merge') return { kind: 'kept' };
-    if (neverEnds) return resolveByTime(leaves, digest);
-    return settleByTime(
+    if (neverEnds) return mergeByLastWriteWins(leaves, digest);
+    return resolveByLastWriteWins(
       leaves.filter((leaf) => !leaf.deleted || rules.deletesDocument(leaf)),
       digest,
     );
   }
 
   /** The log of a single-leader database names one parent of a client's revision, and ends the other sides. */
-  #write(made: ToldRevision, giveMarks: () => void): void {
+  #write(made: ToldRevision, assignFieldVersions: () => void): void {
     const before = this.content;
     this.content = join(before, made);
-    giveMarks();
+    assignFieldVersions();
     if (this.#options.strategy !== 'single-leader') return;
     const { parents = [], ...logged } = made;
     this.content = join(before, logged);
@@ -193,20 +201,22 @@ export class Replica {
   #end(side: Revision): void {
     const end = {
       id,
-      revision: derivedTombstone(side, digest),
+      revision: derivedTombstoneIdOf(side, digest),
       parents: [side],
       deleted: true,
-      body: bytesOf('{}'),
+      body: encodeUtf8('{}'),
     };
     this.content = join(this.content, madeRevision(this.#document.graph, end));
   }
 
   /** A revision that arrives without marks gets those that its ancestors tell. */
-  #mark(revision: Revision, marks: string | undefined, wasStored: boolean): void {
-    if (!this.#keepsMarks || hasDerivedForm(revision) || !this.#document.bodies.has(revision)) return;
-    if (this.#marks.get(revision) !== undefined) return;
-    const found = marks === undefined && !wasStored ? traced(this.#history, revision, this.#runs) : undefined;
-    this.#marks.set(revision, found ? writeMarks(found.marks) : marks);
+  #storeFieldVersions(revision: Revision, fieldVersions: string | undefined, wasStored: boolean): void {
+    if (!this.#keepsFieldVersions || looksLikeDerivedTombstone(revision) || !this.#document.bodies.has(revision))
+      return;
+    if (this.#fieldVersions.get(revision) !== undefined) return;
+    const found =
+      fieldVersions === undefined && !wasStored ? traceFieldVersions(this.#history, revision, this.#runs) : undefined;
+    this.#fieldVersions.set(revision, found ? encodeFieldVersions(found.vector) : fieldVersions);
   }
 
   /** In a single-leader database only devices merge. */
@@ -216,16 +226,16 @@ export class Replica {
   }
 
   get #document(): HeldDocument {
-    return this.content.documents.get(id) ?? { graph: emptyGraph, bodies: new Map(), sequence: 0 };
+    return this.content.documents.get(id) ?? { graph: emptyRevisionGraph, bodies: new Map(), sequence: 0 };
   }
 
-  get #history(): History {
+  get #history(): DocumentHistory {
     const { bodies, graph } = this.#document;
     const contentOf = (revision: Revision) => {
       const held = bodies.get(revision);
       return held && { body: held.body, attachments: [] };
     };
-    return { graph, digest, contentOf, marksOf: (revision) => this.#marks.get(revision) };
+    return { graph, digest, contentOf, fieldVersionsOf: (revision) => this.#fieldVersions.get(revision) };
   }
 
   #leaves(): readonly ResolvableLeaf[] {

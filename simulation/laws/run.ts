@@ -7,25 +7,25 @@
  *     leaderless      a write goes to all replicas at once, each settles as it takes it, and pairs of them compare themselves
  */
 
-import { type StrategyName, strategyNames } from '../../src/config/strategies.ts';
+import { type ReplicationStrategyName, replicationStrategyNames } from '../../src/config/strategies.ts';
 import { findFailure } from '../failure.ts';
 import type { Violation } from '../history.ts';
-import { badLink, calmLink, Network } from '../network.ts';
+import { badLink, calmLink, SimulatedNetwork } from '../network.ts';
 import type { SeededRandom } from '../random.ts';
 import type { RunSummary } from '../run.ts';
-import { microsecondsOf, World } from '../world.ts';
+import { microsecondsOf, SimulatedWorld } from '../world.ts';
 import { type LawfulRule, lawBugs, productionRules } from './canaries.ts';
-import { MergeOracle, type Oracle, TimeOracle, type Wish } from './oracles.ts';
-import { Phone } from './phone.ts';
-import { Replica } from './replica.ts';
+import { MergeOracle, type PlannedEdit, type ResolverOracle, TimeOracle } from './oracles.ts';
+import { MergingPhone } from './phone.ts';
+import { MergingReplica } from './replica.ts';
 
-export const lawProfiles: ReadonlyMap<string, StrategyName> = new Map(
-  strategyNames.map((strategy) => [`laws-${strategy}`, strategy]),
+export const lawProfiles: ReadonlyMap<string, ReplicationStrategyName> = new Map(
+  replicationStrategyNames.map((strategy) => [`laws-${strategy}`, strategy]),
 );
 
 export interface LawRunOptions {
   readonly seed: number;
-  readonly strategy: StrategyName;
+  readonly strategy: ReplicationStrategyName;
   readonly seconds: number;
   /** Undefined: that of the planted bug, or a random one. */
   readonly rule?: LawfulRule;
@@ -41,7 +41,7 @@ const healingMsMax = 20_000;
 
 export function runLaws(options: LawRunOptions): RunSummary {
   const { seconds, seed } = options;
-  const world = new World(seed);
+  const world = new SimulatedWorld(seed);
   const scene = new Scene(world, options);
   const failure = findFailure(new Set(['bounds']), () => {
     for (let leftMs = seconds * 1_000; leftMs > 0; ) {
@@ -57,21 +57,21 @@ export function runLaws(options: LawRunOptions): RunSummary {
 }
 
 class Scene {
-  readonly edits: Wish[] = [];
-  readonly #world: World;
+  readonly edits: PlannedEdit[] = [];
+  readonly #world: SimulatedWorld;
   readonly #random: SeededRandom;
-  readonly #strategy: StrategyName;
+  readonly #strategy: ReplicationStrategyName;
   readonly #rule: LawfulRule;
-  readonly #oracle: Oracle;
-  readonly #network: Network<() => void>;
-  readonly #nodes: readonly Replica[];
-  readonly #phones: readonly Phone[];
+  readonly #oracle: ResolverOracle;
+  readonly #network: SimulatedNetwork<() => void>;
+  readonly #nodes: readonly MergingReplica[];
+  readonly #phones: readonly MergingPhone[];
   /** Each replicates with the first node, and only now and then. */
-  readonly #pouches: readonly Replica[];
-  readonly #writers: readonly (Replica | Phone)[];
+  readonly #pouches: readonly MergingReplica[];
+  readonly #writers: readonly (MergingReplica | MergingPhone)[];
   readonly #names: readonly string[];
 
-  constructor(world: World, { bug = '', rule: wanted, strategy }: LawRunOptions) {
+  constructor(world: SimulatedWorld, { bug = '', rule: wanted, strategy }: LawRunOptions) {
     const random = world.random.fork('people');
     const rule = wanted ?? lawBugs[bug]?.rule ?? random.pick<LawfulRule>(['merge', 'last-write-wins']);
     const rules = { ...productionRules, ...lawBugs[bug]?.canary };
@@ -93,13 +93,13 @@ class Scene {
     this.#names = [...nodes, ...phones];
     const isShared = random.chance(0.6);
     this.#oracle = rule === 'merge' ? new MergeOracle([...this.#names, ...pouches], isShared) : new TimeOracle();
-    this.#network = new Network({ world, nodes: this.#names, deliver: (_from, _to, arrive) => arrive() });
-    this.#nodes = nodes.map((name) => new Replica({ ...optionsOf(name, nodeSkewMsMax), strategy }));
-    this.#pouches = pouches.map((name) => new Replica(optionsOf(name, 0)));
+    this.#network = new SimulatedNetwork({ world, nodes: this.#names, deliver: (_from, _to, arrive) => arrive() });
+    this.#nodes = nodes.map((name) => new MergingReplica({ ...optionsOf(name, nodeSkewMsMax), strategy }));
+    this.#pouches = pouches.map((name) => new MergingReplica(optionsOf(name, 0)));
     const first = this.#nodes[0]!;
     first.edit({ of: [], members: this.#oracle.first });
     for (const other of [...this.#nodes, ...this.#pouches]) other.take(first.newsFor(other));
-    this.#phones = phones.map((name) => new Phone(optionsOf(name, phoneSkewMsMax), first.readForDevice()));
+    this.#phones = phones.map((name) => new MergingPhone(optionsOf(name, phoneSkewMsMax), first.readForDevice()));
     this.#writers = [...this.#nodes, ...this.#phones, ...this.#pouches];
     this.#startCopying();
   }
@@ -109,11 +109,11 @@ class Scene {
     for (let spentMs = 0; spentMs < lengthMs; spentMs += editsApartMs) {
       this.#wait(editsApartMs);
       const replica = random.pick(this.#writers);
-      const wish = this.#oracle.next(replica.screen(), random);
-      this.#world.note(replica.name, 'edits', { ...wish, sides: replica.sides });
-      this.edits.push(wish);
-      replica.edit(wish);
-      if (replica instanceof Replica && this.#nodes.includes(replica)) this.#written(replica);
+      const planned = this.#oracle.next(replica.screen(), random);
+      this.#world.note(replica.name, 'edits', { ...planned, sides: replica.sides });
+      this.edits.push(planned);
+      replica.edit(planned);
+      if (replica instanceof MergingReplica && this.#nodes.includes(replica)) this.#written(replica);
       if (random.chance(0.25)) this.#strike();
     }
   }
@@ -147,7 +147,7 @@ class Scene {
     const isRing = random.chance(0.5);
     for (const [at, node] of nodes.entries())
       this.#repeat(() => {
-        node.settle();
+        node.resolveConflict();
         const other = random.pick(nodes);
         if (this.#strategy === 'leaderless') {
           this.#copy(node, other);
@@ -179,22 +179,22 @@ class Scene {
       }
   }
 
-  #written(node: Replica): void {
+  #written(node: MergingReplica): void {
     if (this.#strategy !== 'leaderless') return;
-    node.settle();
+    node.resolveConflict();
     for (const other of this.#nodes) this.#copy(node, other);
   }
 
-  #copy(from: Replica, to: Replica): void {
+  #copy(from: MergingReplica, to: MergingReplica): void {
     const news = from === to || from.content.sequence === to.hasHeard.get(from) ? [] : from.newsFor(to);
     if (news.length === 0) return void to.hasHeard.set(from, from.content.sequence);
     this.#network.send(from.name, to.name, () => {
       to.take(news);
-      if (this.#strategy === 'leaderless') to.settle();
+      if (this.#strategy === 'leaderless') to.resolveConflict();
     });
   }
 
-  #replicate(pouch: Replica): void {
+  #replicate(pouch: MergingReplica): void {
     const node = this.#nodes[0]!;
     node.take(pouch.newsFor(node));
     this.#written(node);

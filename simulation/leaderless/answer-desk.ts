@@ -3,22 +3,22 @@
  * production.
  */
 
-import { answerOf, nodesOf } from '../../src/leaderless/core/anti-entropy.ts';
-import type { HeldDocument } from '../../src/leaderless/messages/revision-codec.ts';
+import { buildMerkleTreeResponse, requestedMerkleNodes } from '../../src/leaderless/core/anti-entropy.ts';
+import type { ReplicaDocumentLeaves } from '../../src/leaderless/messages/revision-codec.ts';
 import { digest128 } from '../digest.ts';
-import type { HintDesk } from './hint-desk.ts';
+import type { SimulatedHintedHandoff } from './hint-desk.ts';
 import type { PeerReply, PeerRequest, ToldRevision } from './messages.ts';
-import { type Process, replicaSetOf } from './process.ts';
+import { type LeaderlessProcess, replicaSetOf } from './process.ts';
 import type { JoinOutcome } from './replica-store.ts';
 
 type Asked<Kind extends PeerRequest['kind']> = Extract<PeerRequest, { kind: Kind }>;
 type Reply = (reply: PeerReply) => void;
 
-export class AnswerDesk {
-  readonly #process: Process;
-  readonly #hints: HintDesk;
+export class PeerRequestHandler {
+  readonly #process: LeaderlessProcess;
+  readonly #hints: SimulatedHintedHandoff;
 
-  constructor(process: Process, hints: HintDesk) {
+  constructor(process: LeaderlessProcess, hints: SimulatedHintedHandoff) {
     this.#process = process;
     this.#hints = hints;
   }
@@ -27,7 +27,7 @@ export class AnswerDesk {
   answer(from: string, request: PeerRequest, reply: Reply): void {
     const { disk, self, sets, store } = this.#process;
     if (from !== self && !sets.isMember(from)) return reply({ kind: 'refused' });
-    if (request.kind === 'standing') return this.#tellStanding(reply);
+    if (request.kind === 'standing') return this.#reportReadiness(reply);
     if (replicaSetOf(this.#process) === undefined) return reply({ kind: 'refused' });
     switch (request.kind) {
       case 'join':
@@ -51,7 +51,7 @@ export class AnswerDesk {
     }
   }
 
-  documentHere(id: string): HeldDocument<ToldRevision> {
+  documentHere(id: string): ReplicaDocumentLeaves<ToldRevision> {
     const { canary, store } = this.#process;
     const revisions = store.leaves(id);
     const isBuried = revisions.length === 0 && !canary.believesTheDead;
@@ -59,35 +59,35 @@ export class AnswerDesk {
   }
 
   /** Answers after all earlier writes are durable. */
-  #tellStanding(reply: Reply): void {
+  #reportReadiness(reply: Reply): void {
     const { disk, sets } = this.#process;
-    const { isOwner = false, isWhole = false, owners = [] } = replicaSetOf(this.#process) ?? {};
+    const { isOwner = false, isCaughtUp = false, owners = [] } = replicaSetOf(this.#process) ?? {};
     const members = sets.members();
-    const standing = { kind: 'standing', isOwner, isWhole, owners, members } as const;
-    disk.commit([], ({ kind }) => reply(kind === 'durable' ? standing : { kind: 'refused' }));
+    const readiness = { kind: 'standing', isOwner, isWhole: isCaughtUp, owners, members } as const;
+    disk.commit([], ({ kind }) => reply(kind === 'durable' ? readiness : { kind: 'refused' }));
   }
 
   #join(from: string, { revisions, standsInFor }: Asked<'join'>, reply: Reply): void {
     const { canary, self, store } = this.#process;
     if (canary.acknowledgesEarly) reply({ kind: 'durable' });
-    const settled = (outcome: JoinOutcome) => {
+    const onOutcome = (outcome: JoinOutcome) => {
       // Any node may bring a revision that names the owner it is for.
       if (!canary.acknowledgesEarly) reply(standsInFor === undefined ? this.#counted(from, outcome) : outcome);
     };
-    if (standsInFor === undefined || standsInFor === self) return store.join(revisions, settled);
+    if (standsInFor === undefined || standsInFor === self) return store.join(revisions, onOutcome);
     store.join(revisions, (outcome) => {
-      if (outcome.kind !== 'durable') return settled(outcome);
-      this.#hints.keepAll(standsInFor, revisions, settled);
+      if (outcome.kind !== 'durable') return onOutcome(outcome);
+      this.#hints.keepAll(standsInFor, revisions, onOutcome);
     });
   }
 
   #repair(from: string, { revisions }: Asked<'repair'>, reply: Reply): void {
     const { canary, store } = this.#process;
-    const settled = (outcome: JoinOutcome) => reply(this.#counted(from, outcome));
-    if (canary.repairOverwrites) return store.overwrite(revisions, settled);
+    const onOutcome = (outcome: JoinOutcome) => reply(this.#counted(from, outcome));
+    if (canary.repairOverwrites) return store.overwrite(revisions, onOutcome);
     store.join(
       revisions.map((told) => this.#arrived(told)),
-      settled,
+      onOutcome,
     );
   }
 
@@ -106,15 +106,15 @@ export class AnswerDesk {
   isTakenForWhole(): boolean {
     const { canary } = this.#process;
     const isInPlace = replicaSetOf(this.#process)?.since !== '';
-    return canary.answersWhenEmpty === true || (canary.answersUnfilled === true && isInPlace);
+    return canary.answersWhenEmpty === true || (canary.answersWhileBootstrapping === true && isInPlace);
   }
 
-  #compare({ question }: Asked<'question'>, reply: Reply): void {
+  #compare({ question: request }: Asked<'question'>, reply: Reply): void {
     const { store } = this.#process;
-    const { indexes, level } = nodesOf(question);
-    const entries = question.kind === 'buckets' ? store.entries(question.buckets) : [];
+    const { indexes, level } = requestedMerkleNodes(request);
+    const entries = request.kind === 'buckets' ? store.entries(request.buckets) : [];
     const told = { root: store.sums(0, [0])[0]!, sums: store.sums(level, indexes), entries };
-    reply({ kind: 'answer', answer: answerOf(question, told, digest128) });
+    reply({ kind: 'answer', answer: buildMerkleTreeResponse(request, told, digest128) });
   }
 
   #arrived(told: ToldRevision): ToldRevision {

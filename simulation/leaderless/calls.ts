@@ -5,7 +5,7 @@
 import type { Clock } from '../../src/runtime/ports.ts';
 import type { PeerMessage, PeerReply, PeerRequest } from './messages.ts';
 
-export interface CallsOptions {
+export interface SimulatedPeerCallsOptions {
   /** Identifies one run of a process, so that answers to an earlier run do not reach a later one. */
   readonly life: string;
   readonly send: (to: string, message: PeerMessage) => void;
@@ -22,12 +22,12 @@ interface Open {
   readonly onReply: (reply: PeerReply) => void;
 }
 
-export class Calls {
-  readonly #options: CallsOptions;
+export class SimulatedPeerCalls {
+  readonly #options: SimulatedPeerCallsOptions;
   readonly #open = new Map<string, Open>();
   #last = 0;
 
-  constructor(options: CallsOptions) {
+  constructor(options: SimulatedPeerCallsOptions) {
     this.#options = options;
   }
 

@@ -23,7 +23,7 @@ export interface LeaderlessCanary {
   /** A replica whose disk forgot writes continues as if it had them. */
   readonly trustsForgetfulDisks?: boolean;
   /** A replica that took another's place counts as filled from the start. */
-  readonly answersUnfilled?: boolean;
+  readonly answersWhileBootstrapping?: boolean;
   /** An owner is replaced before the others know that it was removed. */
   readonly replacesUnheard?: boolean;
   /** Tombstones are forgotten before other replicas and readers have them. */
@@ -133,7 +133,7 @@ export const leaderlessBugs: Readonly<Record<string, PlantedLeaderlessBug>> = {
   },
   'unfilled-owner-asked': {
     explanation: "a replica that took another's place counts for R before it is filled",
-    canary: { answersUnfilled: true },
+    canary: { answersWhileBootstrapping: true },
     profile: 'leaderless-replace',
     seedsMax: 5,
     seedFirst: 10,

@@ -1,19 +1,19 @@
 /** Checks the promises of a leaderless database, from the observations of its clients and the facts of the oracle. */
 
 import type { Revision } from '../../src/document/graph/revision.ts';
-import { hasDerivedForm } from '../../src/document/graph/tree-projection.ts';
+import { looksLikeDerivedTombstone } from '../../src/document/graph/tree-projection.ts';
 import type { LeaderlessSettings } from '../../src/leaderless/core/leaderless-settings.ts';
-import { overlaps } from '../../src/leaderless/core/presets.ts';
+import { doReadWriteQuorumsOverlap } from '../../src/leaderless/core/presets.ts';
 import type { Violation } from '../history.ts';
 import type { FinalReplica, LeaderlessRead, LeaderlessRecord, LeaderlessWrite } from './history.ts';
 import { isDestroyed } from './losses.ts';
-import type { Oracle } from './oracle.ts';
+import type { LeaderlessOracle } from './oracle.ts';
 import { isSolo } from './workload.ts';
 
 export interface LeaderlessEvidence {
   readonly records: readonly LeaderlessRecord[];
   readonly finals: readonly FinalReplica[];
-  readonly oracle: Oracle;
+  readonly oracle: LeaderlessOracle;
 }
 
 /** More than the clocks of two nodes can drift apart. */
@@ -68,7 +68,7 @@ export function checkReads({ records, finals, oracle }: LeaderlessEvidence): Vio
       .flatMap(({ leaves }) => leaves);
     return writes.flatMap((write): Violation[] => {
       if (write.id !== read.id || write.at >= read.invokedAt) return [];
-      if (!overlaps({ ...read.settings, w: write.settings.w })) return [];
+      if (!doReadWriteQuorumsOverlap({ ...read.settings, w: write.settings.w })) return [];
       const { revision } = write.answer;
       if (oracle.isKnownTo(revision, [...seen, ...buried, ...quarantined])) return [];
       if (isDestroyed(write, oracle, read.at)) return [];
@@ -105,7 +105,7 @@ export function checkMonotonic({ records, oracle }: LeaderlessEvidence): Violati
       if (later.at >= firstLoss && (areSeveral || !outlivesDisk(earlier.settings))) return [];
       const seen = later.answer.leaves.map(({ revision }) => revision);
       // A derived tombstone is no revision. It is shown only as long as its merge is the newest revision.
-      const leaves = earlier.answer.leaves.filter(({ revision }) => !hasDerivedForm(revision));
+      const leaves = earlier.answer.leaves.filter(({ revision }) => !looksLikeDerivedTombstone(revision));
       const lost = leaves.find(({ revision }) => !oracle.isKnownTo(revision, seen));
       if (lost === undefined) return [];
       return [
@@ -156,7 +156,7 @@ export function checkSiblings({ records, finals, oracle }: LeaderlessEvidence): 
     // gone for a while, if a node with a copy joins again.
     const sure = metWrites(writes).filter((write) => !isDestroyed(write, oracle, Number.POSITIVE_INFINITY));
     const unsure = writes.length - sure.length;
-    if (writes.some(({ settings }) => !overlaps(settings)) || live.length <= 1 + unsure) return [];
+    if (writes.some(({ settings }) => !doReadWriteQuorumsOverlap(settings)) || live.length <= 1 + unsure) return [];
     return [
       {
         checker: 'siblings',
@@ -179,7 +179,7 @@ export function checkTombstones({ records, finals, oracle }: LeaderlessEvidence)
       [...documents].map(([id, leaves]) => ({ id, leaves, at: Number.POSITIVE_INFINITY, where: node })),
     ),
     ...answeredReads(records)
-      .filter(({ settings }) => overlaps(settings))
+      .filter(({ settings }) => doReadWriteQuorumsOverlap(settings))
       .map(({ answer, id, invokedAt }) => ({ id, leaves: answer.leaves, at: invokedAt, where: 'a read' })),
   ];
   return shown.flatMap(({ at, id, leaves, where }) =>

@@ -1,50 +1,50 @@
 /** The nodes of a simulated leaderless database, its owners, and the network between them. */
 
 import type { LeaderlessSettings } from '../../src/leaderless/core/leaderless-settings.ts';
-import { type Placement, placementOf } from '../../src/leaderless/core/placement.ts';
+import { computeReplicaPlacement, type ReplicaPlacement } from '../../src/leaderless/core/placement.ts';
 import { SimulatedClock } from '../clock.ts';
 import { digest128 } from '../digest.ts';
 import { SimulatedDisk } from '../disk.ts';
-import { Network } from '../network.ts';
-import type { World } from '../world.ts';
+import { SimulatedNetwork } from '../network.ts';
+import type { SimulatedWorld } from '../world.ts';
 import type { LeaderlessCanary } from './canaries.ts';
-import { Group, type LeaderlessReplication } from './group.ts';
+import { ClusterGroupModel, type LeaderlessReplication } from './group.ts';
 import type { FinalReplica } from './history.ts';
 import { LeaderlessNode } from './leaderless-node.ts';
 import type { PeerMessage } from './messages.ts';
-import { Oracle } from './oracle.ts';
+import { LeaderlessOracle } from './oracle.ts';
 
 export interface LeaderlessClusterOptions {
-  readonly world: World;
+  readonly world: SimulatedWorld;
   readonly nodes: number;
   readonly settings: LeaderlessSettings;
   readonly canary: LeaderlessCanary;
   /** Owners are replaced. */
   readonly isReplacing?: boolean;
   /** By default the seed decides which nodes are owners. */
-  readonly placement?: Placement;
+  readonly placement?: ReplicaPlacement;
 }
 
 const driftMillionthsMax = 200;
 const firstDisk = '00000000';
 
 export class LeaderlessCluster {
-  readonly oracle: Oracle;
-  readonly network: Network<PeerMessage>;
+  readonly oracle: LeaderlessOracle;
+  readonly network: SimulatedNetwork<PeerMessage>;
   readonly nodes: readonly LeaderlessNode[];
   readonly settings: LeaderlessSettings;
-  readonly group: Group;
+  readonly group: ClusterGroupModel;
 
   constructor({ world, nodes, settings, canary, isReplacing = false, placement }: LeaderlessClusterOptions) {
     this.settings = settings;
-    this.oracle = new Oracle(world);
+    this.oracle = new LeaderlessOracle(world);
     const names = Array.from({ length: nodes }, (_, index) => `n${index + 1}`);
     const identity = `seed ${world.seed}`;
-    const { owners, standIns } =
-      placement ?? placementOf({ database: identity, nodes: names, n: settings.n }, digest128);
-    this.group = new Group({ members: names, replication: replicationOf(identity, owners, settings) });
+    const { owners, fallbackNodes } =
+      placement ?? computeReplicaPlacement({ database: identity, nodes: names, n: settings.n }, digest128);
+    this.group = new ClusterGroupModel({ members: names, replication: replicationOf(identity, owners, settings) });
     this.oracle.placed(this.group.owners(), names);
-    this.network = new Network({
+    this.network = new SimulatedNetwork({
       world,
       nodes: names,
       deliver: (from, to, message) => this.node(to).receive(from, message),
@@ -61,7 +61,7 @@ export class LeaderlessCluster {
         canary,
         oracle: this.oracle,
         group: this.group,
-        peers: [...owners, ...standIns],
+        peers: [...owners, ...fallbackNodes],
         disk: new SimulatedDisk({ world, node: id }),
         clock: new SimulatedClock(world, rate, id),
         send: (from, to, message) => this.network.send(from, to, message),

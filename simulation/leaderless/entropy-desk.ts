@@ -4,23 +4,23 @@
  */
 
 import {
-  nodesOf,
-  type SessionEffect,
-  type SessionEvent,
-  type SessionStep,
-  sessionDefaults,
-  startSession,
-  stepSession,
+  type AntiEntropyEffect,
+  type AntiEntropyEvent,
+  type AntiEntropyStep,
+  defaultAntiEntropyLimits,
+  requestedMerkleNodes,
+  startAntiEntropyRound,
+  stepAntiEntropyRound,
 } from '../../src/leaderless/core/anti-entropy.ts';
-import { Filling, mayFill } from '../../src/leaderless/core/rejoining.ts';
-import { horizonOf, oldTombstones } from '../../src/leaderless/core/tombstones.ts';
+import { canBootstrapFromOwner, ReplicaBootstrapState } from '../../src/leaderless/core/rejoining.ts';
+import { computeTombstoneHorizon, selectExpiredTombstones } from '../../src/leaderless/core/tombstones.ts';
 import { digest128 } from '../digest.ts';
 import type { SimulatedDisk } from '../disk.ts';
 import type { PeerReply, PeerRequest } from './messages.ts';
-import { type Process, replicaSetOf } from './process.ts';
+import { type LeaderlessProcess, replicaSetOf } from './process.ts';
 import { put } from './replica-store.ts';
 
-type SessionEnd = Extract<SessionEffect, { kind: 'end' }>;
+type SessionEnd = Extract<AntiEntropyEffect, { kind: 'end' }>;
 
 const everyMsMin = 60;
 const everyMsMax = 400;
@@ -35,22 +35,22 @@ export function wholeSince(disk: SimulatedDisk): string | undefined {
   return note && (JSON.parse(decoder.decode(note)) as string);
 }
 
-export class EntropyDesk {
-  readonly #process: Process;
+export class SimulatedAntiEntropy {
+  readonly #process: LeaderlessProcess;
   /** By owner: the place in this node's feed up to which it has everything. */
   readonly #compared = new Map<string, number>();
   /** No tombstone before this place is left to forget. */
   #scanned = 0;
-  #filling: Filling | undefined;
+  #bootstrap: ReplicaBootstrapState | undefined;
   #isRunning = false;
 
-  constructor(process: Process) {
+  constructor(process: LeaderlessProcess) {
     this.#process = process;
   }
 
   /** Whether this replica has everything that it once acknowledged. Only then does it count for reads. */
   isWhole(): boolean {
-    return replicaSetOf(this.#process)?.isWhole === true;
+    return replicaSetOf(this.#process)?.isCaughtUp === true;
   }
 
   /** Writes the note that this replica is whole. The replica counts once the note is durable. */
@@ -59,7 +59,7 @@ export class EntropyDesk {
     const set = replicaSetOf(this.#process)!;
     disk.commit([put(wholeKey, set.since)], ({ kind }) => {
       if (kind !== 'durable') return;
-      sets.notedWhole(set);
+      sets.onCaughtUp(set);
       if (!this.isWhole()) return;
       note('is whole', { since: set.since });
       oracle.whole(self, set.since);
@@ -96,18 +96,18 @@ export class EntropyDesk {
   #fill(peer: string, done: () => void): void {
     const { note, self, settings } = this.#process;
     const set = replicaSetOf(this.#process)!;
-    const filling = this.#filling?.isFor(set) ? this.#filling : new Filling(set);
-    this.#filling = filling;
+    const bootstrap = this.#bootstrap?.isFor(set) ? this.#bootstrap : new ReplicaBootstrapState(set);
+    this.#bootstrap = bootstrap;
     const finish = () => {
-      if (filling.isEnough(settings, replicaSetOf(this.#process)!)) this.noteWhole();
+      if (bootstrap.isComplete(settings, replicaSetOf(this.#process)!)) this.noteWhole();
       done();
     };
-    if (!filling.mayGain(peer)) return finish();
-    this.#ask(peer, { kind: 'standing' }, (standing) => {
-      if (standing?.kind !== 'standing' || !mayFill(standing, self)) return done();
-      note('takes everything', { from: peer, isWhole: standing.isWhole });
+    if (!bootstrap.needsCopyFrom(peer)) return finish();
+    this.#ask(peer, { kind: 'standing' }, (readiness) => {
+      if (readiness?.kind !== 'standing' || !canBootstrapFromOwner(readiness, self)) return done();
+      note('takes everything', { from: peer, isWhole: readiness.isWhole });
       this.#round(peer, (outcome) => {
-        if (outcome !== 'failed') filling.took({ node: peer, isWhole: standing.isWhole });
+        if (outcome !== 'failed') bootstrap.recordCopied({ node: peer, isWhole: readiness.isWhole });
         finish();
       });
     });
@@ -120,9 +120,9 @@ export class EntropyDesk {
   #round(peer: string, done: (outcome: SessionEnd['outcome']) => void): void {
     const { note, store } = this.#process;
     const sequence = store.sequence();
-    const take = ({ effect, session }: SessionStep): void => {
+    const take = ({ effect, state }: AntiEntropyStep): void => {
       if (effect.kind !== 'end') {
-        this.#do(peer, effect, (event) => take(stepSession(session, event)));
+        this.#do(peer, effect, (event) => take(stepAntiEntropyRound(state, event)));
         return;
       }
       const { isRejected, outcome } = effect;
@@ -130,10 +130,10 @@ export class EntropyDesk {
       if (outcome !== 'failed' && !isRejected) this.#compared.set(peer, sequence);
       done(outcome);
     };
-    take(startSession(store.sums(0, [0])[0]!, sessionDefaults, digest128));
+    take(startAntiEntropyRound(store.sums(0, [0])[0]!, defaultAntiEntropyLimits, digest128));
   }
 
-  #do(peer: string, effect: Exclude<SessionEffect, SessionEnd>, then: (event: SessionEvent) => void): void {
+  #do(peer: string, effect: Exclude<AntiEntropyEffect, SessionEnd>, then: (event: AntiEntropyEvent) => void): void {
     const { after, store } = this.#process;
     const exchanged = (kind: string | undefined) => {
       const isDone = kind === 'durable' || kind === 'rejected';
@@ -146,11 +146,11 @@ export class EntropyDesk {
         return;
       }
       case 'ask': {
-        const { question } = effect;
-        this.#ask(peer, { kind: 'question', question }, (reply) => {
+        const { request } = effect;
+        this.#ask(peer, { kind: 'question', question: request }, (reply) => {
           if (reply?.kind !== 'answer') return then({ kind: 'failed' });
-          const { level, indexes } = nodesOf(question);
-          then({ kind: 'answered', answer: reply.answer, own: store.sums(level, indexes) });
+          const { level, indexes } = requestedMerkleNodes(request);
+          then({ kind: 'answered', response: reply.answer, own: store.sums(level, indexes) });
         });
         return;
       }
@@ -182,11 +182,11 @@ export class EntropyDesk {
     const sequence = store.sequence();
     const times = { nowMs: clock.now(), horizonMs: settings.tombstoneHorizonMs };
     const owners = this.#others().map((owner) => this.#compared.get(owner));
-    const horizon = horizonOf({ sequence, owners, checkpoints: [], ...times });
+    const horizon = computeTombstoneHorizon({ sequence, owners, checkpoints: [], ...times });
     const through = canary.forgetsEarly ? sequence : horizon;
     if (!this.isWhole() || through <= this.#scanned) return;
     const found = { dead: store.tombstones({ after: this.#scanned, through }), through };
-    const old = canary.forgetsYoung ? { due: found.dead, through } : oldTombstones(found, times);
+    const old = canary.forgetsYoung ? { due: found.dead, through } : selectExpiredTombstones(found, times);
     for (const { id, leaves } of store.forget(old.due.map((dead) => dead.id))) {
       oracle.forgotten(id, leaves, self);
     }

@@ -8,7 +8,7 @@
  * After a crash only the durable entries remain. A node with an empty disk does not know the database until it gets the log.
  */
 
-import type { Operation } from '../../src/store/store.ts';
+import type { StoreOperation } from '../../src/store/store.ts';
 import type { SimulatedDisk } from '../disk.ts';
 import {
   type GroupEntry,
@@ -73,7 +73,7 @@ export class GroupView {
     this.#committed = Math.max(this.#committed, committed);
     const from = this.#entries.length;
     const news = told.slice(from);
-    const operations: Operation[] = news.map((entry, at) => put(keyOf(from + at), entry));
+    const operations: StoreOperation[] = news.map((entry, at) => put(keyOf(from + at), entry));
     if (this.#applied === undefined) {
       this.#applied = { entries: 0, replication: this.#options.start.replication };
       operations.push(put(appliedKey, this.#applied));

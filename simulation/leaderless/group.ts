@@ -4,14 +4,17 @@
  * The other nodes get it from the leader, one entry after the other, as far as messages reach them: group-view.ts.
  */
 
-import type { ReplicaOwner, Replication } from '../../src/database/model.ts';
-import { replacingOwner, withReplacedOwner } from '../../src/log/catalog/replication-choice.ts';
+import type { DatabaseReplicationConfig, LeaderlessReplicaOwner } from '../../src/database/model.ts';
+import {
+  applyReplicaOwnerReplacement,
+  buildReplacementReplicaOwner,
+} from '../../src/log/catalog/replication-choice.ts';
 
-export type LeaderlessReplication = Extract<Replication, { strategy: 'leaderless' }>;
+export type LeaderlessReplication = Extract<DatabaseReplicationConfig, { strategy: 'leaderless' }>;
 
 export type GroupEntry =
   | { readonly kind: 'add' | 'remove'; readonly node: string }
-  | { readonly kind: 'replace_owner'; readonly node: string; readonly by: ReplicaOwner };
+  | { readonly kind: 'replace_owner'; readonly node: string; readonly by: LeaderlessReplicaOwner };
 
 /** The members and owners before the first entry. */
 export interface GroupStart {
@@ -30,10 +33,12 @@ export function membersAfter(start: GroupStart, entries: readonly GroupEntry[]):
 }
 
 export function replicationAfter(present: LeaderlessReplication, entry: GroupEntry): LeaderlessReplication {
-  return entry.kind === 'replace_owner' ? (withReplacedOwner(present, entry) as LeaderlessReplication) : present;
+  return entry.kind === 'replace_owner'
+    ? (applyReplicaOwnerReplacement(present, entry) as LeaderlessReplication)
+    : present;
 }
 
-export class Group {
+export class ClusterGroupModel {
   readonly start: GroupStart;
   readonly #entries: GroupEntry[] = [];
   #replication: LeaderlessReplication;
@@ -53,7 +58,7 @@ export class Group {
     return membersAfter(this.start, this.#entries);
   }
 
-  owners(): readonly ReplicaOwner[] {
+  owners(): readonly LeaderlessReplicaOwner[] {
     return this.#replication.owners!;
   }
 
@@ -66,14 +71,14 @@ export class Group {
   }
 
   /** @throws TercetError if the rules of the log do not allow it */
-  replaceOwner(node: string, { by, disk }: { readonly by: string; readonly disk: string }): ReplicaOwner {
+  replaceOwner(node: string, { by, disk }: { readonly by: string; readonly disk: string }): LeaderlessReplicaOwner {
     const members = this.members().map((name) => ({
       id: `${name}#${name === by ? disk : '00000000'}`,
       name,
       kind: 'voter' as const,
     }));
     const joined = `entry ${this.#entries.length}`;
-    const replacement = replacingOwner(this.#replication, { by, node }, { joined, members });
+    const replacement = buildReplacementReplicaOwner(this.#replication, { by, node }, { joined, members });
     this.#decide({ kind: 'replace_owner', node, by: replacement });
     return replacement;
   }

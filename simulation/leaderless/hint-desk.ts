@@ -1,10 +1,10 @@
 /** The hints of a simulated replica: stored on its disk, counted by the core's book, and delivered to their owners. */
 
 import { failure } from '../../src/errors/errors.ts';
-import { HintBook, hintLimitsDefault, isHintOld } from '../../src/leaderless/core/hints.ts';
+import { defaultHintedHandoffLimits, HintDeliveryScheduler, isHintExpired } from '../../src/leaderless/core/hints.ts';
 import type { CommitOutcome } from '../disk.ts';
 import type { ToldRevision } from './messages.ts';
-import type { Process } from './process.ts';
+import type { LeaderlessProcess } from './process.ts';
 import { put } from './replica-store.ts';
 
 const encoder = new TextEncoder();
@@ -14,8 +14,8 @@ const expiryMs = 1_000;
 const bringWithinMs = 500;
 /** Small, so that a backlog takes several batches. */
 const limits = {
-  ...hintLimitsDefault,
-  batch: { ...hintLimitsDefault.batch, itemsMax: 5 },
+  ...defaultHintedHandoffLimits,
+  batch: { ...defaultHintedHandoffLimits.batch, itemsMax: 5 },
   backOffMsMin: 50,
   backOffMsMax: 1_000,
 };
@@ -32,24 +32,24 @@ interface StoredHint {
   readonly told: ToldRevision;
 }
 
-export class HintDesk {
-  readonly #process: Process;
-  readonly #book: HintBook;
+export class SimulatedHintedHandoff {
+  readonly #process: LeaderlessProcess;
+  readonly #book: HintDeliveryScheduler;
   /** Oldest first. */
   readonly #stored = new Map<string, StoredHint>();
   #last = 0;
 
-  constructor(process: Process) {
+  constructor(process: LeaderlessProcess) {
     this.#process = process;
     const { antiEntropy, readRepair } = process.settings;
     const isTight = antiEntropy || readRepair !== 'off';
-    this.#book = new HintBook(isTight ? { ...limits, bytesMax: bytesMaxTight } : limits);
+    this.#book = new HintDeliveryScheduler(isTight ? { ...limits, bytesMax: bytesMaxTight } : limits);
     const range = { from: encoder.encode('hint '), to: encoder.encode('hint!') };
     for (const { key, value } of process.disk.entries(range)) {
       const hint = JSON.parse(decoder.decode(value)) as StoredHint;
       this.#last = Math.max(this.#last, Number(decoder.decode(key).slice(5)));
       this.#stored.set(hint.key, hint);
-      this.#book.found(hint);
+      this.#book.countExisting(hint);
     }
   }
 
@@ -58,30 +58,30 @@ export class HintDesk {
     this.#expireLater();
   }
 
-  /** Calls `settled` with the worst outcome of all revisions. */
+  /** Calls `onOutcome` with the worst outcome of all revisions. */
   keepAll(
     owner: string,
     revisions: readonly ToldRevision[],
-    settled: (outcome: CommitOutcome) => void = () => undefined,
+    onOutcome: (outcome: CommitOutcome) => void = () => undefined,
   ): void {
     const outcomes: CommitOutcome[] = [];
     for (const told of revisions) {
       this.#keep(owner, told, (outcome) => {
         outcomes.push(outcome);
-        if (outcomes.length === revisions.length) settled(outcomes.find(({ kind }) => kind === 'refused') ?? outcome);
+        if (outcomes.length === revisions.length) onOutcome(outcomes.find(({ kind }) => kind === 'refused') ?? outcome);
       });
     }
   }
 
-  #keep(owner: string, told: ToldRevision, settled: (outcome: CommitOutcome) => void): void {
+  #keep(owner: string, told: ToldRevision, onOutcome: (outcome: CommitOutcome) => void): void {
     const { clock, disk, note, oracle } = this.#process;
     this.#last += 1;
     const key = `hint ${String(this.#last).padStart(8, '0')}`;
     const hint: StoredHint = { key, owner, bytes: hintBytes, keptAtMs: clock.now(), told };
-    if (this.#book.keep([hint], this.#moment()) === 'full') {
+    if (this.#book.reserve([hint], this.#backoffTiming()) === 'full') {
       note('hints are full', { owner });
       oracle.excuse(told.id);
-      return settled({ kind: 'refused', error: failure('insufficient_storage') });
+      return onOutcome({ kind: 'refused', error: failure('insufficient_storage') });
     }
     disk.commit([put(key, hint)], (outcome) => {
       if (outcome.kind === 'durable') this.#stored.set(key, hint);
@@ -89,12 +89,12 @@ export class HintDesk {
         this.#book.removed([hint]);
         oracle.excuse(told.id);
       }
-      settled(outcome);
+      onOutcome(outcome);
     });
   }
 
   ownerIsBack(owner: string): void {
-    this.#book.ownerIsBack(owner);
+    this.#book.onOwnerReturned(owner);
   }
 
   /** The revisions that are kept for others: a stand-in's copies count as stored. */
@@ -112,7 +112,7 @@ export class HintDesk {
   #expireLater(): void {
     const { after, clock, settings } = this.#process;
     after(expiryMs, () => {
-      const isOld = ({ keptAtMs }: StoredHint) => isHintOld(keptAtMs, settings.hintWindowMs, clock.now());
+      const isOld = ({ keptAtMs }: StoredHint) => isHintExpired(keptAtMs, settings.hintWindowMs, clock.now());
       for (const hint of [...this.#stored.values()].filter(isOld)) this.#forget(hint);
       this.#expireLater();
     });
@@ -126,7 +126,7 @@ export class HintDesk {
     const batch = kept.slice(0, this.#book.batchLength(kept.map(({ bytes }) => bytes)));
     // Hints that are not durable yet are counted, but not delivered.
     if (batch.length === 0 || liveness.isSuspected(owner)) {
-      return this.#book.failed(owner, this.#moment());
+      return this.#book.failed(owner, this.#backoffTiming());
     }
     const revisions = batch.map(({ told }) => told);
     const others = owners.filter((node) => node !== self);
@@ -135,7 +135,7 @@ export class HintDesk {
     calls.askWithin(bringWithinMs, to, { kind: 'join', revisions, ...stands }, (reply) => {
       // A revision that its owner put in quarantine is not sent again.
       const isTaken = reply?.kind === 'durable' || reply?.kind === 'rejected';
-      if (!isTaken) return this.#book.failed(owner, this.#moment());
+      if (!isTaken) return this.#book.failed(owner, this.#backoffTiming());
       for (const hint of batch) if (this.#stored.has(hint.key)) this.#forget(hint);
       this.#book.delivered(owner);
     });
@@ -154,7 +154,7 @@ export class HintDesk {
         continue;
       }
       const moved = { ...hint, owner: successor };
-      if (this.#book.keep([moved], this.#moment()) === 'full') return;
+      if (this.#book.reserve([moved], this.#backoffTiming()) === 'full') return;
       this.#stored.set(hint.key, moved);
       this.#book.removed([hint]);
       disk.commit([put(hint.key, moved)], () => undefined);
@@ -167,7 +167,7 @@ export class HintDesk {
     this.#process.disk.commit([{ kind: 'delete', key: encoder.encode(hint.key) }], () => undefined);
   }
 
-  #moment() {
+  #backoffTiming() {
     const { clock, random } = this.#process;
     return { nowMs: clock.monotonic(), random: random.next() };
   }

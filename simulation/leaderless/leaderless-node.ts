@@ -4,32 +4,32 @@
  * compares replicas.
  */
 
-import { digestOf, type Revision } from '../../src/document/graph/revision.ts';
+import { type Revision, revisionDigestOf } from '../../src/document/graph/revision.ts';
 import type { RevisionGraph } from '../../src/document/graph/revision-graph.ts';
-import { nodeOf } from '../../src/document/graph/revision-graph.ts';
-import { pathOf } from '../../src/document/graph/revision-path.ts';
-import { resolveByTime } from '../../src/document/merge/last-write-wins.ts';
-import { mergeLeaves } from '../../src/document/merge/merge-leaves.ts';
-import { detectorDefaults } from '../../src/leaderless/core/failure-detector.ts';
-import { idDigestOf } from '../../src/leaderless/core/hash-buckets.ts';
+import { findRevisionNode } from '../../src/document/graph/revision-graph.ts';
+import { revisionPathOf } from '../../src/document/graph/revision-path.ts';
+import { mergeByLastWriteWins } from '../../src/document/merge/last-write-wins.ts';
+import { mergeConflictingLeaves } from '../../src/document/merge/merge-leaves.ts';
+import { failureDetectorDefaults } from '../../src/leaderless/core/failure-detector.ts';
+import { hashDocumentId } from '../../src/leaderless/core/hash-buckets.ts';
 import type { LeaderlessSettings } from '../../src/leaderless/core/leaderless-settings.ts';
-import { hindranceOf } from '../../src/leaderless/core/replacing.ts';
-import { Liveness } from '../../src/leaderless/owners/liveness.ts';
-import { ReplicaSets } from '../../src/leaderless/owners/replica-sets.ts';
+import { findOwnerReplacementBlocker } from '../../src/leaderless/core/replacing.ts';
+import { PeerLivenessMonitor } from '../../src/leaderless/owners/liveness.ts';
+import { ReplicaSetRegistry } from '../../src/leaderless/owners/replica-sets.ts';
 import type { Clock } from '../../src/runtime/ports.ts';
-import type { OwnerReplacement } from '../../src/services/services.ts';
-import type { Entry } from '../../src/store/store.ts';
+import type { ReplicaOwnerReplacement } from '../../src/services/services.ts';
+import type { StoreEntry } from '../../src/store/store.ts';
 import type { SimulatedClock } from '../clock.ts';
 import { digest128 } from '../digest.ts';
 import type { SimulatedDisk } from '../disk.ts';
-import type { World } from '../world.ts';
-import { AnswerDesk } from './answer-desk.ts';
-import { Calls } from './calls.ts';
+import type { SimulatedWorld } from '../world.ts';
+import { PeerRequestHandler } from './answer-desk.ts';
+import { SimulatedPeerCalls } from './calls.ts';
 import type { LeaderlessCanary } from './canaries.ts';
-import { EntropyDesk, wholeSince } from './entropy-desk.ts';
-import type { Group } from './group.ts';
+import { SimulatedAntiEntropy, wholeSince } from './entropy-desk.ts';
+import type { ClusterGroupModel } from './group.ts';
 import { GroupView } from './group-view.ts';
-import { HintDesk } from './hint-desk.ts';
+import { SimulatedHintedHandoff } from './hint-desk.ts';
 import type {
   PeerMessage,
   PeerReply,
@@ -39,40 +39,40 @@ import type {
   WriteAnswer,
   WriteRequest,
 } from './messages.ts';
-import type { Oracle } from './oracle.ts';
-import { type Process, replicaSetOf, type SimulatedDatabase } from './process.ts';
-import { ReadDesk } from './read-desk.ts';
+import type { LeaderlessOracle } from './oracle.ts';
+import { type LeaderlessProcess, replicaSetOf, type SimulatedDatabase } from './process.ts';
+import { QuorumReadHandler } from './read-desk.ts';
 import { ReplicaStore } from './replica-store.ts';
-import { WriteDesk } from './write-desk.ts';
+import { QuorumWriteHandler } from './write-desk.ts';
 
 const heartbeatMs = 100;
-const standingMsMax = 1_000;
+const readinessTimeoutMs = 1_000;
 const encoder = new TextEncoder();
 
 export interface LeaderlessNodeOptions {
   readonly id: string;
-  readonly world: World;
+  readonly world: SimulatedWorld;
   readonly disk: SimulatedDisk;
   readonly clock: SimulatedClock;
   /** Names of all nodes, in the order in which they join. */
   readonly peers: readonly string[];
   readonly identity: string;
-  readonly group: Group;
+  readonly group: ClusterGroupModel;
   readonly isReplacing: boolean;
   readonly settings: LeaderlessSettings;
   readonly canary: LeaderlessCanary;
-  readonly oracle: Oracle;
+  readonly oracle: LeaderlessOracle;
   readonly send: (from: string, to: string, message: PeerMessage) => void;
 }
 
-interface Desks {
-  readonly process: Process;
-  readonly hints: HintDesk;
-  readonly entropy: EntropyDesk;
+interface NodeComponents {
+  readonly process: LeaderlessProcess;
+  readonly hints: SimulatedHintedHandoff;
+  readonly entropy: SimulatedAntiEntropy;
   readonly view: GroupView;
-  readonly answers: AnswerDesk;
-  readonly writes: WriteDesk;
-  readonly reads: ReadDesk;
+  readonly answers: PeerRequestHandler;
+  readonly writes: QuorumWriteHandler;
+  readonly reads: QuorumReadHandler;
 }
 
 export class LeaderlessNode {
@@ -80,7 +80,7 @@ export class LeaderlessNode {
   readonly disk: SimulatedDisk;
   readonly clock: SimulatedClock;
   readonly #options: LeaderlessNodeOptions;
-  #desks: Desks | undefined;
+  #components: NodeComponents | undefined;
   #life = 0;
   #isPaused = false;
   #backlog: (() => void)[] = [];
@@ -99,21 +99,21 @@ export class LeaderlessNode {
 
   /** `isNew`: the disk was never used, so no data can be missing. */
   start(isNew = false): void {
-    if (this.#desks !== undefined || this.#isDestroyed) return;
+    if (this.#components !== undefined || this.#isDestroyed) return;
     this.#options.world.note(this.id, 'started');
-    const desks = this.#openDesks();
-    this.#desks = desks;
-    if (isNew) desks.entropy.noteWhole();
-    desks.process.store.settle(desks.process.store.ids());
-    desks.hints.start();
-    if (this.isOwner()) desks.entropy.start();
-    desks.process.liveness.start();
+    const components = this.#openComponents();
+    this.#components = components;
+    if (isNew) components.entropy.noteWhole();
+    components.process.store.resolveConflicts(components.process.store.ids());
+    components.hints.start();
+    if (this.isOwner()) components.entropy.start();
+    components.process.liveness.start();
   }
 
   crash(): void {
-    if (this.#desks === undefined) return;
+    if (this.#components === undefined) return;
     this.#options.world.note(this.id, 'crashed');
-    this.#desks = undefined;
+    this.#components = undefined;
     this.#life += 1;
     this.#isPaused = false;
     this.#backlog = [];
@@ -130,7 +130,7 @@ export class LeaderlessNode {
   }
 
   /** The disk returns to an earlier state. */
-  forget(remembered: readonly Entry[]): void {
+  forget(remembered: readonly StoreEntry[]): void {
     this.crash();
     this.disk.replaceBy(remembered);
     this.#renewals += 1;
@@ -152,7 +152,7 @@ export class LeaderlessNode {
 
   /** Whether its process runs and is not paused. */
   isUp(): boolean {
-    return this.#desks !== undefined && !this.#isPaused;
+    return this.#components !== undefined && !this.#isPaused;
   }
 
   /** The id of the disk, as the group's members list it. */
@@ -175,32 +175,32 @@ export class LeaderlessNode {
   /** Returns false when the node is down, or knows that it is no owner: its client learns that at once. */
   write(request: WriteRequest, answer: (answer: WriteAnswer) => void): boolean {
     if (!this.isOwner()) return false;
-    this.#enter(this.#life, () => this.#desks?.writes.write(request, answer));
+    this.#enter(this.#life, () => this.#components?.writes.write(request, answer));
     return true;
   }
 
   insert(told: ToldRevision, settings: LeaderlessSettings, answer: (answer: WriteAnswer) => void): boolean {
     if (!this.isOwner()) return false;
-    this.#enter(this.#life, () => this.#desks?.writes.insert(told, settings, answer));
+    this.#enter(this.#life, () => this.#components?.writes.insert(told, settings, answer));
     return true;
   }
 
   read(request: ReadRequest, answer: (answer: ReadAnswer) => void): boolean {
     if (!this.isOwner()) return false;
-    this.#enter(this.#life, () => this.#desks?.reads.read(request, answer));
+    this.#enter(this.#life, () => this.#components?.reads.read(request, answer));
     return true;
   }
 
   receive(from: string, message: PeerMessage): void {
     this.#enter(this.#life, () => {
-      const desks = this.#desks;
-      if (desks === undefined) return;
-      if (message.kind === 'heartbeat') desks.process.liveness.heard(from);
-      else if (message.kind === 'reply') desks.process.calls.replied(message.call, message.reply);
-      else if (message.kind === 'group') desks.view.take(message.entries, message.committed);
+      const components = this.#components;
+      if (components === undefined) return;
+      if (message.kind === 'heartbeat') components.process.liveness.recordHeartbeat(from);
+      else if (message.kind === 'reply') components.process.calls.replied(message.call, message.reply);
+      else if (message.kind === 'group') components.view.take(message.entries, message.committed);
       else {
         const { call, request } = message;
-        desks.answers.answer(from, request, (reply) =>
+        components.answers.answer(from, request, (reply) =>
           this.#options.send(this.id, from, { kind: 'reply', call, reply }),
         );
       }
@@ -213,7 +213,7 @@ export class LeaderlessNode {
   }
 
   hints(): readonly ToldRevision[] {
-    return this.#desks?.hints.told() ?? [];
+    return this.#components?.hints.told() ?? [];
   }
 
   /** Runs an event: later if the process is paused, and never if it has ended. */
@@ -222,12 +222,12 @@ export class LeaderlessNode {
   }
 
   isWhole(): boolean {
-    return this.#desks?.entropy.isWhole() ?? false;
+    return this.#components?.entropy.isWhole() ?? false;
   }
 
   /** The documents that the process shows. Undefined: there is no process. */
   store(): ReplicaStore | undefined {
-    return this.#desks?.process.store;
+    return this.#components?.process.store;
   }
 
   /** Whether the disk has a revision now, even if the process does not show it. */
@@ -236,7 +236,7 @@ export class LeaderlessNode {
     if (disk.get(encoder.encode(`doc ${id} ${revision}`)) !== undefined) return true;
     if (disk.get(encoder.encode(`quarantine ${revision}`)) !== undefined) return true;
     // A grave also knows the ancestors of its tombstones.
-    const grave = disk.get(encoder.encode(`grave ${idDigestOf(id, digest128)}`));
+    const grave = disk.get(encoder.encode(`grave ${hashDocumentId(id, digest128)}`));
     return grave !== undefined && new TextDecoder().decode(grave).includes(`"${revision}"`);
   }
 
@@ -244,7 +244,7 @@ export class LeaderlessNode {
   lead(): void {
     this.#enter(this.#life, () => {
       const entries = [...this.#options.group.entries()];
-      this.#desks?.view.take(entries, entries.length);
+      this.#components?.view.take(entries, entries.length);
       for (const node of this.#options.group.members()) {
         const message = { kind: 'group', entries, committed: entries.length } as const;
         if (node !== this.id) this.#options.send(this.id, node, message);
@@ -253,40 +253,43 @@ export class LeaderlessNode {
   }
 
   /** Asks all other owners, and the new one, whether they know what they have to know before the replacement. */
-  confirmRemoved({ by, node: gone }: OwnerReplacement, done: (hindrance: string | undefined) => void): void {
+  confirmRemoved(
+    { by, node: removedOwner }: ReplicaOwnerReplacement,
+    done: (blocker: string | undefined) => void,
+  ): void {
     this.#enter(this.#life, () => {
-      const { answers, process } = this.#desks!;
+      const { answers, process } = this.#components!;
       const { calls, canary, owners, sets } = process;
       if (canary.replacesUnheard) return done(undefined);
-      const others = owners.filter((owner) => owner !== gone && sets.isMember(owner));
-      const standings = new Map<string, Extract<PeerReply, { kind: 'standing' }>>();
+      const others = owners.filter((owner) => owner !== removedOwner && sets.isMember(owner));
+      const readinessByOwner = new Map<string, Extract<PeerReply, { kind: 'standing' }>>();
       const asked = [...others, by];
       let open = asked.length;
       const heard = (owner: string, reply: PeerReply | undefined) => {
-        if (reply?.kind === 'standing') standings.set(owner, reply);
+        if (reply?.kind === 'standing') readinessByOwner.set(owner, reply);
         open -= 1;
         if (open > 0) return;
-        const hindrance = hindranceOf({ gone, by, others, standings });
-        done(hindrance && `${hindrance.node} is ${hindrance.kind}`);
+        const blocker = findOwnerReplacementBlocker({ removedOwner, by, others, readinessByNode: readinessByOwner });
+        done(blocker && `${blocker.node} is ${blocker.kind}`);
       };
       for (const owner of asked) {
         if (owner === this.id) answers.answer(owner, { kind: 'standing' }, (reply) => heard(owner, reply));
-        else calls.askWithin(standingMsMax, owner, { kind: 'standing' }, (reply) => heard(owner, reply));
+        else calls.askWithin(readinessTimeoutMs, owner, { kind: 'standing' }, (reply) => heard(owner, reply));
       }
     });
   }
 
   /** The nodes that it counts as members of the group. */
   members(): readonly string[] {
-    return this.#desks?.view.members() ?? [];
+    return this.#components?.view.members() ?? [];
   }
 
   /** Whether it counts itself as an owner. */
   isOwner(): boolean {
-    return this.#desks !== undefined && replicaSetOf(this.#desks.process)?.isOwner === true;
+    return this.#components !== undefined && replicaSetOf(this.#components.process)?.isOwner === true;
   }
 
-  #openDesks(): Desks {
+  #openComponents(): NodeComponents {
     const { canary, clock, disk, id, oracle, send, settings, world } = this.#options;
     const life = this.#life;
     const after = (delayMs: number, run: () => void) => clock.after(delayMs, () => this.#enter(life, run));
@@ -295,20 +298,20 @@ export class LeaderlessNode {
     const { identity } = this.#options;
     const isMember = (node: string) => sets.isMember(node);
     const liveness = this.#openLiveness(own, isMember, (peer) => hints.ownerIsBack(peer));
-    const calls = new Calls({
+    const calls = new SimulatedPeerCalls({
       life: `${id}.${life}`,
       after,
       clock,
       isMember,
-      onAnswered: (peer, elapsedMs) => liveness.answered(peer, elapsedMs),
+      onAnswered: (peer, elapsedMs) => liveness.recordResponse(peer, elapsedMs),
       send: (to, message) => send(id, to, message),
     });
-    const settle = (document: string, leaves: readonly ToldRevision[], graph: RevisionGraph) =>
+    const resolveConflict = (document: string, leaves: readonly ToldRevision[], graph: RevisionGraph) =>
       this.#mergeOf(document, leaves, graph);
-    const store = new ReplicaStore({ disk, canary, settle });
+    const store = new ReplicaStore({ disk, canary, resolveConflict });
     const note = (what: string, detail?: unknown) => world.note(id, what, detail);
     const random = world.random.fork(`process ${id} ${life}`);
-    const process: Process = {
+    const process: LeaderlessProcess = {
       self: id,
       identity,
       sets,
@@ -327,24 +330,24 @@ export class LeaderlessNode {
         return sets.byIdentity(identity)?.owners ?? [];
       },
       get standIns() {
-        return sets.byIdentity(identity)?.standIns ?? [];
+        return sets.byIdentity(identity)?.fallbackNodes ?? [];
       },
     };
-    const hints: HintDesk = new HintDesk(process);
-    const answers = new AnswerDesk(process, hints);
+    const hints: SimulatedHintedHandoff = new SimulatedHintedHandoff(process);
+    const answers = new PeerRequestHandler(process, hints);
     return {
       process,
       hints,
       answers,
       view,
-      entropy: new EntropyDesk(process),
-      writes: new WriteDesk(process, hints),
-      reads: new ReadDesk(process, answers),
+      entropy: new SimulatedAntiEntropy(process),
+      writes: new QuorumWriteHandler(process, hints),
+      reads: new QuorumReadHandler(process, answers),
     };
   }
 
   /** Gives production code this node's knowledge of the owners. */
-  #openSets(): { readonly sets: ReplicaSets<SimulatedDatabase>; readonly view: GroupView } {
+  #openSets(): { readonly sets: ReplicaSetRegistry<SimulatedDatabase>; readonly view: GroupView } {
     const { canary, disk, group, id, identity, isReplacing, world } = this.#options;
     const database = { name: identity, leaderless: { wholeSince: () => wholeSince(disk) } };
     const view: GroupView = new GroupView({
@@ -352,12 +355,12 @@ export class LeaderlessNode {
       start: group.start,
       isFounder: this.#disks === 0 || !isReplacing,
       onChange: () => {
-        const { entropy, process } = this.#desks!;
+        const { entropy, process } = this.#components!;
         world.note(id, 'heard of the group', { owners: process.owners, members: view.members() });
         if (this.isOwner()) entropy.start();
       },
     });
-    const sets = new ReplicaSets<SimulatedDatabase>({
+    const sets = new ReplicaSetRegistry<SimulatedDatabase>({
       self: id,
       disk: this.diskId,
       digest: digest128,
@@ -378,14 +381,18 @@ export class LeaderlessNode {
   }
 
   /** Links are up as long as both ends count each other as members. The loss of messages does not show on them. */
-  #openLiveness(clock: Clock, isMember: (node: string) => boolean, onBack: (peer: string) => void): Liveness {
+  #openLiveness(
+    clock: Clock,
+    isMember: (node: string) => boolean,
+    onPeerReturned: (peer: string) => void,
+  ): PeerLivenessMonitor {
     const { id, peers, send } = this.#options;
     const others = peers.filter((node) => node !== id);
-    return new Liveness({
+    return new PeerLivenessMonitor({
       clock,
-      onBack,
+      onPeerReturned,
       peers: () => others,
-      detector: { ...detectorDefaults, heartbeatMs, intervalMsMax: 1_000 },
+      detector: { ...failureDetectorDefaults, heartbeatMs, intervalMsMax: 1_000 },
       transport: {
         send(peer) {
           if (!isMember(peer)) return 'link_down';
@@ -403,17 +410,17 @@ export class LeaderlessNode {
     if (resolver === 'siblings') return undefined;
     const known = leaves.map((leaf) => ({ ...leaf, body: bodyOf(leaf.value), attachments: [] }));
     const contentOf = (revision: Revision) => known.find((leaf) => leaf.revision === revision);
-    const history = { graph, contentOf, marksOf: () => undefined, digest: digest128 };
+    const history = { graph, contentOf, fieldVersionsOf: () => undefined, digest: digest128 };
     const resolution =
       resolver === 'merge'
-        ? mergeLeaves({ rule: resolver, leaves: known, history, neverEnds: true })
-        : resolveByTime(known, digest128);
+        ? mergeConflictingLeaves({ rule: resolver, leaves: known, history, neverEnds: true })
+        : mergeByLastWriteWins(known, digest128);
     if (resolution.kind !== 'merged') return undefined;
     const { deleted, parents, revision, stamp, body } = resolution.revision;
-    if (nodeOf(graph, revision) !== undefined) return undefined;
+    if (findRevisionNode(graph, revision) !== undefined) return undefined;
     const { value } = JSON.parse(new TextDecoder().decode(body)) as { value: number };
-    const above = pathOf(graph, parents[0]!);
-    const path = { start: Number.parseInt(revision, 10), ids: [digestOf(revision), ...above.ids] };
+    const above = revisionPathOf(graph, parents[0]!);
+    const path = { start: Number.parseInt(revision, 10), ids: [revisionDigestOf(revision), ...above.ids] };
     const told = { id, revision, deleted, parents, value, stamp, path };
     this.#options.oracle.made(told, this.id);
     return told;
@@ -421,7 +428,7 @@ export class LeaderlessNode {
 
   /** Runs an event of one life of the process. Events of an earlier life are dropped, and those for a paused process wait. */
   #enter(life: number, run: () => void): void {
-    if (life !== this.#life || this.#desks === undefined) return;
+    if (life !== this.#life || this.#components === undefined) return;
     if (this.#isPaused) this.#backlog.push(this.#options.world.carry(run));
     else run();
   }

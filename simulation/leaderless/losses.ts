@@ -11,9 +11,9 @@
 
 import type { LeaderlessRecord, LeaderlessWrite } from './history.ts';
 import type { WriteAnswer } from './messages.ts';
-import type { Oracle } from './oracle.ts';
+import type { LeaderlessOracle } from './oracle.ts';
 
-export type Acknowledged = Pick<LeaderlessWrite, 'at' | 'settings'> & {
+export type AcknowledgedQuorumWrite = Pick<LeaderlessWrite, 'at' | 'settings'> & {
   readonly answer: Pick<Extract<WriteAnswer, { durableOn: unknown }>, 'durableOn' | 'standIns'>;
 };
 
@@ -23,17 +23,17 @@ interface Gone {
 }
 
 /** Whether W of the copies were lost at the same time, at any moment until `until`. */
-export function isDestroyed(write: Acknowledged, oracle: Oracle, until: number): boolean {
+export function isDestroyed(write: AcknowledgedQuorumWrite, oracle: LeaderlessOracle, until: number): boolean {
   const { answer, settings } = write;
   const gone = answer.durableOn.map((node) => goneOf(write, node, oracle));
-  const moments = gone.flat().filter(({ from }) => from <= until);
-  return moments.some(({ from }) => {
+  const lossSpans = gone.flat().filter(({ from }) => from <= until);
+  return lossSpans.some(({ from }) => {
     const isGone = (times: readonly Gone[]) => times.some((each) => each.from <= from && from < each.until);
     return gone.filter(isGone).length >= settings.w;
   });
 }
 
-function goneOf(write: Acknowledged, node: string, oracle: Oracle): readonly Gone[] {
+function goneOf(write: AcknowledgedQuorumWrite, node: string, oracle: LeaderlessOracle): readonly Gone[] {
   const { at } = write;
   if (isStrayCopy(write, node, oracle)) return [{ from: at, until: Number.POSITIVE_INFINITY }];
   return oracle.losses.flatMap((loss) => {
@@ -45,7 +45,7 @@ function goneOf(write: Acknowledged, node: string, oracle: Oracle): readonly Gon
 }
 
 /** Whether the copy never counted: its node was no owner any more, or stood in although it was no member. */
-function isStrayCopy({ answer, at }: Acknowledged, node: string, oracle: Oracle): boolean {
+function isStrayCopy({ answer, at }: AcknowledgedQuorumWrite, node: string, oracle: LeaderlessOracle): boolean {
   return answer.standIns.includes(node) ? !oracle.wasMember(node, at) : !oracle.wasOwner(node, at);
 }
 
@@ -54,7 +54,10 @@ function isStrayCopy({ answer, at }: Acknowledged, node: string, oracle: Oracle)
  * such nodes, they continue by themselves until they are stopped. Such a read proves nothing, and such a write may turn up
  * later or not.
  */
-export function withoutStrays(records: readonly LeaderlessRecord[], oracle: Oracle): readonly LeaderlessRecord[] {
+export function withoutStrays(
+  records: readonly LeaderlessRecord[],
+  oracle: LeaderlessOracle,
+): readonly LeaderlessRecord[] {
   return records.flatMap((record): LeaderlessRecord[] => {
     const { answer, at } = record;
     if (answer.kind === 'met' && record.kind === 'write') {

@@ -1,20 +1,20 @@
 /** The messages between simulated replicas of a leaderless database, and the requests of clients. */
 
 import type { Revision } from '../../src/document/graph/revision.ts';
-import type { Stamp } from '../../src/document/stamp.ts';
-import type { Answer, Question } from '../../src/leaderless/core/anti-entropy.ts';
-import type { NamedRevisions } from '../../src/leaderless/core/bucket-entries.ts';
-import type { Grave } from '../../src/leaderless/core/graves.ts';
-import type { HeldRevision } from '../../src/leaderless/core/held-revisions.ts';
+import type { HlcStamp } from '../../src/document/stamp.ts';
+import type { MerkleTreeRequest, MerkleTreeResponse } from '../../src/leaderless/core/anti-entropy.ts';
+import type { DocumentRevisionIds } from '../../src/leaderless/core/bucket-entries.ts';
+import type { DeletedDocumentGrave } from '../../src/leaderless/core/graves.ts';
+import type { RevisionWithPath } from '../../src/leaderless/core/held-revisions.ts';
 import type { LeaderlessSettings } from '../../src/leaderless/core/leaderless-settings.ts';
-import type { HeldDocument } from '../../src/leaderless/messages/revision-codec.ts';
+import type { ReplicaDocumentLeaves } from '../../src/leaderless/messages/revision-codec.ts';
 import type { GroupEntry } from './group.ts';
 
 /** A revision as replicas send it. Its body is a unique number, which identifies its write. */
-export interface ToldRevision extends HeldRevision {
+export interface ToldRevision extends RevisionWithPath {
   readonly id: string;
   readonly value: number;
-  readonly stamp: Stamp | undefined;
+  readonly stamp: HlcStamp | undefined;
 }
 
 export type PeerRequest =
@@ -25,9 +25,9 @@ export type PeerRequest =
   | { readonly kind: 'digest' | 'read'; readonly id: string }
   /** Answered by any replica that has the documents. */
   | { readonly kind: 'documents'; readonly id: string }
-  | { readonly kind: 'question'; readonly question: Question }
-  | { readonly kind: 'fetch'; readonly wanted: readonly NamedRevisions[] }
-  | { readonly kind: 'bury'; readonly graves: readonly Grave[] }
+  | { readonly kind: 'question'; readonly question: MerkleTreeRequest }
+  | { readonly kind: 'fetch'; readonly wanted: readonly DocumentRevisionIds[] }
+  | { readonly kind: 'bury'; readonly graves: readonly DeletedDocumentGrave[] }
   /** Asks a node whether it is an owner and has everything that it once acknowledged, and which owners and members it knows. */
   | { readonly kind: 'standing' };
 
@@ -39,8 +39,8 @@ export type PeerReply =
   /** The replica will never join some of the revisions: they are in quarantine. */
   | { readonly kind: 'rejected' }
   | { readonly kind: 'digest'; readonly digest: string | undefined }
-  | ({ readonly kind: 'document' } & HeldDocument<ToldRevision>)
-  | { readonly kind: 'answer'; readonly answer: Answer }
+  | ({ readonly kind: 'document' } & ReplicaDocumentLeaves<ToldRevision>)
+  | { readonly kind: 'answer'; readonly answer: MerkleTreeResponse }
   | { readonly kind: 'fetched'; readonly revisions: readonly ToldRevision[] }
   | {
       readonly kind: 'standing';

@@ -6,7 +6,7 @@
 import { calmDisk } from '../disk.ts';
 import { badLink, calmLink } from '../network.ts';
 import type { SeededRandom } from '../random.ts';
-import { microsecondsOf, type World } from '../world.ts';
+import { microsecondsOf, type SimulatedWorld } from '../world.ts';
 import type { LeaderlessCluster } from './cluster.ts';
 import type { LeaderlessNode } from './leaderless-node.ts';
 import type { LeaderlessFault, LeaderlessProfile } from './profiles.ts';
@@ -15,14 +15,14 @@ const faultMsMin = 50;
 const faultMsMax = 2_500;
 
 export class LeaderlessNemesis {
-  readonly #world: World;
+  readonly #world: SimulatedWorld;
   readonly #cluster: LeaderlessCluster;
   readonly #profile: LeaderlessProfile;
   readonly #random: SeededRandom;
   readonly #faults: readonly LeaderlessFault[];
   #isActive = true;
 
-  constructor(world: World, cluster: LeaderlessCluster, profile: LeaderlessProfile) {
+  constructor(world: SimulatedWorld, cluster: LeaderlessCluster, profile: LeaderlessProfile) {
     this.#world = world;
     this.#cluster = cluster;
     this.#profile = profile;
@@ -167,10 +167,10 @@ export class LeaderlessNemesis {
     this.#later(() => set(false));
   }
 
-  #later(mend: () => void): void {
+  #later(heal: () => void): void {
     const durationMs = this.#random.between(faultMsMin, this.#random.pick([300, faultMsMax]));
     this.#world.after(microsecondsOf(durationMs), () => {
-      if (this.#isActive) mend();
+      if (this.#isActive) heal();
     });
   }
 }

@@ -8,7 +8,7 @@
  */
 
 import type { SeededRandom } from '../random.ts';
-import { microsecondsOf, type World } from '../world.ts';
+import { microsecondsOf, type SimulatedWorld } from '../world.ts';
 import type { LeaderlessCluster } from './cluster.ts';
 import type { LeaderlessNode } from './leaderless-node.ts';
 
@@ -17,8 +17,8 @@ const gapMsMax = 400;
 
 type Stage = 'removing' | 'replacing';
 
-export class Operator {
-  readonly #world: World;
+export class LeaderlessOperator {
+  readonly #world: SimulatedWorld;
   readonly #cluster: LeaderlessCluster;
   readonly #random: SeededRandom;
   #isActive = true;
@@ -27,7 +27,7 @@ export class Operator {
   /** A node that joined again, and may not know many decisions from the time of its absence. */
   #returned: LeaderlessNode | undefined;
 
-  constructor(world: World, cluster: LeaderlessCluster) {
+  constructor(world: SimulatedWorld, cluster: LeaderlessCluster) {
     this.#world = world;
     this.#cluster = cluster;
     this.#random = world.random.fork('operator');
@@ -116,15 +116,15 @@ export class Operator {
     const giveUp = this.#after(2_000, () => {
       this.#isAsking = false;
     });
-    leader.confirmRemoved({ node: victim.id, by: by.id }, (hindrance) => {
+    leader.confirmRemoved({ node: victim.id, by: by.id }, (blocker) => {
       giveUp();
       if (!this.#isAsking || group.leader !== leader.id) {
         this.#isAsking = false;
         return;
       }
       this.#isAsking = false;
-      this.#world.note('operator', 'asked', { hindrance });
-      if (hindrance !== undefined) return;
+      this.#world.note('operator', 'asked', { hindrance: blocker });
+      if (blocker !== undefined) return;
       group.replaceOwner(victim.id, { by: by.id, disk: by.diskId });
       this.#decided('replaced', victim);
       this.#present = undefined;

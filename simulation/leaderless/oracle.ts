@@ -1,11 +1,11 @@
 /** Facts that the world knows and no replica does: all revisions with their ancestors, and all lost disks. */
 
-import type { ReplicaOwner } from '../../src/database/model.ts';
-import { type Revision, revisionOf } from '../../src/document/graph/revision.ts';
-import type { World } from '../world.ts';
+import type { LeaderlessReplicaOwner } from '../../src/database/model.ts';
+import { formatRevisionId, type Revision } from '../../src/document/graph/revision.ts';
+import type { SimulatedWorld } from '../world.ts';
 import type { ToldRevision } from './messages.ts';
 
-export interface Forgotten {
+export interface ForgottenDocument {
   readonly id: string;
   readonly leaves: readonly Revision[];
   readonly node: string;
@@ -15,7 +15,7 @@ export interface Forgotten {
 }
 
 /** The loss of a replica's data. */
-export interface Loss {
+export interface ReplicaDataLoss {
   readonly node: string;
   readonly at: number;
   /** Whether the node is gone for good, so that its answers do not count any more. Otherwise only its disk was lost. */
@@ -26,23 +26,23 @@ export interface Loss {
 
 interface Placed {
   readonly at: number;
-  readonly owners: readonly ReplicaOwner[];
+  readonly owners: readonly LeaderlessReplicaOwner[];
   readonly members: readonly string[];
 }
 
-export class Oracle {
-  readonly #world: World;
+export class LeaderlessOracle {
+  readonly #world: SimulatedWorld;
   readonly #parents = new Map<Revision, readonly Revision[]>();
   readonly #lineages = new Map<Revision, ReadonlySet<Revision>>();
   readonly #madeAt = new Map<Revision, number>();
-  readonly forgottenDocuments: Forgotten[] = [];
+  readonly forgottenDocuments: ForgottenDocument[] = [];
   /** Whether all wall clocks are right, except for their drift. */
   areClocksRight = true;
   readonly #excuses = new Set<{ readonly id: string }>();
-  readonly losses: Loss[] = [];
+  readonly losses: ReplicaDataLoss[] = [];
   readonly #placements: Placed[] = [];
 
-  constructor(world: World) {
+  constructor(world: SimulatedWorld) {
     this.#world = world;
   }
 
@@ -51,10 +51,11 @@ export class Oracle {
     const { path, revision, parents } = told;
     const parent = path.ids[1];
     // A merge is as old as the newest write that it settles, even if replicas learn of the writes later.
-    const settled = parents !== undefined && parents.length > 1 ? parents.map((each) => this.#madeAt.get(each)) : [];
-    const madeAt = settled.reduce<number>((last, at = 0) => Math.max(last, at), 0) || this.#world.now();
+    const parentTimes =
+      parents !== undefined && parents.length > 1 ? parents.map((each) => this.#madeAt.get(each)) : [];
+    const madeAt = parentTimes.reduce<number>((last, at = 0) => Math.max(last, at), 0) || this.#world.now();
     if (!this.#madeAt.has(revision)) this.#madeAt.set(revision, madeAt);
-    this.#parents.set(revision, parents ?? (parent === undefined ? [] : [revisionOf(path.start - 1, parent)]));
+    this.#parents.set(revision, parents ?? (parent === undefined ? [] : [formatRevisionId(path.start - 1, parent)]));
     this.#world.note(node, 'made', { id: told.id, revision, deleted: told.deleted });
   }
 
@@ -79,7 +80,7 @@ export class Oracle {
     this.#world.note(node, 'forgot', { id, leaves });
   }
 
-  lost(node: string, { isGone }: Pick<Loss, 'isGone'>): void {
+  lost(node: string, { isGone }: Pick<ReplicaDataLoss, 'isGone'>): void {
     // The data of a removed node was lost at its removal, so a later loss of its disk does not count.
     if (!isGone && !this.wasMember(node, this.#world.now())) return;
     if (isGone && this.losses.some((loss) => loss.isGone && loss.node === node && this.#isOpen(loss))) return;
@@ -112,7 +113,7 @@ export class Oracle {
   }
 
   /** Records a decision of the group. */
-  placed(owners: readonly ReplicaOwner[], members: readonly string[]): void {
+  placed(owners: readonly LeaderlessReplicaOwner[], members: readonly string[]): void {
     this.#placements.push({ at: this.#world.now(), owners, members });
   }
 
@@ -134,7 +135,7 @@ export class Oracle {
     return of.some((one) => this.#lineage(one).has(revision));
   }
 
-  #isOpen({ until }: Loss): boolean {
+  #isOpen({ until }: ReplicaDataLoss): boolean {
     return until === Number.POSITIVE_INFINITY;
   }
 

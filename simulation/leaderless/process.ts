@@ -1,23 +1,27 @@
 /** The data that the parts of one life of a simulated replica share. */
 
 import type { LeaderlessSettings } from '../../src/leaderless/core/leaderless-settings.ts';
-import type { Liveness } from '../../src/leaderless/owners/liveness.ts';
-import type { OwnedDatabase, ReplicaSet, ReplicaSets } from '../../src/leaderless/owners/replica-sets.ts';
+import type { PeerLivenessMonitor } from '../../src/leaderless/owners/liveness.ts';
+import type {
+  LeaderlessDatabaseHandle,
+  ReplicaSet,
+  ReplicaSetRegistry,
+} from '../../src/leaderless/owners/replica-sets.ts';
 import type { Clock } from '../../src/runtime/ports.ts';
 import type { SimulatedDisk } from '../disk.ts';
 import type { SeededRandom } from '../random.ts';
-import type { Calls } from './calls.ts';
+import type { SimulatedPeerCalls } from './calls.ts';
 import type { LeaderlessCanary } from './canaries.ts';
-import type { Oracle } from './oracle.ts';
+import type { LeaderlessOracle } from './oracle.ts';
 import type { ReplicaStore } from './replica-store.ts';
 
 /** Stands for a database in the production code that decides what this replica may answer. */
-export type SimulatedDatabase = OwnedDatabase;
+export type SimulatedDatabase = LeaderlessDatabaseHandle;
 
-export interface Process {
+export interface LeaderlessProcess {
   readonly self: string;
   /** Production code that knows the owners, and whether this replica may count. */
-  readonly sets: ReplicaSets<SimulatedDatabase>;
+  readonly sets: ReplicaSetRegistry<SimulatedDatabase>;
   /** Identifies the database in `sets`. */
   readonly identity: string;
   /** The present owners. */
@@ -31,16 +35,16 @@ export interface Process {
   readonly disk: SimulatedDisk;
   readonly random: SeededRandom;
   readonly store: ReplicaStore;
-  readonly calls: Calls;
+  readonly calls: SimulatedPeerCalls;
   /** Production code that judges which peers are alive. */
-  readonly liveness: Liveness;
-  readonly oracle: Oracle;
+  readonly liveness: PeerLivenessMonitor;
+  readonly oracle: LeaderlessOracle;
   /** Runs a callback, unless this life has ended by then. */
   readonly after: (delayMs: number, run: () => void) => () => void;
   readonly note: (what: string, detail?: unknown) => void;
 }
 
 /** Undefined: the node does not know the database. */
-export function replicaSetOf({ identity, sets }: Process): ReplicaSet<SimulatedDatabase> | undefined {
+export function replicaSetOf({ identity, sets }: LeaderlessProcess): ReplicaSet<SimulatedDatabase> | undefined {
   return sets.byIdentity(identity);
 }

@@ -1,22 +1,22 @@
 /** Coordinates reads of a simulated replica, as src/leaderless/replicas.ts and quorum-reads.ts do in production. */
 
 import {
-  type DecidedRead,
-  isReadHere,
-  ReadRound,
-  type ReadRoundPorts,
+  canReadFromLocalReplica,
+  type QuorumReadDecision,
+  type QuorumReadPorts,
+  QuorumReadRound,
 } from '../../src/leaderless/quorums/read-round.ts';
-import type { AnswerDesk } from './answer-desk.ts';
+import type { PeerRequestHandler } from './answer-desk.ts';
 import type { ReadAnswer, ReadRequest, ToldRevision } from './messages.ts';
-import { type Process, replicaSetOf, type SimulatedDatabase } from './process.ts';
+import { type LeaderlessProcess, replicaSetOf, type SimulatedDatabase } from './process.ts';
 import { readRoundPorts } from './round-ports.ts';
 
-export class ReadDesk {
-  readonly #process: Process;
-  readonly #answers: AnswerDesk;
-  readonly #ports: ReadRoundPorts<ToldRevision, SimulatedDatabase>;
+export class QuorumReadHandler {
+  readonly #process: LeaderlessProcess;
+  readonly #answers: PeerRequestHandler;
+  readonly #ports: QuorumReadPorts<ToldRevision, SimulatedDatabase>;
 
-  constructor(process: Process, answers: AnswerDesk) {
+  constructor(process: LeaderlessProcess, answers: PeerRequestHandler) {
     this.#process = process;
     this.#answers = answers;
     this.#ports = readRoundPorts(process, answers);
@@ -25,14 +25,14 @@ export class ReadDesk {
   read({ id, settings: asked }: ReadRequest, answer: (answer: ReadAnswer) => void): void {
     const { canary, self } = this.#process;
     const own = replicaSetOf(this.#process)!;
-    const set = this.#answers.isTakenForWhole() ? { ...own, isWhole: true } : own;
+    const set = this.#answers.isTakenForWhole() ? { ...own, isCaughtUp: true } : own;
     const isEarly = canary.answersBeforeRepair && asked.readRepair === 'blocking';
     const settings = isEarly ? ({ ...asked, readRepair: 'async' } as const) : asked;
-    if (isReadHere(set, settings)) return answer(this.#answerOf(id, { kind: 'agreed', from: [self] }));
-    new ReadRound(this.#ports, { set, settings, id }, (decided) => answer(this.#answerOf(id, decided))).begin();
+    if (canReadFromLocalReplica(set, settings)) return answer(this.#answerOf(id, { kind: 'agreed', from: [self] }));
+    new QuorumReadRound(this.#ports, { set, settings, id }, (decided) => answer(this.#answerOf(id, decided))).begin();
   }
 
-  #answerOf(id: string, decided: DecidedRead<ToldRevision>): ReadAnswer {
+  #answerOf(id: string, decided: QuorumReadDecision<ToldRevision>): ReadAnswer {
     const { canary, store } = this.#process;
     switch (decided.kind) {
       case 'agreed':

@@ -1,15 +1,15 @@
 import { describe, expect, it } from 'vitest';
 import type { LeaderlessSettings } from '../../src/leaderless/core/leaderless-settings.ts';
-import { settingsFrom } from '../../src/leaderless/core/presets.ts';
-import { microsecondsOf, World } from '../world.ts';
+import { buildLeaderlessSettings } from '../../src/leaderless/core/presets.ts';
+import { microsecondsOf, SimulatedWorld } from '../world.ts';
 import { noLeaderlessCanary } from './canaries.ts';
 import { LeaderlessCluster } from './cluster.ts';
 import type { ReadAnswer, WriteAnswer } from './messages.ts';
 
 /** Three replicas that all have version 6, and a write of version 7 while the third one is cut off. */
-function afterCut(wishes: Partial<LeaderlessSettings>) {
-  const world = new World(7);
-  const settings = settingsFrom({ readTimeoutMs: 400, writeTimeoutMs: 500, ...wishes }, 3);
+function afterCut(overrides: Partial<LeaderlessSettings>) {
+  const world = new SimulatedWorld(7);
+  const settings = buildLeaderlessSettings({ readTimeoutMs: 400, writeTimeoutMs: 500, ...overrides }, 3);
   const cluster = new LeaderlessCluster({ world, nodes: 3, settings, canary: noLeaderlessCanary });
   cluster.start();
   const [first, second, third] = cluster.owners;

@@ -1,12 +1,12 @@
 import { expect, it } from 'vitest';
-import { settingsFrom } from '../../src/leaderless/core/presets.ts';
+import { buildLeaderlessSettings } from '../../src/leaderless/core/presets.ts';
 import { calmLink } from '../network.ts';
-import { microsecondsOf, World } from '../world.ts';
+import { microsecondsOf, SimulatedWorld } from '../world.ts';
 import { noLeaderlessCanary } from './canaries.ts';
 import { LeaderlessCluster } from './cluster.ts';
 import type { ReadAnswer, WriteAnswer } from './messages.ts';
 
-const settings = settingsFrom(
+const settings = buildLeaderlessSettings(
   {
     n: 3,
     r: 1,
@@ -23,7 +23,7 @@ const settings = settingsFrom(
 
 /** Starts three owners, and a fourth node that leads the group and takes the place of the second. */
 function started(seed: number) {
-  const world = new World(seed);
+  const world = new SimulatedWorld(seed);
   const cluster = new LeaderlessCluster({
     world,
     nodes: 4,
@@ -44,11 +44,11 @@ function started(seed: number) {
     group.change('remove', second!.id);
     fourth.lead();
     until(() => [first!, third!].every((node) => !node.members().includes(second!.id)));
-    let hindrance: string | undefined = 'not asked';
+    let blocker: string | undefined = 'not asked';
     fourth.confirmRemoved({ node: second!.id, by: fourth.id }, (told) => {
-      hindrance = told;
+      blocker = told;
     });
-    until(() => hindrance === undefined);
+    until(() => blocker === undefined);
     group.replaceOwner(second!.id, { by: fourth.id, disk: fourth.diskId });
     fourth.lead();
     until(() => fourth.isWhole());

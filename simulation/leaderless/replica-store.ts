@@ -7,34 +7,39 @@
 import { compareRevisions, type Revision } from '../../src/document/graph/revision.ts';
 import {
   addRevision,
-  emptyGraph,
-  graphOf,
-  nodeOf,
+  buildRevisionGraph,
+  emptyRevisionGraph,
+  findRevisionNode,
   type RevisionGraph,
   type RevisionNode,
 } from '../../src/document/graph/revision-graph.ts';
-import { addPath, missing, pathOf, pathOfDerived } from '../../src/document/graph/revision-path.ts';
-import { hasDerivedForm, treeLeaves } from '../../src/document/graph/tree-projection.ts';
-import { beforeAllStamps } from '../../src/document/stamp.ts';
-import type { BucketEntry, NamedRevisions } from '../../src/leaderless/core/bucket-entries.ts';
 import {
-  burialOf,
-  type Grave,
-  graveGraph,
-  graveOf,
-  judgeArrival,
-  mergedGrave,
+  addRevisionPath,
+  derivedTombstonePathOf,
+  revisionPathOf,
+  revisionsMissingFromGraph,
+} from '../../src/document/graph/revision-path.ts';
+import { looksLikeDerivedTombstone, revisionTreeLeavesOf } from '../../src/document/graph/tree-projection.ts';
+import { earliestHlcTime } from '../../src/document/stamp.ts';
+import type { DocumentRevisionIds, MerkleBucketEntry } from '../../src/leaderless/core/bucket-entries.ts';
+import {
+  createDocumentGrave,
+  type DeletedDocumentGrave,
+  decideApplyOrQuarantine,
+  mergeGraveGraphs,
+  reconcileWithRemoteGrave,
+  trimGraphForGrave,
 } from '../../src/leaderless/core/graves.ts';
 import {
-  bucketOf,
-  contributionOf,
-  digestOfLeaves,
-  fanOut,
-  idDigestOf,
-  Sums,
+  documentMerkleHash,
+  hashDocumentId,
+  hashLeafRevisions,
+  MerkleSumArray,
+  merkleBucketOf,
+  merkleTreeFanOut,
 } from '../../src/leaderless/core/hash-buckets.ts';
-import type { Tombstone } from '../../src/leaderless/core/tombstones.ts';
-import type { Operation } from '../../src/store/store.ts';
+import type { TombstoneFeedEntry } from '../../src/leaderless/core/tombstones.ts';
+import type { StoreOperation } from '../../src/store/store.ts';
 import { digest128 } from '../digest.ts';
 import type { CommitOutcome, SimulatedDisk } from '../disk.ts';
 import type { LeaderlessCanary } from './canaries.ts';
@@ -43,7 +48,7 @@ import type { ToldRevision } from './messages.ts';
 const encoder = new TextEncoder();
 const decoder = new TextDecoder();
 const bucketLevel = 4;
-const nothing = new Sums(1).hex(0);
+const nothing = new MerkleSumArray(1).hex(0);
 
 interface Document {
   graph: RevisionGraph;
@@ -54,7 +59,7 @@ interface Document {
   shown: { readonly leaves: readonly ToldRevision[]; readonly digest: string | undefined } | undefined;
 }
 
-interface DeadDocument extends Tombstone {
+interface DeadDocument extends TombstoneFeedEntry {
   readonly id: string;
 }
 
@@ -65,16 +70,20 @@ export interface ReplicaStoreOptions {
   readonly disk: SimulatedDisk;
   readonly canary: LeaderlessCanary;
   /** The merge that follows from the leaves of a changed document, if there is one. */
-  readonly settle: (id: string, leaves: readonly ToldRevision[], graph: RevisionGraph) => ToldRevision | undefined;
+  readonly resolveConflict: (
+    id: string,
+    leaves: readonly ToldRevision[],
+    graph: RevisionGraph,
+  ) => ToldRevision | undefined;
 }
 
 export class ReplicaStore {
   readonly #options: ReplicaStoreOptions;
   readonly #documents = new Map<string, Document>();
-  readonly #graves = new Map<string, Grave>();
+  readonly #graves = new Map<string, DeletedDocumentGrave>();
   readonly #quarantine = new Map<Revision, ToldRevision>();
   /** Sums of the hash tree by level, since the last change. */
-  readonly #sums = new Map<number, ReadonlyMap<number, Sums>>();
+  readonly #sums = new Map<number, ReadonlyMap<number, MerkleSumArray>>();
   #sequence = 0;
 
   constructor(options: ReplicaStoreOptions) {
@@ -89,7 +98,7 @@ export class ReplicaStore {
   }
 
   graph(id: string): RevisionGraph {
-    return this.#documents.get(id)?.graph ?? emptyGraph;
+    return this.#documents.get(id)?.graph ?? emptyRevisionGraph;
   }
 
   /** Undefined: this replica knows at most the name of the revision. */
@@ -97,8 +106,8 @@ export class ReplicaStore {
     return this.#documents.get(id)?.records.get(revision)?.value;
   }
 
-  grave(id: string): Grave | undefined {
-    return this.#graves.get(idDigestOf(id, digest128));
+  grave(id: string): DeletedDocumentGrave | undefined {
+    return this.#graves.get(hashDocumentId(id, digest128));
   }
 
   /** The last place in this replica's feed. */
@@ -110,7 +119,7 @@ export class ReplicaStore {
     return [...this.#documents.keys()];
   }
 
-  graves(): readonly Grave[] {
+  graves(): readonly DeletedDocumentGrave[] {
     return [...this.#graves.values()];
   }
 
@@ -129,18 +138,18 @@ export class ReplicaStore {
     const document = this.#documents.get(id);
     if (document !== undefined) return this.#shown(id, document).digest;
     const grave = this.grave(id);
-    return grave === undefined ? undefined : digestOfLeaves(grave.leaves, digest128);
+    return grave === undefined ? undefined : hashLeafRevisions(grave.leaves, digest128);
   }
 
   /** Those of the named revisions that are still here. */
-  named(wanted: readonly NamedRevisions[]): readonly ToldRevision[] {
+  named(wanted: readonly DocumentRevisionIds[]): readonly ToldRevision[] {
     return wanted.flatMap(({ id, revisions }) =>
       this.leaves(id).filter(({ revision }) => revisions.includes(revision)),
     );
   }
 
-  entries(buckets: readonly number[]): readonly BucketEntry[] {
-    return this.#allEntries().filter((entry) => buckets.includes(bucketOf(idDigestFor(entry))));
+  entries(buckets: readonly number[]): readonly MerkleBucketEntry[] {
+    return this.#allEntries().filter((entry) => buckets.includes(merkleBucketOf(idDigestFor(entry))));
   }
 
   sums(level: number, indexes: readonly number[]): readonly string[] {
@@ -149,49 +158,50 @@ export class ReplicaStore {
     return indexes.map((index) => sums.get(index)?.hex(0) ?? nothing);
   }
 
-  #sumsOf(level: number): ReadonlyMap<number, Sums> {
-    const sums = new Map<number, Sums>();
+  #sumsOf(level: number): ReadonlyMap<number, MerkleSumArray> {
+    const sums = new Map<number, MerkleSumArray>();
     const add = (idDigest: string, contribution: string) => {
-      const index = Math.floor(bucketOf(idDigest) / fanOut ** (bucketLevel - level));
-      const sum = sums.get(index) ?? new Sums(1);
+      const index = Math.floor(merkleBucketOf(idDigest) / merkleTreeFanOut ** (bucketLevel - level));
+      const sum = sums.get(index) ?? new MerkleSumArray(1);
       sum.add(0, contribution);
       sums.set(index, sum);
     };
-    for (const id of this.ids()) add(idDigestOf(id, digest128), this.digest(id)!);
-    for (const { idDigest, leaves } of this.#openGraves()) add(idDigest, contributionOf(idDigest, leaves, digest128));
+    for (const id of this.ids()) add(hashDocumentId(id, digest128), this.digest(id)!);
+    for (const { idDigest, leaves } of this.#openGraves())
+      add(idDigest, documentMerkleHash(idDigest, leaves, digest128));
     return sums;
   }
 
   /** Joins revisions. They become visible once they are durable, together with the merges that follow from them. */
-  join(revisions: readonly ToldRevision[], settled: (outcome: JoinOutcome) => void): void {
+  join(revisions: readonly ToldRevision[], onOutcome: (outcome: JoinOutcome) => void): void {
     const operations = revisions.map((told) => put(`doc ${told.id} ${told.revision}`, told));
     this.#options.disk.commit(operations, (outcome) => {
       if (outcome.kind === 'durable') {
         const judged = revisions.map((told) => [told, this.judge(told)] as const);
-        for (const [told, verdict] of judged) {
-          if (verdict === 'quarantine') this.#setAside(told);
-          else if (verdict === 'known') this.#options.disk.commit([gone(told)], () => undefined);
+        for (const [told, decision] of judged) {
+          if (decision === 'quarantine') this.#setAside(told);
+          else if (decision === 'known') this.#options.disk.commit([gone(told)], () => undefined);
         }
-        this.#show(judged.flatMap(([told, verdict]) => (verdict === 'apply' ? [told] : [])));
-        if (judged.some(([, verdict]) => verdict === 'quarantine')) return settled({ kind: 'rejected' });
+        this.#show(judged.flatMap(([told, decision]) => (decision === 'apply' ? [told] : [])));
+        if (judged.some(([, decision]) => decision === 'quarantine')) return onOutcome({ kind: 'rejected' });
       }
-      settled(outcome);
+      onOutcome(outcome);
     });
   }
 
   /** A planted bug: removes all revisions that are no ancestors of a repair's leaves. */
-  overwrite(revisions: readonly ToldRevision[], settled: (outcome: JoinOutcome) => void): void {
+  overwrite(revisions: readonly ToldRevision[], onOutcome: (outcome: JoinOutcome) => void): void {
     for (const id of new Set(revisions.map((told) => told.id))) {
       this.#options.disk.commit(this.#drop(id), () => undefined);
     }
-    this.join(revisions, settled);
+    this.join(revisions, onOutcome);
   }
 
   /** Documents that only have tombstones, in the order of the feed. */
   tombstones({ after, through }: { readonly after: number; readonly through: number }): readonly DeadDocument[] {
     const dead = [...this.#documents].flatMap(([id, { graph, sequence }]): DeadDocument[] => {
       if (sequence <= after || sequence > through || graph.leaves.some((leaf) => !leaf.deleted)) return [];
-      const leaves = this.leaves(id).filter(({ revision }) => !hasDerivedForm(revision));
+      const leaves = this.leaves(id).filter(({ revision }) => !looksLikeDerivedTombstone(revision));
       const times = leaves.map(({ stamp }) => stamp?.ms);
       const isTimed = times.every((ms) => ms !== undefined);
       return [{ id, sequence, deletedAtMs: isTimed ? Math.max(...times) : undefined }];
@@ -202,24 +212,26 @@ export class ReplicaStore {
   /** Forgets dead documents. Gives the tombstones of each. */
   forget(ids: readonly string[]): readonly { readonly id: string; readonly leaves: readonly Revision[] }[] {
     return ids.map((id) => {
-      const grave = graveOf(idDigestOf(id, digest128), this.#graveGraph(this.graph(id)));
-      this.#settleGrave(grave, id, []);
+      const grave = createDocumentGrave(hashDocumentId(id, digest128), this.#graveGraph(this.graph(id)));
+      this.#storeGrave(grave, id, []);
       return { id, leaves: grave.leaves };
     });
   }
 
   /** Takes over a grave, and judges this replica's revisions of the document. */
-  bury({ graph: told, idDigest }: Grave): void {
+  bury({ graph: told, idDigest }: DeletedDocumentGrave): void {
     const graph = this.#graveGraph(told);
-    const id = this.ids().find((one) => idDigestOf(one, digest128) === idDigest);
+    const id = this.ids().find((one) => hashDocumentId(one, digest128) === idDigest);
     if (id === undefined) {
       const known = this.#graves.get(idDigest)?.graph;
-      return this.#settleGrave(graveOf(idDigest, known === undefined ? graph : mergedGrave(known, graph)));
+      return this.#storeGrave(
+        createDocumentGrave(idDigest, known === undefined ? graph : mergeGraveGraphs(known, graph)),
+      );
     }
-    const burial = burialOf(this.graph(id), graph);
+    const burial = reconcileWithRemoteGrave(this.graph(id), graph);
     if (burial.kind === 'bury') {
       const live = burial.live.map(({ revision }) => revision);
-      return this.#settleGrave(graveOf(idDigest, burial.grave), id, live);
+      return this.#storeGrave(createDocumentGrave(idDigest, burial.grave), id, live);
     }
     const document = this.#documents.get(id)!;
     this.#sums.clear();
@@ -227,13 +239,13 @@ export class ReplicaStore {
     document.shown = undefined;
     this.#recordTombstones(id, document);
     const here = this.#graves.get(idDigest)?.graph;
-    this.#settleGrave(graveOf(idDigest, here === undefined ? graph : mergedGrave(here, graph)));
+    this.#storeGrave(createDocumentGrave(idDigest, here === undefined ? graph : mergeGraveGraphs(here, graph)));
   }
 
   /** Stores a grave. If `id` names its document, that is removed, and its live revisions go to quarantine. */
-  #settleGrave(grave: Grave, id?: string, live: readonly Revision[] = []): void {
+  #storeGrave(grave: DeletedDocumentGrave, id?: string, live: readonly Revision[] = []): void {
     const { graph, idDigest } = grave;
-    const operations: Operation[] = [put(`grave ${idDigest}`, graph.nodes)];
+    const operations: StoreOperation[] = [put(`grave ${idDigest}`, graph.nodes)];
     if (id !== undefined) {
       for (const told of this.leaves(id)) if (live.includes(told.revision)) this.#setAside(told);
       operations.push(...this.#drop(id));
@@ -244,30 +256,32 @@ export class ReplicaStore {
   }
 
   #graveGraph(graph: RevisionGraph): RevisionGraph {
-    const kept = graveGraph(graph);
+    const kept = trimGraphForGrave(graph);
     if (!this.#options.canary.gravesWithoutPaths) return kept;
-    return graphOf(kept.leaves.map((leaf) => ({ ...leaf, parents: [] })).sort(byFallingRevision));
+    return buildRevisionGraph(kept.leaves.map((leaf) => ({ ...leaf, parents: [] })).sort(byFallingRevision));
   }
 
   #shown(id: string, document: Document): NonNullable<Document['shown']> {
     if (document.shown === undefined) {
-      const leaves = treeLeaves(document.graph, digest128).map(({ revision }) => this.#told(id, document, revision));
+      const leaves = revisionTreeLeavesOf(document.graph, digest128).map(({ revision }) =>
+        this.#told(id, document, revision),
+      );
       const revisions = leaves.map(({ revision }) => revision);
-      document.shown = { leaves, digest: digestOfLeaves(revisions, digest128) };
+      document.shown = { leaves, digest: hashLeafRevisions(revisions, digest128) };
     }
     return document.shown;
   }
 
-  #allEntries(): readonly BucketEntry[] {
-    const documents = this.ids().map((id): BucketEntry => {
+  #allEntries(): readonly MerkleBucketEntry[] {
+    const documents = this.ids().map((id): MerkleBucketEntry => {
       return { kind: 'document', id, leaves: this.leaves(id).map(({ revision }) => revision) };
     });
-    return [...documents, ...this.#openGraves().map((grave): BucketEntry => ({ kind: 'grave', ...grave }))];
+    return [...documents, ...this.#openGraves().map((grave): MerkleBucketEntry => ({ kind: 'grave', ...grave }))];
   }
 
   /** Graves of documents that were not written anew. */
-  #openGraves(): readonly Grave[] {
-    const alive = new Set(this.ids().map((id) => idDigestOf(id, digest128)));
+  #openGraves(): readonly DeletedDocumentGrave[] {
+    const alive = new Set(this.ids().map((id) => hashDocumentId(id, digest128)));
     return this.graves().filter(({ idDigest }) => !alive.has(idDigest));
   }
 
@@ -275,9 +289,9 @@ export class ReplicaStore {
   judge(told: ToldRevision): 'apply' | 'known' | 'quarantine' {
     const grave = this.#documents.has(told.id) ? undefined : this.grave(told.id);
     if (grave === undefined || this.#options.canary.believesTheDead === true) return 'apply';
-    const isKnown = missing(grave.graph, [told.revision], digest128).missing.length === 0;
-    if (isKnown || hasDerivedForm(told.revision)) return 'known';
-    return judgeArrival(told, grave.leaves);
+    const isKnown = revisionsMissingFromGraph(grave.graph, [told.revision], digest128).missing.length === 0;
+    if (isKnown || looksLikeDerivedTombstone(told.revision)) return 'known';
+    return decideApplyOrQuarantine(told, grave.leaves);
   }
 
   #setAside(told: ToldRevision): void {
@@ -287,16 +301,16 @@ export class ReplicaStore {
 
   #show(revisions: readonly ToldRevision[]): void {
     for (const told of revisions) this.#add(told);
-    this.settle(new Set(revisions.map((told) => told.id)));
+    this.resolveConflicts(new Set(revisions.map((told) => told.id)));
   }
 
   /**
    * Derives the merges that follow from the present leaves, in the same turn, as the database does. If a merge does not become
    * durable, it is derived again from the same leaves.
    */
-  settle(ids: Iterable<string>): void {
+  resolveConflicts(ids: Iterable<string>): void {
     for (const id of ids) {
-      const merge = this.#options.settle(id, this.leaves(id), this.graph(id));
+      const merge = this.#options.resolveConflict(id, this.leaves(id), this.graph(id));
       if (merge === undefined) continue;
       this.#add(merge);
       this.#options.disk.commit([put(`doc ${id} ${merge.revision}`, merge)], () => undefined);
@@ -309,8 +323,8 @@ export class ReplicaStore {
     this.#sums.clear();
     this.#documents.set(id, document);
     document.records.set(revision, told);
-    const isNews = missing(document.graph, [revision], digest128).missing.length > 0;
-    let { graph } = addPath(document.graph, told.path, { deleted, stored: true }, digest128);
+    const isNews = revisionsMissingFromGraph(document.graph, [revision], digest128).missing.length > 0;
+    let { graph } = addRevisionPath(document.graph, told.path, { deleted, stored: true }, digest128);
     if (parents.length > 1) graph = addRevision(graph, { revision, parents, deleted, stored: true }).graph;
     document.graph = graph;
     document.shown = undefined;
@@ -321,7 +335,7 @@ export class ReplicaStore {
 
   /** The graph that a new revision joins: that of the grave, or an empty one. */
   #exhumed(id: string): Document {
-    const graph = this.grave(id)?.graph ?? emptyGraph;
+    const graph = this.grave(id)?.graph ?? emptyRevisionGraph;
     const document = { graph, records: new Map<Revision, ToldRevision>(), sequence: 0, shown: undefined };
     this.#recordTombstones(id, document);
     return document;
@@ -331,15 +345,15 @@ export class ReplicaStore {
   #recordTombstones(id: string, { graph, records }: Document): void {
     for (const { deleted, revision } of graph.leaves) {
       if (records.has(revision)) continue;
-      const path = pathOf(graph, revision);
-      const stamp = { ...beforeAllStamps, node: '' };
+      const path = revisionPathOf(graph, revision);
+      const stamp = { ...earliestHlcTime, node: '' };
       records.set(revision, { id, revision, deleted, value: 0, stamp, path });
     }
   }
 
-  #drop(id: string): readonly Operation[] {
+  #drop(id: string): readonly StoreOperation[] {
     const records = this.#documents.get(id)?.records.keys() ?? [];
-    const operations = [...records].map((revision): Operation => {
+    const operations = [...records].map((revision): StoreOperation => {
       return { kind: 'delete', key: encoder.encode(`doc ${id} ${revision}`) };
     });
     this.#sums.clear();
@@ -349,13 +363,13 @@ export class ReplicaStore {
 
   /** A leaf with its path. A derived tombstone is made from its parent. */
   #told(id: string, { graph, records }: Document, revision: Revision): ToldRevision {
-    const node = nodeOf(graph, revision);
+    const node = findRevisionNode(graph, revision);
     const known = records.get(revision);
     if (known !== undefined && node !== undefined) {
       const parents = node.parents.length > 1 ? { parents: node.parents } : {};
-      return { ...known, ...parents, path: pathOf(graph, revision) };
+      return { ...known, ...parents, path: revisionPathOf(graph, revision) };
     }
-    const shown = treeLeaves(graph, digest128).find((leaf) => leaf.revision === revision)!;
+    const shown = revisionTreeLeavesOf(graph, digest128).find((leaf) => leaf.revision === revision)!;
     const parent = shown.derivedFrom!;
     return {
       id,
@@ -363,7 +377,7 @@ export class ReplicaStore {
       deleted: true,
       value: 0,
       stamp: undefined,
-      path: pathOfDerived(graph, revision, parent),
+      path: derivedTombstonePathOf(graph, revision, parent),
     };
   }
 
@@ -372,7 +386,7 @@ export class ReplicaStore {
     if (key.startsWith('doc ')) this.#add(value as ToldRevision);
     else if (key.startsWith('grave ')) {
       const idDigest = key.slice(6);
-      this.#graves.set(idDigest, graveOf(idDigest, graphOf(value as readonly RevisionNode[])));
+      this.#graves.set(idDigest, createDocumentGrave(idDigest, buildRevisionGraph(value as readonly RevisionNode[])));
     } else if (key.startsWith('quarantine ')) {
       const told = value as ToldRevision;
       this.#quarantine.set(told.revision, told);
@@ -380,16 +394,16 @@ export class ReplicaStore {
   }
 }
 
-export function put(key: string, value: unknown): Operation {
+export function put(key: string, value: unknown): StoreOperation {
   return { kind: 'put', key: encoder.encode(key), value: encoder.encode(JSON.stringify(value)) };
 }
 
-function gone({ id, revision }: ToldRevision): Operation {
+function gone({ id, revision }: ToldRevision): StoreOperation {
   return { kind: 'delete', key: encoder.encode(`doc ${id} ${revision}`) };
 }
 
-function idDigestFor(entry: BucketEntry): string {
-  return entry.kind === 'grave' ? entry.idDigest : idDigestOf(entry.id, digest128);
+function idDigestFor(entry: MerkleBucketEntry): string {
+  return entry.kind === 'grave' ? entry.idDigest : hashDocumentId(entry.id, digest128);
 }
 
 function byFallingRevision(a: RevisionNode, b: RevisionNode): number {

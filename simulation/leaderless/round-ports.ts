@@ -2,23 +2,26 @@
  * Connects the production code of reads and writes to the simulated node, as src/leaderless/quorums/round-ports.ts does on a real one.
  */
 
-import { graveOf, tombstonesGraph } from '../../src/leaderless/core/graves.ts';
-import { idDigestOf } from '../../src/leaderless/core/hash-buckets.ts';
-import type { Reply } from '../../src/leaderless/messages/call-batches.ts';
-import type { DeliveryOutcome, SendParcel } from '../../src/leaderless/messages/delivery.ts';
-import type { ToldDocument } from '../../src/leaderless/messages/revision-codec.ts';
-import type { ReadRoundPorts } from '../../src/leaderless/quorums/read-round.ts';
-import type { WriteRoundPorts } from '../../src/leaderless/quorums/write-round.ts';
+import { createDocumentGrave, graphFromTombstones } from '../../src/leaderless/core/graves.ts';
+import { hashDocumentId } from '../../src/leaderless/core/hash-buckets.ts';
+import type { BatchedPeerReply } from '../../src/leaderless/messages/call-batches.ts';
+import type { RevisionDeliveryOutcome, SendRevisionsToReplica } from '../../src/leaderless/messages/delivery.ts';
+import type { ReplicaDocumentResponse } from '../../src/leaderless/messages/revision-codec.ts';
+import type { QuorumReadPorts } from '../../src/leaderless/quorums/read-round.ts';
+import type { QuorumWritePorts } from '../../src/leaderless/quorums/write-round.ts';
 import { digest128 } from '../digest.ts';
-import type { AnswerDesk } from './answer-desk.ts';
-import type { HintDesk } from './hint-desk.ts';
+import type { PeerRequestHandler } from './answer-desk.ts';
+import type { SimulatedHintedHandoff } from './hint-desk.ts';
 import type { PeerReply, PeerRequest, ToldRevision } from './messages.ts';
-import type { Process, SimulatedDatabase } from './process.ts';
+import type { LeaderlessProcess, SimulatedDatabase } from './process.ts';
 
 /** The longest wait of a real node, whatever the settings of a database. */
 const answerMsMax = 10_000;
 
-export function writeRoundPorts(process: Process, hints: HintDesk): WriteRoundPorts<ToldRevision, SimulatedDatabase> {
+export function writeRoundPorts(
+  process: LeaderlessProcess,
+  hints: SimulatedHintedHandoff,
+): QuorumWritePorts<ToldRevision, SimulatedDatabase> {
   const { clock, liveness, oracle, self, sets } = process;
   const send = sendAs('join', process);
   return {
@@ -26,11 +29,11 @@ export function writeRoundPorts(process: Process, hints: HintDesk): WriteRoundPo
     clock,
     liveness,
     isMember: (node) => sets.isMember(node),
-    send(parcel, done) {
+    send(request, done) {
       // This node's own disk refused the write: until another node keeps the hint, no node would bring the revision here.
-      const isEntrusted = parcel.owner === self;
-      const excuses = isEntrusted ? parcel.revisions.map(({ id }) => oracle.excuse(id)) : [];
-      send(parcel, (outcome) => {
+      const isEntrusted = request.owner === self;
+      const excuses = isEntrusted ? request.revisions.map(({ id }) => oracle.excuse(id)) : [];
+      send(request, (outcome) => {
         if (outcome === 'durable') for (const takeBack of excuses) takeBack();
         done(outcome);
       });
@@ -39,12 +42,15 @@ export function writeRoundPorts(process: Process, hints: HintDesk): WriteRoundPo
   };
 }
 
-export function readRoundPorts(process: Process, answers: AnswerDesk): ReadRoundPorts<ToldRevision, SimulatedDatabase> {
+export function readRoundPorts(
+  process: LeaderlessProcess,
+  answers: PeerRequestHandler,
+): QuorumReadPorts<ToldRevision, SimulatedDatabase> {
   const { calls, canary, clock, liveness, self, sets, store } = process;
   const askHere = (request: PeerRequest, heard: (reply: PeerReply) => void) =>
     process.after(0, () => answers.answer(self, request, heard));
   const documentOf = (kind: 'read' | 'documents') => {
-    return (to: string, id: string, done: (reply: Reply<ToldDocument<ToldRevision>>) => void) =>
+    return (to: string, id: string, done: (reply: BatchedPeerReply<ReplicaDocumentResponse<ToldRevision>>) => void) =>
       calls.askWithin(answerMsMax, to, { kind, id }, (reply) =>
         done(answered(reply?.kind === 'document' ? reply : 'no_database')),
       );
@@ -56,8 +62,8 @@ export function readRoundPorts(process: Process, answers: AnswerDesk): ReadRound
     liveness,
     digest: digest128,
     isMember: (node) => sets.isMember(node),
-    digestHere: (_, id) => store.digest(id),
-    *documentHere(_, id) {
+    localDigest: (_, id) => store.digest(id),
+    *localDocument(_, id) {
       yield;
       return answers.documentHere(id);
     },
@@ -73,13 +79,13 @@ export function readRoundPorts(process: Process, answers: AnswerDesk): ReadRound
       documents: (to, [name], done) => documents(to, name!.id, done),
     },
     send: sendAs('repair', process),
-    joinHere: (_, revisions, done) =>
+    applyLocally: (_, revisions, done) =>
       askHere({ kind: 'repair', revisions }, ({ kind }) =>
         done(kind === 'durable' || kind === 'rejected' ? kind : 'not_now'),
       ),
-    fetchContents: (_from, _set, _revisions, done) => done(),
-    bury(to, _, { id, tombstones }, done) {
-      const graves = [graveOf(idDigestOf(id, digest128), tombstonesGraph(tombstones))];
+    fetchAttachments: (_from, _set, _revisions, done) => done(),
+    sendGrave(to, _, { id, tombstones }, done) {
+      const graves = [createDocumentGrave(hashDocumentId(id, digest128), graphFromTombstones(tombstones))];
       const heard = (reply: PeerReply | undefined) => done(reply?.kind === 'durable');
       if (to === self) askHere({ kind: 'bury', graves }, heard);
       else calls.askWithin(answerMsMax, to, { kind: 'bury', graves }, heard);
@@ -88,14 +94,17 @@ export function readRoundPorts(process: Process, answers: AnswerDesk): ReadRound
   };
 }
 
-function sendAs(kind: 'join' | 'repair', { calls }: Process): SendParcel<ToldRevision, SimulatedDatabase> {
+function sendAs(
+  kind: 'join' | 'repair',
+  { calls }: LeaderlessProcess,
+): SendRevisionsToReplica<ToldRevision, SimulatedDatabase> {
   return ({ owner, revisions, to }, done) => {
     const stands = owner === undefined ? {} : { standsInFor: owner };
     calls.askWithin(answerMsMax, to, { kind, revisions, ...stands }, (reply) => done(outcomeOf(reply)));
   };
 }
 
-function outcomeOf(reply: PeerReply | undefined): DeliveryOutcome {
+function outcomeOf(reply: PeerReply | undefined): RevisionDeliveryOutcome {
   switch (reply?.kind) {
     case 'durable':
     case 'refused':
@@ -106,6 +115,6 @@ function outcomeOf(reply: PeerReply | undefined): DeliveryOutcome {
   }
 }
 
-function answered<Answer>(answer: Answer): Reply<Answer> {
+function answered<Answer>(answer: Answer): BatchedPeerReply<Answer> {
   return { kind: 'answered', answers: [answer], elapsedMs: 0 };
 }

@@ -4,11 +4,11 @@
  */
 
 import type { LeaderlessSettings } from '../../src/leaderless/core/leaderless-settings.ts';
-import { settingsFrom } from '../../src/leaderless/core/presets.ts';
+import { buildLeaderlessSettings } from '../../src/leaderless/core/presets.ts';
 import { findFailure } from '../failure.ts';
 import type { Violation } from '../history.ts';
 import type { RunSummary } from '../run.ts';
-import { microsecondsOf, World } from '../world.ts';
+import { microsecondsOf, SimulatedWorld } from '../world.ts';
 import type { LeaderlessCanary } from './canaries.ts';
 import {
   checkAges,
@@ -24,7 +24,7 @@ import { LeaderlessCluster } from './cluster.ts';
 import type { LeaderlessRecord } from './history.ts';
 import { withoutStrays } from './losses.ts';
 import { LeaderlessNemesis } from './nemesis.ts';
-import { Operator } from './operator.ts';
+import { LeaderlessOperator } from './operator.ts';
 import { hintsSuffice, type LeaderlessProfile } from './profiles.ts';
 import { LeaderlessWorkload } from './workload.ts';
 
@@ -42,11 +42,11 @@ export interface LeaderlessRunResult extends RunSummary {
   readonly settings: LeaderlessSettings;
 }
 
-const settleSecondsMax = 20;
+const drainSecondsMax = 20;
 const stuckCheckers = new Set(['convergence']);
 
 export function runLeaderless({ seed, nodes, profile, canary, seconds }: LeaderlessRunOptions): LeaderlessRunResult {
-  const world = new World(seed);
+  const world = new SimulatedWorld(seed);
   const settings = settingsOfSeed(world, nodes, profile);
   world.note('run', 'settings', settings);
   const isReplacing = profile.spares > 0;
@@ -68,7 +68,7 @@ export function runLeaderless({ seed, nodes, profile, canary, seconds }: Leaderl
     thinkMsMax: random.pick([60, 150, 300]),
   });
   const nemesis = new LeaderlessNemesis(world, cluster, profile);
-  const operator = new Operator(world, cluster);
+  const operator = new LeaderlessOperator(world, cluster);
   const failure = findFailure(stuckCheckers, () => {
     cluster.start();
     workload.start();
@@ -78,7 +78,7 @@ export function runLeaderless({ seed, nodes, profile, canary, seconds }: Leaderl
     operator.stop();
     nemesis.healAll();
     workload.stop();
-    settle(world, { cluster, operator, workload });
+    runUntilIdle(world, { cluster, operator, workload });
     return judged(
       {
         records: withoutStrays(workload.records(), cluster.oracle),
@@ -100,7 +100,7 @@ export function runLeaderless({ seed, nodes, profile, canary, seconds }: Leaderl
 }
 
 /** Random settings: counts overlap in most runs, and some runs have each way of repair switched off. */
-function settingsOfSeed(world: World, nodes: number, profile: LeaderlessProfile): LeaderlessSettings {
+function settingsOfSeed(world: SimulatedWorld, nodes: number, profile: LeaderlessProfile): LeaderlessSettings {
   const random = world.random.fork('settings');
   const n = nodes === 3 ? 3 : random.pick([3, 3, 5]);
   const majority = Math.floor(n / 2) + 1;
@@ -116,7 +116,7 @@ function settingsOfSeed(world: World, nodes: number, profile: LeaderlessProfile)
         { r: 1, w: majority },
       ]);
   const quorum = random.chance(0.7) ? 'strict' : 'sloppy';
-  return settingsFrom(
+  return buildLeaderlessSettings(
     {
       n,
       ...counts,
@@ -136,19 +136,19 @@ function settingsOfSeed(world: World, nodes: number, profile: LeaderlessProfile)
   );
 }
 
-interface Settling {
+interface RunParticipants {
   readonly cluster: LeaderlessCluster;
-  readonly operator: Operator;
+  readonly operator: LeaderlessOperator;
   readonly workload: LeaderlessWorkload;
 }
 
-function settle(world: World, { cluster, operator, workload }: Settling): void {
+function runUntilIdle(world: SimulatedWorld, { cluster, operator, workload }: RunParticipants): void {
   const { readRepair } = cluster.settings;
-  const end = world.now() + microsecondsOf(settleSecondsMax * 1_000);
+  const end = world.now() + microsecondsOf(drainSecondsMax * 1_000);
   // Messages arrive, and writes under way reach their time limits.
   world.runUntil(world.now() + microsecondsOf(2_500));
-  const isSettled = () => operator.isIdle() && isWhole(cluster);
-  world.runUntil(end, () => isSettled() && (!cluster.settings.antiEntropy || cluster.isEqual()));
+  const isIdle = () => operator.isIdle() && isWhole(cluster);
+  world.runUntil(end, () => isIdle() && (!cluster.settings.antiEntropy || cluster.isEqual()));
   if (readRepair === 'off') return;
   const ids = [...new Set(workload.records().map(({ id }) => id))];
   let isRead = false;

@@ -8,40 +8,40 @@
  */
 
 import type { Revision } from '../../src/document/graph/revision.ts';
-import { digestOfLeaves } from '../../src/leaderless/core/hash-buckets.ts';
-import type { HeldRevision } from '../../src/leaderless/core/held-revisions.ts';
+import { hashLeafRevisions } from '../../src/leaderless/core/hash-buckets.ts';
+import type { RevisionWithPath } from '../../src/leaderless/core/held-revisions.ts';
 import {
-  addReadReply,
-  type ReadState,
-  type ReadStep,
-  readOutcome,
-  startRead,
+  addQuorumReadReply,
+  decideQuorumRead,
+  type QuorumReadState,
+  type QuorumReadStep,
+  startQuorumRead,
 } from '../../src/leaderless/core/read-coordinator.ts';
-import { withoutPause } from '../../src/leaderless/core/steps.ts';
+import { runWithoutPausing } from '../../src/leaderless/core/steps.ts';
 import {
-  addWriteReply,
-  startWrite,
-  type WriteState,
-  writeOutcome,
+  addQuorumWriteReply,
+  decideQuorumWrite,
+  type QuorumWriteState,
+  startQuorumWrite,
 } from '../../src/leaderless/core/write-coordinator.ts';
 import { digest128 } from '../digest.ts';
 import type { SeededRandom } from '../random.ts';
-import { microsecondsOf, World } from '../world.ts';
+import { microsecondsOf, SimulatedWorld } from '../world.ts';
 
-export interface Counts {
+export interface QuorumSizes {
   readonly n: number;
   readonly r: number;
   readonly w: number;
 }
 
-export interface Delays {
+export interface LatencyModel {
   readonly name: string;
   /** Delay of one message in one direction, in milliseconds. For a write it includes the disk. */
   readonly message: (random: SeededRandom) => number;
   readonly write: (random: SeededRandom) => number;
 }
 
-export interface StaleRow extends Counts {
+export interface StaleRow extends QuorumSizes {
   readonly delays: string;
   /** Time from the acknowledgement to the start of the read. */
   readonly afterMs: number;
@@ -56,13 +56,13 @@ const steady = (random: SeededRandom) => 0.2 + random.next() * 1.3;
  */
 const tailed = (least: number, most: number) => (random: SeededRandom) => Math.min(most, least / (1 - random.next()));
 
-export const longTails: Delays = {
+export const longTails: LatencyModel = {
   name: 'long tails: from 0.5 ms, 1 in 100 over 50 ms',
   message: tailed(0.5, 100),
   write: tailed(0.5, 100),
 };
 
-export const allDelays: readonly Delays[] = [
+export const allDelays: readonly LatencyModel[] = [
   {
     name: 'steady links: 0.2 to 1.5 ms',
     message: steady,
@@ -72,7 +72,7 @@ export const allDelays: readonly Delays[] = [
   { name: 'slow disks: writes from 2 ms, 1 in 20 over 40 ms', message: steady, write: tailed(2, 400) },
 ];
 
-export const allCounts: readonly Counts[] = [
+export const allCounts: readonly QuorumSizes[] = [
   { n: 3, r: 1, w: 1 },
   { n: 3, r: 1, w: 2 },
   { n: 3, r: 2, w: 1 },
@@ -83,14 +83,14 @@ export const allCounts: readonly Counts[] = [
 
 export const timesMs: readonly number[] = [0, 0.5, 1, 2, 4, 8, 16, 32, 64];
 
-const old: HeldRevision = heldAt(1, ['old']);
-const written: HeldRevision = heldAt(2, ['new', 'old']);
+const old: RevisionWithPath = heldAt(1, ['old']);
+const written: RevisionWithPath = heldAt(2, ['new', 'old']);
 
 export function measureStaleReads(seed: number, trials: number): readonly StaleRow[] {
   return allDelays.flatMap((delays, index) =>
     allCounts.flatMap((counts) => {
       const stale = timesMs.map(() => 0);
-      const random = new World(seed).random.fork(`${index} ${counts.n} ${counts.r} ${counts.w}`);
+      const random = new SimulatedWorld(seed).random.fork(`${index} ${counts.n} ${counts.r} ${counts.w}`);
       for (let trial = 0; trial < trials; trial += 1) {
         for (const [place, isStale] of staleReadsOfTrial(counts, delays, random).entries()) {
           if (isStale) stale[place]! += 1;
@@ -104,7 +104,7 @@ export function measureStaleReads(seed: number, trials: number): readonly StaleR
 }
 
 /** For one write: whether each of the later reads missed it. */
-function staleReadsOfTrial(counts: Counts, delays: Delays, random: SeededRandom): readonly boolean[] {
+function staleReadsOfTrial(counts: QuorumSizes, delays: LatencyModel, random: SeededRandom): readonly boolean[] {
   const trial = newTrial(counts, delays, random);
   const { world } = trial;
   const stale: boolean[] = [];
@@ -122,7 +122,7 @@ function staleReadsOfTrial(counts: Counts, delays: Delays, random: SeededRandom)
 }
 
 /** One write, and one read that begins when the write is acknowledged. */
-export function readAfterWrite(counts: Counts, delays: Delays, random: SeededRandom) {
+export function readAfterWrite(counts: QuorumSizes, delays: LatencyModel, random: SeededRandom) {
   const trial = newTrial(counts, delays, random);
   const { world } = trial;
   const result = { isStale: false, writeMs: 0, readMs: 0 };
@@ -137,16 +137,16 @@ export function readAfterWrite(counts: Counts, delays: Delays, random: SeededRan
   return result;
 }
 
-function newTrial(counts: Counts, delays: Delays, random: SeededRandom): Trial {
+function newTrial(counts: QuorumSizes, delays: LatencyModel, random: SeededRandom): Trial {
   const owners = Array.from({ length: counts.n }, (_, index) => `n${index + 1}`);
-  return { world: new World(random.word()), owners, counts, delays, random, has: new Set() };
+  return { world: new SimulatedWorld(random.word()), owners, counts, delays, random, has: new Set() };
 }
 
 interface Trial {
-  readonly world: World;
+  readonly world: SimulatedWorld;
   readonly owners: readonly string[];
-  readonly counts: Counts;
-  readonly delays: Delays;
+  readonly counts: QuorumSizes;
+  readonly delays: LatencyModel;
   readonly random: SeededRandom;
   /** Replicas that have the write by now. */
   readonly has: Set<string>;
@@ -154,12 +154,12 @@ interface Trial {
 
 function write({ world, owners, counts, delays, random, has }: Trial, acknowledged: () => void): void {
   const self = random.pick(owners);
-  const step = startWrite({ owners, standIns: [], w: counts.w, pw: 0, quorum: 'strict', suspected: [] });
-  let state: WriteState = step.state;
+  const step = startQuorumWrite({ owners, fallbackNodes: [], w: counts.w, pw: 0, quorum: 'strict', suspected: [] });
+  let state: QuorumWriteState = step.state;
   const durable = (from: string) => {
-    const wasOpen = writeOutcome(state).kind === 'open';
-    state = addWriteReply(state, { from, kind: 'durable' }).state;
-    if (wasOpen && writeOutcome(state).kind === 'met') acknowledged();
+    const wasOpen = decideQuorumWrite(state).kind === 'open';
+    state = addQuorumWriteReply(state, { from, kind: 'durable' }).state;
+    if (wasOpen && decideQuorumWrite(state).kind === 'met') acknowledged();
   };
   for (const { to } of step.sends) {
     world.after(microsecondsOf(delays.write(random)), () => {
@@ -173,32 +173,32 @@ function read({ world, owners, counts, delays, random, has }: Trial, answered: (
   const asked = random.sample(owners, owners.length);
   const plan = {
     owners: asked,
-    standIns: [],
+    fallbackNodes: [],
     r: counts.r,
     pr: 0,
     quorum: 'strict',
     readRepair: 'off',
     digests: false,
   } as const;
-  const take = ({ state, asks }: ReadStep<HeldRevision>): void => {
+  const take = ({ state, requests }: QuorumReadStep<RevisionWithPath>): void => {
     current = state;
-    for (const { to } of asks) {
+    for (const { to } of requests) {
       const way = () => (to === asked[0] ? 0 : microsecondsOf(delays.message(random)));
       world.after(way(), () => {
         const held = has.has(to) ? written : old;
-        const digest = digestOfLeaves([held.revision], digest128);
+        const digest = hashLeafRevisions([held.revision], digest128);
         world.after(way(), () =>
-          take(withoutPause(addReadReply(current, { kind: 'full', from: to, digest, held: [held] }))),
+          take(runWithoutPausing(addQuorumReadReply(current, { kind: 'full', from: to, digest, held: [held] }))),
         );
       });
     }
-    const outcome = withoutPause(readOutcome(current));
+    const outcome = runWithoutPausing(decideQuorumRead(current));
     if (outcome.kind === 'answered') answered(!outcome.leaves.includes(written));
   };
-  let current: ReadState<HeldRevision>;
-  take(startRead(plan, digest128));
+  let current: QuorumReadState<RevisionWithPath>;
+  take(startQuorumRead(plan, digest128));
 }
 
-function heldAt(start: number, ids: readonly string[]): HeldRevision {
+function heldAt(start: number, ids: readonly string[]): RevisionWithPath {
   return { revision: `${start}-${ids[0]}` as Revision, deleted: false, path: { start, ids } };
 }

@@ -4,18 +4,18 @@
  * first: there it must never find a sibling of its own acknowledged writes.
  */
 
-import { deriveRevision, digestOf, generationOf, type Revision } from '../../src/document/graph/revision.ts';
+import { deriveRevisionId, generationOf, type Revision, revisionDigestOf } from '../../src/document/graph/revision.ts';
 import type { LeaderlessSettings } from '../../src/leaderless/core/leaderless-settings.ts';
 import { digest128 } from '../digest.ts';
 import type { SeededRandom } from '../random.ts';
-import { microsecondsOf, type World } from '../world.ts';
+import { microsecondsOf, type SimulatedWorld } from '../world.ts';
 import type { LeaderlessCluster } from './cluster.ts';
 import type { LeaderlessRead, LeaderlessRecord, LeaderlessWrite } from './history.ts';
 import type { LeaderlessNode } from './leaderless-node.ts';
 import type { ReadAnswer, ToldRevision, WriteAnswer } from './messages.ts';
 
 export interface LeaderlessWorkloadOptions {
-  readonly world: World;
+  readonly world: SimulatedWorld;
   readonly cluster: LeaderlessCluster;
   readonly clients: number;
   readonly documents: number;
@@ -40,7 +40,7 @@ interface Attempt {
   readonly deleted: boolean;
 }
 
-const patienceMs = 1_500;
+const clientTimeoutMs = 1_500;
 const soloPrefix = 'solo ';
 /** This client reads after everything is mended. It never asks a node that was replaced. */
 const lastClient = 'last';
@@ -226,8 +226,8 @@ export class LeaderlessWorkload {
     const value = this.#nextValue();
     const body = new TextEncoder().encode(JSON.stringify({ value }));
     const content = { parents: [copy.revision], deleted: false, body, attachmentDigests: [] };
-    const revision = deriveRevision(content, digest128);
-    const path = { start: generationOf(revision), ids: [digestOf(revision), ...copy.path.ids] };
+    const revision = deriveRevisionId(content, digest128);
+    const path = { start: generationOf(revision), ids: [revisionDigestOf(revision), ...copy.path.ids] };
     return { id: copy.id, revision, deleted: false, value, stamp: undefined, path };
   }
 
@@ -257,7 +257,7 @@ export class LeaderlessWorkload {
       cancel();
       done(answer);
     };
-    const cancel = this.#options.world.after(microsecondsOf(patienceMs), () => finish({ kind: 'none' }));
+    const cancel = this.#options.world.after(microsecondsOf(clientTimeoutMs), () => finish({ kind: 'none' }));
     if (!begin(finish)) finish({ kind: 'down' });
   }
 }

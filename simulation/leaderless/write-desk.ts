@@ -1,29 +1,29 @@
 /** Coordinates writes of a simulated replica, like src/leaderless/quorums/quorum-writes.ts and the database's turn in production. */
 
-import { deriveRevision, digestOf, generationOf, type Revision } from '../../src/document/graph/revision.ts';
-import { isLeaf, nodeOf, winnerOf } from '../../src/document/graph/revision-graph.ts';
-import { pathOf } from '../../src/document/graph/revision-path.ts';
-import { hasDerivedForm } from '../../src/document/graph/tree-projection.ts';
-import { nextStampTime, type StampTime } from '../../src/document/stamp.ts';
+import { deriveRevisionId, generationOf, type Revision, revisionDigestOf } from '../../src/document/graph/revision.ts';
+import { findRevisionNode, isLeafRevision, winningLeafOf } from '../../src/document/graph/revision-graph.ts';
+import { revisionPathOf } from '../../src/document/graph/revision-path.ts';
+import { looksLikeDerivedTombstone } from '../../src/document/graph/tree-projection.ts';
+import { type HlcTime, nextHlcTime } from '../../src/document/stamp.ts';
 import type { LeaderlessSettings } from '../../src/leaderless/core/leaderless-settings.ts';
-import { WriteRound, type WriteRoundPorts } from '../../src/leaderless/quorums/write-round.ts';
+import { type QuorumWritePorts, QuorumWriteRound } from '../../src/leaderless/quorums/write-round.ts';
 import { digest128 } from '../digest.ts';
-import type { HintDesk } from './hint-desk.ts';
+import type { SimulatedHintedHandoff } from './hint-desk.ts';
 import type { ToldRevision, WriteAnswer, WriteRequest } from './messages.ts';
-import { type Process, replicaSetOf, type SimulatedDatabase } from './process.ts';
+import { type LeaderlessProcess, replicaSetOf, type SimulatedDatabase } from './process.ts';
 import { writeRoundPorts } from './round-ports.ts';
 
 const encoder = new TextEncoder();
 const joinFirstMs = 200;
 
-export class WriteDesk {
-  readonly #process: Process;
-  readonly #ports: WriteRoundPorts<ToldRevision, SimulatedDatabase>;
+export class QuorumWriteHandler {
+  readonly #process: LeaderlessProcess;
+  readonly #ports: QuorumWritePorts<ToldRevision, SimulatedDatabase>;
   /** Ids with an edit that is being written to the disk, and the callbacks that wait for it. */
   readonly #busy = new Map<string, (() => void)[]>();
-  #seen: StampTime = { ms: 0, counter: 0 };
+  #seen: HlcTime = { ms: 0, counter: 0 };
 
-  constructor(process: Process, hints: HintDesk) {
+  constructor(process: LeaderlessProcess, hints: SimulatedHintedHandoff) {
     this.#process = process;
     this.#ports = writeRoundPorts(process, hints);
   }
@@ -37,8 +37,8 @@ export class WriteDesk {
     const { base, id } = request;
     const isKnown =
       base === undefined
-        ? replicaSetOf(this.#process)?.isWhole === true
-        : nodeOf(this.#process.store.graph(id), base) !== undefined;
+        ? replicaSetOf(this.#process)?.isCaughtUp === true
+        : findRevisionNode(this.#process.store.graph(id), base) !== undefined;
     if (isKnown) return this.#check(request, answer);
     // The other owners may know the base revision: the client may have read it there, or a lost disk may have had it.
     let open = this.#process.owners.length - 1;
@@ -73,9 +73,9 @@ export class WriteDesk {
     const { store } = this.#process;
     if (this.#busy.has(id)) return this.write(request, answer);
     const graph = store.graph(id);
-    const winner = winnerOf(graph);
+    const winner = winningLeafOf(graph);
     const parent = base ?? (winner?.deleted === true ? winner.revision : store.grave(id)?.leaves[0]);
-    const isAllowed = base === undefined ? winner === undefined || winner.deleted : isLeaf(graph, base);
+    const isAllowed = base === undefined ? winner === undefined || winner.deleted : isLeafRevision(graph, base);
     if (!isAllowed || (deleted && base === undefined)) return answer({ kind: 'conflict' });
     this.#busy.set(id, []);
     const told = this.#revisionOf(request, parent);
@@ -87,48 +87,48 @@ export class WriteDesk {
     const { clock, self } = this.#process;
     const body = encoder.encode(JSON.stringify({ value }));
     const parents = parent === undefined ? [] : [parent, ...siblings];
-    const revision = deriveRevision({ parents, deleted, body, attachmentDigests: [] }, digest128);
+    const revision = deriveRevisionId({ parents, deleted, body, attachmentDigests: [] }, digest128);
     const above = parent === undefined ? [] : this.#wayBack(id, parent);
-    this.#seen = nextStampTime(this.#seen, clock.now());
+    this.#seen = nextHlcTime(this.#seen, clock.now());
     const stamp = { ...this.#seen, node: self };
-    const path = { start: generationOf(revision), ids: [digestOf(revision), ...above] };
+    const path = { start: generationOf(revision), ids: [revisionDigestOf(revision), ...above] };
     return { id, revision, deleted, value, stamp, path, ...(parents.length > 1 && { parents }) };
   }
 
   #wayBack(id: string, parent: Revision): readonly string[] {
     const { store } = this.#process;
     const graph = store.graph(id);
-    return pathOf(graph.nodes.length > 0 ? graph : store.grave(id)!.graph, parent).ids;
+    return revisionPathOf(graph.nodes.length > 0 ? graph : store.grave(id)!.graph, parent).ids;
   }
 
   #coordinate(
     told: ToldRevision,
     asked: LeaderlessSettings,
-    settledHere: () => void,
+    onLocalWriteResult: () => void,
     answer: (answer: WriteAnswer) => void,
   ): void {
     const { after, canary, oracle, store } = this.#process;
     const set = replicaSetOf(this.#process)!;
     const settings = canary.countsStandIns ? ({ ...asked, quorum: 'sloppy' } as const) : asked;
     const { revision } = told;
-    const round = new WriteRound(this.#ports, { set, settings }, ({ kind, receipt }) => {
+    const round = new QuorumWriteRound(this.#ports, { set, settings }, ({ kind, receipt }) => {
       if (kind === 'met' || kind === 'partial') {
-        const { owners, standIns } = receipt;
-        return answer({ kind, revision, durableOn: [...owners, ...standIns], standIns });
+        const { owners, fallbackNodes } = receipt;
+        return answer({ kind, revision, durableOn: [...owners, ...fallbackNodes], standIns: fallbackNodes });
       }
       // The write may be stored somewhere although no node said so. Hints exist only for writes that are known to be stored.
       if (kind === 'unknown') oracle.excuse(told.id);
       answer({ kind, revision });
     });
-    // As in wholeRevisionsInTurn: a replica without the merge would otherwise show the branches that it ended beside the new
+    // As in readFullRevisionsInBatch: a replica without the merge would otherwise show the branches that it ended beside the new
     // revision.
-    const ended = store.leaves(told.id).filter((leaf) => hasDerivedForm(leaf.revision));
+    const ended = store.leaves(told.id).filter((leaf) => looksLikeDerivedTombstone(leaf.revision));
     round.begin([told, ...ended]);
     store.join([told], ({ kind }) => {
-      settledHere();
-      round.settledHere(kind === 'durable' ? 'durable' : 'refused');
+      onLocalWriteResult();
+      round.onLocalWriteResult(kind === 'durable' ? 'durable' : 'refused');
     });
-    if (canary.acknowledgesEarly) after(0, () => round.settledHere('durable'));
+    if (canary.acknowledgesEarly) after(0, () => round.onLocalWriteResult('durable'));
   }
 
   #free(id: string): void {

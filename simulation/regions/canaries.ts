@@ -6,7 +6,7 @@ export interface RegionsCanary {
   /** A bug in the group of each region. */
   readonly inGroups?: Canary;
   /** Conflicts are settled by the order in which the sides arrived at this region. */
-  readonly settlesByArrival?: boolean;
+  readonly resolvesByArrival?: boolean;
   /** Checkpoints name changes that the target may not have. */
   readonly promisesAhead?: boolean;
   /** Replications leave deletions out. */
@@ -29,7 +29,7 @@ export interface PlantedRegionsBug {
 export const regionsBugs: Readonly<Record<string, PlantedRegionsBug>> = {
   'settled-by-arrival': {
     explanation: 'a conflict is settled by the order in which its sides arrived at the region',
-    canary: { settlesByArrival: true },
+    canary: { resolvesByArrival: true },
     profile: 'regions-settled',
     seedsMax: 3,
   },

@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest';
 import type { Revision } from '../../src/document/graph/revision.ts';
 import { checkBounds, checkEquality, checkMajorities, checkSequences, checkWrites } from './checkers.ts';
-import { applyCommand, type Content, emptyContent, type ToldRevision } from './content.ts';
+import { applyCommand, emptyContent, type SimulatedReplicaContent, type ToldRevision } from './content.ts';
 import type { RegionsRecord } from './history.ts';
 
 function made(revision: string, parent?: string, deleted = false): ToldRevision {
@@ -17,7 +17,7 @@ function made(revision: string, parent?: string, deleted = false): ToldRevision 
   };
 }
 
-function contentOf(...revisions: readonly ToldRevision[]): Content {
+function contentOf(...revisions: readonly ToldRevision[]): SimulatedReplicaContent {
   return revisions.reduce((content, one) => applyCommand(content, { revisions: [one], checkpoints: [] }), emptyContent);
 }
 
@@ -33,7 +33,7 @@ const record: RegionsRecord = {
   at: 1,
 };
 
-function evidence(contents: Readonly<Record<string, Content>>, records = [record]) {
+function evidence(contents: Readonly<Record<string, SimulatedReplicaContent>>, records = [record]) {
   const nodes = Object.entries(contents).map(([name, content]) => ({
     name,
     content,

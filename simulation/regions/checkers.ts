@@ -1,15 +1,15 @@
 /** Checks what multi-leader databases promise with regions, from the writes of clients and the contents of all nodes. */
 
-import { nodeOf } from '../../src/document/graph/revision-graph.ts';
-import { hasDerivedForm } from '../../src/document/graph/tree-projection.ts';
+import { findRevisionNode } from '../../src/document/graph/revision-graph.ts';
+import { looksLikeDerivedTombstone } from '../../src/document/graph/tree-projection.ts';
 import type { Violation } from '../history.ts';
-import type { Content } from './content.ts';
+import type { SimulatedReplicaContent } from './content.ts';
 import type { RegionsRecord } from './history.ts';
 
 export interface FinalNode {
   readonly name: string;
   readonly region: string;
-  readonly content: Content;
+  readonly content: SimulatedReplicaContent;
 }
 
 export interface RegionsEvidence {
@@ -29,7 +29,7 @@ function lossOn({ content, name }: FinalNode, record: RegionsRecord): Violation[
   const { at, base, deleted, id, place, revision } = record;
   if (revision === undefined) return [];
   const graph = content.documents.get(id)?.graph;
-  const node = graph && nodeOf(graph, revision);
+  const node = graph && findRevisionNode(graph, revision);
   const what = `${revision} of ${id}, which ${place} acknowledged`;
   if (graph === undefined || node === undefined)
     return [{ checker: 'durability', message: `${name} lacks ${what}`, at }];
@@ -62,7 +62,7 @@ export function checkSequences({ nodes }: RegionsEvidence): Violation[] {
   });
 }
 
-function renderSequences({ documents, sequence }: Content): string {
+function renderSequences({ documents, sequence }: SimulatedReplicaContent): string {
   const places = [...documents].map(([id, document]) => `${id} at ${document.sequence}`).sort();
   return `${sequence} changes: ${places.join(', ')}`;
 }
@@ -87,13 +87,15 @@ export function checkEquality({ nodes, phones }: RegionsEvidence): Violation[] {
  * The winner is marked. Derived tombstones only end the branches of a merge for CouchDB's clients. A replica stores one if it arrives
  * before the merge, and the others derive it, unless the branch went on elsewhere.
  */
-function shownLeaves({ documents }: Content, isOnlyLive: boolean): ReadonlySet<string> {
+function shownLeaves({ documents }: SimulatedReplicaContent, isOnlyLive: boolean): ReadonlySet<string> {
   const shown = [...documents].flatMap(([id, { bodies, graph }]) => {
-    const leaves = graph.leaves.filter((leaf) => (leaf.deleted ? !isOnlyLive && !hasDerivedForm(leaf.revision) : true));
+    const leaves = graph.leaves.filter((leaf) =>
+      leaf.deleted ? !isOnlyLive && !looksLikeDerivedTombstone(leaf.revision) : true,
+    );
     return leaves.map((leaf) => {
-      const mark = leaf === graph.leaves[0] ? 'winner' : 'leaf';
+      const label = leaf === graph.leaves[0] ? 'winner' : 'leaf';
       const body = leaf.deleted ? 'deleted' : decoder.decode(bodies.get(leaf.revision)?.body);
-      return `${mark} ${id} ${leaf.revision} ${body}`;
+      return `${label} ${id} ${leaf.revision} ${body}`;
     });
   });
   return new Set(shown);

@@ -8,26 +8,32 @@
  */
 
 import type { RevisionPath } from '../../src/document/document.ts';
-import { deriveRevision, type Revision } from '../../src/document/graph/revision.ts';
+import { deriveRevisionId, type Revision } from '../../src/document/graph/revision.ts';
 import {
   addRevision,
-  emptyGraph,
-  isLeaf,
-  nodeOf,
+  emptyRevisionGraph,
+  findRevisionNode,
+  isLeafRevision,
   type RevisionGraph,
-  winnerOf,
+  winningLeafOf,
 } from '../../src/document/graph/revision-graph.ts';
 import {
-  addPath,
-  endsWithoutWayBack,
-  latestLeavesOf,
-  missing,
-  pathOf,
-  pathOfDerived,
+  addRevisionPath,
+  derivedTombstonePathOf,
+  descendantLeavesOf,
+  revisionPathOf,
+  revisionsMissingFromGraph,
+  tombstonesMissingAncestry,
 } from '../../src/document/graph/revision-path.ts';
-import { hasDerivedForm, treeLeaves } from '../../src/document/graph/tree-projection.ts';
-import { beforeAllStamps, laterStampTime, mergedStamp, type Stamp, type StampTime } from '../../src/document/stamp.ts';
-import type { Checkpoint } from '../../src/replicator/core/checkpoint.ts';
+import { looksLikeDerivedTombstone, revisionTreeLeavesOf } from '../../src/document/graph/tree-projection.ts';
+import {
+  earliestHlcTime,
+  type HlcStamp,
+  type HlcTime,
+  laterHlcTime,
+  mergeHlcStamps,
+} from '../../src/document/stamp.ts';
+import type { ReplicationCheckpoint } from '../../src/replicator/core/checkpoint.ts';
 import { digest128 } from '../digest.ts';
 
 /** A revision as replicas tell it to each other. */
@@ -39,31 +45,31 @@ export interface ToldRevision {
   readonly parents?: readonly Revision[];
   readonly deleted: boolean;
   readonly body: Uint8Array;
-  readonly stamp?: Stamp | undefined;
+  readonly stamp?: HlcStamp | undefined;
 }
 
 /** A replication by the names of its ends: regions and phones. */
-export interface Link {
+export interface ReplicationEndpointNames {
   readonly from: string;
   readonly to: string;
 }
 
 export interface SavedCheckpoint {
-  readonly link: Link;
+  readonly link: ReplicationEndpointNames;
   /** The number of times that it was written. */
   readonly version: number;
-  readonly checkpoint: Checkpoint;
+  readonly checkpoint: ReplicationCheckpoint;
 }
 
 /** One entry of a region's log. */
-export interface Command {
+export interface RegionLogCommand {
   readonly revisions: readonly ToldRevision[];
   readonly checkpoints: readonly SavedCheckpoint[];
 }
 
 interface Body {
   readonly body: Uint8Array;
-  readonly stamp: Stamp | undefined;
+  readonly stamp: HlcStamp | undefined;
 }
 
 export interface HeldDocument {
@@ -74,12 +80,12 @@ export interface HeldDocument {
   readonly sequence: number;
 }
 
-export interface Content {
+export interface SimulatedReplicaContent {
   readonly sequence: number;
   readonly documents: ReadonlyMap<string, HeldDocument>;
   readonly checkpoints: ReadonlyMap<string, SavedCheckpoint>;
   /** The highest time in any stamp. */
-  readonly seen: StampTime;
+  readonly seen: HlcTime;
 }
 
 export interface ChangedDocument {
@@ -89,21 +95,24 @@ export interface ChangedDocument {
 
 export type NamedRevisions = readonly ChangedDocument[];
 
-export function nameOfLink({ from, to }: Link): string {
+export function nameOfLink({ from, to }: ReplicationEndpointNames): string {
   return `${from} to ${to}`;
 }
 
-export const emptyContent: Content = {
+export const emptyContent: SimulatedReplicaContent = {
   sequence: 0,
   documents: new Map(),
   checkpoints: new Map(),
-  seen: beforeAllStamps,
+  seen: earliestHlcTime,
 };
 
-const nothing: HeldDocument = { graph: emptyGraph, bodies: new Map(), sequence: 0 };
+const nothing: HeldDocument = { graph: emptyRevisionGraph, bodies: new Map(), sequence: 0 };
 const emptyBody = new TextEncoder().encode('{}');
 
-export function applyCommand(content: Content, { checkpoints, revisions }: Command): Content {
+export function applyCommand(
+  content: SimulatedReplicaContent,
+  { checkpoints, revisions }: RegionLogCommand,
+): SimulatedReplicaContent {
   const joined = revisions.reduce(join, content);
   if (checkpoints.length === 0) return joined;
   const saved = checkpoints.map((one) => [nameOfLink(one.link), one] as const);
@@ -111,17 +120,19 @@ export function applyCommand(content: Content, { checkpoints, revisions }: Comma
 }
 
 /** Joins a revision that was made here or elsewhere. A known revision may bring new facts; otherwise nothing changes. */
-export function join(content: Content, told: ToldRevision): Content {
+export function join(content: SimulatedReplicaContent, told: ToldRevision): SimulatedReplicaContent {
   const { body, deleted, id, path, revision, stamp } = told;
   const document = content.documents.get(id) ?? nothing;
-  const known = nodeOf(document.graph, revision);
-  const isComplete = known !== undefined && (known.stored || !isLeaf(document.graph, revision));
-  const isKnown = isComplete && !hasDerivedForm(revision);
-  const grown = isKnown ? document.graph : addPath(document.graph, path, { deleted, stored: true }, digest128).graph;
+  const known = findRevisionNode(document.graph, revision);
+  const isComplete = known !== undefined && (known.stored || !isLeafRevision(document.graph, revision));
+  const isKnown = isComplete && !looksLikeDerivedTombstone(revision);
+  const grown = isKnown
+    ? document.graph
+    : addRevisionPath(document.graph, path, { deleted, stored: true }, digest128).graph;
   const graph = withParents(grown, told);
   const held = document.bodies.get(revision);
-  const isStored = nodeOf(graph, revision)?.stored === true;
-  const time = held === undefined ? stamp : mergedStamp(held.stamp, stamp);
+  const isStored = findRevisionNode(graph, revision)?.stored === true;
+  const time = held === undefined ? stamp : mergeHlcStamps(held.stamp, stamp);
   const isNews = graph !== document.graph;
   if (!isNews && (!isStored || held?.stamp === time)) return content;
   const bodies = isStored ? new Map(document.bodies).set(revision, { body, stamp: time }) : document.bodies;
@@ -130,19 +141,19 @@ export function join(content: Content, told: ToldRevision): Content {
     ...content,
     sequence: Math.max(content.sequence, sequence),
     documents: new Map(content.documents).set(id, { graph, bodies, sequence }),
-    seen: stamp === undefined ? content.seen : laterStampTime(content.seen, stamp),
+    seen: stamp === undefined ? content.seen : laterHlcTime(content.seen, stamp),
   };
 }
 
 /** A path names only the tree parent of a merge. */
 function withParents(graph: RevisionGraph, { parents = [], revision }: ToldRevision): RevisionGraph {
-  const node = parents.length > 1 ? nodeOf(graph, revision) : undefined;
+  const node = parents.length > 1 ? findRevisionNode(graph, revision) : undefined;
   return node === undefined ? graph : addRevision(graph, { ...node, parents }).graph;
 }
 
 /** The documents that changed after a sequence, in the order of the feed. */
 export function changesSince(
-  content: Content,
+  content: SimulatedReplicaContent,
   since: number,
   limit: number,
 ): { readonly rows: NamedRevisions; readonly through: number; readonly pending: number } {
@@ -152,7 +163,7 @@ export function changesSince(
   const read = changed.slice(0, limit);
   const rows = read.map(([id, { graph }]) => ({
     id,
-    revisions: treeLeaves(graph, digest128).map((leaf) => leaf.revision),
+    revisions: revisionTreeLeavesOf(graph, digest128).map((leaf) => leaf.revision),
   }));
   const isWhole = read.length === changed.length;
   // This node may be behind the one that gave `since`.
@@ -161,22 +172,22 @@ export function changesSince(
 }
 
 /** The revisions that a target asks for. */
-export function missingOf(content: Content, named: NamedRevisions): NamedRevisions {
+export function missingOf(content: SimulatedReplicaContent, named: NamedRevisions): NamedRevisions {
   return named.flatMap(({ id, revisions }) => {
     const { graph } = content.documents.get(id) ?? nothing;
     // Another replica may know more of the branches that these tombstones end.
-    const ends = endsWithoutWayBack(graph, revisions, digest128);
-    const lacking = [...missing(graph, revisions, digest128).missing, ...ends];
+    const ends = tombstonesMissingAncestry(graph, revisions, digest128);
+    const lacking = [...revisionsMissingFromGraph(graph, revisions, digest128).missing, ...ends];
     return lacking.length === 0 ? [] : [{ id, revisions: lacking }];
   });
 }
 
 /** The latest leaves that came from these revisions. Revisions without a body are left out. */
-export function openRevisions(content: Content, wanted: NamedRevisions): readonly ToldRevision[] {
+export function openRevisions(content: SimulatedReplicaContent, wanted: NamedRevisions): readonly ToldRevision[] {
   return wanted.flatMap(({ id, revisions }) => {
     const document = content.documents.get(id) ?? nothing;
     const latest = revisions.flatMap((revision) => {
-      const leaves = latestLeavesOf(document.graph, revision);
+      const leaves = descendantLeavesOf(document.graph, revision);
       return leaves.length === 0 ? [revision] : leaves.map((leaf) => leaf.revision);
     });
     return [...new Set(latest)].flatMap((revision) => told(id, document, revision) ?? []);
@@ -185,20 +196,20 @@ export function openRevisions(content: Content, wanted: NamedRevisions): readonl
 
 /** Undefined: its body is not here. */
 export function told(id: string, { bodies, graph }: HeldDocument, revision: Revision): ToldRevision | undefined {
-  const node = nodeOf(graph, revision);
+  const node = findRevisionNode(graph, revision);
   const held = bodies.get(revision);
   if (node !== undefined && held !== undefined) {
     const { deleted, parents } = node;
     const merged = parents.length > 1 ? { parents } : {};
-    return { id, revision, deleted, path: pathOf(graph, revision), ...held, ...merged };
+    return { id, revision, deleted, path: revisionPathOf(graph, revision), ...held, ...merged };
   }
-  const shown = treeLeaves(graph, digest128).find((leaf) => leaf.revision === revision);
+  const shown = revisionTreeLeavesOf(graph, digest128).find((leaf) => leaf.revision === revision);
   if (shown?.derivedFrom === undefined) return undefined;
-  const path = pathOfDerived(graph, revision, shown.derivedFrom);
+  const path = derivedTombstonePathOf(graph, revision, shown.derivedFrom);
   return { id, revision, deleted: true, path, body: emptyBody };
 }
 
-export interface Edit {
+export interface SimulatedEdit {
   readonly id: string;
   /** Undefined: the client knows no revision, or a deleted one. */
   readonly base: Revision | undefined;
@@ -210,20 +221,20 @@ export interface Edit {
 
 /** The revision that an edit makes. Undefined: a conflict. */
 export function editedRevision(
-  content: Content,
-  { base, body, deleted, id, sides }: Edit,
-  stamp: Stamp | undefined,
+  content: SimulatedReplicaContent,
+  { base, body, deleted, id, sides }: SimulatedEdit,
+  stamp: HlcStamp | undefined,
 ): ToldRevision | undefined {
   const { graph } = content.documents.get(id) ?? nothing;
-  const winner = winnerOf(graph);
+  const winner = winningLeafOf(graph);
   const live = graph.leaves.filter((leaf) => !leaf.deleted).map(({ revision }) => revision);
-  const isAllowed = base === undefined ? live.length === 0 && !deleted : isLeaf(graph, base);
+  const isAllowed = base === undefined ? live.length === 0 && !deleted : isLeafRevision(graph, base);
   const knowsAll = sides === undefined || (live.length === sides.length && live.every((one) => sides.includes(one)));
   if (!isAllowed || !knowsAll) return undefined;
   const parent = base ?? winner?.revision;
   const parents = parent === undefined ? [] : [parent, ...(sides ?? []).filter((side) => side !== parent)];
-  const revision = deriveRevision({ parents, deleted, body, attachmentDigests: [] }, digest128);
-  if (nodeOf(graph, revision) !== undefined) return undefined;
+  const revision = deriveRevisionId({ parents, deleted, body, attachmentDigests: [] }, digest128);
+  if (findRevisionNode(graph, revision) !== undefined) return undefined;
   return madeRevision(graph, { id, revision, parents, deleted, body, stamp });
 }
 
@@ -234,7 +245,7 @@ export function madeRevision(
 ): ToldRevision {
   const { deleted, parents, revision } = made;
   const grown = addRevision(graph, { revision, parents, deleted, stored: true }).graph;
-  const path = pathOf(grown, revision);
-  const known = nodeOf(grown, revision)!.parents;
+  const path = revisionPathOf(grown, revision);
+  const known = findRevisionNode(grown, revision)!.parents;
   return { ...made, path, parents: known };
 }

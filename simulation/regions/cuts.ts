@@ -2,20 +2,20 @@
 
 import { badLink, calmLink } from '../network.ts';
 import type { SeededRandom } from '../random.ts';
-import { microsecondsOf, type World } from '../world.ts';
+import { microsecondsOf, type SimulatedWorld } from '../world.ts';
 import type { RegionsProfile } from './profiles.ts';
-import type { Regions } from './regions.ts';
+import type { SimulatedRegions } from './regions.ts';
 
 const cutMsMin = 200;
 
-export class Cuts {
-  readonly #world: World;
-  readonly #regions: Regions;
+export class RegionPartitions {
+  readonly #world: SimulatedWorld;
+  readonly #regions: SimulatedRegions;
   readonly #profile: RegionsProfile;
   readonly #random: SeededRandom;
   #isActive = true;
 
-  constructor(world: World, regions: Regions, profile: RegionsProfile) {
+  constructor(world: SimulatedWorld, regions: SimulatedRegions, profile: RegionsProfile) {
     this.#world = world;
     this.#regions = regions;
     this.#profile = profile;
@@ -32,13 +32,13 @@ export class Cuts {
     });
   }
 
-  /** Cuts all regions apart, for good or until {@link mendAll}. */
+  /** Cuts all regions apart, for good or until {@link healAll}. */
   cutAll(): void {
     this.#isActive = false;
     this.#set(this.#names, true);
   }
 
-  mendAll(): void {
+  healAll(): void {
     this.#isActive = false;
     this.#set(this.#names, false);
     this.#regions.lines.setCondition(calmLink);
@@ -66,9 +66,9 @@ export class Cuts {
       for (const other of names.slice(index + 1)) this.#regions.setCut(some, other, isCut);
   }
 
-  #later(mend: () => void): void {
+  #later(heal: () => void): void {
     this.#world.after(microsecondsOf(this.#random.between(cutMsMin, this.#profile.cutMsMax)), () => {
-      if (this.#isActive) mend();
+      if (this.#isActive) heal();
     });
   }
 }

@@ -1,10 +1,10 @@
 /** Nodes find the group of their region, by the decisions of src/multi-leader/core/regions.ts. */
 
-import { decideRegion, type RegionStanding } from '../../src/multi-leader/core/regions.ts';
+import { decideRegionFormation, type RegionStatus } from '../../src/multi-leader/core/regions.ts';
 import type { SeededRandom } from '../random.ts';
 import type { RegionsCanary } from './canaries.ts';
 
-export interface Candidate {
+export interface RegionCandidate {
   readonly name: string;
   readonly region: string;
 }
@@ -16,15 +16,15 @@ const roundsMax = 20;
  * @returns the members of the group that the first candidate is in
  */
 export function findGroup(
-  candidates: readonly Candidate[],
+  candidates: readonly RegionCandidate[],
   { canary, random }: { readonly canary: RegionsCanary; readonly random: SeededRandom },
 ): readonly string[] {
   const groups = new Map<string, string>();
   const membersOf = (group: string | undefined) =>
     candidates.flatMap(({ name }) => (group !== undefined && groups.get(name) === group ? [name] : []));
-  const standingOf = ({ name, region }: Candidate, asker: Candidate): RegionStanding => {
+  const regionStatusOf = ({ name, region }: RegionCandidate, requester: RegionCandidate): RegionStatus => {
     const group = groups.get(name);
-    const told = canary.countsForeignVoter === true ? asker.region : region;
+    const told = canary.countsForeignVoter === true ? requester.region : region;
     return { region: told, group, members: membersOf(group), leader: undefined };
   };
   for (let round = 1; round <= roundsMax; round += 1) {
@@ -32,10 +32,10 @@ export function findGroup(
       if (groups.has(self.name)) continue;
       const heard = candidates
         .filter((other) => other !== self)
-        .map((other) => [other.name, random.chance(0.2) ? undefined : standingOf(other, self)] as const);
+        .map((other) => [other.name, random.chance(0.2) ? undefined : regionStatusOf(other, self)] as const);
       const { name, region } = self;
-      const facts = { self: name, region, others: new Map(heard), isPatienceOver: false };
-      const decision = decideRegion(facts);
+      const facts = { self: name, region, others: new Map(heard), hasWaitTimedOut: false };
+      const decision = decideRegionFormation(facts);
       if (decision.kind === 'found') groups.set(name, name);
       if (decision.kind === 'join') groups.set(name, decision.group);
     }

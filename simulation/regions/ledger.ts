@@ -8,20 +8,20 @@
  */
 
 import { absent } from '../history.ts';
-import { applyCommand, type Command, type Content, emptyContent } from './content.ts';
+import { applyCommand, emptyContent, type RegionLogCommand, type SimulatedReplicaContent } from './content.ts';
 
-export class Ledger {
-  readonly #contents = new Map<number, Content>([[absent, emptyContent]]);
+export class RegionCommandLedger {
+  readonly #contents = new Map<number, SimulatedReplicaContent>([[absent, emptyContent]]);
   #last = absent;
 
   /** Numbers a command that comes after the one with the number `before`. */
-  add(before: number, command: Command): number {
+  add(before: number, command: RegionLogCommand): number {
     this.#last += 1;
     this.#contents.set(this.#last, applyCommand(this.contentAt(before), command));
     return this.#last;
   }
 
-  contentAt(number: number): Content {
+  contentAt(number: number): SimulatedReplicaContent {
     const content = this.#contents.get(number);
     if (content === undefined) throw new Error(`no command has the number ${number}`);
     return content;

@@ -1,21 +1,21 @@
 /** The lines on which clients, phones and nodes ask nodes, also those of other regions. */
 
-import { calmLink, type LinkCondition, Network } from '../network.ts';
-import type { World } from '../world.ts';
-import type { Answer, Ask, Question } from './questions.ts';
+import { calmLink, type LinkCondition, SimulatedNetwork } from '../network.ts';
+import type { SimulatedWorld } from '../world.ts';
+import type { RegionRequest, RegionResponse, SendRegionRequest } from './questions.ts';
 
-type Letter =
-  | { readonly kind: 'question'; readonly call: number; readonly question: Question }
-  | { readonly kind: 'answer'; readonly call: number; readonly answer: Answer; readonly life: number };
+type Envelope =
+  | { readonly kind: 'question'; readonly call: number; readonly request: RegionRequest }
+  | { readonly kind: 'answer'; readonly call: number; readonly answer: RegionResponse; readonly life: number };
 
-type Answered = (answer: Answer, life: number) => void;
+type Answered = (answer: RegionResponse, life: number) => void;
 
-export interface LinesOptions {
-  readonly world: World;
+export interface RegionsNetworkOptions {
+  readonly world: SimulatedWorld;
   /** The region of each place: of nodes, of clients and of phones. */
   readonly places: ReadonlyMap<string, string>;
   /** Gives a question to a node. */
-  readonly serve: (node: string, question: Question, answer: Answered) => void;
+  readonly serve: (node: string, request: RegionRequest, answer: Answered) => void;
 }
 
 /** Most times that a question goes on to another node, because the one before does not lead. */
@@ -23,18 +23,18 @@ const hopsMax = 3;
 const farMsMin = 10;
 const farMsMax = 60;
 
-export class Lines {
-  readonly #options: LinesOptions;
-  readonly #network: Network<Letter>;
+export class RegionsNetwork {
+  readonly #options: RegionsNetworkOptions;
+  readonly #network: SimulatedNetwork<Envelope>;
   readonly #open = new Map<number, Answered>();
   #calls = 0;
 
-  constructor(options: LinesOptions) {
+  constructor(options: RegionsNetworkOptions) {
     this.#options = options;
-    this.#network = new Network({
+    this.#network = new SimulatedNetwork({
       world: options.world,
       nodes: [...options.places.keys()],
-      deliver: (from, to, letter) => this.#deliver(from, to, letter),
+      deliver: (from, to, envelope) => this.#deliver(from, to, envelope),
     });
     this.setCondition(calmLink);
   }
@@ -43,10 +43,10 @@ export class Lines {
    * A connection to a node, which ends with the node's process. The leader gets what the node cannot do. There may never be an
    * answer.
    */
-  connect(from: string, to: string): Ask {
+  connect(from: string, to: string): SendRegionRequest {
     let connected: number | undefined;
-    return (question, answer) =>
-      this.#ask({ from, to, hops: 0 }, question, (told, life) => {
+    return (request, answer) =>
+      this.#ask({ from, to, hops: 0 }, request, (told, life) => {
         connected ??= life;
         answer(life === connected ? told : { kind: 'unknown' });
       });
@@ -73,28 +73,28 @@ export class Lines {
 
   #ask(
     { from, hops, to }: { readonly from: string; readonly to: string; readonly hops: number },
-    question: Question,
+    request: RegionRequest,
     answer: Answered,
   ): void {
     this.#calls += 1;
     this.#open.set(this.#calls, (told, life) => {
       const leader = told.kind === 'refused' ? told.leader : undefined;
       if (leader === undefined || leader === to || hops === hopsMax) return answer(told, life);
-      this.#ask({ from, to: leader, hops: hops + 1 }, question, (passedOn) => answer(passedOn, life));
+      this.#ask({ from, to: leader, hops: hops + 1 }, request, (passedOn) => answer(passedOn, life));
     });
-    this.#network.send(from, to, { kind: 'question', call: this.#calls, question });
+    this.#network.send(from, to, { kind: 'question', call: this.#calls, request });
   }
 
-  #deliver(from: string, to: string, letter: Letter): void {
-    const { call } = letter;
-    if (letter.kind === 'question') {
-      return this.#options.serve(to, letter.question, (answer, life) =>
+  #deliver(from: string, to: string, envelope: Envelope): void {
+    const { call } = envelope;
+    if (envelope.kind === 'question') {
+      return this.#options.serve(to, envelope.request, (answer, life) =>
         this.#network.send(to, from, { kind: 'answer', call, answer, life }),
       );
     }
     const answered = this.#open.get(call);
     this.#open.delete(call);
-    answered?.(letter.answer, letter.life);
+    answered?.(envelope.answer, envelope.life);
   }
 
   #eachFarPair(visit: (from: string, to: string, regions: readonly string[]) => void): void {

@@ -5,47 +5,47 @@
 
 import { SimulatedClock } from '../clock.ts';
 import type { SeededRandom } from '../random.ts';
-import type { World } from '../world.ts';
+import type { SimulatedWorld } from '../world.ts';
 import { noRegionsCanary } from './canaries.ts';
 import {
   applyCommand,
-  type Content,
-  type Edit,
   editedRevision,
   emptyContent,
   join,
-  type Link,
+  type ReplicationEndpointNames,
+  type SimulatedEdit,
+  type SimulatedReplicaContent,
   type ToldRevision,
 } from './content.ts';
 import { replicatorOptions } from './pace.ts';
-import { type Ask, answerFrom } from './questions.ts';
-import { Replication } from './replication.ts';
+import { answerFrom, type SendRegionRequest } from './questions.ts';
+import { SimulatedReplication } from './replication.ts';
 
-export class Phone {
+export class ReplicatingPhone {
   readonly name: string;
   readonly #clock: SimulatedClock;
   readonly #random: SeededRandom;
   #content = emptyContent;
   #isSyncing = false;
 
-  constructor(name: string, world: World) {
+  constructor(name: string, world: SimulatedWorld) {
     this.name = name;
     this.#clock = new SimulatedClock(world, 1);
     this.#random = world.random.fork(name);
   }
 
-  get content(): Content {
+  get content(): SimulatedReplicaContent {
     return this.#content;
   }
 
-  edit(edit: Edit): ToldRevision | undefined {
+  edit(edit: SimulatedEdit): ToldRevision | undefined {
     const made = editedRevision(this.#content, edit, undefined);
     if (made !== undefined) this.#join([made]);
     return made;
   }
 
   /** Copies both ways, once. A failure leaves the rest for the next time. */
-  sync(region: string, node: Ask, done: () => void): void {
+  sync(region: string, node: SendRegionRequest, done: () => void): void {
     if (this.#isSyncing) return;
     this.#isSyncing = true;
     this.#copy({ from: region, to: this.name }, node, this.ask, () =>
@@ -56,27 +56,27 @@ export class Phone {
     );
   }
 
-  readonly ask: Ask = (question, answer) => {
-    switch (question.kind) {
+  readonly ask: SendRegionRequest = (request, answer) => {
+    switch (request.kind) {
       case 'commit':
         return answer({ kind: 'done' });
       case 'write':
-        this.#join(question.revisions);
+        this.#join(request.revisions);
         return answer({ kind: 'done' });
       case 'save_checkpoint':
-        this.#content = applyCommand(this.#content, { revisions: [], checkpoints: [question.saved] });
+        this.#content = applyCommand(this.#content, { revisions: [], checkpoints: [request.saved] });
         return answer({ kind: 'done' });
       case 'edit':
         throw new Error('a phone edits its own replica');
       default:
-        answer(answerFrom(this.#content, question));
+        answer(answerFrom(this.#content, request));
     }
   };
 
-  #copy(link: Link, source: Ask, target: Ask, onEnd: () => void): void {
+  #copy(link: ReplicationEndpointNames, source: SendRegionRequest, target: SendRegionRequest, onEnd: () => void): void {
     const [clock, random] = [this.#clock, this.#random];
     const replicator = { ...replicatorOptions, continuous: false, failuresMax: 2 };
-    new Replication({
+    new SimulatedReplication({
       link,
       source,
       target,

@@ -1,26 +1,26 @@
 /** The faults that a run with several regions may meet, inside of regions and between them. */
 
-import type { Topology } from '../../src/config/config.ts';
-import type { Profile } from '../profiles.ts';
-import type { Resolver } from './settling.ts';
+import type { ReplicationTopology } from '../../src/config/config.ts';
+import type { FaultProfile } from '../profiles.ts';
+import type { ResolverSetting } from './settling.ts';
 
 export interface RegionsProfile {
   /** The faults inside each region. */
-  readonly inside: Profile;
+  readonly inside: FaultProfile;
   /** Milliseconds between two faults of the lines between regions. Undefined: these have none. */
   readonly cutGapMsMax: number | undefined;
   /** The longest cut. */
   readonly cutMsMax: number;
   readonly phonesMax: number;
   /** Each run has one of these rules for conflicts. */
-  readonly rules: readonly Resolver[];
+  readonly rules: readonly ResolverSetting[];
   /** The part of edits that delete. */
   readonly deletions: number;
   /** Each run has one of these. Default: each region copies from all. */
-  readonly topologies?: readonly Topology[];
+  readonly topologies?: readonly ReplicationTopology[];
 }
 
-const inside: Profile = {
+const inside: FaultProfile = {
   faults: [
     'crash',
     'crash_all',

@@ -2,37 +2,37 @@
 
 import type { Revision } from '../../src/document/graph/revision.ts';
 import {
-  type Content,
   changesSince,
-  type Edit,
-  type Link,
   missingOf,
   type NamedRevisions,
   nameOfLink,
   openRevisions,
+  type ReplicationEndpointNames,
   type SavedCheckpoint,
+  type SimulatedEdit,
+  type SimulatedReplicaContent,
   type ToldRevision,
   told,
 } from './content.ts';
 
-export type Reading =
+export type RegionReadRequest =
   | { readonly kind: 'read'; readonly id: string }
   | { readonly kind: 'changes'; readonly since: number; readonly limit: number }
   | { readonly kind: 'missing'; readonly named: NamedRevisions }
   | { readonly kind: 'fetch'; readonly wanted: NamedRevisions }
-  | { readonly kind: 'read_checkpoint'; readonly link: Link };
+  | { readonly kind: 'read_checkpoint'; readonly link: ReplicationEndpointNames };
 
-export type Writing =
-  | { readonly kind: 'edit'; readonly edit: Edit }
+export type RegionWriteRequest =
+  | { readonly kind: 'edit'; readonly edit: SimulatedEdit }
   /** Revisions that were made elsewhere. */
   | { readonly kind: 'write'; readonly revisions: readonly ToldRevision[] }
   /** Refused as `changed` unless the replica has the version before this one. */
   | { readonly kind: 'save_checkpoint'; readonly saved: SavedCheckpoint };
 
 /** `commit` is answered once all earlier writes are durable and can be read. */
-export type Question = Reading | Writing | { readonly kind: 'commit' };
+export type RegionRequest = RegionReadRequest | RegionWriteRequest | { readonly kind: 'commit' };
 
-export type Answer =
+export type RegionResponse =
   | { readonly kind: 'leaves'; readonly leaves: readonly ToldRevision[] }
   | {
       readonly kind: 'written';
@@ -58,25 +58,25 @@ export type Answer =
   | { readonly kind: 'unknown' };
 
 /** One end of a replication, or the server of a client. It may never answer. */
-export type Ask = (question: Question, answer: (answer: Answer) => void) => void;
+export type SendRegionRequest = (request: RegionRequest, answer: (answer: RegionResponse) => void) => void;
 
-export function answerFrom(content: Content, question: Reading): Answer {
-  switch (question.kind) {
+export function answerFrom(content: SimulatedReplicaContent, request: RegionReadRequest): RegionResponse {
+  switch (request.kind) {
     case 'read': {
-      const document = content.documents.get(question.id);
+      const document = content.documents.get(request.id);
       const leaves = document?.graph.leaves ?? [];
       return {
         kind: 'leaves',
-        leaves: leaves.flatMap((leaf) => told(question.id, document!, leaf.revision) ?? []),
+        leaves: leaves.flatMap((leaf) => told(request.id, document!, leaf.revision) ?? []),
       };
     }
     case 'changes':
-      return { kind: 'changes', ...changesSince(content, question.since, question.limit) };
+      return { kind: 'changes', ...changesSince(content, request.since, request.limit) };
     case 'missing':
-      return { kind: 'missing', named: missingOf(content, question.named) };
+      return { kind: 'missing', named: missingOf(content, request.named) };
     case 'fetch':
-      return { kind: 'fetched', revisions: openRevisions(content, question.wanted) };
+      return { kind: 'fetched', revisions: openRevisions(content, request.wanted) };
     case 'read_checkpoint':
-      return { kind: 'checkpoint', saved: content.checkpoints.get(nameOfLink(question.link)) };
+      return { kind: 'checkpoint', saved: content.checkpoints.get(nameOfLink(request.link)) };
   }
 }

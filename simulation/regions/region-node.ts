@@ -7,47 +7,60 @@
  * The log is that of ../replica.ts, with one document for the whole content. Its value is the number of the last command.
  */
 
-import { nextStampTime, type Stamp } from '../../src/document/stamp.ts';
-import { nameOf } from '../../src/log/group/node-id.ts';
-import type { AckRule } from '../../src/log/group/raft/ack-policy.ts';
+import { type HlcStamp, nextHlcTime } from '../../src/document/stamp.ts';
+import { nodeNameOf } from '../../src/log/group/node-id.ts';
+import type { AckPolicyWithTimeout } from '../../src/log/group/raft/ack-policy.ts';
 import type { NodeId } from '../../src/replication/strategy.ts';
 import { absent } from '../history.ts';
 import type { NodeProcess, SimulatedNode } from '../simulated-node.ts';
 import type { RegionsCanary } from './canaries.ts';
-import { applyCommand, type Command, type Content, editedRevision, join, nameOfLink } from './content.ts';
-import type { Ledger } from './ledger.ts';
-import { type Answer, type Ask, answerFrom, type Question, type Writing } from './questions.ts';
-import { conflictsIn, knownSides, type Resolver, settled } from './settling.ts';
+import {
+  applyCommand,
+  editedRevision,
+  join,
+  nameOfLink,
+  type RegionLogCommand,
+  type SimulatedReplicaContent,
+} from './content.ts';
+import type { RegionCommandLedger } from './ledger.ts';
+import {
+  answerFrom,
+  type RegionRequest,
+  type RegionResponse,
+  type RegionWriteRequest,
+  type SendRegionRequest,
+} from './questions.ts';
+import { conflictsIn, knownSides, type ResolverSetting, resolvingRevisions } from './settling.ts';
 import type { RegionsTruth } from './truth.ts';
 
 export interface RegionNodeOptions {
   readonly node: SimulatedNode;
   /** The region whose log it has. */
   readonly region: string;
-  readonly ledger: Ledger;
+  readonly ledger: RegionCommandLedger;
   readonly truth: RegionsTruth;
-  readonly rule: Resolver;
+  readonly rule: ResolverSetting;
   readonly canary: RegionsCanary;
   readonly note: (what: string, detail: unknown) => void;
   /** Called while the node leads its region, again and again. Returns the end of the pulling that it began. */
-  readonly pull: (process: NodeProcess, target: Ask) => () => void;
+  readonly pull: (process: NodeProcess, target: SendRegionRequest) => () => void;
 }
 
-type Decision = { readonly command: Command; readonly answer: Answer };
+type Decision = { readonly command: RegionLogCommand; readonly answer: RegionResponse };
 
 interface Waiting {
-  readonly decide: (content: Content) => Decision;
-  readonly answer: (answer: Answer) => void;
+  readonly decide: (content: SimulatedReplicaContent) => Decision;
+  readonly answer: (answer: RegionResponse) => void;
 }
 
 /** The database as the raft nodes of the simulation know it. */
 const wholeContent = 'content';
-const majority: AckRule = {
+const majority: AckPolicyWithTimeout = {
   policy: { kind: 'semi_sync', followers: 'majority' },
   onTimeout: 'fail',
   timeoutTicks: 60,
 };
-const nothing: Command = { revisions: [], checkpoints: [] };
+const nothing: RegionLogCommand = { revisions: [], checkpoints: [] };
 
 export class RegionNode {
   readonly #options: RegionNodeOptions;
@@ -66,14 +79,14 @@ export class RegionNode {
     return this.#options.node.applied()?.documents.get(wholeContent) ?? absent;
   }
 
-  get content(): Content {
+  get content(): SimulatedReplicaContent {
     return this.#options.ledger.contentAt(this.applied);
   }
 
   /** Answers with the life of the process. A node that is down gives no answer. */
-  ask(question: Question, answer: (answer: Answer, life: number) => void): void {
+  ask(request: RegionRequest, answer: (answer: RegionResponse, life: number) => void): void {
     const process = this.#options.node.process();
-    process?.run(() => this.#present(process).ask(question, (told) => answer(told, process.life)));
+    process?.run(() => this.#present(process).ask(request, (told) => answer(told, process.life)));
   }
 
   /** Called regularly: begins and ends the work of a leader. */
@@ -112,38 +125,38 @@ class Life {
       this.#stopPulling = undefined;
       return;
     }
-    this.#stopPulling ??= pull(this.process, (question, answer) => this.ask(question, answer));
-    for (const id of conflictsIn(this.#region.content)) this.#settle(id);
+    this.#stopPulling ??= pull(this.process, (request, answer) => this.ask(request, answer));
+    for (const id of conflictsIn(this.#region.content)) this.#resolveConflict(id);
   }
 
-  ask(question: Question, answer: (answer: Answer) => void): void {
-    switch (question.kind) {
+  ask(request: RegionRequest, answer: (answer: RegionResponse) => void): void {
+    switch (request.kind) {
       case 'commit':
         return this.#commit(answer);
       case 'edit':
       case 'write':
       case 'save_checkpoint':
-        return this.#write({ decide: (content) => this.#decide(content, question), answer });
+        return this.#write({ decide: (content) => this.#decide(content, request), answer });
       default:
-        answer(answerFrom(this.#region.content, question));
+        answer(answerFrom(this.#region.content, request));
     }
   }
 
-  #commit(answer: (answer: Answer) => void): void {
+  #commit(answer: (answer: RegionResponse) => void): void {
     const request = { document: wholeContent, level: 'linearizable', after: 0, staleMsMax: 0 } as const;
     this.#options.node.read(request, ({ kind }) => answer(kind === 'answered' ? { kind: 'done' } : this.#refusal()));
   }
 
-  #refusal(): Answer {
+  #refusal(): RegionResponse {
     const leader = this.#options.node.knownLeader();
-    return { kind: 'refused', leader: leader && nameOf(leader) };
+    return { kind: 'refused', leader: leader && nodeNameOf(leader) };
   }
 
-  #settle(id: string): void {
+  #resolveConflict(id: string): void {
     const { canary, region, rule, truth } = this.#options;
-    const decide = (content: Content): Decision => {
-      const revisions = settled(content, id, { canary, rule });
-      if (revisions.length > 0) truth.seeSettled(region, knownSides(content, id, rule), revisions);
+    const decide = (content: SimulatedReplicaContent): Decision => {
+      const revisions = resolvingRevisions(content, id, { canary, rule });
+      if (revisions.length > 0) truth.seeResolution(region, knownSides(content, id, rule), revisions);
       return { command: { ...nothing, revisions }, answer: { kind: 'done' } };
     };
     // The next look begins another try.
@@ -153,24 +166,24 @@ class Life {
   #write(waiting: Waiting): void {
     if (!this.#options.node.isLeader()) return waiting.answer(this.#refusal());
     this.#waiting.push(waiting);
-    this.#takeTurn();
+    this.#writeNextBatch();
   }
 
-  #decide(content: Content, question: Writing): Decision {
-    switch (question.kind) {
+  #decide(content: SimulatedReplicaContent, request: RegionWriteRequest): Decision {
+    switch (request.kind) {
       case 'edit': {
-        const made = editedRevision(content, question.edit, this.#newStamp(content, ''));
+        const made = editedRevision(content, request.edit, this.#newStamp(content, ''));
         if (made === undefined) return { command: nothing, answer: { kind: 'conflict' } };
         const answer = { kind: 'written', revision: made.revision, durableOn: [] } as const;
         return { command: { ...nothing, revisions: [made] }, answer };
       }
       case 'write': {
-        const news = question.revisions.filter((one) => join(content, one) !== content);
+        const news = request.revisions.filter((one) => join(content, one) !== content);
         const revisions = news.map((one) => ({ ...one, stamp: one.stamp ?? this.#newStamp(content, '>') }));
         return { command: { ...nothing, revisions }, answer: { kind: 'done' } };
       }
       case 'save_checkpoint': {
-        const { saved } = question;
+        const { saved } = request;
         const version = content.checkpoints.get(nameOfLink(saved.link))?.version ?? 0;
         if (saved.link.to === this.#options.region) this.#options.truth.seeCheckpoint(saved, content);
         return version + 1 === saved.version
@@ -180,20 +193,20 @@ class Life {
     }
   }
 
-  #newStamp({ seen }: Content, mark: '' | '>'): Stamp {
-    return { ...nextStampTime(seen, this.process.clock.now()), node: mark + this.#region.name };
+  #newStamp({ seen }: SimulatedReplicaContent, prefix: '' | '>'): HlcStamp {
+    return { ...nextHlcTime(seen, this.process.clock.now()), node: prefix + this.#region.name };
   }
 
   /** Writes everything that waits as one command. What arrives meanwhile forms the next one. */
-  #takeTurn(): void {
+  #writeNextBatch(): void {
     const { ledger, node, note } = this.#options;
     if (this.#isWriting || this.#waiting.length === 0) return;
     const before = this.#written?.term === node.term() ? this.#written.number : this.#region.applied;
-    const turn = this.#waiting;
+    const batch = this.#waiting;
     this.#waiting = [];
     let content = ledger.contentAt(before);
-    const commands: Command[] = [];
-    const answers = turn.map(({ decide }) => {
+    const commands: RegionLogCommand[] = [];
+    const answers = batch.map(({ decide }) => {
       const { answer, command } = decide(content);
       if (!isEmpty(command)) {
         content = applyCommand(content, command);
@@ -201,8 +214,8 @@ class Life {
       }
       return answer;
     });
-    const tell = (change: (answer: Answer) => Answer) => {
-      for (const [index, { answer }] of turn.entries()) answer(change(answers[index]!));
+    const tell = (change: (answer: RegionResponse) => RegionResponse) => {
+      for (const [index, { answer }] of batch.entries()) answer(change(answers[index]!));
     };
     if (commands.length === 0) return tell((answer) => answer);
     const command = {
@@ -217,17 +230,17 @@ class Life {
       note('logged', { number, outcome: outcome.kind });
       this.#written = outcome.kind === 'acknowledged' ? { term, number } : undefined;
       if (outcome.kind === 'acknowledged') {
-        const durableOn = [...new Set(outcome.durableOn.map((id) => nameOf(id as NodeId)))];
+        const durableOn = [...new Set(outcome.durableOn.map((id) => nodeNameOf(id as NodeId)))];
         tell((answer) => (answer.kind === 'written' ? { ...answer, durableOn } : answer));
       } else {
         const isOpen = outcome.kind === 'unknown';
         tell(() => (isOpen ? { kind: 'unknown' } : this.#refusal()));
       }
-      this.#takeTurn();
+      this.#writeNextBatch();
     });
   }
 }
 
-function isEmpty({ checkpoints, revisions }: Command): boolean {
+function isEmpty({ checkpoints, revisions }: RegionLogCommand): boolean {
   return checkpoints.length === 0 && revisions.length === 0;
 }

@@ -3,51 +3,51 @@
  * them.
  */
 
-import type { Topology } from '../../src/config/config.ts';
-import { type RegionInTouch, Sources } from '../../src/multi-leader/core/topology.ts';
+import type { ReplicationTopology } from '../../src/config/config.ts';
+import { type PeerRegionConnectivity, SourceRegionSelector } from '../../src/multi-leader/core/topology.ts';
 import { noCanary } from '../canaries.ts';
-import { Cluster } from '../cluster.ts';
+import { SimulatedCluster } from '../cluster.ts';
 import type { Violation } from '../history.ts';
 import { Nemesis } from '../nemesis.ts';
-import { Operator } from '../operator.ts';
-import { drawFaults, type Profile } from '../profiles.ts';
+import { SimulatedOperator } from '../operator.ts';
+import { drawFaults, type FaultProfile } from '../profiles.ts';
 import type { SeededRandom } from '../random.ts';
 import { settingsFrom } from '../run.ts';
 import type { NodeProcess } from '../simulated-node.ts';
-import { microsecondsOf, type World } from '../world.ts';
+import { microsecondsOf, type SimulatedWorld } from '../world.ts';
 import type { RegionsCanary } from './canaries.ts';
-import type { Content } from './content.ts';
+import type { SimulatedReplicaContent } from './content.ts';
 import { findGroup } from './finding.ts';
-import { Ledger } from './ledger.ts';
-import { Lines } from './lines.ts';
+import { RegionCommandLedger } from './ledger.ts';
+import { RegionsNetwork } from './lines.ts';
 import { replicatorOptions } from './pace.ts';
-import { Phone } from './phone.ts';
-import type { Ask } from './questions.ts';
+import { ReplicatingPhone } from './phone.ts';
+import type { SendRegionRequest } from './questions.ts';
 import { RegionNode } from './region-node.ts';
-import { Replication } from './replication.ts';
-import type { Resolver } from './settling.ts';
+import { SimulatedReplication } from './replication.ts';
+import type { ResolverSetting } from './settling.ts';
 import { RegionsTruth } from './truth.ts';
 
-export interface Region {
+export interface SimulatedRegion {
   readonly name: string;
   /** The nodes that stand in this region. */
   readonly nodes: readonly RegionNode[];
   /** The nodes in its group: the same ones, unless a bug is planted. */
   readonly members: readonly RegionNode[];
-  readonly cluster: Cluster;
+  readonly cluster: SimulatedCluster;
   readonly nemesis: Nemesis;
 }
 
-export interface RegionsOptions {
-  readonly world: World;
+export interface SimulatedRegionsOptions {
+  readonly world: SimulatedWorld;
   /** The number of nodes in each region. */
   readonly sizes: readonly number[];
   readonly phones: number;
-  readonly rule: Resolver;
+  readonly rule: ResolverSetting;
   readonly canary: RegionsCanary;
-  readonly topology: Topology;
+  readonly topology: ReplicationTopology;
   /** The faults inside each region. */
-  readonly profile: Profile;
+  readonly profile: FaultProfile;
 }
 
 const tendMs = 100;
@@ -55,18 +55,18 @@ const tendMs = 100;
 const unclearMsMax = 1_000;
 const regionNames = ['a', 'b', 'c'];
 
-export class Regions {
-  readonly regions: readonly Region[];
-  readonly phones: readonly Phone[];
-  readonly lines: Lines;
-  readonly #options: RegionsOptions;
+export class SimulatedRegions {
+  readonly regions: readonly SimulatedRegion[];
+  readonly phones: readonly ReplicatingPhone[];
+  readonly lines: RegionsNetwork;
+  readonly #options: SimulatedRegionsOptions;
   readonly truth = new RegionsTruth((place) => this.#contentsOf(place));
-  readonly #ledger = new Ledger();
+  readonly #ledger = new RegionCommandLedger();
   /** Pairs of regions that are cut apart, by their names in order. */
   readonly #cuts = new Set<string>();
   readonly #nodes: ReadonlyMap<string, RegionNode>;
 
-  constructor(options: RegionsOptions) {
+  constructor(options: SimulatedRegionsOptions) {
     const { canary, phones, sizes, world } = options;
     this.#options = options;
     this.regions = sizes.map((size, index) => {
@@ -80,16 +80,16 @@ export class Regions {
     });
     const members = this.regions.flatMap((region) => region.members);
     this.#nodes = new Map(members.map((node) => [node.name, node]));
-    this.phones = Array.from({ length: phones }, (_, index) => new Phone(`phone${index + 1}`, world));
+    this.phones = Array.from({ length: phones }, (_, index) => new ReplicatingPhone(`phone${index + 1}`, world));
     const places = [
       ...this.regions.map(({ name }) => [clientsOf(name), name] as const),
       ...members.map(({ name }) => [name, regionOf(name)] as const),
       ...this.phones.map(({ name }) => [name, name] as const),
     ];
-    this.lines = new Lines({
+    this.lines = new RegionsNetwork({
       world,
       places: new Map(places),
-      serve: (node, question, answer) => this.#nodes.get(node)?.ask(question, answer),
+      serve: (node, request, answer) => this.#nodes.get(node)?.ask(request, answer),
     });
   }
 
@@ -118,7 +118,7 @@ export class Regions {
   }
 
   /** The contents of a region's nodes, or that of a phone. */
-  #contentsOf(place: string): readonly Content[] {
+  #contentsOf(place: string): readonly SimulatedReplicaContent[] {
     const replicas = this.regions.find(({ name }) => name === place)?.members ?? this.phones;
     return replicas.filter(({ name }) => regionOf(name) === place || name === place).map(({ content }) => content);
   }
@@ -136,12 +136,12 @@ export class Regions {
     this.#options.world.after(microsecondsOf(tendMs), () => this.#tend());
   }
 
-  #createRegion(name: string, names: readonly string[]): Region {
+  #createRegion(name: string, names: readonly string[]): SimulatedRegion {
     const { canary, profile, rule } = this.#options;
     const groupCanary = canary.inGroups ?? noCanary;
     const world = this.#options.world.part(name);
     const faults = drawFaults(profile, world.random.fork('faults'));
-    const cluster = new Cluster({
+    const cluster = new SimulatedCluster({
       world,
       names,
       nodes: names.length,
@@ -153,7 +153,7 @@ export class Regions {
     });
     const members = cluster.nodes.map((node) => {
       const random = world.random.fork(`pulls of ${node.name}`);
-      const pull = (process: NodeProcess, target: Ask) =>
+      const pull = (process: NodeProcess, target: SendRegionRequest) =>
         this.#pull({ name, node: node.name, process, random, target });
       const note = (what: string, detail: unknown) => world.note(node.name, what, detail);
       return new RegionNode({
@@ -167,7 +167,7 @@ export class Regions {
         truth: this.truth,
       });
     });
-    const operator = new Operator({ world, cluster, appointsLeaders: false });
+    const operator = new SimulatedOperator({ world, cluster, appointsLeaders: false });
     operator.start();
     const nemesis = new Nemesis({ world, cluster, operator, profile, faults, canary: groupCanary });
     const nodes = members.filter((node) => regionOf(node.name) === name);
@@ -178,12 +178,12 @@ export class Regions {
   #pull(pulling: Pulling): () => void {
     const { topology } = this.#options;
     const { name, process } = pulling;
-    const sources = new Sources(topology, unclearMsMax);
-    const pulls = new Map<string, Replication>();
+    const sources = new SourceRegionSelector(topology, unclearMsMax);
+    const pulls = new Map<string, SimulatedReplication>();
     let isOver = false;
     const adjust = (): void => {
       if (isOver) return;
-      const { names } = sources.of(name, this.#othersOf(name), process.clock.monotonic());
+      const { names } = sources.choose(name, this.#othersOf(name), process.clock.monotonic());
       for (const [region, pull] of pulls) {
         if (names.includes(region)) continue;
         pull.stop();
@@ -205,7 +205,7 @@ export class Regions {
   }
 
   /** The other regions, as each of them is heard. */
-  #othersOf(self: string): readonly RegionInTouch[] {
+  #othersOf(self: string): readonly PeerRegionConnectivity[] {
     const names = this.regions.map(({ name }) => name);
     const hears = (one: string, other: string) => one === other || !this.#cuts.has(pairOf(one, other));
     return names
@@ -217,15 +217,15 @@ export class Regions {
       }));
   }
 
-  #pullFrom(region: Region, { name, node, process, random, target }: Pulling): Replication {
+  #pullFrom(region: SimulatedRegion, { name, node, process, random, target }: Pulling): SimulatedReplication {
     const connect = () => this.lines.connect(node, random.pick(region.nodes).name);
     let connection = connect();
-    const source: Ask = (question, answer) => {
+    const source: SendRegionRequest = (request, answer) => {
       // An attempt begins with the checkpoints, and may choose another node.
-      if (question.kind === 'read_checkpoint') connection = connect();
-      connection(question, answer);
+      if (request.kind === 'read_checkpoint') connection = connect();
+      connection(request, answer);
     };
-    return new Replication({
+    return new SimulatedReplication({
       link: { from: region.name, to: name },
       source,
       target,
@@ -243,7 +243,7 @@ interface Pulling {
   readonly node: string;
   readonly process: NodeProcess;
   readonly random: SeededRandom;
-  readonly target: Ask;
+  readonly target: SendRegionRequest;
 }
 
 /** The place of a region's clients. */

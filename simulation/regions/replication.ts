@@ -1,9 +1,9 @@
 /** Drives a replication between two ends, as src/replicator/job.ts does: the core of production decides each step. */
 
-import type { Checkpoint } from '../../src/replicator/core/checkpoint.ts';
-import { createReplicator, step } from '../../src/replicator/core/replicator.ts';
+import type { ReplicationCheckpoint } from '../../src/replicator/core/checkpoint.ts';
+import { createReplicatorState, stepReplicator } from '../../src/replicator/core/replicator.ts';
 import type {
-  Effect,
+  ReplicatorEffect,
   ReplicatorEvent,
   ReplicatorOptions,
   ReplicatorState,
@@ -11,13 +11,13 @@ import type {
 import type { Clock } from '../../src/runtime/ports.ts';
 import type { SeededRandom } from '../random.ts';
 import type { RegionsCanary } from './canaries.ts';
-import type { Link, NamedRevisions, ToldRevision } from './content.ts';
-import type { Answer, Ask, Question } from './questions.ts';
+import type { NamedRevisions, ReplicationEndpointNames, ToldRevision } from './content.ts';
+import type { RegionRequest, RegionResponse, SendRegionRequest } from './questions.ts';
 
-export interface ReplicationOptions {
-  readonly link: Link;
-  readonly source: Ask;
-  readonly target: Ask;
+export interface SimulatedReplicationOptions {
+  readonly link: ReplicationEndpointNames;
+  readonly source: SendRegionRequest;
+  readonly target: SendRegionRequest;
   readonly replicator: ReplicatorOptions;
   readonly clock: Clock;
   readonly random: SeededRandom;
@@ -27,7 +27,7 @@ export interface ReplicationOptions {
 
 /** How long a quiet feed waits until it looks for changes again. */
 const quietMs = 120;
-const patienceMs = 3_000;
+const requestTimeoutMs = 3_000;
 
 interface Batch {
   readonly rows: NamedRevisions;
@@ -35,12 +35,12 @@ interface Batch {
   revisions: readonly ToldRevision[];
 }
 
-type Working = Extract<Effect, { readonly attempt: number }>;
+type Working = Extract<ReplicatorEffect, { readonly attempt: number }>;
 type Reply = Extract<ReplicatorEvent, { readonly attempt: number }>;
 type Finding = Reply extends infer One ? (One extends Reply ? Omit<One, 'attempt' | 'now'> : never) : never;
 
-export class Replication {
-  readonly #options: ReplicationOptions;
+export class SimulatedReplication {
+  readonly #options: SimulatedReplicationOptions;
   #state: ReplicatorState;
   #batches = new Map<number, Batch>();
   /** The versions of the checkpoints that this replication knows. */
@@ -49,10 +49,10 @@ export class Replication {
   #readThrough = '0';
   #isStopped = false;
 
-  constructor(options: ReplicationOptions) {
+  constructor(options: SimulatedReplicationOptions) {
     const { clock, random, replicator } = options;
     this.#options = options;
-    this.#state = createReplicator(replicator, random.hex(8), clock.now());
+    this.#state = createReplicatorState(replicator, random.hex(8), clock.now());
   }
 
   start(): void {
@@ -70,12 +70,12 @@ export class Replication {
 
   #tell(event: ReplicatorEvent): void {
     if (this.#isStopped) return;
-    const { effects, state } = step(this.#state, event);
+    const { effects, state } = stepReplicator(this.#state, event);
     this.#state = state;
     for (const effect of effects) this.#perform(effect);
   }
 
-  #perform(effect: Effect): void {
+  #perform(effect: ReplicatorEffect): void {
     const { clock, onEnd } = this.#options;
     switch (effect.kind) {
       case 'abandon':
@@ -167,7 +167,7 @@ export class Replication {
     });
   }
 
-  #readChanges(effect: Extract<Effect, { readonly kind: 'read_changes' }>): void {
+  #readChanges(effect: Extract<ReplicatorEffect, { readonly kind: 'read_changes' }>): void {
     const { batch, limit, since, wait } = effect;
     const { clock, source } = this.#options;
     this.#ask(effect, source, { kind: 'changes', since: Number(since), limit }, (answer) => {
@@ -194,7 +194,7 @@ export class Replication {
   }
 
   /** The target comes first: after a crash in between, the next comparison uses the lower entry. */
-  #writeCheckpoint(effect: Working, checkpoint: Checkpoint): void {
+  #writeCheckpoint(effect: Working, checkpoint: ReplicationCheckpoint): void {
     const { link, source, target } = this.#options;
     const savedOn = (end: 'source' | 'target') => {
       const saved = { link, version: this.#versions[end] + 1, checkpoint };
@@ -213,9 +213,14 @@ export class Replication {
   }
 
   /** Asks one end. `read` gives the result for the core, `later` if another question follows, or undefined for a failure. */
-  #ask(effect: Working, end: Ask, question: Question, read: (answer: Answer) => Finding | 'later' | undefined): void {
+  #ask(
+    effect: Working,
+    end: SendRegionRequest,
+    request: RegionRequest,
+    read: (answer: RegionResponse) => Finding | 'later' | undefined,
+  ): void {
     let isAnswered = false;
-    const answered = (answer: Answer) => {
+    const answered = (answer: RegionResponse) => {
       if (isAnswered || !this.#isPresent(effect)) return;
       isAnswered = true;
       const finding = read(answer);
@@ -232,9 +237,9 @@ export class Replication {
       });
     };
     const { clock } = this.#options;
-    clock.after(patienceMs, () => answered({ kind: 'unknown' }));
+    clock.after(requestTimeoutMs, () => answered({ kind: 'unknown' }));
     // The core gets one event after the other, also from an end that answers at once.
-    end(question, (answer) => clock.after(0, () => answered(answer)));
+    end(request, (answer) => clock.after(0, () => answered(answer)));
   }
 
   #isPresent({ attempt }: Working): boolean {
@@ -252,7 +257,7 @@ export class Replication {
   }
 
   /** A planted bug: the checkpoint names changes that were read and may not be written yet. */
-  #promised(checkpoint: Checkpoint): Checkpoint {
+  #promised(checkpoint: ReplicationCheckpoint): ReplicationCheckpoint {
     if (this.#options.canary.promisesAhead !== true) return checkpoint;
     const [latest, ...older] = checkpoint.history;
     const ahead = { ...latest!, recorded_seq: this.#readThrough };

@@ -7,7 +7,7 @@
 import { findFailure } from '../failure.ts';
 import type { Violation } from '../history.ts';
 import type { RunSummary } from '../run.ts';
-import { microsecondsOf, World } from '../world.ts';
+import { microsecondsOf, SimulatedWorld } from '../world.ts';
 import type { RegionsCanary } from './canaries.ts';
 import {
   checkBounds,
@@ -17,10 +17,10 @@ import {
   checkWrites,
   type RegionsEvidence,
 } from './checkers.ts';
-import { Cuts } from './cuts.ts';
+import { RegionPartitions } from './cuts.ts';
 import type { RegionsRecord } from './history.ts';
 import type { RegionsProfile } from './profiles.ts';
-import { Regions } from './regions.ts';
+import { SimulatedRegions } from './regions.ts';
 import { RegionsWorkload } from './workload.ts';
 
 export interface RegionsRunOptions {
@@ -38,16 +38,16 @@ export interface RegionsRunResult extends RunSummary {
 }
 
 const livenessSecondsMax = 6;
-const settleSecondsMax = 40;
+const drainSecondsMax = 40;
 /** How long nothing may change until the regions count as calm. */
 const calmSeconds = 1.5;
 const stuckCheckers = new Set(['liveness']);
 
 interface Running {
-  readonly world: World;
-  readonly regions: Regions;
+  readonly world: SimulatedWorld;
+  readonly regions: SimulatedRegions;
   readonly workload: RegionsWorkload;
-  readonly cuts: Cuts;
+  readonly cuts: RegionPartitions;
 }
 
 export function runRegions(options: RegionsRunOptions): RegionsRunResult {
@@ -64,14 +64,14 @@ export function runRegions(options: RegionsRunOptions): RegionsRunResult {
 }
 
 function prepare({ canary, nodes, profile, seed }: RegionsRunOptions): Running {
-  const world = new World(seed);
+  const world = new SimulatedWorld(seed);
   const random = world.random.fork('regions');
   const sizes = nodes === 3 ? [3, random.pick([1, 3])] : [3, random.pick([1, 3]), random.pick([1, 2])];
   const rule = random.pick(profile.rules);
   const phones = random.between(0, profile.phonesMax);
   const topology = profile.topologies === undefined ? 'all' : random.pick(profile.topologies);
   world.note('run', 'settings', { sizes, rule, phones, topology });
-  const regions = new Regions({ world, sizes, phones, rule, canary, topology, profile: profile.inside });
+  const regions = new SimulatedRegions({ world, sizes, phones, rule, canary, topology, profile: profile.inside });
   const workload = new RegionsWorkload({
     world,
     regions,
@@ -79,7 +79,7 @@ function prepare({ canary, nodes, profile, seed }: RegionsRunOptions): Running {
     deletions: profile.deletions,
     thinkMsMax: random.pick([60, 200, 500]),
   });
-  return { world, regions, workload, cuts: new Cuts(world, regions, profile) };
+  return { world, regions, workload, cuts: new RegionPartitions(world, regions, profile) };
 }
 
 function runPhases({ cuts, regions, workload, world }: Running, seconds: number): readonly Violation[] {
@@ -103,9 +103,9 @@ function runPhases({ cuts, regions, workload, world }: Running, seconds: number)
   });
 
   for (const { nemesis } of regions.regions) nemesis.healAll();
-  cuts.mendAll();
+  cuts.healAll();
   workload.stop();
-  const isCalm = settle(world, regions);
+  const isCalm = runUntilIdle(world, regions);
   const evidence = evidenceOf(regions, workload);
   return [
     ...stuck,
@@ -119,7 +119,7 @@ function runPhases({ cuts, regions, workload, world }: Running, seconds: number)
   ];
 }
 
-function evidenceOf({ phones, regions }: Regions, workload: RegionsWorkload): RegionsEvidence {
+function evidenceOf({ phones, regions }: SimulatedRegions, workload: RegionsWorkload): RegionsEvidence {
   const nodes = regions.flatMap((region) =>
     region.nodes.map(({ content, name }) => ({ name, content, region: region.name })),
   );
@@ -127,8 +127,8 @@ function evidenceOf({ phones, regions }: Regions, workload: RegionsWorkload): Re
 }
 
 /** Waits until nothing changes any more. False: something still does at the end. */
-function settle(world: World, regions: Regions): boolean {
-  const end = world.now() + microsecondsOf(settleSecondsMax * 1_000);
+function runUntilIdle(world: SimulatedWorld, regions: SimulatedRegions): boolean {
+  const end = world.now() + microsecondsOf(drainSecondsMax * 1_000);
   // Writes under way reach their time limits.
   world.runUntil(world.now() + microsecondsOf(2_000));
   let before = '';

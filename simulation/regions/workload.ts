@@ -5,17 +5,17 @@
 
 import type { Revision } from '../../src/document/graph/revision.ts';
 import type { SeededRandom } from '../random.ts';
-import { microsecondsOf, type World } from '../world.ts';
-import type { Edit, ToldRevision } from './content.ts';
+import { microsecondsOf, type SimulatedWorld } from '../world.ts';
+import type { SimulatedEdit, ToldRevision } from './content.ts';
 import type { RegionsRecord } from './history.ts';
-import type { Phone } from './phone.ts';
-import type { Answer, Question } from './questions.ts';
+import type { ReplicatingPhone } from './phone.ts';
+import type { RegionRequest, RegionResponse } from './questions.ts';
 import type { RegionNode } from './region-node.ts';
-import { clientsOf, type Region, type Regions } from './regions.ts';
+import { clientsOf, type SimulatedRegion, type SimulatedRegions } from './regions.ts';
 
 export interface RegionsWorkloadOptions {
-  readonly world: World;
-  readonly regions: Regions;
+  readonly world: SimulatedWorld;
+  readonly regions: SimulatedRegions;
   readonly documents: number;
   readonly deletions: number;
   readonly thinkMsMax: number;
@@ -29,7 +29,7 @@ interface Client {
   readonly heard?: () => void;
 }
 
-const patienceMs = 1_500;
+const clientTimeoutMs = 1_500;
 /** The longest time that a phone stays offline. */
 const offlineMsMax = 2_500;
 const lastSyncMs = 200;
@@ -57,7 +57,7 @@ export class RegionsWorkload {
    * Starts another client in a region, which asks only these nodes, to see whether its writes are acknowledged.
    * @param heard called after each acknowledgement
    */
-  probe(region: Region, nodes: readonly RegionNode[], heard: () => void): void {
+  probe(region: SimulatedRegion, nodes: readonly RegionNode[], heard: () => void): void {
     const random = this.#options.world.random.fork(`probe of ${region.name}`);
     this.#think({ region: region.name, nodes, random, heard });
   }
@@ -90,7 +90,7 @@ export class RegionsWorkload {
     });
   }
 
-  #useOffline(phone: Phone, random: SeededRandom): void {
+  #useOffline(phone: ReplicatingPhone, random: SeededRandom): void {
     const { world } = this.#options;
     const pauseMs = this.#isActive ? random.next() * offlineMsMax : lastSyncMs;
     world.after(microsecondsOf(pauseMs), () => {
@@ -104,7 +104,7 @@ export class RegionsWorkload {
     });
   }
 
-  #editOn(phone: Phone, random: SeededRandom): void {
+  #editOn(phone: ReplicatingPhone, random: SeededRandom): void {
     const id = this.#someId(random);
     phone.ask({ kind: 'read', id }, (read) => {
       if (read.kind !== 'leaves') return;
@@ -115,7 +115,7 @@ export class RegionsWorkload {
   }
 
   /** Changes one field of a side, or deletes it. */
-  #editOf(id: string, leaves: readonly ToldRevision[], random: SeededRandom): Edit {
+  #editOf(id: string, leaves: readonly ToldRevision[], random: SeededRandom): SimulatedEdit {
     const live = leaves.filter((leaf) => !leaf.deleted);
     const side = random.chance(0.7) ? live[0] : live.length === 0 ? undefined : random.pick(live);
     const base = side?.revision;
@@ -137,7 +137,7 @@ export class RegionsWorkload {
     return `d${random.between(1, this.#options.documents)}`;
   }
 
-  #note(record: Omit<RegionsRecord, 'at'> & Partial<Edit>): void {
+  #note(record: Omit<RegionsRecord, 'at'> & Partial<SimulatedEdit>): void {
     const { base, deleted, durableOn, id, place, revision } = record;
     const { world } = this.#options;
     world.note(place, revision === undefined ? 'not written' : 'wrote', { id, base, revision, deleted });
@@ -145,16 +145,16 @@ export class RegionsWorkload {
   }
 
   /** Asks any of the client's nodes. No answer in time counts as an unknown outcome. */
-  #ask({ nodes, random, region }: Client, question: Question, done: (answer: Answer) => void): void {
+  #ask({ nodes, random, region }: Client, request: RegionRequest, done: (answer: RegionResponse) => void): void {
     const { regions, world } = this.#options;
     let isOver = false;
-    const finish = (answer: Answer) => {
+    const finish = (answer: RegionResponse) => {
       if (isOver) return;
       isOver = true;
       cancel();
       done(answer);
     };
-    const cancel = world.after(microsecondsOf(patienceMs), () => finish({ kind: 'unknown' }));
-    regions.lines.connect(clientsOf(region), random.pick(nodes).name)(question, finish);
+    const cancel = world.after(microsecondsOf(clientTimeoutMs), () => finish({ kind: 'unknown' }));
+    regions.lines.connect(clientsOf(region), random.pick(nodes).name)(request, finish);
   }
 }

@@ -1,45 +1,48 @@
 /** Drives the production core of one attempt to remove a node, on the node that the operator has asked. */
 
-import type { Extents } from '../../src/replication/extents.ts';
+import type { FeedProgressResponse } from '../../src/replication/extents.ts';
 import {
-  type RemovalEffect,
-  type RemovalResults,
-  remove,
-  type Steps,
-  type Verdict,
+  type NodeRemovalDecision,
+  type NodeRemovalEffect,
+  type NodeRemovalEffectResults,
+  type NodeRemovalSteps,
+  removeNodeSafely,
 } from '../../src/replication/removal.ts';
-import { database, type RemovalNode, type Surroundings } from './node.ts';
+import { database, type RemovalNode, type RemovalRunContext } from './node.ts';
 
-export interface AttemptOptions {
+export interface RemovalAttemptOptions {
   readonly name: string;
   readonly leader: RemovalNode;
   readonly leaving: RemovalNode;
   /** Changes the members. `answeredAt`: the time of the node's last answer; undefined: the node was never asked. */
-  readonly change: (answeredAt: number | undefined, tell: (result: RemovalResults['remove']) => void) => void;
+  readonly change: (answeredAt: number | undefined, tell: (result: NodeRemovalEffectResults['remove']) => void) => void;
 }
 
-export class Attempt {
-  verdict: Verdict | undefined;
-  readonly #options: AttemptOptions;
-  readonly #around: Surroundings;
-  readonly #steps: Steps<Verdict>;
+export class RemovalAttempt {
+  decision: NodeRemovalDecision | undefined;
+  readonly #options: RemovalAttemptOptions;
+  readonly #around: RemovalRunContext;
+  readonly #steps: NodeRemovalSteps<NodeRemovalDecision>;
   #answeredAt: number | undefined;
 
-  constructor(options: AttemptOptions, around: Surroundings) {
+  constructor(options: RemovalAttemptOptions, around: RemovalRunContext) {
     this.#options = options;
     this.#around = around;
-    this.#steps = remove(options.leaving.name, around.bug === 'opened-by-any' ? 'any' : options.name);
+    this.#steps = removeNodeSafely(options.leaving.name, around.bug === 'opened-by-any' ? 'any' : options.name);
     this.#follow(this.#steps.next());
   }
 
-  #follow(step: IteratorResult<RemovalEffect, Verdict>): void {
+  #follow(step: IteratorResult<NodeRemovalEffect, NodeRemovalDecision>): void {
     const { leader, leaving, name } = this.#options;
     this.#around.world.note(`${leader.name} removes ${leaving.name} (${name})`, step.value.kind, step.value);
-    if (step.done === true) this.verdict = step.value;
+    if (step.done === true) this.decision = step.value;
     else this.#perform(step.value, (result) => this.#follow(this.#steps.next(result)));
   }
 
-  #perform(effect: RemovalEffect, resume: (result: RemovalResults[keyof RemovalResults]) => void): void {
+  #perform(
+    effect: NodeRemovalEffect,
+    resume: (result: NodeRemovalEffectResults[keyof NodeRemovalEffectResults]) => void,
+  ): void {
     const { change, leader } = this.#options;
     const { bug } = this.#around;
     switch (effect.kind) {
@@ -56,7 +59,7 @@ export class Attempt {
     }
   }
 
-  #view(): RemovalResults['look'] {
+  #view(): NodeRemovalEffectResults['look'] {
     const { leader, leaving } = this.#options;
     const { members, network, world } = this.#around;
     return {
@@ -67,14 +70,14 @@ export class Attempt {
   }
 
   #ask(
-    { nodes, question, timeoutMs }: Extract<RemovalEffect, { readonly kind: 'ask' }>,
-    resume: (answers: readonly Extents[]) => void,
+    { nodes, request, timeoutMs }: Extract<NodeRemovalEffect, { readonly kind: 'ask' }>,
+    resume: (answers: readonly FeedProgressResponse[]) => void,
   ): void {
     const { leader, leaving } = this.#options;
     const { bug, members, world } = this.#around;
-    const isTrusted = bug === 'silence-as-copy' && question.op === 'copied';
+    const isTrusted = bug === 'silence-as-copy' && request.op === 'copied';
     const silence = isTrusted ? [{ database, place: Number.MAX_SAFE_INTEGER }] : undefined;
-    const answers = new Map<string, Extents>();
+    const answers = new Map<string, FeedProgressResponse>();
     let isOver = false;
     const end = () => {
       if (isOver) return;
@@ -83,11 +86,11 @@ export class Attempt {
     };
     leader.after(timeoutMs, end);
     for (const node of [...members].filter(({ name }) => nodes.includes(name))) {
-      const serve = (answer: (extents: Extents) => void) => {
+      const serve = (answer: (extents: FeedProgressResponse) => void) => {
         if (node === leaving) this.#answeredAt = world.now();
-        node.answer(question, answer);
+        node.answer(request, answer);
       };
-      const hear = (extents: Extents) => {
+      const hear = (extents: FeedProgressResponse) => {
         answers.set(node.name, extents);
         if (answers.size === nodes.length) end();
       };

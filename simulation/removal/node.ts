@@ -1,22 +1,22 @@
 /** A node with one multi-leader database. It takes writes through the production gate, copies the other members, and answers them. */
 
-import type { Extent, Question } from '../../src/replication/extents.ts';
-import { WriteGate } from '../../src/replication/removal.ts';
-import type { Network } from '../network.ts';
+import type { DatabaseFeedProgress, FeedProgressRequest } from '../../src/replication/extents.ts';
+import { LeavingNodeWriteGate } from '../../src/replication/removal.ts';
+import type { SimulatedNetwork } from '../network.ts';
 import type { SeededRandom } from '../random.ts';
-import { microsecondsOf, type World } from '../world.ts';
+import { microsecondsOf, type SimulatedWorld } from '../world.ts';
 import type { RemovalBug } from './canaries.ts';
 
-export interface Surroundings {
-  readonly world: World;
+export interface RemovalRunContext {
+  readonly world: SimulatedWorld;
   readonly random: SeededRandom;
-  readonly network: Network<() => void>;
+  readonly network: SimulatedNetwork<() => void>;
   /** The committed members. The cluster's log is not simulated, and all nodes know them at once. */
   readonly members: Set<RemovalNode>;
   readonly bug: RemovalBug | undefined;
 }
 
-export interface Write {
+export interface RemovalRunWrite {
   readonly node: string;
   readonly at: number;
   /** Until then other nodes cannot copy it, and pass it over. */
@@ -30,22 +30,22 @@ const drainPauseMs = 5;
 export class RemovalNode {
   readonly name: string;
   /** The writes on the disk, in the order of the feed. */
-  readonly feed: Write[] = [];
+  readonly feed: RemovalRunWrite[] = [];
   isUp = false;
   startedAt = 0;
-  gate = new WriteGate(() => 0);
-  readonly #around: Surroundings;
-  readonly #stored = new Set<Write>();
+  gate = new LeavingNodeWriteGate(() => 0);
+  readonly #around: RemovalRunContext;
+  readonly #stored = new Set<RemovalRunWrite>();
   /** The checkpoints on the disk, by the name of the source. */
-  readonly #copies = new Map<string, { readonly place: number; readonly passedOver: readonly Write[] }>();
+  readonly #copies = new Map<string, { readonly place: number; readonly passedOver: readonly RemovalRunWrite[] }>();
   #run = 0;
 
-  constructor(name: string, around: Surroundings) {
+  constructor(name: string, around: RemovalRunContext) {
     this.name = name;
     this.#around = around;
   }
 
-  has(write: Write): boolean {
+  has(write: RemovalRunWrite): boolean {
     return this.#stored.has(write);
   }
 
@@ -53,7 +53,7 @@ export class RemovalNode {
     const { bug, world } = this.#around;
     this.isUp = true;
     this.startedAt = world.now();
-    this.gate = new WriteGate(() => (bug === 'closed-for-ever' ? 0 : world.now() / 1_000));
+    this.gate = new LeavingNodeWriteGate(() => (bug === 'closed-for-ever' ? 0 : world.now() / 1_000));
     this.#copyAgainAndAgain();
   }
 
@@ -67,7 +67,7 @@ export class RemovalNode {
     this.#around.world.after(microsecondsOf(delayMs), this.#whileUp(work));
   }
 
-  write(write: Write, onAcknowledged: () => void): void {
+  write(write: RemovalRunWrite, onAcknowledged: () => void): void {
     const { bug, random } = this.#around;
     const hasBegun = this.gate.beginWrite();
     if (!hasBegun && bug !== 'gate-ignored') return;
@@ -88,25 +88,25 @@ export class RemovalNode {
     this.#send(other, () => other.isUp && serve((told) => other.#send(this, () => hear(told))));
   }
 
-  answer(question: Question, answer: (extents: readonly Extent[]) => void): void {
+  answer(request: FeedProgressRequest, answer: (extents: readonly DatabaseFeedProgress[]) => void): void {
     const { bug, world } = this.#around;
-    world.note(this.name, 'is asked', question);
-    if (question.op === 'copied') return answer([this.#copied(question.from)]);
-    const attempt = 'attempt' in question ? question.attempt : undefined;
-    if (question.op === 'open') this.gate.open(attempt);
-    if (question.op === 'close') this.gate.close(attempt);
-    const isNeeded = question.op === 'extent' && attempt !== undefined && !this.gate.isClosedBy(attempt);
+    world.note(this.name, 'is asked', request);
+    if (request.op === 'copied') return answer([this.#copied(request.from)]);
+    const attempt = 'attempt' in request ? request.attempt : undefined;
+    if (request.op === 'open') this.gate.open(attempt);
+    if (request.op === 'close') this.gate.close(attempt);
+    const isNeeded = request.op === 'extent' && attempt !== undefined && !this.gate.isClosedBy(attempt);
     if (isNeeded && bug !== 'restart-unnoticed')
       return answer([{ database: '', place: 0, error: 'it was open', isNeeded }]);
     const tell = () => {
-      if (question.op === 'close' && this.gate.isDraining && bug !== 'writes-under-way') this.after(drainPauseMs, tell);
+      if (request.op === 'close' && this.gate.isDraining && bug !== 'writes-under-way') this.after(drainPauseMs, tell);
       else answer([{ database, place: this.feed.length }]);
     };
     tell();
   }
 
   /** Takes a second look at the writes that the copy has passed over. */
-  #copied(from: string): Extent {
+  #copied(from: string): DatabaseFeedProgress {
     const { bug } = this.#around;
     const { passedOver = [], place = 0 } = this.#copies.get(from) ?? {};
     const missing = passedOver.filter((write) => (bug === 'no-second-look' ? !this.has(write) : !this.#take(write)));
@@ -124,7 +124,7 @@ export class RemovalNode {
   #copy(source: RemovalNode): void {
     const known = this.#copies.get(source.name);
     const { passedOver = [], place = 0 } = known ?? {};
-    this.request<readonly Write[]>(
+    this.request<readonly RemovalRunWrite[]>(
       source,
       (answer) => answer(source.feed.slice(place)),
       (writes) => {
@@ -139,12 +139,12 @@ export class RemovalNode {
   }
 
   /** Returns whether the write is here afterwards. */
-  #take(write: Write): boolean {
+  #take(write: RemovalRunWrite): boolean {
     if (this.#around.world.now() >= write.unreadableUntil) this.#store(write);
     return this.has(write);
   }
 
-  #store(write: Write): void {
+  #store(write: RemovalRunWrite): void {
     if (this.has(write)) return;
     this.#stored.add(write);
     this.feed.push(write);

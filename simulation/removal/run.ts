@@ -4,15 +4,15 @@
  * removable while clients go on writing.
  */
 
-import { closedMs, type RemovalResults } from '../../src/replication/removal.ts';
+import { leavingNodeWriteBlockMs, type NodeRemovalEffectResults } from '../../src/replication/removal.ts';
 import { findFailure } from '../failure.ts';
 import type { Violation } from '../history.ts';
-import { badLink, calmLink, Network } from '../network.ts';
+import { badLink, calmLink, SimulatedNetwork } from '../network.ts';
 import type { RunSummary } from '../run.ts';
-import { microsecondsOf, World } from '../world.ts';
-import { Attempt } from './attempt.ts';
+import { microsecondsOf, SimulatedWorld } from '../world.ts';
+import { RemovalAttempt } from './attempt.ts';
 import type { RemovalBug } from './canaries.ts';
-import { RemovalNode, type Surroundings, type Write } from './node.ts';
+import { RemovalNode, type RemovalRunContext, type RemovalRunWrite } from './node.ts';
 
 export const removalProfile = 'removal';
 
@@ -32,8 +32,8 @@ const attemptMsMax = 45_000;
 const calmRemovalMsMax = 3_000;
 
 export function runRemoval({ bug, nodes, seconds, seed }: RemovalRunOptions): RunSummary {
-  const world = new World(seed);
-  const network = new Network<() => void>({ world, nodes: names, deliver: (_from, _to, work) => work() });
+  const world = new SimulatedWorld(seed);
+  const network = new SimulatedNetwork<() => void>({ world, nodes: names, deliver: (_from, _to, work) => work() });
   const run = new RemovalRun({
     world,
     network,
@@ -46,11 +46,11 @@ export function runRemoval({ bug, nodes, seconds, seed }: RemovalRunOptions): Ru
 }
 
 class RemovalRun {
-  readonly acknowledged: Write[] = [];
-  readonly #around: Surroundings;
+  readonly acknowledged: RemovalRunWrite[] = [];
+  readonly #around: RemovalRunContext;
   readonly #violations: Violation[] = [];
   /** Writes that were lost by one of the two exceptions of the law, or that a violation has named. */
-  readonly #givenUp = new Set<Write>();
+  readonly #givenUp = new Set<RemovalRunWrite>();
   #added = 0;
   #attempts = 0;
   /** The node that operators want to remove. Clients and faults prefer it. */
@@ -60,7 +60,7 @@ class RemovalRun {
   #isChanging = false;
   #writePauseMsMax = 40;
 
-  constructor(around: Surroundings) {
+  constructor(around: RemovalRunContext) {
     this.#around = around;
   }
 
@@ -78,7 +78,7 @@ class RemovalRun {
     for (const write of this.acknowledged) write.unreadableUntil = 0;
     for (const node of members) if (!node.isUp) node.start();
     this.#writePauseMsMax = 2_000;
-    this.#wait(attemptMsMax + closedMs);
+    this.#wait(attemptMsMax + leavingNodeWriteBlockMs);
     for (const { gate, name } of members) if (gate.isClosed) this.#report('availability', `${name} refuses writes`);
     this.#writePauseMsMax = 40;
     while (members.size > 1 && this.#violations.length === 0) this.#mustBeRemovable(this.#anyMember());
@@ -90,7 +90,7 @@ class RemovalRun {
     const attempt = this.#attempt(this.#anyMember(), node);
     this.#wait(calmRemovalMsMax);
     if (this.#around.members.has(node))
-      this.#report('liveness', `${node.name} is not removed: ${JSON.stringify(attempt.verdict)}`);
+      this.#report('liveness', `${node.name} is not removed: ${JSON.stringify(attempt.decision)}`);
   }
 
   #writeAgainAndAgain(): void {
@@ -115,10 +115,10 @@ class RemovalRun {
     if (leader.isUp) this.#attempt(leader, this.#likelyMember());
   }
 
-  #attempt(leader: RemovalNode, leaving: RemovalNode): Attempt {
+  #attempt(leader: RemovalNode, leaving: RemovalNode): RemovalAttempt {
     const { members, random } = this.#around;
     this.#attempts += 1;
-    const change = (answeredAt: number | undefined, tell: (result: RemovalResults['remove']) => void) => {
+    const change = (answeredAt: number | undefined, tell: (result: NodeRemovalEffectResults['remove']) => void) => {
       const fate = this.#isCalm ? 'removed' : random.pick(['removed', 'removed', 'refused', 'unknown'] as const);
       const result = this.#isChanging || members.size === 1 || !members.has(leaving) ? 'refused' : fate;
       if (result !== 'removed') leader.after(random.between(1, 300), () => tell(result));
@@ -131,7 +131,7 @@ class RemovalRun {
         if (result === 'removed' && leader.isUp) tell(result);
       });
     };
-    return new Attempt({ name: `a${this.#attempts}`, leader, leaving, change }, this.#around);
+    return new RemovalAttempt({ name: `a${this.#attempts}`, leader, leaving, change }, this.#around);
   }
 
   /** Checks the law at the commit of a removal. */

@@ -1,27 +1,27 @@
 /** Watches the streams of a run from outside, and collects the promises that they break. */
 
-import type { Reach, StreamCheckpoint } from '../../src/multi-leader/core/stream-model.ts';
+import type { LeaderStreamCheckpoint, SourceFeedCursor } from '../../src/multi-leader/core/stream-model.ts';
 import type { Violation } from '../history.ts';
-import type { World } from '../world.ts';
-import type { Replica, Rows } from './replica.ts';
+import type { SimulatedWorld } from '../world.ts';
+import type { StreamReplica, StreamRevisions } from './replica.ts';
 
 interface Holder {
   readonly name: string;
-  readonly replicas: ReadonlyMap<string, Replica>;
+  readonly replicas: ReadonlyMap<string, StreamReplica>;
 }
 
-export class Watch {
+export class StreamChecker {
   readonly violations: Violation[] = [];
   /** The work of all readers. */
   readonly effects = { ask: 0, wake: 0, read: 0, write: 0, save: 0, reached: 0 };
   compared = 0;
-  readonly #world: World;
+  readonly #world: SimulatedWorld;
   /** The revisions that a source had within each reach that it gave. */
-  readonly #within = new Map<Reach, Rows>();
+  readonly #within = new Map<SourceFeedCursor, StreamRevisions>();
   /** The same for a sequence. Documents move on in a feed, so only the revisions count that it always stood for. */
-  readonly #upTo = new Map<string, Rows>();
+  readonly #upTo = new Map<string, StreamRevisions>();
 
-  constructor(world: World) {
+  constructor(world: SimulatedWorld) {
     this.#world = world;
   }
 
@@ -29,7 +29,7 @@ export class Watch {
     this.violations.push({ checker, message, at: this.#world.now() });
   }
 
-  offered(replica: Replica, reach: Reach): void {
+  offered(replica: StreamReplica, reach: SourceFeedCursor): void {
     const revisions = replica.revisions(reach.place);
     const present = new Set(revisions);
     this.#within.set(reach, revisions);
@@ -37,19 +37,19 @@ export class Watch {
   }
 
   /** No revision enters another database than the one to which it was written. */
-  committed(region: string, replica: Replica, revisions: Rows): void {
+  committed(region: string, replica: StreamReplica, revisions: StreamRevisions): void {
     const foreign = revisions.find(({ identity }) => identity !== replica.identity);
     if (foreign === undefined) return;
     this.report('identity', `${replica.identity} in ${region} got ${foreign.id} of ${foreign.identity}`);
   }
 
   /** A checkpoint is true of its replica. */
-  saved(region: string, replica: Replica, { reach }: StreamCheckpoint): void {
+  saved(region: string, replica: StreamReplica, { reach }: LeaderStreamCheckpoint): void {
     if (reach !== undefined) this.#mustHave('claims', region, replica, this.#within.get(reach)!);
   }
 
   /** Roaming clients and the removal of a node rely on this sequence. */
-  reached(region: string, replica: Replica, sequence: string): void {
+  reached(region: string, replica: StreamReplica, sequence: string): void {
     this.#mustHave('claims', region, replica, this.#upTo.get(sequence)!);
   }
 
@@ -61,7 +61,7 @@ export class Watch {
     }
   }
 
-  #mustHave(checker: string, region: string, replica: Replica, revisions: Rows): void {
+  #mustHave(checker: string, region: string, replica: StreamReplica, revisions: StreamRevisions): void {
     const lacking = revisions.find((revision) => !replica.has(revision));
     if (lacking === undefined) return;
     this.report(checker, `${replica.identity} in ${region} lacks a revision of ${lacking.id}`);

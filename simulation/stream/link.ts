@@ -1,25 +1,25 @@
 /** Drives the production reader of a stream over the simulated network and disk. */
 
-import type { StreamEffect, StreamEvent } from '../../src/multi-leader/core/stream-model.ts';
-import { StreamReader } from '../../src/multi-leader/core/stream-reader.ts';
+import type { LeaderStreamEffect, LeaderStreamEvent } from '../../src/multi-leader/core/stream-model.ts';
+import { LeaderStreamReader } from '../../src/multi-leader/core/stream-reader.ts';
 import { microsecondsOf } from '../world.ts';
-import { newsWaitMs, type Region, type Surroundings } from './region.ts';
-import type { Replica, Rows } from './replica.ts';
+import { newsWaitMs, type StreamRegion, type StreamRunContext } from './region.ts';
+import type { StreamReplica, StreamRevisions } from './replica.ts';
 
-type Event = StreamEvent<Rows>;
-type Effect<Kind> = Extract<StreamEffect<Rows>, { readonly kind: Kind }>;
+type Event = LeaderStreamEvent<StreamRevisions>;
+type Effect<Kind> = Extract<LeaderStreamEffect<StreamRevisions>, { readonly kind: Kind }>;
 
 const answerMsMax = newsWaitMs + 200;
 const diskMsMax = 20;
 
-export class Link {
-  readonly source: Region;
-  readonly target: Region;
-  readonly reader: StreamReader<Rows>;
-  readonly #around: Surroundings;
+export class SimulatedStreamLink {
+  readonly source: StreamRegion;
+  readonly target: StreamRegion;
+  readonly reader: LeaderStreamReader<StreamRevisions>;
+  readonly #around: StreamRunContext;
   #writesEndAt = 0;
 
-  constructor({ source, target }: Pick<Link, 'source' | 'target'>, around: Surroundings) {
+  constructor({ source, target }: Pick<SimulatedStreamLink, 'source' | 'target'>, around: StreamRunContext) {
     this.source = source;
     this.target = target;
     this.#around = around;
@@ -28,7 +28,7 @@ export class Link {
       const saved = around.bug === 'checkpoint-unread' ? undefined : replica?.checkpoints.get(source.name);
       return replica && (saved ?? { reach: undefined, passedOver: 0 });
     };
-    this.reader = new StreamReader({ pace: around.pace, checkpointOf }, this.#now);
+    this.reader = new LeaderStreamReader({ pace: around.pace, checkpointOf }, this.#now);
     target.links.set(source.name, this);
     this.#tell({ kind: 'start' });
   }
@@ -51,7 +51,7 @@ export class Link {
     for (const effect of this.reader.step(event, this.#now)) this.#perform(effect);
   }
 
-  #perform(effect: StreamEffect<Rows>): void {
+  #perform(effect: LeaderStreamEffect<StreamRevisions>): void {
     this.#around.watch.effects[effect.kind] += 1;
     switch (effect.kind) {
       case 'wake':
@@ -59,12 +59,12 @@ export class Link {
         return;
       case 'ask':
         this.#request({ kind: 'no_news', reason: 'no answer' }, (answer) =>
-          this.source.tellNews(effect.question, (news) => answer({ kind: 'news', news })),
+          this.source.tellNews(effect.request, (news) => answer({ kind: 'news', news })),
         );
         return;
       case 'read':
         this.#request({ kind: 'failed', task: effect.task, reason: 'no answer' }, (answer) =>
-          answer({ kind: 'read', task: effect.task, batch: this.source.read(effect.question) }),
+          answer({ kind: 'read', task: effect.task, batch: this.source.read(effect.request) }),
         );
         return;
       case 'write':
@@ -120,7 +120,7 @@ export class Link {
     });
   }
 
-  #replica(database: string): Replica {
+  #replica(database: string): StreamReplica {
     const replica = this.target.replicas.get(database);
     if (replica === undefined) throw new Error(`work for ${database}, which ${this.target.name} does not have`);
     return replica;

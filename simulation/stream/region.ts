@@ -3,14 +3,20 @@
  * learns of created and deleted databases at its own pace.
  */
 
-import { ChangedDatabases } from '../../src/multi-leader/core/changed-databases.ts';
-import type { Batch, BatchQuestion, News, NewsQuestion, StreamPace } from '../../src/multi-leader/core/stream-model.ts';
-import type { Network } from '../network.ts';
+import { ChangedDatabaseList } from '../../src/multi-leader/core/changed-databases.ts';
+import type {
+  ChangeBatchRequest,
+  ChangeFeedBatch,
+  FeedUpdatesRequest,
+  FeedUpdatesResponse,
+  LeaderStreamPacing,
+} from '../../src/multi-leader/core/stream-model.ts';
+import type { SimulatedNetwork } from '../network.ts';
 import type { SeededRandom } from '../random.ts';
-import { microsecondsOf, type World } from '../world.ts';
+import { microsecondsOf, type SimulatedWorld } from '../world.ts';
 import type { StreamBug } from './canaries.ts';
-import type { Watch } from './checkers.ts';
-import { Replica, type Rows } from './replica.ts';
+import type { StreamChecker } from './checkers.ts';
+import { StreamReplica, type StreamRevisions } from './replica.ts';
 
 /** An entry of the cluster's log. Without an identity it deletes the database. */
 export interface CatalogEntry {
@@ -19,14 +25,14 @@ export interface CatalogEntry {
 }
 
 /** The parts that all regions of a run share. */
-export interface Surroundings {
-  readonly world: World;
+export interface StreamRunContext {
+  readonly world: SimulatedWorld;
   readonly random: SeededRandom;
   /** A message is the work that its arrival causes. */
-  readonly network: Network<() => void>;
+  readonly network: SimulatedNetwork<() => void>;
   readonly catalog: readonly CatalogEntry[];
-  readonly watch: Watch;
-  readonly pace: StreamPace;
+  readonly watch: StreamChecker;
+  readonly pace: LeaderStreamPacing;
   readonly bug: StreamBug | undefined;
 }
 
@@ -36,39 +42,39 @@ const rowsMax = { carried: 2, short: 3, long: 10 } as const;
 const databasesInNewsMax = 4;
 const recentMax = 4;
 
-export class Region {
+export class StreamRegion {
   readonly name: string;
   /** False: the region is one node, whose feeds have chapters. */
   readonly hasLog: boolean;
   /** The links of the present leader, by the names of their sources. */
   readonly links = new Map<string, { replaced(database: string): void }>();
   isDiskFull = false;
-  readonly #around: Surroundings;
+  readonly #around: StreamRunContext;
   /** By the names under which the stream knows them. */
-  #replicas = new Map<string, Replica>();
+  #replicas = new Map<string, StreamReplica>();
   #applied = 0;
   #run = '';
-  #changed = new ChangedDatabases('');
+  #changed = new ChangedDatabaseList('');
   #waiting = new Set<() => void>();
 
-  constructor(name: string, around: Surroundings) {
+  constructor(name: string, around: StreamRunContext) {
     this.name = name;
     this.hasLog = around.random.chance(0.4);
     this.#around = around;
     this.changeLeader();
   }
 
-  get replicas(): ReadonlyMap<string, Replica> {
+  get replicas(): ReadonlyMap<string, StreamReplica> {
     return this.#replicas;
   }
 
   /** Everything in memory is lost. */
   changeLeader(): void {
     this.#run = this.#around.random.hex(4);
-    this.#changed = new ChangedDatabases(this.#around.bug === 'position-trusted' ? '' : this.#run, recentMax);
+    this.#changed = new ChangedDatabaseList(this.#around.bug === 'position-trusted' ? '' : this.#run, recentMax);
     this.#waiting = new Set();
     this.links.clear();
-    for (const [database, replica] of this.#replicas) this.#changed.note(database, replica.end.place);
+    for (const [database, replica] of this.#replicas) this.#changed.recordChange(database, replica.end.place);
   }
 
   emptyDisk(): void {
@@ -89,7 +95,7 @@ export class Region {
   }
 
   /** Puts an empty replica in the place of one, while the leader stays. */
-  emptyReplica(replica: Replica): void {
+  emptyReplica(replica: StreamReplica): void {
     const keepsCheckpoints = this.#around.bug === 'checkpoint-outlives-replica';
     this.#create(replica, keepsCheckpoints ? replica.checkpoints : new Map());
   }
@@ -103,7 +109,7 @@ export class Region {
   }
 
   /** Returns the number of revisions that were new. */
-  commit(replica: Replica, revisions: Rows): number {
+  commit(replica: StreamReplica, revisions: StreamRevisions): number {
     const missing = revisions.filter((revision) => !replica.has(revision));
     for (const revision of missing) replica.add(revision, this.hasLog ? undefined : this.#run);
     this.#around.watch.committed(this.name, replica, missing);
@@ -111,7 +117,10 @@ export class Region {
     return missing.length;
   }
 
-  tellNews({ mayWait, position }: NewsQuestion, answer: (news: News<Rows>) => void): void {
+  tellNews(
+    { mayWait, position }: FeedUpdatesRequest,
+    answer: (news: FeedUpdatesResponse<StreamRevisions>) => void,
+  ): void {
     const tell = () => {
       if (!this.#waiting.delete(tell)) return;
       const changed = this.#changed.since(position, databasesInNewsMax);
@@ -123,11 +132,11 @@ export class Region {
       answer({ ...changed, databases, hasBodies: this.#around.random.chance(0.5) });
     };
     this.#waiting.add(tell);
-    if (!mayWait || this.#changed.hasNews(position)) tell();
+    if (!mayWait || this.#changed.hasChangesSince(position)) tell();
     else this.#around.world.after(microsecondsOf(newsWaitMs), tell);
   }
 
-  read({ database, since, size }: BatchQuestion): Batch<Rows> | undefined {
+  read({ database, since, size }: ChangeBatchRequest): ChangeFeedBatch<StreamRevisions> | undefined {
     const replica = this.#replicas.get(database);
     if (replica === undefined) return undefined;
     const isTrusted = this.#around.bug === 'forgetting-unnoticed' && since?.end.incarnation === replica.incarnation;
@@ -135,14 +144,17 @@ export class Region {
     return this.#batch(replica, after, rowsMax[size]);
   }
 
-  #batch(replica: Replica, after: number, rows: number): Batch<Rows> {
+  #batch(replica: StreamReplica, after: number, rows: number): ChangeFeedBatch<StreamRevisions> {
     const batch = replica.batch(after, rows);
     this.#around.watch.offered(replica, batch.reach);
     return batch;
   }
 
-  #create({ identity, name }: Pick<Replica, 'identity' | 'name'>, checkpoints: Replica['checkpoints']): void {
-    const replica = new Replica({ identity, name, incarnation: this.#around.random.hex(8) });
+  #create(
+    { identity, name }: Pick<StreamReplica, 'identity' | 'name'>,
+    checkpoints: StreamReplica['checkpoints'],
+  ): void {
+    const replica = new StreamReplica({ identity, name, incarnation: this.#around.random.hex(8) });
     const database = this.#keyOf(replica);
     replica.checkpoints = checkpoints;
     this.#replicas.set(database, replica);
@@ -162,12 +174,12 @@ export class Region {
     for (const link of this.links.values()) link.replaced(database);
   }
 
-  #note(replica: Replica): void {
-    this.#changed.note(this.#keyOf(replica), replica.end.place);
+  #note(replica: StreamReplica): void {
+    this.#changed.recordChange(this.#keyOf(replica), replica.end.place);
     for (const tell of [...this.#waiting]) tell();
   }
 
-  #keyOf({ identity, name }: Replica): string {
+  #keyOf({ identity, name }: StreamReplica): string {
     return this.#around.bug === 'copied-by-name' ? name : identity;
   }
 }

@@ -1,24 +1,24 @@
 /** The regions of a run with their links, and everything that clients and faults can do to them. */
 
-import type { Topology } from '../../src/config/config.ts';
-import { type StreamPace, streamPace } from '../../src/multi-leader/core/stream-model.ts';
-import { Sources } from '../../src/multi-leader/core/topology.ts';
-import { badLink, calmLink, Network } from '../network.ts';
-import { microsecondsOf, type World } from '../world.ts';
+import type { ReplicationTopology } from '../../src/config/config.ts';
+import { defaultLeaderStreamPacing, type LeaderStreamPacing } from '../../src/multi-leader/core/stream-model.ts';
+import { SourceRegionSelector } from '../../src/multi-leader/core/topology.ts';
+import { badLink, calmLink, SimulatedNetwork } from '../network.ts';
+import { microsecondsOf, type SimulatedWorld } from '../world.ts';
 import type { StreamBug } from './canaries.ts';
-import { Watch } from './checkers.ts';
-import { Link } from './link.ts';
-import { type CatalogEntry, Region, type Surroundings } from './region.ts';
-import type { Replica, Written } from './replica.ts';
+import { StreamChecker } from './checkers.ts';
+import { SimulatedStreamLink } from './link.ts';
+import { type CatalogEntry, StreamRegion, type StreamRunContext } from './region.ts';
+import type { StreamReplica, StreamRevision } from './replica.ts';
 
-export interface RegionsOptions {
+export interface StreamRegionsOptions {
   readonly nodes: number;
-  readonly topology: Topology;
+  readonly topology: ReplicationTopology;
   readonly bug: StreamBug | undefined;
 }
 
-const pace: StreamPace = {
-  ...streamPace,
+const pace: LeaderStreamPacing = {
+  ...defaultLeaderStreamPacing,
   batchesMax: { carried: 4, short: 3, long: 2 },
   savesMax: 2,
   saveMs: 200,
@@ -26,31 +26,31 @@ const pace: StreamPace = {
 };
 const databasesCount = 24;
 const tendMs = 50;
-const patienceMs = 300;
+const fallbackDelayMs = 300;
 
-export class Regions {
-  readonly all: readonly Region[];
-  readonly watch: Watch;
-  readonly written: Written[] = [];
-  links: readonly Link[] = [];
-  readonly #around: Surroundings;
-  readonly #topology: Topology;
+export class StreamRegions {
+  readonly all: readonly StreamRegion[];
+  readonly watch: StreamChecker;
+  readonly written: StreamRevision[] = [];
+  links: readonly SimulatedStreamLink[] = [];
+  readonly #around: StreamRunContext;
+  readonly #topology: ReplicationTopology;
   readonly #catalog: CatalogEntry[] = [];
-  readonly #olderDisks = new Map<Region, () => void>();
+  readonly #olderDisks = new Map<StreamRegion, () => void>();
 
-  constructor(world: World, { bug, nodes, topology }: RegionsOptions) {
+  constructor(world: SimulatedWorld, { bug, nodes, topology }: StreamRegionsOptions) {
     const names = Array.from({ length: nodes }, (_, at) => `r${at + 1}`);
-    const network = new Network<() => void>({ world, nodes: names, deliver: (_from, _to, work) => work() });
+    const network = new SimulatedNetwork<() => void>({ world, nodes: names, deliver: (_from, _to, work) => work() });
     const random = world.random.fork('stream');
-    this.watch = new Watch(world);
+    this.watch = new StreamChecker(world);
     this.#topology = topology;
     this.#around = { world, random, network, catalog: this.#catalog, watch: this.watch, pace, bug };
-    this.all = names.map((name) => new Region(name, this.#around));
+    this.all = names.map((name) => new StreamRegion(name, this.#around));
     for (let number = 0; number < databasesCount; number += 1) this.#create(`d${number}`);
-    for (const region of this.all) this.#tend(region, new Sources(topology, patienceMs));
+    for (const region of this.all) this.#tend(region, new SourceRegionSelector(topology, fallbackDelayMs));
   }
 
-  write(region: Region, replica: Replica, ids: readonly string[], transferMs = 0): void {
+  write(region: StreamRegion, replica: StreamReplica, ids: readonly string[], transferMs = 0): void {
     const revisions = ids.map((id) => ({ identity: replica.identity, id, transferMs }));
     this.#around.world.note(region.name, 'wrote', { to: replica.identity, ids });
     this.written.push(...revisions);
@@ -74,13 +74,13 @@ export class Regions {
 
   breakSomething(): void {
     const { network, random, world } = this.#around;
-    const [region, other] = random.sample(this.all, 2) as [Region, Region];
+    const [region, other] = random.sample(this.all, 2) as [StreamRegion, StreamRegion];
     const replicas = random.sample([...region.replicas.values()], 3);
     const faults: Readonly<Record<string, () => void>> = {
       cut: () => network.setCut(region.name, other.name, true),
       isolated: () => network.partition([[region.name]]),
       'bad line': () => network.setCondition(region.name, other.name, badLink(random)),
-      mended: () => this.mend(),
+      mended: () => this.heal(),
       'new leader': () => region.changeLeader(),
       'emptied disk': () => region.emptyDisk(),
       'older disk': () => this.#forget(region),
@@ -100,13 +100,13 @@ export class Regions {
     if (!other.hasLog) this.#olderDisks.set(other, other.copyDisk());
   }
 
-  mend(): void {
+  heal(): void {
     this.#around.network.partition([]);
     this.#around.network.setEveryCondition(calmLink);
     for (const region of this.all) region.isDiskFull = false;
   }
 
-  #forget(region: Region): void {
+  #forget(region: StreamRegion): void {
     this.#olderDisks.get(region)?.();
     this.#olderDisks.delete(region);
   }
@@ -116,7 +116,7 @@ export class Regions {
   }
 
   /** Applies some of the cluster's log, and copies from the regions that the topology names now. */
-  #tend(target: Region, sources: Sources): void {
+  #tend(target: StreamRegion, sources: SourceRegionSelector): void {
     const { network, random, world } = this.#around;
     if (random.chance(0.6)) target.applyCatalog(random.between(1, 20));
     const others = this.all.filter((region) => region !== target);
@@ -124,11 +124,11 @@ export class Regions {
       const hearsAll = this.all.every((each) => each.name === name || network.areConnected(name, each.name));
       return { name, topology: this.#topology, passesOn: hearsAll && !isDiskFull };
     });
-    const { names } = sources.of(target.name, inTouch, world.now() / 1_000);
+    const { names } = sources.choose(target.name, inTouch, world.now() / 1_000);
     for (const { name } of others) if (!names.includes(name)) target.links.delete(name);
     const begun = others
       .filter(({ name }) => names.includes(name) && !target.links.has(name))
-      .map((source) => new Link({ source, target }, this.#around));
+      .map((source) => new SimulatedStreamLink({ source, target }, this.#around));
     this.links = [...this.links.filter(({ isOpen }) => isOpen), ...begun];
     world.after(microsecondsOf(tendMs), () => this.#tend(target, sources));
   }

@@ -1,10 +1,14 @@
 /** A replica as the stream sees it: a feed of documents, each a set of revisions, and checkpoints. */
 
-import type { Batch, Reach, StreamCheckpoint } from '../../src/multi-leader/core/stream-model.ts';
-import { type Chapter, chapterAt, withChapter } from '../../src/replication/chapters.ts';
-import { formatPosition, type Position, resumeFrom } from '../../src/replication/position.ts';
+import type {
+  ChangeFeedBatch,
+  LeaderStreamCheckpoint,
+  SourceFeedCursor,
+} from '../../src/multi-leader/core/stream-model.ts';
+import { appendFeedChapter, type FeedChapter, feedChapterAt } from '../../src/replication/chapters.ts';
+import { type FeedPosition, formatFeedPosition, resumeSequenceOf } from '../../src/replication/position.ts';
 
-export interface Written {
+export interface StreamRevision {
   /** The identity of the database to which a client wrote the revision. */
   readonly identity: string;
   readonly id: string;
@@ -12,37 +16,37 @@ export interface Written {
   readonly transferMs: number;
 }
 
-export type Rows = readonly Written[];
+export type StreamRevisions = readonly StreamRevision[];
 
-export class Replica {
+export class StreamReplica {
   readonly name: string;
   readonly identity: string;
   readonly incarnation: string;
   /** By the name of the source. */
-  checkpoints = new Map<string, StreamCheckpoint>();
+  checkpoints = new Map<string, LeaderStreamCheckpoint>();
   /** In the order of the feed. */
-  #documents = new Map<string, { readonly place: number; readonly revisions: Rows }>();
-  #chapters: readonly Chapter[] = [];
+  #documents = new Map<string, { readonly place: number; readonly revisions: StreamRevisions }>();
+  #chapters: readonly FeedChapter[] = [];
   #place = 0;
 
-  constructor({ identity, incarnation, name }: Pick<Replica, 'identity' | 'incarnation' | 'name'>) {
+  constructor({ identity, incarnation, name }: Pick<StreamReplica, 'identity' | 'incarnation' | 'name'>) {
     this.name = name;
     this.identity = identity;
     this.incarnation = incarnation;
   }
 
-  get end(): Position {
+  get end(): FeedPosition {
     return this.#positionAt(this.#place);
   }
 
-  has(revision: Written): boolean {
+  has(revision: StreamRevision): boolean {
     return this.#documents.get(revision.id)?.revisions.includes(revision) === true;
   }
 
   /** @param chapter the run of the node; undefined in a region with a log */
-  add(revision: Written, chapter: string | undefined): void {
+  add(revision: StreamRevision, chapter: string | undefined): void {
     if (chapter !== undefined && this.#chapters.at(-1)?.name !== chapter)
-      this.#chapters = withChapter(this.#chapters, { name: chapter, after: this.#place });
+      this.#chapters = appendFeedChapter(this.#chapters, { name: chapter, after: this.#place });
     const before = this.#documents.get(revision.id)?.revisions ?? [];
     this.#place += 1;
     this.#documents.delete(revision.id);
@@ -50,30 +54,30 @@ export class Replica {
   }
 
   /** The revisions of the documents up to this place of the feed. */
-  revisions(through = this.#place): Rows {
+  revisions(through = this.#place): StreamRevisions {
     return [...this.#documents.values()].flatMap(({ place, revisions }) => (place <= through ? revisions : []));
   }
 
   /** Whether the feed still has everything that it had when a reader came so far. */
-  confirms({ end }: Reach): boolean {
-    return resumeFrom([end], this.end, this.#chapters) === end.place;
+  confirms({ end }: SourceFeedCursor): boolean {
+    return resumeSequenceOf([end], this.end, this.#chapters) === end.place;
   }
 
-  batch(after: number, rowsMax: number): Batch<Rows> {
+  batch(after: number, rowsMax: number): ChangeFeedBatch<StreamRevisions> {
     const later = [...this.#documents.values()].filter(({ place }) => place > after);
     const taken = later.slice(0, rowsMax);
     const place = taken.at(-1)?.place ?? this.#place;
     return {
       after,
-      reach: { place, sequence: formatPosition(this.#positionAt(place)), end: this.end },
+      reach: { place, sequence: formatFeedPosition(this.#positionAt(place)), end: this.end },
       rows: taken.flatMap(({ revisions }) => revisions),
       rowCount: taken.length,
       pending: later.length - taken.length,
     };
   }
 
-  copy(): Replica {
-    const copy = new Replica(this);
+  copy(): StreamReplica {
+    const copy = new StreamReplica(this);
     copy.checkpoints = new Map(this.checkpoints);
     copy.#documents = new Map(this.#documents);
     copy.#chapters = this.#chapters;
@@ -81,7 +85,7 @@ export class Replica {
     return copy;
   }
 
-  #positionAt(place: number): Position {
-    return { incarnation: this.incarnation, place, chapter: chapterAt(this.#chapters, place) };
+  #positionAt(place: number): FeedPosition {
+    return { incarnation: this.incarnation, place, chapter: feedChapterAt(this.#chapters, place) };
   }
 }

@@ -3,31 +3,31 @@
  * regions must become equal. Then the run checks the costs: of rest, of a new leader, and of large writes for other databases.
  */
 
-import type { Topology } from '../../src/config/config.ts';
+import type { ReplicationTopology } from '../../src/config/config.ts';
 import { findFailure } from '../failure.ts';
 import type { RunSummary } from '../run.ts';
-import { microsecondsOf, World } from '../world.ts';
+import { microsecondsOf, SimulatedWorld } from '../world.ts';
 import { newsWaitMs } from './region.ts';
-import { Regions, type RegionsOptions } from './regions.ts';
+import { StreamRegions, type StreamRegionsOptions } from './regions.ts';
 
-export const streamProfiles: ReadonlyMap<string, Topology> = new Map([
+export const streamProfiles: ReadonlyMap<string, ReplicationTopology> = new Map([
   ['stream', 'all'],
   ['stream-ring', 'ring'],
   ['stream-star', 'star:r2'],
 ]);
 
-export interface StreamRunOptions extends RegionsOptions {
+export interface StreamRunOptions extends StreamRegionsOptions {
   readonly seed: number;
   /** Simulated seconds in which faults may happen. */
   readonly seconds: number;
 }
 
 const calmMs = 2_000;
-const settleMsMax = 60_000;
+const drainMsMax = 60_000;
 
 export function runStream(options: StreamRunOptions): RunSummary {
-  const world = new World(options.seed);
-  const regions = new Regions(world, options);
+  const world = new SimulatedWorld(options.seed);
+  const regions = new StreamRegions(world, options);
   const failure = findFailure(new Set(['liveness']), () => {
     useAndBreak(world, regions, options.seconds);
     for (const check of [checkEquality, checkRest, checkNewLeader, checkFairness]) check(world, regions);
@@ -37,7 +37,7 @@ export function runStream(options: StreamRunOptions): RunSummary {
   return { seed: options.seed, world, records: regions.written, simulatedSeconds, failure };
 }
 
-function useAndBreak(world: World, regions: Regions, seconds: number): void {
+function useAndBreak(world: SimulatedWorld, regions: StreamRegions, seconds: number): void {
   const random = world.random.fork('pace');
   const faults = random.pick([0.03, 0.1]);
   while (world.now() < microsecondsOf(seconds * 1_000)) {
@@ -45,13 +45,13 @@ function useAndBreak(world: World, regions: Regions, seconds: number): void {
     if (random.chance(faults)) regions.breakSomething();
     else regions.use();
   }
-  regions.mend();
+  regions.heal();
 }
 
 /** All regions become equal, and each link says so in the form that the removal of a node needs. */
-function checkEquality(world: World, regions: Regions): void {
+function checkEquality(world: SimulatedWorld, regions: StreamRegions): void {
   const { all, watch } = regions;
-  settle(world, regions);
+  runUntilIdle(world, regions);
   watch.mustBeEqual('equality', all, all[0]!.replicas.keys());
   for (const { reader, source, target } of regions.links) {
     for (const [database, { end }] of source.replicas) {
@@ -65,7 +65,7 @@ function checkEquality(world: World, regions: Regions): void {
 }
 
 /** At rest each link only repeats its question. */
-function checkRest(world: World, { links, watch }: Regions): void {
+function checkRest(world: SimulatedWorld, { links, watch }: StreamRegions): void {
   const count = () => Object.values(watch.effects).reduce((sum, each) => sum + each);
   const before = count();
   wait(world, newsWaitMs);
@@ -73,22 +73,22 @@ function checkRest(world: World, { links, watch }: Regions): void {
 }
 
 /** A new leader compares only the revisions that it missed. */
-function checkNewLeader(world: World, regions: Regions): void {
+function checkNewLeader(world: SimulatedWorld, regions: StreamRegions): void {
   const { all, watch } = regions;
   const [one, other] = world.random.fork('leader').sample(all, 2);
   // The first change of leader brings back checkpoints that a disk lost.
   one!.changeLeader();
-  settle(world, regions);
+  runUntilIdle(world, regions);
   const before = watch.compared;
   one!.changeLeader();
   regions.write(other!, [...other!.replicas.values()][0]!, ['missed']);
-  settle(world, regions);
+  runUntilIdle(world, regions);
   const compared = watch.compared - before;
   if (compared > regions.links.length) watch.report('cost', `${compared} revisions were compared for one write`);
 }
 
 /** Large attachments in one database and an import into a second one do not hold up the others. */
-function checkFairness(world: World, regions: Regions): void {
+function checkFairness(world: SimulatedWorld, regions: StreamRegions): void {
   const { all, watch } = regions;
   const region = world.random.fork('fairness').pick(all);
   const [photos, imported, ...others] = [...region.replicas].slice(0, 5);
@@ -102,9 +102,9 @@ function checkFairness(world: World, regions: Regions): void {
 }
 
 /** Waits until no reader has work. */
-function settle(world: World, { watch }: Regions): void {
+function runUntilIdle(world: SimulatedWorld, { watch }: StreamRegions): void {
   const work = () => watch.effects.read + watch.effects.write + watch.effects.save;
-  for (let waitedMs = 0; waitedMs < settleMsMax; waitedMs += calmMs) {
+  for (let waitedMs = 0; waitedMs < drainMsMax; waitedMs += calmMs) {
     const before = work();
     wait(world, calmMs);
     if (work() === before) return;
@@ -112,6 +112,6 @@ function settle(world: World, { watch }: Regions): void {
   watch.report('liveness', 'the streams do not come to rest');
 }
 
-function wait(world: World, ms: number): void {
+function wait(world: SimulatedWorld, ms: number): void {
   world.runUntil(world.now() + microsecondsOf(ms));
 }

@@ -1,34 +1,38 @@
 /** A node's part in a switch: it gathers or copies, and answers the leader as src/cluster/switching/core/standing.ts demands. */
 
-import type { FeedEnd, Standing, SwitchQuestion } from '../../src/cluster/switching/core/standing.ts';
-import { isLogged } from '../../src/config/strategies.ts';
-import type { FormerFeed, Landmark } from '../../src/replication/former-feeds.ts';
-import type { Position } from '../../src/replication/position.ts';
-import { isHolder } from '../../src/replication/switch-state.ts';
-import type { Life } from './node.ts';
-import { Replica, type Row } from './replica.ts';
+import type {
+  FeedEndPosition,
+  StrategySwitchNodeStatus,
+  StrategySwitchStepRequest,
+} from '../../src/cluster/switching/core/standing.ts';
+import { isLogReplicated } from '../../src/config/strategies.ts';
+import type { PreSwitchFeed, SwitchSequenceMapping } from '../../src/replication/former-feeds.ts';
+import type { FeedPosition } from '../../src/replication/position.ts';
+import { isReplicaHolder } from '../../src/replication/switch-state.ts';
+import type { SwitchingProcess } from './node.ts';
+import { type SwitchingFeedRow, SwitchingReplica } from './replica.ts';
 
 const roundMs = 200;
 
-export interface Fetched {
-  readonly former: readonly FormerFeed[];
-  readonly revisions: readonly Row[];
+export interface FetchedFeedRows {
+  readonly former: readonly PreSwitchFeed[];
+  readonly revisions: readonly SwitchingFeedRow[];
   /** The place of the feed that they reach. */
   readonly through: number;
 }
 
-export interface Told extends Standing {
+export interface SimulatedSwitchResponse extends StrategySwitchNodeStatus {
   /** Once the feed has ended, at a node that has a copy. */
-  readonly landmarks?: readonly Landmark[] | undefined;
+  readonly landmarks?: readonly SwitchSequenceMapping[] | undefined;
 }
 
-export class Copies {
-  readonly #life: Life;
+export class SimulatedSwitchParticipant {
+  readonly #life: SwitchingProcess;
   /** By incarnation, how far the base has gathered another feed. */
   readonly #gathered = new Map<string, number>();
   #round: { readonly prepared: number | undefined; readonly until: number } | undefined;
 
-  constructor(life: Life) {
+  constructor(life: SwitchingProcess) {
     this.#life = life;
   }
 
@@ -36,7 +40,7 @@ export class Copies {
     const { node, now } = this.#life;
     const { members, placement, switching } = node.catalog;
     const prepared = switching?.prepared;
-    if (isLogged(placement) || (this.#round?.prepared === prepared && now < (this.#round?.until ?? 0))) return;
+    if (isLogReplicated(placement) || (this.#round?.prepared === prepared && now < (this.#round?.until ?? 0))) return;
     this.#round = { prepared, until: now + roundMs };
     this.#followRegion(() => undefined);
     if (switching === undefined || switching.closed !== undefined) return;
@@ -46,54 +50,62 @@ export class Copies {
       this.#gather({ node: other, incarnation: node.incarnationOf(other) }, () => undefined);
   }
 
-  answer(identity: number, question: SwitchQuestion, answer: (standing: Told) => void): void {
+  answer(
+    identity: number,
+    request: StrategySwitchStepRequest,
+    answer: (status: SimulatedSwitchResponse) => void,
+  ): void {
     const life = this.#life;
     const { node } = life;
     const isMeant = () =>
       node.catalog.identity === identity &&
-      (question.op === 'standing' || question.closed === node.catalog.switching?.closed);
+      (request.op === 'standing' || request.closed === node.catalog.switching?.closed);
     const tell = () => {
       const { copy, name, own } = node;
       const isFollower = node.headOf(name) !== name;
-      const landmarks = question.op === 'end' ? copy && own.landmarksIn(copy) : undefined;
+      const landmarks = request.op === 'end' ? copy && own.landmarksIn(copy) : undefined;
       if (isMeant()) answer({ own: own.held, copy: copy?.held, isFollower, bytes: own.feed.length, landmarks });
     };
     life.when(
-      () => node.applied >= (question.op === 'standing' ? identity : question.closed),
-      () => isMeant() && this.#do(question, tell),
+      () => node.applied >= (request.op === 'standing' ? identity : request.closed),
+      () => isMeant() && this.#do(request, tell),
     );
   }
 
-  #do(question: SwitchQuestion, tell: () => void): void {
+  #do(request: StrategySwitchStepRequest, tell: () => void): void {
     const { node, writes } = this.#life;
-    switch (question.op) {
+    switch (request.op) {
       case 'standing':
         return tell();
       case 'shut':
         return this.#life.when(() => writes.isDrained || node.around.bug === 'place-before-gates', tell);
       case 'end':
-        return writes.seal(question.closed, () => this.#followRegion(tell));
+        return writes.freeze(request.closed, () => this.#followRegion(tell));
       case 'gather': {
-        const open = new Set(question.ends);
+        const open = new Set(request.ends);
         if (open.size === 0) tell();
         for (const end of open) this.#gather(end, () => open.delete(end) && open.size === 0 && tell());
         return;
       }
       case 'reach':
-        if (isLogged(node.catalog.placement)) this.#life.when(() => node.own.held.place >= question.at.place, tell);
-        else if (node.own.incarnation === question.at.incarnation) this.#followRegion(tell);
-        else if (node.copy?.held.place === question.at.place) tell();
+        if (isLogReplicated(node.catalog.placement))
+          this.#life.when(() => node.own.held.place >= request.at.place, tell);
+        else if (node.own.incarnation === request.at.incarnation) this.#followRegion(tell);
+        else if (node.copy?.held.place === request.at.place) tell();
         else this.#copyBase(tell);
     }
   }
 
   /** Without a place the base takes what there is, as long as it is not sealed. */
-  #gather({ incarnation, node, place }: Omit<FeedEnd, 'place'> & { readonly place?: number }, done: () => void) {
+  #gather(
+    { incarnation, node, place }: Omit<FeedEndPosition, 'place'> & { readonly place?: number },
+    done: () => void,
+  ) {
     const { writes } = this.#life;
     const { identity } = this.#life.node.catalog;
     const since = this.#gathered.get(incarnation) ?? 0;
     if (place !== undefined && since >= place) return done();
-    const hear = ({ revisions, through }: Fetched) => {
+    const hear = ({ revisions, through }: FetchedFeedRows) => {
       const stored = () => {
         this.#gathered.set(incarnation, through);
         done();
@@ -122,11 +134,11 @@ export class Copies {
     const { node } = this.#life;
     const { base, prepared, to } = node.catalog.switching!;
     const source = node.catalog.members.find((name) => node.incarnationOf(name) === base);
-    if (source === undefined || !isHolder(to, node.name)) return;
+    if (source === undefined || !isReplicaHolder(to, node.name)) return;
     this.#fetch(node.headOf(source), node.copy?.held ?? { incarnation: base, place: 0 }, (fetched) =>
       this.#life.after(node.around.delayMs(), () => {
         if (node.catalog.switching?.prepared !== prepared) return;
-        node.copy ??= new Replica(base, fetched.former);
+        node.copy ??= new SwitchingReplica(base, fetched.former);
         copyNews(node.copy, fetched);
         done();
       }),
@@ -136,9 +148,9 @@ export class Copies {
   /** @param read default: all rows after the place, also those of graves */
   #fetch(
     from: string,
-    { incarnation, place }: Position,
-    hear: (fetched: Fetched) => void,
-    read = ({ feed }: Replica): Omit<Fetched, 'former'> => ({
+    { incarnation, place }: FeedPosition,
+    hear: (fetched: FetchedFeedRows) => void,
+    read = ({ feed }: SwitchingReplica): Omit<FetchedFeedRows, 'former'> => ({
       revisions: feed.slice(place),
       through: feed.length,
     }),
@@ -155,7 +167,7 @@ export class Copies {
 }
 
 /** Answers may overlap. */
-function copyNews(replica: Replica, { revisions, through }: Fetched): void {
+function copyNews(replica: SwitchingReplica, { revisions, through }: FetchedFeedRows): void {
   const news = through - replica.feed.length;
   if (news > 0) replica.copy(revisions.slice(-news));
 }

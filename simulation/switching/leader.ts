@@ -1,51 +1,51 @@
 /** Drives the production core of a switch on the cluster's leader, and takes an operator's requests. */
 
 import {
-  leadSwitch,
-  type Steps,
-  type SwitchEffect,
-  type SwitchResults,
-  standingMsMax,
+  leadStrategySwitch,
+  type StrategySwitchEffect,
+  type StrategySwitchEffectResults,
+  type StrategySwitchSteps,
+  switchStatusTimeoutMs,
 } from '../../src/cluster/switching/core/leading.ts';
 import {
-  chooseBase,
-  confirmers,
-  hindrancesOf,
-  type Situation,
-  type Standing,
-  type Standings,
+  chooseSwitchBaseReplica,
+  findStrategySwitchBlockers,
+  nodesRequiredForSwitch,
+  type StrategySwitchNodeStatus,
+  type StrategySwitchStatusByNode,
+  type StrategySwitchTopology,
 } from '../../src/cluster/switching/core/standing.ts';
-import type { FormerFeed } from '../../src/replication/former-feeds.ts';
-import type { Placement } from '../../src/replication/switch-state.ts';
-import type { Told } from './copies.ts';
-import type { Life } from './node.ts';
+import type { PreSwitchFeed } from '../../src/replication/former-feeds.ts';
+import type { StrategyPlacement } from '../../src/replication/switch-state.ts';
+import type { SimulatedSwitchResponse } from './copies.ts';
+import type { SwitchingProcess } from './node.ts';
 
-type Result = SwitchResults<Placement>[keyof SwitchResults<Placement>];
-type Asking = Omit<Extract<SwitchEffect<Placement>, { readonly kind: 'ask' }>, 'kind'>;
+type Result = StrategySwitchEffectResults<StrategyPlacement>[keyof StrategySwitchEffectResults<StrategyPlacement>];
+type Asking = Omit<Extract<StrategySwitchEffect<StrategyPlacement>, { readonly kind: 'ask' }>, 'kind'>;
 
-export class Leader {
-  readonly #life: Life;
-  readonly #heard = new Map<string, Standing>();
+export class SimulatedSwitchLeader {
+  readonly #life: SwitchingProcess;
+  readonly #heard = new Map<string, StrategySwitchNodeStatus>();
   /** The feeds with landmarks that have ended in the present try, by incarnation. */
-  readonly #feeds = new Map<string, FormerFeed>();
+  readonly #feeds = new Map<string, PreSwitchFeed>();
   #isLeading = false;
 
-  constructor(life: Life) {
+  constructor(life: SwitchingProcess) {
     this.#life = life;
   }
 
   /** Begins a switch, unless something hinders it. */
-  prepare(to: Placement): void {
+  prepare(to: StrategyPlacement): void {
     const { identity } = this.#life.node.catalog;
     const situation = { ...this.#situation(), to };
     const asking = {
-      nodes: confirmers(situation),
-      question: { op: 'standing' },
-      timeoutMs: standingMsMax,
+      nodes: nodesRequiredForSwitch(situation),
+      request: { op: 'standing' },
+      timeoutMs: switchStatusTimeoutMs,
     } as const;
-    this.#ask(identity, asking, (standings) => {
-      const base = chooseBase(situation, standings);
-      if (base !== undefined && hindrancesOf(situation, standings, base).length === 0)
+    this.#ask(identity, asking, (statuses) => {
+      const base = chooseSwitchBaseReplica(situation, statuses);
+      if (base !== undefined && findStrategySwitchBlockers(situation, statuses, base).length === 0)
         this.#life.propose({ kind: 'prepare', identity, to, base }, () => undefined);
     });
   }
@@ -61,10 +61,10 @@ export class Leader {
     if (this.#isLeading || !this.#life.leads || catalog.switching === undefined) return;
     if (around.bug === 'successor-idle' && catalog.switching.closed !== undefined) return;
     this.#isLeading = true;
-    this.#follow(catalog.identity, leadSwitch(), undefined);
+    this.#follow(catalog.identity, leadStrategySwitch(), undefined);
   }
 
-  #follow(identity: number, steps: Steps<Placement>, result: Result): void {
+  #follow(identity: number, steps: StrategySwitchSteps<StrategyPlacement>, result: Result): void {
     const life = this.#life;
     const { done, value: effect } = steps.next(result);
     const resume = (next: Result) => this.#follow(identity, steps, next);
@@ -77,48 +77,52 @@ export class Leader {
     else life.after(effect.afterMs, () => resume(this.#view(identity)));
   }
 
-  #view(identity: number): SwitchResults<Placement>['look'] {
+  #view(identity: number): StrategySwitchEffectResults<StrategyPlacement>['look'] {
     const { leads, node, now } = this.#life;
     const state = node.catalog.switching;
     return leads && state && node.catalog.identity === identity ? { ...this.#situation(), now, state } : undefined;
   }
 
-  #situation(): Omit<Situation, 'to'> {
+  #situation(): Omit<StrategySwitchTopology, 'to'> {
     const { catalog, name } = this.#life.node;
     const members = catalog.members.map((member) => ({ name: member, hasDocuments: true, canSwitch: true }));
     return { from: catalog.placement, leader: name, members };
   }
 
-  #ask(identity: number, { nodes, question, timeoutMs }: Asking, resume: (standings: Standings) => void): void {
+  #ask(
+    identity: number,
+    { nodes, request, timeoutMs }: Asking,
+    resume: (statuses: StrategySwitchStatusByNode) => void,
+  ): void {
     const life = this.#life;
     const { bug, world } = life.node.around;
-    const standings = new Map<string, Standing>();
+    const statuses = new Map<string, StrategySwitchNodeStatus>();
     let isOver = false;
     const end = () => {
       if (isOver) return;
       isOver = true;
-      world.note(life.node.name, `asked ${question.op}`, Object.fromEntries(standings));
-      resume(new Map(standings));
+      world.note(life.node.name, `asked ${request.op}`, Object.fromEntries(statuses));
+      resume(new Map(statuses));
     };
-    life.after(bug === 'waits-for-silent' ? standingMsMax : timeoutMs, end);
-    if (question.op === 'shut') this.#feeds.clear();
-    const hear = (node: string, { landmarks, ...standing }: Told) => {
-      const { incarnation } = standing.own;
+    life.after(bug === 'waits-for-silent' ? switchStatusTimeoutMs : timeoutMs, end);
+    if (request.op === 'shut') this.#feeds.clear();
+    const hear = (node: string, { landmarks, ...status }: SimulatedSwitchResponse) => {
+      const { incarnation } = status.own;
       if (landmarks !== undefined && !isOver) this.#feeds.set(incarnation, { incarnation, chapters: [], landmarks });
-      standings.set(node, standing);
-      this.#heard.set(node, standing);
-      if (standings.size === nodes.length) end();
+      statuses.set(node, status);
+      this.#heard.set(node, status);
+      if (statuses.size === nodes.length) end();
     };
-    if (bug === 'node-unheard' && (question.op === 'shut' || question.op === 'end'))
+    if (bug === 'node-unheard' && (request.op === 'shut' || request.op === 'end'))
       life.after(timeoutMs / 4, () => {
         for (const node of nodes) if (!isOver && this.#heard.has(node)) hear(node, this.#heard.get(node)!);
       });
     for (const node of nodes)
-      life.request<Told>(
+      life.request<SimulatedSwitchResponse>(
         node,
-        [question.op, question],
-        ({ copies }, answer) => copies.answer(identity, question, answer),
-        (standing) => hear(node, standing),
+        [request.op, request],
+        ({ copies }, answer) => copies.answer(identity, request, answer),
+        (status) => hear(node, status),
       );
   }
 }

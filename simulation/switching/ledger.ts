@@ -3,83 +3,83 @@
  * whose value is the number of the last command. Numbers grow along a log, so they serve as indexes.
  */
 
-import type { FormerFeed } from '../../src/replication/former-feeds.ts';
+import type { PreSwitchFeed } from '../../src/replication/former-feeds.ts';
 import {
   applySwitchCommand,
-  type Placement,
-  type Succeed,
-  type Switch,
-  type SwitchCommand,
+  type StrategyPlacement,
+  type StrategySwitchCommand,
+  type StrategySwitchState,
+  type SwitchCutoverCommand,
 } from '../../src/replication/switch-state.ts';
 import { absent } from '../history.ts';
-import type { Draft, Revision } from './replica.ts';
+import type { SwitchingEdit, SwitchingRevision } from './replica.ts';
 
-export interface Catalog {
+export interface SwitchingCatalog {
   /** The nodes with documents. All nodes vote, so an absent one hears the log when it returns. */
   readonly members: readonly string[];
   /** The number of the `succeed` that began the database. */
   readonly identity: number;
-  readonly beginning?: Succeed & Ended;
-  readonly placement: Placement;
-  readonly switching?: Switch | undefined;
+  readonly beginning?: SwitchCutoverCommand & Ended;
+  readonly placement: StrategyPlacement;
+  readonly switching?: StrategySwitchState | undefined;
 }
 
 /** Goes with `succeed`. */
 interface Ended {
   /** The feeds of the old database, other than the base's. */
-  readonly feeds?: readonly FormerFeed[];
+  readonly feeds?: readonly PreSwitchFeed[];
 }
 
-export type Writing =
-  | { readonly kind: 'write'; readonly draft: Draft }
+export type SwitchingWriteRequest =
+  | { readonly kind: 'write'; readonly draft: SwitchingEdit }
   /** `late`: the revisions of a replica that was set aside. `offer`: those of a phone. */
-  | { readonly kind: 'late' | 'offer'; readonly revisions: readonly Revision[] };
+  | { readonly kind: 'late' | 'offer'; readonly revisions: readonly SwitchingRevision[] };
 
-export type Command =
-  | (((SwitchCommand & Ended) | Writing) & { readonly identity: number })
+export type SwitchingLogCommand =
+  | (((StrategySwitchCommand & Ended) | SwitchingWriteRequest) & { readonly identity: number })
   | { readonly kind: 'members'; readonly members: readonly string[] };
 
-export interface Link {
+export interface SwitchingLedgerEntry {
   readonly number: number;
   readonly before: number;
-  readonly command: Command;
+  readonly command: SwitchingLogCommand;
   /** After the command. */
-  readonly catalog: Catalog;
+  readonly catalog: SwitchingCatalog;
 }
 
-export class Ledger {
-  readonly #first: Catalog;
-  readonly #links = new Map<number, Link>();
+export class SwitchingLedger {
+  readonly #first: SwitchingCatalog;
+  readonly #links = new Map<number, SwitchingLedgerEntry>();
 
-  constructor(members: readonly string[], placement: Placement) {
+  constructor(members: readonly string[], placement: StrategyPlacement) {
     this.#first = { members, placement, identity: absent };
   }
 
   /** Numbers a command that comes after the one with the number `before`. */
-  add(before: number, command: Command): number {
+  add(before: number, command: SwitchingLogCommand): number {
     const number = absent + this.#links.size + 1;
     const catalog = catalogAfter(this.catalogAt(before), command, number);
     this.#links.set(number, { number, before, command, catalog });
     return number;
   }
 
-  commandAt(number: number): Command {
+  commandAt(number: number): SwitchingLogCommand {
     return this.#links.get(number)!.command;
   }
 
-  catalogAt(number: number): Catalog {
+  catalogAt(number: number): SwitchingCatalog {
     return this.#links.get(number)?.catalog ?? this.#first;
   }
 
   /** The commands after `from` in the log that ends with `through`. */
-  between(from: number, through: number): readonly Link[] {
-    const links: Link[] = [];
+  between(from: number, through: number): readonly SwitchingLedgerEntry[] {
+    const links: SwitchingLedgerEntry[] = [];
     for (let at = through; at > from; at = links.at(-1)!.before) links.push(this.#links.get(at)!);
     return links.reverse();
   }
 }
 
-function catalogAfter(catalog: Catalog, command: Command, number: number): Catalog {
+function catalogAfter(catalog: SwitchingCatalog, command: SwitchingLogCommand, number: number): SwitchingCatalog {
   if (command.kind === 'members') return { ...catalog, members: command.members };
   if ('draft' in command || 'revisions' in command || command.identity !== catalog.identity) return catalog;
   const applied = applySwitchCommand(catalog.switching, command, number);
@@ -94,7 +94,7 @@ function catalogAfter(catalog: Catalog, command: Command, number: number): Catal
       return {
         members: catalog.members,
         identity: number,
-        beginning: command as Succeed,
+        beginning: command as SwitchCutoverCommand,
         placement: applied.to,
       };
   }

@@ -3,55 +3,55 @@
  * strategies are small models with the same promises: writes.ts. copies.ts answers the leader, and leader.ts drives the core.
  */
 
-import { isLogged, isPulled } from '../../src/config/strategies.ts';
-import type { AckRule } from '../../src/log/group/raft/ack-policy.ts';
-import type { Position } from '../../src/replication/position.ts';
-import { successionOf } from '../../src/replication/succession.ts';
-import { isHolder } from '../../src/replication/switch-state.ts';
+import { isLogReplicated, isPullReplicated } from '../../src/config/strategies.ts';
+import type { AckPolicyWithTimeout } from '../../src/log/group/raft/ack-policy.ts';
+import type { FeedPosition } from '../../src/replication/position.ts';
+import { planReplicaAfterSwitch } from '../../src/replication/succession.ts';
+import { isReplicaHolder } from '../../src/replication/switch-state.ts';
 import { absent } from '../history.ts';
 import type { NodeProcess, SimulatedNode } from '../simulated-node.ts';
-import type { World } from '../world.ts';
+import type { SimulatedWorld } from '../world.ts';
 import type { SwitchingBug } from './canaries.ts';
-import { Copies } from './copies.ts';
-import { Leader } from './leader.ts';
-import type { Catalog, Command, Ledger, Link } from './ledger.ts';
-import { Replica, type Revision } from './replica.ts';
-import { Writes } from './writes.ts';
+import { SimulatedSwitchParticipant } from './copies.ts';
+import { SimulatedSwitchLeader } from './leader.ts';
+import type { SwitchingCatalog, SwitchingLedger, SwitchingLedgerEntry, SwitchingLogCommand } from './ledger.ts';
+import { SwitchingReplica, type SwitchingRevision } from './replica.ts';
+import { SwitchingWritePath } from './writes.ts';
 
 /** A message between nodes, as far as the laboratory shows it. */
-export interface Talk {
+export interface SwitchingMessage {
   readonly kind: string;
   readonly isAnswer: boolean;
   readonly content: unknown;
 }
 
 /** What the checkers are told. */
-export interface Witness {
-  applied(node: SwitchingNode, link: Link): void;
+export interface SwitchingObserver {
+  applied(node: SwitchingNode, link: SwitchingLedgerEntry): void;
   /** A write has waited at a gate. */
   held(node: SwitchingNode, ms: number): void;
   /** A replica has made a grave of the document with these revisions. */
-  forgot(revisions: readonly Revision[]): void;
+  forgot(revisions: readonly SwitchingRevision[]): void;
 }
 
-export interface Surroundings {
-  readonly world: World;
-  readonly ledger: Ledger;
+export interface SwitchingRunContext {
+  readonly world: SimulatedWorld;
+  readonly ledger: SwitchingLedger;
   readonly nodes: ReadonlyMap<string, SwitchingNode>;
   /** The node that leads the region of this one, for good. Regions matter to multi-leader databases only. */
   readonly headOf: (name: string) => string;
   /** By identity, the replica that a database began with. It stands for the state with which late nodes are filled. */
-  readonly origins: Map<number, Replica>;
-  readonly send: (from: string, to: string, talk: Talk, arrive: () => void) => void;
+  readonly origins: Map<number, SwitchingReplica>;
+  readonly send: (from: string, to: string, talk: SwitchingMessage, arrive: () => void) => void;
   /** How long a write waits for its lock, or for the disk. */
   readonly delayMs: () => number;
-  readonly witness?: Witness;
+  readonly witness?: SwitchingObserver;
   readonly bug?: SwitchingBug | undefined;
 }
 
 const wholeLog = 'log';
 const tendMs = 50;
-const majority: AckRule = {
+const majority: AckPolicyWithTimeout = {
   policy: { kind: 'semi_sync', followers: 'majority' },
   onTimeout: 'fail',
   timeoutTicks: 60,
@@ -61,31 +61,31 @@ const majority: AckRule = {
 export class SwitchingNode {
   readonly name: string;
   readonly machine: SimulatedNode;
-  readonly around: Surroundings;
+  readonly around: SwitchingRunContext;
   applied = absent;
-  own: Replica;
-  copy: Replica | undefined;
+  own: SwitchingReplica;
+  copy: SwitchingReplica | undefined;
   /** The revisions of old replicas that have yet to move in. */
-  aside: readonly Revision[] = [];
-  #life: Life | undefined;
+  aside: readonly SwitchingRevision[] = [];
+  #life: SwitchingProcess | undefined;
 
-  constructor(machine: SimulatedNode, around: Surroundings) {
+  constructor(machine: SimulatedNode, around: SwitchingRunContext) {
     this.name = machine.name;
     this.machine = machine;
     this.around = around;
-    this.own = new Replica(this.incarnationOf(this.name));
+    this.own = new SwitchingReplica(this.incarnationOf(this.name));
   }
 
-  get catalog(): Catalog {
+  get catalog(): SwitchingCatalog {
     return this.around.ledger.catalogAt(this.applied);
   }
 
   /** Runs work in the node's process: later if that is paused, and never if there is none. */
-  run(work: (life: Life) => void): void {
+  run(work: (life: SwitchingProcess) => void): void {
     const process = this.machine.process();
     process?.run(() => {
       if (this.#life?.process.life !== process.life) {
-        this.#life = new Life(this, process);
+        this.#life = new SwitchingProcess(this, process);
         this.#life.start();
       }
       work(this.#life);
@@ -94,15 +94,15 @@ export class SwitchingNode {
 
   /** The node that writes the feed of this one first. */
   headOf(name: string, { placement } = this.catalog): string {
-    return isPulled(placement) ? this.around.headOf(name) : name;
+    return isPullReplicated(placement) ? this.around.headOf(name) : name;
   }
 
   incarnationOf(name: string, catalog = this.catalog): string {
-    return `${catalog.identity}@${isLogged(catalog.placement) ? 'log' : this.headOf(name, catalog)}`;
+    return `${catalog.identity}@${isLogReplicated(catalog.placement) ? 'log' : this.headOf(name, catalog)}`;
   }
 
   /** Returns false if the node has to wait until it is filled. */
-  apply(link: Link): boolean {
+  apply(link: SwitchingLedgerEntry): boolean {
     const { catalog, command } = link;
     const before = this.catalog;
     if (catalog.identity !== before.identity && !this.#succeed(catalog)) return false;
@@ -110,11 +110,11 @@ export class SwitchingNode {
     if (command.kind === 'write' && command.identity === catalog.identity)
       this.own.add([this.own.revisionOf(command.draft)]);
     if (command.kind === 'late' && command.identity === catalog.identity) {
-      const mark = this.around.bug === 'late-write-wins' ? {} : ({ isBranch: true } as const);
-      this.own.add(command.revisions.map((revision) => ({ ...revision, ...mark })));
+      const branchFlag = this.around.bug === 'late-write-wins' ? {} : ({ isBranch: true } as const);
+      this.own.add(command.revisions.map((revision) => ({ ...revision, ...branchFlag })));
     }
     if (command.kind === 'offer' && command.identity === catalog.identity) {
-      const continuesLeaf = ({ document, parent }: Revision) => this.own.leaves(document)[0]?.id === parent;
+      const continuesLeaf = ({ document, parent }: SwitchingRevision) => this.own.leaves(document)[0]?.id === parent;
       for (const revision of command.revisions)
         if (this.around.bug !== 'old-edits-dropped' || continuesLeaf(revision)) this.own.add([revision]);
     }
@@ -123,11 +123,11 @@ export class SwitchingNode {
     return true;
   }
 
-  #succeed(catalog: Catalog): boolean {
+  #succeed(catalog: SwitchingCatalog): boolean {
     const { bug, origins, world } = this.around;
-    const holds = isHolder(catalog.placement, this.name);
+    const holds = isReplicaHolder(catalog.placement, this.name);
     const heir = { own: this.own.held, copy: this.copy?.held, isHolder: holds };
-    const succession = successionOf(heir, catalog.beginning!);
+    const succession = planReplicaAfterSwitch(heir, catalog.beginning!);
     const taken = { replica: this.own, copy: this.copy, nothing: origins.get(catalog.identity) }[succession.takes];
     if (holds && taken === undefined) return false;
     world.note(this.name, 'succeeds', succession);
@@ -137,7 +137,7 @@ export class SwitchingNode {
     const incarnation = this.incarnationOf(this.name, catalog);
     const { at, feeds = [] } = catalog.beginning!;
     const ended = [{ incarnation: at.incarnation, chapters: [], end: at.place }, ...feeds];
-    this.own = holds ? taken!.continuedAs(incarnation, ended) : new Replica(incarnation);
+    this.own = holds ? taken!.continuedAs(incarnation, ended) : new SwitchingReplica(incarnation);
     if (bug === 'graves-not-copied' && succession.takes === 'copy') this.own.loseGraves();
     if (bug === 'graves-end-with-leaderless' && catalog.placement.owners === undefined) this.own.loseGraves();
     return true;
@@ -145,12 +145,12 @@ export class SwitchingNode {
 }
 
 /** One process of a node. */
-export class Life {
+export class SwitchingProcess {
   readonly node: SwitchingNode;
   readonly process: NodeProcess;
-  readonly writes: Writes;
-  readonly copies: Copies;
-  readonly leader: Leader;
+  readonly writes: SwitchingWritePath;
+  readonly copies: SimulatedSwitchParticipant;
+  readonly leader: SimulatedSwitchLeader;
   /** The last command that this leader proposed in its term. */
   #proposed: { readonly term: number; readonly number: number } | undefined;
   #waiting: { readonly isDue: () => boolean; readonly work: () => void }[] = [];
@@ -158,9 +158,9 @@ export class Life {
   constructor(node: SwitchingNode, process: NodeProcess) {
     this.node = node;
     this.process = process;
-    this.writes = new Writes(this);
-    this.copies = new Copies(this);
-    this.leader = new Leader(this);
+    this.writes = new SwitchingWritePath(this);
+    this.copies = new SimulatedSwitchParticipant(this);
+    this.leader = new SimulatedSwitchLeader(this);
   }
 
   start(): void {
@@ -199,7 +199,7 @@ export class Life {
   request<Told>(
     to: string,
     [kind, content]: readonly [kind: string, content: unknown],
-    serve: (life: Life, answer: (told: Told) => void) => void,
+    serve: (life: SwitchingProcess, answer: (told: Told) => void) => void,
     hear: (told: Told) => void,
   ): void {
     const { around, name } = this.node;
@@ -212,7 +212,7 @@ export class Life {
   }
 
   /** Calls back once the command is applied here, or has failed. */
-  propose(command: Command, done: (outcome: 'applied' | 'refused' | 'unknown') => void): void {
+  propose(command: SwitchingLogCommand, done: (outcome: 'applied' | 'refused' | 'unknown') => void): void {
     const { around, machine } = this.node;
     if (!this.leads) return done('refused');
     const term = machine.term();
@@ -236,11 +236,11 @@ export class Life {
   }
 
   /** Calls back with the replica that answers a read. Undefined: this node cannot answer. */
-  read(answer: (replica: Replica | undefined) => void): void {
+  read(answer: (replica: SwitchingReplica | undefined) => void): void {
     const { around, catalog, machine, name } = this.node;
-    const tell = () => answer(isHolder(this.node.catalog.placement, name) ? this.node.own : undefined);
+    const tell = () => answer(isReplicaHolder(this.node.catalog.placement, name) ? this.node.own : undefined);
     const isClosed = catalog.switching?.closed !== undefined && around.bug !== 'read-without-barrier';
-    if (!isLogged(catalog.placement) && !isClosed) return tell();
+    if (!isLogReplicated(catalog.placement) && !isClosed) return tell();
     machine.read({ document: wholeLog, level: 'linearizable', after: 0, staleMsMax: 0 }, (told) => {
       if (told.kind === 'refused') answer(undefined);
       else this.when(() => this.node.applied >= told.value, tell);
@@ -248,7 +248,7 @@ export class Life {
   }
 
   /** The place from which a reader of the feed goes on. */
-  resume(token: Position): number {
+  resume(token: FeedPosition): number {
     const { around, catalog, own } = this.node;
     const isAtEnd = catalog.beginning?.gathered.some(
       ({ incarnation, place }) => incarnation === token.incarnation && place === token.place,

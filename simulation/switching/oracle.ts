@@ -12,54 +12,58 @@
  * - `pause`: while the leader lives, no write waits at a gate for longer than promised.
  */
 
-import { isLogged, isPulled } from '../../src/config/strategies.ts';
-import { isHolder } from '../../src/replication/switch-state.ts';
+import { isLogReplicated, isPullReplicated } from '../../src/config/strategies.ts';
+import { isReplicaHolder } from '../../src/replication/switch-state.ts';
 import type { Violation } from '../history.ts';
-import type { World } from '../world.ts';
-import type { Catalog, Link } from './ledger.ts';
-import type { SwitchingNode, Witness } from './node.ts';
-import type { Phone } from './phone.ts';
-import type { Replica, Revision } from './replica.ts';
+import type { SimulatedWorld } from '../world.ts';
+import type { SwitchingCatalog, SwitchingLedgerEntry } from './ledger.ts';
+import type { SwitchingNode, SwitchingObserver } from './node.ts';
+import type { SwitchingPhone } from './phone.ts';
+import type { SwitchingReplica, SwitchingRevision } from './replica.ts';
 
 interface Acknowledged {
   readonly id: number;
   readonly node: string;
-  readonly catalog: Catalog;
+  readonly catalog: SwitchingCatalog;
 }
 
-export class SwitchingOracle implements Witness {
+export class SwitchingOracle implements SwitchingObserver {
   readonly acknowledged: Acknowledged[] = [];
   readonly violations: Violation[] = [];
   /** The last command that any node has applied. */
-  latest: Link | undefined;
+  latest: SwitchingLedgerEntry | undefined;
   /** Undefined: there are faults, so no pause is promised. */
   pauseMsMax: number | undefined;
   /** A node that is stopped, and whose own writes may therefore wait longer. */
   frozen: SwitchingNode | undefined;
-  onNews: (link: Link) => void = () => undefined;
-  readonly #world: World;
-  readonly #origins: ReadonlyMap<number, Replica>;
+  onNews: (link: SwitchingLedgerEntry) => void = () => undefined;
+  readonly #world: SimulatedWorld;
+  readonly #origins: ReadonlyMap<number, SwitchingReplica>;
   /** `identity node` for each node that was no member at some time of a database. */
   readonly #absences = new Set<string>();
   readonly #names: readonly string[];
   /** The revisions of documents that a replica has forgotten, by id. */
-  readonly #forgotten = new Map<number, Revision>();
+  readonly #forgotten = new Map<number, SwitchingRevision>();
   /** The ids of the revisions that phones have sent. */
   readonly #offered = new Set<number>();
 
-  constructor(world: World, names: readonly string[], origins: ReadonlyMap<number, Replica>) {
+  constructor(world: SimulatedWorld, names: readonly string[], origins: ReadonlyMap<number, SwitchingReplica>) {
     this.#world = world;
     this.#names = names;
     this.#origins = origins;
   }
 
-  applied({ name, own }: SwitchingNode, link: Link): void {
+  applied({ name, own }: SwitchingNode, link: SwitchingLedgerEntry): void {
     const { identity, members, placement } = link.catalog;
-    if (identity === link.number && isHolder(placement, name) && !isSame(own.feed, this.#origins.get(identity)!.feed))
+    if (
+      identity === link.number &&
+      isReplicaHolder(placement, name) &&
+      !isSame(own.feed, this.#origins.get(identity)!.feed)
+    )
       this.report('equality', `${name} begins the database ${identity} with another feed`);
     const late = link.command.kind === 'late' ? link.command.revisions : [];
     const winner = late.find(({ document, id }) => own.leaves(document)[0]?.id === id && !this.#offered.has(id));
-    if (isLogged(placement) && winner !== undefined && !this.#origins.get(identity)!.has(winner.id))
+    if (isLogReplicated(placement) && winner !== undefined && !this.#origins.get(identity)!.has(winner.id))
       this.report('linearizability', `the late write ${winner.id} wins at ${name}`);
     if (link.number <= (this.latest?.number ?? 0)) return;
     this.latest = link;
@@ -79,21 +83,23 @@ export class SwitchingOracle implements Witness {
       .slice(0, before)
       .find(
         (write) =>
-          !own.has(write.id) && (isLogged(placement) || isLogged(write.catalog.placement)) && !this.#isLate(write),
+          !own.has(write.id) &&
+          (isLogReplicated(placement) || isLogReplicated(write.catalog.placement)) &&
+          !this.#isLate(write),
       );
     if (missed !== undefined && !this.#absences.has(`${identity} ${name}`))
       this.report('linearizability', `a read at ${name} lacks the write ${missed.id}`);
   }
 
-  forgot(revisions: readonly Revision[]): void {
+  forgot(revisions: readonly SwitchingRevision[]): void {
     for (const revision of revisions) this.#forgotten.set(revision.id, revision);
   }
 
-  offered(revisions: readonly Revision[]): void {
+  offered(revisions: readonly SwitchingRevision[]): void {
     for (const { id } of revisions) this.#offered.add(id);
   }
 
-  synced({ name, own }: SwitchingNode, phone: Phone): void {
+  synced({ name, own }: SwitchingNode, phone: SwitchingPhone): void {
     const skipped = own.changes().find(({ id }) => !phone.own.has(id));
     if (skipped !== undefined) this.report('phones', `a phone at ${name} skipped the write ${skipped.id}`);
   }
@@ -105,8 +111,8 @@ export class SwitchingOracle implements Witness {
   }
 
   /** All faults are over, and the nodes have had time. */
-  end(nodes: readonly SwitchingNode[], phones: readonly Phone[]): void {
-    const holders = nodes.filter(({ catalog, name }) => isHolder(catalog.placement, name));
+  end(nodes: readonly SwitchingNode[], phones: readonly SwitchingPhone[]): void {
+    const holders = nodes.filter(({ catalog, name }) => isReplicaHolder(catalog.placement, name));
     for (const write of this.acknowledged) {
       const words = `the write ${write.id} that ${write.node} acknowledged`;
       for (const [identity, origin] of this.#origins)
@@ -115,7 +121,7 @@ export class SwitchingOracle implements Witness {
       for (const { name, own } of holders) if (!own.has(write.id)) this.report('durability', `${name} lacks ${words}`);
     }
     for (const { catalog, name, own } of holders)
-      if (isLogged(catalog.placement) && !isSame(own.feed, holders[0]!.own.feed))
+      if (isLogReplicated(catalog.placement) && !isSame(own.feed, holders[0]!.own.feed))
         this.report('equality', `${name} and ${holders[0]!.name} count the changes of one log differently`);
     for (const { name, own } of holders) this.#mustShowNoDead(name, own);
     for (const { own, unsent } of phones) {
@@ -124,7 +130,7 @@ export class SwitchingOracle implements Witness {
     }
   }
 
-  #mustShowNoDead(name: string, replica: Replica): void {
+  #mustShowNoDead(name: string, replica: SwitchingReplica): void {
     for (const { document, id, isBranch, isDeletion } of this.#forgotten.values())
       if (!isBranch && !isDeletion && replica.leaves(document).some((leaf) => leaf.id === id))
         this.report('graves', `${name} shows the write ${id}, whose deletion was forgotten`);
@@ -138,10 +144,10 @@ export class SwitchingOracle implements Witness {
 
   /** Whether the write was on the disk of one node alone, which the leader may not have asked. */
   #isLate({ catalog, node }: Acknowledged): boolean {
-    return isPulled(catalog.placement) && this.#absences.has(`${catalog.identity} ${node}`);
+    return isPullReplicated(catalog.placement) && this.#absences.has(`${catalog.identity} ${node}`);
   }
 }
 
-function isSame(left: readonly Revision[], right: readonly Revision[]): boolean {
+function isSame(left: readonly SwitchingRevision[], right: readonly SwitchingRevision[]): boolean {
   return left.length === right.length && left.every(({ id }, at) => id === right[at]!.id);
 }

@@ -5,20 +5,20 @@
  * and drops the others. src/http/devices/sync-position.ts has these rules.
  */
 
-import { presentPlace } from '../../src/replication/former-feeds.ts';
-import type { Position } from '../../src/replication/position.ts';
-import type { Life } from './node.ts';
-import { type Draft, Replica, type Revision } from './replica.ts';
+import { translatePreSwitchPosition } from '../../src/replication/former-feeds.ts';
+import type { FeedPosition } from '../../src/replication/position.ts';
+import type { SwitchingProcess } from './node.ts';
+import { type SwitchingEdit, SwitchingReplica, type SwitchingRevision } from './replica.ts';
 
-export class Phone {
-  own = new Replica('phone');
+export class SwitchingPhone {
+  own = new SwitchingReplica('phone');
   /** Its edits that no node has acknowledged. */
-  unsent: readonly Revision[] = [];
-  #checkpoint: Position = { incarnation: '', place: 0 };
+  unsent: readonly SwitchingRevision[] = [];
+  #checkpoint: FeedPosition = { incarnation: '', place: 0 };
   /** A position that a leaderless database gave expires before the phone is back. */
   #hasExpired = false;
 
-  edit(draft: Draft): void {
+  edit(draft: SwitchingEdit): void {
     const revision = this.own.revisionOf(draft);
     this.own.add([revision]);
     this.unsent = [...this.unsent, revision];
@@ -28,24 +28,24 @@ export class Phone {
    * The revisions that it sends: its edits, each with the history of its document.
    * @param isAll it sends everything that it has, as PouchDB does at a node that lacks its checkpoint
    */
-  offer(isAll: boolean): readonly Revision[] {
+  offer(isAll: boolean): readonly SwitchingRevision[] {
     const edited = new Set(this.unsent.map(({ document }) => document));
     return this.own.feed.filter(({ document }) => isAll || edited.has(document));
   }
 
-  taken(edits: readonly Revision[]): void {
+  taken(edits: readonly SwitchingRevision[]): void {
     this.unsent = this.unsent.filter((edit) => !edits.includes(edit));
   }
 
-  pull(life: Life): void {
+  pull(life: SwitchingProcess): void {
     const { around, catalog, own } = life.node;
-    const formerPlace = presentPlace(own.former, this.#checkpoint);
+    const formerPlace = translatePreSwitchPosition(own.former, this.#checkpoint);
     const hasMissed = formerPlace !== undefined && formerPlace < own.forgottenPlace;
     const keepsNumber = formerPlace !== undefined && around.bug === 'place-kept-as-number';
     const since = keepsNumber ? this.#checkpoint.place : life.resume(this.#checkpoint);
     if (since === 0 || this.#hasExpired || (hasMissed && around.bug !== 'checkpoint-never-expires')) {
       const kept = this.offer(false);
-      this.own = new Replica('phone');
+      this.own = new SwitchingReplica('phone');
       this.own.add([...own.changes(), ...kept]);
     } else this.own.add(own.changes(since));
     this.#checkpoint = own.held;

@@ -7,51 +7,51 @@
  * revision then arrives, and brings the whole document back into the feed as rows 4 and 5.
  */
 
-import type { Held } from '../../src/cluster/switching/core/standing.ts';
+import type { ReplicaPositionAndCounts } from '../../src/cluster/switching/core/standing.ts';
 import {
-  addLandmark,
-  type FormerFeed,
-  type Landmark,
-  presentPlace,
-  thinned,
+  addSequenceMapping,
+  downsampleSequenceMappings,
+  type PreSwitchFeed,
+  type SwitchSequenceMapping,
+  translatePreSwitchPosition,
 } from '../../src/replication/former-feeds.ts';
-import { type Position, resumeFrom } from '../../src/replication/position.ts';
+import { type FeedPosition, resumeSequenceOf } from '../../src/replication/position.ts';
 
 /** A client's write. No two have the same id. */
-export interface Draft {
+export interface SwitchingEdit {
   readonly id: number;
   readonly document: string;
   readonly value: string;
   readonly isDeletion?: boolean;
 }
 
-export interface Revision extends Draft {
+export interface SwitchingRevision extends SwitchingEdit {
   readonly parent: number | undefined;
   readonly generation: number;
   /** It came late to a single-leader database, where it is kept and never wins. */
   readonly isBranch?: true;
 }
 
-export interface Row extends Revision {
+export interface SwitchingFeedRow extends SwitchingRevision {
   /** The row repeats a tombstone, and makes a grave of its document. */
   readonly isGrave?: true;
 }
 
 interface Document {
   /** By id, each with its last place in the feed. */
-  readonly revisions: Map<number, { readonly revision: Revision; readonly place: number }>;
+  readonly revisions: Map<number, { readonly revision: SwitchingRevision; readonly place: number }>;
   readonly parents: Set<number | undefined>;
   /** The winner first. */
-  leaves: readonly Revision[];
+  leaves: readonly SwitchingRevision[];
   /** The place of its last row. */
   place: number;
 }
 
-export class Replica {
+export class SwitchingReplica {
   readonly incarnation: string;
   /** The feeds of earlier databases, whose readers go on in this one. */
-  readonly former: readonly FormerFeed[];
-  readonly feed: Row[] = [];
+  readonly former: readonly PreSwitchFeed[];
+  readonly feed: SwitchingFeedRow[] = [];
   /** The highest place of a forgotten deletion. */
   forgottenPlace = 0;
   readonly #ids = new Set<number>();
@@ -59,12 +59,12 @@ export class Replica {
   /** By document, the place of the last row that made it a grave. */
   readonly #buriedAt = new Map<string, number>();
 
-  constructor(incarnation: string, former: readonly FormerFeed[] = []) {
+  constructor(incarnation: string, former: readonly PreSwitchFeed[] = []) {
     this.incarnation = incarnation;
     this.former = former;
   }
 
-  get held(): Held {
+  get held(): ReplicaPositionAndCounts {
     const { feed, incarnation } = this;
     return { incarnation, place: feed.length, counters: String(feed.at(-1)?.id) };
   }
@@ -77,7 +77,7 @@ export class Replica {
    * Joins revisions. An operator accepts each one that a leaderless replica would put into quarantine.
    * @param isLeaderless a revision that a grave knows then leaves it closed
    */
-  add(revisions: readonly Revision[], isLeaderless = false): void {
+  add(revisions: readonly SwitchingRevision[], isLeaderless = false): void {
     for (const revision of revisions) {
       const isNews = !this.has(revision.id);
       if (this.#isGrave(revision.document) && (isNews || !isLeaderless)) this.copy(this.revisionsOf(revision.document));
@@ -86,7 +86,7 @@ export class Replica {
   }
 
   /** Takes the next rows of another replica as they are. */
-  copy(rows: readonly Row[]): void {
+  copy(rows: readonly SwitchingFeedRow[]): void {
     for (const row of rows) this.#append(row);
   }
 
@@ -108,50 +108,50 @@ export class Replica {
   }
 
   /** The revisions that a reader is shown between two places. */
-  changes(since = 0, through = this.feed.length): readonly Revision[] {
+  changes(since = 0, through = this.feed.length): readonly SwitchingRevision[] {
     return this.feed.slice(since, through).filter((row, at) => this.#isShown(row, since + at + 1));
   }
 
-  revisionsOf(document: string): readonly Revision[] {
+  revisionsOf(document: string): readonly SwitchingRevision[] {
     return [...(this.#documents.get(document)?.revisions.values() ?? [])].map(({ revision }) => revision);
   }
 
   /** The winner first. */
-  leaves(document: string): readonly Revision[] {
+  leaves(document: string): readonly SwitchingRevision[] {
     return this.#documents.get(document)?.leaves ?? [];
   }
 
   /** The revision that continues the winner. */
-  revisionOf(draft: Draft): Revision {
+  revisionOf(draft: SwitchingEdit): SwitchingRevision {
     const [winner] = this.leaves(draft.document);
     return { ...draft, parent: winner?.id, generation: (winner?.generation ?? 0) + 1 };
   }
 
   /** The same rows under a new name. @param ended the feeds of the database that ends */
-  continuedAs(incarnation: string, ended: readonly FormerFeed[]): Replica {
-    const next = new Replica(incarnation, [...ended, ...this.former]);
+  continuedAs(incarnation: string, ended: readonly PreSwitchFeed[]): SwitchingReplica {
+    const next = new SwitchingReplica(incarnation, [...ended, ...this.former]);
     next.copy(this.feed);
     return next;
   }
 
   /** The landmarks of this feed in that of the base, as src/cluster/switching/landmarks.ts sets them. */
-  landmarksIn(base: Replica): readonly Landmark[] {
-    const landmarks: Landmark[] = [];
+  landmarksIn(base: SwitchingReplica): readonly SwitchSequenceMapping[] {
+    const landmarks: SwitchSequenceMapping[] = [];
     for (const [at, row] of base.feed.entries()) {
       if (!base.#isShown(row, at + 1)) continue;
       const here = this.#documents.get(row.document)?.revisions.get(row.id)?.place;
       if (here === undefined) break;
-      addLandmark(landmarks, [this.#isGrave(row.document) ? 0 : here, at + 1]);
+      addSequenceMapping(landmarks, [this.#isGrave(row.document) ? 0 : here, at + 1]);
     }
-    return thinned(landmarks);
+    return downsampleSequenceMappings(landmarks);
   }
 
   /** The place from which a reader with this token goes on. */
-  resume(token: Position): number {
-    return presentPlace(this.former, token) ?? resumeFrom([token], this.held);
+  resume(token: FeedPosition): number {
+    return translatePreSwitchPosition(this.former, token) ?? resumeSequenceOf([token], this.held);
   }
 
-  #isShown({ document }: Row, place: number): boolean {
+  #isShown({ document }: SwitchingFeedRow, place: number): boolean {
     return place > (this.#buriedAt.get(document) ?? 0);
   }
 
@@ -159,7 +159,7 @@ export class Replica {
     return this.#buriedAt.has(name) && this.#buriedAt.get(name) === this.#documents.get(name)?.place;
   }
 
-  #append(row: Row): void {
+  #append(row: SwitchingFeedRow): void {
     const place = this.feed.push(row);
     const known = this.#documents.get(row.document);
     const document: Document = known ?? { revisions: new Map(), parents: new Set(), leaves: [], place };
@@ -177,6 +177,6 @@ export class Replica {
   }
 }
 
-function winnerFirst(a: Revision, b: Revision): number {
+function winnerFirst(a: SwitchingRevision, b: SwitchingRevision): number {
   return Number(a.isDeletion ?? 0) - Number(b.isDeletion ?? 0) || b.generation - a.generation || b.id - a.id;
 }

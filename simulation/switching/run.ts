@@ -4,24 +4,24 @@
  * under way must end, and two more must succeed within their pause, although a follower stops in the first of them.
  */
 
-import { pauseMsOver } from '../../src/cluster/switching/core/leading.ts';
-import { strategyNames } from '../../src/config/strategies.ts';
+import { writePauseMsForRoundTrip } from '../../src/cluster/switching/core/leading.ts';
+import { replicationStrategyNames } from '../../src/config/strategies.ts';
 import { raftDefaults } from '../../src/log/group/raft/state.ts';
-import type { Position } from '../../src/replication/position.ts';
-import { isHolder, type Placement } from '../../src/replication/switch-state.ts';
+import type { FeedPosition } from '../../src/replication/position.ts';
+import { isReplicaHolder, type StrategyPlacement } from '../../src/replication/switch-state.ts';
 import { noCanary } from '../canaries.ts';
-import { Cluster } from '../cluster.ts';
+import { SimulatedCluster } from '../cluster.ts';
 import { findFailure } from '../failure.ts';
-import { badLink, calmLink, type LinkCondition, Network } from '../network.ts';
+import { badLink, calmLink, type LinkCondition, SimulatedNetwork } from '../network.ts';
 import type { SeededRandom } from '../random.ts';
 import type { RunSummary } from '../run.ts';
-import { microsecondsOf, World } from '../world.ts';
+import { microsecondsOf, SimulatedWorld } from '../world.ts';
 import type { SwitchingBug } from './canaries.ts';
-import { type Catalog, Ledger, type Link } from './ledger.ts';
-import { type Life, type Surroundings, SwitchingNode } from './node.ts';
+import { type SwitchingCatalog, SwitchingLedger, type SwitchingLedgerEntry } from './ledger.ts';
+import { SwitchingNode, type SwitchingProcess, type SwitchingRunContext } from './node.ts';
 import { SwitchingOracle } from './oracle.ts';
-import { Phone } from './phone.ts';
-import type { Draft } from './replica.ts';
+import { SwitchingPhone } from './phone.ts';
+import type { SwitchingEdit } from './replica.ts';
 
 interface Profile {
   readonly line: LinkCondition;
@@ -51,12 +51,12 @@ const documents = [...'abcdefgh'];
 /** Without faults a switch has ended in this time, once the rest after its last try is over. */
 const switchMsMax = 12_000;
 const faults = ['crash', 'cut', 'cut and crash', 'stop', 'bad lines', 'cancel'] as const;
-const settleMs = 3_000;
+const drainMs = 3_000;
 /** Clients begin a passing document so often, and delete it when so many newer ones exist. Only phones come back to it later. */
 const [passingMs, passingAlive] = [400, 4];
 
 export function runSwitching(options: SwitchingRunOptions): RunSummary & { readonly switches: number } {
-  const world = new World(options.seed);
+  const world = new SimulatedWorld(options.seed);
   const run = new SwitchingRun(world, options);
   const failure = findFailure(new Set(['liveness', 'pause']), () => run.play());
   return {
@@ -71,29 +71,31 @@ export function runSwitching(options: SwitchingRunOptions): RunSummary & { reado
 
 class SwitchingRun {
   readonly oracle: SwitchingOracle;
-  readonly around: Surroundings;
+  readonly around: SwitchingRunContext;
   readonly #options: SwitchingRunOptions;
   readonly #random: SeededRandom;
-  readonly #cluster: Cluster;
+  readonly #cluster: SimulatedCluster;
   readonly #names: readonly string[];
   readonly #nodes: readonly SwitchingNode[];
   /** The log and the databases use the same lines. */
-  readonly #networks: readonly Pick<Network<unknown>, 'partition' | 'setEveryCondition'>[];
-  readonly #phones: readonly Phone[];
+  readonly #networks: readonly Pick<SimulatedNetwork<unknown>, 'partition' | 'setEveryCondition'>[];
+  readonly #phones: readonly SwitchingPhone[];
   #phase: 'faults' | 'calm' | 'end' = 'faults';
   #cutOff: string | undefined;
   #away: string | undefined;
   #writes = 0;
 
-  constructor(world: World, options: SwitchingRunOptions) {
+  constructor(world: SimulatedWorld, options: SwitchingRunOptions) {
     const random = world.random.fork('switching');
     const names = Array.from({ length: options.nodes }, (_, at) => `n${at + 1}`);
     const raft = raftDefaults;
     this.#options = options;
     this.#random = random;
     this.#names = names;
-    this.#phones = options.profile.hasAbsences ? [new Phone(), new Phone(), new Phone(), new Phone()] : [];
-    this.#cluster = new Cluster({
+    this.#phones = options.profile.hasAbsences
+      ? [new SwitchingPhone(), new SwitchingPhone(), new SwitchingPhone(), new SwitchingPhone()]
+      : [];
+    this.#cluster = new SimulatedCluster({
       world,
       names,
       nodes: names.length,
@@ -103,7 +105,7 @@ class SwitchingRun {
       hasWitness: false,
       hasMoves: false,
     });
-    const network = new Network<() => void>({
+    const network = new SimulatedNetwork<() => void>({
       world: world.part('databases'),
       nodes: names,
       deliver: (_from, _to, arrive) => arrive(),
@@ -116,7 +118,7 @@ class SwitchingRun {
       world,
       nodes,
       origins,
-      ledger: new Ledger(names, this.#anyPlacement(names)),
+      ledger: new SwitchingLedger(names, this.#anyPlacement(names)),
       headOf: (name) => (hasRegion && name === 'n2' ? 'n1' : name),
       send: (from, to, _talk, arrive) => network.send(from, to, arrive),
       delayMs: () => random.between(1, this.#phase === 'faults' && random.chance(0.1) ? 150 : 5),
@@ -129,7 +131,7 @@ class SwitchingRun {
 
   play() {
     const { profile, seconds } = this.#options;
-    this.#mend();
+    this.#heal();
     this.#cluster.start();
     this.#repeat(40, () => this.#write());
     this.#repeat(200, () => this.#read());
@@ -144,17 +146,17 @@ class SwitchingRun {
 
     this.#phase = 'calm';
     this.#away = undefined;
-    this.#mend();
+    this.#heal();
     for (const node of this.#nodes) this.#revive(node);
-    this.#wait(settleMs);
+    this.#wait(drainMs);
     if (this.#reaches('the switch under way does not end', ({ switching }) => switching === undefined)) {
-      this.#wait(settleMs);
-      this.oracle.pauseMsMax = pauseMsOver(2 * profile.line.delayMsMax);
+      this.#wait(drainMs);
+      this.oracle.pauseMsMax = writePauseMsForRoundTrip(2 * profile.line.delayMsMax);
       this.#mustSwitch({ stopsFollower: true });
       this.#mustSwitch({ stopsFollower: false });
       this.#phase = 'end';
       for (const phone of this.#phones) this.#sync(phone, this.#random.chance(0.5));
-      this.#wait(settleMs);
+      this.#wait(drainMs);
       for (const phone of this.#phones) this.#sync(phone, false);
       this.oracle.end(this.#nodes, this.#phones);
     }
@@ -172,10 +174,10 @@ class SwitchingRun {
     };
     this.#atLeader(({ leader }) => leader.prepare(this.#anyPlacement(this.#names)));
     if (this.#reaches('a switch without faults does not succeed', (now) => now.identity !== identity))
-      this.#wait(stopsFollower ? settleMs : 0);
+      this.#wait(stopsFollower ? drainMs : 0);
   }
 
-  #reaches(failure: string, isReached: (catalog: Catalog) => boolean): boolean {
+  #reaches(failure: string, isReached: (catalog: SwitchingCatalog) => boolean): boolean {
     const { world } = this.around;
     const restMs = 1_000 * 2 ** (this.#catalog.switching?.tries ?? 0);
     world.runUntil(world.now() + microsecondsOf(restMs + switchMsMax), () => isReached(this.#catalog));
@@ -183,7 +185,7 @@ class SwitchingRun {
     return isReached(this.#catalog);
   }
 
-  get #catalog(): Catalog {
+  get #catalog(): SwitchingCatalog {
     return this.oracle.latest?.catalog ?? this.around.ledger.catalogAt(0);
   }
 
@@ -199,30 +201,30 @@ class SwitchingRun {
     );
   }
 
-  #draft(document: string): Draft {
+  #draft(document: string): SwitchingEdit {
     this.#writes += 1;
     return { id: this.#writes, document, value: '' };
   }
 
   /** Writes the newest passing document, or deletes an older one. */
-  #passingDraft(): Draft {
+  #passingDraft(): SwitchingEdit {
     const newest = Math.floor(this.around.world.now() / microsecondsOf(passingMs));
     const isDeletion = this.#random.chance(0.7);
     return { ...this.#draft(`passing ${isDeletion ? newest - passingAlive : newest}`), isDeletion };
   }
 
   /** The phone syncs an edit that it has made of its old copy. */
-  #comeOnline(phone: Phone): void {
+  #comeOnline(phone: SwitchingPhone): void {
     const { feed } = phone.own;
     if (feed.length > 0) phone.edit(this.#draft(this.#random.pick(feed).document));
     this.#sync(phone, this.#random.chance(0.3));
   }
 
-  #sync(phone: Phone, sendsAll: boolean): void {
-    const holders = this.#nodes.filter(({ catalog, name }) => isHolder(catalog.placement, name));
+  #sync(phone: SwitchingPhone, sendsAll: boolean): void {
+    const holders = this.#nodes.filter(({ catalog, name }) => isReplicaHolder(catalog.placement, name));
     if (holders.length === 0) return;
     this.#random.pick(holders).run((life) => {
-      if (!isHolder(life.node.catalog.placement, life.node.name)) return;
+      if (!isReplicaHolder(life.node.catalog.placement, life.node.name)) return;
       const [revisions, edits] = [phone.offer(sendsAll), phone.unsent];
       this.oracle.offered(revisions);
       if (revisions.length > 0)
@@ -251,7 +253,7 @@ class SwitchingRun {
   /** A reader of the feed, who sometimes changes to another node. */
   #follow(): void {
     const seen = new Set<number>();
-    let token: Position = { incarnation: '', place: 0 };
+    let token: FeedPosition = { incarnation: '', place: 0 };
     let node = this.#nodes[0]!;
     this.#repeat(100, () => {
       if (this.#random.chance(0.1)) node = this.#random.pick(this.#nodes);
@@ -270,15 +272,15 @@ class SwitchingRun {
     else if (this.#random.chance(switching.tries > 0 ? 0.4 : 0.05)) this.#atLeader(({ leader }) => leader.cancel());
   }
 
-  #anyPlacement(members: readonly string[]): Placement {
-    const strategy = this.#random.pick(strategyNames);
+  #anyPlacement(members: readonly string[]): StrategyPlacement {
+    const strategy = this.#random.pick(replicationStrategyNames);
     if (strategy !== 'leaderless') return { strategy };
     const owners = this.#random.sample(members, this.#random.between(2, 3));
     return { strategy, owners: owners.map((node) => ({ node })) };
   }
 
   /** Writes race with the gates. Faults come in the middle of a try, and at its end. */
-  #strikeAt({ command }: Link): void {
+  #strikeAt({ command }: SwitchingLedgerEntry): void {
     const roundTripMs = 2 * this.#options.profile.line.delayMsMax;
     if (command.kind === 'close') for (const _ of this.#nodes) this.#after(0, () => this.#write());
     if (command.kind === 'close' && this.#random.chance(0.6))
@@ -302,7 +304,7 @@ class SwitchingRun {
         network.setEveryCondition({ ...badLink(random), duplication: 0, loss: 0.03 });
     this.#after(random.pick([10, 100, 1_500]), () => this.#revive(node));
     this.#after(random.pick([100, 1_500, 2_500]), () => {
-      if (this.#cutOff === undefined || this.#cutOff === node.name) this.#mend();
+      if (this.#cutOff === undefined || this.#cutOff === node.name) this.#heal();
     });
   }
 
@@ -323,7 +325,7 @@ class SwitchingRun {
     node.machine.resume();
   }
 
-  #mend(): void {
+  #heal(): void {
     this.#cutOff = undefined;
     this.#connect();
     for (const network of this.#networks) network.setEveryCondition(this.#options.profile.line);
@@ -335,7 +337,7 @@ class SwitchingRun {
     for (const network of this.#networks) network.partition(groups);
   }
 
-  #atLeader(work: (life: Life) => void): void {
+  #atLeader(work: (life: SwitchingProcess) => void): void {
     const leader = this.#cluster.leader();
     if (leader !== undefined) this.around.nodes.get(leader.name)!.run(work);
   }

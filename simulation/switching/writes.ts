@@ -8,33 +8,33 @@
  * An owner forgets a deletion as soon as it has pushed it to all other owners.
  */
 
-import { pauseMsMax } from '../../src/cluster/switching/core/leading.ts';
-import { isLogged, isPulled } from '../../src/config/strategies.ts';
-import { horizonOf } from '../../src/leaderless/core/tombstones.ts';
-import { nameOf } from '../../src/log/group/node-id.ts';
-import { isHolder } from '../../src/replication/switch-state.ts';
-import type { Catalog, Writing } from './ledger.ts';
-import type { Life } from './node.ts';
-import type { Revision } from './replica.ts';
+import { switchWritePauseMsMax } from '../../src/cluster/switching/core/leading.ts';
+import { isLogReplicated, isPullReplicated } from '../../src/config/strategies.ts';
+import { computeTombstoneHorizon } from '../../src/leaderless/core/tombstones.ts';
+import { nodeNameOf } from '../../src/log/group/node-id.ts';
+import { isReplicaHolder } from '../../src/replication/switch-state.ts';
+import type { SwitchingCatalog, SwitchingWriteRequest } from './ledger.ts';
+import type { SwitchingProcess } from './node.ts';
+import type { SwitchingRevision } from './replica.ts';
 
-export type Written =
+export type SwitchingWriteResult =
   /** `catalog`: that of the node which acknowledged the write, when the write passed its gate. */
-  | { readonly kind: 'acknowledged'; readonly node: string; readonly catalog: Catalog }
+  | { readonly kind: 'acknowledged'; readonly node: string; readonly catalog: SwitchingCatalog }
   | { readonly kind: 'refused' | 'unknown' };
 
-type Answer = (written: Written) => void;
+type Answer = (written: SwitchingWriteResult) => void;
 
 const writeQuorum = 2;
 const answerMsMax = 500;
 const retryMs = 20;
 const leaderWaitMs = 3_000;
 
-export class Writes {
-  readonly #life: Life;
+export class SwitchingWritePath {
+  readonly #life: SwitchingProcess;
   /** The `close` that was in force when the process began. */
   readonly #closedAtStart: number | undefined;
   /** The `close` under which the replica takes nothing from other replicas. */
-  #sealed: number | undefined;
+  #frozenBy: number | undefined;
   #shutSince: { readonly closed: number; readonly at: number } | undefined;
   #passed = 0;
   #storing = 0;
@@ -42,10 +42,10 @@ export class Writes {
   readonly #pushed = new Map<string, { place: number; busyUntil: number }>();
   #movesInAt = 0;
 
-  constructor(life: Life) {
+  constructor(life: SwitchingProcess) {
     this.#life = life;
     this.#closedAtStart = life.node.catalog.switching?.closed;
-    this.#sealed = this.#closedAtStart;
+    this.#frozenBy = this.#closedAtStart;
   }
 
   /** Whether all writes that passed the gate have ended. */
@@ -54,13 +54,13 @@ export class Writes {
   }
 
   /** Lets the replica take nothing more from other replicas, and calls back when its disk is done. */
-  seal(closed: number, done: () => void): void {
-    this.#sealed = closed;
+  freeze(closed: number, done: () => void): void {
+    this.#frozenBy = closed;
     this.#life.when(() => this.#storing === 0 || this.#life.node.around.bug === 'place-before-gates', done);
   }
 
   /** Takes a client's write, and tries again for a while when it is refused. */
-  write(writing: Writing, answer: Answer, until = this.#life.now + leaderWaitMs): void {
+  write(writing: SwitchingWriteRequest, answer: Answer, until = this.#life.now + leaderWaitMs): void {
     const life = this.#life;
     this.#begin(writing, true, (written) => {
       if (written.kind !== 'refused' || life.now > until) answer(written);
@@ -69,16 +69,16 @@ export class Writes {
   }
 
   /** Stores revisions that another replica of the database with this identity sent. Nothing is called back if it is refused. */
-  take(identity: number, revisions: readonly Revision[], done: () => void): void {
+  take(identity: number, revisions: readonly SwitchingRevision[], done: () => void): void {
     const { around, catalog } = this.#life.node;
     const closed = catalog.switching?.closed;
-    if (closed !== undefined && closed === this.#sealed && around.bug !== 'place-before-gates') return;
+    if (closed !== undefined && closed === this.#frozenBy && around.bug !== 'place-before-gates') return;
     this.store(around.bug === 'old-identity-counts' ? catalog.identity : identity, revisions, (isStored) => {
       if (isStored) done();
     });
   }
 
-  store(identity: number, revisions: readonly Revision[], done: (isStored: boolean) => void): void {
+  store(identity: number, revisions: readonly SwitchingRevision[], done: (isStored: boolean) => void): void {
     const { node } = this.#life;
     if (identity !== node.catalog.identity) return done(false);
     this.#storing += 1;
@@ -99,9 +99,10 @@ export class Writes {
         if (kind === 'acknowledged' && node.aside === aside) node.aside = [];
       });
     }
-    if (isLogged(catalog.placement) || node.headOf(name) !== name) return;
+    if (isLogReplicated(catalog.placement) || node.headOf(name) !== name) return;
     for (const other of catalog.members)
-      if (other !== name && node.headOf(other) === other && isHolder(catalog.placement, other)) this.#push(other);
+      if (other !== name && node.headOf(other) === other && isReplicaHolder(catalog.placement, other))
+        this.#push(other);
     this.#forget();
   }
 
@@ -109,11 +110,11 @@ export class Writes {
     const { node, now } = this.#life;
     const { around, catalog, name, own } = node;
     const { owners } = catalog.placement;
-    if (owners === undefined || !isHolder(catalog.placement, name) || this.#isShut()) return;
+    if (owners === undefined || !isReplicaHolder(catalog.placement, name) || this.#isShut()) return;
     const others = owners.filter((owner) => owner.node !== name);
     const pushed = others.map((owner) => this.#pushed.get(node.incarnationOf(owner.node))?.place);
     const times = { nowMs: now, horizonMs: 0 };
-    const horizon = horizonOf({ sequence: own.feed.length, owners: pushed, checkpoints: [], ...times });
+    const horizon = computeTombstoneHorizon({ sequence: own.feed.length, owners: pushed, checkpoints: [], ...times });
     for (const document of own.forgetThrough(horizon)) around.witness?.forgot(own.revisionsOf(document));
   }
 
@@ -131,7 +132,7 @@ export class Writes {
     this.#send(other, catalog, own.changes(link.place), () => Object.assign(link, { place, busyUntil: 0 }));
   }
 
-  #send(to: string, { identity }: Catalog, revisions: readonly Revision[], done: () => void): void {
+  #send(to: string, { identity }: SwitchingCatalog, revisions: readonly SwitchingRevision[], done: () => void): void {
     this.#life.request<void>(
       to,
       ['push', revisions],
@@ -145,11 +146,11 @@ export class Writes {
     const closed = node.catalog.switching?.closed;
     if (closed === undefined) return false;
     if (this.#shutSince?.closed !== closed) this.#shutSince = { closed, at: now };
-    if (node.around.bug === 'reopens-by-clock') return now - this.#shutSince.at < pauseMsMax;
+    if (node.around.bug === 'reopens-by-clock') return now - this.#shutSince.at < switchWritePauseMsMax;
     return node.around.bug !== 'gate-in-memory' || closed !== this.#closedAtStart;
   }
 
-  #begin(writing: Writing, mayForward: boolean, answer: Answer): void {
+  #begin(writing: SwitchingWriteRequest, mayForward: boolean, answer: Answer): void {
     const life = this.#life;
     const { around } = life.node;
     const hasPassed = around.bug === 'gate-at-first-step' && !this.#isShut();
@@ -165,20 +166,20 @@ export class Writes {
     });
   }
 
-  #route(writing: Writing, mayForward: boolean, answer: Answer): void {
+  #route(writing: SwitchingWriteRequest, mayForward: boolean, answer: Answer): void {
     const { catalog, machine, name } = this.#life.node;
     const leader = machine.knownLeader();
-    const writer = isLogged(catalog.placement) ? leader && nameOf(leader) : this.#life.node.headOf(name);
+    const writer = isLogReplicated(catalog.placement) ? leader && nodeNameOf(leader) : this.#life.node.headOf(name);
     if (writer === name) return this.#pass(writing, answer);
     if (writer === undefined || !mayForward) return answer({ kind: 'refused' });
     this.#life.request(writer, ['forward', writing], ({ writes }, back) => writes.#begin(writing, false, back), answer);
   }
 
-  #pass(writing: Writing, answer: Answer): void {
+  #pass(writing: SwitchingWriteRequest, answer: Answer): void {
     const life = this.#life;
     const { catalog, name, own } = life.node;
     let isOver = false;
-    const end = (kind: Written['kind']) => {
+    const end = (kind: SwitchingWriteResult['kind']) => {
       if (isOver) return;
       isOver = true;
       this.#passed -= 1;
@@ -187,10 +188,10 @@ export class Writes {
     };
     this.#passed += 1;
     const { identity, placement } = catalog;
-    if (isLogged(placement))
+    if (isLogReplicated(placement))
       return life.propose({ ...writing, identity }, (outcome) => end(outcome === 'applied' ? 'acknowledged' : outcome));
     const revisions = writing.kind === 'write' ? [own.revisionOf(writing.draft)] : writing.revisions;
-    if (isPulled(placement))
+    if (isPullReplicated(placement))
       return this.store(identity, revisions, (isStored) => end(isStored ? 'acknowledged' : 'refused'));
     const owners = placement.owners!.map(({ node }) => node);
     const standsIn = !owners.includes(name) && revisions[0]!.id % 2 === 0;

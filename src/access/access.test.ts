@@ -2,14 +2,14 @@ import { describe, expect, test } from 'vitest';
 import { TestClock } from '../../test/support/test-clock.ts';
 import type { DocumentRevision } from '../database/model.ts';
 import type { Revision } from '../document/graph/revision.ts';
-import type { Credentials, Principal } from '../services/services.ts';
-import { createAccess } from './access.ts';
-import { hashPassword, hashToMembers } from './password.ts';
-import { provePeer } from './peer-proof.ts';
+import type { Principal, RequestCredentials } from '../services/services.ts';
+import { createAccessControl } from './access.ts';
+import { hashPassword, passwordHashToFields } from './password.ts';
+import { signPeerRequest } from './peer-proof.ts';
 
 const hashIterations = 10;
 const secret = 'the secret of the cluster';
-const nothing: Credentials = {
+const nothing: RequestCredentials = {
   authorization: undefined,
   cookie: undefined,
   peerProof: undefined,
@@ -17,17 +17,17 @@ const nothing: Credentials = {
   target: '/',
   remoteAddress: '10.0.0.9',
 };
-const basic = (name: string, password: string): Credentials => ({
+const basic = (name: string, password: string): RequestCredentials => ({
   ...nothing,
   authorization: `Basic ${Buffer.from(`${name}:${password}`).toString('base64')}`,
 });
-const cookieOf = (setCookie: string): Credentials => ({ ...nothing, cookie: setCookie.split(';')[0] });
+const cookieOf = (setCookie: string): RequestCredentials => ({ ...nothing, cookie: setCookie.split(';')[0] });
 
 async function openAccess(admins: Record<string, string> = { root: 'toor' }, catchUp?: () => Promise<void>) {
   const clock = new TestClock(1_800_000_000_000);
   const users = new Map<string, DocumentRevision>();
   let writes = 0;
-  const access = await createAccess({
+  const access = await createAccessControl({
     admins: new Map(Object.entries(admins)),
     readUser: (id) => users.get(id),
     cookieSecret: Buffer.from('cookies'),
@@ -44,13 +44,13 @@ async function openAccess(admins: Record<string, string> = { root: 'toor' }, cat
       name,
       type: 'user',
       roles,
-      ...hashToMembers(await hashPassword(password, hashIterations)),
+      ...passwordHashToFields(await hashPassword(password, hashIterations)),
     };
     writes += 1;
     const body = Buffer.from(JSON.stringify(document));
     users.set(id, { id, revision: `${writes}-a` as Revision, deleted: false, body, attachments: [] });
   };
-  const login = async (credentials: Credentials) => access.authenticate(credentials);
+  const login = async (credentials: RequestCredentials) => access.authenticate(credentials);
   return { access, clock, users, setUser, login };
 }
 
@@ -152,8 +152,8 @@ describe('Basic auth', () => {
 describe('guessing', () => {
   test('is refused after a few wrong passwords, even if the next one is right', async () => {
     const { login, clock } = await openAccess();
-    for (let guess = 0; guess < 6; guess += 1) {
-      await expect(login(basic('root', `guess ${guess}`))).rejects.toMatchObject({ status: 401 });
+    for (let attempt = 0; attempt < 6; attempt += 1) {
+      await expect(login(basic('root', `guess ${attempt}`))).rejects.toMatchObject({ status: 401 });
     }
     await expect(login(basic('root', 'toor'))).rejects.toMatchObject({
       status: 429,
@@ -165,8 +165,8 @@ describe('guessing', () => {
 
   test('many guesses at the same moment are not better than one after the other', async () => {
     const { login } = await openAccess();
-    const guesses = Array.from({ length: 50 }, (_, guess) => login(basic('root', `guess ${guess}`)));
-    const statuses = (await Promise.allSettled(guesses)).map(
+    const attempts = Array.from({ length: 50 }, (_, attempt) => login(basic('root', `guess ${attempt}`)));
+    const statuses = (await Promise.allSettled(attempts)).map(
       (each) => each.status === 'rejected' && each.reason.status,
     );
     expect(statuses.filter((status) => status === 401)).toHaveLength(6);
@@ -209,7 +209,8 @@ describe('guessing', () => {
   test('does not disturb those who are signed in already', async () => {
     const { access, login } = await openAccess();
     const { setCookie } = await access.openSession('root', 'toor', 'a');
-    for (let guess = 0; guess < 10; guess += 1) await login(basic('root', `guess ${guess}`)).catch(() => undefined);
+    for (let attempt = 0; attempt < 10; attempt += 1)
+      await login(basic('root', `guess ${attempt}`)).catch(() => undefined);
     expect(await login(basic('root', 'toor'))).toMatchObject({ name: 'root' });
     expect(await login(cookieOf(setCookie))).toMatchObject({ name: 'root' });
   });
@@ -318,7 +319,7 @@ describe('peers', () => {
   test('a node with the secret is an admin that is a peer', async () => {
     const { access, clock } = await openAccess();
     const request = { method: 'GET', target: '/_users/_changes' };
-    const credentials = { ...nothing, ...request, peerProof: provePeer(secret, 'n2', request, clock.now()) };
+    const credentials = { ...nothing, ...request, peerProof: signPeerRequest(secret, 'n2', request, clock.now()) };
     expect(access.authenticate(credentials)).toMatchObject({
       name: 'n2',
       isAdmin: true,
@@ -329,20 +330,20 @@ describe('peers', () => {
 
   test('others are refused with what to mend', async () => {
     const { access, login, clock } = await openAccess();
-    const other = { ...nothing, peerProof: provePeer('another secret', 'n2', nothing, clock.now()) };
+    const other = { ...nothing, peerProof: signPeerRequest('another secret', 'n2', nothing, clock.now()) };
     await expect(login(other)).rejects.toMatchObject({
       status: 401,
       reason: expect.stringContaining('same secret'),
     });
-    const behind = { ...nothing, peerProof: provePeer(secret, 'n2', nothing, clock.now() - 20_000) };
+    const behind = { ...nothing, peerProof: signPeerRequest(secret, 'n2', nothing, clock.now() - 20_000) };
     await expect(login(behind)).rejects.toMatchObject({ status: 503, retryAfterSeconds: 20 });
-    const late = { ...nothing, peerProof: provePeer(secret, 'n2', nothing, clock.now() - 120_000) };
+    const late = { ...nothing, peerProof: signPeerRequest(secret, 'n2', nothing, clock.now() - 120_000) };
     // The answer is not 401: the client whose request the peer forwards would believe that its own password is wrong.
     await expect(login(late)).rejects.toMatchObject({
       status: 503,
       reason: expect.stringContaining('differ by 120 s'),
     });
-    const old = { ...nothing, peerProof: provePeer(secret, 'old', nothing, clock.now()) };
+    const old = { ...nothing, peerProof: signPeerRequest(secret, 'old', nothing, clock.now()) };
     await expect(login(old)).rejects.toMatchObject({ status: 503, reason: 'Upgrade it.' });
     expect(access.documentHooks?.('calendar')).toBeUndefined();
     expect(access.documentHooks?.('_users')).toBeDefined();

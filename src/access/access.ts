@@ -11,22 +11,28 @@ import { randomBytes, timingSafeEqual } from 'node:crypto';
 import { limits } from '../config/config.ts';
 import { failure } from '../errors/errors.ts';
 import type { Clock } from '../runtime/ports.ts';
-import type { Access, Credentials, Principal } from '../services/services.ts';
-import { type Account, presentPrincipal, principalOf } from './account.ts';
-import { type AccountsContext, openAccounts } from './accounts.ts';
-import { type AdminsContext, openAdmins } from './admins.ts';
-import { editorTokens } from './editor-tokens.ts';
-import { type Login, openLogins } from './logins.ts';
-import { parseOnBehalfOf } from './on-behalf-of.ts';
-import { hashPassword, isQuick, iterationsDefault, type PasswordHash, verifyPassword } from './password.ts';
-import { type PeerProofs, peerProofs } from './peer-proof.ts';
-import type { ProviderTokens } from './provider-tokens.ts';
-import { type SessionCookies, sessionCookies } from './session-cookie.ts';
-import { boundedSlowWork } from './slow-work.ts';
-import { badToken } from './token-claims.ts';
-import { type UserDocumentsContext, userDocumentHooks, userIdPrefix } from './user-documents.ts';
+import type { AccessControl, Principal, RequestCredentials } from '../services/services.ts';
+import { type LoginAccount, principalOfAccount, refreshPrincipal } from './account.ts';
+import { type AccountLookupContext, createAccountLookup } from './accounts.ts';
+import { openServerAdmins, type ServerAdminsContext } from './admins.ts';
+import { createEditorTokens } from './editor-tokens.ts';
+import { createPasswordAuthenticator, type PasswordCredentials } from './logins.ts';
+import { parseOnBehalfOfHeader } from './on-behalf-of.ts';
+import {
+  hashPassword,
+  isFastPasswordHash,
+  type PasswordHash,
+  pbkdf2IterationsDefault,
+  verifyPassword,
+} from './password.ts';
+import { createPeerProofVerifier, type PeerProofVerifier } from './peer-proof.ts';
+import type { JwtVerifier } from './provider-tokens.ts';
+import { createSessionCookieSigner, type SessionCookieSigner } from './session-cookie.ts';
+import { createAuthWorkQueue } from './slow-work.ts';
+import { invalidTokenError } from './token-claims.ts';
+import { createUserDocumentHooks, type UserDocumentHooksContext, userDocumentIdPrefix } from './user-documents.ts';
 
-export interface AccessContext extends Omit<AccountsContext, 'admins'>, Omit<AdminsContext, 'hash'> {
+export interface AccessControlContext extends Omit<AccountLookupContext, 'admins'>, Omit<ServerAdminsContext, 'hash'> {
   /** The secret that the nodes of the cluster share. */
   readonly secret: string | undefined;
   /** The nodes whose release is too old for a peer, each with the reason to refuse its requests. */
@@ -38,9 +44,9 @@ export interface AccessContext extends Omit<AccountsContext, 'admins'>, Omit<Adm
    * with.
    */
   readonly catchUp?: () => Promise<void>;
-  readonly beforeCreation?: UserDocumentsContext['beforeCreation'];
-  readonly beforeChange?: UserDocumentsContext['beforeChange'];
-  readonly isNamedAdmin?: UserDocumentsContext['isNamedAdmin'];
+  readonly beforeCreation?: UserDocumentHooksContext['beforeCreation'];
+  readonly beforeChange?: UserDocumentHooksContext['beforeChange'];
+  readonly isNamedAdmin?: UserDocumentHooksContext['isNamedAdmin'];
   /** The iterations of a new password hash; tests take fewer. */
   readonly hashIterations?: number | undefined;
   /** How long a session lasts without a request. */
@@ -49,7 +55,7 @@ export interface AccessContext extends Omit<AccountsContext, 'admins'>, Omit<Adm
   readonly needsOldPassword?: boolean;
   readonly signUpByOption?: boolean | undefined;
   /** Without them the node ignores a Bearer header, which may be meant for a proxy. */
-  readonly tokens?: ProviderTokens | undefined;
+  readonly tokens?: JwtVerifier | undefined;
 }
 
 /** Half of libuv's threads, so that the store always finds a free one. */
@@ -65,42 +71,42 @@ const adminParty: Principal = {
 };
 
 /** Takes a moment, because it hashes the admins' passwords. */
-export async function createAccess(context: AccessContext): Promise<Access> {
+export async function createAccessControl(context: AccessControlContext): Promise<AccessControl> {
   const { clock, tokens } = context;
-  const hashIterations = context.hashIterations ?? iterationsDefault;
-  const slowWork = boundedSlowWork({
+  const hashIterations = context.hashIterations ?? pbkdf2IterationsDefault;
+  const authWork = createAuthWorkQueue({
     runningMax: hashesRunningMax,
     waitingMax: 2 * limits.passwordsWaitingMax,
-    waitingPerAskerMax: limits.passwordsWaitingMax,
+    waitingPerRequesterMax: limits.passwordsWaitingMax,
   });
   const hash = (password: string) => hashPassword(password, hashIterations);
-  const admins = await openAdmins({ ...context, hash });
-  const accounts = openAccounts({ ...context, admins });
+  const admins = await openServerAdmins({ ...context, hash });
+  const accounts = createAccountLookup({ ...context, admins });
   // Passwords for unknown names are checked against this hash, so that the time of an answer does not tell which names exist.
-  const nobodysHash: PasswordHash = {
+  const dummyHash: PasswordHash = {
     kind: 'pbkdf2',
     salt: randomBytes(16).toString('hex'),
     derivedKey: randomBytes(32),
     iterations: hashIterations,
     digest: 'sha256',
   };
-  const logins = openLogins({
+  const authenticator = createPasswordAuthenticator({
     clock,
     find: accounts.find,
     catchUp: context.catchUp,
-    nobodysHash,
-    verify: (asker, password, hash) =>
-      slowWork.run(asker, async () => {
+    dummyHash,
+    verify: (requester, password, hash) =>
+      authWork.run(requester, async () => {
         const isRight = await verifyPassword(password, hash);
         // A hash of an old CouchDB takes less time to check. The second check hides which users have one.
-        if (isQuick(hash)) await verifyPassword(password, nobodysHash);
+        if (isFastPasswordHash(hash)) await verifyPassword(password, dummyHash);
         return isRight;
       }),
   });
-  const cookies = sessionCookies(context.cookieSecret, context.sessionMs);
-  const proofs = context.secret === undefined ? undefined : peerProofs(context.secret, clock);
+  const cookies = createSessionCookieSigner(context.cookieSecret, context.sessionMs);
+  const peerProofVerifier = context.secret === undefined ? undefined : createPeerProofVerifier(context.secret, clock);
   const withoutCredentials = admins.areNamed ? anonymous : adminParty;
-  const hooks = userDocumentHooks({
+  const hooks = createUserDocumentHooks({
     isNamedAdmin: context.isNamedAdmin,
     beforeCreation: context.beforeCreation,
     beforeChange: context.beforeChange,
@@ -110,62 +116,68 @@ export async function createAccess(context: AccessContext): Promise<Access> {
     },
     // Guesses at an old password are counted like those of one more address.
     checkOldPassword: context.needsOldPassword
-      ? (name, password) => logins.check({ name, password }, `session of ${name}`, 'basic')
+      ? (name, password) => authenticator.check({ name, password }, `session of ${name}`, 'basic')
       : undefined,
     // Only users who have signed in reach these hooks.
-    hash: (password, by) => slowWork.run({ kind: 'new_password', who: `user:${by.name}` }, () => hash(password)),
+    hash: (password, by) => authWork.run({ kind: 'new_password', who: `user:${by.name}` }, () => hash(password)),
   });
-  const byCookie = (credentials: Credentials) => accountOfCookie(credentials, cookies, accounts.find, clock);
-  const client = (credentials: Credentials, session: { readonly account: Account } | undefined) => {
-    if (session !== undefined) return principalOf(session.account, 'cookie');
+  const cookieLoginOf = (credentials: RequestCredentials) =>
+    accountOfCookie(credentials, cookies, accounts.find, clock);
+  const authenticateClient = (
+    credentials: RequestCredentials,
+    cookieLogin: { readonly account: LoginAccount } | undefined,
+  ) => {
+    if (cookieLogin !== undefined) return principalOfAccount(cookieLogin.account, 'cookie');
     const basic = parseBasic(credentials.authorization);
-    return basic === undefined ? withoutCredentials : logins.check(basic, credentials.remoteAddress, 'basic');
+    return basic === undefined ? withoutCredentials : authenticator.check(basic, credentials.remoteAddress, 'basic');
   };
   // The rules of databases know people by their names, so a token with an admin's name would pass for that admin there.
-  const unlessAdmin = (person: Principal) => {
-    if (tokens?.hasPlainNames && admins.find(person.name ?? '')) throw badToken('it has the name of a server admin');
+  const refuseAdminName = (person: Principal) => {
+    if (tokens?.hasPlainNames && admins.find(person.name ?? ''))
+      throw invalidTokenError('it has the name of a server admin');
     return person;
   };
   return {
     authenticate(credentials) {
-      if (credentials.peerProof !== undefined && proofs !== undefined) return provenPeer(credentials, proofs, context);
+      if (credentials.peerProof !== undefined && peerProofVerifier !== undefined)
+        return authenticatePeer(credentials, peerProofVerifier, context);
       const { authorization = '', remoteAddress } = credentials;
       if (tokens !== undefined && /^bearer( |$)/i.test(authorization)) {
         const person = tokens.check(authorization.slice('bearer'.length).trim(), remoteAddress);
-        return person instanceof Promise ? person.then(unlessAdmin) : unlessAdmin(person);
+        return person instanceof Promise ? person.then(refuseAdminName) : refuseAdminName(person);
       }
-      const session = byCookie(credentials);
+      const cookieLogin = cookieLoginOf(credentials);
       // Another node may have signed the cookie for a user, or a password, that has not reached this node yet.
-      const mayBeNew = session === undefined && cookies.read(credentials.cookie, clock.now()) !== undefined;
-      if (!mayBeNew || context.catchUp === undefined) return client(credentials, session);
-      return context.catchUp().then(() => client(credentials, byCookie(credentials)));
+      const mayBeNew = cookieLogin === undefined && cookies.read(credentials.cookie, clock.now()) !== undefined;
+      if (!mayBeNew || context.catchUp === undefined) return authenticateClient(credentials, cookieLogin);
+      return context.catchUp().then(() => authenticateClient(credentials, cookieLoginOf(credentials)));
     },
-    present: (principal) => presentPrincipal(principal, accounts.find),
+    refreshPrincipal: (principal) => refreshPrincipal(principal, accounts.find),
     async openSession(name, password, remoteAddress) {
-      const principal = await logins.check({ name, password }, remoteAddress, 'cookie');
+      const principal = await authenticator.check({ name, password }, remoteAddress, 'cookie');
       const tag = accounts.find(name)?.sessionTag ?? '';
       return { principal, setCookie: cookies.issue(name, tag, clock.now()) };
     },
     async signUp(document, address) {
-      const name = String(document._id).slice(userIdPrefix.length);
+      const name = String(document._id).slice(userDocumentIdPrefix.length);
       if (admins.find(name) !== undefined) throw failure('conflict');
-      const ofStranger = userDocumentHooks({
+      const signUpHooks = createUserDocumentHooks({
         beforeCreation: context.beforeCreation,
         current: () => undefined,
-        hash: (password) => slowWork.run({ kind: 'new_password', who: address }, () => hash(password)),
+        hash: (password) => authWork.run({ kind: 'new_password', who: address }, () => hash(password)),
       });
       // The rules for a user's own document apply: it gets no roles, and no hash of the client's choice.
-      return ofStranger.beforeEdit(document, { ...anonymous, name });
+      return signUpHooks.beforeEdit(document, { ...anonymous, name });
     },
     signUpByOption: tokens?.hasPlainNames ? false : context.signUpByOption,
     providers: tokens && (() => tokens.states()),
-    closedSessionCookie: cookies.closed,
+    closedSessionCookie: cookies.expiredCookie,
     renewedSessionCookie(credentials) {
-      const session = byCookie(credentials);
-      if (session === undefined || !cookies.isWorn(session, clock.now())) return undefined;
-      return cookies.issue(session.account.name, session.account.sessionTag, clock.now());
+      const cookieLogin = cookieLoginOf(credentials);
+      if (cookieLogin === undefined || !cookies.needsRenewal(cookieLogin, clock.now())) return undefined;
+      return cookies.issue(cookieLogin.account.name, cookieLogin.account.sessionTag, clock.now());
     },
-    editorTokens: editorTokens(context.cookieSecret, accounts.find, clock),
+    editorTokens: createEditorTokens(context.cookieSecret, accounts.find, clock),
     admins,
     documentHooks: (databaseName) => (databaseName === '_users' ? hooks : undefined),
   };
@@ -175,9 +187,13 @@ export async function createAccess(context: AccessContext): Promise<Access> {
  * @throws TercetError `unauthorized`; `service_unavailable` when only the clocks or the release are wrong. The client behind the
  * peer would take a 401 for a wrong password.
  */
-function provenPeer(credentials: Credentials, proofs: PeerProofs, { tooOldPeers }: AccessContext): Principal {
+function authenticatePeer(
+  credentials: RequestCredentials,
+  peerProofVerifier: PeerProofVerifier,
+  { tooOldPeers }: AccessControlContext,
+): Principal {
   const { peerProof = '', method, target, onBehalfOf } = credentials;
-  const outcome = proofs.check(peerProof, { method, target, onBehalfOf });
+  const outcome = peerProofVerifier.check(peerProof, { method, target, onBehalfOf });
   switch (outcome.kind) {
     case 'proven':
       if (tooOldPeers?.has(outcome.node)) throw failure('service_unavailable', tooOldPeers.get(outcome.node));
@@ -199,13 +215,13 @@ function provenPeer(credentials: Credentials, proofs: PeerProofs, { tooOldPeers 
 }
 
 function principalOnBehalfOf(text: string): Principal {
-  const principal = parseOnBehalfOf(text);
+  const principal = parseOnBehalfOfHeader(text);
   if (principal === undefined) throw failure('unauthorized', 'The peer does not say on whose behalf it asks.');
   return principal;
 }
 
 /** The name and password of a Basic header; undefined for anything else, which counts as no credentials. */
-function parseBasic(authorization: string | undefined): Login | undefined {
+function parseBasic(authorization: string | undefined): PasswordCredentials | undefined {
   const encoded = /^basic +([\w+/-]+={0,2}) *$/i.exec(authorization ?? '')?.[1];
   if (encoded === undefined) return undefined;
   const bytes = Buffer.from(encoded, 'base64');
@@ -216,16 +232,16 @@ function parseBasic(authorization: string | undefined): Login | undefined {
 }
 
 function accountOfCookie(
-  { cookie }: Credentials,
-  cookies: SessionCookies,
-  find: (name: string) => Account | undefined,
+  { cookie }: RequestCredentials,
+  cookies: SessionCookieSigner,
+  find: (name: string) => LoginAccount | undefined,
   clock: Clock,
 ) {
-  const session = cookies.read(cookie, clock.now());
-  const account = session && find(session.name);
-  if (session === undefined || account === undefined) return undefined;
-  const given = Buffer.from(session.tag);
+  const cookieLogin = cookies.read(cookie, clock.now());
+  const account = cookieLogin && find(cookieLogin.name);
+  if (cookieLogin === undefined || account === undefined) return undefined;
+  const given = Buffer.from(cookieLogin.tag);
   const wanted = Buffer.from(account.sessionTag);
   const isCurrent = given.length === wanted.length && timingSafeEqual(given, wanted);
-  return isCurrent ? { ...session, account } : undefined;
+  return isCurrent ? { ...cookieLogin, account } : undefined;
 }

@@ -5,7 +5,7 @@ import { failure } from '../errors/errors.ts';
 import type { Principal } from '../services/services.ts';
 import type { PasswordHash } from './password.ts';
 
-export interface Account {
+export interface LoginAccount {
   readonly name: string;
   readonly roles: readonly string[];
   readonly isAdmin: boolean;
@@ -19,12 +19,12 @@ export interface Account {
   readonly sessionTag: string;
 }
 
-const principals = { basic: new WeakMap<Account, Principal>(), cookie: new WeakMap<Account, Principal>() };
+const principals = { basic: new WeakMap<LoginAccount, Principal>(), cookie: new WeakMap<LoginAccount, Principal>() };
 /** Kept apart from the principals, which functions of design documents and other nodes get to see. */
-const origins = new WeakMap<Principal, { readonly account: Account; readonly by: 'basic' | 'cookie' }>();
+const origins = new WeakMap<Principal, { readonly account: LoginAccount; readonly by: 'basic' | 'cookie' }>();
 
 /** Returns the same object as long as the account does not change. */
-export function principalOf(account: Account, by: 'basic' | 'cookie'): Principal {
+export function principalOfAccount(account: LoginAccount, by: 'basic' | 'cookie'): Principal {
   const known = principals[by].get(account);
   if (known !== undefined) return known;
   const { name, roles, isAdmin } = account;
@@ -35,21 +35,21 @@ export function principalOf(account: Account, by: 'basic' | 'cookie'): Principal
 }
 
 /** See `Access.present`. */
-export function presentPrincipal(principal: Principal, find: (name: string) => Account | undefined): Principal {
+export function refreshPrincipal(principal: Principal, find: (name: string) => LoginAccount | undefined): Principal {
   const origin = origins.get(principal);
   if (origin === undefined) return principal;
   const account = find(origin.account.name);
   if (account?.sessionTag !== origin.account.sessionTag)
     throw failure('unauthorized', 'The account is gone, or has a new password.');
-  return account.state === origin.account.state ? principal : principalOf(account, origin.by);
+  return account.state === origin.account.state ? principal : principalOfAccount(account, origin.by);
 }
 
 /** Derives the session tag from a text that contains the password or its hash. */
-export function sessionTagOf(secret: Uint8Array, text: string): string {
+export function sessionCookieTagOf(secret: Uint8Array, text: string): string {
   return createHmac('sha256', secret).update(text).digest('base64url').slice(0, 22);
 }
 
 /** Derives the session tag of an account whose password is known only as a hash. */
-export function sessionTagOfHash(secret: Uint8Array, { salt, derivedKey }: PasswordHash): string {
-  return sessionTagOf(secret, `user ${salt} ${derivedKey.toString('hex')}`);
+export function sessionCookieTagOfHash(secret: Uint8Array, { salt, derivedKey }: PasswordHash): string {
+  return sessionCookieTagOf(secret, `user ${salt} ${derivedKey.toString('hex')}`);
 }

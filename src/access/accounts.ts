@@ -2,14 +2,14 @@
 
 import type { DocumentRevision } from '../database/model.ts';
 import { BoundedMap } from '../runtime/bounded-map.ts';
-import type { JsonObject } from '../services/services.ts';
-import { type Account, sessionTagOfHash } from './account.ts';
-import type { Admins } from './admins.ts';
-import { parseHash } from './password.ts';
-import { metricsRole, userIdPrefix } from './user-documents.ts';
+import type { ClientJsonDocument } from '../services/services.ts';
+import { type LoginAccount, sessionCookieTagOfHash } from './account.ts';
+import type { ServerAdmins } from './admins.ts';
+import { passwordHashFromFields } from './password.ts';
+import { metricsRole, userDocumentIdPrefix } from './user-documents.ts';
 
-export interface AccountsContext {
-  readonly admins: Pick<Admins, 'find'>;
+export interface AccountLookupContext {
+  readonly admins: Pick<ServerAdmins, 'find'>;
   /** The winning revision of a document of `_users`. @throws TercetError when users cannot be read */
   readonly readUser: (id: string) => DocumentRevision | undefined;
   readonly cookieSecret: Uint8Array;
@@ -18,14 +18,14 @@ export interface AccountsContext {
 const cachedMax = 10_000;
 
 /** `find` throws a TercetError for every name but those of admins, when users cannot be read. */
-export function openAccounts({ admins, cookieSecret, readUser }: AccountsContext) {
+export function createAccountLookup({ admins, cookieSecret, readUser }: AccountLookupContext) {
   // Reading a document's bytes as JSON for every request would cost more than the rest of authentication.
-  const users = new BoundedMap<string, Account>(cachedMax);
+  const users = new BoundedMap<string, LoginAccount>(cachedMax);
   return {
-    find(name: string): Account | undefined {
+    find(name: string): LoginAccount | undefined {
       const admin = admins.find(name);
       if (admin !== undefined) return admin;
-      const stored = readUser(`${userIdPrefix}${name}`);
+      const stored = readUser(`${userDocumentIdPrefix}${name}`);
       const cached = users.get(name);
       if (cached !== undefined && cached.state === stored?.revision) return cached;
       const account = stored && userAccount(name, stored, cookieSecret);
@@ -36,12 +36,12 @@ export function openAccounts({ admins, cookieSecret, readUser }: AccountsContext
   };
 }
 
-function userAccount(name: string, stored: DocumentRevision, cookieSecret: Uint8Array): Account | undefined {
-  const document = JSON.parse(Buffer.from(stored.body).toString()) as JsonObject;
-  const hash = parseHash(document);
+function userAccount(name: string, stored: DocumentRevision, cookieSecret: Uint8Array): LoginAccount | undefined {
+  const document = JSON.parse(Buffer.from(stored.body).toString()) as ClientJsonDocument;
+  const hash = passwordHashFromFields(document);
   if (hash === undefined || document.name !== name) return undefined;
   const roles = Array.isArray(document.roles) ? document.roles : [];
-  const sessionTag = sessionTagOfHash(cookieSecret, hash);
+  const sessionTag = sessionCookieTagOfHash(cookieSecret, hash);
   return { name, roles: roles.filter(isGrantable), isAdmin: false, hash, state: stored.revision, sessionTag };
 }
 

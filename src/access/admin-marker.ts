@@ -7,12 +7,12 @@ import { existsSync } from 'node:fs';
 import { rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { type NodeSettings, OptionsError } from '../config/config.ts';
-import { syncDirectory } from '../store/data-directory.ts';
+import { fsyncDirectory } from '../store/data-directory.ts';
 
 type AdminSettings = Pick<NodeSettings, 'admins' | 'dataDirectory' | 'noAdmin'>;
 
 /** @throws OptionsError if the directory has had an admin, and the node has none without having asked for that */
-export async function followAdminMarker({ admins, dataDirectory, noAdmin }: AdminSettings): Promise<void> {
+export async function enforceAdminMarkerFile({ admins, dataDirectory, noAdmin }: AdminSettings): Promise<void> {
   const marker = join(dataDirectory, 'HAS_ADMIN');
   const hasAdmin = admins.size > 0;
   if (hasAdmin === existsSync(marker)) return;
@@ -24,5 +24,5 @@ export async function followAdminMarker({ admins, dataDirectory, noAdmin }: Admi
         'Check --admin or TERCET_ADMIN (`admins` of openNode). To run without an admin, add --no-admin (`noAdmin: true`) once.',
     );
   }
-  await syncDirectory(dataDirectory);
+  await fsyncDirectory(dataDirectory);
 }

@@ -1,13 +1,13 @@
 import { expect, test, vi } from 'vitest';
 import { failure } from '../errors/errors.ts';
-import type { SettingSections } from '../services/services.ts';
-import { openAdmins } from './admins.ts';
+import type { ConfigSections } from '../services/services.ts';
+import { openServerAdmins } from './admins.ts';
 import { hashPassword, verifyPassword } from './password.ts';
-import type { WrittenSettings } from './written-settings.ts';
+import type { DynamicSettings } from './written-settings.ts';
 
 /** The settings that all nodes of a cluster share. */
-function sharedSettings(): Pick<WrittenSettings, 'sections' | 'write'> {
-  let sections: SettingSections = new Map();
+function sharedSettings(): Pick<DynamicSettings, 'sections' | 'write'> {
+  let sections: ConfigSections = new Map();
   return {
     sections: () => sections,
     async write(values) {
@@ -23,11 +23,11 @@ function sharedSettings(): Pick<WrittenSettings, 'sections' | 'write'> {
 }
 
 async function start(settings: ReturnType<typeof sharedSettings>, password: string) {
-  const tell = vi.fn<(text: string) => void>();
-  const admins = await openAdmins({
+  const notifyOperator = vi.fn<(text: string) => void>();
+  const admins = await openServerAdmins({
     admins: new Map([['anna', password]]),
     settings,
-    tell,
+    notifyOperator,
     cookieSecret: Buffer.from('for tests'),
     hash: (text) => hashPassword(text, 10),
   });
@@ -35,7 +35,7 @@ async function start(settings: ReturnType<typeof sharedSettings>, password: stri
     const account = admins.find('anna');
     return account !== undefined && (await verifyPassword(text, account.hash));
   };
-  return { admins, takes, tell };
+  return { admins, takes, tell: notifyOperator };
 }
 
 test('a password that was written replaces that of --admin, also after a restart, and the log says so', async () => {
@@ -64,7 +64,7 @@ test('an admin who was written first and named by --admin later has the password
   await admins.write('bela', 'written');
   const hash = (text: string) => hashPassword(text, 10);
   const cookieSecret = Buffer.from('for tests');
-  const named = await openAdmins({ admins: new Map([['bela', 'option']]), settings, cookieSecret, hash });
+  const named = await openServerAdmins({ admins: new Map([['bela', 'option']]), settings, cookieSecret, hash });
   expect(await verifyPassword('option', named.find('bela')!.hash)).toBe(true);
 });
 

@@ -1,7 +1,7 @@
 import { describe, expect, test } from 'vitest';
 import type { SecurityObject } from '../database/model.ts';
 import type { Principal } from '../services/services.ts';
-import { requireAdmin, requireDatabaseAdmin, requireDatabaseMember } from './database-security.ts';
+import { requireDatabaseAdmin, requireDatabaseMember, requireServerAdmin } from './database-security.ts';
 
 const nobody = { names: [], roles: [] };
 const onlyAdmins: SecurityObject = {
@@ -66,9 +66,9 @@ describe('admins', () => {
   });
 
   test('of the server: nobody else, and CouchDB answers 401 to everybody', () => {
-    expect(status(() => requireAdmin(root))).toBe('allowed');
-    expect(status(() => requireAdmin(principal('anna')))).toBe(401);
-    expect(status(() => requireAdmin(principal(undefined)))).toBe(401);
+    expect(status(() => requireServerAdmin(root))).toBe('allowed');
+    expect(status(() => requireServerAdmin(principal('anna')))).toBe(401);
+    expect(status(() => requireServerAdmin(principal(undefined)))).toBe(401);
   });
 });
 

@@ -11,14 +11,19 @@
  */
 
 import type { SecurityGroup, SecurityObject } from '../database/model.ts';
-import { failure, type Subcode, type TercetError } from '../errors/errors.ts';
+import { type ErrorSubcode, failure, type TercetError } from '../errors/errors.ts';
 import type { Principal } from '../services/services.ts';
-import { type NameAndRoles, type Person, type Right, rights } from '../services/sharing.ts';
+import {
+  type DatabaseRight,
+  databaseRights,
+  type SharingPrincipal,
+  type UserNameAndRoles,
+} from '../services/sharing.ts';
 
 const nobody: SecurityGroup = { names: [], roles: [] };
 
 /** @throws TercetError `unauthorized`, as CouchDB does, even for a user who has signed in */
-export function requireAdmin(principal: Person): void {
+export function requireServerAdmin(principal: SharingPrincipal): void {
   if (!principal.isAdmin) throw failure('unauthorized', 'You are not a server admin.', { subcode: 'not_admin' });
 }
 
@@ -26,7 +31,7 @@ export function requireAdmin(principal: Person): void {
 export function requireDatabaseMember(principal: Principal, security: SecurityObject): void {
   if (isDatabaseMember(principal, security)) return;
   requireDatabaseReader(principal, security);
-  throw onlyReads();
+  throw readOnlyAccessError();
 }
 
 /** @throws as {@link requireDatabaseMember} */
@@ -47,74 +52,78 @@ export function requireDatabaseAdmin(principal: Principal, security: SecurityObj
 }
 
 export function isDatabaseMember(principal: Principal, security: SecurityObject): boolean {
-  return isPublic(security) || belongs(principal, security.members) || isDatabaseAdmin(principal, security);
+  return isPublicDatabase(security) || isInGroup(principal, security.members) || isDatabaseAdmin(principal, security);
 }
 
 /** Whether the user may read, and not write. */
 export function isDatabaseReader(principal: Principal, security: SecurityObject): boolean {
-  return security.tercet_readers !== undefined && rightOf(principal, security) === 'read';
+  return security.tercet_readers !== undefined && effectiveDatabaseRight(principal, security) === 'read';
 }
 
 export function isDatabaseAdmin(principal: Principal, security: SecurityObject): boolean {
-  return principal.isAdmin || belongs(principal, security.admins);
+  return principal.isAdmin || isInGroup(principal, security.admins);
 }
 
-export function isPublic({ members }: SecurityObject): boolean {
+export function isPublicDatabase({ members }: SecurityObject): boolean {
   return members.names.length === 0 && members.roles.length === 0;
 }
 
-export function onlyReads(): TercetError {
+export function readOnlyAccessError(): TercetError {
   return failure('forbidden', 'You may read this db, but not write to it.', { subcode: 'read_only' });
 }
 
-export function rightOf(person: Person, security: SecurityObject): Right {
+export function effectiveDatabaseRight(person: SharingPrincipal, security: SecurityObject): DatabaseRight {
   if (person.isAdmin) return 'admin';
-  return highest(givenRight(person, security), isPublic(security) ? 'write' : 'none');
+  return higherAccessRight(grantedDatabaseRight(person, security), isPublicDatabase(security) ? 'write' : 'none');
 }
 
 /** The right that `_security` gives to a name and its roles, without the right that everybody has in a public database. */
-export function givenRight(person: NameAndRoles, security: SecurityObject): Right {
-  if (belongs(person, security.admins)) return 'admin';
-  if (!belongs(person, security.members)) return belongs(person, groupIn(security.tercet_readers)) ? 'read' : 'none';
+export function grantedDatabaseRight(person: UserNameAndRoles, security: SecurityObject): DatabaseRight {
+  if (isInGroup(person, security.admins)) return 'admin';
+  if (!isInGroup(person, security.members))
+    return isInGroup(person, toSecurityGroup(security.tercet_readers)) ? 'read' : 'none';
   // A tool that knows only `members` removes a manager there. So a name or role counts only if both groups have it.
   const { names, roles } = security.members;
   const asMember = {
     name: names.find((name) => name === person.name),
     roles: person.roles.filter((role) => roles.includes(role)),
   };
-  return belongs(asMember, groupIn(security.tercet_managers)) ? 'manage' : 'write';
+  return isInGroup(asMember, toSecurityGroup(security.tercet_managers)) ? 'manage' : 'write';
 }
 
 /** The right of each name, or of each role, that has one. The role of server admins is left out. */
-export function rightsIn(security: SecurityObject, kind: keyof SecurityGroup): ReadonlyMap<string, Right> {
-  const managers = new Set(groupIn(security.tercet_managers)[kind]);
-  const found = new Map<string, Right>();
+export function listGrantedRights(
+  security: SecurityObject,
+  kind: keyof SecurityGroup,
+): ReadonlyMap<string, DatabaseRight> {
+  const managers = new Set(toSecurityGroup(security.tercet_managers)[kind]);
+  const found = new Map<string, DatabaseRight>();
   for (const each of security.members[kind]) found.set(each, managers.has(each) ? 'manage' : 'write');
-  for (const each of groupIn(security.tercet_readers)[kind]) if (!found.has(each)) found.set(each, 'read');
+  for (const each of toSecurityGroup(security.tercet_readers)[kind]) if (!found.has(each)) found.set(each, 'read');
   for (const each of security.admins[kind]) found.set(each, 'admin');
   if (kind === 'roles') found.delete('_admin');
   return found;
 }
 
-export function includes(right: Right, other: Right): boolean {
-  return rights.indexOf(right) >= rights.indexOf(other);
+export function includesAccessRight(right: DatabaseRight, other: DatabaseRight): boolean {
+  return databaseRights.indexOf(right) >= databaseRights.indexOf(other);
 }
 
-export function highest(right: Right, other: Right = 'none'): Right {
-  return includes(right, other) ? right : other;
+export function higherAccessRight(right: DatabaseRight, other: DatabaseRight = 'none'): DatabaseRight {
+  return includesAccessRight(right, other) ? right : other;
 }
 
 /** A value of another form names nobody. */
-export function groupIn(value: unknown): SecurityGroup {
+export function toSecurityGroup(value: unknown): SecurityGroup {
   const { names, roles } = Object(value);
   return Array.isArray(names) && Array.isArray(roles) ? (value as SecurityGroup) : nobody;
 }
 
-function belongs({ name, roles }: NameAndRoles, group: SecurityGroup): boolean {
+function isInGroup({ name, roles }: UserNameAndRoles, group: SecurityGroup): boolean {
   return (name !== undefined && group.names.includes(name)) || roles.some((role) => group.roles.includes(role));
 }
 
-function refusal(principal: Principal, subcode: Subcode, toAnonymous: string, toKnown: string): TercetError {
+function refusal(principal: Principal, subcode: ErrorSubcode, toAnonymous: string, toKnown: string): TercetError {
   return principal.name === undefined
     ? failure('unauthorized', toAnonymous, { subcode })
     : failure('forbidden', toKnown, { subcode });

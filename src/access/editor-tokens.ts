@@ -12,54 +12,54 @@
 import { createHmac, timingSafeEqual } from 'node:crypto';
 import { failure } from '../errors/errors.ts';
 import type { Clock } from '../runtime/ports.ts';
-import type { EditorTokens } from '../services/collaboration.ts';
-import { type Account, principalOf } from './account.ts';
-import { tokenPrincipal } from './token-claims.ts';
+import type { EditorTokenService } from '../services/collaboration.ts';
+import { type LoginAccount, principalOfAccount } from './account.ts';
+import { createJwtPrincipal } from './token-claims.ts';
 
 /** Longer than the minute by which the clocks of nodes may differ. */
 const lifeSeconds = 120;
-const form = /^(tercet|tercet-person)\.([\w-]+)\.([0-9a-z]{1,11})\.([\w-]{43})$/;
+const tokenPattern = /^(tercet|tercet-person)\.([\w-]+)\.([0-9a-z]{1,11})\.([\w-]{43})$/;
 
-export function editorTokens(
+export function createEditorTokens(
   secret: Uint8Array,
-  find: (name: string) => Account | undefined,
+  find: (name: string) => LoginAccount | undefined,
   clock: Pick<Clock, 'now'>,
-): EditorTokens {
-  const sign = (signed: readonly unknown[], end: string, path: readonly string[]) =>
+): EditorTokenService {
+  const sign = (signed: readonly unknown[], expiry: string, path: readonly string[]) =>
     createHmac('sha256', secret)
-      .update(JSON.stringify([...signed, end, path.join('/'), path[0]]))
+      .update(JSON.stringify([...signed, expiry, path.join('/'), path[0]]))
       .digest();
-  const ofAccount = (account: Account | undefined) => ['editor', account?.name, account?.sessionTag];
+  const ofAccount = (account: LoginAccount | undefined) => ['editor', account?.name, account?.sessionTag];
   const ofPerson = (text: string) => ['editor of a provider', text];
   return {
     issue({ name, roles, untilMs }, path) {
       if (name === undefined) return { token: '', lifeSeconds };
-      const end = (clock.now() + lifeSeconds * 1000).toString(36);
+      const expiry = (clock.now() + lifeSeconds * 1000).toString(36);
       const isPerson = untilMs !== undefined;
       const who = isPerson ? JSON.stringify([name, roles, untilMs]) : name;
-      const signature = sign(isPerson ? ofPerson(who) : ofAccount(find(name)), end, path);
-      const parts = [Buffer.from(who).toString('base64url'), end, signature.toString('base64url')];
+      const signature = sign(isPerson ? ofPerson(who) : ofAccount(find(name)), expiry, path);
+      const parts = [Buffer.from(who).toString('base64url'), expiry, signature.toString('base64url')];
       return { token: [isPerson ? 'tercet-person' : 'tercet', ...parts].join('.'), lifeSeconds };
     },
     check(token, path) {
-      const match = form.exec(token);
+      const match = tokenPattern.exec(token);
       if (match === null) return undefined;
-      const [, kind, encoded = '', end = '', signature = ''] = match;
+      const [, kind, encoded = '', expiry = '', signature = ''] = match;
       const who = Buffer.from(encoded, 'base64url').toString();
       const isPerson = kind === 'tercet-person';
       const account = isPerson ? undefined : find(who);
-      const wanted = sign(isPerson ? ofPerson(who) : ofAccount(account), end, path);
+      const wanted = sign(isPerson ? ofPerson(who) : ofAccount(account), expiry, path);
       if (!timingSafeEqual(wanted, Buffer.from(signature, 'base64url')) || (!isPerson && account === undefined))
         throw failure('unauthorized', 'The token is not valid for this document.', {
           subcode: 'invalid_token',
         });
-      if (clock.now() >= Number.parseInt(end, 36))
+      if (clock.now() >= Number.parseInt(expiry, 36))
         throw failure('unauthorized', 'The token has expired: ask for a new one.', {
           subcode: 'invalid_token',
         });
       // Nodes tell each other how a user signed in, and every release knows a session by this word.
-      if (account !== undefined) return principalOf(account, 'cookie');
-      return tokenPrincipal(...(JSON.parse(who) as Parameters<typeof tokenPrincipal>));
+      if (account !== undefined) return principalOfAccount(account, 'cookie');
+      return createJwtPrincipal(...(JSON.parse(who) as Parameters<typeof createJwtPrincipal>));
     },
   };
 }

@@ -2,10 +2,10 @@
 
 import { createPublicKey } from 'node:crypto';
 import { createLocalJWKSet } from 'jose/jwks/local';
-import { isLoopback, limits } from '../config/config.ts';
+import { isLoopbackHost, limits } from '../config/config.ts';
 import { isJsonObject } from '../document/json/json-values.ts';
 
-export interface KeySet {
+export interface ParsedJwks {
   /** Equal for two sets with the same keys. */
   readonly text: string;
   /** Finds the key that the header of a token names. */
@@ -13,20 +13,22 @@ export interface KeySet {
 }
 
 /** The address of the set, or the issuer whose OpenID configuration has that address. */
-export type KeySource = { readonly url: string } | { readonly issuer: string };
+export type JwksSource = { readonly url: string } | { readonly issuer: string };
 
 const rsaBitsMin = 2_048;
 const curves = ['P-256', 'P-384', 'P-521', 'Ed25519'];
 
 /** Whether nobody on the way can change what comes from this address. */
-export function isSafeAddress(text: string): boolean {
+export function isHttpsOrLoopbackUrl(text: string): boolean {
   if (!URL.canParse(text)) return false;
   const { hostname, password, protocol, username } = new URL(text);
-  return `${username}${password}` === '' && (protocol === 'https:' || (protocol === 'http:' && isLoopback(hostname)));
+  return (
+    `${username}${password}` === '' && (protocol === 'https:' || (protocol === 'http:' && isLoopbackHost(hostname)))
+  );
 }
 
 /** Leaves out keys of other kinds, because providers list their keys for encryption too. @throws Error that says what is wrong */
-export function keySetOf(value: unknown): KeySet {
+export function parseJwks(value: unknown): ParsedJwks {
   const listed = isJsonObject(value) ? value.keys : undefined;
   if (!Array.isArray(listed)) throw new Error('the set has no list "keys"');
   if (listed.length > limits.providerKeysMax)
@@ -55,36 +57,38 @@ function publicSigningKey(key: unknown): object | undefined {
   }
 }
 
-export interface Download {
+export interface JwksDownloadOptions {
   readonly fetch: typeof fetch;
   readonly signal: AbortSignal;
 }
 
 /** `dateMs` is the provider's time by its answer, or NaN. @throws Error that says what went wrong */
-export async function downloadKeySet(
-  source: KeySource,
-  download: Download,
-): Promise<{ readonly set: KeySet; readonly dateMs: number }> {
-  const url = 'url' in source ? source.url : await discover(source.issuer, download);
-  const { headers, value } = await downloadJson(url, download);
+export async function downloadJwks(
+  source: JwksSource,
+  options: JwksDownloadOptions,
+): Promise<{ readonly set: ParsedJwks; readonly dateMs: number }> {
+  const url = 'url' in source ? source.url : await discoverJwksUrl(source.issuer, options);
+  const { headers, value } = await downloadJson(url, options);
   // A cache on the way keeps the date of the first answer, and says how long ago that was.
   const dateMs = Date.parse(headers.get('date') ?? '') + Number(headers.get('age') ?? 0) * 1_000;
-  return { set: keySetOf(value), dateMs };
+  return { set: parseJwks(value), dateMs };
 }
 
-async function discover(issuer: string, download: Download): Promise<string> {
+async function discoverJwksUrl(issuer: string, options: JwksDownloadOptions): Promise<string> {
   const url = `${issuer.replace(/\/$/, '')}/.well-known/openid-configuration`;
-  const { value } = await downloadJson(url, download);
+  const { value } = await downloadJson(url, options);
   const { issuer: named, jwks_uri: keys } = isJsonObject(value) ? value : ({} as Record<string, unknown>);
   if (named !== issuer) throw new Error(`${url} names the issuer ${JSON.stringify(named)?.slice(0, 200)}`);
   // A provider elsewhere must not send the node to the plain ports of its own machine.
   const isSafe =
-    typeof keys === 'string' && isSafeAddress(keys) && (/^https:/i.test(keys) || isLoopback(new URL(url).hostname));
+    typeof keys === 'string' &&
+    isHttpsOrLoopbackUrl(keys) &&
+    (/^https:/i.test(keys) || isLoopbackHost(new URL(url).hostname));
   if (!isSafe) throw new Error(`${url} has no https:// URL as "jwks_uri"`);
   return keys;
 }
 
-async function downloadJson(url: string, { fetch, signal }: Download) {
+async function downloadJson(url: string, { fetch, signal }: JwksDownloadOptions) {
   const { body, headers, status } = await fetch(url, {
     headers: { accept: 'application/json' },
     redirect: 'manual',

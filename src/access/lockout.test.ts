@@ -1,13 +1,13 @@
 import { expect, test } from 'vitest';
 import { TestClock } from '../../test/support/test-clock.ts';
-import { openLockout } from './lockout.ts';
+import { createLoginLockout } from './lockout.ts';
 
-function fail(times: number, lockout: ReturnType<typeof openLockout>, name = 'anna', address = 'a') {
+function fail(times: number, lockout: ReturnType<typeof createLoginLockout>, name = 'anna', address = 'a') {
   for (let index = 0; index < times; index += 1) lockout.begin(name, address);
 }
 
 test('a few failures cost nothing, then the wait doubles up to five minutes', () => {
-  const lockout = openLockout(new TestClock(1_800_000_000_000));
+  const lockout = createLoginLockout(new TestClock(1_800_000_000_000));
   const waits = Array.from({ length: 16 }, () => {
     lockout.begin('anna', 'a');
     return lockout.remainingMs('anna', 'a') / 1000;
@@ -17,7 +17,7 @@ test('a few failures cost nothing, then the wait doubles up to five minutes', ()
 
 test('the wait passes with time', () => {
   const clock = new TestClock(1_800_000_000_000);
-  const lockout = openLockout(clock);
+  const lockout = createLoginLockout(clock);
   fail(7, lockout);
   clock.jump(1_500);
   expect(lockout.remainingMs('anna', 'a')).toBe(500);
@@ -26,7 +26,7 @@ test('the wait passes with time', () => {
 });
 
 test('others are not locked out: another name, and the same name from another address', () => {
-  const lockout = openLockout(new TestClock(1_800_000_000_000));
+  const lockout = createLoginLockout(new TestClock(1_800_000_000_000));
   fail(10, lockout);
   expect(lockout.remainingMs('anna', 'a')).toBeGreaterThan(0);
   expect(lockout.remainingMs('bela', 'a')).toBe(0);
@@ -34,7 +34,7 @@ test('others are not locked out: another name, and the same name from another ad
 });
 
 test('a success forgives all failures', () => {
-  const lockout = openLockout(new TestClock(1_800_000_000_000));
+  const lockout = createLoginLockout(new TestClock(1_800_000_000_000));
   fail(10, lockout);
   lockout.forgive('anna', 'a');
   fail(5, lockout);
@@ -42,7 +42,7 @@ test('a success forgives all failures', () => {
 });
 
 test('an attempt that was never looked at is no failure', () => {
-  const lockout = openLockout(new TestClock(1_800_000_000_000));
+  const lockout = createLoginLockout(new TestClock(1_800_000_000_000));
   fail(6, lockout);
   lockout.withdraw('anna', 'a');
   expect(lockout.remainingMs('anna', 'a')).toBe(0);
@@ -55,7 +55,7 @@ test('an attempt that was never looked at is no failure', () => {
 
 test('failures are forgotten after a quarter of an hour', () => {
   const clock = new TestClock(1_800_000_000_000);
-  const lockout = openLockout(clock);
+  const lockout = createLoginLockout(clock);
   fail(10, lockout);
   clock.jump(900_000);
   fail(1, lockout);
@@ -63,7 +63,7 @@ test('failures are forgotten after a quarter of an hour', () => {
 });
 
 test('guessing under ever new names does not grow memory for ever, and forgets the oldest first', () => {
-  const lockout = openLockout(new TestClock(1_800_000_000_000));
+  const lockout = createLoginLockout(new TestClock(1_800_000_000_000));
   fail(10, lockout, 'first');
   fail(10, lockout, 'second');
   for (let index = 0; index < 9_999; index += 1) lockout.begin(`name ${index}`, 'a');

@@ -20,13 +20,13 @@ const delayMsMax = 300_000;
 const forgetAfterMs = 900_000;
 const entriesMax = 10_000;
 
-interface Entry {
+interface FailedAttempts {
   readonly failures: number;
   readonly lastAt: number;
 }
 
-export function openLockout(clock: Clock) {
-  const entries = new BoundedMap<string, Entry>(entriesMax);
+export function createLoginLockout(clock: Clock) {
+  const entries = new BoundedMap<string, FailedAttempts>(entriesMax);
   // A guessed name may be as long as a header, so only its digest is kept.
   const keyOf = (name: string, address: string) => createHash('sha256').update(`${address} ${name}`).digest('base64');
   const current = (key: string) => {

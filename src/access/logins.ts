@@ -12,59 +12,70 @@ import { failure, type TercetError } from '../errors/errors.ts';
 import { BoundedMap } from '../runtime/bounded-map.ts';
 import type { Clock } from '../runtime/ports.ts';
 import type { Principal } from '../services/services.ts';
-import { type Account, principalOf } from './account.ts';
-import { openLockout } from './lockout.ts';
+import { type LoginAccount, principalOfAccount } from './account.ts';
+import { createLoginLockout } from './lockout.ts';
 import { type PasswordHash, passwordBytesMax } from './password.ts';
-import type { Asker } from './slow-work.ts';
+import type { AuthWorkRequester } from './slow-work.ts';
 
 /** How long a right password is remembered. */
 const rememberedMs = 300_000;
 const verifiedMax = 10_000;
-const placesMax = 10_000;
+const knownSourcesMax = 10_000;
 
-export interface Login {
+export interface PasswordCredentials {
   readonly name: string;
   readonly password: string;
 }
 
-export interface LoginsContext {
+export interface PasswordAuthenticatorContext {
   readonly clock: Clock;
-  readonly find: (name: string) => Account | undefined;
+  readonly find: (name: string) => LoginAccount | undefined;
   readonly catchUp: (() => Promise<void>) | undefined;
-  readonly nobodysHash: PasswordHash;
-  readonly verify: (asker: Asker, password: string, hash: PasswordHash) => Promise<boolean>;
+  readonly dummyHash: PasswordHash;
+  readonly verify: (requester: AuthWorkRequester, password: string, hash: PasswordHash) => Promise<boolean>;
 }
 
-export function openLogins({ catchUp, clock, find, nobodysHash, verify }: LoginsContext) {
-  const verified = openVerifiedLogins(clock);
-  const lockout = openLockout(clock);
+export function createPasswordAuthenticator({ catchUp, clock, find, dummyHash, verify }: PasswordAuthenticatorContext) {
+  const verified = createVerifiedLoginCache(clock);
+  const lockout = createLoginLockout(clock);
   // The addresses from which each name has signed in. They decide only who waits less when many sign in at once, never whether a
   // password is right, so nothing is lost when a restart forgets them.
-  const places = new BoundedMap<string, true>(placesMax);
+  const knownSources = new BoundedMap<string, true>(knownSourcesMax);
   const inFlight = new Map<string, Promise<boolean>>();
 
-  const attempt = async ({ name, password }: Login, address: string, account: Account | undefined) => {
+  const attempt = async (
+    { name, password }: PasswordCredentials,
+    address: string,
+    account: LoginAccount | undefined,
+  ) => {
     const waitMs = lockout.remainingMs(name, address);
-    if (waitMs > 0) throw lockedOut(waitMs);
+    if (waitMs > 0) throw lockedOutError(waitMs);
     lockout.begin(name, address);
-    const place = `${address} ${name}`;
-    const asker: Asker = places.has(place) ? { kind: 'familiar', who: name } : { kind: 'stranger', who: address };
-    const isRight = await verify(asker, password, account?.hash ?? nobodysHash).catch((error: unknown) => {
+    const loginSource = `${address} ${name}`;
+    const requester: AuthWorkRequester = knownSources.has(loginSource)
+      ? { kind: 'familiar', who: name }
+      : { kind: 'stranger', who: address };
+    const isRight = await verify(requester, password, account?.hash ?? dummyHash).catch((error: unknown) => {
       // The password was never checked, so this was no wrong guess.
       lockout.withdraw(name, address);
       throw error;
     });
     if (!isRight || account === undefined) return false;
     lockout.forgive(name, address);
-    places.set(place, true);
+    knownSources.set(loginSource, true);
     return true;
   };
-  const checkSlowly = async (login: Login, address: string, key: string, account: Account | undefined) => {
-    const flight = `${key} ${address} ${account?.state}`;
-    let outcome = inFlight.get(flight);
+  const checkSlowly = async (
+    credentials: PasswordCredentials,
+    address: string,
+    key: string,
+    account: LoginAccount | undefined,
+  ) => {
+    const inFlightKey = `${key} ${address} ${account?.state}`;
+    let outcome = inFlight.get(inFlightKey);
     if (outcome === undefined) {
-      outcome = attempt(login, address, account).finally(() => inFlight.delete(flight));
-      inFlight.set(flight, outcome);
+      outcome = attempt(credentials, address, account).finally(() => inFlight.delete(inFlightKey));
+      inFlight.set(inFlightKey, outcome);
     }
     if (!(await outcome) || account === undefined) return undefined;
     verified.remember(key, account.state);
@@ -75,35 +86,35 @@ export function openLogins({ catchUp, clock, find, nobodysHash, verify }: Logins
    * old one must not open a session then. A user may also have signed up, or changed the password, a moment ago at another node.
    */
   const checkLatest = async (
-    login: Login,
+    credentials: PasswordCredentials,
     address: string,
     key: string,
-    account: Account | undefined,
-  ): Promise<Account> => {
-    const checked = await checkSlowly(login, address, key, account);
+    account: LoginAccount | undefined,
+  ): Promise<LoginAccount> => {
+    const checked = await checkSlowly(credentials, address, key, account);
     if (checked === undefined) await catchUp?.();
-    const latest = find(login.name);
-    if (latest?.sessionTag !== account?.sessionTag) return checkLatest(login, address, key, latest);
-    if (checked === undefined || latest === undefined) throw wrongLogin();
+    const latest = find(credentials.name);
+    if (latest?.sessionTag !== account?.sessionTag) return checkLatest(credentials, address, key, latest);
+    if (checked === undefined || latest === undefined) throw wrongPasswordError();
     return latest;
   };
   return {
     /** Answers at once, without a promise, when the login is remembered. */
-    check(login: Login, address: string, by: 'basic' | 'cookie'): Promise<Principal> | Principal {
-      if (Buffer.byteLength(login.password) > passwordBytesMax) throw wrongLogin();
-      const account = find(login.name);
-      const key = verified.keyOf(login.name, login.password);
-      if (account !== undefined && verified.knows(key, account.state)) return principalOf(account, by);
-      return checkLatest(login, address, key, account).then((latest) => principalOf(latest, by));
+    check(credentials: PasswordCredentials, address: string, by: 'basic' | 'cookie'): Promise<Principal> | Principal {
+      if (Buffer.byteLength(credentials.password) > passwordBytesMax) throw wrongPasswordError();
+      const account = find(credentials.name);
+      const key = verified.keyOf(credentials.name, credentials.password);
+      if (account !== undefined && verified.knows(key, account.state)) return principalOfAccount(account, by);
+      return checkLatest(credentials, address, key, account).then((latest) => principalOfAccount(latest, by));
     },
   };
 }
 
-function wrongLogin(): TercetError {
+function wrongPasswordError(): TercetError {
   return failure('unauthorized', 'Name or password is incorrect.', { subcode: 'wrong_password' });
 }
 
-function lockedOut(waitMs: number): TercetError {
+function lockedOutError(waitMs: number): TercetError {
   const seconds = Math.ceil(waitMs / 1000);
   const reason = `Too many failed logins; wait ${seconds} s and try again.`;
   return failure('too_many_requests', reason, { retryAfterSeconds: seconds });
@@ -119,7 +130,7 @@ interface VerifiedLogin {
  * Remembers which logins were right. Memory holds no passwords: the keys are HMACs under a secret that only this process
  * has. An entry holds for one state of the account, so a changed password or role counts at once.
  */
-function openVerifiedLogins(clock: Clock) {
+function createVerifiedLoginCache(clock: Clock) {
   const secret = randomBytes(32);
   const entries = new BoundedMap<string, VerifiedLogin>(verifiedMax);
   return {

@@ -1,9 +1,9 @@
 import { expect, test } from 'vitest';
 import { TestClock } from '../../test/support/test-clock.ts';
-import type { Access, Principal } from '../services/services.ts';
-import { createAccess } from './access.ts';
-import { formatOnBehalfOf, parseOnBehalfOf } from './on-behalf-of.ts';
-import { provePeer } from './peer-proof.ts';
+import type { AccessControl, Principal } from '../services/services.ts';
+import { createAccessControl } from './access.ts';
+import { formatOnBehalfOfHeader, parseOnBehalfOfHeader } from './on-behalf-of.ts';
+import { signPeerRequest } from './peer-proof.ts';
 
 const secret = 'the secret of the cluster';
 const request = { method: 'PUT', target: '/ledger/entry' };
@@ -16,8 +16,8 @@ const anna: Principal = {
 };
 const clock = new TestClock(1_800_000_000_000);
 
-function openAccess(withSecret: string | undefined): Promise<Access> {
-  return createAccess({
+function openAccess(withSecret: string | undefined): Promise<AccessControl> {
+  return createAccessControl({
     admins: new Map([['root', 'secret']]),
     readUser: () => undefined,
     cookieSecret: Buffer.from('for tests'),
@@ -34,27 +34,27 @@ function credentials(onBehalfOf: string, peerProof: string | undefined) {
 }
 
 test('a principal comes out as it went in', () => {
-  expect(parseOnBehalfOf(formatOnBehalfOf(anna))).toEqual(anna);
+  expect(parseOnBehalfOfHeader(formatOnBehalfOfHeader(anna))).toEqual(anna);
   const nobody: Principal = { name: undefined, roles: [], isAdmin: false, isPeer: false, by: 'anonymous' };
-  expect(parseOnBehalfOf(formatOnBehalfOf(nobody))).toEqual(nobody);
+  expect(parseOnBehalfOfHeader(formatOnBehalfOfHeader(nobody))).toEqual(nobody);
 });
 
 test.each(['', 'e30', 'bnVsbA', '!!', Buffer.from('{"roles":[1]}').toString('base64url')])(
   '%j names nobody',
   (text) => {
-    expect(parseOnBehalfOf(text)).toBeUndefined();
+    expect(parseOnBehalfOfHeader(text)).toBeUndefined();
   },
 );
 
 test('a proved peer asks on behalf of whom it has authenticated', async () => {
   const access = await openAccess(secret);
-  const onBehalfOf = formatOnBehalfOf(anna);
-  const proof = provePeer(secret, 'n2', { ...request, onBehalfOf }, clock.now());
+  const onBehalfOf = formatOnBehalfOfHeader(anna);
+  const proof = signPeerRequest(secret, 'n2', { ...request, onBehalfOf }, clock.now());
   expect(await access.authenticate(credentials(onBehalfOf, proof))).toEqual(anna);
 });
 
 test('without the proof of a peer the header says nothing', async () => {
-  const admin = formatOnBehalfOf({ ...anna, isAdmin: true });
+  const admin = formatOnBehalfOfHeader({ ...anna, isAdmin: true });
   const anonymous = { name: undefined, roles: [], isAdmin: false, isPeer: false, by: 'anonymous' };
   for (const known of [secret, undefined]) {
     const access = await openAccess(known);
@@ -66,12 +66,12 @@ test('without the proof of a peer the header says nothing', async () => {
 
 test('the proof holds for no other name than the one it was made with', async () => {
   const access = await openAccess(secret);
-  const promoted = formatOnBehalfOf({ ...anna, isAdmin: true });
+  const promoted = formatOnBehalfOfHeader({ ...anna, isAdmin: true });
   const ask = (onBehalfOf: string, proved: string | undefined) =>
     access.authenticate(
-      credentials(onBehalfOf, provePeer(secret, 'n2', { ...request, onBehalfOf: proved }, clock.now())),
+      credentials(onBehalfOf, signPeerRequest(secret, 'n2', { ...request, onBehalfOf: proved }, clock.now())),
     );
-  expect(() => ask(promoted, formatOnBehalfOf(anna))).toThrow(/not valid/);
+  expect(() => ask(promoted, formatOnBehalfOfHeader(anna))).toThrow(/not valid/);
   expect(() => ask(promoted, undefined)).toThrow(/not valid/);
   expect(() => ask('e30', 'e30')).toThrow(/on whose behalf/);
 });

@@ -7,7 +7,7 @@ import type { Principal } from '../services/services.ts';
 
 export const onBehalfOfHeader = 'tercet-on-behalf-of';
 
-const ways: Readonly<Record<Exclude<Principal['by'], 'token'>, true>> = {
+const authMethods: Readonly<Record<Exclude<Principal['by'], 'token'>, true>> = {
   'admin-party': true,
   anonymous: true,
   basic: true,
@@ -19,7 +19,7 @@ const ways: Readonly<Record<Exclude<Principal['by'], 'token'>, true>> = {
 const formatted = new WeakMap<Principal, string>();
 
 /** The text has only characters that are safe in a header, whatever names and roles hold. */
-export function formatOnBehalfOf(principal: Principal): string {
+export function formatOnBehalfOfHeader(principal: Principal): string {
   const known = formatted.get(principal);
   if (known !== undefined) return known;
   const { name, roles, isAdmin, isPeer, untilMs } = principal;
@@ -31,18 +31,18 @@ export function formatOnBehalfOf(principal: Principal): string {
 }
 
 /** Undefined for a text that no node would write. */
-export function parseOnBehalfOf(text: string): Principal | undefined {
+export function parseOnBehalfOfHeader(text: string): Principal | undefined {
   const value = parseObject(text);
   if (value === undefined) return undefined;
   const { name, roles, isAdmin, isPeer, by, untilMs } = value;
-  const isWhole =
+  const isValid =
     (name === undefined || typeof name === 'string') &&
     Array.isArray(roles) &&
     roles.every((role) => typeof role === 'string') &&
     typeof isAdmin === 'boolean' &&
     typeof isPeer === 'boolean' &&
-    isWay(by);
-  if (!isWhole) return undefined;
+    isAuthMethod(by);
+  if (!isValid) return undefined;
   const principal = { name, roles, isAdmin, isPeer, by };
   return typeof untilMs === 'number' ? { ...principal, by: 'token', untilMs } : principal;
 }
@@ -57,6 +57,6 @@ function parseObject(text: string): Readonly<Record<string, unknown>> | undefine
   }
 }
 
-function isWay(by: unknown): by is Principal['by'] {
-  return typeof by === 'string' && Object.hasOwn(ways, by);
+function isAuthMethod(by: unknown): by is Principal['by'] {
+  return typeof by === 'string' && Object.hasOwn(authMethods, by);
 }

@@ -1,6 +1,6 @@
 import { createHash, pbkdf2Sync, scryptSync } from 'node:crypto';
 import { describe, expect, test } from 'vitest';
-import { hashPassword, hashToMembers, parseHash, verifyPassword } from './password.ts';
+import { hashPassword, passwordHashFromFields, passwordHashToFields, verifyPassword } from './password.ts';
 
 const cheap = 10;
 
@@ -35,18 +35,18 @@ describe('hashing', () => {
 
   test('a document remembers how its hash was made', async () => {
     const hash = await hashPassword('secret', cheap);
-    const members = hashToMembers(hash);
+    const members = passwordHashToFields(hash);
     expect(members).toMatchObject({ password_scheme: 'pbkdf2', pbkdf2_prf: 'sha256', iterations: 10 });
     expect(JSON.stringify(members)).not.toContain('secret');
-    expect(await verifyPassword('secret', parseHash(JSON.parse(JSON.stringify(members)))!)).toBe(true);
+    expect(await verifyPassword('secret', passwordHashFromFields(JSON.parse(JSON.stringify(members)))!)).toBe(true);
   });
 
   test('the default is as slow as OWASP asks', async () => {
-    expect(hashToMembers(await hashPassword('x'))).toMatchObject({ iterations: 600_000 });
+    expect(passwordHashToFields(await hashPassword('x'))).toMatchObject({ iterations: 600_000 });
   });
 
   test('a new hash is one that CouchDB checks', async () => {
-    const members = hashToMembers(await hashPassword('relax', cheap));
+    const members = passwordHashToFields(await hashPassword('relax', cheap));
     // couch_passwords.erl derives as many bytes as the function gives, and compares lowercase hex.
     const derived = pbkdf2Sync('relax', String(members.salt), cheap, 32, 'sha256').toString('hex');
     expect(members).toMatchObject({ password_scheme: 'pbkdf2', derived_key: derived });
@@ -54,7 +54,7 @@ describe('hashing', () => {
 
   test('a scrypt hash is checked', async () => {
     const derived = scryptSync('relax', 'salt', 32, { cost: 16, blockSize: 1, parallelization: 1 });
-    const hash = parseHash({ ...scryptMembers, derived_key: derived.toString('hex') })!;
+    const hash = passwordHashFromFields({ ...scryptMembers, derived_key: derived.toString('hex') })!;
     expect(await verifyPassword('relax', hash)).toBe(true);
     expect(await verifyPassword('stress', hash)).toBe(false);
   });
@@ -63,20 +63,25 @@ describe('hashing', () => {
 describe('documents from CouchDB', () => {
   test('pbkdf2 with SHA-1 is checked as CouchDB made it', async () => {
     const derived = pbkdf2Sync('relax', couchdb33.salt, 10, 20, 'sha1').toString('hex');
-    const hash = parseHash({ ...couchdb33, derived_key: derived })!;
+    const hash = passwordHashFromFields({ ...couchdb33, derived_key: derived })!;
     expect(await verifyPassword('relax', hash)).toBe(true);
     expect(await verifyPassword('stress', hash)).toBe(false);
   });
 
   test('pbkdf2 with a named function is checked with that one', async () => {
     const derived = pbkdf2Sync('relax', couchdb33.salt, 1000, 32, 'sha256').toString('hex');
-    const hash = parseHash({ ...couchdb33, iterations: 1000, pbkdf2_prf: 'sha256', derived_key: derived })!;
+    const hash = passwordHashFromFields({
+      ...couchdb33,
+      iterations: 1000,
+      pbkdf2_prf: 'sha256',
+      derived_key: derived,
+    })!;
     expect(await verifyPassword('relax', hash)).toBe(true);
   });
 
   test.each([['simple'], [undefined]])('one round of SHA-1 is checked under the scheme %j', async (scheme) => {
     const sha = createHash('sha1').update(`relax${couchdb33.salt}`).digest('hex');
-    const hash = parseHash({ password_scheme: scheme, password_sha: sha, salt: couchdb33.salt })!;
+    const hash = passwordHashFromFields({ password_scheme: scheme, password_sha: sha, salt: couchdb33.salt })!;
     expect(await verifyPassword('relax', hash)).toBe(true);
     expect(await verifyPassword('stress', hash)).toBe(false);
   });
@@ -85,7 +90,7 @@ describe('documents from CouchDB', () => {
     const sha = createHash('sha1').update(`relax${couchdb33.salt}`).digest('hex');
     const derived = pbkdf2Sync(sha, couchdb33.salt, 10, 32, 'sha256').toString('hex');
     const members = { ...couchdb33, password_scheme: 'simple+pbkdf2', pbkdf2_prf: 'sha256' };
-    const hash = parseHash({ ...members, derived_key: derived })!;
+    const hash = passwordHashFromFields({ ...members, derived_key: derived })!;
     expect(await verifyPassword('relax', hash)).toBe(true);
     expect(await verifyPassword('stress', hash)).toBe(false);
   });
@@ -100,7 +105,7 @@ describe('documents from CouchDB', () => {
     ['no iterations', { iterations: 0 }],
     ['an unknown function', { pbkdf2_prf: '__proto__' }],
   ])('a hash with %s is none', (_, change) => {
-    expect(parseHash({ ...couchdb33, ...change })).toBeUndefined();
+    expect(passwordHashFromFields({ ...couchdb33, ...change })).toBeUndefined();
   });
 
   test.each([
@@ -110,7 +115,7 @@ describe('documents from CouchDB', () => {
     ['a fraction', { scrypt_parallelization: 1.5 }],
     ['nothing said of its cost', { scrypt_cost: undefined }],
   ])('a scrypt hash with %s is none', (_, change) => {
-    expect(parseHash(scryptMembers)).toBeDefined();
-    expect(parseHash({ ...scryptMembers, ...change })).toBeUndefined();
+    expect(passwordHashFromFields(scryptMembers)).toBeDefined();
+    expect(passwordHashFromFields({ ...scryptMembers, ...change })).toBeUndefined();
   });
 });

@@ -22,7 +22,7 @@ export const peerProofHeader = 'tercet-peer';
 const windowMs = 60_000;
 const noncesMaxDefault = 100_000;
 
-export interface ProvenRequest {
+export interface SignedPeerRequest {
   readonly method: string;
   /** Path and query, as on the request line. */
   readonly target: string;
@@ -30,7 +30,7 @@ export interface ProvenRequest {
   readonly onBehalfOf?: string | undefined;
 }
 
-export type PeerProofOutcome =
+export type PeerAuthOutcome =
   | { readonly kind: 'proven'; readonly node: string }
   /** The proof was made with another secret or for another request, or it was used before. */
   | { readonly kind: 'refused' }
@@ -40,17 +40,17 @@ export type PeerProofOutcome =
   | { readonly kind: 'clocks_differ'; readonly differenceMs: number };
 
 /** Makes the value of the `Tercet-Peer` header for one request. */
-export function provePeer(secret: string, node: string, request: ProvenRequest, nowMs: number): string {
+export function signPeerRequest(secret: string, node: string, request: SignedPeerRequest, nowMs: number): string {
   const claim = `${node} ${nowMs} ${randomBytes(12).toString('base64url')}`;
   return `${claim} ${sign(secret, claim, request).toString('base64url')}`;
 }
 
-export interface PeerProofs {
-  check(header: string, request: ProvenRequest): PeerProofOutcome;
+export interface PeerProofVerifier {
+  check(header: string, request: SignedPeerRequest): PeerAuthOutcome;
 }
 
-export function peerProofs(secret: string, clock: Clock, noncesMax = noncesMaxDefault): PeerProofs {
-  const nonces = openNonces(noncesMax);
+export function createPeerProofVerifier(secret: string, clock: Clock, noncesMax = noncesMaxDefault): PeerProofVerifier {
+  const nonces = createNonceCache(noncesMax);
   const startedAtMonotonic = clock.monotonic();
   // The start is computed back from today's wall clock. A start noted from a clock that was ahead, and was corrected
   // later, would refuse proofs until the clock reaches that time again.
@@ -71,13 +71,13 @@ export function peerProofs(secret: string, clock: Clock, noncesMax = noncesMaxDe
   };
 }
 
-function sign(secret: string, claim: string, { method, target, onBehalfOf }: ProvenRequest): Buffer {
+function sign(secret: string, claim: string, { method, target, onBehalfOf }: SignedPeerRequest): Buffer {
   const behalf = onBehalfOf === undefined ? '' : `\n${onBehalfOf}`;
   return createHmac('sha256', `tercet peer ${secret}`).update(`${claim}\n${method}\n${target}${behalf}`).digest();
 }
 
 /** Remembers nonces in two generations, each of at most `noncesMax`, so that forgetting means dropping one set. */
-function openNonces(noncesMax: number) {
+function createNonceCache(noncesMax: number) {
   let recent = new Set<string>();
   let older = new Set<string>();
   let newestTime = 0;

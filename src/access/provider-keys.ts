@@ -9,11 +9,11 @@
 
 import { failure, type TercetError } from '../errors/errors.ts';
 import { BackgroundTask } from '../runtime/background-task.ts';
-import type { Log } from '../runtime/log.ts';
+import type { Logger } from '../runtime/log.ts';
 import type { Clock } from '../runtime/ports.ts';
-import type { ProviderState } from '../services/services.ts';
-import { downloadKeySet, type KeySet } from './key-sets.ts';
-import type { Provider } from './provider-options.ts';
+import type { IdentityProviderState } from '../services/services.ts';
+import { downloadJwks, type ParsedJwks } from './key-sets.ts';
+import type { IdentityProvider } from './provider-options.ts';
 
 const renewalMs = 5 * 60_000;
 const afterFailureMs = 30_000;
@@ -21,27 +21,27 @@ const pauseMs = 10_000;
 const fetchMsMax = 5_000;
 const setAgeMsMax = 24 * 60 * 60_000;
 
-export interface ProviderKeysContext {
+export interface JwksCacheContext {
   readonly clock: Clock;
   readonly fetch: typeof fetch;
-  readonly log: Log;
+  readonly log: Logger;
 }
 
-export class ProviderKeys extends BackgroundTask {
-  readonly #provider: Pick<Provider, 'keys' | 'label'>;
-  readonly #context: ProviderKeysContext;
+export class JwksCache extends BackgroundTask {
+  readonly #provider: Pick<IdentityProvider, 'keys' | 'label'>;
+  readonly #context: JwksCacheContext;
   /** The last set that came, with the monotonic time of its arrival, and the provider's time then. */
-  #last: { readonly set: KeySet; readonly atMs: number; readonly dateMs: number } | undefined;
+  #last: { readonly set: ParsedJwks; readonly atMs: number; readonly dateMs: number } | undefined;
   /** Why the last fetch failed. */
-  #trouble: string | undefined;
+  #lastFailure: string | undefined;
   /** The last fetch of rule 2. */
-  #search: { readonly keyId: unknown; readonly atMs: number } | undefined;
+  #lastKeySearch: { readonly keyId: unknown; readonly atMs: number } | undefined;
 
-  constructor(provider: Pick<Provider, 'keys' | 'label'>, context: ProviderKeysContext) {
+  constructor(provider: Pick<IdentityProvider, 'keys' | 'label'>, context: JwksCacheContext) {
     super({
       clock: context.clock,
       run: () => this.#renew(),
-      onFailure: (error) => this.#noteTrouble(error as Error),
+      onFailure: (error) => this.#recordFailure(error as Error),
       pace: { afterMs: renewalMs },
       backoff: { firstMs: afterFailureMs },
     });
@@ -55,7 +55,7 @@ export class ProviderKeys extends BackgroundTask {
   }
 
   /** The same object for as long as the keys stay the same. Undefined without a set, and when the last one is too old. */
-  get current(): KeySet | undefined {
+  get current(): ParsedJwks | undefined {
     const { keys } = this.#provider;
     if ('find' in keys) return keys;
     return this.#ageMs() < setAgeMsMax ? this.#last?.set : undefined;
@@ -66,39 +66,40 @@ export class ProviderKeys extends BackgroundTask {
     return this.#context.clock.now() - ((this.#last?.dateMs ?? Number.NaN) + this.#ageMs());
   }
 
-  state(): ProviderState {
-    return { label: this.#provider.label, hasKeys: this.current !== undefined, trouble: this.#trouble };
+  state(): IdentityProviderState {
+    return { label: this.#provider.label, hasKeys: this.current !== undefined, lastFailure: this.#lastFailure };
   }
 
   /**
    * The set that has the key of a token. Undefined: the provider has no such key.
    * @throws TercetError `service_unavailable` when this node cannot tell
    */
-  async setWith(keyId: unknown, hasKey: (set: KeySet) => Promise<boolean>): Promise<KeySet | undefined> {
-    const look = async () => {
+  async findSetWithKey(keyId: unknown, hasKey: (set: ParsedJwks) => Promise<boolean>): Promise<ParsedJwks | undefined> {
+    const findInCurrent = async () => {
       const set = this.current;
       return set !== undefined && (await hasKey(set)) ? set : undefined;
     };
-    const known = await look();
+    const known = await findInCurrent();
     if (known !== undefined || 'find' in this.#provider.keys) return known;
     await this.idle();
-    const arrived = await look();
+    const arrived = await findInCurrent();
     if (arrived !== undefined) return arrived;
     if (this.#pauseLeftMs() <= 0) {
-      this.#search = { keyId, atMs: this.#context.clock.monotonic() };
+      this.#lastKeySearch = { keyId, atMs: this.#context.clock.monotonic() };
       this.wake();
     }
     await this.idle();
-    const found = await look();
-    const isForeign = this.#trouble === undefined && this.current !== undefined && this.#search?.keyId === keyId;
+    const found = await findInCurrent();
+    const isForeign =
+      this.#lastFailure === undefined && this.current !== undefined && this.#lastKeySearch?.keyId === keyId;
     if (found !== undefined || isForeign) return found;
-    throw this.#cannotTell();
+    throw this.#unavailableError();
   }
 
-  #cannotTell(): TercetError {
+  #unavailableError(): TercetError {
     const { label } = this.#provider;
     const reason =
-      this.#trouble === undefined
+      this.#lastFailure === undefined
         ? `This node does not know the token's key yet, and has just asked the provider ${label} for its keys.`
         : `This node cannot check the token, because it cannot get the keys of the provider ${label}.`;
     const retryAfterSeconds = Math.max(1, Math.ceil(this.#pauseLeftMs() / 1_000));
@@ -106,7 +107,7 @@ export class ProviderKeys extends BackgroundTask {
   }
 
   #pauseLeftMs(): number {
-    return (this.#search?.atMs ?? -Infinity) + pauseMs - this.#context.clock.monotonic();
+    return (this.#lastKeySearch?.atMs ?? -Infinity) + pauseMs - this.#context.clock.monotonic();
   }
 
   #ageMs(): number {
@@ -121,11 +122,11 @@ export class ProviderKeys extends BackgroundTask {
     const stopTimer = clock.after(fetchMsMax, () => deadline.abort());
     const signal = AbortSignal.any([deadline.signal, this.signal]);
     try {
-      const { dateMs, set } = await downloadKeySet(keys, { fetch, signal });
+      const { dateMs, set } = await downloadJwks(keys, { fetch, signal });
       const before = this.#last?.set;
       this.#last = { set: before?.text === set.text ? before : set, atMs: clock.monotonic(), dateMs };
-      if (this.#trouble !== undefined) log.info({ provider: label }, 'the provider sends its keys again');
-      this.#trouble = undefined;
+      if (this.#lastFailure !== undefined) log.info({ provider: label }, 'the provider sends its keys again');
+      this.#lastFailure = undefined;
     } catch (error) {
       throw signal.aborted ? new Error(`no answer within ${fetchMsMax / 1_000} s`) : error;
     } finally {
@@ -133,10 +134,10 @@ export class ProviderKeys extends BackgroundTask {
     }
   }
 
-  #noteTrouble(error: Error): void {
+  #recordFailure(error: Error): void {
     const { message: reason } = error.cause instanceof Error ? error.cause : error;
-    if (reason !== this.#trouble && !this.isClosed)
+    if (reason !== this.#lastFailure && !this.isClosed)
       this.#context.log.warn({ provider: this.#provider.label, reason }, 'cannot get the keys of an identity provider');
-    this.#trouble = reason;
+    this.#lastFailure = reason;
   }
 }

@@ -12,49 +12,49 @@ import { compactVerify } from 'jose/jws/compact/verify';
 import { limits } from '../config/config.ts';
 import { BoundedMap } from '../runtime/bounded-map.ts';
 import type { Clock } from '../runtime/ports.ts';
-import type { Principal, ProviderState } from '../services/services.ts';
-import type { KeySet } from './key-sets.ts';
-import { ProviderKeys, type ProviderKeysContext } from './provider-keys.ts';
-import type { Provider } from './provider-options.ts';
-import { boundedSlowWork } from './slow-work.ts';
+import type { IdentityProviderState, Principal } from '../services/services.ts';
+import type { ParsedJwks } from './key-sets.ts';
+import { JwksCache, type JwksCacheContext } from './provider-keys.ts';
+import type { IdentityProvider } from './provider-options.ts';
+import { createAuthWorkQueue } from './slow-work.ts';
 import {
-  algorithms,
-  badToken,
-  type Claimed,
-  claimedBy,
-  decodeToken,
-  requireInTime,
-  shownClaim,
+  allowedJwtAlgorithms,
+  checkJwtLifetime,
+  decodeUnverifiedJwt,
+  formatJwtClaim,
+  identityFromJwtClaims,
+  invalidTokenError,
+  type JwtIdentity,
 } from './token-claims.ts';
 
 const rememberedMax = 20_000;
 
-interface Checked extends Claimed {
-  readonly keys: ProviderKeys;
-  readonly set: KeySet;
+interface VerifiedToken extends JwtIdentity {
+  readonly keys: JwksCache;
+  readonly set: ParsedJwks;
 }
 
-export class ProviderTokens {
+export class JwtVerifier {
   readonly hasPlainNames: boolean;
   readonly #clock: Clock;
-  readonly #byIssuer: ReadonlyMap<unknown, { readonly provider: Provider; readonly keys: ProviderKeys }>;
+  readonly #byIssuer: ReadonlyMap<unknown, { readonly provider: IdentityProvider; readonly keys: JwksCache }>;
   /** By the token's digest. */
-  readonly #checked = new BoundedMap<string, Checked>(rememberedMax);
+  readonly #verified = new BoundedMap<string, VerifiedToken>(rememberedMax);
   /** An app sends many requests at once with its new token. */
-  readonly #checking = new Map<string, Promise<Principal>>();
+  readonly #verifying = new Map<string, Promise<Principal>>();
   /** A signature takes a thread of the pool that the store needs too. */
-  readonly #slowWork = boundedSlowWork({
+  readonly #authWork = createAuthWorkQueue({
     runningMax: 1,
     waitingMax: 2 * limits.tokensWaitingMax,
-    waitingPerAskerMax: limits.tokensWaitingMax,
+    waitingPerRequesterMax: limits.tokensWaitingMax,
     limit: 'tokensWaitingMax',
   });
 
-  constructor(providers: readonly Provider[], context: ProviderKeysContext) {
+  constructor(providers: readonly IdentityProvider[], context: JwksCacheContext) {
     this.hasPlainNames = providers.some(({ hasPlainNames }) => hasPlainNames);
     this.#clock = context.clock;
     this.#byIssuer = new Map(
-      providers.map((provider) => [provider.issuer, { provider, keys: new ProviderKeys(provider, context) }]),
+      providers.map((provider) => [provider.issuer, { provider, keys: new JwksCache(provider, context) }]),
     );
   }
 
@@ -66,7 +66,7 @@ export class ProviderTokens {
     for (const { keys } of this.#byIssuer.values()) await keys.close();
   }
 
-  states(): readonly ProviderState[] {
+  states(): readonly IdentityProviderState[] {
     return [...this.#byIssuer.values()].map(({ keys }) => keys.state());
   }
 
@@ -76,49 +76,52 @@ export class ProviderTokens {
    */
   check(token: string, address: string): Promise<Principal> | Principal {
     const digest = hash('sha256', token, 'base64');
-    const known = this.#checked.get(digest);
+    const known = this.#verified.get(digest);
     if (known !== undefined && known.set === known.keys.current) {
-      requireInTime(known, this.#clock.now(), known.keys);
+      checkJwtLifetime(known, this.#clock.now(), known.keys);
       return known.principal;
     }
-    const checking =
-      this.#checking.get(digest) ?? this.#verify(token, digest, address).finally(() => this.#checking.delete(digest));
-    this.#checking.set(digest, checking);
-    return checking;
+    const verifying =
+      this.#verifying.get(digest) ?? this.#verify(token, digest, address).finally(() => this.#verifying.delete(digest));
+    this.#verifying.set(digest, verifying);
+    return verifying;
   }
 
   /** The claims come first, so that a token that is wrong anyway costs no signature and no fetch. */
   async #verify(token: string, digest: string, address: string): Promise<Principal> {
-    const { claims, header } = decodeToken(token);
+    const { claims, header } = decodeUnverifiedJwt(token);
     const issuer = this.#byIssuer.get(claims.iss);
     if (issuer === undefined)
-      throw badToken(`its "iss" is ${shownClaim(claims.iss)}, the issuer of no provider of this node`);
+      throw invalidTokenError(`its "iss" is ${formatJwtClaim(claims.iss)}, the issuer of no provider of this node`);
     const { keys, provider } = issuer;
-    const claimed = claimedBy(claims, provider);
-    requireInTime(claimed, this.#clock.now(), keys);
-    const hasKey = ({ find }: KeySet) => find(header).then(() => true, unlessNoKey);
-    const named = await keys.setWith(header.kid, hasKey);
-    if (named === undefined) throw badToken(`its "kid" and "alg" fit no key of the provider ${provider.label}`);
-    const hasSigned = ({ find }: KeySet) =>
-      this.#slowWork.run({ kind: 'stranger', who: address }, () =>
-        compactVerify(token, find, { algorithms }).then(() => true, unlessWrong),
+    const identity = identityFromJwtClaims(claims, provider);
+    checkJwtLifetime(identity, this.#clock.now(), keys);
+    const hasKey = ({ find }: ParsedJwks) => find(header).then(() => true, falseIfNoKey);
+    const named = await keys.findSetWithKey(header.kid, hasKey);
+    if (named === undefined)
+      throw invalidTokenError(`its "kid" and "alg" fit no key of the provider ${provider.label}`);
+    const hasSigned = ({ find }: ParsedJwks) =>
+      this.#authWork.run({ kind: 'stranger', who: address }, () =>
+        compactVerify(token, find, { algorithms: allowedJwtAlgorithms }).then(() => true, falseIfInvalid),
       );
     // A provider may change a key and keep its `kid`. Then only the token itself tells which key is sought.
     const set = (await hasSigned(named))
       ? named
-      : await keys.setWith(digest, async (other) => other !== named && hasSigned(other));
-    if (set === undefined) throw badToken('its signature is wrong');
-    this.#checked.set(digest, { ...claimed, keys, set });
-    return claimed.principal;
+      : await keys.findSetWithKey(digest, async (other) => other !== named && hasSigned(other));
+    if (set === undefined) throw invalidTokenError('its signature is wrong');
+    this.#verified.set(digest, { ...identity, keys, set });
+    return identity.principal;
   }
 }
 
-function unlessWrong(error: unknown): false {
+function falseIfInvalid(error: unknown): false {
   if (error instanceof JOSEError) return false;
   throw error;
 }
 
-function unlessNoKey(error: unknown): false {
+function falseIfNoKey(error: unknown): false {
   if (error instanceof JWKSNoMatchingKey) return false;
-  throw error instanceof JWKSMultipleMatchingKeys ? badToken('its "kid" must name one key of the provider') : error;
+  throw error instanceof JWKSMultipleMatchingKeys
+    ? invalidTokenError('its "kid" must name one key of the provider')
+    : error;
 }

@@ -1,14 +1,14 @@
 import { expect, test } from 'vitest';
-import { sessionCookies } from './session-cookie.ts';
+import { createSessionCookieSigner } from './session-cookie.ts';
 
 const minutes = 60_000;
-const cookies = sessionCookies(Buffer.from('a secret of the cluster'), 10 * minutes);
+const cookies = createSessionCookieSigner(Buffer.from('a secret of the cluster'), 10 * minutes);
 const now = 1_800_000_000_000;
 const header = (setCookie: string) => setCookie.split(';')[0]!;
 
 test('a cookie tells every node with the secret who it was issued to', () => {
   const cookie = header(cookies.issue('änna: b;c', 'tag', now));
-  const elsewhere = sessionCookies(Buffer.from('a secret of the cluster'), 5 * minutes);
+  const elsewhere = createSessionCookieSigner(Buffer.from('a secret of the cluster'), 5 * minutes);
   expect(elsewhere.read(`other=1; ${cookie}; more=2`, now)).toEqual({
     name: 'änna: b;c',
     issuedAt: now,
@@ -20,7 +20,7 @@ test('a cookie has what browsers and nano need', () => {
   expect(cookies.issue('anna', 'tag', now)).toMatch(
     /^AuthSession=[\w.-]+; Version=1; Expires=Fri, 15 Jan 2027 08:10:00 GMT; Max-Age=600; Path=\/; HttpOnly; SameSite=Strict$/,
   );
-  expect(cookies.closed()).toMatch(/^AuthSession=; .*Expires=Thu, 01 Jan 1970.*Max-Age=0/);
+  expect(cookies.expiredCookie()).toMatch(/^AuthSession=; .*Expires=Thu, 01 Jan 1970.*Max-Age=0/);
 });
 
 test('a cookie is good for its time, and renewed as soon as it is a minute old', () => {
@@ -28,8 +28,8 @@ test('a cookie is good for its time, and renewed as soon as it is a minute old',
   const session = cookies.read(cookie, now + 10 * minutes - 1)!;
   expect(session.name).toBe('anna');
   expect(cookies.read(cookie, now + 10 * minutes)).toBeUndefined();
-  expect(cookies.isWorn(session, now + minutes)).toBe(false);
-  expect(cookies.isWorn(session, now + minutes + 1)).toBe(true);
+  expect(cookies.needsRenewal(session, now + minutes)).toBe(false);
+  expect(cookies.needsRenewal(session, now + minutes + 1)).toBe(true);
 });
 
 test('a cookie that ended, or of another path, does not hide the one beside it', () => {
@@ -61,5 +61,5 @@ test.each([
 
 test('another secret, as after its change, ends all sessions', () => {
   const cookie = header(cookies.issue('anna', 'tag', now));
-  expect(sessionCookies(Buffer.from('another secret'), 10 * minutes).read(cookie, now)).toBeUndefined();
+  expect(createSessionCookieSigner(Buffer.from('another secret'), 10 * minutes).read(cookie, now)).toBeUndefined();
 });

@@ -18,29 +18,29 @@ const nameLengthMax = 1_024;
 /** A limit, because each cookie costs the check of a signature. */
 const cookiesMax = 8;
 
-export interface Session {
+export interface SessionCookiePayload {
   readonly name: string;
   readonly issuedAt: number;
   readonly tag: string;
 }
 
-export interface SessionCookies {
+export interface SessionCookieSigner {
   /** The Set-Cookie value of a new session. */
   issue(name: string, tag: string, now: number): string;
   /** The session of a Cookie header, if it is genuine and not expired. The caller checks whether `tag` still holds. */
-  read(cookieHeader: string | undefined, now: number): Session | undefined;
+  read(cookieHeader: string | undefined, now: number): SessionCookiePayload | undefined;
   /** Ends the session in the browser. */
-  closed(): string;
+  expiredCookie(): string;
   /**
    * Whether an active client should get a new cookie. This is soon true, so that a client that stops making requests
    * keeps nearly the whole session time.
    */
-  isWorn(session: Session, now: number): boolean;
+  needsRenewal(session: SessionCookiePayload, now: number): boolean;
 }
 
-export function sessionCookies(secret: Uint8Array, sessionMs: number): SessionCookies {
+export function createSessionCookieSigner(secret: Uint8Array, sessionMs: number): SessionCookieSigner {
   const sign = (text: string) => createHmac('sha256', secret).update(text).digest();
-  const parse = (value: string): Session | undefined => {
+  const parse = (value: string): SessionCookiePayload | undefined => {
     const match = /^([\w-]+)\.([0-9a-z]{1,11})\.([\w-]+)\.([\w-]{43})$/.exec(value);
     if (match === null || value.length > 2 * nameLengthMax) return undefined;
     const [, name = '', issued = '', tag = '', signature = ''] = match;
@@ -65,8 +65,8 @@ export function sessionCookies(secret: Uint8Array, sessionMs: number): SessionCo
       }
       return undefined;
     },
-    closed: () => `${sessionCookieName}=; ${attributes(0, 0)}`,
-    isWorn: (session, now) => now - session.issuedAt > Math.min(renewalMs, sessionMs / 10),
+    expiredCookie: () => `${sessionCookieName}=; ${attributes(0, 0)}`,
+    needsRenewal: (session, now) => now - session.issuedAt > Math.min(renewalMs, sessionMs / 10),
   };
 }
 

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { type Asker, boundedSlowWork, type SlowWorkLimits } from './slow-work.ts';
+import { type AuthWorkQueueLimits, type AuthWorkRequester, createAuthWorkQueue } from './slow-work.ts';
 
 function gate() {
   let open = () => {};
@@ -9,17 +9,17 @@ function gate() {
   return { opened, open };
 }
 
-const familiar: Asker = { kind: 'familiar', who: 'anna' };
-const from = (address: string): Asker => ({ kind: 'stranger', who: address });
+const familiar: AuthWorkRequester = { kind: 'familiar', who: 'anna' };
+const from = (address: string): AuthWorkRequester => ({ kind: 'stranger', who: address });
 const refused = { code: 'too_many_requests', retryAfterSeconds: expect.any(Number) };
 
 /** Slow work of which one piece runs until `finish`. The other pieces note the order in which they run. */
-function occupied(limits: Omit<SlowWorkLimits, 'runningMax'>) {
-  const work = boundedSlowWork({ runningMax: 1, ...limits });
+function occupied(limits: Omit<AuthWorkQueueLimits, 'runningMax'>) {
+  const work = createAuthWorkQueue({ runningMax: 1, ...limits });
   const { opened, open } = gate();
   const first = work.run(familiar, () => opened);
   const served: string[] = [];
-  const ask = (asker: Asker, name: string) => work.run(asker, async () => void served.push(name));
+  const ask = (requester: AuthWorkRequester, name: string) => work.run(requester, async () => void served.push(name));
   return {
     served,
     ask,
@@ -31,7 +31,7 @@ function occupied(limits: Omit<SlowWorkLimits, 'runningMax'>) {
 }
 
 test('no more than the stated number run at once; the rest waits its turn', async () => {
-  const work = boundedSlowWork({ runningMax: 2, waitingMax: 10, waitingPerAskerMax: 10 });
+  const work = createAuthWorkQueue({ runningMax: 2, waitingMax: 10, waitingPerRequesterMax: 10 });
   const gates = Array.from({ length: 4 }, gate);
   const started: number[] = [];
   const done = gates.map(({ opened }, index) =>
@@ -50,7 +50,7 @@ test('no more than the stated number run at once; the rest waits its turn', asyn
 });
 
 test('who finds the queue full is refused, and the place is free again after a failure', async () => {
-  const work = boundedSlowWork({ runningMax: 1, waitingMax: 1, waitingPerAskerMax: 1 });
+  const work = createAuthWorkQueue({ runningMax: 1, waitingMax: 1, waitingPerRequesterMax: 1 });
   const { opened, open } = gate();
   const first = work.run(familiar, async () => {
     await opened;
@@ -65,7 +65,7 @@ test('who finds the queue full is refused, and the place is free again after a f
 });
 
 test('the familiar go first, then one stranger of each address in turn', async () => {
-  const { served, ask, finish } = occupied({ waitingMax: 10, waitingPerAskerMax: 3 });
+  const { served, ask, finish } = occupied({ waitingMax: 10, waitingPerRequesterMax: 3 });
   const all = [...['x1', 'x2', 'x3'].map((name) => ask(from('x'), name)), ask(from('y'), 'y1'), ask(familiar, 'anna')];
   await expect(ask(from('x'), 'x4')).rejects.toMatchObject(refused);
   await finish();
@@ -74,7 +74,7 @@ test('the familiar go first, then one stranger of each address in turn', async (
 });
 
 test('no line keeps another one waiting', async () => {
-  const { served, ask, finish } = occupied({ waitingMax: 10, waitingPerAskerMax: 3 });
+  const { served, ask, finish } = occupied({ waitingMax: 10, waitingPerRequesterMax: 3 });
   const all = [
     ...['s1', 's2', 's3'].map((name) => ask({ kind: 'new_password', who: 'x' }, name)),
     ...['a1', 'a2', 'a3'].map((name) => ask(familiar, name)),
@@ -86,7 +86,7 @@ test('no line keeps another one waiting', async () => {
 });
 
 test('when all places are taken the address with the most gives one up for one with fewer', async () => {
-  const { served, ask, finish } = occupied({ waitingMax: 3, waitingPerAskerMax: 3 });
+  const { served, ask, finish } = occupied({ waitingMax: 3, waitingPerRequesterMax: 3 });
   const kept = [ask(from('x'), 'x1'), ask(from('x'), 'x2')];
   const late = expect(ask(from('x'), 'x3')).rejects.toMatchObject(refused);
   kept.push(ask(from('y'), 'y1'));

@@ -18,7 +18,7 @@
 import { failure, type TercetError } from '../errors/errors.ts';
 import { FairQueue } from '../runtime/fair-queue.ts';
 
-export interface Asker {
+export interface AuthWorkRequester {
   /**
    * `familiar`: this node remembers a login under this name from this address. `stranger`: any other login. `new_password`: a
    * sign-up, or a change of a password.
@@ -28,18 +28,18 @@ export interface Asker {
   readonly who: string;
 }
 
-export interface SlowWorkLimits {
+export interface AuthWorkQueueLimits {
   readonly runningMax: number;
   /** In each of the lines. */
   readonly waitingMax: number;
-  readonly waitingPerAskerMax: number;
+  readonly waitingPerRequesterMax: number;
   /** The limit that a refusal names. Default `passwordsWaitingMax`. */
   readonly limit?: 'passwordsWaitingMax' | 'tokensWaitingMax';
 }
 
-export interface SlowWork {
+export interface AuthWorkQueue {
   /** @throws TercetError `too_many_requests` when too many wait already */
-  run<T>(asker: Asker, work: () => Promise<T>): Promise<T>;
+  run<T>(requester: AuthWorkRequester, work: () => Promise<T>): Promise<T>;
 }
 
 interface Waiter {
@@ -49,25 +49,25 @@ interface Waiter {
 
 const retryAfterSeconds = 2;
 
-export function boundedSlowWork(limits: SlowWorkLimits): SlowWork {
-  const newLine = () => new FairQueue<Waiter>();
-  const lines = { familiar: newLine(), stranger: newLine(), new_password: newLine() };
+export function createAuthWorkQueue(limits: AuthWorkQueueLimits): AuthWorkQueue {
+  const newQueue = () => new FairQueue<Waiter>();
+  const queues = { familiar: newQueue(), stranger: newQueue(), new_password: newQueue() };
   /** The line that was served last is at the end. */
-  const order = new Set(Object.values(lines));
+  const order = new Set(Object.values(queues));
   let running = 0;
   const nextWaiter = (): Waiter | undefined => {
-    const line = [...order].find(({ size }) => size > 0);
-    if (line === undefined) return undefined;
-    order.delete(line);
-    order.add(line);
-    return line.shift();
+    const queue = [...order].find(({ size }) => size > 0);
+    if (queue === undefined) return undefined;
+    order.delete(queue);
+    order.add(queue);
+    return queue.shift();
   };
   return {
     async run({ kind, who }, work) {
       if (running < limits.runningMax) running += 1;
-      else if (!makeSlot(lines[kind], who, limits)) throw tooMany(limits);
+      else if (!makeSlot(queues[kind], who, limits)) throw tooManyLoginsError(limits);
       // The work that ends hands its place over, so `running` stays as it is.
-      else await new Promise<void>((start, refuse) => lines[kind].add(who, { start, refuse }));
+      else await new Promise<void>((start, refuse) => queues[kind].add(who, { start, refuse }));
       try {
         return await work();
       } finally {
@@ -80,20 +80,20 @@ export function boundedSlowWork(limits: SlowWorkLimits): SlowWork {
 }
 
 /** Whether `who` may wait. A full line refuses the newest work of the one who has the most, if that is clearly more than `who` has. */
-function makeSlot(line: FairQueue<Waiter>, who: string, limits: SlowWorkLimits): boolean {
-  const countOf = (each: string) => line.itemsOf(each).size;
-  if (countOf(who) >= limits.waitingPerAskerMax) return false;
-  if (line.size < limits.waitingMax) return true;
+function makeSlot(queue: FairQueue<Waiter>, who: string, limits: AuthWorkQueueLimits): boolean {
+  const countOf = (each: string) => queue.itemsOf(each).size;
+  if (countOf(who) >= limits.waitingPerRequesterMax) return false;
+  if (queue.size < limits.waitingMax) return true;
   let longest = who;
-  for (const each of line.tenants()) if (countOf(each) > countOf(longest)) longest = each;
+  for (const each of queue.tenants()) if (countOf(each) > countOf(longest)) longest = each;
   if (countOf(longest) <= countOf(who) + 1) return false;
-  const newest = [...line.itemsOf(longest)].at(-1)!;
-  line.delete(longest, newest);
-  newest.refuse(tooMany(limits));
+  const newest = [...queue.itemsOf(longest)].at(-1)!;
+  queue.delete(longest, newest);
+  newest.refuse(tooManyLoginsError(limits));
   return true;
 }
 
-function tooMany({ limit = 'passwordsWaitingMax' }: SlowWorkLimits): TercetError {
+function tooManyLoginsError({ limit = 'passwordsWaitingMax' }: AuthWorkQueueLimits): TercetError {
   const reason = `Too many logins at once (${limit}); wait a moment and try again.`;
   return failure('too_many_requests', reason, { retryAfterSeconds, limit });
 }

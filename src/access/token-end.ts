@@ -7,7 +7,7 @@ import type { Principal } from '../services/services.ts';
 const graceMs = 5 * 60_000;
 
 /** Calls back when a connection of this person has to end. Returns a function that cancels, or nothing without a token. */
-export function afterToken(clock: Clock, { untilMs }: Principal, end: () => void): (() => void) | undefined {
+export function callAfterTokenExpiry(clock: Clock, { untilMs }: Principal, end: () => void): (() => void) | undefined {
   if (untilMs === undefined) return undefined;
   return clock.after(Math.max(0, untilMs + graceMs - clock.now()), end);
 }

@@ -5,29 +5,29 @@
 
 import type { Database } from '../database/database.ts';
 import type { Databases } from '../database/databases.ts';
-import { BackgroundTask, type Backoff } from '../runtime/background-task.ts';
-import type { Log } from '../runtime/log.ts';
+import { BackgroundTask, type RetryBackoff } from '../runtime/background-task.ts';
+import type { Logger } from '../runtime/log.ts';
 import type { Clock } from '../runtime/ports.ts';
 import type { ClusterServices } from '../services/services.ts';
-import { userIdPrefix } from './user-documents.ts';
+import { userDocumentIdPrefix } from './user-documents.ts';
 
 const changesPerPage = 500;
 
-export interface UserChangesContext {
+export interface UserChangesTaskContext {
   readonly cluster: Pick<ClusterServices, 'onLeaderChange'> & {
     readonly log: { readonly isLeading: boolean };
   };
   readonly databases: Databases;
   readonly clock: Clock;
-  readonly log: Log;
+  readonly log: Logger;
 }
 
-export abstract class UserChangesTask<Context extends UserChangesContext> extends BackgroundTask {
+export abstract class UserChangesTask<Context extends UserChangesTaskContext> extends BackgroundTask {
   protected readonly context: Context;
   #listeners: readonly (() => void)[] = [];
 
   /** @param warning the message in the log for a run that has failed */
-  constructor(context: Context, backoff: Backoff, warning: string) {
+  constructor(context: Context, backoff: RetryBackoff, warning: string) {
     super({
       clock: context.clock,
       run: async () => {
@@ -74,10 +74,10 @@ export async function* readUserChanges(users: Database, since: string) {
       sequence = batch.lastSequence;
     }
     if (rows.length === 0) return;
-    const ofUsers = rows.filter(({ id }) => id.startsWith(userIdPrefix) && id !== userIdPrefix);
+    const ofUsers = rows.filter(({ id }) => id.startsWith(userDocumentIdPrefix) && id !== userDocumentIdPrefix);
     yield {
       sequence,
-      changed: ofUsers.map(({ deleted, id }) => ({ name: id.slice(userIdPrefix.length), deleted })),
+      changed: ofUsers.map(({ deleted, id }) => ({ name: id.slice(userDocumentIdPrefix.length), deleted })),
     };
   }
 }

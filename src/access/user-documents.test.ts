@@ -1,7 +1,7 @@
 import { describe, expect, test } from 'vitest';
-import type { JsonObject, Principal } from '../services/services.ts';
-import { hashMembers, hashPassword, hashToMembers } from './password.ts';
-import { userDocumentHooks } from './user-documents.ts';
+import type { ClientJsonDocument, Principal } from '../services/services.ts';
+import { hashPassword, passwordHashFields, passwordHashToFields } from './password.ts';
+import { createUserDocumentHooks } from './user-documents.ts';
 
 const cheap = 10;
 const as = (name: string | undefined, more: Partial<Principal> = {}): Principal => ({
@@ -26,9 +26,9 @@ const stored = {
   iterations: 10,
 };
 
-function hooks(...documents: JsonObject[]) {
+function hooks(...documents: ClientJsonDocument[]) {
   const current = (id: string) => documents.find((document) => document._id === id);
-  return userDocumentHooks({ current, hash: (password) => hashPassword(password, cheap) });
+  return createUserDocumentHooks({ current, hash: (password) => hashPassword(password, cheap) });
 }
 
 describe('writing', () => {
@@ -129,10 +129,10 @@ describe('writing', () => {
 
 describe('reading', () => {
   test('only admins see what the password is kept as, so that what they copy signs in where it is put back', async () => {
-    const document = { ...stored, ...hashToMembers(await hashPassword('x', cheap)), password_sha: 'old' };
+    const document = { ...stored, ...passwordHashToFields(await hashPassword('x', cheap)), password_sha: 'old' };
     expect(hooks().afterRead(document, as('anna'))).toEqual(anna);
     for (const reader of [admin, party, peer]) expect(hooks().afterRead(document, reader)).toBe(document);
-    expect(hashMembers.every((member) => !(member in anna))).toBe(true);
+    expect(passwordHashFields.every((member) => !(member in anna))).toBe(true);
   });
 
   test('other users are not found, and strangers are asked who they are', () => {

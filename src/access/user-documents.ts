@@ -13,20 +13,26 @@
 
 import type { SecurityObject } from '../database/model.ts';
 import { failure, TercetError } from '../errors/errors.ts';
-import type { DocumentHooks, JsonObject, Principal, SettingSections } from '../services/services.ts';
-import { isPublic } from './database-security.ts';
-import { hashMembers, hashToMembers, type PasswordHash, parseHash, passwordBytesMax } from './password.ts';
+import type { ClientJsonDocument, ConfigSections, DocumentAccessHooks, Principal } from '../services/services.ts';
+import { isPublicDatabase } from './database-security.ts';
+import {
+  type PasswordHash,
+  passwordBytesMax,
+  passwordHashFields,
+  passwordHashFromFields,
+  passwordHashToFields,
+} from './password.ts';
 
-export const userIdPrefix = 'org.couchdb.user:';
+export const userDocumentIdPrefix = 'org.couchdb.user:';
 
 /** CouchDB's way to let everybody create users has two steps: a setting, and a `_security` of `_users` without members. */
-export function settingsOpenSignUp(sections: SettingSections | undefined, security: SecurityObject): boolean {
-  return sections?.get('couchdb')?.get('users_db_security_editable') === 'true' && isPublic(security);
+export function settingsAllowSignUp(sections: ConfigSections | undefined, security: SecurityObject): boolean {
+  return sections?.get('couchdb')?.get('users_db_security_editable') === 'true' && isPublicDatabase(security);
 }
 
-export interface UserDocumentsContext {
+export interface UserDocumentHooksContext {
   /** The stored document with this id, hashes included; undefined when there is none. */
-  readonly current: (id: string) => JsonObject | undefined;
+  readonly current: (id: string) => ClientJsonDocument | undefined;
   readonly hash: (password: string, by: Principal) => Promise<PasswordHash>;
   /** Present where users must give their old password to set a new one, or to delete their account. @throws TercetError `unauthorized` */
   readonly checkOldPassword?: ((name: string, password: string) => unknown) | undefined;
@@ -38,12 +44,12 @@ export interface UserDocumentsContext {
   readonly beforeChange?: ((name: string) => Promise<void>) | undefined;
 }
 
-export function userDocumentHooks(context: UserDocumentsContext): DocumentHooks {
+export function createUserDocumentHooks(context: UserDocumentHooksContext): DocumentAccessHooks {
   /** Looks only at the id, so that the answer is the same whether or not the user exists. */
   const requireOwn = (id: string, principal: Principal): void => {
     if (principal.isAdmin) return;
     if (principal.name === undefined) throw failure('unauthorized');
-    if (id === `${userIdPrefix}${principal.name}`) return;
+    if (id === `${userDocumentIdPrefix}${principal.name}`) return;
     if (context.isNamedAdmin?.(principal) !== true) throw failure('not_found');
     throw failure('forbidden', 'Only server admins may read and write other users. Admins of _users may not.');
   };
@@ -58,7 +64,7 @@ export function userDocumentHooks(context: UserDocumentsContext): DocumentHooks 
       if (id.startsWith('_design/')) return edit;
       const current = context.current(id);
       if (current !== undefined && !principal.isAdmin) await requireOldPassword(edit, principal, context);
-      if (edit._deleted === true) return without(edit, ['password', 'old_password']);
+      if (edit._deleted === true) return omitFields(edit, ['password', 'old_password']);
       checkUserDocument(edit, principal, current);
       // The body of a request can arrive long after its login was checked.
       if (current === undefined && !principal.isAdmin && principal.by !== 'anonymous')
@@ -73,20 +79,24 @@ export function userDocumentHooks(context: UserDocumentsContext): DocumentHooks 
       // Peers are admins too, so replication copies hashes.
       if (principal.isAdmin) return document;
       requireOwn(String(document._id), principal);
-      return without(document, hashMembers);
+      return omitFields(document, passwordHashFields);
     },
   };
 }
 
 /** @throws TercetError `forbidden` with CouchDB's reasons */
-function checkUserDocument(edit: JsonObject, principal: Principal, current: JsonObject | undefined): void {
+function checkUserDocument(
+  edit: ClientJsonDocument,
+  principal: Principal,
+  current: ClientJsonDocument | undefined,
+): void {
   const { name, roles } = edit;
   const refuse = (reason: string) => failure('forbidden', reason);
   if (edit.type !== 'user') throw refuse('doc.type must be user');
   if (typeof name !== 'string' || name === '') throw refuse('doc.name is required');
   if (!Array.isArray(roles)) throw refuse(roles === undefined ? 'doc.roles must exist' : 'doc.roles must be an array');
   if (!roles.every((role) => typeof role === 'string')) throw refuse('doc.roles can only contain strings');
-  if (edit._id !== `${userIdPrefix}${name}`) throw refuse('Doc ID must be of the form org.couchdb.user:name');
+  if (edit._id !== `${userDocumentIdPrefix}${name}`) throw refuse('Doc ID must be of the form org.couchdb.user:name');
   if (name.includes(':')) throw refuse('Character `:` is not allowed in usernames.');
   if (roles.some((role) => role.startsWith('_') && role !== metricsRole)) {
     throw refuse('No system roles (starting with underscore) in users db.');
@@ -95,9 +105,9 @@ function checkUserDocument(edit: JsonObject, principal: Principal, current: Json
 }
 
 async function requireOldPassword(
-  edit: JsonObject,
+  edit: ClientJsonDocument,
   { name = '' }: Principal,
-  { checkOldPassword }: UserDocumentsContext,
+  { checkOldPassword }: UserDocumentHooksContext,
 ): Promise<void> {
   const keepsAccount = edit._deleted !== true && (edit.password ?? null) === null;
   if (checkOldPassword === undefined || keepsAccount) return;
@@ -121,13 +131,13 @@ function sameRoles(roles: readonly string[], current: unknown): boolean {
 }
 
 async function withHash(
-  edit: JsonObject,
+  edit: ClientJsonDocument,
   principal: Principal,
-  current: JsonObject | undefined,
-  { hash }: UserDocumentsContext,
-): Promise<JsonObject> {
+  current: ClientJsonDocument | undefined,
+  { hash }: UserDocumentHooksContext,
+): Promise<ClientJsonDocument> {
   const { password } = edit;
-  const bare = without(edit, ['password', 'old_password', ...hashMembers]);
+  const bare = omitFields(edit, ['password', 'old_password', ...passwordHashFields]);
   if (password !== undefined && password !== null) {
     if (typeof password !== 'string' || password === '') {
       throw failure('bad_request', 'A password must be a string that is not empty.');
@@ -135,23 +145,23 @@ async function withHash(
     if (Buffer.byteLength(password) > passwordBytesMax) {
       throw failure('bad_request', `A password has at most ${passwordBytesMax} bytes.`);
     }
-    return { ...bare, ...hashToMembers(await hash(password, principal)) };
+    return { ...bare, ...passwordHashToFields(await hash(password, principal)) };
   }
   // An admin may write a hash, for example when moving users from CouchDB or restoring a backup. Other users may not,
   // because the hash decides how costly a login is. The hash members stay as they came: other nodes may know the
   // revision by its digest.
   if (principal.isAdmin && (edit.derived_key ?? edit.password_sha ?? null) !== null) {
-    if (parseHash(edit) !== undefined) return without(edit, ['password']);
+    if (passwordHashFromFields(edit) !== undefined) return omitFields(edit, ['password']);
     const reason = 'This password hash cannot be checked: use the schemes of CouchDB, or send a password.';
     throw failure('forbidden', reason);
   }
-  return { ...bare, ...only(current ?? {}, hashMembers) };
+  return { ...bare, ...pickFields(current ?? {}, passwordHashFields) };
 }
 
-function without(document: JsonObject, members: readonly string[]): JsonObject {
-  return Object.fromEntries(Object.entries(document).filter(([member]) => !members.includes(member)));
+function omitFields(document: ClientJsonDocument, fields: readonly string[]): ClientJsonDocument {
+  return Object.fromEntries(Object.entries(document).filter(([field]) => !fields.includes(field)));
 }
 
-function only(document: JsonObject, members: readonly string[]): JsonObject {
-  return Object.fromEntries(Object.entries(document).filter(([member]) => members.includes(member)));
+function pickFields(document: ClientJsonDocument, fields: readonly string[]): ClientJsonDocument {
+  return Object.fromEntries(Object.entries(document).filter(([field]) => fields.includes(field)));
 }

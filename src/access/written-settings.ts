@@ -7,23 +7,23 @@
  */
 
 import type { Database } from '../database/database.ts';
-import { keptSettings, settingsDocumentId } from '../database/settings-document.ts';
+import { dynamicSettingsDocumentId, readStashedDynamicSettings } from '../database/settings-document.ts';
 import { failure, TercetError } from '../errors/errors.ts';
 import type { Clock } from '../runtime/ports.ts';
-import type { AdminSettings, SettingSections } from '../services/services.ts';
-import type { Store } from '../store/store.ts';
+import type { ClusterConfigService, ConfigSections } from '../services/services.ts';
+import type { KeyValueStore } from '../store/store.ts';
 
-export interface WrittenSettingsContext {
+export interface DynamicSettingsContext {
   /** The database `_users`; undefined when this node has none. */
   readonly users: () => Database | undefined;
   /** Has the settings while `_users` is deleted. */
-  readonly store?: Store;
+  readonly store?: KeyValueStore;
   readonly clock: Clock;
 }
 
-interface Known {
+interface CachedSettings {
   readonly revision: string | undefined;
-  readonly sections: SettingSections;
+  readonly sections: ConfigSections;
 }
 
 /**
@@ -34,38 +34,39 @@ const rereadMs = 100;
 /** Enough for this many writes at the same moment; Fauxton sends five. */
 const attemptsMax = 50;
 
-export class WrittenSettings implements AdminSettings {
-  readonly #context: WrittenSettingsContext;
-  #known: Known | undefined;
+export class DynamicSettings implements ClusterConfigService {
+  readonly #context: DynamicSettingsContext;
+  #cached: CachedSettings | undefined;
   #readAt = Number.NEGATIVE_INFINITY;
 
-  constructor(context: WrittenSettingsContext) {
+  constructor(context: DynamicSettingsContext) {
     this.#context = context;
   }
 
-  sections(): SettingSections {
+  sections(): ConfigSections {
     const now = this.#context.clock.monotonic();
-    if (this.#known === undefined || now - this.#readAt >= rereadMs) {
+    if (this.#cached === undefined || now - this.#readAt >= rereadMs) {
       this.#readAt = now;
-      this.#known = this.#read(this.#known);
+      this.#cached = this.#read(this.#cached);
     }
-    return this.#known.sections;
+    return this.#cached.sections;
   }
 
   /**
    * Every answer needs the settings, even the answer that reports a failing disk. So the last known settings count
    * when reading fails.
    */
-  #read(known: Known | undefined): Known {
+  #read(cached: CachedSettings | undefined): CachedSettings {
     try {
       const { store } = this.#context;
       const users = this.#context.users();
-      const stored = users === undefined ? store && keptSettings(store) : users.readLocal(settingsDocumentId);
-      if (known !== undefined && known.revision === stored?.revision) return known;
+      const stored =
+        users === undefined ? store && readStashedDynamicSettings(store) : users.readLocal(dynamicSettingsDocumentId);
+      if (cached !== undefined && cached.revision === stored?.revision) return cached;
       return { revision: stored?.revision, sections: parseSections(stored?.body) };
     } catch (error) {
-      if (known === undefined || !(error instanceof TercetError)) throw error;
-      return known;
+      if (cached === undefined || !(error instanceof TercetError)) throw error;
+      return cached;
     }
   }
 
@@ -89,7 +90,7 @@ export class WrittenSettings implements AdminSettings {
       );
     }
     for (let attempt = 1; ; attempt += 1) {
-      const stored = users.readLocal(settingsDocumentId);
+      const stored = users.readLocal(dynamicSettingsDocumentId);
       const sections = new Map(parseSections(stored?.body));
       for (const { section, name, value } of values) {
         const changed = new Map(sections.get(section));
@@ -98,7 +99,7 @@ export class WrittenSettings implements AdminSettings {
         sections.set(section, changed);
       }
       try {
-        await users.writeLocal(settingsDocumentId, stored?.revision, formatSections(sections));
+        await users.writeLocal(dynamicSettingsDocumentId, stored?.revision, formatSections(sections));
         this.refresh();
         return;
       } catch (error) {
@@ -109,7 +110,7 @@ export class WrittenSettings implements AdminSettings {
   }
 }
 
-function parseSections(body: Uint8Array | undefined): SettingSections {
+function parseSections(body: Uint8Array | undefined): ConfigSections {
   const value: unknown = body === undefined ? {} : JSON.parse(Buffer.from(body).toString());
   return new Map(
     entriesOf(value).map(([section, values]) => {
@@ -124,7 +125,7 @@ function entriesOf(value: unknown): [string, unknown][] {
   return typeof value === 'object' && value !== null ? Object.entries(value) : [];
 }
 
-function formatSections(sections: SettingSections): Uint8Array {
+function formatSections(sections: ConfigSections): Uint8Array {
   const plain = [...sections].map(([section, values]) => [section, Object.fromEntries(values)] as const);
   return Buffer.from(JSON.stringify(Object.fromEntries(plain)));
 }

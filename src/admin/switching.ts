@@ -1,22 +1,22 @@
 /** The requests with which `tercet switch` gives a database another strategy, and waits for the end of that. */
 
 import type { SwitchPlan, SwitchProgress } from '../client/switch-shapes.ts';
-import { followSwitch, type ShownSwitches } from '../client/switching.ts';
-import { type RunningNode, RunningNodeError, retryWhile } from './running-node.ts';
+import { type SwitchStatusResponse, waitForStrategySwitch } from '../client/switching.ts';
+import { type RunningNodeClient, RunningNodeError, retryNodeRequestWhile } from './running-node.ts';
 
 /** Enough for an election, and for asking every node. */
 const timeoutMs = 30_000;
 
-export type SwitchCalls = ReturnType<typeof switchCalls>;
+export type StrategySwitchClient = ReturnType<typeof createStrategySwitchClient>;
 
 /** Each call may throw a RunningNodeError. `settings` are the new strategy with its settings. */
-export function switchCalls(node: RunningNode, databasePath: string) {
+export function createStrategySwitchClient(node: RunningNodeClient, databasePath: string) {
   const path = `${databasePath}/_replication`;
-  const read = () => node.json<ShownSwitches>('GET', path, { timeoutMs });
+  const read = () => node.json<SwitchStatusResponse>('GET', path, { timeoutMs });
   // A switch outlives a restart of the node and an election, and so does the waiting for it.
   const readAfterFailures = () => {
     const deadline = performance.now() + timeoutMs;
-    return retryWhile(read, (error) => isUnreachable(error) && performance.now() <= deadline);
+    return retryNodeRequestWhile(read, (error) => isUnreachable(error) && performance.now() <= deadline);
   };
   return {
     read,
@@ -25,7 +25,7 @@ export function switchCalls(node: RunningNode, databasePath: string) {
     begin: (settings: object) => node.json<{ id?: string }>('PUT', path, { timeoutMs, body: settings }),
     cancel: () => node.json('DELETE', path, { timeoutMs }),
     follow: (id: string, onProgress: (present: SwitchProgress) => void) =>
-      followSwitch(id, readAfterFailures, { onProgress }).catch((error: unknown) => {
+      waitForStrategySwitch(id, readAfterFailures, { onProgress }).catch((error: unknown) => {
         if (!(error instanceof RunningNodeError) || !isUnreachable(error)) throw error;
         return { kind: 'unreachable', reason: error.message } as const;
       }),

@@ -2,11 +2,11 @@
 
 import { realpathSync } from 'node:fs';
 import { OptionsError } from '../config/config.ts';
-import { DevCluster, type DevOptions } from '../dev/cluster.ts';
-import { guideText } from '../dev/guide.ts';
-import { type Progress, progressOn } from '../reporting/progress.ts';
-import { type FlagTable, helpText, readFlags } from './input/flags.ts';
-import { onStopRequest } from './input/process-signals.ts';
+import { DevCluster, type DevClusterOptions } from '../dev/cluster.ts';
+import { formatDevClusterGuide } from '../dev/guide.ts';
+import { type CliProgressReporter, createCliProgressReporter } from '../reporting/progress.ts';
+import { type CliFlagTable, formatCommandHelp, parseCommandLine } from './input/flags.ts';
+import { onShutdownSignal } from './input/process-signals.ts';
 
 const devFlags = {
   fresh: { help: 'Start over: delete the data of earlier starts.' },
@@ -14,24 +14,24 @@ const devFlags = {
   data: { value: 'DIR', help: 'Where the nodes keep their data (default .tercet).' },
   port: { value: 'PORT', help: 'First port; taken ones are skipped (default 5984). 0 takes any.' },
   share: { value: 'ADDRESS', help: 'Let invited phones open the apps at this address of this machine.' },
-} as const satisfies FlagTable;
+} as const satisfies CliFlagTable;
 
-const story = `Runs a cluster on this machine to try things with: real processes, real data directories, everybody is admin. The
+const description = `Runs a cluster on this machine to try things with: real processes, real data directories, everybody is admin. The
 sample database "calendar" holds the public holidays of the world in the years around now and takes writes on every
 node; "ledger" has one leader; "carts" has none, and answers when a majority of its replicas has.`;
 
 /** The origins of the web pages that may use the nodes. By default these are the pages that this machine serves. */
 const corsVariable = 'TERCET_CORS_ORIGINS';
-const stayMs = 60_000;
+const keepAliveMs = 60_000;
 
 /** @returns the exit code, after all nodes have stopped @throws OptionsError */
-export async function dev(argv: readonly string[]): Promise<number> {
-  const read = readFlags(devFlags, argv);
+export async function runDevCommand(argv: readonly string[]): Promise<number> {
+  const read = parseCommandLine(devFlags, argv);
   if (read.kind === 'help') {
-    process.stdout.write(helpText('tercet dev [flags]', story, devFlags));
+    process.stdout.write(formatCommandHelp('tercet dev [flags]', description, devFlags));
     return 0;
   }
-  const options: DevOptions = {
+  const options: DevClusterOptions = {
     isFresh: read.values.has('fresh'),
     count: wholeNumber('nodes', read.values.get('nodes')?.[0] ?? '3', { min: 1, max: 9 }),
     directory: read.values.get('data')?.[0] ?? '.tercet',
@@ -40,21 +40,23 @@ export async function dev(argv: readonly string[]): Promise<number> {
     corsOrigins: process.env[corsVariable] || 'loopback',
     program: realpathSync(process.argv[1]!),
   };
-  const progress = progressOn(process.stdout, () => performance.now());
+  const progress = createCliProgressReporter(process.stdout, () => performance.now());
   const cluster = new DevCluster(options, progress);
-  tellIgnored(progress);
-  const stopping = new Promise<'stop'>((resolve) => onStopRequest(() => resolve('stop')));
+  printIgnoredVariables(progress);
+  const stopping = new Promise<'stop'>((resolve) => onShutdownSignal(() => resolve('stop')));
   // The timer keeps this process alive after all its nodes were killed: it must still stop nodes that were started by hand.
-  const staying = setInterval(() => undefined, stayMs);
+  const keepAlive = setInterval(() => undefined, keepAliveMs);
   try {
-    const running = cluster.start().then((guide) => progress.print(`\nTercet is running.\n\n${guideText(guide)}`));
+    const running = cluster
+      .start()
+      .then((guide) => progress.print(`\nTercet is running.\n\n${formatDevClusterGuide(guide)}`));
     // Stopping the nodes makes unfinished work fail. Nobody needs that error.
     running.catch(() => undefined);
     await Promise.race([running, stopping]);
     await stopping;
     progress.print('Stopping…');
   } finally {
-    clearInterval(staying);
+    clearInterval(keepAlive);
     await cluster.stop();
   }
   progress.print('All nodes have stopped. The next start finds their data.');
@@ -69,7 +71,7 @@ function wholeNumber(flag: string, text: string, { min, max }: { min: number; ma
   return value;
 }
 
-function tellIgnored(progress: Progress): void {
+function printIgnoredVariables(progress: CliProgressReporter): void {
   const ignored = Object.keys(process.env).filter((name) => name.startsWith('TERCET_') && name !== corsVariable);
   if (ignored.length > 0) progress.print(`Not used here, only by "tercet serve": ${ignored.join(', ')}.`);
 }

@@ -1,19 +1,19 @@
 /** `tercet import DB FILE`: puts the rows of a JSON or CSV file into a database. */
 
-import { makeIfMissing, postTo } from '../admin/database-calls.ts';
+import { createDatabaseIfMissing, createDatabasePostSender } from '../admin/database-calls.ts';
 import { OptionsError } from '../config/config.ts';
-import { writeJsonText } from '../document/json/json-text.ts';
+import { stringifyLosslessJson } from '../document/json/json-text.ts';
 import { type ImportCounts, importRows } from '../files/import-rows.ts';
-import { type ReadFile, readFile } from '../files/read-file.ts';
-import type { ReadOptions, Remark, Row } from '../files/rows.ts';
-import { counted, formatCount } from '../reporting/counts.ts';
-import type { Progress } from '../reporting/progress.ts';
-import { choice, failureText, namesIn, withAdvice } from './input/file-flags.ts';
-import { type FlagTable, helpText, type Values } from './input/flags.ts';
-import { type ImportSource, openImportSource } from './input/import-source.ts';
-import { nodeFlags, pathOfDatabase } from './input/node-flags.ts';
-import { nodePlatform } from './input/node-platform.ts';
-import { type CommandCall, runCommand } from './run-command.ts';
+import { type OpenedImportFile, openImportFile } from '../files/read-file.ts';
+import type { ImportFileOptions, ImportRow, ImportRowDiagnostic } from '../files/rows.ts';
+import { formatCount, formatCountWithNoun } from '../reporting/counts.ts';
+import type { CliProgressReporter } from '../reporting/progress.ts';
+import { appendFlagAdvice, formatImportExportError, parseCommaListFlag, parseEnumFlag } from './input/file-flags.ts';
+import { type CliFlagTable, type CliFlagValues, formatCommandHelp } from './input/flags.ts';
+import { type ImportInputFile, openImportInputFile } from './input/import-source.ts';
+import { checkedDatabaseUrlPath, nodeConnectionFlags } from './input/node-flags.ts';
+import { nodeJsImportPlatform } from './input/node-platform.ts';
+import { type CliCommandContext, runCliCommandAgainstNode } from './run-command.ts';
 
 const importFlags = {
   'dry-run': { help: 'Show the first documents and the bad rows. It asks no node, which may refuse more.' },
@@ -33,21 +33,21 @@ const importFlags = {
     help: 'CSV: columns that stay text, although they look like numbers.',
   },
   'short-rows': { help: 'CSV: a row may end before the last column.' },
-  ...nodeFlags,
-} as const satisfies FlagTable;
+  ...nodeConnectionFlags,
+} as const satisfies CliFlagTable;
 
-const story = `Puts the rows of a file into a database, which is made if it is missing. It reads a JSON array, JSON lines, CSV, and the files of
+const description = `Puts the rows of a file into a database, which is made if it is missing. It reads a JSON array, JSON lines, CSV, and the files of
 mongoexport, _all_docs?include_docs=true and couchbackup, also gzipped. "-" is standard input. Importing a file twice doubles
 nothing. The exit status is 1 when a row was left out.`;
 
-const closing = `  tercet import customers customers.csv --dry-run
+const epilog = `  tercet import customers customers.csv --dry-run
   tercet import customers customers.csv --id email
   mongoexport --db shop --collection orders | tercet import orders -
 
 docs/operating/import-export.md says more.`;
 
-const documentsShown = 5;
-const formatNames: Readonly<Record<ReadFile['format'], string>> = {
+const previewDocumentsMax = 5;
+const formatNames: Readonly<Record<OpenedImportFile['format'], string>> = {
   json: 'JSON',
   'json-lines': 'JSON lines',
   'all-docs': 'a list of rows',
@@ -56,20 +56,20 @@ const formatNames: Readonly<Record<ReadFile['format'], string>> = {
 };
 
 /** @returns the exit code @throws OptionsError */
-export function importFile(argv: readonly string[]): Promise<number> {
-  const help = helpText('tercet import DB FILE [flags]', story, importFlags, closing);
-  return runCommand(argv, { flags: importFlags, operands: ['DB', 'FILE'], help }, loadFile);
+export function runImportCommand(argv: readonly string[]): Promise<number> {
+  const help = formatCommandHelp('tercet import DB FILE [flags]', description, importFlags, epilog);
+  return runCliCommandAgainstNode(argv, { flags: importFlags, operands: ['DB', 'FILE'], help }, loadFile);
 }
 
-async function loadFile({ node, operands, progress, values }: CommandCall): Promise<number> {
+async function loadFile({ node, operands, progress, values }: CliCommandContext): Promise<number> {
   const [name = '', path = ''] = operands;
-  const database = pathOfDatabase(name);
+  const database = checkedDatabaseUrlPath(name);
   const options = readOptions(values);
-  const source = await openImportSource(path);
+  const source = await openImportInputFile(path);
   let counts: ImportCounts | undefined;
   let isFileAtFault = false;
   // The rows before a fault are still written, so the fault itself arrives one step later.
-  async function* watched(rows: AsyncIterable<Row>): AsyncGenerator<Row> {
+  async function* watched(rows: AsyncIterable<ImportRow>): AsyncGenerator<ImportRow> {
     try {
       yield* rows;
     } catch (error) {
@@ -78,32 +78,32 @@ async function loadFile({ node, operands, progress, values }: CommandCall): Prom
     }
   }
   try {
-    const file = await readFile(source.bytes, options, nodePlatform);
-    progress.print(formText(file));
-    if (values.has('dry-run')) return await check(file.rows, source, progress);
-    if (await makeIfMissing(node, database)) progress.print(`Made the database ${name}.`);
-    for await (const step of importRows(watched(file.rows), postTo(node, database), {
+    const file = await openImportFile(source.bytes, options, nodeJsImportPlatform);
+    progress.print(formatFileLayout(file));
+    if (values.has('dry-run')) return await dryRun(file.rows, source, progress);
+    if (await createDatabaseIfMissing(node, database)) progress.print(`Made the database ${name}.`);
+    for await (const step of importRows(watched(file.rows), createDatabasePostSender(node, database), {
       overwrite: values.has('overwrite'),
     })) {
-      for (const remark of step.remarks) progress.print(remarkText(remark));
+      for (const remark of step.remarks) progress.print(formatRemark(remark));
       counts = step.counts;
-      if (!isFileAtFault) progress.show(`${source.done()}: ${countsText(counts)}`);
+      if (!isFileAtFault) progress.show(`${source.progressText()}: ${formatImportCounts(counts)}`);
     }
-    progress.print(`${name}: ${countsText(counts!)}`);
+    progress.print(`${name}: ${formatImportCounts(counts!)}`);
     return counts!.bad > 0 ? 1 : 0;
   } catch (error) {
-    progress.print(failureText(error));
+    progress.print(formatImportExportError(error));
     const next = isFileAtFault
       ? 'The rest of the file is left out. Mend the cause first: the same import would stop here again.'
       : 'Import the file again to go on: no row is doubled.';
-    if (counts !== undefined) progress.print(`${name} so far: ${countsText(counts)}\n${next}`);
+    if (counts !== undefined) progress.print(`${name} so far: ${formatImportCounts(counts)}\n${next}`);
     return 1;
   } finally {
     source.close();
   }
 }
 
-function readOptions(values: Values): ReadOptions {
+function readOptions(values: CliFlagValues): ImportFileOptions {
   const one = (flag: keyof typeof importFlags) => values.get(flag)?.[0];
   const [header, delimiter] = [one('header'), one('delimiter')?.replace(/^(?:tab|\\t)$/, '\t')];
   if (header !== undefined && !/^[1-9]\d*$/.test(header))
@@ -111,45 +111,52 @@ function readOptions(values: Values): ReadOptions {
   if (delimiter !== undefined && !/^[^"\r\n]$/.test(delimiter))
     throw new OptionsError('--delimiter needs one character other than a quotation mark, or "tab".');
   return {
-    format: choice(values, 'format', { json: 'json', csv: 'csv' } as const),
+    format: parseEnumFlag(values, 'format', { json: 'json', csv: 'csv' } as const),
     encoding: one('encoding'),
     id: one('id'),
     list: one('list'),
     withoutAttachments: values.has('no-attachments'),
     delimiter,
-    decimal: choice(values, 'decimal', { point: '.', comma: ',' } as const),
+    decimal: parseEnumFlag(values, 'decimal', { point: '.', comma: ',' } as const),
     header: header === undefined ? undefined : Number(header),
-    columns: namesIn(values, 'columns'),
-    text: namesIn(values, 'text'),
+    columns: parseCommaListFlag(values, 'columns'),
+    text: parseCommaListFlag(values, 'text'),
     shortRows: values.has('short-rows'),
   };
 }
 
-async function check(rows: AsyncIterable<Row>, source: ImportSource, progress: Progress): Promise<number> {
+async function dryRun(
+  rows: AsyncIterable<ImportRow>,
+  source: ImportInputFile,
+  progress: CliProgressReporter,
+): Promise<number> {
   let documents = 0;
   let bad = 0;
   for await (const row of rows) {
     if (row.kind === 'bad') bad += 1;
-    if (row.kind !== 'document') progress.print(remarkText(row));
-    else if (++documents <= documentsShown) process.stdout.write(`${writeJsonText(row.document)}\n`);
-    else if (documents % 10_000 === 0) progress.show(`${source.done()}: ${counted(documents, 'document')}`);
+    if (row.kind !== 'document') progress.print(formatRemark(row));
+    else if (++documents <= previewDocumentsMax) process.stdout.write(`${stringifyLosslessJson(row.document)}\n`);
+    else if (documents % 10_000 === 0)
+      progress.show(`${source.progressText()}: ${formatCountWithNoun(documents, 'document')}`);
   }
-  progress.print(`The file has ${counted(documents, 'document')} and ${counted(bad, 'bad row')}. Nothing was written.`);
+  progress.print(
+    `The file has ${formatCountWithNoun(documents, 'document')} and ${formatCountWithNoun(bad, 'bad row')}. Nothing was written.`,
+  );
   return bad > 0 ? 1 : 0;
 }
 
-function formText({ format, layout }: ReadFile): string {
+function formatFileLayout({ format, layout }: OpenedImportFile): string {
   const columns = layout?.columns.map(({ name, type }) => `${name} (${type})`).join(', ');
   return `Reading ${formatNames[format]}${columns === undefined ? '' : ` with the columns ${columns}`}.`;
 }
 
-function remarkText({ kind, line, option, text }: Remark): string {
-  return `${kind === 'note' ? 'Note on line' : 'Line'} ${line}: ${withAdvice(text, option)}`;
+function formatRemark({ kind, line, option, text }: ImportRowDiagnostic): string {
+  return `${kind === 'note' ? 'Note on line' : 'Line'} ${line}: ${appendFlagAdvice(text, option)}`;
 }
 
-function countsText({ bad, created, replaced, unchanged }: ImportCounts): string {
+function formatImportCounts({ bad, created, replaced, unchanged }: ImportCounts): string {
   const others = Object.entries({ replaced, 'there already': unchanged, 'left out': bad })
     .filter(([, count]) => count > 0)
     .map(([what, count]) => `, ${formatCount(count)} ${what}`);
-  return `${counted(created, 'document')} created${others.join('')}`;
+  return `${formatCountWithNoun(created, 'document')} created${others.join('')}`;
 }

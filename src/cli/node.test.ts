@@ -1,6 +1,6 @@
 import { expect, it } from 'vitest';
 import { OptionsError } from '../config/config.ts';
-import { node } from './node.ts';
+import { runClusterMembershipCommand } from './node.ts';
 
 it.each([
   [['ad', 'n4=http://n4'], 'did you mean add?'],
@@ -12,7 +12,7 @@ it.each([
   [['list', '--witness'], 'no flag --witness'],
   [['__proto__'], 'no node command'],
 ])('a mistake on the command line is a sentence that says what to write: %j', async (argv, wanted) => {
-  const mistake = await node(argv).catch((error: unknown) => error);
+  const mistake = await runClusterMembershipCommand(argv).catch((error: unknown) => error);
   expect(mistake).toBeInstanceOf(OptionsError);
   expect(String(mistake)).toContain(wanted);
   expect(String(mistake)).not.toContain('\n');

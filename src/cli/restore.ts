@@ -1,20 +1,20 @@
 /** `tercet restore FILE`: puts a backup into a running cluster, the same one or another. */
 
 import { RunningNodeError } from '../admin/running-node.ts';
-import { withBackupFile } from '../backup/format/file.ts';
+import { withRereadableBackupFile } from '../backup/format/file.ts';
 import { abandonRestores } from '../backup/restore/abandon.ts';
-import type { Wish } from '../backup/restore/options.ts';
+import type { RestoreOptions } from '../backup/restore/options.ts';
 import { restoreBackup } from '../backup/restore/restore-backup.ts';
-import { RightsReport } from '../backup/restore/rights-report.ts';
+import { RestoreRightsReport } from '../backup/restore/rights-report.ts';
 import { OptionsError } from '../config/config.ts';
-import { checkName, isSystemDatabase } from '../database/databases.ts';
+import { isSystemDatabase, validateDatabaseName } from '../database/databases.ts';
 import { TercetError } from '../errors/errors.ts';
-import type { Progress } from '../reporting/progress.ts';
-import { type FlagTable, helpText, type Values } from './input/flags.ts';
-import { nodeFlags } from './input/node-flags.ts';
-import { RestoreReport } from './output/restore-report.ts';
-import { formatRightsReport } from './output/rights-text.ts';
-import { type CommandCall, exitWithGaps, runCommand } from './run-command.ts';
+import type { CliProgressReporter } from '../reporting/progress.ts';
+import { type CliFlagTable, type CliFlagValues, formatCommandHelp } from './input/flags.ts';
+import { nodeConnectionFlags } from './input/node-flags.ts';
+import { RestoreResultPrinter } from './output/restore-report.ts';
+import { formatRestoreRightsReport } from './output/rights-text.ts';
+import { type CliCommandContext, incompleteBackupExitCode, runCliCommandAgainstNode } from './run-command.ts';
 
 const restoreFlags = {
   database: { value: 'NAME', help: 'Only this database.' },
@@ -33,43 +33,43 @@ const restoreFlags = {
   abandon: {
     help: 'Without FILE: give up unfinished restores, or that into --database. The documents restored so far stay, and users may use them.',
   },
-  ...nodeFlags,
-} as const satisfies FlagTable;
+  ...nodeConnectionFlags,
+} as const satisfies CliFlagTable;
 
-const story = `Puts a file of "tercet backup" into a running cluster. The file is checked first. Missing databases are made, with their settings.
+const description = `Puts a file of "tercet backup" into a running cluster. The file is checked first. Missing databases are made, with their settings.
 Documents are joined into databases that exist: newer revisions there stay, and restoring twice changes nothing. "-" is standard
 input.
 
 Exits with 0 when all is restored, with 3 when the backup lacks data, with 1 when a node fails or refuses documents, and with 2 for a
 wrong command or a damaged file.`;
 
-const closing = `  tercet restore tercet.backup --url http://10.0.0.1:5984 --user anna:secret
+const epilog = `  tercet restore tercet.backup --url http://10.0.0.1:5984 --user anna:secret
   tercet restore tercet.backup --database calendar --as calendar-of-monday
   tercet restore tercet.backup --database calendar --document 2026-10-03
 
 docs/operating/backup.md says more.`;
 
 /** @returns the exit code @throws OptionsError */
-export function restore(argv: readonly string[]): Promise<number> {
+export function runRestoreCommand(argv: readonly string[]): Promise<number> {
   const syntax = {
     flags: restoreFlags,
-    help: helpText('tercet restore FILE [flags]', story, restoreFlags, closing),
+    help: formatCommandHelp('tercet restore FILE [flags]', description, restoreFlags, epilog),
   };
-  if (argv.includes('--abandon')) return runCommand(argv, { ...syntax, operands: [] }, abandon);
-  return runCommand(argv, { ...syntax, operands: ['FILE'] }, restoreFile);
+  if (argv.includes('--abandon')) return runCliCommandAgainstNode(argv, { ...syntax, operands: [] }, abandon);
+  return runCliCommandAgainstNode(argv, { ...syntax, operands: ['FILE'] }, restoreFile);
 }
 
-async function restoreFile({ node, operands: [file = ''], progress, values }: CommandCall): Promise<number> {
-  const wish = wishOf(values, progress);
-  const report = new RestoreReport(progress);
+async function restoreFile({ node, operands: [file = ''], progress, values }: CliCommandContext): Promise<number> {
+  const options = parseRestoreOptions(values, progress);
+  const report = new RestoreResultPrinter(progress);
   try {
     const input = file === '-' ? process.stdin : file;
-    const gaps = await withBackupFile(input, (path) => restoreBackup(path, node, wish, report));
-    for (const sentence of gaps.sentences(wish.database)) progress.print(sentence);
-    if (wish.ids !== undefined && !wish.overwrites && report.has('newer'))
+    const gaps = await withRereadableBackupFile(input, (path) => restoreBackup(path, node, options, report));
+    for (const sentence of gaps.formatWarnings(options.database)) progress.print(sentence);
+    if (options.ids !== undefined && !options.overwrites && report.has('newer'))
       progress.print('--overwrite sets a newer document back to the content of the backup.');
     if (report.has('refused')) return 1;
-    return wish.ids === undefined && gaps.lacks(wish.database).length > 0 ? exitWithGaps : 0;
+    return options.ids === undefined && gaps.lacks(options.database).length > 0 ? incompleteBackupExitCode : 0;
   } catch (error) {
     if (!(error instanceof RunningNodeError)) throw error;
     progress.print(
@@ -78,12 +78,14 @@ async function restoreFile({ node, operands: [file = ''], progress, values }: Co
     return 1;
   } finally {
     // The next run would not know which rights an interrupted one has given.
-    for (const sentence of formatRightsReport(wish.rightsReport)) progress.print(sentence);
+    for (const sentence of formatRestoreRightsReport(options.rightsReport)) progress.print(sentence);
   }
 }
 
-async function abandon({ node, progress, values }: CommandCall): Promise<number> {
-  const stray = [...values.keys()].find((flag) => !['abandon', 'database'].includes(flag) && !(flag in nodeFlags));
+async function abandon({ node, progress, values }: CliCommandContext): Promise<number> {
+  const stray = [...values.keys()].find(
+    (flag) => !['abandon', 'database'].includes(flag) && !(flag in nodeConnectionFlags),
+  );
   if (stray !== undefined)
     throw new OptionsError(`--abandon takes no --${stray}: --database names the database that the restore wrote to.`);
   const names = await abandonRestores(node, values.get('database'), (name, outcome) => {
@@ -98,7 +100,7 @@ async function abandon({ node, progress, values }: CommandCall): Promise<number>
   return 0;
 }
 
-function wishOf(values: Values, progress: Progress): Wish {
+function parseRestoreOptions(values: CliFlagValues, progress: CliProgressReporter): RestoreOptions {
   if (values.has('as') && !values.has('database'))
     throw new OptionsError('--as needs --database: name the database that gets the new name.');
   const as = values.get('as')?.[0];
@@ -122,7 +124,7 @@ function wishOf(values: Values, progress: Progress): Wish {
     revives: values.has('revive') || ids !== undefined,
     overwrites: values.has('overwrite'),
     replaces: values.has('replace'),
-    rightsReport: new RightsReport(),
+    rightsReport: new RestoreRightsReport(),
     withReplications: values.has('replications'),
     progress,
   };
@@ -131,7 +133,7 @@ function wishOf(values: Values, progress: Progress): Wish {
 /** A restore into a database that cannot exist would stay unfinished. */
 function checkNewName(name: string): void {
   try {
-    checkName(name);
+    validateDatabaseName(name);
   } catch (error) {
     throw error instanceof TercetError ? new OptionsError(`--as: ${error.reason}`) : error;
   }

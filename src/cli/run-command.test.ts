@@ -1,5 +1,5 @@
 import { expect, onTestFinished, test, vi } from 'vitest';
-import { runCommand } from './run-command.ts';
+import { runCliCommandAgainstNode } from './run-command.ts';
 
 test('a command that throws leaves no progress line on a terminal, where the error would continue it', async () => {
   const write = vi.spyOn(process.stderr, 'write').mockReturnValue(true);
@@ -9,7 +9,7 @@ test('a command that throws leaves no progress line on a terminal, where the err
     process.stderr.isTTY = isTTY;
   });
   process.stderr.isTTY = true;
-  const running = runCommand([], { flags: {}, operands: [], help: '' }, ({ progress }) => {
+  const running = runCliCommandAgainstNode([], { flags: {}, operands: [], help: '' }, ({ progress }) => {
     progress.show('1 %');
     throw new Error('damaged');
   });

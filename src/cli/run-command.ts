@@ -1,42 +1,42 @@
 /** The frame of every command that talks to a running node: its help, its flags, and one line when the node fails. */
 
-import { type RunningNode, RunningNodeError } from '../admin/running-node.ts';
-import { type Progress, progressOn } from '../reporting/progress.ts';
-import { type FlagTable, readFlags, type Values } from './input/flags.ts';
-import { runningNode } from './input/node-flags.ts';
+import { type RunningNodeClient, RunningNodeError } from '../admin/running-node.ts';
+import { type CliProgressReporter, createCliProgressReporter } from '../reporting/progress.ts';
+import { type CliFlagTable, type CliFlagValues, parseCommandLine } from './input/flags.ts';
+import { createNodeClientFromFlags } from './input/node-flags.ts';
 
 /** The exit code for a backup that lacks data. 1 is a failure, and 2 a wrong command line. */
-export const exitWithGaps = 3;
+export const incompleteBackupExitCode = 3;
 
-interface Syntax {
-  readonly flags: FlagTable;
+interface CommandSyntax {
+  readonly flags: CliFlagTable;
   /** The names of the operands, as the help writes them. */
   readonly operands: readonly string[];
   readonly help: string;
 }
 
-export interface CommandCall {
-  readonly values: Values;
+export interface CliCommandContext {
+  readonly values: CliFlagValues;
   readonly operands: readonly string[];
-  readonly node: RunningNode;
+  readonly node: RunningNodeClient;
   /** Writes to standard error. */
-  readonly progress: Progress;
+  readonly progress: CliProgressReporter;
 }
 
 /** @returns the exit code @throws OptionsError */
-export async function runCommand(
+export async function runCliCommandAgainstNode(
   argv: readonly string[],
-  { flags, help, operands }: Syntax,
-  run: (command: CommandCall) => Promise<number>,
+  { flags, help, operands }: CommandSyntax,
+  run: (command: CliCommandContext) => Promise<number>,
 ): Promise<number> {
-  const read = readFlags(flags, argv, operands);
+  const read = parseCommandLine(flags, argv, operands);
   if (read.kind === 'help') {
     process.stdout.write(help);
     return 0;
   }
-  const progress = progressOn(process.stderr, () => performance.now());
+  const progress = createCliProgressReporter(process.stderr, () => performance.now());
   try {
-    return await run({ ...read, node: runningNode(read.values, process.env), progress });
+    return await run({ ...read, node: createNodeClientFromFlags(read.values, process.env), progress });
   } catch (error) {
     if (!(error instanceof RunningNodeError)) throw error;
     progress.print(`tercet: ${error.message}`);

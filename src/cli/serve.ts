@@ -1,12 +1,12 @@
 /** `tercet serve`: runs one node as a process, prints its URL, and stops cleanly when asked to. */
 
 import { readFileSync } from 'node:fs';
-import { type NodeOptions, resolveOptions } from '../config/config.ts';
-import { mustBeFree } from '../http/listening.ts';
+import { type NodeOptions, resolveNodeOptions } from '../config/config.ts';
+import { requireFreePort } from '../http/listening.ts';
 import { openNode, type TercetNode } from '../node.ts';
-import { helpText } from './input/flags.ts';
-import { onStopRequest } from './input/process-signals.ts';
-import { allServeFlags, readServeOptions } from './input/serve-options.ts';
+import { formatCommandHelp } from './input/flags.ts';
+import { onShutdownSignal } from './input/process-signals.ts';
+import { readServeCommandOptions, serveCommandFlags } from './input/serve-options.ts';
 
 /**
  * Less than the 30 s after which orchestrators kill a process. Closing that takes longer is cut off, and no
@@ -14,11 +14,11 @@ import { allServeFlags, readServeOptions } from './input/serve-options.ts';
  */
 const closeMsMax = 25_000;
 
-const story = `Runs one node of a cluster, or a single one. It prints one line to standard output when it is ready, and logs to
+const description = `Runs one node of a cluster, or a single one. It prints one line to standard output when it is ready, and logs to
 standard error. SIGTERM or Ctrl-C stops it: it finishes what it is answering, closes its data and exits with 0; a second
 one exits at once.`;
 
-const closing = `Every flag may also stand in the environment (--cors-origins as TERCET_CORS_ORIGINS) or in the config file
+const epilog = `Every flag may also stand in the environment (--cors-origins as TERCET_CORS_ORIGINS) or in the config file
 ({"cors-origins": "…"}); a flag beats the environment, and that beats the file.
 
   tercet serve                                            a single node on http://127.0.0.1:5984, everybody is admin
@@ -30,18 +30,18 @@ const closing = `Every flag may also stand in the environment (--cors-origins as
  * @returns the exit code to end with at once; undefined while the node runs
  * @throws OptionsError, DataDirectoryError
  */
-export async function serve(argv: readonly string[]): Promise<number | undefined> {
-  const read = readServeOptions({ argv, environment: process.env, readFile: readFileSync });
+export async function runServeCommand(argv: readonly string[]): Promise<number | undefined> {
+  const read = readServeCommandOptions({ argv, environment: process.env, readFile: readFileSync });
   if (read.kind === 'help') {
-    process.stdout.write(helpText('tercet serve [flags]', story, allServeFlags, closing));
+    process.stdout.write(formatCommandHelp('tercet serve [flags]', description, serveCommandFlags, epilog));
     return 0;
   }
   // A request to stop that arrives while the node is opening waits until it has opened.
   const opening = open({ logLevel: 'info', ...read.options });
   const hasCertificates = read.options.tlsCert !== undefined || read.options.tlsCa !== undefined;
-  onStopRequest(
+  onShutdownSignal(
     (reason) => void stop(opening, reason),
-    hasCertificates ? () => void opening.then((node) => node.renewCertificates(), nothing) : undefined,
+    hasCertificates ? () => void opening.then((node) => node.renewCertificates(), ignoreError) : undefined,
   );
   const node = await opening;
   process.stdout.write(`tercet ${node.name} is ready at ${node.url}\n`);
@@ -51,12 +51,12 @@ export async function serve(argv: readonly string[]): Promise<number | undefined
 
 /** The port is checked first, so that a node that cannot listen does not create a data directory and a group. */
 async function open(options: NodeOptions): Promise<TercetNode> {
-  await mustBeFree(resolveOptions(options));
+  await requireFreePort(resolveNodeOptions(options));
   return openNode(options);
 }
 
 /** Ignores a failed start here, because the start reports it itself. */
-function nothing(): void {}
+function ignoreError(): void {}
 
 async function stop(opening: Promise<TercetNode>, reason: string): Promise<void> {
   const overdue = setTimeout(() => {

@@ -1,13 +1,13 @@
 /** `tercet switch DATABASE STRATEGY`: gives a live database another strategy, or says what that would do. */
 
-import { type SwitchCalls, switchCalls } from '../admin/switching.ts';
+import { createStrategySwitchClient, type StrategySwitchClient } from '../admin/switching.ts';
 import type { SwitchProgress } from '../client/switch-shapes.ts';
 import { OptionsError } from '../config/config.ts';
-import { strategyNames } from '../config/strategies.ts';
-import { type FlagTable, helpText, unknown } from './input/flags.ts';
-import { nodeFlags, pathOfDatabase } from './input/node-flags.ts';
-import { switchPlanText, switchProgressText } from './output/switch-text.ts';
-import { type CommandCall, runCommand } from './run-command.ts';
+import { replicationStrategyNames } from '../config/strategies.ts';
+import { type CliFlagTable, formatCommandHelp, unknownNameError } from './input/flags.ts';
+import { checkedDatabaseUrlPath, nodeConnectionFlags } from './input/node-flags.ts';
+import { formatStrategySwitchPlan, formatSwitchProgress } from './output/switch-text.ts';
+import { type CliCommandContext, runCliCommandAgainstNode } from './run-command.ts';
 
 const beginFlags = {
   set: {
@@ -19,65 +19,66 @@ const beginFlags = {
     help: 'Change nothing: say what is copied, what changes for clients, and what is in the way.',
   },
   'no-wait': { help: 'Begin the switch, and do not wait for its end.' },
-  ...nodeFlags,
-} as const satisfies FlagTable;
+  ...nodeConnectionFlags,
+} as const satisfies CliFlagTable;
 const followFlags = {
   follow: { help: 'Wait for the end of the switch that is under way.' },
-  ...nodeFlags,
-} as const satisfies FlagTable;
+  ...nodeConnectionFlags,
+} as const satisfies CliFlagTable;
 const cancelFlags = {
   cancel: { help: 'Take the switch back. That is possible until it has succeeded.' },
-  ...nodeFlags,
-} as const satisfies FlagTable;
+  ...nodeConnectionFlags,
+} as const satisfies CliFlagTable;
 
 const usage = 'tercet switch DATABASE STRATEGY [flags] | DATABASE --follow | DATABASE --cancel';
 
-const story = `Gives a database another strategy while its clients go on: ${strategyNames.join(', ')}. It also
+const description = `Gives a database another strategy while its clients go on: ${replicationStrategyNames.join(', ')}. It also
 changes the n of a leaderless one. The nodes copy what they lack, and then writes wait for a moment. All nodes must answer.
 Any node takes this command, and the switch goes on when the command is interrupted.
 
 Exit status: 0 done, or nothing is in the way · 1 refused, taken back, or no answer · 2 not understood.`;
 
-const closing = `  tercet switch notes single-leader --dry-run
+const epilog = `  tercet switch notes single-leader --dry-run
   tercet switch notes single-leader --set ack=sync
   tercet switch carts leaderless --set n=5
   tercet switch carts --cancel`;
 
 /** @returns the exit code @throws OptionsError */
-export function switchStrategy(argv: readonly string[]): Promise<number> {
+export function runSwitchStrategyCommand(argv: readonly string[]): Promise<number> {
   const all = { ...beginFlags, follow: followFlags.follow, cancel: cancelFlags.cancel };
-  const help = helpText(usage, story, all, closing);
+  const help = formatCommandHelp(usage, description, all, epilog);
   const operands = ['DATABASE'];
-  if (argv.includes('--cancel')) return runCommand(argv, { flags: cancelFlags, operands, help }, cancel);
-  if (argv.includes('--follow')) return runCommand(argv, { flags: followFlags, operands, help }, attach);
-  return runCommand(argv, { flags: beginFlags, operands: [...operands, 'STRATEGY'], help }, begin);
+  if (argv.includes('--cancel')) return runCliCommandAgainstNode(argv, { flags: cancelFlags, operands, help }, cancel);
+  if (argv.includes('--follow')) return runCliCommandAgainstNode(argv, { flags: followFlags, operands, help }, attach);
+  return runCliCommandAgainstNode(argv, { flags: beginFlags, operands: [...operands, 'STRATEGY'], help }, begin);
 }
 
-function switchOf({ node, operands: [database = ''] }: CommandCall): SwitchCalls {
-  return switchCalls(node, pathOfDatabase(database));
+function switchClientOf({ node, operands: [database = ''] }: CliCommandContext): StrategySwitchClient {
+  return createStrategySwitchClient(node, checkedDatabaseUrlPath(database));
 }
 
 function bodyOf(strategy: string, settings: readonly string[]): object {
-  if (!strategyNames.some((name) => name === strategy)) throw unknown('strategy', `"${strategy}"`, strategyNames);
-  const members = settings.map((setting) => {
+  if (!replicationStrategyNames.some((name) => name === strategy))
+    throw unknownNameError('strategy', `"${strategy}"`, replicationStrategyNames);
+  const fields = settings.map((setting) => {
     const [, name, value = ''] = /^([^=]+)=(.+)$/s.exec(setting) ?? [];
     if (name === undefined) throw new OptionsError(`"${setting}" is no setting: write --set NAME=VALUE.`);
     if (name === 'strategy' || name === 'dry_run') throw new OptionsError(`${name} is no setting; see --help.`);
     return [name, /^(true|false|0|[1-9]\d*)$/.test(value) ? JSON.parse(value) : value];
   });
-  return { ...Object.fromEntries(members), strategy };
+  return { ...Object.fromEntries(fields), strategy };
 }
 
-async function begin(command: CommandCall): Promise<number> {
+async function begin(command: CliCommandContext): Promise<number> {
   const [database = '', strategy = ''] = command.operands;
-  const calls = switchOf(command);
+  const client = switchClientOf(command);
   const body = bodyOf(strategy, command.values.get('set') ?? []);
   if (command.values.has('dry-run')) {
-    const plan = await calls.plan(body);
-    process.stdout.write(switchPlanText(database, plan));
+    const plan = await client.plan(body);
+    process.stdout.write(formatStrategySwitchPlan(database, plan));
     return plan.hindrances.every(({ code }) => code === 'busy') ? 0 : 1;
   }
-  const { id } = await calls.begin(body);
+  const { id } = await client.begin(body);
   if (id === undefined) return done(`${database} is ${strategy} already, and has these settings now.`);
   const begun = `${database} is being switched to ${strategy}.`;
   if (command.values.has('no-wait')) return done(`${begun} "tercet switch ${database} --follow" waits for the end.`);
@@ -85,17 +86,17 @@ async function begin(command: CommandCall): Promise<number> {
   return follow(command, id, strategy);
 }
 
-async function attach(command: CommandCall): Promise<number> {
-  const { last_switch: last, strategy, switch: present } = await switchOf(command).read();
+async function attach(command: CliCommandContext): Promise<number> {
+  const { last_switch: last, strategy, switch: present } = await switchClientOf(command).read();
   if (present !== undefined) return follow(command, present.id, present.to.strategy);
   const state = `${command.operands[0]} is ${strategy}, and no switch is under way.`;
   return last?.reason ? failed(`${state} The last one was taken back: ${last.reason}`) : done(state);
 }
 
-async function follow(command: CommandCall, id: string, strategy: string): Promise<number> {
+async function follow(command: CliCommandContext, id: string, strategy: string): Promise<number> {
   const [database] = command.operands;
-  const show = (present: SwitchProgress) => command.progress.show(switchProgressText(present));
-  const end = await switchOf(command).follow(id, show);
+  const show = (present: SwitchProgress) => command.progress.show(formatSwitchProgress(present));
+  const end = await switchClientOf(command).follow(id, show);
   command.progress.clear();
   if (end.kind === 'succeeded') return done(`${database} is ${strategy} now.`);
   if (end.kind === 'taken_back') return failed(`The switch was taken back: ${end.reason}`);
@@ -103,8 +104,8 @@ async function follow(command: CommandCall, id: string, strategy: string): Promi
   return failed(end.kind === 'unreachable' ? `${end.reason} ${advice}` : end.reason);
 }
 
-async function cancel(command: CommandCall): Promise<number> {
-  await switchOf(command).cancel();
+async function cancel(command: CliCommandContext): Promise<number> {
+  await switchClientOf(command).cancel();
   return done(`The switch is taken back, and ${command.operands[0]} stays as it was.`);
 }
 

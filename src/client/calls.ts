@@ -1,16 +1,24 @@
 /** The calls of a client: their deadlines, idempotency keys and session. failover.ts takes each one to a node that answers. */
 
-import { ConflictError, hasStatus, isFinal, NoAnswerError, refusal } from './client-errors.ts';
-import { type Errand, failOver, type Reader, type Route, textOf, type WholeReader, whole } from './failover.ts';
-import type { Content, HttpRequests, RequestOptions } from './http-requests.ts';
-import { databasePath } from './paths.ts';
+import { ConflictError, hasHttpStatus, invalidCallError, isPermanentRefusal, NoAnswerError } from './client-errors.ts';
+import {
+  type FailoverRequest,
+  type FailoverRoute,
+  type FullResponseReader,
+  type ResponseStreamReader,
+  readFullResponse,
+  readResponseText,
+  requestWithFailover,
+} from './failover.ts';
+import type { HttpRequestContent, HttpRequestOptions, JsonHttpClient } from './http-requests.ts';
+import { databaseUrlPath } from './paths.ts';
 import { randomHex } from './random-names.ts';
-import { Session } from './session.ts';
+import { ClientSession } from './session.ts';
 import type { Call, ClientOptions } from './shapes.ts';
-import type { TimeLeft } from './waiting.ts';
-import { errorOf, isInPage } from './wire.ts';
+import type { RemainingDeadline } from './waiting.ts';
+import { errorFromResponse, isInBrowser } from './wire.ts';
 
-export interface Asking extends Call, Errand, Pick<RequestOptions, 'headers' | 'login'> {
+export interface ClientRequest extends Call, FailoverRequest, Pick<HttpRequestOptions, 'headers' | 'login'> {
   /** A value, or its JSON. */
   readonly body?: object | string | undefined;
   /** Default: POST with a body, GET without one. */
@@ -19,8 +27,8 @@ export interface Asking extends Call, Errand, Pick<RequestOptions, 'headers' | '
   /** Below the database, if there is one. */
   readonly path?: string;
   /** Read for each attempt, so a list that changes it goes on where it broke. */
-  readonly query?: RequestOptions['query'];
-  readonly upload?: { readonly bytes: number; readonly content: () => Content };
+  readonly query?: HttpRequestOptions['query'];
+  readonly upload?: { readonly bytes: number; readonly content: () => HttpRequestContent };
   readonly idempotencyKey?: string | undefined;
   /** The node may answer although it is behind the session. */
   readonly mayBeOld?: boolean;
@@ -29,7 +37,7 @@ export interface Asking extends Call, Errand, Pick<RequestOptions, 'headers' | '
 }
 
 /** Nodes ignore some wishes that a strategy cannot fulfil, as CouchDB's clients expect. This client refuses them. */
-export const strategyFor = {
+export const requiredStrategyByOption = {
   transact: 'single-leader',
   'update with a key': 'single-leader',
   ack: 'single-leader',
@@ -44,29 +52,29 @@ const bytesPerMs = 16;
 /** A client that never had an answer probably has a wrong address, so it gives up early. */
 const firstRoundsMax = 3;
 
-export class Calls {
-  readonly session: Session;
+export class ClientCallExecutor {
+  readonly session: ClientSession;
   readonly options: ClientOptions;
   /** Hears the answer of the option `token` for each request that a node has answered. */
   onToken: ((authorization: string | undefined) => void) | undefined;
-  readonly #addresses: HttpRequests[];
-  #wasAnswered = false;
+  readonly #addresses: JsonHttpClient[];
+  #hadResponse = false;
   #knowsKeys: boolean | undefined;
 
-  constructor(addresses: HttpRequests[], options: ClientOptions) {
+  constructor(addresses: JsonHttpClient[], options: ClientOptions) {
     this.#addresses = addresses;
     this.options = options;
-    this.session = new Session(options.session);
+    this.session = new ClientSession(options.session);
   }
 
   deadlineMs({ deadlineMs }: Call, uploadMs = 0): number {
     const ms = deadlineMs ?? this.options.deadlineMs ?? deadlineMsDefault + uploadMs;
-    if (!(ms >= 0)) throw refusal('deadlineMs must be 0 or more.');
+    if (!(ms >= 0)) throw invalidCallError('deadlineMs must be 0 or more.');
     return ms;
   }
 
   /** Starts the clock of a call. The result gives the options for each of its steps. */
-  begin(call: Call, uploadMs = 0): () => TimeLeft {
+  startDeadline(call: Call, uploadMs = 0): () => RemainingDeadline {
     const end = performance.now() + this.deadlineMs(call, uploadMs);
     return () => ({ signal: call.signal, deadlineMs: Math.max(0, end - performance.now()) });
   }
@@ -88,116 +96,126 @@ export class Calls {
    * Whether calls of one moment may share a request. Other servers give such requests another meaning. An app's `fetch` may add the
    * login of each caller, unless the client has one itself.
    */
-  get mayShare(): boolean {
+  get mayBatch(): boolean {
     const { credentials, fetch, together, token } = this.options;
     return this.#knowsKeys === true && (together ?? Boolean(!fetch || token || credentials));
   }
 
-  json<Answer>(asking: Asking, onAnswer?: (answer: Answer, response: Response) => void): Promise<Answer> {
-    return this.whole(asking, async (chunks, response) => {
-      const answer = this.parse<Answer>(await textOf(chunks));
+  json<Answer>(request: ClientRequest, onAnswer?: (answer: Answer, response: Response) => void): Promise<Answer> {
+    return this.readFull(request, async (chunks, response) => {
+      const answer = this.parse<Answer>(await readResponseText(chunks));
       onAnswer?.(answer, response);
       return answer;
     });
   }
 
   async strategyOf(database: string, call: Call): Promise<string> {
-    const asking = {
+    const request = {
       ...call,
       database,
       path: '/_replication',
       query: { consistency: 'eventual' },
       mayBeOld: true,
     };
-    return (await this.json<{ strategy: string }>(asking)).strategy;
+    return (await this.json<{ strategy: string }>(request)).strategy;
   }
 
-  whole<Result>(asking: Asking, read: WholeReader<Result>): Promise<Result> {
-    return whole((reader) => this.items(asking, reader), read);
+  readFull<Result>(request: ClientRequest, read: FullResponseReader<Result>): Promise<Result> {
+    return readFullResponse((reader) => this.stream(request, reader), read);
   }
 
   /** The items of an answer as they arrive. After a fault `read` gets the answer to a new request. */
-  async *items<Item>(asking: Asking, read: Reader<Item>): AsyncGenerator<Item> {
+  async *stream<Item>(request: ClientRequest, read: ResponseStreamReader<Item>): AsyncGenerator<Item> {
     // All attempts go with one token. A node recognises a repeated write only from the same person.
-    const { body, database, isLong, login = {}, upload, write } = asking;
-    const path = (database === undefined ? '' : databasePath(database)) + (asking.path ?? '');
+    const { body, database, isLong, login = {}, upload, write } = request;
+    const path = (database === undefined ? '' : databaseUrlPath(database)) + (request.path ?? '');
     const content = typeof body === 'object' ? this.stringify(body) : body;
     const uploadMs = (upload?.bytes ?? content?.length ?? 0) / bytesPerMs;
-    let left = this.begin(asking, uploadMs);
-    const headers = { ...(content && { 'content-type': 'application/json' }), ...asking.headers };
-    if (write === 'keyed') Object.assign(headers, await this.#keyHeader(asking, left()));
+    let left = this.startDeadline(request, uploadMs);
+    const headers = { ...(content && { 'content-type': 'application/json' }), ...request.headers };
+    if (write === 'keyed') Object.assign(headers, await this.#keyHeader(request, left()));
     // A silent address gets a part of the time, so that the next one can be asked too.
-    let patienceMs = write === 'once' ? Infinity : this.deadlineMs(asking) / 4 + uploadMs;
-    const route: Route<HttpRequests> = {
+    let attemptTimeoutMs = write === 'once' ? Infinity : this.deadlineMs(request) / 4 + uploadMs;
+    const route: FailoverRoute<JsonHttpClient> = {
       nodes: this.#addresses,
-      send: (address, signal) => this.#send(address, path, asking, { headers, content, login, signal }),
-      patienceMs: (isAnswering) =>
-        Math.min(patienceMs, isLong && isAnswering ? this.deadlineMs(asking) : left().deadlineMs),
+      send: (address, signal) => this.#send(address, path, request, { headers, content, login, signal }),
+      timeoutMs: (isAnswering) =>
+        Math.min(attemptTimeoutMs, isLong && isAnswering ? this.deadlineMs(request) : left().deadlineMs),
       onFault: (error) => {
-        if (error instanceof NoAnswerError) patienceMs *= 2;
+        if (error instanceof NoAnswerError) attemptTimeoutMs *= 2;
         this.options.onFault?.(error);
       },
       onProgress: () => {
-        if (isLong) asking.signal?.throwIfAborted();
-        left = this.begin(asking);
+        if (isLong) request.signal?.throwIfAborted();
+        left = this.startDeadline(request);
       },
-      leeway: (failure, rounds) => this.#leeway(asking, failure, rounds, left),
+      retryBudget: (failure, rounds) => this.#retryBudget(request, failure, rounds, left),
     };
-    yield* failOver(asking, route, read);
+    yield* requestWithFailover(request, route, read);
   }
 
-  async #leeway(asking: Asking, failure: unknown, rounds: number, left: () => TimeLeft) {
-    const { database, mayHaveArrived, write } = asking;
+  async #retryBudget(request: ClientRequest, failure: unknown, rounds: number, left: () => RemainingDeadline) {
+    const { database, mayHaveArrived, write } = request;
     // A single leader would know the earlier attempt by its key, so its conflict proves that the write did not happen.
-    if (failure instanceof ConflictError && mayHaveArrived && (await this.#seesAllWrites(asking, left())))
+    if (failure instanceof ConflictError && mayHaveArrived && (await this.#seesAllWrites(request, left())))
       throw failure;
     // A position can be lost for good, with the only node that had it. A client that was promised a session is told once.
-    if (rounds >= 1 && hasStatus(failure, 503) && failure.subcode === 'session_not_reached') {
+    if (rounds >= 1 && hasHttpStatus(failure, 503) && failure.subcode === 'session_not_reached') {
       this.session.forget(database!);
       if (this.options.strict || 'session' in this.options) return { leftMs: 0 };
     }
-    const hasAsked = !(hasStatus(failure, 503) && failure.error === 'no_token');
-    if (isFinal(failure) || (hasAsked && !this.#wasAnswered && rounds >= firstRoundsMax)) return { leftMs: 0 };
+    const wasSent = !(hasHttpStatus(failure, 503) && failure.error === 'no_token');
+    if (isPermanentRefusal(failure) || (wasSent && !this.#hadResponse && rounds >= firstRoundsMax))
+      return { leftMs: 0 };
     // If no node says what it is, the caller gets the failure of the write itself.
     const knowsKeys = mayHaveArrived && write === 'keyed' && (await this.#isTercet(left()).catch(() => false));
     return { knowsKeys, leftMs: left().deadlineMs };
   }
 
   /** One request, within the session. */
-  async #send(address: HttpRequests, path: string, asking: Asking, options: RequestOptions): Promise<Response> {
-    const { body, database = '', mayBeOld, method = body ? 'POST' : 'GET', query } = asking;
-    const after = mayBeOld ? undefined : this.session.after(database);
+  async #send(
+    address: JsonHttpClient,
+    path: string,
+    request: ClientRequest,
+    options: HttpRequestOptions,
+  ): Promise<Response> {
+    const { body, database = '', mayBeOld, method = body ? 'POST' : 'GET', query } = request;
+    const after = mayBeOld ? undefined : this.session.positionOf(database);
     const headers = { ...options.headers, ...(after && { 'tercet-after': after }) };
-    const content = asking.upload?.content ?? options.content;
+    const content = request.upload?.content ?? options.content;
     const response = await address.respond(method, path, { ...options, content, query, headers });
-    this.#wasAnswered = true;
-    if (asking.headers?.authorization === undefined) this.onToken?.(options.login?.authorization);
+    this.#hadResponse = true;
+    if (request.headers?.authorization === undefined) this.onToken?.(options.login?.authorization);
     // A session may come from a cookie, which can hold anything.
-    if (after && response.status === 400 && (await errorOf(response.clone())).subcode === 'session_unreadable') {
+    if (
+      after &&
+      response.status === 400 &&
+      (await errorFromResponse(response.clone())).subcode === 'session_unreadable'
+    ) {
       this.session.forget(database);
-      return this.#send(address, path, asking, options);
+      return this.#send(address, path, request, options);
     }
     const position = response.headers.get('tercet-position');
     if (position) {
       this.#knowsKeys = true;
-      this.session.note(database, position, after);
+      this.session.record(database, position, after);
     }
     return response;
   }
 
-  async #keyHeader({ idempotencyKey }: Asking, call: Call): Promise<object> {
+  async #keyHeader({ idempotencyKey }: ClientRequest, call: Call): Promise<object> {
     // CouchDB does not allow pages of other origins to send the header.
-    if (idempotencyKey === undefined && isInPage && !(await this.#isTercet(call))) return {};
+    if (idempotencyKey === undefined && isInBrowser && !(await this.#isTercet(call))) return {};
     const key = idempotencyKey ?? randomHex();
-    if (!/^[ -~]+$/.test(key)) throw refusal('idempotencyKey must be printable ASCII.');
+    if (!/^[ -~]+$/.test(key)) throw invalidCallError('idempotencyKey must be printable ASCII.');
     return { 'idempotency-key': key };
   }
 
   /** Nodes alter the documents of `_users`, and so do not recognise a repeated write there. */
-  async #seesAllWrites({ database = '' }: Asking, call: Call): Promise<boolean> {
+  async #seesAllWrites({ database = '' }: ClientRequest, call: Call): Promise<boolean> {
     return (
       database !== '_users' &&
-      (await this.strategyOf(database, call).catch(() => undefined)) === strategyFor.linearizable
+      (await this.strategyOf(database, call).catch(() => undefined)) === requiredStrategyByOption.linearizable
     );
   }
 
@@ -206,7 +224,7 @@ export class Calls {
       ({ vendor }) => vendor?.name === 'Tercet',
       (error) => {
         // A proxy may offer only some databases.
-        if (hasStatus(error, 403) || hasStatus(error, 404)) return false;
+        if (hasHttpStatus(error, 403) || hasHttpStatus(error, 404)) return false;
         throw error;
       },
     );

@@ -1,9 +1,9 @@
 /** The errors of the client. Each says whether a write may have happened. */
 
-import type { Subcode } from '../errors/errors.ts';
+import type { ErrorSubcode } from '../errors/errors.ts';
 import type { BulkOutcome, SchemaIssue, Stored } from './shapes.ts';
 
-export type WriteOutcome = 'did_not_happen' | 'unknown';
+export type FailedWriteOutcome = 'did_not_happen' | 'unknown';
 
 /** Any failure of a call, apart from an abort and from errors of the program's own functions. */
 export abstract class TercetError extends Error {
@@ -11,7 +11,7 @@ export abstract class TercetError extends Error {
    * For writes. After `did_not_happen`, a plain retry is safe. After `unknown`, read the document first, or repeat
    * the write with the same idempotency key.
    */
-  abstract readonly writeOutcome: WriteOutcome;
+  abstract readonly writeOutcome: FailedWriteOutcome;
 
   /** A {@link NoAnswerError} counts too, although it has to extend TypeError. */
   static override [Symbol.hasInstance](value: unknown): boolean {
@@ -25,11 +25,11 @@ export class RequestError extends TercetError {
   declare readonly status: number;
   declare readonly error: string;
   declare readonly reason: string;
-  declare readonly writeOutcome: WriteOutcome;
+  declare readonly writeOutcome: FailedWriteOutcome;
   /** Tells some refusals with the same `error` apart. Decide by it, because the words of `reason` may change. */
-  declare readonly subcode: Subcode | undefined;
+  declare readonly subcode: ErrorSubcode | undefined;
 
-  constructor(status: number, error: string, reason: string, writeOutcome: WriteOutcome, subcode?: Subcode) {
+  constructor(status: number, error: string, reason: string, writeOutcome: FailedWriteOutcome, subcode?: ErrorSubcode) {
     super(`${status} ${error}: ${reason}`);
     this.name = 'RequestError';
     this.status = status;
@@ -62,9 +62,9 @@ export class SchemaError extends RequestError {
 /** The deadline passed, or no address answered. It is a TypeError with the last failure as `cause`, as a failed `fetch` is. */
 export class NoAnswerError extends TypeError implements TercetError {
   /** `unknown` once a write may have reached a node. */
-  declare readonly writeOutcome: WriteOutcome;
+  declare readonly writeOutcome: FailedWriteOutcome;
 
-  constructor(failure: unknown, writeOutcome: WriteOutcome) {
+  constructor(failure: unknown, writeOutcome: FailedWriteOutcome) {
     const cause = (failure as Error | undefined)?.cause ?? failure;
     super(`fetch failed: no node answered (${cause ?? 'the deadline passed'})`, { cause });
     this.name = 'NoAnswerError';
@@ -73,51 +73,54 @@ export class NoAnswerError extends TypeError implements TercetError {
 }
 
 /** The client's own refusal of a call that it does not send. */
-export function refusal(reason: string, error = 'bad_request'): RequestError {
+export function invalidCallError(reason: string, error = 'bad_request'): RequestError {
   return new RequestError(400, error, reason, 'did_not_happen');
 }
 
 /** The outcome of a document that cannot be written, in the form that a node gives it. */
-export function failedRow(document: unknown, failure: unknown): BulkOutcome {
+export function failedBulkOutcome(document: unknown, failure: unknown): BulkOutcome {
   const { error = 'bad_request', message, reason = message } = failure as RequestError;
   return { id: (document as Stored | undefined)?._id ?? '', error, reason };
 }
 
-export function hasStatus(error: unknown, status: number): error is RequestError {
+export function hasHttpStatus(error: unknown, status: number): error is RequestError {
   return error instanceof RequestError && error.status === status;
 }
 
 /** Whether the same request may succeed later, or at another node. */
-export function isPassing(error: unknown): boolean {
-  return error instanceof NoAnswerError || [408, 429, 502, 503, 504].some((status) => hasStatus(error, status));
+export function isTransientError(error: unknown): boolean {
+  return error instanceof NoAnswerError || [408, 429, 502, 503, 504].some((status) => hasHttpStatus(error, status));
 }
 
 /** Whether a node has refused the request, and would refuse it again. */
-export function isFinal(error: unknown): boolean {
-  return error instanceof RequestError && !isPassing(error);
+export function isPermanentRefusal(error: unknown): boolean {
+  return error instanceof RequestError && !isTransientError(error);
 }
 
 /** Whether the trouble is with a node or the line to it, and not with the request. */
-export function isOfNode(error: unknown): boolean {
-  return isPassing(error) || (error instanceof RequestError && error.status >= 500);
+export function isNodeFailure(error: unknown): boolean {
+  return isTransientError(error) || (error instanceof RequestError && error.status >= 500);
 }
 
 /** Whether a 404 comes from a proxy or another program at the address. Such an answer says nothing about documents. */
-export function isMisdirected(error: unknown): boolean {
-  return hasStatus(error, 404) && !error.error.endsWith('not_found');
+export function isNotFoundFromProxy(error: unknown): boolean {
+  return hasHttpStatus(error, 404) && !error.error.endsWith('not_found');
 }
 
 /** Whether a failed write is certainly stored nowhere. Node reports why a connection failed; browsers do not. */
-export function isNowhere(error: unknown): boolean {
+export function isDefinitelyNotWritten(error: unknown): boolean {
   if (error instanceof RequestError) return error.writeOutcome === 'did_not_happen';
   const cause = error instanceof Error ? (error.cause as { code?: unknown } | undefined) : undefined;
   return cause?.code === 'ECONNREFUSED' || cause?.code === 'ENOTFOUND';
 }
 
 /** Undefined in place of a 404. With `needsDatabase`, a missing database stays an error. */
-export function unlessMissing<Result>(reading: Promise<Result>, needsDatabase = false): Promise<Result | undefined> {
+export function undefinedIfNotFound<Result>(
+  reading: Promise<Result>,
+  needsDatabase = false,
+): Promise<Result | undefined> {
   return reading.catch((error) => {
-    if (!hasStatus(error, 404) || isMisdirected(error)) throw error;
+    if (!hasHttpStatus(error, 404) || isNotFoundFromProxy(error)) throw error;
     if (needsDatabase && error.subcode === 'no_database') throw error;
     return undefined;
   });

@@ -3,23 +3,23 @@
  * node, repeats what is safe to repeat, and says what happened. For offline storage and two-way sync, use `tercet/device`.
  */
 
-import { type AccountLine, changePassword, deleteAccount, signUp } from './accounts.ts';
-import { type Asking, Calls } from './calls.ts';
-import { hasStatus, RequestError } from './client-errors.ts';
-import { creationBody } from './creation.ts';
-import { DatabaseClient, type Shared } from './database-client.ts';
-import { HttpRequests } from './http-requests.ts';
-import { callTakes, takeOnly, withCredentials } from './options.ts';
+import { type AccountTransport, changePassword, createAccount, deleteAccount } from './accounts.ts';
+import { ClientCallExecutor, type ClientRequest } from './calls.ts';
+import { hasHttpStatus, RequestError } from './client-errors.ts';
+import { databaseCreationBody } from './creation.ts';
+import { type ClientComponents, DatabaseClient } from './database-client.ts';
+import { JsonHttpClient } from './http-requests.ts';
+import { checkCallOptions, checkOptionNames, extractUrlCredentials } from './options.ts';
 import type { Call, ClientOptions, SchemaOptions, Settings } from './shapes.ts';
-import { askBy, followShared } from './shared-feed.ts';
-import { newName } from './shared-names.ts';
-import { join, ownName, unless } from './sharing.ts';
+import { createJsonRequester, followSharedDatabases } from './shared-feed.ts';
+import { newSharedDatabaseName } from './shared-names.ts';
+import { fetchOwnUserName, ignoreHttpStatus, redeemInvitation } from './sharing.ts';
 import type { SharedDatabase } from './sharing-shapes.ts';
 import type { SwitchOptions, SwitchPlan } from './switch-shapes.ts';
-import { followSwitch } from './switching.ts';
-import { Turns } from './turns.ts';
-import { Watches } from './watching.ts';
-import { basic, isInPage } from './wire.ts';
+import { waitForStrategySwitch } from './switching.ts';
+import { DocumentWriteQueue } from './turns.ts';
+import { DatabaseChangeWatcher } from './watching.ts';
+import { basicAuthorization, isInBrowser } from './wire.ts';
 
 // biome-ignore lint/performance/noBarrelFile: this is an entry of the package, which must name what callers need.
 export { ExactNumber } from '../document/json/exact-number.ts';
@@ -31,7 +31,7 @@ export type * from './sharing-shapes.ts';
 export type * from './switch-shapes.ts';
 export type { TokenSource } from './tokens.ts';
 
-import { Together } from './together.ts';
+import { ClientCallBatcher } from './together.ts';
 
 export { DatabaseClient };
 
@@ -51,29 +51,29 @@ let clients = 0;
  */
 export function connect(to: Address | readonly Address[], given: ClientOptions = {}): TercetClient {
   // A program may give one object to `connect` and to its calls. There is nothing to abort here.
-  takeOnly(
+  checkOptionNames(
     { ...given, signal: undefined },
     'strict credentials token deadlineMs onFault exactNumbers together session headers fetch',
   );
-  const [addresses, options] = withCredentials([to].flat(), given);
+  const [addresses, options] = extractUrlCredentials([to].flat(), given);
   if (addresses.length === 0 || addresses.some((each) => typeof each !== 'string' && !each?.fetch))
     throw new TypeError('connect needs a URL, an open node, or a list of them.');
   const { credentials, headers, token } = options;
   const hasUrls = addresses.every((each) => typeof each === 'string');
-  const tabs = isInPage && hasUrls ? fingerprint([addresses, credentials?.name, headers]) : undefined;
+  const tabs = isInBrowser && hasUrls ? fingerprint([addresses, credentials?.name, headers]) : undefined;
   const requests = addresses.map((each) =>
     typeof each === 'string'
-      ? new HttpRequests(each, options)
-      : new HttpRequests('http://localhost', { ...options, fetch: each.fetch }),
+      ? new JsonHttpClient(each, options)
+      : new JsonHttpClient('http://localhost', { ...options, fetch: each.fetch }),
   );
-  return new TercetClient(new Calls(requests, options), {
+  return new TercetClient(new ClientCallExecutor(requests, options), {
     // A component that connects in each render keeps its live queries. Functions cannot be compared.
     key: hasUrls && !options.fetch && !token ? fingerprint([addresses, options]) : `#${++clients}`,
     tabs,
   });
 }
 
-function replicationOf(database: string): Asking {
+function replicationRequestFor(database: string): ClientRequest {
   return { database, path: '/_replication', mayBeOld: true };
 }
 
@@ -91,19 +91,19 @@ function fingerprint(settings: object): string {
 export class TercetClient {
   /** Equal for clients that were connected alike, for caches and lists of dependencies. */
   readonly key: string;
-  readonly #calls: Calls;
-  readonly #shared: Shared;
+  readonly #calls: ClientCallExecutor;
+  readonly #components: ClientComponents;
 
   /** Use {@link connect}. */
-  constructor(calls: Calls, { key, tabs }: { readonly key: string; readonly tabs: string | undefined }) {
+  constructor(calls: ClientCallExecutor, { key, tabs }: { readonly key: string; readonly tabs: string | undefined }) {
     this.key = key;
     this.#calls = calls;
-    this.#shared = {
+    this.#components = {
       key,
       calls,
-      watches: new Watches(calls, tabs),
-      turns: new Turns(),
-      together: new Together(calls),
+      watcher: new DatabaseChangeWatcher(calls, tabs),
+      writeQueue: new DocumentWriteQueue(),
+      batcher: new ClientCallBatcher(calls),
     };
   }
 
@@ -124,7 +124,7 @@ export class TercetClient {
     readonly version: string;
     readonly vendor: { readonly name: string };
   }> {
-    callTakes(options);
+    checkCallOptions(options);
     return this.#calls.json({ ...options, path: '/' });
   }
 
@@ -133,7 +133,7 @@ export class TercetClient {
    * @example console.log(await tercet.databaseNames());
    */
   async databaseNames(options: Call = {}): Promise<readonly string[]> {
-    callTakes(options);
+    checkCallOptions(options);
     return this.#calls.json({ ...options, path: '/_all_dbs' });
   }
 
@@ -145,7 +145,7 @@ export class TercetClient {
   async createDatabase(name: string, options: Settings & Call & { readonly ifAbsent?: boolean } = {}): Promise<void> {
     // The node refuses settings that it does not know.
     const { deadlineMs, ifAbsent, signal, ...settings } = options;
-    const body = creationBody(settings);
+    const body = databaseCreationBody(settings);
     try {
       await this.#calls.json({
         method: 'PUT',
@@ -156,7 +156,7 @@ export class TercetClient {
         write: 'idempotent',
       });
     } catch (error) {
-      if (!ifAbsent || !hasStatus(error, 412)) throw error;
+      if (!ifAbsent || !hasHttpStatus(error, 412)) throw error;
     }
   }
 
@@ -166,7 +166,7 @@ export class TercetClient {
    * @example await tercet.deleteDatabase('carts');
    */
   async deleteDatabase(name: string, options: Call = {}): Promise<void> {
-    callTakes(options);
+    checkCallOptions(options);
     await this.#calls.json({ ...options, method: 'DELETE', database: name, write: 'once', mayBeOld: true });
   }
 
@@ -177,10 +177,11 @@ export class TercetClient {
    */
   async switchDatabase(name: string, options: Settings & SwitchOptions): Promise<void> {
     const { deadlineMs, onProgress: _, signal, ...settings } = options;
-    const asking = { ...replicationOf(name), deadlineMs, signal };
-    const body = creationBody(settings)?.replication ?? {};
-    const { id } = await this.#calls.json<{ id?: string }>({ ...asking, method: 'PUT', body, write: 'once' });
-    const end = id === undefined ? undefined : await followSwitch(id, () => this.#calls.json({ ...asking }), options);
+    const request = { ...replicationRequestFor(name), deadlineMs, signal };
+    const body = databaseCreationBody(settings)?.replication ?? {};
+    const { id } = await this.#calls.json<{ id?: string }>({ ...request, method: 'PUT', body, write: 'once' });
+    const end =
+      id === undefined ? undefined : await waitForStrategySwitch(id, () => this.#calls.json({ ...request }), options);
     if (end !== undefined && end.kind !== 'succeeded')
       throw new RequestError(409, end.kind, end.reason, end.kind === 'unknown' ? 'unknown' : 'did_not_happen');
   }
@@ -191,9 +192,9 @@ export class TercetClient {
    */
   async planSwitch(name: string, options: Settings & Call): Promise<SwitchPlan> {
     const { deadlineMs, signal, ...settings } = options;
-    callTakes({ onProgress: (options as SwitchOptions).onProgress });
-    const body = { ...creationBody(settings)?.replication, dry_run: true };
-    return this.#calls.json({ ...replicationOf(name), deadlineMs, signal, method: 'PUT', body });
+    checkCallOptions({ onProgress: (options as SwitchOptions).onProgress });
+    const body = { ...databaseCreationBody(settings)?.replication, dry_run: true };
+    return this.#calls.json({ ...replicationRequestFor(name), deadlineMs, signal, method: 'PUT', body });
   }
 
   /**
@@ -202,8 +203,8 @@ export class TercetClient {
    * @example await tercet.cancelSwitch('notes');
    */
   async cancelSwitch(name: string, options: Call = {}): Promise<void> {
-    callTakes(options);
-    await this.#calls.json({ ...options, ...replicationOf(name), method: 'DELETE', write: 'once' });
+    checkCallOptions(options);
+    await this.#calls.json({ ...options, ...replicationRequestFor(name), method: 'DELETE', write: 'once' });
   }
 
   /**
@@ -213,14 +214,14 @@ export class TercetClient {
    * @example const list = tercet.database(await tercet.newDatabase('list'));
    */
   async newDatabase(template: string, id?: string, options: Call = {}): Promise<string> {
-    callTakes(options);
-    const [ask, left] = [askBy(this.#calls), this.#calls.begin(options)];
-    const name = newName(template, await ownName(ask, left()), id);
-    await ask('PUT', `/${name}`, left()).catch(async (error) => {
-      unless(412)(error);
+    checkCallOptions(options);
+    const [request, left] = [createJsonRequester(this.#calls), this.#calls.startDeadline(options)];
+    const name = newSharedDatabaseName(template, await fetchOwnUserName(request, left()), id);
+    await request('PUT', `/${name}`, left()).catch(async (error) => {
+      ignoreHttpStatus(412)(error);
       // The maker may have left the database, or may have been removed.
-      await ask('GET', `/${name}/_people`, left()).catch((cause) => {
-        unless(403)(cause);
+      await request('GET', `/${name}/_people`, left()).catch((cause) => {
+        ignoreHttpStatus(403)(cause);
         const reason = 'The database with this id exists, and you have no right in it. Choose another id.';
         throw new RequestError(403, 'forbidden', reason, 'did_not_happen');
       });
@@ -234,7 +235,7 @@ export class TercetClient {
    * @example const list = tercet.database(await tercet.join(location.hash));
    */
   async join(code: string, options: Call = {}): Promise<string> {
-    return (await join(askBy(this.#calls), code, options)).name;
+    return (await redeemInvitation(createJsonRequester(this.#calls), code, options)).name;
   }
 
   /**
@@ -242,16 +243,16 @@ export class TercetClient {
    * @example for await (const lists of tercet.shared('list')) render(lists);
    */
   shared(template?: string, options: Call = {}): AsyncIterable<readonly SharedDatabase[]> {
-    return followShared(this.#calls, this.#shared.watches, template, options);
+    return followSharedDatabases(this.#calls, this.#components.watcher, template, options);
   }
 
   /**
    * Creates a user. Nodes with `--sign-up on` let everybody do that, and others only admins.
    * @throws ConflictError when the name is taken
-   * @example await tercet.signUp('anna', password);
+   * @example await tercet.createAccount('anna', password);
    */
   async signUp(name: string, password: string, options: Call = {}): Promise<void> {
-    await signUp(this.#accounts(options), name, password);
+    await createAccount(this.#accountTransport(options), name, password);
   }
 
   /**
@@ -260,7 +261,7 @@ export class TercetClient {
    * @example await tercet.changePassword('anna', password, newPassword);
    */
   async changePassword(name: string, password: string, newPassword: string, options: Call = {}): Promise<void> {
-    await changePassword(this.#accounts(options), name, { password, newPassword });
+    await changePassword(this.#accountTransport(options), name, { password, newPassword });
   }
 
   /**
@@ -269,7 +270,7 @@ export class TercetClient {
    * @example await tercet.deleteAccount('anna', password);
    */
   async deleteAccount(name: string, password: string, options: Call = {}): Promise<void> {
-    await deleteAccount(this.#accounts(options), name, password);
+    await deleteAccount(this.#accountTransport(options), name, password);
   }
 
   /**
@@ -281,17 +282,17 @@ export class TercetClient {
     name: string,
     options: SchemaOptions<Body> = {},
   ): DatabaseClient<Body> {
-    takeOnly(options, 'schema');
-    return new DatabaseClient<Body>(this.#shared, name, options.schema);
+    checkOptionNames(options, 'schema');
+    return new DatabaseClient<Body>(this.#components, name, options.schema);
   }
 
-  #accounts(call: Call): AccountLine {
-    callTakes(call);
-    const left = this.#calls.begin(call);
+  #accountTransport(call: Call): AccountTransport {
+    checkCallOptions(call);
+    const left = this.#calls.startDeadline(call);
     return {
-      basic,
+      basicAuthorization,
       credentials: this.#calls.options.credentials,
-      ask: (path, authorization, body) =>
+      request: (path, authorization, body) =>
         this.#calls.json({
           ...left(),
           ...(body && { method: 'PUT', body, write: 'idempotent' }),

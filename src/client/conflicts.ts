@@ -1,9 +1,9 @@
 /** The open conflicts of a database, each with the documents of its sides. */
 
-import { unlessMissing } from './client-errors.ts';
-import type { Target } from './lists.ts';
-import { callTakes } from './options.ts';
-import { documentPath } from './paths.ts';
+import { undefinedIfNotFound } from './client-errors.ts';
+import type { DatabaseCallTarget } from './lists.ts';
+import { checkCallOptions } from './options.ts';
+import { documentUrlPath } from './paths.ts';
 import type { Call, Conflict, Doc, Side } from './shapes.ts';
 
 interface Explanation extends Pick<Conflict<unknown>, 'differences'> {
@@ -12,8 +12,11 @@ interface Explanation extends Pick<Conflict<unknown>, 'differences'> {
   readonly sides: readonly Omit<Side<unknown>, 'document'>[];
 }
 
-export async function* listConflicts<Body>(target: Target, call: Call): AsyncIterable<Conflict<Body>> {
-  callTakes(call);
+export async function* listRemoteConflicts<Body>(
+  target: DatabaseCallTarget,
+  call: Call,
+): AsyncIterable<Conflict<Body>> {
+  checkCallOptions(call);
   const { calls, database } = target;
   let after: string | undefined;
   do {
@@ -33,22 +36,22 @@ export async function* listConflicts<Body>(target: Target, call: Call): AsyncIte
 
 /** Undefined: the conflict was settled meanwhile. */
 async function readConflict<Body>(
-  { calls, database }: Target,
+  { calls, database }: DatabaseCallTarget,
   id: string,
   call: Call,
 ): Promise<Conflict<Body> | undefined> {
   const read = <Answer = Doc<Body>>(query: Record<string, string | boolean>) =>
-    unlessMissing(calls.json<Answer>({ ...call, database, path: `/${documentPath(id)}`, query }), true);
-  const told = await read<Explanation>({ explain_conflicts: true });
-  if (!told?.in_conflict) return undefined;
+    undefinedIfNotFound(calls.json<Answer>({ ...call, database, path: `/${documentUrlPath(id)}`, query }), true);
+  const explanation = await read<Explanation>({ explain_conflicts: true });
+  if (!explanation?.in_conflict) return undefined;
   // An explanation names only the first of very many sides.
-  const further = 'side_count' in told ? (await read({ conflicts: true }))?._conflicts : undefined;
+  const further = 'side_count' in explanation ? (await read({ conflicts: true }))?._conflicts : undefined;
   const sides: Side<Body>[] = [];
-  for (const rev of new Set([...told.sides.map((side) => side.rev), ...(further ?? [])])) {
+  for (const rev of new Set([...explanation.sides.map((side) => side.rev), ...(further ?? [])])) {
     const document = await read({ rev });
     if (document === undefined) return undefined;
-    sides.push({ ...told.sides[sides.length], rev, document });
+    sides.push({ ...explanation.sides[sides.length], rev, document });
   }
-  const ancestor = told.ancestor && (await read({ rev: told.ancestor.rev }));
-  return { id, sides, ancestor, differences: told.differences };
+  const ancestor = explanation.ancestor && (await read({ rev: explanation.ancestor.rev }));
+  return { id, sides, ancestor, differences: explanation.differences };
 }

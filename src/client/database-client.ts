@@ -1,17 +1,17 @@
 /** The calls that concern one database. */
 
-import { type Asking, type Calls, strategyFor } from './calls.ts';
-import { ConflictError, failedRow, refusal, unlessMissing } from './client-errors.ts';
-import { listConflicts } from './conflicts.ts';
-import { followChanges, followQuery } from './feeds.ts';
-import { allDocuments, findDocuments, type Target } from './lists.ts';
-import { callTakes, writeOptions } from './options.ts';
-import { attachmentPath, documentPath } from './paths.ts';
+import { type ClientCallExecutor, type ClientRequest, requiredStrategyByOption } from './calls.ts';
+import { ConflictError, failedBulkOutcome, invalidCallError, undefinedIfNotFound } from './client-errors.ts';
+import { listRemoteConflicts } from './conflicts.ts';
+import { followRemoteChanges, followRemoteQuery } from './feeds.ts';
+import { type DatabaseCallTarget, findRemoteDocuments, listRemoteDocuments } from './lists.ts';
+import { checkCallOptions, writeOptionNames } from './options.ts';
+import { attachmentUrlPath, documentUrlPath } from './paths.ts';
 import { QuorumError } from './quorum-error.ts';
-import { ascendingId } from './random-names.ts';
-import { revisionOf } from './revisions.ts';
+import { generateAscendingId } from './random-names.ts';
+import { idAndRevisionOf } from './revisions.ts';
 import { checkBySchema } from './schema.ts';
-import type { Checked, Learning, Matching } from './selectors.ts';
+import type { DocumentMatchingQuery, TypeCheckedQuery, WithCheckedSelector } from './selectors.ts';
 import type {
   Access,
   BulkOutcome,
@@ -36,24 +36,30 @@ import type {
   WriteOptions,
   Written,
 } from './shapes.ts';
-import { askBy } from './shared-feed.ts';
-import { invite, ownName, people, setRight, withdraw } from './sharing.ts';
+import { createJsonRequester } from './shared-feed.ts';
+import {
+  fetchDatabaseMembers,
+  fetchOwnUserName,
+  requestInvitation,
+  requestInvitationRemoval,
+  requestRightChange,
+} from './sharing.ts';
 import type { InviteOptions, NewInvitation, People, Right } from './sharing-shapes.ts';
-import type { Together } from './together.ts';
+import type { ClientCallBatcher } from './together.ts';
 import { runTransaction } from './transaction.ts';
-import { download, uploadOf } from './transfers.ts';
-import type { Turns } from './turns.ts';
-import { afterConflict, within } from './waiting.ts';
-import type { Watches } from './watching.ts';
+import { prepareAttachmentUpload, readAttachmentDownload } from './transfers.ts';
+import type { DocumentWriteQueue } from './turns.ts';
+import { awaitWithDeadline, backOffAfterConflict } from './waiting.ts';
+import type { DatabaseChangeWatcher } from './watching.ts';
 
 /** The parts that all databases of one client share. */
-export interface Shared {
+export interface ClientComponents {
   /** Equal for clients that ask the same addresses in the same way. */
   readonly key: string;
-  readonly calls: Calls;
-  readonly watches: Watches;
-  readonly turns: Turns;
-  readonly together: Together;
+  readonly calls: ClientCallExecutor;
+  readonly watcher: DatabaseChangeWatcher;
+  readonly writeQueue: DocumentWriteQueue;
+  readonly batcher: ClientCallBatcher;
 }
 
 type Named = { readonly _id?: Id; readonly _rev?: unknown };
@@ -67,17 +73,17 @@ export class DatabaseClient<Body extends object> {
   /** Equal for the same database of the same client or of one that was connected alike, for caches and lists of dependencies. */
   readonly key: string;
   readonly name: string;
-  readonly #target: Shared & Target;
+  readonly #target: ClientComponents & DatabaseCallTarget;
   readonly #schema: Schema<unknown> | undefined;
   #strategy: string | undefined;
   #readsLinearizably = false;
 
   /** Use `connect(…).database(name)`. */
-  constructor(shared: Shared, database: string, schema?: Schema<unknown>) {
+  constructor(components: ClientComponents, database: string, schema?: Schema<unknown>) {
     this.#schema = schema;
     this.name = database;
-    this.key = `${shared.key} ${database}`;
-    this.#target = { ...shared, database };
+    this.key = `${components.key} ${database}`;
+    this.#target = { ...components, database };
   }
 
   /**
@@ -85,15 +91,15 @@ export class DatabaseClient<Body extends object> {
    * @example const note = await notes.get('hello');
    */
   async get(id: Id, options: ReadOptions = {}): Promise<Doc<Body> | undefined> {
-    callTakes(options, `rev conflicts consistency r ${couchReadOptions}`);
+    checkCallOptions(options, `rev conflicts consistency r ${couchReadOptions}`);
     const { deadlineMs, signal, ...query } = options;
-    const path = `/${documentPath(id)}`;
-    const { calls, database, together } = this.#target;
+    const path = `/${documentUrlPath(id)}`;
+    const { calls, database, batcher } = this.#target;
     const { left, login, response, row } =
-      this.#readsLinearizably && calls.mayShare ? await together.read<Doc<Body>>(database, id, options) : {};
+      this.#readsLinearizably && calls.mayBatch ? await batcher.read<Doc<Body>>(database, id, options) : {};
     if (row?.doc && isLinearizable(response!)) return row.doc;
-    const wishes = { r: query.r, linearizable: query.consistency === 'linearizable' || undefined };
-    const { if_strategy, ...call } = await this.#require(wishes, left ?? options);
+    const requested = { r: query.r, linearizable: query.consistency === 'linearizable' || undefined };
+    const { if_strategy, ...call } = await this.#requireStrategy(requested, left ?? options);
     const reading = this.#json<Doc<Body>>(
       {
         ...call,
@@ -106,7 +112,7 @@ export class DatabaseClient<Body extends object> {
         this.#readsLinearizably = isLinearizable(response);
       },
     );
-    return unlessMissing(reading, calls.options.strict);
+    return undefinedIfNotFound(reading, calls.options.strict);
   }
 
   /**
@@ -115,7 +121,7 @@ export class DatabaseClient<Body extends object> {
    * @example const { rev } = await notes.put({ _id: 'hello', text: 'first' });
    */
   async put(document: New<Body> & { readonly _id: Id }, options: WriteOptions = {}): Promise<Written> {
-    return this.#writeOne({ method: 'PUT', path: `/${documentPath(document._id)}` }, document, options);
+    return this.#writeOne({ method: 'PUT', path: `/${documentUrlPath(document._id)}` }, document, options);
   }
 
   /**
@@ -123,7 +129,7 @@ export class DatabaseClient<Body extends object> {
    * @example const { id } = await orders.add({ item: 'bread' });
    */
   async add(document: Body, options: WriteOptions = {}): Promise<Written> {
-    return this.#writeOne({}, named(document, options), options);
+    return this.#writeOne({}, withGeneratedId(document, options), options);
   }
 
   /**
@@ -132,9 +138,9 @@ export class DatabaseClient<Body extends object> {
    * @example await notes.remove(note);
    */
   async remove(document: Stored | Written, options: WriteOptions = {}): Promise<Written> {
-    callTakes(options, writeOptions);
-    const { _id, _rev } = revisionOf(document);
-    return this.#write({ method: 'DELETE', path: `/${documentPath(_id)}`, query: { rev: _rev } }, options);
+    checkCallOptions(options, writeOptionNames);
+    const { _id, _rev } = idAndRevisionOf(document);
+    return this.#write({ method: 'DELETE', path: `/${documentUrlPath(_id)}`, query: { rev: _rev } }, options);
   }
 
   /**
@@ -145,15 +151,17 @@ export class DatabaseClient<Body extends object> {
     documents: readonly (New<Body> | Deletion)[],
     options: WriteOptions = {},
   ): Promise<readonly BulkOutcome[]> {
-    callTakes(options, writeOptions);
+    checkCallOptions(options, writeOptionNames);
     const rows = await Promise.all(
-      documents.map((document) => this.#checked(named(document, options)).catch((error) => failedRow(document, error))),
+      documents.map((document) =>
+        this.#toCheckedJson(withGeneratedId(document, options)).catch((error) => failedBulkOutcome(document, error)),
+      ),
     );
     // A key counts with the place of each row. A bad row keeps its place, so that a repeat may bring it mended.
     const isSent = (row: unknown) => typeof row === 'string' || options.idempotencyKey !== undefined;
     const body = `{"docs":[${rows.filter(isSent).map((row) => (typeof row === 'string' ? row : 'null'))}]}`;
-    const asking = { path: '/_bulk_docs', query: { bad_rows_alone: true }, body };
-    const answers = (await this.#write<BulkOutcome[]>(asking, options)).values();
+    const request = { path: '/_bulk_docs', query: { bad_rows_alone: true }, body };
+    const answers = (await this.#write<BulkOutcome[]>(request, options)).values();
     return rows.map((row) => {
       const answer = isSent(row) && answers.next().value;
       return typeof row === 'string' ? (answer as BulkOutcome) : row;
@@ -171,13 +179,15 @@ export class DatabaseClient<Body extends object> {
     change: (now: Doc<Body> | undefined) => Body | undefined | Promise<Body | undefined>,
     options: WriteOptions = {},
   ): Promise<Doc<Body> | undefined> {
-    callTakes(options, writeOptions);
+    checkCallOptions(options, writeOptionNames);
     const { ack, idempotencyKey, w } = options;
-    const { calls, turns } = this.#target;
-    const left = calls.begin(await this.#require({ ack, w, 'update with a key': idempotencyKey }, options));
+    const { calls, writeQueue } = this.#target;
+    const left = calls.startDeadline(
+      await this.#requireStrategy({ ack, w, 'update with a key': idempotencyKey }, options),
+    );
     type Edited = Body & Pick<Doc<object>, '_id' | '_attachments'> & { readonly _rev: Rev | undefined };
     const changed = async (now: Doc<Body> | undefined): Promise<Edited | undefined> => {
-      const next = await within(Promise.resolve(change(now)), left());
+      const next = await awaitWithDeadline(Promise.resolve(change(now)), left());
       const kept = now?._attachments && { _attachments: now._attachments };
       return next === undefined ? undefined : { ...kept, ...next, _id: id, _rev: now?._rev };
     };
@@ -189,7 +199,7 @@ export class DatabaseClient<Body extends object> {
       });
       return document && written[0] ? { ...document, _rev: written[0].rev } : this.get(id, left());
     }
-    return turns.take(`${this.key} ${id}`, left(), async () => {
+    return writeQueue.run(`${this.key} ${id}`, left(), async () => {
       for (let conflicts = 1; ; conflicts++) {
         const now = await this.get(id, left());
         const document = await changed(now);
@@ -199,7 +209,7 @@ export class DatabaseClient<Body extends object> {
         } catch (error) {
           if (!(error instanceof ConflictError)) throw error;
         }
-        await afterConflict(conflicts, left());
+        await backOffAfterConflict(conflicts, left());
       }
     });
   }
@@ -219,7 +229,7 @@ export class DatabaseClient<Body extends object> {
     work: (tx: Transaction<Body>) => Promise<Result> | Result,
     options: Omit<WriteOptions, 'w'> = {},
   ): Promise<Result> {
-    callTakes(options, 'idempotencyKey ack');
+    checkCallOptions(options, 'idempotencyKey ack');
     return (await this.#transact(options, work)).result;
   }
 
@@ -228,7 +238,7 @@ export class DatabaseClient<Body extends object> {
    * @example for await (const note of notes.all({ startKey: 'a', limit: 10 })) console.log(note.text);
    */
   all(options: ListOptions = {}): AsyncIterable<Doc<Body>> {
-    return allDocuments(this.#target, options);
+    return listRemoteDocuments(this.#target, options);
   }
 
   /**
@@ -236,10 +246,10 @@ export class DatabaseClient<Body extends object> {
    * @example for await (const book of books.find({ selector: { year: { $gt: 1800 } } })) console.log(book.title);
    */
   find<const Asked = unknown>(
-    query: Learning<Query<Body>, Body, Asked>,
+    query: TypeCheckedQuery<Query<Body>, Body, Asked>,
     options: Call = {},
-  ): Found<Matching<Body, Asked>> {
-    return findDocuments(this.#target, query as Query<object>, options) as Found<never>;
+  ): Found<DocumentMatchingQuery<Body, Asked>> {
+    return findRemoteDocuments(this.#target, query as Query<object>, options) as Found<never>;
   }
 
   /**
@@ -248,10 +258,15 @@ export class DatabaseClient<Body extends object> {
    * @example for await (const open of tasks.live({ selector: { done: false } })) render(open);
    */
   live<const Asked = unknown>(
-    query: Learning<Query<Body>, Body, Asked>,
+    query: TypeCheckedQuery<Query<Body>, Body, Asked>,
     options: Call = {},
-  ): AsyncIterable<readonly Doc<Matching<Body, Asked>>[]> {
-    return followQuery(this.#target, this.#target.watches, query as Query<object>, options) as AsyncIterable<never>;
+  ): AsyncIterable<readonly Doc<DocumentMatchingQuery<Body, Asked>>[]> {
+    return followRemoteQuery(
+      this.#target,
+      this.#target.watcher,
+      query as Query<object>,
+      options,
+    ) as AsyncIterable<never>;
   }
 
   /**
@@ -259,8 +274,10 @@ export class DatabaseClient<Body extends object> {
    * only when the database or the access to it is gone.
    * @example for await (const { document } of orders.changes({ live: true, checkpoint: 'mailer' })) await mail(document);
    */
-  changes<const Asked = unknown>(options?: Checked<ChangesOptions, Body, Asked>): AsyncIterable<Change<Body>> {
-    return followChanges(this.#target, this.#target.watches, (options ?? {}) as ChangesOptions);
+  changes<const Asked = unknown>(
+    options?: WithCheckedSelector<ChangesOptions, Body, Asked>,
+  ): AsyncIterable<Change<Body>> {
+    return followRemoteChanges(this.#target, this.#target.watcher, (options ?? {}) as ChangesOptions);
   }
 
   /**
@@ -268,7 +285,7 @@ export class DatabaseClient<Body extends object> {
    * @example await books.createIndex(['author', 'year']);
    */
   async createIndex(fields: readonly (Field<Body> | (string & {}))[], options: Call = {}): Promise<void> {
-    callTakes(options);
+    checkCallOptions(options);
     await this.#json({ ...options, path: '/_index', body: { index: { fields } }, write: 'idempotent' });
   }
 
@@ -277,7 +294,7 @@ export class DatabaseClient<Body extends object> {
    * @example for await (const { id, sides } of notes.conflicts()) console.log(id, sides.length);
    */
   conflicts(options: Call = {}): AsyncIterable<Conflict<Body>> {
-    return listConflicts(this.#target, options);
+    return listRemoteConflicts(this.#target, options);
   }
 
   /**
@@ -290,10 +307,10 @@ export class DatabaseClient<Body extends object> {
     choice: { readonly keep: Rev } | { readonly merged: Body },
     options: WriteOptions = {},
   ): Promise<Written> {
-    callTakes(options, writeOptions);
-    if ('merged' in choice) await this.#checked(choice.merged);
+    checkCallOptions(options, writeOptionNames);
+    if ('merged' in choice) await this.#toCheckedJson(choice.merged);
     const body = { ...choice, sides: sides.map(({ rev }) => rev) };
-    return this.#write({ path: `/_conflicts/${documentPath(id)}`, body }, options);
+    return this.#write({ path: `/_conflicts/${documentUrlPath(id)}`, body }, options);
   }
 
   /**
@@ -306,13 +323,13 @@ export class DatabaseClient<Body extends object> {
     content: Blob | Uint8Array,
     options: Transfer & WriteOptions & { readonly type?: string } = {},
   ): Promise<Written> {
-    callTakes(options, `type onProgress ${writeOptions}`);
-    const { _id: id, _rev: rev } = revisionOf(document);
+    checkCallOptions(options, `type onProgress ${writeOptionNames}`);
+    const { _id: id, _rev: rev } = idAndRevisionOf(document);
     const blob = content instanceof Blob ? content : new Blob([content as Uint8Array<ArrayBuffer>]);
     const headers = { 'content-type': options.type ?? (blob.type || 'application/octet-stream') };
-    const path = `/${attachmentPath(id, name)}`;
+    const path = `/${attachmentUrlPath(id, name)}`;
     const written = await this.#write(
-      { method: 'PUT', path, query: { rev }, headers, upload: uploadOf(blob, options) },
+      { method: 'PUT', path, query: { rev }, headers, upload: prepareAttachmentUpload(blob, options) },
       options,
     );
     options.onProgress?.(blob.size, blob.size);
@@ -328,19 +345,19 @@ export class DatabaseClient<Body extends object> {
     name: string,
     options: Transfer & { readonly range?: { readonly start: number; readonly end?: number } } = {},
   ): Promise<Blob | undefined> {
-    callTakes(options, 'range onProgress');
+    checkCallOptions(options, 'range onProgress');
     const { calls, database } = this.#target;
     const { range } = options;
     const headers = range && {
       range: `bytes=${range.start}-${range.end === undefined ? '' : range.end - 1}`,
     };
-    const asking = { ...options, database, path: `/${attachmentPath(id, name)}`, headers, isLong: true };
-    const reading = calls.whole(asking, async (chunks, response) => {
-      const blob = await download(chunks, response, options);
+    const request = { ...options, database, path: `/${attachmentUrlPath(id, name)}`, headers, isLong: true };
+    const reading = calls.readFull(request, async (chunks, response) => {
+      const blob = await readAttachmentDownload(chunks, response, options);
       // HTTP allows a whole answer to a request for a part.
       return range && response.status !== 206 ? blob.slice(range.start, range.end, blob.type) : blob;
     });
-    return unlessMissing(reading, true);
+    return undefinedIfNotFound(reading, true);
   }
 
   /**
@@ -348,11 +365,11 @@ export class DatabaseClient<Body extends object> {
    * @example await notes.setAccess({ members: { names: ['anna'], roles: ['staff'] } });
    */
   async setAccess(rights: Access, options: Call = {}): Promise<void> {
-    callTakes(options);
+    checkCallOptions(options);
     let members = rights.members === 'everybody' ? {} : rights.members;
     // A misspelt word would open the database to everybody.
     if (!members || Object.keys(members).some((name) => name !== 'names' && name !== 'roles'))
-      throw refusal('Access needs members: { names, roles }.');
+      throw invalidCallError('Access needs members: { names, roles }.');
     // Empty lists would open it, too. Only server admins have this role.
     if (Object.keys(members).length && !members.names?.length && !members.roles?.length)
       members = { roles: ['_admin'] };
@@ -366,7 +383,7 @@ export class DatabaseClient<Body extends object> {
    * @example const { code } = await list.invite({ right: 'read', days: 1, uses: 5 });
    */
   invite(options: InviteOptions = {}): Promise<NewInvitation> {
-    return invite(askBy(this.#target.calls), this.name, options);
+    return requestInvitation(createJsonRequester(this.#target.calls), this.name, options);
   }
 
   /**
@@ -374,7 +391,7 @@ export class DatabaseClient<Body extends object> {
    * @example await list.withdraw(invitation.id);
    */
   withdraw(id: string, options: Call = {}): Promise<void> {
-    return withdraw(askBy(this.#target.calls), this.name, id, options);
+    return requestInvitationRemoval(createJsonRequester(this.#target.calls), this.name, id, options);
   }
 
   /**
@@ -382,16 +399,16 @@ export class DatabaseClient<Body extends object> {
    * @example const { people, invitations } = await list.people();
    */
   people(options: Call = {}): Promise<People> {
-    return people(askBy(this.#target.calls), this.name, options);
+    return fetchDatabaseMembers(createJsonRequester(this.#target.calls), this.name, options);
   }
 
   /**
    * Changes the right of somebody who has joined, and `none` removes the person. Taking a right away ends all open invitations.
    * @throws RequestError 403 unless the person manages the database, 404 if nobody of this name takes part, ConflictError if no manager would be left
-   * @example await list.setRight('auth:ben', 'read');
+   * @example await list.requestRightChange('auth:ben', 'read');
    */
   setRight(person: string, right: Right | 'none', options: Call = {}): Promise<void> {
-    return setRight(askBy(this.#target.calls), this.name, { person, right }, options);
+    return requestRightChange(createJsonRequester(this.#target.calls), this.name, { person, right }, options);
   }
 
   /**
@@ -400,60 +417,65 @@ export class DatabaseClient<Body extends object> {
    * @example await list.leave();
    */
   async leave(options: Call = {}): Promise<void> {
-    callTakes(options);
-    const [ask, left] = [askBy(this.#target.calls), this.#target.calls.begin(options)];
-    await setRight(ask, this.name, { person: await ownName(ask, left()), right: 'none' }, left());
+    checkCallOptions(options);
+    const [request, left] = [createJsonRequester(this.#target.calls), this.#target.calls.startDeadline(options)];
+    await requestRightChange(
+      request,
+      this.name,
+      { person: await fetchOwnUserName(request, left()), right: 'none' },
+      left(),
+    );
   }
 
-  #json<Answer>(asking: Asking, onAnswer?: (answer: Answer, response: Response) => void): Promise<Answer> {
+  #json<Answer>(request: ClientRequest, onAnswer?: (answer: Answer, response: Response) => void): Promise<Answer> {
     const { calls, database } = this.#target;
-    return calls.json({ ...asking, database }, onAnswer);
+    return calls.json({ ...request, database }, onAnswer);
   }
 
   async #transact<Result>(options: WriteOptions, work: (tx: Transaction<Body>) => Promise<Result> | Result) {
-    const left = this.#target.calls.begin(await this.#require({ transact: true }, options));
+    const left = this.#target.calls.startDeadline(await this.#requireStrategy({ transact: true }, options));
     return runTransaction({
       ...options,
       ...this.#target,
       work,
       get: (id) => this.get(id, left()),
-      checked: (edit) => this.#checked(edit),
+      checked: (edit) => this.#toCheckedJson(edit),
       left,
     });
   }
 
   /** The JSON of a document as it is now. @throws SchemaError */
-  async #checked(document: object): Promise<string> {
+  async #toCheckedJson(document: object): Promise<string> {
     const { calls } = this.#target;
     const text = calls.stringify(document) ?? 'null';
     if (this.#schema) await checkBySchema(this.#schema, calls.parse(text));
     return text;
   }
 
-  async #writeOne(asking: Asking, document: Named, options: WriteOptions): Promise<Written> {
-    callTakes(options, writeOptions);
+  async #writeOne(request: ClientRequest, document: Named, options: WriteOptions): Promise<Written> {
+    checkCallOptions(options, writeOptionNames);
     const { _id, _rev } = document;
-    const body = await this.#checked(document);
-    const { calls, database, together } = this.#target;
-    if (!calls.mayShare) return this.#write({ ...asking, body }, options);
+    const body = await this.#toCheckedJson(document);
+    const { calls, database, batcher } = this.#target;
+    if (!calls.mayBatch) return this.#write({ ...request, body }, options);
     // A multi-leader node fails the whole request while it cannot find the `_rev` of one row.
-    const isRow = isPlain(document) && (_rev === undefined || calls.session.isInLog(database));
-    const share = await together.write(database, _id, isRow ? body : undefined, options);
-    const { left, login, mayHaveArrived, response, row } = share;
+    const isRow = isPlain(document) && (_rev === undefined || calls.session.isSingleLeader(database));
+    const batched = await batcher.write(database, _id, isRow ? body : undefined, options);
+    const { left, login, mayHaveArrived, response, row } = batched;
     // Sent again, the write could come after a later one of its document, and succeed.
     if (row?.error === 'conflict' && !mayHaveArrived)
       throw new ConflictError(409, row.error, row.reason!, 'did_not_happen');
-    if (!row?.rev) return this.#write({ ...asking, body, login, mayHaveArrived }, left ?? options);
+    if (!row?.rev) return this.#write({ ...request, body, login, mayHaveArrived }, left ?? options);
     if (calls.options.strict) requireQuorum(row, response!);
     return row as Written;
   }
 
-  async #write<Answer = Written>(asking: Asking, options: WriteOptions): Promise<Answer> {
+  async #write<Answer = Written>(request: ClientRequest, options: WriteOptions): Promise<Answer> {
     const { ack, idempotencyKey, w } = options;
-    const { if_strategy, ...call } = await this.#require({ ack, w }, options);
-    const query = { ...asking.query, ack, w, if_strategy };
+    const { if_strategy, ...call } = await this.#requireStrategy({ ack, w }, options);
+    const query = { ...request.query, ack, w, if_strategy };
     return this.#json<Answer>(
-      { ...asking, ...call, query, idempotencyKey, write: 'keyed' },
+      { ...request, ...call, query, idempotencyKey, write: 'keyed' },
       w || this.#target.calls.options.strict ? requireQuorum : undefined,
     );
   }
@@ -462,21 +484,21 @@ export class DatabaseClient<Body extends object> {
    * Gives the time that is left for the call, and the strategy that it needs. The node checks that again, because the database may
    * have been switched. @throws RequestError 400 for a wish of another strategy
    */
-  async #require(
-    wishes: { readonly [Wish in keyof typeof strategyFor]?: unknown },
+  async #requireStrategy(
+    requested: { readonly [Option in keyof typeof requiredStrategyByOption]?: unknown },
     { deadlineMs, signal }: Call,
   ): Promise<Call & { readonly if_strategy: string | undefined }> {
     const { calls, database } = this.#target;
     let call: Call = { deadlineMs, signal };
     let if_strategy: string | undefined;
-    for (const [wish, needed] of Object.entries(strategyFor)) {
-      if (wishes[wish as keyof typeof wishes] === undefined) continue;
+    for (const [option, needed] of Object.entries(requiredStrategyByOption)) {
+      if (requested[option as keyof typeof requested] === undefined) continue;
       if_strategy = needed;
       if (needed === this.#strategy) continue;
-      const left = calls.begin(call);
+      const left = calls.startDeadline(call);
       this.#strategy = await calls.strategyOf(database, call);
       if (needed !== this.#strategy)
-        throw refusal(`"${wish}" needs a ${needed} database, not a ${this.#strategy} one.`);
+        throw invalidCallError(`"${option}" needs a ${needed} database, not a ${this.#strategy} one.`);
       call = left();
     }
     return { ...call, if_strategy };
@@ -502,8 +524,8 @@ function isPlain(document: object): boolean {
 }
 
 /** With a key of the program the node chooses the id, so that a repeated call gets the same one. */
-function named(document: object, { idempotencyKey }: WriteOptions): object {
+function withGeneratedId(document: object, { idempotencyKey }: WriteOptions): object {
   if (!isPlain(document) || idempotencyKey !== undefined || (document as Partial<Stored>)._id !== undefined)
     return document;
-  return { ...document, _id: ascendingId() };
+  return { ...document, _id: generateAscendingId() };
 }

@@ -1,32 +1,39 @@
 /**
- * Takes a request to a node that answers, for the client and the device. `stepAfter` decides what follows a failure, and
- * `failOver` does it. The client pauses and tries again until its deadline. The device asks each node once, because its sync
+ * Takes a request to a node that answers, for the client and the device. `decideRetry` decides what follows a failure, and
+ * `requestWithFailover` does it. The client pauses and tries again until its deadline. The device asks each node once, because its sync
  * has pauses of its own.
  *
  * 1. A write that may have arrived is sent again only if a repeat counts once.
  * 2. After such a write no error says `did_not_happen`.
  */
 
-import { isFinal, isMisdirected, isNowhere, isOfNode, NoAnswerError, RequestError } from './client-errors.ts';
+import {
+  isDefinitelyNotWritten,
+  isNodeFailure,
+  isNotFoundFromProxy,
+  isPermanentRefusal,
+  NoAnswerError,
+  RequestError,
+} from './client-errors.ts';
 import type { Call } from './shapes.ts';
-import { backOffMs, pause, within } from './waiting.ts';
-import { errorOf } from './wire.ts';
+import { abortableSleep, awaitWithDeadline, backOffMs } from './waiting.ts';
+import { errorFromResponse } from './wire.ts';
 
-export interface Errand extends Pick<Call, 'signal'> {
+export interface FailoverRequest extends Pick<Call, 'signal'> {
   /** How a write bears a repeat: through its key, by its nature, or not at all. Undefined for reads. */
   readonly write?: 'keyed' | 'idempotent' | 'once' | undefined;
   /** Whether an attempt that failed may have been written. The call sets it, and another call may go on from it. */
   mayHaveArrived?: boolean | undefined;
 }
 
-interface Leeway {
+interface RetryBudget {
   /** The time that is left for pauses. Undefined for a caller that makes none. */
   readonly leftMs?: number;
   /** Whether the nodes recognise a repeated write by its key. */
   readonly knowsKeys?: boolean | undefined;
 }
 
-export interface Standing extends Errand, Leeway {
+export interface RetryState extends FailoverRequest, RetryBudget {
   /** The failures since the last progress, divided by the number of nodes. */
   readonly rounds: number;
   /** Whether the failure came in the middle of a good answer. */
@@ -37,59 +44,59 @@ export interface Standing extends Errand, Leeway {
 }
 
 /** `next_node` asks the next node at once, and `retry` asks it after the pause. */
-export function stepAfter(failure: unknown, standing: Standing): 'next_node' | 'retry' | 'give_up' {
-  const { hasBegun, knowsKeys, leftMs, mayHaveArrived, pauseMs, retryAfterMs, rounds, write } = standing;
+export function decideRetry(failure: unknown, retryState: RetryState): 'next_node' | 'retry' | 'give_up' {
+  const { hasBegun, knowsKeys, leftMs, mayHaveArrived, pauseMs, retryAfterMs, rounds, write } = retryState;
   const mayPause = leftMs !== undefined;
   if (mayHaveArrived && write !== 'idempotent' && !(write === 'keyed' && knowsKeys)) return 'give_up';
-  if (isMisdirected(failure)) return rounds < 1 ? 'next_node' : 'give_up';
+  if (isNotFoundFromProxy(failure)) return rounds < 1 ? 'next_node' : 'give_up';
   // The client throws a 500 at once. A device has nobody to tell, and another node may do better.
-  if (isFinal(failure) && (mayPause || !isOfNode(failure))) return 'give_up';
+  if (isPermanentRefusal(failure) && (mayPause || !isNodeFailure(failure))) return 'give_up';
   const hasTime = mayPause && pauseMs < leftMs;
   if (rounds < 1 && !hasBegun && !(hasTime && retryAfterMs)) return 'next_node';
   return hasTime ? 'retry' : 'give_up';
 }
 
-export interface Route<Node> {
+export interface FailoverRoute<Node> {
   /** The first one is asked. A node that fails moves to the end. */
   readonly nodes: Node[];
   /** Whether an answer of any status is read. */
   readonly readsRefusals?: boolean;
   send(node: Node, signal: AbortSignal): Promise<Response>;
   /** The longest wait for the next sign of life. At 0 no request is sent. */
-  patienceMs(isAnswering: boolean): number;
+  timeoutMs(isAnswering: boolean): number;
   onFault(error: unknown, node: Node): void;
   /** The caller has taken an item. */
   onProgress?(): void;
-  leeway?(failure: unknown, rounds: number): Promise<Leeway>;
+  retryBudget?(failure: unknown, rounds: number): Promise<RetryBudget>;
 }
 
 /** Turns the body of an answer into items. A SyntaxError means that the body was cut short. */
-export type Reader<Item> = (chunks: AsyncIterable<Uint8Array>, response: Response) => AsyncIterable<Item>;
-export type WholeReader<Result> = (...answer: Parameters<Reader<Result>>) => Promise<Result>;
+export type ResponseStreamReader<Item> = (chunks: AsyncIterable<Uint8Array>, response: Response) => AsyncIterable<Item>;
+export type FullResponseReader<Result> = (...answer: Parameters<ResponseStreamReader<Result>>) => Promise<Result>;
 
 /** The items of an answer as they arrive. After a fault `read` gets the answer to a new request. @throws TercetError */
-export async function* failOver<Node, Item>(
-  errand: Errand,
-  route: Route<Node>,
-  read: Reader<Item>,
+export async function* requestWithFailover<Node, Item>(
+  request: FailoverRequest,
+  route: FailoverRoute<Node>,
+  read: ResponseStreamReader<Item>,
 ): AsyncGenerator<Item> {
-  const { signal } = errand;
+  const { signal } = request;
   const { nodes } = route;
   let failure: unknown;
-  for (let failures = 0; !signal?.aborted && route.patienceMs(false) > 0; ) {
+  for (let failures = 0; !signal?.aborted && route.timeoutMs(false) > 0; ) {
     const node = nodes[0]!;
     const attempt = new AbortController();
     let isBroken = false;
     let response: Response | undefined;
-    const watch = <Result>(step: Promise<Result>) =>
-      within(step, { signal, deadlineMs: route.patienceMs(response !== undefined) }).catch((error) => {
+    const withTimeout = <Result>(decision: Promise<Result>) =>
+      awaitWithDeadline(decision, { signal, deadlineMs: route.timeoutMs(response !== undefined) }).catch((error) => {
         isBroken = true;
         throw error;
       });
     try {
-      response = await watch(route.send(node, attempt.signal));
-      if (!response.ok && !route.readsRefusals) throw await watch(errorOf(response));
-      for await (const item of read(chunksOf(response, watch), response)) {
+      response = await withTimeout(route.send(node, attempt.signal));
+      if (!response.ok && !route.readsRefusals) throw await withTimeout(errorFromResponse(response));
+      for await (const item of read(chunksOf(response, withTimeout), response)) {
         yield item;
         route.onProgress?.();
         failures = 0;
@@ -99,39 +106,39 @@ export async function* failOver<Node, Item>(
       attempt.abort();
       signal?.throwIfAborted();
       if (!isBroken && !(error instanceof RequestError || error instanceof SyntaxError)) throw error;
-      errand.mayHaveArrived ||= errand.write !== undefined && !isNowhere(error);
+      request.mayHaveArrived ||= request.write !== undefined && !isDefinitelyNotWritten(error);
       // Silence does not replace an earlier failure, which says more.
       if (!(error instanceof NoAnswerError)) failure = error;
-      if (!isFinal(error) || isOfNode(error) || isMisdirected(error)) {
-        leave(nodes, node);
+      if (!isPermanentRefusal(error) || isNodeFailure(error) || isNotFoundFromProxy(error)) {
+        rotateFailedNode(nodes, node);
         route.onFault(error, node);
       }
     }
     const rounds = ++failures / nodes.length;
     const retryAfterMs = Number(response?.headers.get('retry-after')) * 1_000 || 0;
     const pauseMs = retryAfterMs || backOffMs(rounds - 1);
-    const leeway = await route.leeway?.(failure, rounds);
+    const retryBudget = await route.retryBudget?.(failure, rounds);
     const hasBegun = response?.ok === true;
-    const step = stepAfter(failure, { ...errand, ...leeway, hasBegun, pauseMs, retryAfterMs, rounds });
-    if (step === 'give_up') break;
-    if (step === 'retry') await pause(pauseMs, signal);
+    const decision = decideRetry(failure, { ...request, ...retryBudget, hasBegun, pauseMs, retryAfterMs, rounds });
+    if (decision === 'give_up') break;
+    if (decision === 'retry') await abortableSleep(pauseMs, signal);
   }
   signal?.throwIfAborted();
   if (!(failure instanceof RequestError))
-    throw new NoAnswerError(failure, errand.mayHaveArrived ? 'unknown' : 'did_not_happen');
+    throw new NoAnswerError(failure, request.mayHaveArrived ? 'unknown' : 'did_not_happen');
   const { error, reason, status, subcode } = failure;
-  throw errand.mayHaveArrived ? new RequestError(status, error, reason, 'unknown', subcode) : failure;
+  throw request.mayHaveArrived ? new RequestError(status, error, reason, 'unknown', subcode) : failure;
 }
 
 /** Calls that fail together move the list on only once. */
-export function leave<Node>(nodes: Node[], node: Node): void {
+export function rotateFailedNode<Node>(nodes: Node[], node: Node): void {
   if (nodes[0] === node) nodes.push(nodes.shift()!);
 }
 
 /** An answer that is read as one item. */
-export async function whole<Result>(
-  items: (read: Reader<Result>) => AsyncIterable<Result>,
-  read: WholeReader<Result>,
+export async function readFullResponse<Result>(
+  items: (read: ResponseStreamReader<Result>) => AsyncIterable<Result>,
+  read: FullResponseReader<Result>,
 ): Promise<Result> {
   let result: Result;
   for await (const only of items(async function* (chunks, response) {
@@ -143,13 +150,13 @@ export async function whole<Result>(
 
 async function* chunksOf(
   { body }: Response,
-  watch: <Result>(step: Promise<Result>) => Promise<Result>,
+  withTimeout: <Result>(step: Promise<Result>) => Promise<Result>,
 ): AsyncIterable<Uint8Array> {
   if (body === null) return;
   const reader = body.getReader();
   try {
     for (;;) {
-      const { done, value } = await watch(reader.read());
+      const { done, value } = await withTimeout(reader.read());
       if (done) return;
       yield value;
     }
@@ -159,7 +166,7 @@ async function* chunksOf(
   }
 }
 
-export async function* linesOf(chunks: AsyncIterable<Uint8Array>): AsyncIterable<string> {
+export async function* readResponseLines(chunks: AsyncIterable<Uint8Array>): AsyncIterable<string> {
   const decoder = new TextDecoder();
   let rest = '';
   for await (const chunk of chunks) {
@@ -172,8 +179,8 @@ export async function* linesOf(chunks: AsyncIterable<Uint8Array>): AsyncIterable
 }
 
 /** The lines of a JSON text as one. */
-export async function textOf(chunks: AsyncIterable<Uint8Array>): Promise<string> {
+export async function readResponseText(chunks: AsyncIterable<Uint8Array>): Promise<string> {
   let text = '';
-  for await (const line of linesOf(chunks)) text += line;
+  for await (const line of readResponseLines(chunks)) text += line;
   return text;
 }

@@ -3,40 +3,40 @@
  * node answers. It holds no connection while the loop works.
  */
 
-import { isOfNode, refusal, unlessMissing } from './client-errors.ts';
-import { findDocuments, isDesign, rowsOf, type Target } from './lists.ts';
-import { callTakes, feedOptions } from './options.ts';
-import { documentPath } from './paths.ts';
+import { invalidCallError, isNodeFailure, undefinedIfNotFound } from './client-errors.ts';
+import { type DatabaseCallTarget, findRemoteDocuments, isDesignDocumentId, streamResponseRows } from './lists.ts';
+import { checkCallOptions, feedOptionNames } from './options.ts';
+import { documentUrlPath } from './paths.ts';
 import type { Call, Change, ChangesOptions, Doc, Query, Written } from './shapes.ts';
-import type { Login } from './tokens.ts';
-import { backOffMs, pause } from './waiting.ts';
-import type { Watch, Watches } from './watching.ts';
+import type { RequestLogin } from './tokens.ts';
+import { abortableSleep, backOffMs } from './waiting.ts';
+import type { DatabaseChangeWatch, DatabaseChangeWatcher } from './watching.ts';
 
 const batchLengthMax = 262_144;
 const batchRowsMax = 500;
 const liveDocumentsMax = 1_000;
 /** Behind a load balancer, news may come from a node that is ahead of the one that is read. */
-const secondLookMs = 1_000;
+const recheckMs = 1_000;
 
 /** A change, or the end of an answer. */
 type Row<Body> = Change<Body> | { readonly id?: undefined; readonly last_seq: string };
 
-export async function* followChanges<Body>(
-  target: Target,
-  watches: Watches,
+export async function* followRemoteChanges<Body>(
+  target: DatabaseCallTarget,
+  watcher: DatabaseChangeWatcher,
   options: ChangesOptions,
 ): AsyncIterable<Change<Body>> {
-  callTakes(options, feedOptions);
+  checkCallOptions(options, feedOptionNames);
   const { designs = !target.calls.options.strict, includeDocuments, live, signal } = options;
   let left = options.limit ?? Infinity;
-  if (!(left >= 0)) throw refusal('limit must be 0 or more.');
-  const watch = live && watches.watch(target.database, signal);
+  if (!(left >= 0)) throw invalidCallError('limit must be 0 or more.');
+  const watch = live && watcher.watch(target.database, signal);
   try {
     const checkpoint = options.checkpoint === undefined ? undefined : await openCheckpoint(target, options);
     const from = { ...options, since: checkpoint?.since ?? options.since };
     const limit = designs ? options.limit : undefined;
-    for await (const row of watch ? liveRows<Body>(target, watch, from) : presentRows<Body>(target, from, { limit })) {
-      if (row.id !== undefined && (designs || !isDesign(row.id))) {
+    for await (const row of watch ? liveRows<Body>(target, watch, from) : currentRows<Body>(target, from, { limit })) {
+      if (row.id !== undefined && (designs || !isDesignDocumentId(row.id))) {
         if (left-- === 0) return;
         const { doc, ...change } = row;
         yield { ...(includeDocuments ? row : change), document: row.deleted ? undefined : doc };
@@ -51,33 +51,33 @@ export async function* followChanges<Body>(
   }
 }
 
-export async function* followQuery<Body>(
-  target: Target,
-  watches: Watches,
+export async function* followRemoteQuery<Body>(
+  target: DatabaseCallTarget,
+  watcher: DatabaseChangeWatcher,
   query: Query<Body>,
   call: Call,
 ): AsyncIterable<readonly Doc<Body>[]> {
   const { limit = Infinity, selector = {} } = query;
-  const found = findDocuments(target, { ...query, limit: Math.min(limit, liveDocumentsMax + 1) }, call);
+  const found = findRemoteDocuments(target, { ...query, limit: Math.min(limit, liveDocumentsMax + 1) }, call);
   // Keeps the connection open from one result to the next.
-  const watch = watches.watch(target.database, call.signal);
-  let shown: string | undefined;
+  const watch = watcher.watch(target.database, call.signal);
+  let lastRevisions: string | undefined;
   try {
     for (;;) {
       // The sequence is taken first, so a change during the query causes another one.
       let since = 'now';
-      const { documents } = await persistently(call, async () => {
-        for await (const row of presentRows(target, { ...call, since: 'now' }, {})) since = sequenceOf(row);
+      const { documents } = await retryOnNodeFailure(call, async () => {
+        for await (const row of currentRows(target, { ...call, since: 'now' }, {})) since = sequenceOf(row);
         return found.page();
       });
       if (documents.length > liveDocumentsMax)
-        throw refusal(`A live query gives ${liveDocumentsMax} documents at most: set a limit.`);
+        throw invalidCallError(`A live query gives ${liveDocumentsMax} documents at most: set a limit.`);
       const revisions = JSON.stringify(documents.map(({ _id, _rev }) => [_id, _rev]));
       const touching = {
         $or: [{ _id: { $gt: '' }, ...(selector as object) }, { _id: { $in: documents.map(({ _id }) => _id) } }],
       };
-      if (revisions !== shown) yield documents;
-      shown = revisions;
+      if (revisions !== lastRevisions) yield documents;
+      lastRevisions = revisions;
       for await (const { id } of liveRows(target, watch, {
         ...call,
         since,
@@ -94,12 +94,12 @@ export async function* followQuery<Body>(
 }
 
 /** The changes up to now, or as many as fill `lengthMax`. */
-async function* presentRows<Body>(
-  { calls, database }: Target,
+async function* currentRows<Body>(
+  { calls, database }: DatabaseCallTarget,
   { deadlineMs, includeDocuments = true, live = false, selector, signal, since = '0' }: ChangesOptions,
   parameters: object,
   lengthMax = Infinity,
-  login?: Login,
+  login?: RequestLogin,
 ): AsyncIterable<Row<Body>> {
   const query = {
     since,
@@ -109,7 +109,7 @@ async function* presentRows<Body>(
     ...parameters,
   };
   // A live feed gets the session's writes sooner or later, and must not wait for a node that is gone with one of them.
-  const asking = {
+  const request = {
     database,
     path: '/_changes',
     query,
@@ -119,57 +119,63 @@ async function* presentRows<Body>(
     login,
     mayBeOld: live,
   };
-  let room = lengthMax;
-  for await (const [row, length] of rowsOf<Row<Body>>(calls, asking)) {
+  let lengthLeft = lengthMax;
+  for await (const [row, length] of streamResponseRows<Row<Body>>(calls, request)) {
     query.since = sequenceOf(row);
     yield row;
-    room -= length;
-    if (room < 0) return;
+    lengthLeft -= length;
+    if (lengthLeft < 0) return;
   }
 }
 
-async function* liveRows<Body>(target: Target, watch: Watch, options: ChangesOptions): AsyncIterable<Row<Body>> {
-  const lookMs = 4 * target.calls.heartbeatMs(options);
+async function* liveRows<Body>(
+  target: DatabaseCallTarget,
+  watch: DatabaseChangeWatch,
+  options: ChangesOptions,
+): AsyncIterable<Row<Body>> {
+  const pollMs = 4 * target.calls.heartbeatMs(options);
   let { since } = options;
   let limit = batchRowsMax;
-  for (let waitMs = lookMs; ; waitMs = watch.hasNews ? Math.min(secondLookMs, lookMs) : lookMs) {
+  for (let waitMs = pollMs; ; waitMs = watch.mayHaveChanged ? Math.min(recheckMs, pollMs) : pollMs) {
     // A waiting request with `now` would skip changes when it is repeated.
-    const waiting = !watch.isOffered() && since !== 'now' && { feed: 'longpoll', timeout: lookMs };
+    const waiting = !watch.canNotify() && since !== 'now' && { feed: 'longpoll', timeout: pollMs };
     const batch: Row<Body>[] = [];
-    const read = async (login: Login) => {
+    const read = async (login: RequestLogin) => {
       const from = { ...options, since, live: true };
-      for await (const row of presentRows<Body>(target, from, { limit, ...waiting }, batchLengthMax, login)) {
+      for await (const row of currentRows<Body>(target, from, { limit, ...waiting }, batchLengthMax, login)) {
         batch.push(row);
         since = sequenceOf(row);
       }
     };
-    await persistently(options, () => watch.read(read));
+    await retryOnNodeFailure(options, () => watch.read(read));
     yield* batch;
     const isOverfull = batch.at(-1)?.id !== undefined;
     const isAtEnd = !isOverfull && batch.length <= limit;
     limit = isOverfull ? Math.ceil(batch.length / 2) : Math.min(limit + 1, batchRowsMax);
-    if (isAtEnd && watch.isOffered()) await watch.rest(waitMs);
+    if (isAtEnd && watch.canNotify()) await watch.waitForChange(waitMs);
   }
 }
 
 /** The place of a named feed, in a local document of its database. */
-async function openCheckpoint({ calls, database }: Target, options: ChangesOptions) {
+async function openCheckpoint({ calls, database }: DatabaseCallTarget, options: ChangesOptions) {
   const { checkpoint, deadlineMs, live, signal } = options;
-  const asking = {
+  const request = {
     database,
-    path: `/${documentPath(`_local/checkpoint-${checkpoint}`)}`,
+    path: `/${documentUrlPath(`_local/checkpoint-${checkpoint}`)}`,
     deadlineMs,
     mayBeOld: true,
   };
-  const run = <Result>(work: () => Promise<Result>) => (live ? persistently(options, work) : work());
-  let stored = await run(() => unlessMissing(calls.json<{ _rev: string; since: string }>({ ...asking, signal })));
+  const run = <Result>(work: () => Promise<Result>) => (live ? retryOnNodeFailure(options, work) : work());
+  let stored = await run(() =>
+    undefinedIfNotFound(calls.json<{ _rev: string; since: string }>({ ...request, signal })),
+  );
   return {
     since: stored?.since,
     async store(since: string): Promise<void> {
       if (since === stored?.since) return;
       // A worker that is stopped during a change has finished that change, so its place is still stored.
       const writing = {
-        ...asking,
+        ...request,
         method: 'PUT',
         body: { ...stored, since },
         signal: signal?.aborted ? undefined : signal,
@@ -181,14 +187,14 @@ async function openCheckpoint({ calls, database }: Target, options: ChangesOptio
 }
 
 /** Outlasts every trouble of lines and nodes. */
-export async function persistently<Result>({ signal }: Call, work: () => Promise<Result>): Promise<Result> {
+export async function retryOnNodeFailure<Result>({ signal }: Call, work: () => Promise<Result>): Promise<Result> {
   for (let round = 3; ; round++) {
     try {
       return await work();
     } catch (error) {
-      if (!isOfNode(error)) throw error;
+      if (!isNodeFailure(error)) throw error;
     }
-    await pause(backOffMs(round), signal);
+    await abortableSleep(backOffMs(round), signal);
   }
 }
 

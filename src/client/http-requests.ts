@@ -1,26 +1,26 @@
 /** The client's requests over HTTP: URLs, credentials, JSON in and out, failures as errors. */
 
-import { writeJsonText } from '../document/json/json-text.ts';
-import { readStoredJson } from '../document/json/stored-json.ts';
-import { type Login, type TokenSource, withToken } from './tokens.ts';
-import { baseUrl, basic, errorOf, isInPage } from './wire.ts';
+import { stringifyLosslessJson } from '../document/json/json-text.ts';
+import { parseStoredJson } from '../document/json/stored-json.ts';
+import { type RequestLogin, sendWithBearerToken, type TokenSource } from './tokens.ts';
+import { basicAuthorization, errorFromResponse, isInBrowser, normalizeBaseUrl } from './wire.ts';
 
-export type Content = string | Blob | ReadableStream<Uint8Array> | undefined;
+export type HttpRequestContent = string | Blob | ReadableStream<Uint8Array> | undefined;
 
-export interface RequestOptions {
+export interface HttpRequestOptions {
   /** Parameters without a value are left out. */
   readonly query?: Readonly<Record<string, string | number | boolean | undefined>> | undefined;
   /** Sent as JSON. */
   readonly body?: object | undefined;
   /** Sent as it is. The `headers` must name its `content-type`. A function gives a stream anew for each request. */
-  readonly content?: Content | (() => Content);
+  readonly content?: HttpRequestContent | (() => HttpRequestContent);
   readonly headers?: Readonly<Record<string, string>> | undefined;
   readonly signal?: AbortSignal;
   /** Counts only with the option `token`. */
-  readonly login?: Login | undefined;
+  readonly login?: RequestLogin | undefined;
 }
 
-interface Settings {
+interface HttpClientSettings {
   readonly exactNumbers?: boolean;
   readonly credentials?: { readonly name: string; readonly password: string };
   readonly headers?: Readonly<Record<string, string>>;
@@ -28,38 +28,38 @@ interface Settings {
   readonly fetch?: typeof fetch;
 }
 
-export class HttpRequests {
+export class JsonHttpClient {
   readonly #base: string;
-  readonly #settings: Settings;
+  readonly #settings: HttpClientSettings;
 
-  constructor(url: string, settings: Settings) {
-    this.#base = baseUrl(url);
+  constructor(url: string, settings: HttpClientSettings) {
+    this.#base = normalizeBaseUrl(url);
     this.#settings = settings;
   }
 
   /** The answer's JSON. @throws RequestError */
-  async json<Answer>(method: string, path: string, options: RequestOptions = {}): Promise<Answer> {
+  async json<Answer>(method: string, path: string, options: HttpRequestOptions = {}): Promise<Answer> {
     const response = await this.send(method, path, options);
     return this.parse(await response.text()) as Answer;
   }
 
   parse(text: string): unknown {
-    return this.#settings.exactNumbers ? readStoredJson(text) : JSON.parse(text);
+    return this.#settings.exactNumbers ? parseStoredJson(text) : JSON.parse(text);
   }
 
   stringify(body: object): string {
-    return this.#settings.exactNumbers ? writeJsonText(body) : JSON.stringify(body);
+    return this.#settings.exactNumbers ? stringifyLosslessJson(body) : JSON.stringify(body);
   }
 
   /** The answer with its body unread. @throws RequestError */
-  async send(method: string, path: string, options: RequestOptions = {}): Promise<Response> {
+  async send(method: string, path: string, options: HttpRequestOptions = {}): Promise<Response> {
     const response = await this.respond(method, path, options);
-    if (!response.ok) throw await errorOf(response);
+    if (!response.ok) throw await errorFromResponse(response);
     return response;
   }
 
   /** The answer, whatever its status. */
-  respond(method: string, path: string, options: RequestOptions): Promise<Response> {
+  respond(method: string, path: string, options: HttpRequestOptions): Promise<Response> {
     const { token } = this.#settings;
     if (token === undefined || options.headers?.authorization !== undefined)
       return this.#request(method, path, options);
@@ -68,17 +68,17 @@ export class HttpRequests {
         ...options,
         headers: { ...options.headers, ...(authorization && { authorization }) },
       });
-    return withToken(token, sendWith, options.login);
+    return sendWithBearerToken(token, sendWith, options.login);
   }
 
-  #request(method: string, path: string, options: RequestOptions): Promise<Response> {
+  #request(method: string, path: string, options: HttpRequestOptions): Promise<Response> {
     const { body, headers: own, query, signal } = options;
     const content = typeof options.content === 'function' ? options.content() : options.content;
     const url = `${this.#base}${path}${query === undefined ? '' : queryText(query)}`;
     const type = body === undefined ? undefined : { 'content-type': 'application/json' };
     // Browsers refuse a `fetch` that is called as a method of another object.
     const { credentials, fetch: send = fetch, headers, token } = this.#settings;
-    const signed = credentials && { authorization: basic(credentials.name, credentials.password) };
+    const signed = credentials && { authorization: basicAuthorization(credentials.name, credentials.password) };
     return send(url, {
       method,
       headers: { accept: 'application/json', ...signed, ...headers, ...type, ...own },
@@ -89,14 +89,14 @@ export class HttpRequests {
       ...(content !== undefined && { body: content, duplex: 'half' }),
       ...(signal !== undefined && { signal }),
       // A browser's cache makes equal requests wait for each other.
-      ...(isInPage && { cache: 'no-store' }),
+      ...(isInBrowser && { cache: 'no-store' }),
     });
   }
 }
 
-function queryText(query: NonNullable<RequestOptions['query']>): string {
-  const members = Object.entries(query).flatMap(([name, value]) =>
+function queryText(query: NonNullable<HttpRequestOptions['query']>): string {
+  const parameters = Object.entries(query).flatMap(([name, value]) =>
     value === undefined ? [] : `${name}=${encodeURIComponent(value)}`,
   );
-  return members.length === 0 ? '' : `?${members.join('&')}`;
+  return parameters.length === 0 ? '' : `?${parameters.join('&')}`;
 }

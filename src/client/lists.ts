@@ -1,34 +1,34 @@
 /** Answers with many documents. A list that breaks goes on behind its last row, and never ends early without an error. */
 
-import type { Asking, Calls } from './calls.ts';
+import type { ClientCallExecutor, ClientRequest } from './calls.ts';
 import { RequestError } from './client-errors.ts';
-import { linesOf } from './failover.ts';
-import { callTakes, listOptions, takeOnly } from './options.ts';
+import { readResponseLines } from './failover.ts';
+import { checkCallOptions, checkOptionNames, listOptionNames } from './options.ts';
 import type { Call, Doc, Found, ListOptions, Page, Query } from './shapes.ts';
 
 /** One database, as the functions of the client reach it. */
-export interface Target {
-  readonly calls: Calls;
+export interface DatabaseCallTarget {
+  readonly calls: ClientCallExecutor;
   readonly database: string;
 }
 
 const pageDocuments = 200;
 /** CouchDB's parameters, which go to the node as they are. */
 const couchListOptions = 'attachments conflicts key startkey endkey inclusive_end';
-const couchQueryMembers = 'conflicts fields skip use_index';
+const couchQueryFields = 'conflicts fields skip use_index';
 
 /**
  * The rows of `_all_docs` or `_changes` with their lengths. Each row is a line. The members behind the rows come last, as one
  * more row. Only rows that pass `isNew` count as progress, so a list that always breaks at one place meets its deadline.
  */
-export function rowsOf<Row>(
-  calls: Calls,
-  asking: Asking,
+export function streamResponseRows<Row>(
+  calls: ClientCallExecutor,
+  request: ClientRequest,
   isNew = (_row: Row) => true,
 ): AsyncIterable<readonly [Row, number]> {
-  return calls.items({ ...asking, isLong: true }, async function* (chunks) {
+  return calls.stream({ ...request, isLong: true }, async function* (chunks) {
     let tail = '';
-    for await (const line of linesOf(chunks)) {
+    for await (const line of readResponseLines(chunks)) {
       if (tail !== '' || line.startsWith(']')) tail += line;
       else if (/^{"(id|seq)":/.test(line)) {
         const row = calls.parse<Row>(line.replace(/,\r?$/, ''));
@@ -40,8 +40,11 @@ export function rowsOf<Row>(
   });
 }
 
-export async function* allDocuments<Body>(target: Target, options: ListOptions): AsyncIterable<Doc<Body>> {
-  callTakes(options, `${listOptions} ${couchListOptions}`);
+export async function* listRemoteDocuments<Body>(
+  target: DatabaseCallTarget,
+  options: ListOptions,
+): AsyncIterable<Doc<Body>> {
+  checkCallOptions(options, `${listOptionNames} ${couchListOptions}`);
   const { designs = !target.calls.options.strict, ...range } = options;
   const { limit, skip, ...unlimited } = range;
   // The node counts design documents too. So the client skips and limits a list without them by itself.
@@ -53,7 +56,7 @@ export async function* allDocuments<Body>(target: Target, options: ListOptions):
   for await (const { doc, error, id } of listedRows<Body>(target, requested)) {
     // After a break the node counts its limit anew, and may send too many rows.
     if (given >= givenMax) return;
-    if (!designs && isDesign(id)) continue;
+    if (!designs && isDesignDocumentId(id)) continue;
     if (skipped < skippedMax) {
       skipped += 1;
       continue;
@@ -68,7 +71,7 @@ export async function* allDocuments<Body>(target: Target, options: ListOptions):
 
 /** The rows of `_all_docs`, each once, however often the answer breaks. A damaged document has `error` in place of `doc`. */
 async function* listedRows<Body>(
-  { calls, database }: Target,
+  { calls, database }: DatabaseCallTarget,
   { deadlineMs, endKey, inclusiveEnd, signal, startKey, ...rest }: ListOptions,
 ) {
   const query = {
@@ -79,8 +82,12 @@ async function* listedRows<Body>(
     include_docs: true,
   };
   let lastId: string | undefined;
-  const asking = { database, path: '/_all_docs', query, deadlineMs, signal };
-  const rows = rowsOf<{ id?: string; doc: Doc<Body>; error?: string }>(calls, asking, ({ id }) => id !== lastId);
+  const request = { database, path: '/_all_docs', query, deadlineMs, signal };
+  const rows = streamResponseRows<{ id?: string; doc: Doc<Body>; error?: string }>(
+    calls,
+    request,
+    ({ id }) => id !== lastId,
+  );
   for await (const [{ doc, error, id }] of rows) {
     if (id === undefined) continue;
     lastId = id;
@@ -91,18 +98,22 @@ async function* listedRows<Body>(
   }
 }
 
-export function isDesign(id: string): boolean {
+export function isDesignDocumentId(id: string): boolean {
   return id.startsWith('_design/');
 }
 
-export function findDocuments<Body>({ calls, database }: Target, query: Query<Body>, call: Call): Found<Body> {
+export function findRemoteDocuments<Body>(
+  { calls, database }: DatabaseCallTarget,
+  query: Query<Body>,
+  call: Call,
+): Found<Body> {
   async function page(limit: number, after: string | undefined): Promise<Page<Body>> {
-    callTakes(call);
-    takeOnly(query, `selector sort limit after ${couchQueryMembers}`);
+    checkCallOptions(call);
+    checkOptionNames(query, `selector sort limit after ${couchQueryFields}`);
     const from = after !== undefined && { bookmark: after, skip: undefined };
     const body = { selector: {}, ...query, limit, after: undefined, ...from };
-    const asking = { ...call, database, path: '/_find', body, isLong: true };
-    const { bookmark, docs } = await calls.json<{ docs: Doc<Body>[]; bookmark: string }>(asking);
+    const request = { ...call, database, path: '/_find', body, isLong: true };
+    const { bookmark, docs } = await calls.json<{ docs: Doc<Body>[]; bookmark: string }>(request);
     return { documents: docs, next: docs.length < limit ? undefined : bookmark };
   }
   return {

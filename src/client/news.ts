@@ -4,28 +4,28 @@
  * lost news delays a change and never hides it.
  */
 
-import { linesOf, type Reader } from './failover.ts';
-import { backOffMs, onAbort, pause } from './waiting.ts';
+import { type ResponseStreamReader, readResponseLines } from './failover.ts';
+import { abortableSleep, backOffMs, onAbort } from './waiting.ts';
 
-interface Line {
+interface NotificationTransport {
   open(
     body: { readonly databases: readonly string[] },
     signal: AbortSignal,
-    read: Reader<string>,
+    read: ResponseStreamReader<string>,
   ): AsyncIterable<string>;
   /** Hears of a failure, and says whether to open the line again. */
-  outlasts(error: unknown): boolean;
+  shouldReconnect(error: unknown): boolean;
 }
 
-export class News {
+export class ChangeNotificationStream {
   /** False with CouchDB. Each feed then waits on a connection of its own. */
-  isOffered = true;
-  readonly #line: Line;
+  isSupported = true;
+  readonly #transport: NotificationTransport;
   readonly #listeners = new Map<string, Set<() => void>>();
   #connection: AbortController | undefined;
 
-  constructor(line: Line) {
-    this.#line = line;
+  constructor(transport: NotificationTransport) {
+    this.#transport = transport;
   }
 
   /** Calls back when the database may have changed. The signal or the returned function stops that. */
@@ -51,29 +51,29 @@ export class News {
     for (let round = 0; !signal.aborted; round++) {
       try {
         // The first pause lets listeners that begin together share one request.
-        await pause(backOffMs(round), signal);
+        await abortableSleep(backOffMs(round), signal);
         const body = { databases: [...this.#listeners.keys()] };
-        for await (const database of this.#line.open(body, signal, namesIn)) {
-          this.isOffered = true;
-          this.#tell(database);
+        for await (const database of this.#transport.open(body, signal, namesIn)) {
+          this.isSupported = true;
+          this.#notify(database);
           round = 2;
         }
       } catch (error) {
         if (signal.aborted) return;
-        const goesOn = this.#line.outlasts(error);
-        this.isOffered &&= goesOn;
+        const goesOn = this.#transport.shouldReconnect(error);
+        this.isSupported &&= goesOn;
         // Trouble that concerns the listeners too, such as a wrong password, reaches them through their own requests.
-        for (const database of this.#listeners.keys()) this.#tell(database);
+        for (const database of this.#listeners.keys()) this.#notify(database);
         if (!goesOn) return;
       }
     }
   }
 
-  #tell(database: string): void {
+  #notify(database: string): void {
     for (const listener of this.#listeners.get(database) ?? []) listener();
   }
 }
 
 async function* namesIn(chunks: AsyncIterable<Uint8Array>): AsyncIterable<string> {
-  for await (const line of linesOf(chunks)) if (line !== '') yield JSON.parse(line).db_name;
+  for await (const transport of readResponseLines(chunks)) if (transport !== '') yield JSON.parse(transport).db_name;
 }

@@ -4,28 +4,32 @@
  * objects with members of their own.
  */
 
-import { refusal } from './client-errors.ts';
+import { invalidCallError } from './client-errors.ts';
 import type { ClientOptions } from './shapes.ts';
 
-export const writeOptions = 'idempotencyKey ack w';
-export const listOptions = 'startKey endKey inclusiveEnd descending skip limit designs';
-export const feedOptions = 'since live checkpoint includeDocuments selector limit designs';
+export const writeOptionNames = 'idempotencyKey ack w';
+export const listOptionNames = 'startKey endKey inclusiveEnd descending skip limit designs';
+export const feedOptionNames = 'since live checkpoint includeDocuments selector limit designs';
 
 /** The options of all calls, apart from those that promise nothing where they are ignored, such as `together`. */
-const promising = `signal deadlineMs ${writeOptions} ${listOptions} ${feedOptions} r rev conflicts consistency type onProgress range sort after credentials headers fetch session exactNumbers schema timeoutMs attachments key fields`;
+const knownOptionNames = `signal deadlineMs ${writeOptionNames} ${listOptionNames} ${feedOptionNames} r rev conflicts consistency type onProgress range sort after credentials headers fetch session exactNumbers schema timeoutMs attachments key fields`;
 
-const plain = (names: string) => ` ${names} `.toLowerCase().replaceAll('_', '');
+const normalizeNames = (names: string) => ` ${names} `.toLowerCase().replaceAll('_', '');
 
 /** @param names separated by spaces. An option without a value counts as absent. @throws RequestError 400 */
-export function takeOnly(options: object | undefined, names: string): void {
+export function checkOptionNames(options: object | undefined, names: string): void {
   for (const [name, value] of Object.entries(options ?? {}))
-    if (value !== undefined && !names.split(' ').includes(name) && plain(`${promising} ${names}`).includes(plain(name)))
-      throw refusal(`This call has no option "${name}", only: ${names}`);
+    if (
+      value !== undefined &&
+      !names.split(' ').includes(name) &&
+      normalizeNames(`${knownOptionNames} ${names}`).includes(normalizeNames(name))
+    )
+      throw invalidCallError(`This call has no option "${name}", only: ${names}`);
 }
 
-/** As {@link takeOnly}, with the two options that every call has. */
-export function callTakes(options: object | undefined, names = ''): void {
-  takeOnly(options, `signal deadlineMs ${names}`.trim());
+/** As {@link checkOptionNames}, with the two options that every call has. */
+export function checkCallOptions(options: object | undefined, names = ''): void {
+  checkOptionNames(options, `signal deadlineMs ${names}`.trim());
 }
 
 /** A password may contain `@` or `/`. Digits and a slash after the colon are a port, and the `@` then belongs to the path. */
@@ -35,7 +39,7 @@ const nameAndPassword = /^(\w*:?\/\/)([^/:[]*)(?::(?!\d+\/)([^/]*|[^@]*))?@/;
  * Moves name and password from the addresses into the options, because `fetch` refuses such a URL and repeats the password in its
  * error. The credentials are a copy, which `changePassword` may change.
  */
-export function withCredentials<Address, Options extends Pick<ClientOptions, 'credentials' | 'token'>>(
+export function extractUrlCredentials<Address, Options extends Pick<ClientOptions, 'credentials' | 'token'>>(
   addresses: readonly Address[],
   options: Options,
 ): [Address[], Options] {

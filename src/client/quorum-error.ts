@@ -24,7 +24,7 @@ export class QuorumError extends TercetError {
   constructor(facts: Pick<QuorumError, 'outcome' | 'reached' | 'needed' | 'rev' | 'errors'>) {
     const { errors, needed, outcome, reached, rev } = facts;
     const who = reached.length === 0 ? 'none' : reached.join(', ');
-    super(`${outcome}: ${who} of ${needed} needed replicas${shownErrors(errors)}`);
+    super(`${outcome}: ${who} of ${needed} needed replicas${formatErrors(errors)}`);
     this.name = 'QuorumError';
     this.outcome = outcome;
     this.reached = reached;
@@ -35,6 +35,6 @@ export class QuorumError extends TercetError {
   }
 }
 
-function shownErrors(errors: ReadonlyMap<string, unknown>): string {
+function formatErrors(errors: ReadonlyMap<string, unknown>): string {
   return [...errors].map(([name, error]) => `; ${name}: ${String(error)}`).join('');
 }

@@ -2,7 +2,7 @@
 
 import { useEffect, useState } from 'react';
 import type { Database, Doc, Query, SharedDatabase, TercetClient } from './client.ts';
-import type { Learning, Matching } from './selectors.ts';
+import type { DocumentMatchingQuery, TypeCheckedQuery } from './selectors.ts';
 
 export interface Live<Body> {
   /** Undefined until the first result of this query is there, and after an error. */
@@ -24,8 +24,8 @@ export interface LiveShared extends Omit<Live<never>, 'documents'> {
  */
 export function useLive<Body extends object, const Asked = unknown>(
   database: Pick<Database<Body>, 'key' | 'live'>,
-  query: Learning<Query<NoInfer<Body>>, NoInfer<Body>, Asked>,
-): Live<Matching<Body, Asked>> {
+  query: TypeCheckedQuery<Query<NoInfer<Body>>, NoInfer<Body>, Asked>,
+): Live<DocumentMatchingQuery<Body, Asked>> {
   const follow = (signal: AbortSignal) => database.live(query as Query<Body>, { signal });
   return useLatest('documents', [database.key, query], follow) as Live<never>;
 }
@@ -42,15 +42,15 @@ export function useShared(tercet: Pick<TercetClient, 'key' | 'shared'>, template
 const useLatest = (name: string, terms: unknown, results: (signal: AbortSignal) => AsyncIterable<unknown>) => {
   const [attempt, begin] = useState(0);
   const key = JSON.stringify([attempt, terms]);
-  const [[shownKey, live], show] = useState<readonly [string, object]>([key, {}]);
+  const [[resultKey, live], setResult] = useState<readonly [string, object]>([key, {}]);
   // biome-ignore lint/correctness/useExhaustiveDependencies: the key stands for all arguments, which may be new in each render.
   useEffect(() => {
     const stop = new AbortController();
     const follow = async () => {
-      for await (const result of results(stop.signal)) show([key, { [name]: result }]);
+      for await (const result of results(stop.signal)) setResult([key, { [name]: result }]);
     };
-    follow().catch((error) => show([key, { error, retry: () => begin(attempt + 1) }]));
+    follow().catch((error) => setResult([key, { error, retry: () => begin(attempt + 1) }]));
     return () => stop.abort();
   }, [key]);
-  return shownKey === key ? live : {};
+  return resultKey === key ? live : {};
 };

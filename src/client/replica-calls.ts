@@ -5,10 +5,10 @@
 
 import type { RevisionPath } from '../document/document.ts';
 import { parseRevision, type Revision } from '../document/graph/revision.ts';
-import type { HeldRevision } from '../leaderless/core/held-revisions.ts';
-import { isNowhere, RequestError } from './client-errors.ts';
-import type { HttpRequests } from './http-requests.ts';
-import { databasePath, documentPath } from './paths.ts';
+import type { RevisionWithPath } from '../leaderless/core/held-revisions.ts';
+import { isDefinitelyNotWritten, RequestError } from './client-errors.ts';
+import type { JsonHttpClient } from './http-requests.ts';
+import { databaseUrlPath, documentUrlPath } from './paths.ts';
 
 /** A document to write. */
 export interface DocumentInput {
@@ -18,7 +18,7 @@ export interface DocumentInput {
 }
 
 /** One revision with its history, in the form that CouchDB's replicators use. */
-export interface RevisionDocument {
+export interface DocumentWithHistory {
   readonly _id: string;
   readonly _rev: string;
   readonly _deleted?: boolean;
@@ -29,8 +29,8 @@ export interface RevisionDocument {
 }
 
 /** A leaf, and the replica that reported it. */
-export interface HeldDocument extends HeldRevision {
-  readonly document: RevisionDocument;
+export interface ReplicaLeafDocument extends RevisionWithPath {
+  readonly document: DocumentWithHistory;
   readonly from: string;
 }
 
@@ -38,14 +38,14 @@ export interface HeldDocument extends HeldRevision {
  * All leaves of a document, tombstones included. For a document that the replica has forgotten: its tombstones in
  * `grave`.
  */
-export interface Holding {
-  readonly held: readonly HeldDocument[];
+export interface ReplicaLeavesResponse {
+  readonly held: readonly ReplicaLeafDocument[];
   readonly grave: readonly Revision[];
 }
 
 /** A row of the answer to `open_revs=all`, in the form for coordinating clients. */
 interface LeafRow {
-  readonly ok?: RevisionDocument;
+  readonly ok?: DocumentWithHistory;
   readonly grave?: readonly string[];
 }
 
@@ -70,7 +70,7 @@ interface FailedRow {
  * - `refused`: the edit definitely did not happen there.
  * - `unknown`: the edit may have happened there.
  */
-export type EditAnswer =
+export type ReplicaEditResponse =
   | {
       readonly kind: 'made';
       readonly by: string;
@@ -83,43 +83,43 @@ export type EditAnswer =
       readonly error: unknown;
     };
 
-export interface ReplicaOptions {
+export interface ReplicaHttpClientOptions {
   readonly name: string;
-  readonly requests: HttpRequests;
+  readonly requests: JsonHttpClient;
   readonly database: string;
   /** A request that takes longer counts as failed. */
   readonly timeoutMs: number;
 }
 
-const alone = { coordinator: 'client' } as const;
+const clientCoordinates = { coordinator: 'client' } as const;
 
-export class ReplicaCalls {
+export class ReplicaHttpClient {
   readonly name: string;
-  readonly #requests: HttpRequests;
+  readonly #requests: JsonHttpClient;
   readonly #path: string;
   readonly #timeoutMs: number;
 
-  constructor({ name, requests, database, timeoutMs }: ReplicaOptions) {
+  constructor({ name, requests, database, timeoutMs }: ReplicaHttpClientOptions) {
     this.name = name;
     this.#requests = requests;
-    this.#path = databasePath(database);
+    this.#path = databaseUrlPath(database);
     this.#timeoutMs = timeoutMs;
   }
 
   /** Makes a revision of the edit. Every replica that has the edit's base makes the same revision of it. */
-  async edit(document: DocumentInput): Promise<EditAnswer> {
+  async edit(document: DocumentInput): Promise<ReplicaEditResponse> {
     const by = this.name;
     try {
       const { rev, stamp } = await this.#json<Written>('PUT', document._id, {}, document);
       return { kind: 'made', by, revision: rev, stamp };
     } catch (error) {
-      if (!isConflict(error)) return { kind: isNowhere(error) ? 'refused' : 'unknown', by, error };
+      if (!isConflict(error)) return { kind: isDefinitelyNotWritten(error) ? 'refused' : 'unknown', by, error };
       return { kind: await this.#whyConflict(document), by, error };
     }
   }
 
   /** Joins a revision that another replica made. */
-  async insert(document: RevisionDocument): Promise<void> {
+  async insert(document: DocumentWithHistory): Promise<void> {
     await this.#json('PUT', document._id, { new_edits: false }, document);
   }
 
@@ -127,11 +127,11 @@ export class ReplicaCalls {
    * Joins several revisions at once, in that order, so that no reader sees some without the others. If they are too
    * long for one request, they are sent one by one.
    */
-  async insertTogether(documents: readonly RevisionDocument[]): Promise<void> {
+  async insertTogether(documents: readonly DocumentWithHistory[]): Promise<void> {
     if (documents.length === 1) return this.insert(documents[0]!);
     const body = { new_edits: false, docs: documents };
     const request = this.#send<readonly FailedRow[]>('POST', `${this.#path}/_bulk_docs`, {
-      query: alone,
+      query: clientCoordinates,
       body,
     });
     const failed = await request.catch((error: unknown) => {
@@ -145,17 +145,17 @@ export class ReplicaCalls {
   }
 
   /** One revision with its history and the contents of its attachments. */
-  async revision(id: string, revision: string): Promise<RevisionDocument> {
+  async revision(id: string, revision: string): Promise<DocumentWithHistory> {
     return this.#json('GET', id, { rev: revision, revs: true, attachments: true });
   }
 
   /** The leaves that the replica has of a document; none when it does not know the document. */
-  async holding(id: string): Promise<Holding> {
+  async holding(id: string): Promise<ReplicaLeavesResponse> {
     try {
       const query = { open_revs: 'all', revs: true };
       const rows = await this.#json<readonly LeafRow[]>('GET', id, query);
       return {
-        held: rows.flatMap(({ ok }) => (ok === undefined ? [] : [heldFrom(ok, this.name)])),
+        held: rows.flatMap(({ ok }) => (ok === undefined ? [] : [toLeafDocument(ok, this.name)])),
         grave: rows.flatMap(({ grave = [] }) => grave.flatMap((text) => parseRevision(text) ?? [])),
       };
     } catch (error) {
@@ -171,7 +171,7 @@ export class ReplicaCalls {
    */
   async hearGraves(id: string): Promise<void> {
     const { ok } = await this.#send<{ ok: boolean }>('POST', `${this.#path}/_graves`, {
-      query: alone,
+      query: clientCoordinates,
       body: { id },
     });
     if (!ok) throw new Error(`${this.name} found no replica that has forgotten ${JSON.stringify(id)}.`);
@@ -180,7 +180,7 @@ export class ReplicaCalls {
   async #whyConflict({ _id, _rev }: DocumentInput): Promise<'superseded' | 'lacks_base'> {
     if (_rev === undefined) return 'superseded';
     const difference = await this.#send<Record<string, unknown>>('POST', `${this.#path}/_revs_diff`, {
-      query: alone,
+      query: clientCoordinates,
       body: { [_id]: [_rev] },
     }).catch(() => ({})); // When this fails, nothing says that the base is missing, so the edit counts as superseded.
     return _id in difference ? 'lacks_base' : 'superseded';
@@ -192,18 +192,22 @@ export class ReplicaCalls {
     query: Readonly<Record<string, string | boolean>>,
     body?: object,
   ): Promise<Answer> {
-    return this.#send(method, `${this.#path}/${documentPath(id)}`, {
-      query: { ...query, ...alone },
+    return this.#send(method, `${this.#path}/${documentUrlPath(id)}`, {
+      query: { ...query, ...clientCoordinates },
       ...(body !== undefined && { body }),
     });
   }
 
-  #send<Answer>(method: string, path: string, options: Parameters<HttpRequests['json']>[2] & object): Promise<Answer> {
+  #send<Answer>(
+    method: string,
+    path: string,
+    options: Parameters<JsonHttpClient['json']>[2] & object,
+  ): Promise<Answer> {
     return this.#requests.json(method, path, { ...options, signal: AbortSignal.timeout(this.#timeoutMs) });
   }
 }
 
-function heldFrom(document: RevisionDocument, from: string): HeldDocument {
+function toLeafDocument(document: DocumentWithHistory, from: string): ReplicaLeafDocument {
   const revision = parseRevision(document._rev) as Revision;
   return { revision, deleted: document._deleted === true, path: document._revisions, document, from };
 }

@@ -2,13 +2,13 @@
  * The replicas of one database as a coordinating client knows them: which is the quickest, and which work still runs.
  */
 
-import type { HeldDocument, ReplicaCalls, RevisionDocument } from './replica-calls.ts';
+import type { DocumentWithHistory, ReplicaHttpClient, ReplicaLeafDocument } from './replica-calls.ts';
 
 /** The weight of earlier answers in a replica's usual time; the latest answer has the rest. */
-const keptPart = 0.7;
+const smoothingFactor = 0.7;
 /** An answer is late after its replica's usual time multiplied by this. */
 const lateFactor = 4;
-const patience = { msMin: 20, msMax: 250 };
+const hedgeDelay = { msMin: 20, msMax: 250 };
 
 /** A failure of one replica. The request may have succeeded all the same. */
 export interface ReplicaFault {
@@ -17,19 +17,19 @@ export interface ReplicaFault {
   readonly error: unknown;
 }
 
-export interface ReplicaGroupOptions {
-  readonly replicas: readonly ReplicaCalls[];
+export interface ClientReplicaSetOptions {
+  readonly replicas: readonly ReplicaHttpClient[];
   readonly timeoutMs: number;
   readonly onFault: (fault: ReplicaFault) => void;
 }
 
-export class ReplicaGroup {
-  readonly #replicas: ReadonlyMap<string, ReplicaCalls>;
-  readonly #options: ReplicaGroupOptions;
-  readonly #pace = new Pace();
+export class ClientReplicaSet {
+  readonly #replicas: ReadonlyMap<string, ReplicaHttpClient>;
+  readonly #options: ClientReplicaSetOptions;
+  readonly #latencies = new ReplicaLatencies();
   readonly #background = new Set<Promise<void>>();
 
-  constructor(options: ReplicaGroupOptions) {
+  constructor(options: ClientReplicaSetOptions) {
     this.#options = options;
     this.#replicas = new Map(options.replicas.map((replica) => [replica.name, replica]));
   }
@@ -38,7 +38,7 @@ export class ReplicaGroup {
     return [...this.#replicas.keys()];
   }
 
-  replica(name: string): ReplicaCalls {
+  replica(name: string): ReplicaHttpClient {
     return this.#replicas.get(name)!;
   }
 
@@ -46,18 +46,18 @@ export class ReplicaGroup {
    * The document in a form that can be sent on. A read shows attachments without their contents, so the revision is
    * read again.
    */
-  whole({ document, from }: HeldDocument): Promise<RevisionDocument> | RevisionDocument {
+  whole({ document, from }: ReplicaLeafDocument): Promise<DocumentWithHistory> | DocumentWithHistory {
     if (document._attachments === undefined) return document;
     return this.replica(from).revision(document._id, document._rev);
   }
 
   /** The replicas, the quickest first. */
-  inOrder(): readonly ReplicaCalls[] {
-    return this.#pace.inOrder(this.names).map((name) => this.replica(name));
+  inOrder(): readonly ReplicaHttpClient[] {
+    return this.#latencies.inOrder(this.names).map((name) => this.replica(name));
   }
 
   patienceMs(name: string): number {
-    return this.#pace.patienceMs(name);
+    return this.#latencies.hedgeDelayMs(name);
   }
 
   /** Measures how long the replica takes to answer. An answer that reports a failure counts as a failure. */
@@ -66,11 +66,12 @@ export class ReplicaGroup {
     const hasFailed = (kind: unknown) => kind === 'refused' || kind === 'unknown';
     try {
       const answer = await answering;
-      if (hasFailed((answer as { kind?: unknown } | undefined)?.kind)) this.#pace.failed(name, this.#options.timeoutMs);
-      else this.#pace.answered(name, performance.now() - startedAt);
+      if (hasFailed((answer as { kind?: unknown } | undefined)?.kind))
+        this.#latencies.failed(name, this.#options.timeoutMs);
+      else this.#latencies.answered(name, performance.now() - startedAt);
       return answer;
     } catch (error) {
-      this.#pace.failed(name, this.#options.timeoutMs);
+      this.#latencies.failed(name, this.#options.timeoutMs);
       throw error;
     }
   }
@@ -92,12 +93,12 @@ export class ReplicaGroup {
 }
 
 /** How quickly replicas answer. The quickest is asked first, and when one is late, the next one is asked too. */
-class Pace {
+class ReplicaLatencies {
   readonly #usualMs = new Map<string, number>();
 
   answered(name: string, elapsedMs: number): void {
     const before = this.#usualMs.get(name) ?? elapsedMs;
-    this.#usualMs.set(name, before * keptPart + elapsedMs * (1 - keptPart));
+    this.#usualMs.set(name, before * smoothingFactor + elapsedMs * (1 - smoothingFactor));
   }
 
   /** After a failure the replica is asked last, until others take as long. */
@@ -111,8 +112,8 @@ class Pace {
     return names.toSorted((a, b) => usual(a) - usual(b));
   }
 
-  patienceMs(name: string): number {
-    const usual = this.#usualMs.get(name) ?? patience.msMax;
-    return Math.min(patience.msMax, Math.max(patience.msMin, usual * lateFactor));
+  hedgeDelayMs(name: string): number {
+    const usual = this.#usualMs.get(name) ?? hedgeDelay.msMax;
+    return Math.min(hedgeDelay.msMax, Math.max(hedgeDelay.msMin, usual * lateFactor));
   }
 }

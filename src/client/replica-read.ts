@@ -8,118 +8,128 @@
  */
 
 import {
-  addReadReply,
-  closeRead,
-  type ReadAsk,
-  type ReadOutcome,
-  type ReadPlan,
-  type ReadState,
-  type ReadStep,
-  type Repair,
-  readIsLate,
-  readOutcome,
-  readRepairs,
-  startRead,
+  addQuorumReadReply,
+  closeQuorumRead,
+  decideQuorumRead,
+  onReplicaReadLate,
+  planReadRepairs,
+  type QuorumReadOutcome,
+  type QuorumReadPlan,
+  type QuorumReadState,
+  type QuorumReadStep,
+  type ReadRepair,
+  type ReplicaReadRequest,
+  startQuorumRead,
 } from '../leaderless/core/read-coordinator.ts';
-import { withoutPause } from '../leaderless/core/steps.ts';
-import { hasStatus } from './client-errors.ts';
+import { runWithoutPausing } from '../leaderless/core/steps.ts';
+import { hasHttpStatus } from './client-errors.ts';
 import { QuorumError } from './quorum-error.ts';
-import type { HeldDocument } from './replica-calls.ts';
-import type { ReplicaGroup } from './replica-group.ts';
-import { digest128 } from './sha256.ts';
+import type { ReplicaLeafDocument } from './replica-calls.ts';
+import type { ClientReplicaSet } from './replica-group.ts';
+import { portableDigest128 } from './sha256.ts';
 
-export interface ReplicasRead {
+export interface QuorumReadLeaves {
   /** The winner first, then the other live leaves, then tombstones. */
-  readonly leaves: readonly HeldDocument[];
+  readonly leaves: readonly ReplicaLeafDocument[];
   readonly from: readonly string[];
   /** The replicas that lacked a revision. The revision is being sent to them; with blocking repair they have it already. */
   readonly repaired: readonly string[];
 }
 
-export type ReadWishes = Pick<ReadPlan, 'r' | 'readRepair'>;
+export type ClientQuorumReadOptions = Pick<QuorumReadPlan, 'r' | 'readRepair'>;
 
 /** @throws QuorumError `unreached` */
-export function readFromReplicas(group: ReplicaGroup, id: string, wishes: ReadWishes): Promise<ReplicasRead> {
-  return new Promise((resolve, reject) => new ReadRound(group, { ...wishes, id }, { resolve, reject }).start());
+export function readFromReplicas(
+  replicaSet: ClientReplicaSet,
+  id: string,
+  options: ClientQuorumReadOptions,
+): Promise<QuorumReadLeaves> {
+  return new Promise((resolve, reject) => new ReadRound(replicaSet, { ...options, id }, { resolve, reject }).start());
 }
 
 interface Caller {
-  readonly resolve: (read: ReplicasRead) => void;
+  readonly resolve: (read: QuorumReadLeaves) => void;
   readonly reject: (error: QuorumError) => void;
 }
 
 class ReadRound {
-  readonly #group: ReplicaGroup;
+  readonly #replicaSet: ClientReplicaSet;
   readonly #id: string;
   readonly #r: number;
   readonly #caller: Caller;
-  readonly #first: readonly ReadAsk[];
+  readonly #first: readonly ReplicaReadRequest[];
   readonly #errors = new Map<string, unknown>();
   readonly #repaired = new Set<string>();
   /** The revisions that were sent to each replica, because a repair is tried only once. */
   readonly #sent = new Set<string>();
-  #state: ReadState<HeldDocument>;
-  #isTold = false;
+  #state: QuorumReadState<ReplicaLeafDocument>;
+  #isDecided = false;
   /** The number of questions and repairs that are under way. */
-  #open = 0;
+  #inFlight = 0;
 
-  constructor(group: ReplicaGroup, { id, ...wishes }: ReadWishes & { readonly id: string }, caller: Caller) {
-    this.#group = group;
+  constructor(
+    replicaSet: ClientReplicaSet,
+    { id, ...options }: ClientQuorumReadOptions & { readonly id: string },
+    caller: Caller,
+  ) {
+    this.#replicaSet = replicaSet;
     this.#id = id;
-    this.#r = wishes.r;
+    this.#r = options.r;
     this.#caller = caller;
-    const owners = group.inOrder().map(({ name }) => name);
-    const plan: ReadPlan = { owners, standIns: [], pr: 0, quorum: 'strict', digests: false, ...wishes };
-    const { asks, state } = startRead<HeldDocument>(plan, digest128);
+    const owners = replicaSet.inOrder().map(({ name }) => name);
+    const plan: QuorumReadPlan = { owners, fallbackNodes: [], pr: 0, quorum: 'strict', digests: false, ...options };
+    const { requests, state } = startQuorumRead<ReplicaLeafDocument>(plan, portableDigest128);
     this.#state = state;
-    this.#first = asks;
+    this.#first = requests;
   }
 
   start(): void {
-    for (const { to } of this.#first) this.#begin(this.#ask(to));
+    for (const { to } of this.#first) this.#begin(this.#requestLeaves(to));
   }
 
   /** Closes the read when nothing is under way any more. An undecided read then waits for a repair that has failed. */
   #begin(work: Promise<void>): void {
-    this.#open++;
+    this.#inFlight++;
     const over = work.then(() => {
-      this.#open--;
-      if (this.#open === 0) this.#take({ state: closeRead(this.#state), asks: [] });
+      this.#inFlight--;
+      if (this.#inFlight === 0) this.#applyStep({ state: closeQuorumRead(this.#state), requests: [] });
     });
-    this.#group.begin(over);
+    this.#replicaSet.begin(over);
   }
 
-  async #ask(to: string): Promise<void> {
-    const late = setTimeout(() => this.#take(readIsLate(this.#state, to)), this.#group.patienceMs(to));
+  async #requestLeaves(to: string): Promise<void> {
+    const late = setTimeout(() => this.#applyStep(onReplicaReadLate(this.#state, to)), this.#replicaSet.patienceMs(to));
     try {
-      const holding = await this.#group.timed(to, this.#group.replica(to).holding(this.#id));
+      const leaves = await this.#replicaSet.timed(to, this.#replicaSet.replica(to).holding(this.#id));
       // The client asks only for full answers, so no digest is needed to compare them.
-      this.#take(withoutPause(addReadReply(this.#state, { kind: 'full', from: to, digest: undefined, ...holding })));
+      this.#applyStep(
+        runWithoutPausing(addQuorumReadReply(this.#state, { kind: 'full', from: to, digest: undefined, ...leaves })),
+      );
     } catch (error) {
       this.#errors.set(to, error);
-      this.#group.tellFault({ replica: to, during: 'read', error });
-      this.#take(withoutPause(addReadReply(this.#state, { kind: 'refused', from: to })));
+      this.#replicaSet.tellFault({ replica: to, during: 'read', error });
+      this.#applyStep(runWithoutPausing(addQuorumReadReply(this.#state, { kind: 'refused', from: to })));
     } finally {
       clearTimeout(late);
     }
   }
 
-  #take({ asks, state }: ReadStep<HeldDocument>): void {
+  #applyStep({ requests, state }: QuorumReadStep<ReplicaLeafDocument>): void {
     this.#state = state;
-    for (const { to } of asks) this.#begin(this.#ask(to));
-    for (const repair of withoutPause(readRepairs(state))) this.#repair(repair);
-    this.#tellWhenDecided();
+    for (const { to } of requests) this.#begin(this.#requestLeaves(to));
+    for (const repair of runWithoutPausing(planReadRepairs(state))) this.#repair(repair);
+    this.#completeIfDecided();
   }
 
-  #tellWhenDecided(): void {
-    const outcome = withoutPause(readOutcome(this.#state));
-    if (outcome.kind === 'open' || this.#isTold) return;
-    this.#isTold = true;
+  #completeIfDecided(): void {
+    const outcome = runWithoutPausing(decideQuorumRead(this.#state));
+    if (outcome.kind === 'open' || this.#isDecided) return;
+    this.#isDecided = true;
     if (outcome.kind === 'unreached') return this.#caller.reject(this.#unreached(outcome));
     this.#caller.resolve({ leaves: outcome.leaves, from: outcome.from, repaired: [...this.#repaired] });
   }
 
-  #unreached({ from }: Extract<ReadOutcome<HeldDocument>, { kind: 'unreached' }>): QuorumError {
+  #unreached({ from }: Extract<QuorumReadOutcome<ReplicaLeafDocument>, { kind: 'unreached' }>): QuorumError {
     return new QuorumError({
       outcome: 'unreached',
       needed: this.#r,
@@ -129,7 +139,7 @@ class ReadRound {
     });
   }
 
-  #repair({ grave, revisions, to }: Repair<HeldDocument>): void {
+  #repair({ grave, revisions, to }: ReadRepair<ReplicaLeafDocument>): void {
     const fresh = revisions.filter(({ revision }) => !this.#sent.has(`${to} ${revision}`));
     const dead = grave.filter((tombstone) => !this.#sent.has(`${to} grave ${tombstone}`));
     if (fresh.length === 0 && dead.length === 0) return;
@@ -139,17 +149,19 @@ class ReadRound {
     this.#begin(this.#send({ to, revisions: fresh, grave: dead }));
   }
 
-  async #send({ grave, revisions, to }: Repair<HeldDocument>): Promise<void> {
+  async #send({ grave, revisions, to }: ReadRepair<ReplicaLeafDocument>): Promise<void> {
     try {
-      const replica = this.#group.replica(to);
-      const documents = await Promise.all(revisions.map((held) => this.#group.whole(held)));
+      const replica = this.#replicaSet.replica(to);
+      const documents = await Promise.all(revisions.map((held) => this.#replicaSet.whole(held)));
       if (documents.length > 0) await replica.insertTogether(documents);
       if (grave.length > 0) await replica.hearGraves(this.#id);
-      this.#take(withoutPause(addReadReply(this.#state, { kind: 'repaired', from: to, revisions, grave })));
+      this.#applyStep(
+        runWithoutPausing(addQuorumReadReply(this.#state, { kind: 'repaired', from: to, revisions, grave })),
+      );
     } catch (error) {
       this.#errors.set(to, error);
       // A reader may not repair, and the replica is not at fault for that.
-      if (!hasStatus(error, 403)) this.#group.tellFault({ replica: to, during: 'repair', error });
+      if (!hasHttpStatus(error, 403)) this.#replicaSet.tellFault({ replica: to, during: 'repair', error });
     }
   }
 }

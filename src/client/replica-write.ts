@@ -14,68 +14,73 @@
  * its memory is not durable.
  */
 
-import { digestOf, generationOf } from '../document/graph/revision.ts';
-import { hasDerivedForm } from '../document/graph/tree-projection.ts';
+import { generationOf, revisionDigestOf } from '../document/graph/revision.ts';
+import { looksLikeDerivedTombstone } from '../document/graph/tree-projection.ts';
 import { assert } from '../errors/errors.ts';
 import {
-  addWriteReply,
-  startWrite,
-  type WriteReply,
-  type WriteState,
-  writeOutcome,
+  addQuorumWriteReply,
+  decideQuorumWrite,
+  type QuorumWriteState,
+  type ReplicaWriteReply,
+  startQuorumWrite,
 } from '../leaderless/core/write-coordinator.ts';
-import { isNowhere, RequestError } from './client-errors.ts';
+import { isDefinitelyNotWritten, RequestError } from './client-errors.ts';
 import { QuorumError } from './quorum-error.ts';
-import type { DocumentInput, EditAnswer, ReplicaCalls, RevisionDocument } from './replica-calls.ts';
-import type { ReplicaGroup } from './replica-group.ts';
+import type { DocumentInput, DocumentWithHistory, ReplicaEditResponse, ReplicaHttpClient } from './replica-calls.ts';
+import type { ClientReplicaSet } from './replica-group.ts';
 
-export interface ReplicaWritten {
+export interface ClientQuorumWriteResult {
   readonly id: string;
   readonly rev: string;
   /** The replicas that had the write on disk when the promise resolved: W of them or more. */
   readonly durableOn: readonly string[];
 }
 
-type Made = Extract<EditAnswer, { kind: 'made' }>;
+type Made = Extract<ReplicaEditResponse, { kind: 'made' }>;
 
 /**
  * @throws RequestError 409 `conflict`, and any other error that all replicas answer alike
  * @throws QuorumError `partial`, `unknown`, `failed`
  */
-export async function writeToReplicas(group: ReplicaGroup, edit: DocumentInput, w: number): Promise<ReplicaWritten> {
-  return new WriteRound(group, edit, w).run();
+export async function writeToReplicas(
+  replicaSet: ClientReplicaSet,
+  edit: DocumentInput,
+  w: number,
+): Promise<ClientQuorumWriteResult> {
+  return new WriteRound(replicaSet, edit, w).run();
 }
 
 class WriteRound {
-  readonly #group: ReplicaGroup;
+  readonly #replicaSet: ClientReplicaSet;
   readonly #edit: DocumentInput;
   readonly #w: number;
-  readonly #attempts = new Map<string, Promise<EditAnswer>>();
+  readonly #attempts = new Map<string, Promise<ReplicaEditResponse>>();
   readonly #errors = new Map<string, unknown>();
-  #state: WriteState;
+  #state: QuorumWriteState;
 
-  constructor(group: ReplicaGroup, edit: DocumentInput, w: number) {
-    this.#group = group;
+  constructor(replicaSet: ClientReplicaSet, edit: DocumentInput, w: number) {
+    this.#replicaSet = replicaSet;
     this.#edit = edit;
     this.#w = w;
-    const owners = group.names;
-    this.#state = startWrite({ owners, standIns: [], w, pw: 0, quorum: 'strict', suspected: [] }).state;
+    const owners = replicaSet.names;
+    this.#state = startQuorumWrite({ owners, fallbackNodes: [], w, pw: 0, quorum: 'strict', suspected: [] }).state;
   }
 
-  async run(): Promise<ReplicaWritten> {
+  async run(): Promise<ClientQuorumWriteResult> {
     const made = await this.#firstMade();
     return new Promise((resolve, reject) => {
-      const tellWhenDecided = () => {
-        const outcome = writeOutcome(this.#state);
+      const completeIfDecided = () => {
+        const outcome = decideQuorumWrite(this.#state);
         if (outcome.kind === 'open') return;
         const durableOn = outcome.receipt.owners;
         if (outcome.kind === 'met') resolve({ id: this.#edit._id, rev: made.revision, durableOn });
         else reject(this.#quorumError(made.revision));
       };
       this.#reply({ from: made.by, kind: 'durable' });
-      tellWhenDecided();
-      for (const replica of this.#group.inOrder()) {
-        if (replica.name !== made.by) this.#group.begin(this.#bring(replica, made).then(tellWhenDecided));
+      completeIfDecided();
+      for (const replica of this.#replicaSet.inOrder()) {
+        if (replica.name !== made.by)
+          this.#replicaSet.begin(this.#ensureRevision(replica, made).then(completeIfDecided));
       }
     });
   }
@@ -85,45 +90,45 @@ class WriteRound {
    * @throws RequestError when the edit's base is not the latest revision
    */
   async #firstMade(): Promise<Made> {
-    const open = new Set<Promise<EditAnswer>>();
-    for (const replica of this.#group.inOrder()) {
+    const open = new Set<Promise<ReplicaEditResponse>>();
+    for (const replica of this.#replicaSet.inOrder()) {
       open.add(this.#attempt(replica));
-      const judged = await judgement(open, this.#group.patienceMs(replica.name));
-      if (judged !== undefined) return this.#accepted(judged, open);
+      const decisive = await firstDecisiveResponse(open, this.#replicaSet.patienceMs(replica.name));
+      if (decisive !== undefined) return this.#accepted(decisive, open);
     }
-    const judged = await judgement(open);
-    if (judged !== undefined) return this.#accepted(judged, open);
-    throw await this.#nobodyMadeIt();
+    const decisive = await firstDecisiveResponse(open);
+    if (decisive !== undefined) return this.#accepted(decisive, open);
+    throw await this.#errorOfAllAttempts();
   }
 
   /**
    * Waits for the late answers when a replica refused the edit as superseded. Another replica may have made it, and
    * then it is stored.
    */
-  async #accepted(judged: EditAnswer, open: ReadonlySet<Promise<EditAnswer>>): Promise<Made> {
-    if (judged.kind === 'made') return judged;
+  async #accepted(decisive: ReplicaEditResponse, open: ReadonlySet<Promise<ReplicaEditResponse>>): Promise<Made> {
+    if (decisive.kind === 'made') return decisive;
     const made = (await Promise.all(open)).find((answer) => answer.kind === 'made');
     if (made !== undefined) return made;
-    const { error } = judged;
-    const isDefinite = [...this.#errors.values()].every(isNowhere);
+    const { error } = decisive;
+    const isDefinite = [...this.#errors.values()].every(isDefinitelyNotWritten);
     if (!(error instanceof RequestError) || isDefinite) throw error;
     throw new RequestError(error.status, error.error, error.reason, 'unknown', error.subcode);
   }
 
-  async #nobodyMadeIt(): Promise<unknown> {
+  async #errorOfAllAttempts(): Promise<unknown> {
     const answers = await Promise.all(this.#attempts.values());
     for (const { by, kind } of answers) {
       this.#reply({ from: by, kind: kind === 'unknown' ? 'unknown' : 'refused' });
     }
     const [first, ...others] = [...this.#errors.values()];
-    const areAlike =
+    const areSameFailure =
       first instanceof RequestError &&
       others.every((error) => error instanceof RequestError && isSameFailure(error, first));
-    return areAlike ? first : this.#quorumError(undefined);
+    return areSameFailure ? first : this.#quorumError(undefined);
   }
 
   #quorumError(rev: string | undefined): QuorumError {
-    const outcome = writeOutcome(this.#state);
+    const outcome = decideQuorumWrite(this.#state);
     assert(outcome.kind !== 'open' && outcome.kind !== 'met', 'a write that failed is decided');
     return new QuorumError({
       outcome: outcome.kind,
@@ -134,10 +139,10 @@ class WriteRound {
     });
   }
 
-  #attempt(replica: ReplicaCalls): Promise<EditAnswer> {
+  #attempt(replica: ReplicaHttpClient): Promise<ReplicaEditResponse> {
     const known = this.#attempts.get(replica.name);
     if (known !== undefined) return known;
-    const attempt = this.#group.timed(replica.name, replica.edit(this.#edit)).then((answer) => {
+    const attempt = this.#replicaSet.timed(replica.name, replica.edit(this.#edit)).then((answer) => {
       if (answer.kind !== 'made') this.#errors.set(answer.by, answer.error);
       return answer;
     });
@@ -146,39 +151,39 @@ class WriteRound {
   }
 
   /** Makes sure that the replica has the new revision, if the replica answers. */
-  async #bring(replica: ReplicaCalls, made: Made): Promise<void> {
+  async #ensureRevision(replica: ReplicaHttpClient, made: Made): Promise<void> {
     const isAsked = this.#attempts.has(replica.name);
     // Two replicas can make different revisions of an edit without a base, when only one of them knows of an earlier
     // deletion. So the revision itself is sent.
-    if (this.#edit._rev === undefined && !isAsked) return this.#give(replica, made);
+    if (this.#edit._rev === undefined && !isAsked) return this.#sendRevision(replica, made);
     const answer = await this.#attempt(replica);
     const isThere = answer.kind === 'made' && answer.revision === made.revision;
     if (isThere) return this.#reply({ from: replica.name, kind: 'durable' });
     if (answer.kind === 'refused' || answer.kind === 'unknown') {
-      this.#group.tellFault({ replica: replica.name, during: 'write', error: answer.error });
+      this.#replicaSet.tellFault({ replica: replica.name, during: 'write', error: answer.error });
       return this.#reply({ from: replica.name, kind: answer.kind });
     }
-    return this.#give(replica, made);
+    return this.#sendRevision(replica, made);
   }
 
-  async #give(replica: ReplicaCalls, made: Made): Promise<void> {
+  async #sendRevision(replica: ReplicaHttpClient, made: Made): Promise<void> {
     try {
-      const documents = await this.#whatWasMade(made);
-      await this.#group.timed(replica.name, replica.insertTogether(documents));
+      const documents = await this.#revisionsToSend(made);
+      await this.#replicaSet.timed(replica.name, replica.insertTogether(documents));
       this.#errors.delete(replica.name);
       this.#reply({ from: replica.name, kind: 'durable' });
     } catch (error) {
       this.#errors.set(replica.name, error);
-      this.#group.tellFault({ replica: replica.name, during: 'write', error });
-      this.#reply({ from: replica.name, kind: isNowhere(error) ? 'refused' : 'unknown' });
+      this.#replicaSet.tellFault({ replica: replica.name, during: 'write', error });
+      this.#reply({ from: replica.name, kind: isDefinitelyNotWritten(error) ? 'refused' : 'unknown' });
     }
   }
 
-  async #whatWasMade(made: Made): Promise<readonly RevisionDocument[]> {
+  async #revisionsToSend(made: Made): Promise<readonly DocumentWithHistory[]> {
     const isFirst = this.#edit._rev === undefined && generationOf(made.revision) === 1;
-    if (!isFirst) return this.#withEnds(made);
+    if (!isFirst) return this.#withMergeTombstones(made);
     const { revision, stamp } = made;
-    const history = { start: 1, ids: [digestOf(revision)] };
+    const history = { start: 1, ids: [revisionDigestOf(revision)] };
     return [{ ...this.#edit, _rev: revision, _revisions: history, ...(stamp && { _stamp: stamp }) }];
   }
 
@@ -188,19 +193,19 @@ class WriteRound {
    * them with it, so the tombstones are sent too. A tombstone does not name its merge, and a later merge may have
    * ended other branches. So when there are tombstones, all leaves are sent.
    */
-  async #withEnds({ by, revision }: Made): Promise<readonly RevisionDocument[]> {
-    const maker = this.#group.replica(by);
+  async #withMergeTombstones({ by, revision }: Made): Promise<readonly DocumentWithHistory[]> {
+    const maker = this.#replicaSet.replica(by);
     const { held } = await maker.holding(this.#edit._id);
     const document = await maker.revision(this.#edit._id, revision);
-    const ends = held.filter((leaf) => hasDerivedForm(leaf.revision));
-    if (ends.length === 0) return [document];
-    const others = held.filter((leaf) => !ends.includes(leaf) && leaf.revision !== revision);
-    const whole = await Promise.all(others.map((leaf) => this.#group.whole(leaf)));
-    return [...ends.map((end) => end.document), document, ...whole];
+    const tombstones = held.filter((leaf) => looksLikeDerivedTombstone(leaf.revision));
+    if (tombstones.length === 0) return [document];
+    const others = held.filter((leaf) => !tombstones.includes(leaf) && leaf.revision !== revision);
+    const whole = await Promise.all(others.map((leaf) => this.#replicaSet.whole(leaf)));
+    return [...tombstones.map((tombstone) => tombstone.document), document, ...whole];
   }
 
-  #reply(reply: WriteReply): void {
-    this.#state = addWriteReply(this.#state, reply).state;
+  #reply(reply: ReplicaWriteReply): void {
+    this.#state = addQuorumWriteReply(this.#state, reply).state;
   }
 }
 
@@ -212,14 +217,17 @@ function isSameFailure(a: RequestError, b: RequestError): boolean {
  * The first answer that settles an edit: the edit was made, or it is superseded. Undefined when no such answer comes
  * in time. Answers that have come are removed from `open`.
  */
-async function judgement(open: Set<Promise<EditAnswer>>, patienceMs?: number): Promise<EditAnswer | undefined> {
+async function firstDecisiveResponse(
+  open: Set<Promise<ReplicaEditResponse>>,
+  hedgeDelayMs?: number,
+): Promise<ReplicaEditResponse | undefined> {
   let timer: ReturnType<typeof setTimeout> | undefined;
   const late =
-    patienceMs === undefined
+    hedgeDelayMs === undefined
       ? []
       : [
           new Promise<undefined>((resolve) => {
-            timer = setTimeout(() => resolve(undefined), patienceMs);
+            timer = setTimeout(() => resolve(undefined), hedgeDelayMs);
           }),
         ];
   try {

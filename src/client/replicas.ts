@@ -13,20 +13,25 @@
  * bring such a replica up to date.
  */
 
-import { withPlainNumbers } from '../document/json/exact-number.ts';
+import { exactNumbersToDoubles } from '../document/json/exact-number.ts';
 import type { LeaderlessSettings } from '../leaderless/core/leaderless-settings.ts';
-import { majorityOf } from '../replication/quorum.ts';
-import { HttpRequests } from './http-requests.ts';
-import { takeOnly, withCredentials } from './options.ts';
-import { type DocumentInput, type HeldDocument, ReplicaCalls, type RevisionDocument } from './replica-calls.ts';
-import { type ReplicaFault, ReplicaGroup } from './replica-group.ts';
+import { majoritySizeOf } from '../replication/quorum.ts';
+import { JsonHttpClient } from './http-requests.ts';
+import { checkOptionNames, extractUrlCredentials } from './options.ts';
+import {
+  type DocumentInput,
+  type DocumentWithHistory,
+  ReplicaHttpClient,
+  type ReplicaLeafDocument,
+} from './replica-calls.ts';
+import { ClientReplicaSet, type ReplicaFault } from './replica-group.ts';
 import { readFromReplicas } from './replica-read.ts';
-import { type ReplicaWritten, writeToReplicas } from './replica-write.ts';
-import { revisionOf } from './revisions.ts';
+import { type ClientQuorumWriteResult, writeToReplicas } from './replica-write.ts';
+import { idAndRevisionOf } from './revisions.ts';
 import type { ClientOptions, Stored, Written } from './shapes.ts';
 import { timerMsMax } from './waiting.ts';
 
-export interface ReplicaSettings {
+export interface ClientQuorumSettings {
   /** The number of replicas that must answer a read; default a majority. */
   readonly r?: number;
   /** The number of replicas that must have a write on disk; default a majority. */
@@ -39,7 +44,7 @@ export interface ReplicaSettings {
   readonly onFault?: (fault: ReplicaFault) => void;
 }
 
-export interface ReplicaRead<Body> {
+export interface ClientQuorumReadResult<Body> {
   /** The winner; undefined when there is none or it is deleted. */
   readonly document: (Body & Stored) | undefined;
   /** Documents that were written concurrently with the winner and are not merged yet, best first. */
@@ -60,22 +65,22 @@ export function connectReplicas(
   urls: Readonly<Record<string, string>>,
   options: Pick<ClientOptions, 'credentials' | 'exactNumbers' | 'fetch' | 'headers' | 'token'> = {},
 ): ReplicasClient {
-  takeOnly(options, 'credentials token exactNumbers fetch headers');
-  const [bare, signed] = withCredentials(Object.values(urls), options);
+  checkOptionNames(options, 'credentials token exactNumbers fetch headers');
+  const [bare, signed] = extractUrlCredentials(Object.values(urls), options);
   if (bare.length === 0) throw new RangeError('There must be a replica.');
   // A document that is read from one replica may be written to another one, so its numbers must stay exact.
   const exact = { ...signed, exactNumbers: true };
-  const requests = new Map(Object.keys(urls).map((name, at) => [name, new HttpRequests(bare[at]!, exact)]));
+  const requests = new Map(Object.keys(urls).map((name, at) => [name, new JsonHttpClient(bare[at]!, exact)]));
   return new ReplicasClient(requests, options.exactNumbers === true);
 }
 
 /** The owners of leaderless databases, as {@link connectReplicas} gives them. */
 class ReplicasClient {
-  readonly #requests: ReadonlyMap<string, HttpRequests>;
+  readonly #requests: ReadonlyMap<string, JsonHttpClient>;
   readonly #exactNumbers: boolean;
 
   /** Use {@link connectReplicas}. */
-  constructor(requests: ReadonlyMap<string, HttpRequests>, exactNumbers: boolean) {
+  constructor(requests: ReadonlyMap<string, JsonHttpClient>, exactNumbers: boolean) {
     this.#requests = requests;
     this.#exactNumbers = exactNumbers;
   }
@@ -86,33 +91,37 @@ class ReplicasClient {
    */
   database<Body extends object = Record<string, unknown>>(
     name: string,
-    settings: ReplicaSettings = {},
+    settings: ClientQuorumSettings = {},
   ): ReplicatedDatabase<Body> {
-    takeOnly(settings, 'r w readRepair timeoutMs onFault');
+    checkOptionNames(settings, 'r w readRepair timeoutMs onFault');
     const { onFault = () => undefined } = settings;
     const timeoutMs = Math.min(settings.timeoutMs ?? timeoutMsDefault, timerMsMax);
     const replicas = [...this.#requests].map(
-      ([replica, requests]) => new ReplicaCalls({ name: replica, requests, database: name, timeoutMs }),
+      ([replica, requests]) => new ReplicaHttpClient({ name: replica, requests, database: name, timeoutMs }),
     );
-    const group = new ReplicaGroup({ replicas, timeoutMs, onFault });
-    return new ReplicatedDatabase<Body>(group, settings, this.#exactNumbers);
+    const replicaSet = new ClientReplicaSet({ replicas, timeoutMs, onFault });
+    return new ReplicatedDatabase<Body>(replicaSet, settings, this.#exactNumbers);
   }
 }
 
 /** A leaderless database whose quorums and read repair this client runs. It keeps no hints for an owner that misses a write. */
 class ReplicatedDatabase<Body extends object> {
-  readonly #group: ReplicaGroup;
+  readonly #replicaSet: ClientReplicaSet;
   readonly #exactNumbers: boolean;
-  readonly #settings: Required<Pick<ReplicaSettings, 'r' | 'w' | 'readRepair'>>;
+  readonly #settings: Required<Pick<ClientQuorumSettings, 'r' | 'w' | 'readRepair'>>;
 
   /** Use {@link ReplicasClient.database}. */
-  constructor(group: ReplicaGroup, { r, w, readRepair = 'async' }: ReplicaSettings, exactNumbers: boolean) {
-    this.#group = group;
+  constructor(
+    replicaSet: ClientReplicaSet,
+    { r, w, readRepair = 'async' }: ClientQuorumSettings,
+    exactNumbers: boolean,
+  ) {
+    this.#replicaSet = replicaSet;
     this.#exactNumbers = exactNumbers;
-    const majority = majorityOf(group.names.length);
+    const majority = majoritySizeOf(replicaSet.names.length);
     this.#settings = { r: r ?? majority, w: w ?? majority, readRepair };
-    this.#count('r', this.#settings.r);
-    this.#count('w', this.#settings.w);
+    this.#checkQuorum('r', this.#settings.r);
+    this.#checkQuorum('w', this.#settings.w);
   }
 
   /**
@@ -122,30 +131,34 @@ class ReplicatedDatabase<Body extends object> {
    * @throws QuorumError when fewer than W replicas have the write
    * @example await carts.put({ _id: 'anna', items: ['bread'] }, { w: 3 });
    */
-  put(document: Body & DocumentInput, options: { readonly w?: number } = {}): Promise<ReplicaWritten> {
-    return writeToReplicas(this.#group, document, this.#wished('w', options));
+  put(document: Body & DocumentInput, options: { readonly w?: number } = {}): Promise<ClientQuorumWriteResult> {
+    return writeToReplicas(this.#replicaSet, document, this.#requestedQuorum('w', options));
   }
 
   /**
    * Deletes a revision: the winner, or a sibling that is no longer needed. @throws the errors of {@link put}
    * @example await carts.remove(sibling);
    */
-  remove(document: Stored | Written, options: { readonly w?: number } = {}): Promise<ReplicaWritten> {
-    return writeToReplicas(this.#group, { ...revisionOf(document), _deleted: true }, this.#wished('w', options));
+  remove(document: Stored | Written, options: { readonly w?: number } = {}): Promise<ClientQuorumWriteResult> {
+    return writeToReplicas(
+      this.#replicaSet,
+      { ...idAndRevisionOf(document), _deleted: true },
+      this.#requestedQuorum('w', options),
+    );
   }
 
   /**
    * The newest revision that R replicas know. @throws QuorumError `unreached` when fewer than R answer
    * @example const { document, siblings } = await carts.get('anna');
    */
-  async get(id: string, options: { readonly r?: number } = {}): Promise<ReplicaRead<Body>> {
+  async get(id: string, options: { readonly r?: number } = {}): Promise<ClientQuorumReadResult<Body>> {
     const { readRepair } = this.#settings;
-    const wishes = { r: this.#wished('r', options), readRepair };
-    const { leaves, from, repaired } = await readFromReplicas(this.#group, id, wishes);
+    const readOptions = { r: this.#requestedQuorum('r', options), readRepair };
+    const { leaves, from, repaired } = await readFromReplicas(this.#replicaSet, id, readOptions);
     const [winner, ...siblings] = leaves.filter(({ deleted }) => !deleted);
     return {
-      document: winner && this.#shown(winner),
-      siblings: siblings.map((sibling) => this.#shown(sibling)),
+      document: winner && this.#toPublicDocument(winner),
+      siblings: siblings.map((sibling) => this.#toPublicDocument(sibling)),
       from,
       repaired,
     };
@@ -156,22 +169,22 @@ class ReplicatedDatabase<Body extends object> {
    * @example await carts.settled();
    */
   settled(): Promise<void> {
-    return this.#group.settled();
+    return this.#replicaSet.settled();
   }
 
-  #wished(name: 'r' | 'w', options: Pick<ReplicaSettings, 'r' | 'w'>): number {
-    takeOnly(options, name);
-    return this.#count(name, options[name] ?? this.#settings[name]);
+  #requestedQuorum(name: 'r' | 'w', options: Pick<ClientQuorumSettings, 'r' | 'w'>): number {
+    checkOptionNames(options, name);
+    return this.#checkQuorum(name, options[name] ?? this.#settings[name]);
   }
 
-  #count(name: 'r' | 'w', count: number): number {
-    const n = this.#group.names.length;
+  #checkQuorum(name: 'r' | 'w', count: number): number {
+    const n = this.#replicaSet.names.length;
     if (Number.isSafeInteger(count) && count >= 1 && count <= n) return count;
     throw new RangeError(`${name} must be a whole number from 1 to ${n}.`);
   }
 
-  #shown({ document }: HeldDocument): Body & Stored {
-    const { _revisions, _stamp, ...shown } = document satisfies RevisionDocument;
-    return (this.#exactNumbers ? shown : withPlainNumbers(shown)) as Body & Stored;
+  #toPublicDocument({ document }: ReplicaLeafDocument): Body & Stored {
+    const { _revisions, _stamp, ...fields } = document satisfies DocumentWithHistory;
+    return (this.#exactNumbers ? fields : exactNumbersToDoubles(fields)) as Body & Stored;
   }
 }

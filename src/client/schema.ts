@@ -13,9 +13,9 @@ export function checkBySchema(schema: Schema<unknown> | undefined, document: obj
   if (!schema || _deleted || /^_(design|local)\//.test(_id!)) return;
   const body = Object.entries(document).filter(([name]) => name[0] !== '_');
   const result = schema['~standard'].validate(Object.fromEntries(body));
-  return result instanceof Promise ? result.then(judge) : judge(result);
+  return result instanceof Promise ? result.then(throwIfIssues) : throwIfIssues(result);
 }
 
-function judge({ issues }: SchemaResult): void {
+function throwIfIssues({ issues }: SchemaResult): void {
   if (issues) throw new SchemaError(issues);
 }

@@ -130,7 +130,7 @@ type SelectorIn<Asked> = Asked extends { readonly selector?: infer Given } ? Non
  * `Options` with a checked selector, from which the compiler learns `Asked`. The part that names `Asked` takes nothing itself, so a
  * misspelt member stays an error.
  */
-export type Checked<Options, Body, Asked> =
+export type WithCheckedSelector<Options, Body, Asked> =
   | (Omit<Options, 'selector'> & {
       readonly selector?: Selector<Body> | NoInfer<Lenient<Body, SelectorIn<Asked>> | WhileUnknown<SelectorIn<Asked>>>;
     })
@@ -162,7 +162,7 @@ type Misses<Kind, Given> = string extends keyof Given
  * The kinds of a union that a query can find: `{ type: 'item' }` leaves those with this type. A stand-in for a call, such as a test's
  * mock, does not know the query and may give every kind.
  */
-export type Matching<Body, Asked> = Kinds<Body, Asked> | (Body & WhileUnknown<Asked>);
+export type DocumentMatchingQuery<Body, Asked> = Kinds<Body, Asked> | (Body & WhileUnknown<Asked>);
 type Kinds<Body, Asked> = Body extends unknown
   ? Asked extends { readonly selector: infer Given }
     ? [Misses<Body, Given>] extends [never]
@@ -172,7 +172,9 @@ type Kinds<Body, Asked> = Body extends unknown
   : never;
 
 /** A checked `Query`. One that no kind of document can match is an error, too. */
-export type Learning<Query, Body, Asked> =
-  | (Checked<Query, Body, Asked> & Vanishing<Matching<Body, Asked>>)
-  | ([Matching<Body, Asked>] extends [never] ? { readonly selector: 'matches no document of this type' } : never)
+export type TypeCheckedQuery<Query, Body, Asked> =
+  | (WithCheckedSelector<Query, Body, Asked> & Vanishing<DocumentMatchingQuery<Body, Asked>>)
+  | ([DocumentMatchingQuery<Body, Asked>] extends [never]
+      ? { readonly selector: 'matches no document of this type' }
+      : never)
   | ([Asked] extends [never] ? Asked : never);

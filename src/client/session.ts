@@ -8,7 +8,7 @@
 const tokenLengthMax = 1_024;
 const databasesMax = 10_000;
 
-export class Session {
+export class ClientSession {
   /** The database that was used last comes last. */
   readonly #positions: Map<string, string>;
 
@@ -29,13 +29,13 @@ export class Session {
     return token;
   }
 
-  after(database: string): string | undefined {
+  positionOf(database: string): string | undefined {
     return this.#positions.get(database);
   }
 
   /** Whether the last answers came from a single-leader database. Its position is one entry of a log. */
-  isInLog(database: string): boolean {
-    return /^\d+-\d+$/.test(this.after(database) ?? '');
+  isSingleLeader(database: string): boolean {
+    return /^\d+-\d+$/.test(this.positionOf(database) ?? '');
   }
 
   forget(database: string): void {
@@ -43,7 +43,7 @@ export class Session {
   }
 
   /** The position of an answer replaces the parts that its request sent. */
-  note(database: string, position: string, sent = ''): void {
+  record(database: string, position: string, sent = ''): void {
     const positions = this.#positions;
     const kept = partsOf(positions.get(database)).filter((part) => !partsOf(sent).includes(part));
     const ascending = [...kept, ...partsOf(position)].sort((a, b) => (padded(a) < padded(b) ? -1 : 1));

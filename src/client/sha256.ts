@@ -3,7 +3,7 @@
  * replication do not wait. Pages without TLS have no other one.
  */
 
-import type { Digest } from '../document/graph/revision.ts';
+import type { DigestFunction } from '../document/graph/revision.ts';
 
 /** The first 32 bits of the fractional parts of the roots of the first primes (§4.2.2 and §5.3.3). */
 const roundConstants = primes(64).map((prime) => fractionalBits(Math.cbrt(prime)));
@@ -13,7 +13,7 @@ const blockBytes = 64;
 const lengthBytes = 8;
 
 /** SHA-256 cut to 128 bits, as 32 lowercase hex digits. Nodes use the same digest. */
-export const digest128: Digest = (bytes, behind) => sha256Hex(bytes, behind).slice(0, 32);
+export const portableDigest128: DigestFunction = (bytes, behind) => sha256Hex(bytes, behind).slice(0, 32);
 
 export function sha256Hex(bytes: Uint8Array, behind: Uint8Array = new Uint8Array()): string {
   return sha256Words(withPadding(bytes, behind))

@@ -266,16 +266,16 @@ export interface Transfer extends Call {
   readonly onProgress?: (bytes: number, total: number) => void;
 }
 
-interface People {
+interface NamesAndRoles {
   readonly names?: readonly string[];
   readonly roles?: readonly string[];
 }
 
 export interface Access {
   /** They read and write documents. Empty lists leave the database to admins; `'everybody'` and `{}` open it. */
-  readonly members: People | 'everybody';
+  readonly members: NamesAndRoles | 'everybody';
   /** They also change indexes and access. */
-  readonly admins?: People;
+  readonly admins?: NamesAndRoles;
 }
 
 /** The settings of docs/reference/http-api.md, in camel case. */

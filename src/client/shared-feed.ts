@@ -1,17 +1,17 @@
 /** The shared databases of a client's person, now and after each change. */
 
-import type { Calls } from './calls.ts';
-import { persistently } from './feeds.ts';
-import { callTakes } from './options.ts';
+import type { ClientCallExecutor } from './calls.ts';
+import { retryOnNodeFailure } from './feeds.ts';
+import { checkCallOptions } from './options.ts';
 import type { Call } from './shapes.ts';
-import type { Ask, SharedList } from './sharing.ts';
+import type { JsonRequester, SharedDatabasesResponse } from './sharing.ts';
 import type { SharedDatabase } from './sharing-shapes.ts';
-import type { Watches } from './watching.ts';
+import type { DatabaseChangeWatcher } from './watching.ts';
 
 /** No news says that a list has become current. */
 const unconfirmedMs = 2_000;
 
-export function askBy(calls: Calls): Ask {
+export function createJsonRequester(calls: ClientCallExecutor): JsonRequester {
   return (method, path, { deadlineMs, signal }, body) =>
     calls.json({
       deadlineMs,
@@ -23,26 +23,26 @@ export function askBy(calls: Calls): Ask {
     });
 }
 
-export async function* followShared(
-  calls: Calls,
-  watches: Watches,
+export async function* followSharedDatabases(
+  calls: ClientCallExecutor,
+  watcher: DatabaseChangeWatcher,
   template: string | undefined,
   call: Call,
 ): AsyncIterable<readonly SharedDatabase[]> {
-  callTakes(call);
+  checkCallOptions(call);
   const { deadlineMs, signal } = call;
-  let shown: string | undefined;
-  const watch = watches.watch('_shared', signal);
+  let lastText: string | undefined;
+  const watch = watcher.watch('_shared', signal);
   try {
     for (;;) {
-      const list = await persistently(call, () =>
-        watch.read((login) => calls.json<SharedList>({ path: '/_shared', deadlineMs, login, signal })),
+      const list = await retryOnNodeFailure(call, () =>
+        watch.read((login) => calls.json<SharedDatabasesResponse>({ path: '/_shared', deadlineMs, login, signal })),
       );
       const databases = list.databases.filter((each) => (template ?? each.template) === each.template);
       const text = JSON.stringify(databases);
-      if (text !== shown) yield databases;
-      shown = text;
-      await watch.rest(list.current && watch.isOffered() ? Infinity : unconfirmedMs);
+      if (text !== lastText) yield databases;
+      lastText = text;
+      await watch.waitForChange(list.current && watch.canNotify() ? Infinity : unconfirmedMs);
     }
   } catch (error) {
     if (!signal?.aborted) throw error;

@@ -13,20 +13,20 @@ type Message =
   | { readonly kind: 'news'; readonly topic: string }
   | { readonly kind: 'farewell' };
 
-export interface Source {
+export interface NotificationSource {
   /** Waits for a topic until the returned function is called. A new wait must tell of what it may have missed. */
-  listen(topic: string, tell: () => void): () => void;
+  listen(topic: string, notify: () => void): () => void;
   /** A holder whose source has failed falls silent, so that each tab finds that out for itself. */
   works?(): boolean;
 }
 
-const questionMs = 1_500;
+const renewalMs = 1_500;
 /** A hidden tab may ask only once a minute. */
 const topicMs = 180_000;
 
-export class SharedLine {
+export class CrossTabConnection {
   readonly #name: string;
-  readonly #source: Source;
+  readonly #source: NotificationSource;
   readonly #listeners = new Map<() => void, string>();
   /** Empty unless this tab holds the line. */
   readonly #served = new Map<string, { readonly stop: () => void; readonly askedMs: number }>();
@@ -37,7 +37,7 @@ export class SharedLine {
   #wasAnswered = false;
   #leave = () => {};
 
-  constructor(name: string, source: Source) {
+  constructor(name: string, source: NotificationSource) {
     this.#name = name;
     this.#source = source;
   }
@@ -45,7 +45,7 @@ export class SharedLine {
   /** Calls back when there may be news of the topic, until the returned function is called. */
   listen(topic: string, listener: () => void): () => void {
     this.#listeners.set(listener, topic);
-    if (this.#channel) this.#ask();
+    if (this.#channel) this.#requestTopics();
     else this.#join();
     return () => {
       if (this.#listeners.delete(listener) && this.#listeners.size === 0) this.#leave();
@@ -60,8 +60,11 @@ export class SharedLine {
       if (this.#holds) this.#post({ kind: 'farewell' });
       this.#release();
     };
-    const timer = setInterval(() => (this.#holds || this.#wasAnswered ? this.#ask() : this.#claim()), questionMs);
-    channel.onmessage = (event) => this.#hear((event as { data: Message }).data);
+    const timer = setInterval(
+      () => (this.#holds || this.#wasAnswered ? this.#requestTopics() : this.#claim()),
+      renewalMs,
+    );
+    channel.onmessage = (event) => this.#receive((event as { data: Message }).data);
     // A frozen page would keep its connection. `freeze` does not bubble from the document.
     for (const event of ['pagehide', 'freeze'])
       page.addEventListener?.(event, resign, { signal: joined.signal, capture: true });
@@ -76,8 +79,8 @@ export class SharedLine {
     this.#claim();
   }
 
-  #hear(message: Message): void {
-    if (message.kind === 'news') this.#tell(message.topic);
+  #receive(message: Message): void {
+    if (message.kind === 'news') this.#notify(message.topic);
     else if (this.#holds && this.#source.works?.() === false) return;
     else if (message.kind === 'claim' && !(this.#holds && this.#sinceMs < message.sinceMs))
       this.#follow(message.sinceMs);
@@ -91,17 +94,17 @@ export class SharedLine {
     this.#holds = true;
     this.#sinceMs = Date.now() + Math.random();
     this.#post({ kind: 'claim', sinceMs: this.#sinceMs });
-    this.#ask();
+    this.#requestTopics();
   }
 
   #follow(sinceMs: number): void {
     this.#release();
-    if (sinceMs !== this.#sinceMs) this.#ask();
+    if (sinceMs !== this.#sinceMs) this.#requestTopics();
     this.#sinceMs = sinceMs;
     this.#wasAnswered = true;
   }
 
-  #ask(): void {
+  #requestTopics(): void {
     const topics = [...new Set(this.#listeners.values())];
     this.#wasAnswered = false;
     if (this.#holds) this.#serve(topics);
@@ -115,7 +118,7 @@ export class SharedLine {
         this.#served.get(topic)?.stop ??
         this.#source.listen(topic, () => {
           this.#post({ kind: 'news', topic });
-          this.#tell(topic);
+          this.#notify(topic);
         });
       this.#served.set(topic, { stop, askedMs: nowMs });
     }
@@ -129,7 +132,7 @@ export class SharedLine {
     this.#served.clear();
   }
 
-  #tell(topic: string): void {
+  #notify(topic: string): void {
     for (const [listener, wanted] of this.#listeners) if (wanted === topic) listener();
   }
 

@@ -9,11 +9,11 @@
  * 5. A write that may have arrived is not sent again after a failure of the whole request.
  */
 
-import type { Asking, Calls } from './calls.ts';
+import type { ClientCallExecutor, ClientRequest } from './calls.ts';
 import { RequestError } from './client-errors.ts';
 import type { Call, Written } from './shapes.ts';
-import { askToken, type Login } from './tokens.ts';
-import { within } from './waiting.ts';
+import { getBearerAuthorization, type RequestLogin } from './tokens.ts';
+import { awaitWithDeadline } from './waiting.ts';
 
 /** Several requests of this size keep client and node at work at the same time. */
 const rowsMax = 32;
@@ -27,68 +27,75 @@ const timeLeftMin = 0.99;
  * answers one by one would never share a request again. Pages lack `setImmediate`. The module keeps the original function, because
  * the fake timers of a test replace it.
  */
-const atEndOfMoment = (globalThis as { setImmediate?: typeof queueMicrotask }).setImmediate ?? queueMicrotask;
+const atEndOfTick = (globalThis as { setImmediate?: typeof queueMicrotask }).setImmediate ?? queueMicrotask;
 
 /** The share of one call in an answer. Without `row`, the call has to go alone. */
-interface Share<Row> {
+interface BatchedResult<Row> {
   readonly row?: Row;
   /** The time that the call has left, if a request was sent or its token keeps it out of one. */
   readonly left?: Call | undefined;
   /** The token of the call, if the client has asked for it. A shared request may have renewed it. */
-  readonly login?: Login | undefined;
+  readonly login?: RequestLogin | undefined;
   readonly response?: Response | undefined;
   readonly mayHaveArrived?: boolean | undefined;
 }
 
-interface Group {
+interface Batch {
   readonly signal: AbortSignal | undefined;
   readonly texts: string[];
-  readonly answer: Promise<Share<readonly unknown[]>>;
+  readonly answer: Promise<BatchedResult<readonly unknown[]>>;
 }
 
 type WrittenRow = Partial<Written> & { readonly error?: string; readonly reason?: string };
 
 /** Compressing a few rows takes longer than sending them within a datacenter. Browsers drop this header. */
 const headers = { 'accept-encoding': 'identity' };
-const writing: Asking = { path: '/_bulk_docs', query: { bad_rows_alone: true }, headers, write: 'keyed' };
-const reading: Asking = { path: '/_all_docs', query: { include_docs: true }, headers };
+const bulkWriteRequest: ClientRequest = {
+  path: '/_bulk_docs',
+  query: { bad_rows_alone: true },
+  headers,
+  write: 'keyed',
+};
+const bulkReadRequest: ClientRequest = { path: '/_all_docs', query: { include_docs: true }, headers };
 
-export class Together {
-  readonly #calls: Calls;
-  readonly #open = new Map<string, Group>();
+export class ClientCallBatcher {
+  readonly #calls: ClientCallExecutor;
+  readonly #open = new Map<string, Batch>();
   /** The documents that calls of this moment write. */
   readonly #written = new Set<string>();
-  #moment: Promise<void> | undefined;
+  #tick: Promise<void> | undefined;
 
-  constructor(calls: Calls) {
+  constructor(calls: ClientCallExecutor) {
     this.#calls = calls;
   }
 
   /** @param text undefined for a write that has to go alone */
-  async write(database: string, id: unknown, text: string | undefined, call: Call): Promise<Share<WrittenRow>> {
-    const own = this.#calls.options.token ? await this.#signed(call) : {};
+  async write(database: string, id: unknown, text: string | undefined, call: Call): Promise<BatchedResult<WrittenRow>> {
+    const own = this.#calls.options.token ? await this.#authorize(call) : {};
     const name = `${database} ${id}`;
     const isAgain = this.#written.has(name);
     this.#written.add(name);
-    const end = this.#endOfMoment();
-    const place = isAgain ? undefined : this.#join(writing, database, id, text, call, own);
-    if (!place && !isAgain) return own;
-    return shareAt(own, await (place?.answer ?? end.then(() => ({}))), place?.at);
+    const end = this.#endOfTick();
+    const slot = isAgain ? undefined : this.#join(bulkWriteRequest, database, id, text, call, own);
+    if (!slot && !isAgain) return own;
+    return resultAt(own, await (slot?.answer ?? end.then(() => ({}))), slot?.at);
   }
 
   /** Only for single-leader databases, whose lists keep the same promise as their reads of one document. */
-  async read<Doc>(database: string, id: string, call: Call): Promise<Share<{ readonly doc?: Doc | null }>> {
-    const own = this.#calls.options.token ? await this.#signed(call) : {};
-    const place = this.#join(reading, database, id, JSON.stringify(id), call, own);
-    return place ? shareAt(own, await place.answer, place.at) : own;
+  async read<Doc>(database: string, id: string, call: Call): Promise<BatchedResult<{ readonly doc?: Doc | null }>> {
+    const own = this.#calls.options.token ? await this.#authorize(call) : {};
+    const slot = this.#join(bulkReadRequest, database, id, JSON.stringify(id), call, own);
+    return slot ? resultAt(own, await slot.answer, slot.at) : own;
   }
 
   /** Asks for the token before the call meets others, because the answer may depend on the caller's context. */
-  async #signed(call: Call): Promise<Share<never>> {
-    const left = this.#calls.begin(call);
+  async #authorize(call: Call): Promise<BatchedResult<never>> {
+    const left = this.#calls.startDeadline(call);
     const whole = left();
     try {
-      const login = { authorization: await within(askToken(this.#calls.options.token!, false), whole) };
+      const login = {
+        authorization: await awaitWithDeadline(getBearerAuthorization(this.#calls.options.token!, false), whole),
+      };
       // A call without a token goes alone, because a 401 may bring it one.
       if (login.authorization && left().deadlineMs >= whole.deadlineMs * timeLeftMin) return { login };
       return { login, left: left() };
@@ -98,54 +105,54 @@ export class Together {
     }
   }
 
-  #endOfMoment(): Promise<void> {
-    this.#moment ??= new Promise<void>((end) => atEndOfMoment(end)).then(() => {
-      this.#moment = undefined;
+  #endOfTick(): Promise<void> {
+    this.#tick ??= new Promise<void>((end) => atEndOfTick(end)).then(() => {
+      this.#tick = undefined;
       this.#open.clear();
       this.#written.clear();
     });
-    return this.#moment;
+    return this.#tick;
   }
 
   /** Undefined: the call cannot share a request. */
   #join(
-    asking: Asking,
+    request: ClientRequest,
     database: string,
     id: unknown,
     text: string | undefined,
     call: Call,
-    { left, login }: Share<never>,
+    { left, login }: BatchedResult<never>,
   ) {
     if (left || !text || text.length > rowLengthMax || !isOrdinary(id) || !isOrdinary(database)) return;
     if (Object.keys(call).some((name) => name !== 'signal' && name !== 'deadlineMs')) return;
     const { deadlineMs, signal } = call;
-    const list = asking.write ? 'docs' : 'keys';
+    const list = request.write ? 'docs' : 'keys';
     const key = JSON.stringify([list, `${deadlineMs}`, !signal, database, login]);
-    let group = this.#open.get(key);
-    if (!group || group.texts.length === rowsMax || group.signal !== signal) {
+    let batch = this.#open.get(key);
+    if (!batch || batch.texts.length === rowsMax || batch.signal !== signal) {
       const texts: string[] = [];
-      const answer = this.#endOfMoment().then(() =>
+      const answer = this.#endOfTick().then(() =>
         texts.length > 1
-          ? this.#send({ ...asking, database, deadlineMs, login, signal, body: `{"${list}":[${texts}]}` })
+          ? this.#send({ ...request, database, deadlineMs, login, signal, body: `{"${list}":[${texts}]}` })
           : {},
       );
-      group = { signal, texts, answer };
-      this.#open.set(key, group);
+      batch = { signal, texts, answer };
+      this.#open.set(key, batch);
     }
-    return { answer: group.answer, at: group.texts.push(text) - 1 };
+    return { answer: batch.answer, at: batch.texts.push(text) - 1 };
   }
 
-  async #send(asking: Asking): Group['answer'] {
-    const left = this.#calls.begin(asking);
+  async #send(request: ClientRequest): Batch['answer'] {
+    const left = this.#calls.startDeadline(request);
     let response!: Response;
     try {
-      const answer = await this.#calls.json<unknown[] & { rows?: unknown[] }>(asking, (_, whole) => {
+      const answer = await this.#calls.json<unknown[] & { rows?: unknown[] }>(request, (_, whole) => {
         response = whole;
       });
-      const { login, mayHaveArrived } = asking;
+      const { login, mayHaveArrived } = request;
       return { row: answer.rows ?? answer, response, left: left(), login, mayHaveArrived };
     } catch (error) {
-      const { mayHaveArrived } = asking;
+      const { mayHaveArrived } = request;
       // A document that cannot be parsed refuses the whole request, and so may a proxy. A 400 was the answer to earlier attempts, too.
       if (error instanceof RequestError && (mayHaveArrived ? error.status === 400 : error.status <= 500))
         return { left: left(), mayHaveArrived };
@@ -154,8 +161,12 @@ export class Together {
   }
 }
 
-function shareAt<Row>(own: Share<never>, share: Share<readonly unknown[]>, at = 0): Share<Row> {
-  return { ...own, ...share, row: share.row?.[at] as Row };
+function resultAt<Row>(
+  own: BatchedResult<never>,
+  result: BatchedResult<readonly unknown[]>,
+  at = 0,
+): BatchedResult<Row> {
+  return { ...own, ...result, row: result.row?.[at] as Row };
 }
 
 /** Names that begin with an underscore have rules and rights of their own. */

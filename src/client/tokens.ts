@@ -1,18 +1,18 @@
 /** Sends requests with the token of an identity provider, for the client and the device. */
 
 import { RequestError } from './client-errors.ts';
-import { within } from './waiting.ts';
+import { awaitWithDeadline } from './waiting.ts';
 
 /**
  * Gives the present token of an identity provider, or nothing while nobody is signed in. It is called before each request, in
  * the context of the caller, so it should keep its token. `fresh` is true after a node has refused the kept one.
  */
-export type TokenSource = (asking: {
+export type TokenSource = (options: {
   readonly fresh: boolean;
 }) => string | null | undefined | PromiseLike<string | null | undefined>;
 
 /** The `Authorization` of one request through all its attempts. It is undefined until the source gives one. */
-export interface Login {
+export interface RequestLogin {
   authorization?: string | undefined;
 }
 
@@ -28,18 +28,18 @@ const renewals = new WeakMap<TokenSource, Map<unknown, Promise<string | undefine
  * Calls `send` with the value for `Authorization`, or with nothing while nobody is signed in. After a 401 it asks for a fresh
  * token, and sends once more. @throws RequestError 503 `no_token` when the source throws or stays silent
  */
-export async function withToken(
+export async function sendWithBearerToken(
   source: TokenSource,
   send: (authorization: string | undefined) => Promise<Response>,
-  login: Login = {},
+  login: RequestLogin = {},
 ): Promise<Response> {
-  const first = login.authorization ?? (await askToken(source, false));
+  const first = login.authorization ?? (await getBearerAuthorization(source, false));
   login.authorization = first;
   const response = await send(first);
   if (response.status !== 401) return response;
   const running = renewals.get(source) ?? new Map<unknown, Promise<string | undefined>>();
   const key = first ?? login;
-  const renewal = running.get(key) ?? askToken(source, true).finally(() => running.delete(key));
+  const renewal = running.get(key) ?? getBearerAuthorization(source, true).finally(() => running.delete(key));
   renewals.set(source, running.set(key, renewal));
   const fresh = await renewal;
   if (!fresh || fresh === first) return response;
@@ -48,9 +48,9 @@ export async function withToken(
 }
 
 /** The value for `Authorization`. @throws RequestError 503 `no_token` */
-export async function askToken(source: TokenSource, fresh: boolean): Promise<string | undefined> {
+export async function getBearerAuthorization(source: TokenSource, fresh: boolean): Promise<string | undefined> {
   try {
-    const token = await within(Promise.resolve(source({ fresh })), { deadlineMs: silenceMs });
+    const token = await awaitWithDeadline(Promise.resolve(source({ fresh })), { deadlineMs: silenceMs });
     // `fetch` would quote a bad header in its error.
     if (token && !/^[\w.~+/=-]+$/.test(token)) throw new TypeError('its result is no token');
     return token ? `Bearer ${token}` : undefined;

@@ -6,22 +6,22 @@
  * shows it, and a second deletion of it is a conflict, which stops the whole repeat.
  */
 
-import { ConflictError, refusal, unlessMissing } from './client-errors.ts';
-import type { Target } from './lists.ts';
-import { documentPath } from './paths.ts';
-import { ascendingId } from './random-names.ts';
-import { revisionOf } from './revisions.ts';
+import { ConflictError, invalidCallError, undefinedIfNotFound } from './client-errors.ts';
+import type { DatabaseCallTarget } from './lists.ts';
+import { documentUrlPath } from './paths.ts';
+import { generateAscendingId } from './random-names.ts';
+import { idAndRevisionOf } from './revisions.ts';
 import type { Doc, Transaction, WriteOptions, Written } from './shapes.ts';
-import type { Turns } from './turns.ts';
-import { afterConflict, type TimeLeft, within } from './waiting.ts';
+import type { DocumentWriteQueue } from './turns.ts';
+import { awaitWithDeadline, backOffAfterConflict, type RemainingDeadline } from './waiting.ts';
 
-interface Running<Body, Result> extends Target, Pick<WriteOptions, 'ack' | 'idempotencyKey'> {
-  readonly turns: Turns;
+interface TransactionRun<Body, Result> extends DatabaseCallTarget, Pick<WriteOptions, 'ack' | 'idempotencyKey'> {
+  readonly writeQueue: DocumentWriteQueue;
   readonly work: (transaction: Transaction<Body>) => Promise<Result> | Result;
   readonly get: (id: string) => Promise<Doc<Body> | undefined>;
   /** Rejects for a document that must not be written. */
   readonly checked: (edit: object) => Promise<unknown>;
-  readonly left: () => TimeLeft;
+  readonly left: () => RemainingDeadline;
 }
 
 interface Ended<Result> {
@@ -50,27 +50,27 @@ interface Edit {
 
 const receiptPrefix = 'idempotency-key:';
 
-export async function runTransaction<Body, Result>(running: Running<Body, Result>): Promise<Ended<Result>> {
-  const { database, left, turns } = running;
-  const first = await attempt(running);
+export async function runTransaction<Body, Result>(run: TransactionRun<Body, Result>): Promise<Ended<Result>> {
+  const { database, left, writeQueue } = run;
+  const first = await attempt(run);
   if (first.kind === 'ended') return first;
-  return turns.take(`${database} ${first.contested}`, left(), async () => {
+  return writeQueue.run(`${database} ${first.contested}`, left(), async () => {
     const earlier = [first.seen];
     for (;;) {
-      const next = await attempt(running);
+      const next = await attempt(run);
       if (next.kind === 'ended') return next;
       // A third conflict with the same reads comes from a write, and no repeat cures it.
       if (next.seen === earlier.at(-2)) throw next.error;
-      await afterConflict(earlier.push(next.seen), left());
+      await backOffAfterConflict(earlier.push(next.seen), left());
     }
   });
 }
 
-async function attempt<Body, Result>(running: Running<Body, Result>): Promise<Attempt<Result>> {
-  const { ack, calls, database, idempotencyKey, left } = running;
-  const earlier = await earlierCall(running);
+async function attempt<Body, Result>(run: TransactionRun<Body, Result>): Promise<Attempt<Result>> {
+  const { ack, calls, database, idempotencyKey, left } = run;
+  const earlier = await earlierCall(run);
   if (earlier) return earlier;
-  const { edits, outcome, reads } = await within(runWork(running), left());
+  const { edits, outcome, reads } = await awaitWithDeadline(runWork(run), left());
   const docs: (Edit & { result?: Result })[] = edits.map((edit) => ({
     ...edit,
     _rev: edit._rev || reads.get(edit._id) || undefined,
@@ -78,12 +78,12 @@ async function attempt<Body, Result>(running: Running<Body, Result>): Promise<At
   if (outcome.status === 'fulfilled' && idempotencyKey !== undefined)
     docs.push({ _id: receiptPrefix + idempotencyKey, _deleted: true, result: outcome.value });
   const body = { reads: Object.fromEntries(reads), docs };
-  const asking = { ...left(), database, path: '/_transact', body };
+  const request = { ...left(), database, path: '/_transact', body };
   let written: readonly Written[] = [];
   try {
-    if (docs.length > 0) written = await calls.json({ ...asking, query: { ack }, write: 'keyed' });
+    if (docs.length > 0) written = await calls.json({ ...request, query: { ack }, write: 'keyed' });
     // Several reads may be of different moments, so even an error of `work` counts only if they hold together.
-    else if (reads.size > 1) await calls.json(asking);
+    else if (reads.size > 1) await calls.json(request);
   } catch (error) {
     if (!(error instanceof ConflictError)) throw error;
     const contested = docs.find(({ _id }) => reads.get(_id))?._id;
@@ -91,15 +91,15 @@ async function attempt<Body, Result>(running: Running<Body, Result>): Promise<At
   }
   if (outcome.status === 'fulfilled') return { kind: 'ended', result: outcome.value, written };
   // An earlier call that was still on its way may have taken the last piece.
-  return (await earlierCall(running)) ?? Promise.reject(outcome.reason);
+  return (await earlierCall(run)) ?? Promise.reject(outcome.reason);
 }
 
-async function earlierCall<Body, Result>(running: Running<Body, Result>): Promise<Ended<Result> | undefined> {
-  const { calls, database, idempotencyKey, left } = running;
+async function earlierCall<Body, Result>(run: TransactionRun<Body, Result>): Promise<Ended<Result> | undefined> {
+  const { calls, database, idempotencyKey, left } = run;
   if (idempotencyKey === undefined) return undefined;
   if (!/^[ -~]{1,255}$/.test(idempotencyKey))
-    throw refusal('idempotencyKey must be 1 to 255 printable ASCII characters.');
-  const path = `/${documentPath(receiptPrefix + idempotencyKey)}`;
+    throw invalidCallError('idempotencyKey must be 1 to 255 printable ASCII characters.');
+  const path = `/${documentUrlPath(receiptPrefix + idempotencyKey)}`;
   const reading = calls.json<{ ok?: { _deleted?: true; result: Result } }[]>({
     ...left(),
     database,
@@ -107,22 +107,22 @@ async function earlierCall<Body, Result>(running: Running<Body, Result>): Promis
     query: { open_revs: 'all' },
   });
   // A live document with this id is somebody's own. The receipt is then in conflict with it, and nothing is written.
-  const receipt = (await unlessMissing(reading, true))?.find(({ ok }) => ok?._deleted)?.ok;
+  const receipt = (await undefinedIfNotFound(reading, true))?.find(({ ok }) => ok?._deleted)?.ok;
   return receipt && { kind: 'ended', result: receipt.result, written: [] };
 }
 
 /** Runs `work` once. There are no edits if it fails, or if it returns while a part of it still runs. */
-async function runWork<Body, Result>({ checked, get, work }: Running<Body, Result>) {
+async function runWork<Body, Result>({ checked, get, work }: TransactionRun<Body, Result>) {
   const fetched = new Map<string, ReturnType<typeof get>>();
   const reads = new Map<string, string | null>();
   const edits = new Map<string, Edit>();
   let uses = 0;
   let openReads = 0;
-  let isSealed = false;
+  let isClosed = false;
   const put = (edit: Edit) => {
     uses++;
-    if (isSealed) throw refusal('The transaction is over, and lacks this write: an `await` is missing.');
-    documentPath(edit._id);
+    if (isClosed) throw invalidCallError('The transaction is over, and lacks this write: an `await` is missing.');
+    documentUrlPath(edit._id);
     edits.set(edit._id, { ...edit });
     return edit._id;
   };
@@ -136,8 +136,8 @@ async function runWork<Body, Result>({ checked, get, work }: Running<Body, Resul
   }
   const transaction: Transaction<Body> = {
     put,
-    add: (document) => put({ _id: ascendingId(), ...document }),
-    remove: (document) => put({ ...revisionOf(document), _deleted: true }),
+    add: (document) => put({ _id: generateAscendingId(), ...document }),
+    remove: (document) => put({ ...idAndRevisionOf(document), _deleted: true }),
     get(id) {
       uses++;
       openReads++;
@@ -149,11 +149,11 @@ async function runWork<Body, Result>({ checked, get, work }: Running<Body, Resul
     const [usesAtEnd, wasReading] = [uses, openReads > 0];
     await nextTask();
     if (wasReading || uses > usesAtEnd)
-      throw refusal(
+      throw invalidCallError(
         'The transaction wrote nothing, because its function returned while it still used `tx`: an `await` is missing. ' +
           '`forEach` does not wait; use `for` or `Promise.all`.',
       );
-    isSealed = true;
+    isClosed = true;
     await Promise.all([...edits.values()].map(checked));
     return { reads, edits: [...edits.values()], outcome: { status: 'fulfilled', value } as const };
   } catch (reason) {

@@ -1,18 +1,18 @@
 /** The content of attachments on its way, with reports of progress. */
 
-import type { Asking } from './calls.ts';
+import type { ClientRequest } from './calls.ts';
 import type { Transfer } from './shapes.ts';
-import { isInPage } from './wire.ts';
+import { isInBrowser } from './wire.ts';
 
 const pieceBytes = 262_144;
 
-export function uploadOf(blob: Blob, { onProgress }: Transfer): NonNullable<Asking['upload']> {
+export function prepareAttachmentUpload(blob: Blob, { onProgress }: Transfer): NonNullable<ClientRequest['upload']> {
   const { size } = blob;
   function content() {
     let sent = 0;
     onProgress?.(sent, size);
     // Browsers send no streams over HTTP/1.1.
-    if (onProgress === undefined || isInPage) return blob;
+    if (onProgress === undefined || isInBrowser) return blob;
     return new ReadableStream<Uint8Array>({
       async pull(controller) {
         if (sent >= size) return controller.close();
@@ -25,7 +25,7 @@ export function uploadOf(blob: Blob, { onProgress }: Transfer): NonNullable<Aski
   return { bytes: size, content };
 }
 
-export async function download(
+export async function readAttachmentDownload(
   chunks: AsyncIterable<Uint8Array>,
   { headers }: Response,
   { onProgress }: Transfer,

@@ -1,19 +1,19 @@
 /** Lines up a client's writers of one document. If all tried at once, each round would have one winner, and the work would be quadratic. */
 
-import { type TimeLeft, within } from './waiting.ts';
+import { awaitWithDeadline, type RemainingDeadline } from './waiting.ts';
 
-export class Turns {
+export class DocumentWriteQueue {
   /** The end of the last work for each key that has work under way. */
-  readonly #ends = new Map<string, Promise<unknown>>();
+  readonly #tails = new Map<string, Promise<unknown>>();
 
-  take<Result>(key: string, left: TimeLeft, work: () => Promise<Result>): Promise<Result> {
-    const ends = this.#ends;
-    const earlier = ends.get(key) ?? Promise.resolve();
-    const result = within(earlier, left).then(work);
-    const end: Promise<unknown> = Promise.allSettled([earlier, result]).then(
-      () => ends.get(key) === end && ends.delete(key),
+  run<Result>(key: string, left: RemainingDeadline, work: () => Promise<Result>): Promise<Result> {
+    const tails = this.#tails;
+    const earlier = tails.get(key) ?? Promise.resolve();
+    const result = awaitWithDeadline(earlier, left).then(work);
+    const tail: Promise<unknown> = Promise.allSettled([earlier, result]).then(
+      () => tails.get(key) === tail && tails.delete(key),
     );
-    ends.set(key, end);
+    tails.set(key, tail);
     return result;
   }
 }

@@ -22,7 +22,7 @@ export function onAbort(signal: AbortSignal | undefined, listener: () => void): 
 }
 
 /** Resolves after the time, or when `listen` calls back. Rejects with the signal's reason. */
-export function pause(ms: number, signal?: AbortSignal, listen?: (wake: () => void) => void): Promise<void> {
+export function abortableSleep(ms: number, signal?: AbortSignal, listen?: (wake: () => void) => void): Promise<void> {
   return new Promise((resolve, reject) => {
     signal?.throwIfAborted();
     const wake = () => {
@@ -38,17 +38,20 @@ export function pause(ms: number, signal?: AbortSignal, listen?: (wake: () => vo
 }
 
 /** The promise's result, if it comes in time. @throws NoAnswerError, the signal's reason */
-export async function within<Result>(promise: Promise<Result>, { deadlineMs, signal }: TimeLeft): Promise<Result> {
-  let isSettled = false;
-  const settled = Promise.allSettled([promise]).then(() => {
-    isSettled = true;
+export async function awaitWithDeadline<Result>(
+  promise: Promise<Result>,
+  { deadlineMs, signal }: RemainingDeadline,
+): Promise<Result> {
+  let isComplete = false;
+  const completed = Promise.allSettled([promise]).then(() => {
+    isComplete = true;
   });
-  await pause(deadlineMs, signal, (wake) => settled.then(wake));
-  if (!isSettled) throw new NoAnswerError(undefined, 'did_not_happen');
+  await abortableSleep(deadlineMs, signal, (wake) => completed.then(wake));
+  if (!isComplete) throw new NoAnswerError(undefined, 'did_not_happen');
   return promise;
 }
 
-export type TimeLeft = Call & { readonly deadlineMs: number };
+export type RemainingDeadline = Call & { readonly deadlineMs: number };
 
 /** A growing pause. It is random, so that clients which failed together do not return together. */
 export function backOffMs(round: number): number {
@@ -56,6 +59,6 @@ export function backOffMs(round: number): number {
 }
 
 /** Spreads writers that met. The pause grows slowly, because a conflict shows that the database works. */
-export function afterConflict(conflicts: number, { deadlineMs, signal }: TimeLeft): Promise<void> {
-  return pause(Math.min(backOffMs(conflicts / 2), deadlineMs), signal);
+export function backOffAfterConflict(conflicts: number, { deadlineMs, signal }: RemainingDeadline): Promise<void> {
+  return abortableSleep(Math.min(backOffMs(conflicts / 2), deadlineMs), signal);
 }

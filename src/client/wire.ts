@@ -3,36 +3,42 @@
  * would put all imports of that file into the first chunk of a device.
  */
 
-import { subcodeInWords } from '../errors/error-messages.ts';
-import type { Subcode } from '../errors/errors.ts';
+import { errorSubcodeFromReason } from '../errors/error-messages.ts';
+import type { ErrorSubcode } from '../errors/errors.ts';
 import { ConflictError, RequestError } from './client-errors.ts';
 
 /** Whether a browser runs this code, in a page or in one of its workers. */
-export const isInPage = 'isSecureContext' in globalThis;
+export const isInBrowser = 'isSecureContext' in globalThis;
 
 /** `fetch` refuses a URL with a password, and repeats the password in its error. */
-export function baseUrl(url: string): string {
+export function normalizeBaseUrl(url: string): string {
   if (/\/\/[^/]*@/.test(url)) throw new TypeError('Give name and password as `credentials`, not in the URL.');
   return url.replace(/\/+$/, '');
 }
 
-export async function errorOf(response: Response): Promise<RequestError> {
+export async function errorFromResponse(response: Response): Promise<RequestError> {
   const text = await response.text();
   // This throws for a node's 404 that was cut short, which must not pass for a proxy's.
   if (response.status === 404 && text[0] === '{') JSON.parse(text);
-  const { error, reason } = shapeOf(text);
+  const { error, reason } = parseErrorBody(text);
   // CouchDB does not send `tercet-write`. A 4xx status shows that nothing was done; after any other error the outcome
   // is unknown.
   const refused = response.status >= 400 && response.status < 500;
   const said = response.headers.get('tercet-write');
   const outcome = said === 'did_not_happen' || (said === null && refused) ? 'did_not_happen' : 'unknown';
   const Refusal = response.status === 409 && outcome === 'did_not_happen' ? ConflictError : RequestError;
-  const subcode = response.headers.get('tercet-subcode') as Subcode | null;
-  return new Refusal(response.status, error, reason, outcome, subcode ?? subcodeInWords(response.status, reason));
+  const subcode = response.headers.get('tercet-subcode') as ErrorSubcode | null;
+  return new Refusal(
+    response.status,
+    error,
+    reason,
+    outcome,
+    subcode ?? errorSubcodeFromReason(response.status, reason),
+  );
 }
 
 /** A proxy in between may answer something other than CouchDB's JSON: a page, or nothing at all. */
-function shapeOf(text: string): { readonly error: string; readonly reason: string } {
+function parseErrorBody(text: string): { readonly error: string; readonly reason: string } {
   try {
     const { error, reason } = JSON.parse(text) as { error?: unknown; reason?: unknown };
     return { error: String(error ?? 'unknown'), reason: String(reason ?? '') };
@@ -41,7 +47,7 @@ function shapeOf(text: string): { readonly error: string; readonly reason: strin
   }
 }
 
-export function basic(name: string, password: string): string {
+export function basicAuthorization(name: string, password: string): string {
   const bytes = new TextEncoder().encode(`${name}:${password}`);
   return `Basic ${btoa(String.fromCharCode(...bytes))}`;
 }

@@ -1,11 +1,11 @@
 import { describe, expect, it } from 'vitest';
-import { Addresses, type PeerChange } from './addresses.ts';
+import { NodeAddressBook, type PeerAddressChanges } from './addresses.ts';
 
 const at = (name: string, port: number) => ({ name, url: `http://127.0.0.1:${port}` });
 
 function open(learned: readonly ReturnType<typeof at>[] = []) {
-  const addresses = new Addresses({ self: 'n1', url: undefined, fixed: [at('n2', 2)], learned });
-  const changes: PeerChange[] = [];
+  const addresses = new NodeAddressBook({ self: 'n1', url: undefined, fixed: [at('n2', 2)], learned });
+  const changes: PeerAddressChanges[] = [];
   addresses.onChange((change) => changes.push(change));
   return { addresses, changes };
 }
@@ -47,14 +47,14 @@ describe('addresses of nodes', () => {
   it('are learned from a node that dials only while this one joins, or if other members have named it', () => {
     const { addresses } = open([at('n7', 7)]);
     const names = () => addresses.peers().map(({ name }) => name);
-    addresses.dialledBy(at('n8', 8));
+    addresses.recordInboundPeer(at('n8', 8));
     addresses.setMembers([at('n7', 7)]);
     expect(names()).toEqual(['n7', 'n8', 'n2']);
     addresses.setMembers([at('n1', 1), at('n7', 7)]);
-    addresses.expect(['n1', 'n7', 'n9']);
-    for (const stranger of [at('n8', 8), at('n9', 9)]) addresses.dialledBy(stranger);
+    addresses.expectMembers(['n1', 'n7', 'n9']);
+    for (const unknownPeer of [at('n8', 8), at('n9', 9)]) addresses.recordInboundPeer(unknownPeer);
     expect(names()).toEqual(['n7', 'n9', 'n2']);
-    addresses.expect([]);
+    addresses.expectMembers([]);
     expect(names()).toEqual(['n7', 'n2']);
   });
 
@@ -76,7 +76,10 @@ describe('addresses of nodes', () => {
     const { addresses } = open();
     addresses.setMembers([at('n1', 1)], [at('n3', 3), at('n4', 4)]);
     expect([addresses.urlOf('n3'), addresses.urlOf('n4')]).toEqual([at('n3', 3).url, at('n4', 4).url]);
-    expect([addresses.toldUrlOf('n3'), addresses.toldUrlOf('n2')]).toEqual([undefined, at('n2', 2).url]);
+    expect([addresses.operatorGivenUrlOf('n3'), addresses.operatorGivenUrlOf('n2')]).toEqual([
+      undefined,
+      at('n2', 2).url,
+    ]);
     expect(addresses.replicaNodes()).toEqual(['n1']);
     addresses.invite(at('n3', 33));
     expect(addresses.urlOf('n3')).toBe(at('n3', 33).url);
@@ -88,7 +91,7 @@ describe('addresses of nodes', () => {
     const { addresses } = open();
     addresses.invite(at('n4', 4));
     expect(addresses.urlOf('n4')).toBe(at('n4', 4).url);
-    addresses.withdraw('n4');
+    addresses.withdrawInvitation('n4');
     expect(addresses.urlOf('n4')).toBeUndefined();
     addresses.invite(at('n5', 5));
     addresses.setMembers([at('n5', 5)]);
@@ -98,8 +101,8 @@ describe('addresses of nodes', () => {
 
   it('of the node itself is what it was told, or where it listens', () => {
     const { addresses } = open();
-    addresses.listensAt('http://127.0.0.1:1');
-    addresses.listensAt('http://127.0.0.1:9');
+    addresses.setListeningUrl('http://127.0.0.1:1');
+    addresses.setListeningUrl('http://127.0.0.1:9');
     expect(addresses.urlOf('n1')).toBe('http://127.0.0.1:1');
   });
 });

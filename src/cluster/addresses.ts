@@ -16,23 +16,23 @@
  * The stream between nodes, the replicator's links and forwarded requests all follow this one list.
  */
 
-import type { Peer } from '../config/config.ts';
+import type { PeerNode } from '../config/config.ts';
 
-export interface AddressesOptions {
+export interface NodeAddressBookOptions {
   readonly self: string;
   /** The URL of this node; undefined if it is only known once the node listens. */
   readonly url: string | undefined;
   /** The other nodes that an operator named (`--peers`). */
-  readonly fixed: readonly Peer[];
+  readonly fixed: readonly PeerNode[];
   /** The nodes of the cluster that this node was told to join (`--join`). */
-  readonly learned: readonly Peer[];
+  readonly learned: readonly PeerNode[];
 }
 
-export interface PeerChange {
+export interface PeerAddressChanges {
   /** New peers, and peers whose address has changed. */
-  readonly added: readonly Peer[];
+  readonly added: readonly PeerNode[];
   /** Peers that are gone, with their last addresses. */
-  readonly removed: readonly Peer[];
+  readonly removed: readonly PeerNode[];
 }
 
 interface KnownMember {
@@ -41,9 +41,9 @@ interface KnownMember {
   readonly kind?: 'voter' | 'learner' | 'witness';
 }
 
-type Listener = (change: PeerChange) => void;
+type Listener = (change: PeerAddressChanges) => void;
 
-export class Addresses {
+export class NodeAddressBook {
   readonly #self: string;
   readonly #fixed: ReadonlyMap<string, string>;
   readonly #learned: Map<string, string>;
@@ -55,22 +55,22 @@ export class Addresses {
   #memberNames: readonly string[] = [];
   #expected: readonly string[] = [];
   #replicaNodes: readonly string[] = [];
-  #own: string | undefined;
+  #ownUrl: string | undefined;
   /** Whether this node was told to join a cluster, and has not been among its members since it started. */
   #isJoining: boolean;
   #known: ReadonlyMap<string, string>;
 
-  constructor({ self, url, fixed, learned }: AddressesOptions) {
+  constructor({ self, url, fixed, learned }: NodeAddressBookOptions) {
     this.#self = self;
-    this.#own = url;
-    this.#fixed = mapOf(fixed);
-    this.#learned = new Map(mapOf(learned));
+    this.#ownUrl = url;
+    this.#fixed = urlsByName(fixed);
+    this.#learned = new Map(urlsByName(learned));
     this.#isJoining = learned.length > 0;
-    this.#known = this.#evaluated();
+    this.#known = this.#computeKnown();
   }
 
   urlOf(name: string): string | undefined {
-    return name === this.#self ? this.#own : this.urlOfPeer(name);
+    return name === this.#self ? this.#ownUrl : this.urlOfPeer(name);
   }
 
   /** Undefined for an unknown node, and for this node itself. */
@@ -79,12 +79,12 @@ export class Addresses {
   }
 
   /** The address that an operator gave. The group may know an old one for a node that a forced membership left behind. */
-  toldUrlOf(name: string): string | undefined {
+  operatorGivenUrlOf(name: string): string | undefined {
     return this.#fixed.get(name) ?? this.#invited.get(name);
   }
 
   /** All nodes but this one. */
-  peers(): readonly Peer[] {
+  peers(): readonly PeerNode[] {
     return [...this.#known].map(([name, url]) => ({ name, url }));
   }
 
@@ -95,8 +95,8 @@ export class Addresses {
   }
 
   /** Sets the address at which this node listens, unless an operator named another one for it. */
-  listensAt(url: string): void {
-    this.#own ??= url;
+  setListeningUrl(url: string): void {
+    this.#ownUrl ??= url;
   }
 
   /** Names of the members that keep documents, this node included. The array is a new one only after these members changed. */
@@ -107,43 +107,43 @@ export class Addresses {
   setMembers(members: readonly KnownMember[], leftBehind: readonly KnownMember[] = []): void {
     const names = members.filter(({ kind }) => kind !== 'witness').map(({ name }) => name);
     if (names.join() !== this.#replicaNodes.join()) this.#replicaNodes = names;
-    this.#members = reachable(members);
+    this.#members = urlsOfMembers(members);
     this.#memberNames = members.map(({ name }) => name);
     if (this.#memberNames.includes(this.#self)) this.#isJoining = false;
-    this.#leftBehind = reachable(leftBehind);
+    this.#leftBehind = urlsOfMembers(leftBehind);
     for (const { name } of members) this.#invited.delete(name);
-    this.#evaluate();
+    this.#refresh();
   }
 
   /** Makes a node reachable that is about to become a member. */
-  invite({ name, url }: Peer): void {
+  invite({ name, url }: PeerNode): void {
     this.#invited.set(name, url);
-    this.#evaluate();
+    this.#refresh();
   }
 
   /** Sets the names of members of which this node has heard from other members, and which its own log may still lack. */
-  expect(names: readonly string[]): void {
+  expectMembers(names: readonly string[]): void {
     this.#expected = names;
-    this.#evaluate();
+    this.#refresh();
   }
 
   /** Notes an unknown node that has dialled this one and has proved the secret. It becomes a peer if it may be the leader. */
-  dialledBy({ name, url }: Peer): void {
+  recordInboundPeer({ name, url }: PeerNode): void {
     if (!this.#mayBeMember(name)) return;
     this.#learned.set(name, url);
-    this.#evaluate();
+    this.#refresh();
   }
 
   /** Notes that a node answers at this address, and not where it was believed to be. */
-  found({ name, url }: Peer): void {
+  recordMovedPeer({ name, url }: PeerNode): void {
     this.#moved.set(name, url);
-    this.#evaluate();
+    this.#refresh();
   }
 
   /** Forgets the address of an invited node that did not become a member. */
-  withdraw(name: string): void {
+  withdrawInvitation(name: string): void {
     this.#invited.delete(name);
-    this.#evaluate();
+    this.#refresh();
   }
 
   /** A joining node cannot tell: the node at `--join` may have known only some members, and the members may have changed since. */
@@ -151,7 +151,7 @@ export class Addresses {
     return this.#isJoining || this.#memberNames.includes(name) || this.#expected.includes(name);
   }
 
-  #evaluated(): ReadonlyMap<string, string> {
+  #computeKnown(): ReadonlyMap<string, string> {
     // A founder logs its address after the entry that takes the second node in. That node must not refuse its leader in between.
     const learned = [...this.#learned].filter(([name]) => this.#mayBeMember(name));
     const known = new Map([...learned, ...this.#leftBehind, ...this.#invited, ...this.#members, ...this.#fixed]);
@@ -160,9 +160,9 @@ export class Addresses {
     return known;
   }
 
-  #evaluate(): void {
+  #refresh(): void {
     const before = this.#known;
-    const now = this.#evaluated();
+    const now = this.#computeKnown();
     this.#known = now;
     const added = [...now].filter(([name, url]) => before.get(name) !== url).map(peerOf);
     const removed = [...before].filter(([name]) => !now.has(name)).map(peerOf);
@@ -171,14 +171,14 @@ export class Addresses {
   }
 }
 
-function reachable(members: readonly KnownMember[]): ReadonlyMap<string, string> {
-  return mapOf(members.flatMap(({ name, url }) => (url === undefined ? [] : [{ name, url }])));
+function urlsOfMembers(members: readonly KnownMember[]): ReadonlyMap<string, string> {
+  return urlsByName(members.flatMap(({ name, url }) => (url === undefined ? [] : [{ name, url }])));
 }
 
-function mapOf(peers: readonly Peer[]): ReadonlyMap<string, string> {
+function urlsByName(peers: readonly PeerNode[]): ReadonlyMap<string, string> {
   return new Map(peers.map(({ name, url }) => [name, url]));
 }
 
-function peerOf([name, url]: readonly [string, string]): Peer {
+function peerOf([name, url]: readonly [string, string]): PeerNode {
   return { name, url };
 }

@@ -5,41 +5,51 @@
  * strategies.
  */
 
-import { type LeaderChoice, limits } from '../config/config.ts';
-import { isPulled } from '../config/strategies.ts';
-import type { Databases, RouteWrites } from '../database/databases.ts';
-import { checkName } from '../database/databases.ts';
-import type { AckSettings, ReplicaOwner, Replication, ReplicationChoice } from '../database/model.ts';
+import { type LeaderChoiceMode, limits } from '../config/config.ts';
+import { isPullReplicated } from '../config/strategies.ts';
+import type { Databases, WritePathFactory } from '../database/databases.ts';
+import { validateDatabaseName } from '../database/databases.ts';
+import type {
+  AckSettings,
+  DatabaseReplicationConfig,
+  LeaderlessReplicaOwner,
+  ReplicationStrategyChoice,
+} from '../database/model.ts';
 import type { DatabaseSettings } from '../database/settings.ts';
-import type { Writes } from '../database/writing/writes.ts';
-import { failure, noDatabase, onceBegun } from '../errors/errors.ts';
+import type { DatabaseWritePath } from '../database/writing/writes.ts';
+import { databaseNotFoundError, failure, toUnknownOutcomeError } from '../errors/errors.ts';
 import type { LeaderlessSettings } from '../leaderless/core/leaderless-settings.ts';
-import type { Seniority } from '../leaderless/core/wanted-owners.ts';
-import type { Command, SwitchEntry } from '../log/catalog/commands.ts';
+import type { VoterSeniority } from '../leaderless/core/wanted-owners.ts';
+import type { RaftCommand, StrategySwitchRaftCommand } from '../log/catalog/commands.ts';
 import {
-  canOwn,
-  identityOf,
-  mustKeepOwners,
-  type PlaceOwners,
-  replacingOwner,
-  withOtherOwners,
-  withOwners,
+  assignInitialReplicaOwners,
+  buildReplacementReplicaOwner,
+  type ChooseReplicaOwners,
+  canMemberOwnReplicas,
+  clusterWideDatabaseIdentityOf,
+  reassignReplicaOwners,
+  requireSameReplicaCount,
 } from '../log/catalog/replication-choice.ts';
-import type { Group } from '../log/group/group.ts';
-import { handOver } from '../log/handing-over.ts';
-import { Leadership } from '../log/leadership.ts';
-import type { UsedLog } from '../log/replicated-log.ts';
-import { shownStatus } from '../log/shown-status.ts';
-import { type CommandLog, catalogAck } from '../log/writes/command-log.ts';
-import { mustBeConfirmable } from '../log/writes/enough-followers.ts';
-import { IdLocks } from '../log/writes/id-locks.ts';
+import type { RaftGroup } from '../log/group/group.ts';
+import { handleLeadershipTransfer } from '../log/handing-over.ts';
+import { RaftLeaderTracker } from '../log/leadership.ts';
+import type { ReplicatedLogHandle } from '../log/replicated-log.ts';
+import { toPublicClusterStatus } from '../log/shown-status.ts';
+import { catalogAckSettings, type RaftCommandProposer } from '../log/writes/command-log.ts';
+import { requireSatisfiableAckSettings } from '../log/writes/enough-followers.ts';
+import { DocumentIdLocks } from '../log/writes/id-locks.ts';
 import type { PeerTransport } from '../peers/peer-transport.ts';
-import type { Clock, Random } from '../runtime/ports.ts';
-import type { ClusterNodes, ClusterServices, ClusterStatus, OwnerReplacement } from '../services/services.ts';
-import type { Addresses } from './addresses.ts';
-import { DatabaseLimit } from './database-limit.ts';
-import { NodeAdministration } from './node-administration.ts';
-import { type PromotionWish, promoteHere } from './promotion.ts';
+import type { Clock, RandomSource } from '../runtime/ports.ts';
+import type {
+  ClusterMembershipService,
+  ClusterServices,
+  RaftGroupStatus,
+  ReplicaOwnerReplacement,
+} from '../services/services.ts';
+import type { NodeAddressBook } from './addresses.ts';
+import { DatabaseCountLimiter } from './database-limit.ts';
+import { ClusterMembershipAdmin } from './node-administration.ts';
+import { type LeaderPromotionOptions, promoteSelfToLeader } from './promotion.ts';
 
 const APPLY_MS_MAX = 10_000;
 const droppedMeanwhile =
@@ -47,56 +57,56 @@ const droppedMeanwhile =
 
 export interface ClusterContext {
   readonly clock: Clock;
-  readonly random: Random;
+  readonly random: RandomSource;
   readonly databases: Databases;
-  readonly addresses: Addresses;
+  readonly addresses: NodeAddressBook;
   readonly transport: PeerTransport;
   readonly hasSecret: boolean;
   readonly followerWrites: ClusterServices['followerWrites'];
-  readonly leaderChoice: LeaderChoice;
+  readonly leaderChoice: LeaderChoiceMode;
   readonly readLease: boolean;
   readonly peerHeaders: ClusterServices['peerHeaders'];
-  /** Asks the node at that URL for its leader; see askForLeader. Absent: no node can be asked. */
+  /** Asks the node at that URL for its leader; see fetchLeaderKnownToPeer. Absent: no node can be asked. */
   readonly askLeader?: (url: string) => Promise<string | null | undefined>;
   /** Default: that of the limits. */
   readonly databasesMax?: number;
   /** Chooses the N nodes that will hold a new leaderless database. */
-  readonly placeOwners: PlaceOwners;
+  readonly placeOwners: ChooseReplicaOwners;
 }
 
-export class Cluster extends Leadership implements ClusterServices {
-  readonly leaderChoice: LeaderChoice;
+export class Cluster extends RaftLeaderTracker implements ClusterServices {
+  readonly leaderChoice: LeaderChoiceMode;
   readonly readLease: boolean;
   readonly peerHeaders: ClusterServices['peerHeaders'];
-  readonly log: CommandLog;
-  readonly nodes: ClusterNodes;
+  readonly log: RaftCommandProposer;
+  readonly nodes: ClusterMembershipService;
   readonly #context: ClusterContext;
-  readonly #limit: DatabaseLimit;
+  readonly #limit: DatabaseCountLimiter;
   /** By name. The deletion of a database and the changes of its replication run one after the other. */
-  readonly #locks = new IdLocks();
+  readonly #locks = new DocumentIdLocks();
   #announceDrop: ((identity: string) => Promise<void>) | undefined;
-  readonly #replicated: UsedLog;
+  readonly #replicatedLog: ReplicatedLogHandle;
   readonly #databases: Databases;
 
-  constructor(replicated: UsedLog, context: ClusterContext) {
+  constructor(replicated: ReplicatedLogHandle, context: ClusterContext) {
     super({ ...context, group: () => replicated.group, removal: () => replicated.removal() });
     this.#context = context;
-    this.#limit = new DatabaseLimit(context.databases, context.databasesMax ?? limits.databasesMax);
-    this.#replicated = replicated;
+    this.#limit = new DatabaseCountLimiter(context.databases, context.databasesMax ?? limits.databasesMax);
+    this.#replicatedLog = replicated;
     this.#databases = context.databases;
     this.log = replicated.commands;
-    this.nodes = new NodeAdministration({ ...context, group: () => replicated.group });
+    this.nodes = new ClusterMembershipAdmin({ ...context, group: () => replicated.group });
     this.leaderChoice = context.leaderChoice;
     this.readLease = context.readLease;
     this.peerHeaders = context.peerHeaders;
   }
 
   /** Routes the writes of a group's database whose content does not travel by the log: only its settings go through the log. */
-  readonly routeWrites: RouteWrites = (database, { reference }, local) =>
+  readonly routeWrites: WritePathFactory = (database, { reference }, local) =>
     reference === undefined ? local : withLoggedSettings(local, (change) => this.changeSettings(database.name, change));
 
-  status(): ClusterStatus {
-    return shownStatus(this.#group.status());
+  status(): RaftGroupStatus {
+    return toPublicClusterStatus(this.#group.status());
   }
 
   /** The nodes that a forced membership left behind, by name and disk. */
@@ -104,7 +114,7 @@ export class Cluster extends Leadership implements ClusterServices {
     return (this.#group.status().leftBehind ?? []).map(({ id }) => id);
   }
 
-  /** See {@link Group.renewedDisk}. */
+  /** See {@link RaftGroup.renewedDisk}. */
   renewedDisk(): string | undefined {
     return this.#group.renewedDisk();
   }
@@ -113,9 +123,9 @@ export class Cluster extends Leadership implements ClusterServices {
     return this.#group.committedMembership();
   }
 
-  seniority(): Seniority {
+  seniority(): VoterSeniority {
     const { members, membersSince = Number.POSITIVE_INFINITY } = this.#group.status();
-    const voters = members.filter(canOwn);
+    const voters = members.filter(canMemberOwnReplicas);
     const committed = this.#group.committedMembership();
     // After a forced promotion, founders may have been away for a while.
     const founders: readonly string[] = committed?.lineage === 0 ? committed.founders : [];
@@ -127,7 +137,7 @@ export class Cluster extends Leadership implements ClusterServices {
   }
 
   removal(): string | undefined {
-    return this.#replicated.removal();
+    return this.#replicatedLog.removal();
   }
 
   policies(): ReadonlyMap<string, AckSettings> {
@@ -144,7 +154,7 @@ export class Cluster extends Leadership implements ClusterServices {
   }
 
   knowsLeader(): boolean {
-    return this.#group.standing().leader !== undefined;
+    return this.#group.statusSummary().leader !== undefined;
   }
 
   /** Whether this node knows no group, and waits for its peers to found one. */
@@ -155,7 +165,7 @@ export class Cluster extends Leadership implements ClusterServices {
 
   ownersMax(): number | undefined {
     const { members } = this.#group.status();
-    return members.length === 0 ? undefined : members.filter(canOwn).length;
+    return members.length === 0 ? undefined : members.filter(canMemberOwnReplicas).length;
   }
 
   /** @throws TercetError `not_found` for a database without a leader */
@@ -169,28 +179,28 @@ export class Cluster extends Leadership implements ClusterServices {
     return this.#databases.replication(database).reference !== undefined;
   }
 
-  async createDatabase(name: string, replication: ReplicationChoice): Promise<void> {
-    checkName(name);
+  async createDatabase(name: string, replication: ReplicationStrategyChoice): Promise<void> {
+    validateDatabaseName(name);
     this.log.requireLeading();
-    const isAdopted = isPulled(replication) && !this.isInCatalog(name);
+    const isAdopted = isPullReplicated(replication) && !this.isInCatalog(name);
     if (this.#databases.has(name) && !isAdopted) throw failure('file_exists');
-    mustBeConfirmable(replication, undefined, this.#group.status().members);
+    requireSatisfiableAckSettings(replication, undefined, this.#group.status().members);
     await this.#limit.admit(name, () => this.#create(name, replication));
   }
 
   /** Creates a database of the group. A database of this node alone that has the same name is renamed. */
   async createSystemDatabase(name: string): Promise<void> {
-    await this.#create(name, { strategy: 'single-leader', ack: catalogAck });
+    await this.#create(name, { strategy: 'single-leader', ack: catalogAckSettings });
   }
 
-  async #create(name: string, replication: ReplicationChoice): Promise<void> {
+  async #create(name: string, replication: ReplicationStrategyChoice): Promise<void> {
     const identity = this.#context.random.hex(8);
     const { members } = this.#group.status();
-    const placed = withOwners(replication, { identity, members, place: this.#context.placeOwners });
-    await this.#change({ kind: 'create', name, incarnation: identity, replication: placed });
+    const placed = assignInitialReplicaOwners(replication, { identity, members, place: this.#context.placeOwners });
+    await this.#commitCommand({ kind: 'create', name, incarnation: identity, replication: placed });
     // The log decides between two creations of one name. If the database was dropped since, nobody can tell whose it was.
     if (!this.#databases.has(name)) throw failure('write_outcome_unknown', droppedMeanwhile);
-    if (identityOf(this.#databases, name) !== identity) throw failure('file_exists');
+    if (clusterWideDatabaseIdentityOf(this.#databases, name) !== identity) throw failure('file_exists');
   }
 
   /** Sets the work that precedes the drop of a database whose writes do not pass the log. */
@@ -205,46 +215,54 @@ export class Cluster extends Leadership implements ClusterServices {
     try {
       const replication = this.#databases.replication(name);
       const references = [replication, ...(replication.past ?? [])].map(({ reference }) => reference);
-      if (!references.includes(database)) throw noDatabase();
+      if (!references.includes(database)) throw databaseNotFoundError();
       this.log.requireLeading();
       if ('identity' in replication) await this.#announceDrop?.(replication.identity);
-      await this.#change({ kind: 'drop', database: this.#referenceOf(name) });
+      await this.#commitCommand({ kind: 'drop', database: this.#referenceOf(name) });
     } finally {
       unlock();
     }
   }
 
   /** Logs a step of a switch. A deletion waits for it, because `succeed` gives the database another reference. */
-  async logSwitch(name: string, entry: SwitchEntry): Promise<void> {
+  async logSwitch(name: string, entry: StrategySwitchRaftCommand): Promise<void> {
     const unlock = await this.#locks.acquire([name]);
-    await this.#change(entry).finally(unlock);
+    await this.#commitCommand(entry).finally(unlock);
   }
 
   /** Chooses the owners of a database's successor. Present owners stay, as far as there is room. @throws TercetError `bad_request` */
-  placeSuccessor(name: string, wished: ReplicationChoice): ReplicationChoice {
+  placeSuccessor(name: string, requested: ReplicationStrategyChoice): ReplicationStrategyChoice {
     const { members } = this.#group.status();
     const present = this.#databases.replication(name);
-    mustBeConfirmable(wished, undefined, members);
-    const place: PlaceOwners = ({ identity, n, nodes }) => {
+    requireSatisfiableAckSettings(requested, undefined, members);
+    const place: ChooseReplicaOwners = ({ identity, n, nodes }) => {
       const staying = (present.owners ?? []).map(({ node }) => node).filter((node) => nodes.includes(node));
       const ranked = this.#context.placeOwners({ identity, nodes, n: nodes.length });
       return [...new Set([...staying, ...ranked])].slice(0, n);
     };
-    return withOwners(wished, { identity: identityOf(this.#databases, name), members, place });
+    return assignInitialReplicaOwners(requested, {
+      identity: clusterWideDatabaseIdentityOf(this.#databases, name),
+      members,
+      place,
+    });
   }
 
   appliedThrough(index: number, timeoutMs: number): Promise<void> {
     return this.#group.appliedThrough(index, timeoutMs);
   }
 
-  async setReplication(name: string, replication: ReplicationChoice): Promise<void> {
+  async setReplication(name: string, replication: ReplicationStrategyChoice): Promise<void> {
     const present = this.#databases.replication(name);
-    mustKeepOwners(present, replication);
-    mustBeConfirmable(replication, present, this.#group.status().members);
+    requireSameReplicaCount(present, replication);
+    requireSatisfiableAckSettings(replication, present, this.#group.status().members);
     await this.#configure(name, replication, present);
   }
 
-  async replaceOwner(name: string, replacement: OwnerReplacement, confirmRemoved: () => Promise<void>): Promise<void> {
+  async replaceOwner(
+    name: string,
+    replacement: ReplicaOwnerReplacement,
+    confirmRemoved: () => Promise<void>,
+  ): Promise<void> {
     this.#replacingOwner(name, replacement);
     await confirmRemoved();
     // The check is repeated, because the old owner may have become a member again. Changes that follow this one in the log do not
@@ -252,7 +270,7 @@ export class Cluster extends Leadership implements ClusterServices {
     const by = this.#replacingOwner(name, replacement);
     const database = this.#referenceOf(name);
     const unlock = await this.#locks.acquire([name]);
-    await this.#change({ kind: 'replace_owner', database, node: replacement.node, by }).finally(unlock);
+    await this.#commitCommand({ kind: 'replace_owner', database, node: replacement.node, by }).finally(unlock);
   }
 
   /**
@@ -262,18 +280,22 @@ export class Cluster extends Leadership implements ClusterServices {
   async changeOwners(
     name: string,
     { nodes, settings }: { readonly nodes: readonly string[]; readonly settings: LeaderlessSettings },
-    basis: Replication,
-  ): Promise<Replication> {
+    basis: DatabaseReplicationConfig,
+  ): Promise<DatabaseReplicationConfig> {
     const joined = this.#context.random.hex(8);
     const { members } = this.#group.status();
-    return this.#configure(name, withOtherOwners(basis, { joined, members, nodes, settings }), basis);
+    return this.#configure(name, reassignReplicaOwners(basis, { joined, members, nodes, settings }), basis);
   }
 
   /**
    * The entry replaces all settings. If they came from an outdated basis, it would undo another change, or give the new owners the
    * counts of the old ones. Resolves with the basis for a further change.
    */
-  async #configure(name: string, replication: ReplicationChoice, basis: Replication): Promise<Replication> {
+  async #configure(
+    name: string,
+    replication: ReplicationStrategyChoice,
+    basis: DatabaseReplicationConfig,
+  ): Promise<DatabaseReplicationConfig> {
     const unlock = await this.#locks.acquire([name]);
     try {
       this.log.requireLeading();
@@ -282,14 +304,14 @@ export class Cluster extends Leadership implements ClusterServices {
       const database = this.#referenceOf(name);
       if (this.#databases.replication(name) !== basis)
         throw failure('conflict', 'The replication of the database was changed meanwhile: try again.');
-      await this.#change({ kind: 'configure', database, replication });
+      await this.#commitCommand({ kind: 'configure', database, replication });
       return this.#databases.replication(name);
     } finally {
       unlock();
     }
   }
 
-  #replacingOwner(name: string, replacement: OwnerReplacement): ReplicaOwner {
+  #replacingOwner(name: string, replacement: ReplicaOwnerReplacement): LeaderlessReplicaOwner {
     this.log.requireLeading();
     const { members } = this.#group.status();
     // The membership in force may not be committed yet. If it is given up, the node that was removed could return.
@@ -297,44 +319,44 @@ export class Cluster extends Leadership implements ClusterServices {
     if (committed?.join() !== members.map(({ id }) => id).join())
       throw failure('service_unavailable', 'A change of members is under way.');
     const joined = this.#context.random.hex(8);
-    return replacingOwner(this.#databases.replication(name), replacement, { joined, members });
+    return buildReplacementReplicaOwner(this.#databases.replication(name), replacement, { joined, members });
   }
 
   /** Changes settings that all nodes share. Works on the leader only. @throws TercetError `not_found`, `not_leader` */
   async changeSettings(name: string, change: Partial<DatabaseSettings>): Promise<void> {
-    await this.#change({ kind: 'settings', database: this.#referenceOf(name), change });
+    await this.#commitCommand({ kind: 'settings', database: this.#referenceOf(name), change });
   }
 
-  promote(wish: PromotionWish): Promise<object> {
-    return promoteHere(
+  promote(options: LeaderPromotionOptions): Promise<object> {
+    return promoteSelfToLeader(
       this.#group,
-      wish,
+      options,
       this.leaderChoice,
-      (voters) => this.#leadersOf(voters),
-      (name) => this.#whyApart(name),
+      (voters) => this.#pollVotersForLeader(voters),
+      (name) => this.#explainRefusedLink(name),
     );
   }
 
   transfer(to: string | undefined): Promise<object> {
-    return handOver(this.#group, to);
+    return handleLeadershipTransfer(this.#group, to);
   }
 
-  get #group(): Group {
-    return this.#replicated.group;
+  get #group(): RaftGroup {
+    return this.#replicatedLog.group;
   }
 
-  async #change(command: Command): Promise<void> {
+  async #commitCommand(command: RaftCommand): Promise<void> {
     this.log.requireLeading();
-    await this.log.log([command], catalogAck, {});
+    await this.log.propose([command], catalogAckSettings, {});
     const applied = this.#group.appliedThrough(this.#group.status().commit, APPLY_MS_MAX);
     await applied.catch((cause: unknown) => {
-      throw onceBegun(cause);
+      throw toUnknownOutcomeError(cause);
     });
   }
 
   #referenceOf(name: string): number {
     const { reference } = this.#databases.replication(name);
-    if (reference === undefined) throw noDatabase();
+    if (reference === undefined) throw databaseNotFoundError();
     return reference;
   }
 
@@ -343,18 +365,18 @@ export class Cluster extends Leadership implements ClusterServices {
     return members.some((member) => member.id === id && member.kind === 'witness');
   }
 
-  async #leadersOf(voters: readonly string[]): Promise<ReadonlyMap<string, string | null>> {
+  async #pollVotersForLeader(voters: readonly string[]): Promise<ReadonlyMap<string, string | null>> {
     const { addresses, askLeader } = this.#context;
-    const told = await Promise.all(
+    const responses = await Promise.all(
       voters.map(async (name) => {
         const url = addresses.urlOfPeer(name);
         return [name, url === undefined ? undefined : await askLeader?.(url)] as const;
       }),
     );
-    return new Map(told.flatMap(([name, leader]) => (leader === undefined ? [] : [[name, leader]])));
+    return new Map(responses.flatMap(([name, leader]) => (leader === undefined ? [] : [[name, leader]])));
   }
 
-  #whyApart(name: string): string | undefined {
+  #explainRefusedLink(name: string): string | undefined {
     const state = this.#context.transport.linkState(name);
     return state.kind === 'down' && state.isRefused ? state.reason.replace(/^\d{3}: /, '') : undefined;
   }
@@ -365,9 +387,9 @@ export class Cluster extends Leadership implements ClusterServices {
  * are then the same on every node, and outlive the node that changed them.
  */
 function withLoggedSettings(
-  local: Writes,
+  local: DatabaseWritePath,
   changeSettings: (change: Partial<DatabaseSettings>) => Promise<void>,
-): Writes {
+): DatabaseWritePath {
   return {
     edit: (edits, options) => local.edit(edits, options),
     insert: (revisions, options) => local.insert(revisions, options),

@@ -21,59 +21,62 @@ import { hostname } from 'node:os';
 import { join, resolve } from 'node:path';
 
 /** Where a directory was when its node last had peers. */
-export interface DirectoryPlace {
+export interface DataDirectoryLocation {
   readonly path: string;
   readonly host: string;
   /** Decimal. */
   readonly inode: string;
   /** The store inside the directory; undefined where the file system does not know when it was made. */
-  readonly store?: StorePlace;
+  readonly store?: StoreLocation;
 }
 
-interface StorePlace {
+interface StoreLocation {
   readonly inode: string;
   /** Nanoseconds since 1970. */
   readonly bornAt: string;
 }
 
-export interface DirectoryFacts {
-  readonly before: DirectoryPlace;
-  readonly now: DirectoryPlace;
+export interface CopiedDirectoryEvidence {
+  readonly before: DataDirectoryLocation;
+  readonly now: DataDirectoryLocation;
   /** Whether the same directory is still at its old path. */
   readonly isAtOldPath: boolean;
 }
 
-export async function placeOfDirectory(directory: string): Promise<DirectoryPlace> {
+export async function readDataDirectoryLocation(directory: string): Promise<DataDirectoryLocation> {
   const path = resolve(directory);
   const { ino } = await stat(path, { bigint: true });
-  const store = await placeOfStore(path);
+  const store = await readStoreLocation(path);
   return { path, host: hostname(), inode: String(ino), ...(store && { store }) };
 }
 
-async function placeOfStore(path: string): Promise<StorePlace | undefined> {
+async function readStoreLocation(path: string): Promise<StoreLocation | undefined> {
   const found = await stat(join(path, 'level'), { bigint: true }).catch(() => undefined);
   // A file system that knows no times of birth shows 0, or the time of the last change.
   if (found === undefined || found.birthtimeNs === 0n || found.birthtimeNs === found.ctimeNs) return undefined;
   return { inode: String(found.ino), bornAt: String(found.birthtimeNs) };
 }
 
-export async function isCopied(before: DirectoryPlace, now: DirectoryPlace): Promise<boolean> {
+export async function detectCopiedDataDirectory(
+  before: DataDirectoryLocation,
+  now: DataDirectoryLocation,
+): Promise<boolean> {
   const identities = await Promise.all(
     [before, now].map(({ path }) => readFile(join(path, 'FORMAT'), 'utf8').catch(() => undefined)),
   );
   const isAtOldPath = identities[0] !== undefined && identities[0] === identities[1];
-  return isCopy({ before, now, isAtOldPath });
+  return isDataDirectoryCopy({ before, now, isAtOldPath });
 }
 
-export function isCopy({ before, now, isAtOldPath }: DirectoryFacts): boolean {
-  if (isPutBack(before, now)) return true;
+export function isDataDirectoryCopy({ before, now, isAtOldPath }: CopiedDirectoryEvidence): boolean {
+  if (wasDirectoryReplacedByCopy(before, now)) return true;
   if (before.inode === now.inode) return false;
   if (before.host !== now.host) return true;
   return before.path !== now.path && isAtOldPath;
 }
 
 /** Whether a copy took the place of the directory, or of the store inside. */
-export function isPutBack(before: DirectoryPlace, now: DirectoryPlace): boolean {
+export function wasDirectoryReplacedByCopy(before: DataDirectoryLocation, now: DataDirectoryLocation): boolean {
   const [old, present] = [before.store, now.store];
   if (before.host !== now.host || before.path !== now.path || !old || !present) return false;
   return old.inode !== present.inode && old.bornAt !== present.bornAt;
@@ -81,18 +84,18 @@ export function isPutBack(before: DirectoryPlace, now: DirectoryPlace): boolean 
 
 /**
  * Whether an older copy was written over the files of the directory, as `rsync` does it.
- * @param note when the note was made, according to its text and to the file system
+ * @param identityFile when the note was made, according to its text and to the file system
  */
-export function isLaidOver(
-  { before, now }: Pick<DirectoryFacts, 'before' | 'now'>,
-  note: { readonly said: string | undefined; readonly bornAt: string },
+export function wasDirectoryOverwrittenByCopy(
+  { before, now }: Pick<CopiedDirectoryEvidence, 'before' | 'now'>,
+  identityFile: { readonly said: string | undefined; readonly bornAt: string },
 ): boolean {
   // The file system keeps times of birth if the store still has its old one.
-  const keepsBirths = before.store !== undefined && before.store.bornAt === now.store?.bornAt;
-  return keepsBirths && note.said !== undefined && note.said !== note.bornAt;
+  const keepsBirthTimes = before.store !== undefined && before.store.bornAt === now.store?.bornAt;
+  return keepsBirthTimes && identityFile.said !== undefined && identityFile.said !== identityFile.bornAt;
 }
 
-export function isPlace(value: unknown): value is DirectoryPlace {
+export function isDataDirectoryLocation(value: unknown): value is DataDirectoryLocation {
   const { host, inode, path, store } = (value ?? {}) as Partial<Record<string, unknown>>;
   const { bornAt = '', inode: storeInode = '' } = (store ?? {}) as Partial<Record<string, unknown>>;
   return [host, inode, path, bornAt, storeInode].every((each) => typeof each === 'string');

@@ -5,49 +5,49 @@
  * The nodes of a region have equal replicas, and their leader answers for all of them how far the region has copied others.
  */
 
-import { isPulled } from '../config/strategies.ts';
+import { isPullReplicated } from '../config/strategies.ts';
 import type { Databases } from '../database/databases.ts';
 import { json } from '../peers/json-shapes.ts';
-import { declareRequest, type PeerRequester, tryRequestPeer } from '../peers/typed-requests.ts';
+import { declarePeerRequest, type PeerRequester, tryRequestPeer } from '../peers/typed-requests.ts';
 import {
-  answerMsMax,
-  changesLeftMax,
-  type Extent,
-  type Extents,
-  type PassedOver,
-  type ProgressQuestion,
-  pollMs,
-  type Question,
+  type CopyProgressRequest,
+  caughtUpLagChangesMax,
+  copyProgressPollMs,
+  copyProgressTimeoutMs,
+  type DatabaseFeedProgress,
+  type FeedProgressRequest,
+  type FeedProgressResponse,
+  type SkippedDocumentsNotice,
 } from '../replication/extents.ts';
-import { parsePosition } from '../replication/position.ts';
-import { pause } from '../runtime/pause.ts';
+import { parseSinceToken } from '../replication/position.ts';
+import { sleepOnClock } from '../runtime/pause.ts';
 import type { Clock } from '../runtime/ports.ts';
-import type { ClusterMember, CopyProgressService, FillingDatabase } from '../services/services.ts';
+import type { ClusterMember, CopyProgressService, LaggingDatabase } from '../services/services.ts';
 
 /** A backup waits this long for changes that other nodes took before it began. */
 const catchUpMsMax = 30_000;
 
-const [attempt, isSo] = [json.string.optional(), json.oneOf(true).optional()];
-const extent = json.objectOf<Extent>({
+const [attempt, optionalTrue] = [json.string.optional(), json.oneOf(true).optional()];
+const extent = json.objectOf<DatabaseFeedProgress>({
   database: json.string,
   place: json.number,
   error: json.string.optional(),
   passedOver: json.object({ text: json.string, isMissing: json.boolean }).optional(),
-  isOwn: isSo,
-  isNeeded: isSo,
+  isOwn: optionalTrue,
+  isNeeded: optionalTrue,
 });
 
 /** replication/extents.ts explains the requests, and departures.ts answers them. */
-export const departureMessage = declareRequest('departure', {
+export const feedProgressMessage = declarePeerRequest('feedProgress', {
   request: json.union('op', {
-    extent: { region: json.string.optional(), leaves: isSo, attempt },
-    copied: { from: json.string, isAsked: isSo },
+    extent: { region: json.string.optional(), leaves: optionalTrue, attempt },
+    copied: { from: json.string, isAsked: optionalTrue },
     applied: {},
     close: { attempt },
     open: { attempt },
   }),
   response: json.object({ extents: json.array(extent) }),
-  timeoutMs: answerMsMax,
+  timeoutMs: copyProgressTimeoutMs,
 });
 
 /** The region of a node: the id of its group, the names of its voters, and which of them leads. */
@@ -59,7 +59,7 @@ export interface RegionOfNode {
   readonly leader: string | undefined;
 }
 
-export interface CopyProgressContext {
+export interface CopyProgressTrackerContext {
   readonly self: string;
   readonly clock: Clock;
   readonly databases: Pick<Databases, 'get' | 'nameOf' | 'names' | 'replication'>;
@@ -79,45 +79,49 @@ export interface CopyProgressContext {
   /** Makes this node copy from a peer for some time, if it has that peer's changes on another way. */
   readonly wantLink: (peer: string) => void;
   /** Undefined: the copy of a peer's database lacks no document that it passed over. The caller asks again until that is known. */
-  readonly lookAgain: (peer: string, database: string) => PassedOver | undefined;
+  readonly recheckSkipped: (peer: string, database: string) => SkippedDocumentsNotice | undefined;
 }
 
-export class NodeCopyProgress implements CopyProgressService {
-  readonly #context: CopyProgressContext;
+export class PeerCopyProgressTracker implements CopyProgressService {
+  readonly #context: CopyProgressTrackerContext;
 
-  constructor(context: CopyProgressContext) {
+  constructor(context: CopyProgressTrackerContext) {
     this.#context = context;
   }
 
   /** Waits until this node has the changes that others had at the call. Returns the nodes whose changes may be missing. */
   async catchUp(): Promise<readonly string[]> {
     const { clock, region, self } = this.#context;
-    const others = this.membersBeside(self);
+    const others = this.replicaNodesExcept(self);
     const deadline = clock.monotonic() + catchUpMsMax;
-    const wanted = await Promise.all(others.map((name) => this.ask(name, { op: 'extent', region: region()?.group })));
+    const wanted = await Promise.all(
+      others.map((name) => this.requestExtents(name, { op: 'extent', region: region()?.group })),
+    );
     for (;;) {
       const states = await Promise.all(others.map((name, at) => this.#stateOf(name, wanted[at])));
       if (!states.includes('behind') || clock.monotonic() >= deadline)
         return others.filter((_, at) => states[at] !== 'copied');
-      await pause(clock, pollMs);
+      await sleepOnClock(clock, copyProgressPollMs);
     }
   }
 
   /** `stuck`: it does not help to wait for a node that does not answer, or for a database that no link copies. */
-  async #stateOf(peer: string, has: Extents): Promise<'behind' | 'copied' | 'stuck'> {
+  async #stateOf(peer: string, peerExtents: FeedProgressResponse): Promise<'behind' | 'copied' | 'stuck'> {
     const here = await this.#copiedHere(peer);
-    const lacked = has?.filter(({ database, place }) => (here.get(database)?.place ?? 0) < place);
-    if (lacked?.length === 0) return 'copied';
-    return lacked?.some(({ database, isOwn }) => isOwn !== true || here.has(database)) ? 'behind' : 'stuck';
+    const missing = peerExtents?.filter(({ database, place }) => (here.get(database)?.place ?? 0) < place);
+    if (missing?.length === 0) return 'copied';
+    return missing?.some(({ database, isOwn }) => isOwn !== true || here.has(database)) ? 'behind' : 'stuck';
   }
 
   /** How far each database of a peer goes, and how far this node has copied it. Undefined: the peer does not answer. */
-  async progressFrom(peer: string): Promise<ReadonlyMap<string, Extent & { readonly copied: number }> | undefined> {
-    const has = await this.ask(peer, { op: 'extent' });
-    if (has === undefined) return undefined;
+  async progressFrom(
+    peer: string,
+  ): Promise<ReadonlyMap<string, DatabaseFeedProgress & { readonly copied: number }> | undefined> {
+    const peerExtents = await this.requestExtents(peer, { op: 'extent' });
+    if (peerExtents === undefined) return undefined;
     const here = await this.#copiedHere(peer);
     return new Map(
-      has.map(({ database, place }) => {
+      peerExtents.map(({ database, place }) => {
         const { error, place: copied = 0 } = here.get(database) ?? {};
         return [database, { database, place, copied, error }];
       }),
@@ -125,100 +129,103 @@ export class NodeCopyProgress implements CopyProgressService {
   }
 
   /** Whether all members with documents apply the log as far as this node has. A follower is always a moment behind, so it gets time. */
-  async isHeard(): Promise<boolean> {
+  async haveAllMembersApplied(): Promise<boolean> {
     const { applied, clock, self } = this.#context;
-    const [index, deadline] = [applied(), clock.monotonic() + answerMsMax];
+    const [index, deadline] = [applied(), clock.monotonic() + copyProgressTimeoutMs];
     const hasApplied = async (name: string) => {
       for (;;) {
-        const [told] = (await this.ask(name, { op: 'applied' })) ?? [];
-        if (told === undefined) return false;
-        if (told.place >= index) return true;
+        const [progress] = (await this.requestExtents(name, { op: 'applied' })) ?? [];
+        if (progress === undefined) return false;
+        if (progress.place >= index) return true;
         if (clock.monotonic() >= deadline) return false;
-        await pause(clock, pollMs);
+        await sleepOnClock(clock, copyProgressPollMs);
       }
     };
-    return (await Promise.all(this.membersBeside(self).map(hasApplied))).every(Boolean);
+    return (await Promise.all(this.replicaNodesExcept(self).map(hasApplied))).every(Boolean);
   }
 
-  filling(): readonly FillingDatabase[] {
-    return this.membersBeside(this.#context.self).flatMap((from) => this.#farBehind(from));
+  laggingDatabases(): readonly LaggingDatabase[] {
+    return this.replicaNodesExcept(this.#context.self).flatMap((from) => this.#laggingBehind(from));
   }
 
   /** The other members with documents, whether they answer or not. */
-  membersBeside(node: string): readonly string[] {
+  replicaNodesExcept(node: string): readonly string[] {
     return this.#context.members().flatMap(({ kind, name }) => (kind === 'witness' || name === node ? [] : [name]));
   }
 
   /** The databases that peers copy. `_replicator` is not copied, because its replications would run on several nodes. */
-  extents({ withRegion }: { readonly withRegion: boolean }): readonly Extent[] {
+  extents({ withRegion }: { readonly withRegion: boolean }): readonly DatabaseFeedProgress[] {
     const { databases, region } = this.#context;
     const withAll = withRegion || region() === undefined;
     const copied = databases.names().filter((name) => {
       const replication = databases.replication(name);
-      return name !== '_replicator' && isPulled(replication) && (withAll || replication.region === undefined);
+      return name !== '_replicator' && isPullReplicated(replication) && (withAll || replication.region === undefined);
     });
     return copied.map((database) => ({
       database,
-      place: placeOf(databases.get(database).currentSequence()),
+      place: sequenceNumberOf(databases.get(database).currentSequence()),
       ...(this.#isOwn(database) && { isOwn: true }),
     }));
   }
 
-  async answer(question: ProgressQuestion): Promise<readonly Extent[]> {
+  async handleRequest(request: CopyProgressRequest): Promise<readonly DatabaseFeedProgress[]> {
     const { applied, region } = this.#context;
-    switch (question.op) {
+    switch (request.op) {
       case 'extent':
-        return this.extents({ withRegion: region()?.group !== question.region });
+        return this.extents({ withRegion: region()?.group !== request.region });
       case 'applied':
         return [{ database: '', place: applied() }];
       case 'copied':
-        return (question.isAsked ? undefined : this.#askLeader(question.from)) ?? this.#copiedWholeFrom(question.from);
+        return (
+          (request.isAsked ? undefined : this.#requestFromRegionLeader(request.from)) ??
+          this.#copiedFromWithSkipped(request.from)
+        );
     }
   }
 
-  async ask(peer: string, question: Question, timeoutMs?: number): Promise<Extents> {
-    const answer = await tryRequestPeer(this.#context.transport, peer, departureMessage, question, timeoutMs);
-    return answer?.extents;
+  async requestExtents(peer: string, request: FeedProgressRequest, timeoutMs?: number): Promise<FeedProgressResponse> {
+    const response = await tryRequestPeer(this.#context.transport, peer, feedProgressMessage, request, timeoutMs);
+    return response?.extents;
   }
 
-  async #copiedHere(peer: string): Promise<ReadonlyMap<string, Extent>> {
-    const copied = await (this.#askLeader(peer) ?? this.#copiedFrom(peer));
+  async #copiedHere(peer: string): Promise<ReadonlyMap<string, DatabaseFeedProgress>> {
+    const copied = await (this.#requestFromRegionLeader(peer) ?? this.#copiedFrom(peer));
     return new Map(copied.map((extent) => [extent.database, extent]));
   }
 
   /** Undefined: no other node leads the region, and so copies for this one. */
-  #askLeader(from: string): Promise<readonly Extent[]> | undefined {
+  #requestFromRegionLeader(from: string): Promise<readonly DatabaseFeedProgress[]> | undefined {
     const leader = this.#context.region()?.leader;
     if (leader === undefined || leader === this.#context.self) return undefined;
-    return this.ask(leader, { op: 'copied', from, isAsked: true }).then((extents) => extents ?? []);
+    return this.requestExtents(leader, { op: 'copied', from, isAsked: true }).then((extents) => extents ?? []);
   }
 
-  #copiedFrom(peer: string): readonly Extent[] {
+  #copiedFrom(peer: string): readonly DatabaseFeedProgress[] {
     const { copiedFrom, wantLink } = this.#context;
     wantLink(peer);
     return copiedFrom(peer).map(({ database, error, through = '0' }) => ({
       database,
       error,
-      place: placeOf(through),
+      place: sequenceNumberOf(through),
     }));
   }
 
   /** Does the same as {@link #copiedFrom}, and also says whether documents are missing that the copy passed over. */
-  #copiedWholeFrom(peer: string): readonly Extent[] {
-    const areFar = new Set(this.#farBehind(peer).map(({ database }) => database));
-    return this.#copiedFrom(peer).map((extent): Extent => {
+  #copiedFromWithSkipped(peer: string): readonly DatabaseFeedProgress[] {
+    const lagging = new Set(this.#laggingBehind(peer).map(({ database }) => database));
+    return this.#copiedFrom(peer).map((extent): DatabaseFeedProgress => {
       const { database } = extent;
-      if (extent.place === 0 || areFar.has(database)) return extent;
-      const found = this.#context.lookAgain(peer, database);
+      if (extent.place === 0 || lagging.has(database)) return extent;
+      const found = this.#context.recheckSkipped(peer, database);
       return found === undefined ? extent : { database, place: 0, error: found.text, passedOver: found };
     });
   }
 
-  #farBehind(from: string): readonly FillingDatabase[] {
+  #laggingBehind(from: string): readonly LaggingDatabase[] {
     return this.#context
       .copiedFrom(from)
       .flatMap(({ database, pending = 0 }) =>
-        pending > changesLeftMax ? [{ database, from, changesPending: pending }] : [],
+        pending > caughtUpLagChangesMax ? [{ database, from, changesPending: pending }] : [],
       );
   }
 
@@ -231,7 +238,7 @@ export class NodeCopyProgress implements CopyProgressService {
   }
 }
 
-function placeOf(sequence: string): number {
-  const token = parsePosition(sequence);
+function sequenceNumberOf(sequence: string): number {
+  const token = parseSinceToken(sequence);
   return token.kind === 'position' ? token.position.place : 0;
 }

@@ -6,11 +6,11 @@
 import { type Databases, isSystemDatabase } from '../database/databases.ts';
 import { failure } from '../errors/errors.ts';
 
-export class DatabaseLimit {
+export class DatabaseCountLimiter {
   readonly #databasesMax: number;
   readonly #existing = new Set<string>();
   /** A name stands here once for each request that is creating it. */
-  readonly #coming: string[] = [];
+  readonly #beingCreated: string[] = [];
 
   constructor(databases: Pick<Databases, 'follow' | 'replication'>, databasesMax: number) {
     this.#databasesMax = databasesMax;
@@ -22,23 +22,23 @@ export class DatabaseLimit {
 
   /** Runs a creation if there is room for it beside those that are under way. @throws TercetError `forbidden` */
   async admit(name: string, create: () => Promise<void>): Promise<void> {
-    if (!isSystemDatabase(name) && !this.#hasRoomFor(name)) {
+    if (!isSystemDatabase(name) && !this.#hasCapacityFor(name)) {
       throw failure(
         'forbidden',
         `The cluster has reached its limit of ${this.#databasesMax} databases (databasesMax). Delete a database, or use a further cluster.`,
       );
     }
-    this.#coming.push(name);
+    this.#beingCreated.push(name);
     try {
       await create();
     } finally {
-      this.#coming.splice(this.#coming.indexOf(name), 1);
+      this.#beingCreated.splice(this.#beingCreated.indexOf(name), 1);
     }
   }
 
-  #hasRoomFor(name: string): boolean {
-    const room = this.#databasesMax - this.#existing.size;
-    if (this.#coming.length < room) return true;
-    return new Set([name, ...this.#coming].filter((one) => !this.#existing.has(one))).size <= room;
+  #hasCapacityFor(name: string): boolean {
+    const capacity = this.#databasesMax - this.#existing.size;
+    if (this.#beingCreated.length < capacity) return true;
+    return new Set([name, ...this.#beingCreated].filter((one) => !this.#existing.has(one))).size <= capacity;
   }
 }

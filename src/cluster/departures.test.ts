@@ -1,22 +1,25 @@
 import { expect, test, vi } from 'vitest';
 import { failure } from '../errors/errors.ts';
-import { Inbox } from '../peers/inbox.ts';
+import { PeerInbox } from '../peers/inbox.ts';
 import { PeerRequestError } from '../peers/peer-link.ts';
-import { WriteGate } from '../replication/removal.ts';
+import { LeavingNodeWriteGate } from '../replication/removal.ts';
 import { systemClock } from '../runtime/system-clock.ts';
 import { systemRandom } from '../runtime/system-random.ts';
-import type { ComparedReplica } from '../services/leaderless-services.ts';
-import { type CopyProgressContext, NodeCopyProgress } from './copy-progress.ts';
-import { type DeparturesContext, NodeDepartures } from './departures.ts';
+import type { AntiEntropyResult } from '../services/leaderless-services.ts';
+import { type CopyProgressTrackerContext, PeerCopyProgressTracker } from './copy-progress.ts';
+import { NodeRemovalDriver, type NodeRemovalDriverContext } from './departures.ts';
 
 /** Nodes that hold `calendar`. `copied` says how far each has copied n1; undefined: the node does not answer. */
 function cluster(copied: Readonly<Record<string, number | undefined>>, changes = 9_000) {
-  const nodes = new Map<string, { departures: NodeDepartures; progress: NodeCopyProgress; gate: WriteGate }>();
+  const nodes = new Map<
+    string,
+    { departures: NodeRemovalDriver; progress: PeerCopyProgressTracker; gate: LeavingNodeWriteGate }
+  >();
   /** Called before a node answers a question of another one. */
-  const onQuestion = vi.fn<(question: Readonly<Record<string, unknown>>) => void>();
+  const onRequest = vi.fn<(request: Readonly<Record<string, unknown>>) => void>();
   const written = { changes };
   /** The fate of documents that each node had passed over. */
-  const passedOver: Record<string, ReturnType<CopyProgressContext['lookAgain']>> = {};
+  const passedOver: Record<string, ReturnType<CopyProgressTrackerContext['recheckSkipped']>> = {};
   const clock = { ...systemClock, after: vi.fn(systemClock.after) };
   const copies = { ...copied };
   /** The voters of n1's region. */
@@ -25,14 +28,14 @@ function cluster(copied: Readonly<Record<string, number | undefined>>, changes =
   const kept: string[] = [];
   /** The answers about a leaderless database that n1 may have. */
   const carts: {
-    place?: ReturnType<DeparturesContext['leaderless']['place']>;
-    rounds: readonly ComparedReplica[];
+    place?: ReturnType<NodeRemovalDriverContext['leaderless']['placementOf']>;
+    rounds: readonly AntiEntropyResult[];
   } = { rounds: [] };
   const names = ['n1', ...Object.keys(copied)];
-  const inboxes = new Map<string, Inbox>();
-  const storeLiveTexts = vi.fn<DeparturesContext['storeLiveTexts']>(async () => []);
+  const inboxes = new Map<string, PeerInbox>();
+  const storeLiveTexts = vi.fn<NodeRemovalDriverContext['storeLiveTexts']>(async () => []);
   const start = (self: string) => {
-    inboxes.set(self, new Inbox(self));
+    inboxes.set(self, new PeerInbox(self));
     const databases = {
       names: () => ['calendar', ...(self === 'n1' ? kept : [])],
       nameOf: () => undefined,
@@ -57,9 +60,9 @@ function cluster(copied: Readonly<Record<string, number | undefined>>, changes =
             }
           : undefined,
       leaderless: {
-        place: () => carts.place,
+        placementOf: () => carts.place,
         compareAll: async (owned: readonly string[]) => new Map(owned.map((name) => [name, carts.rounds])),
-        standingsOf: async (): ReturnType<DeparturesContext['leaderless']['standingsOf']> =>
+        readinessOfOwners: async (): ReturnType<NodeRemovalDriverContext['leaderless']['readinessOfOwners']> =>
           new Map(names.map((node) => [node, { isWhole: true }])),
       },
       members: () => names.map((name) => ({ name, kind: 'voter' as const })),
@@ -68,23 +71,23 @@ function cluster(copied: Readonly<Record<string, number | undefined>>, changes =
       ],
       wantLink: () => undefined,
       random: systemRandom,
-      lookAgain: () => passedOver[self],
+      recheckSkipped: () => passedOver[self],
       inbox: inboxes.get(self)!,
       transport: {
         linkState: () => ({ kind: 'up' as const, sinceMs: 0 }),
         reportMalformed: (error: Error) => expect.unreachable(error.message),
         request: async (peer: string, kind: number, bytes: Uint8Array) => {
           if (peer !== 'n1' && copies[peer] === undefined) throw new PeerRequestError('timed_out', 'unknown', peer);
-          onQuestion(JSON.parse(Buffer.from(bytes).toString()));
+          onRequest(JSON.parse(Buffer.from(bytes).toString()));
           return inboxes.get(peer)!.onRequest(self, kind, bytes);
         },
       },
     };
-    const [progress, gate] = [new NodeCopyProgress(context), new WriteGate(() => clock.monotonic())];
+    const [progress, gate] = [new PeerCopyProgressTracker(context), new LeavingNodeWriteGate(() => clock.monotonic())];
     nodes.set(self, {
       progress,
       gate,
-      departures: new NodeDepartures({
+      departures: new NodeRemovalDriver({
         ...context,
         copyProgress: progress,
         gate,
@@ -102,7 +105,7 @@ function cluster(copied: Readonly<Record<string, number | undefined>>, changes =
     passedOver,
     region,
     names,
-    onQuestion,
+    onRequest,
     start,
     storeLiveTexts,
     written,
@@ -139,9 +142,9 @@ test('an attempt that fails does not open the node for another one', async () =>
 });
 
 test('it stores its live texts before it closes its gate, and stays if it cannot', async () => {
-  const { clock, gate, leaving, onQuestion, remove, storeLiveTexts } = cluster({ n2: 9_000, n3: 9_000 });
+  const { clock, gate, leaving, onRequest, remove, storeLiveTexts } = cluster({ n2: 9_000, n3: 9_000 });
   // Each question takes a second, so that the wait for the last changes ends soon.
-  clock.monotonic = () => onQuestion.mock.calls.length * 1_000;
+  clock.monotonic = () => onRequest.mock.calls.length * 1_000;
   const seen: boolean[] = [];
   storeLiveTexts.mockImplementation(async () => {
     seen.push(leaving.isLeaving(), gate.isClosed);
@@ -153,9 +156,9 @@ test('it stores its live texts before it closes its gate, and stays if it cannot
 });
 
 test('it stays if it has restarted since it said what it has', async () => {
-  const { onQuestion, remove, start } = cluster({ n2: 9_000, n3: 9_000 });
+  const { onRequest, remove, start } = cluster({ n2: 9_000, n3: 9_000 });
   let isClosed = false;
-  onQuestion.mockImplementation(({ op }) => {
+  onRequest.mockImplementation(({ op }) => {
     if (isClosed && op === 'copied') start('n1');
     isClosed ||= op === 'close';
   });
@@ -168,22 +171,22 @@ test('it stays if it has restarted since it said what it has', async () => {
 });
 
 test('it stays if a member has joined that was not asked', async () => {
-  const { names, onQuestion, remove } = cluster({ n2: 9_000, n3: 9_000 });
-  onQuestion.mockImplementation(({ attempt, op }) => op === 'extent' && attempt !== undefined && names.push('n4'));
+  const { names, onRequest, remove } = cluster({ n2: 9_000, n3: 9_000 });
+  onRequest.mockImplementation(({ attempt, op }) => op === 'extent' && attempt !== undefined && names.push('n4'));
   const reason = expect.stringContaining('n4 has just joined');
   await expect(remove()).rejects.toMatchObject({ code: 'still_filling', reason });
 });
 
 test('a write that is on its way to the disk at the closing is copied too', async () => {
-  const { copies, gate, onQuestion, remove, written } = cluster({ n2: 9_000, n3: 9_000 });
+  const { copies, gate, onRequest, remove, written } = cluster({ n2: 9_000, n3: 9_000 });
   gate.beginWrite();
   const change = vi.fn(async () => {});
   const removal = remove(change);
   await expect.poll(() => gate.isClosed).toBe(true);
   written.changes += 1;
   gate.endWrite();
-  onQuestion.mockClear();
-  await expect.poll(() => onQuestion.mock.calls.length).toBeGreaterThan(1);
+  onRequest.mockClear();
+  await expect.poll(() => onRequest.mock.calls.length).toBeGreaterThan(1);
   expect(change).not.toHaveBeenCalled();
   Object.assign(copies, { n2: 9_001, n3: 9_001 });
   expect(await removal).toBe('copied');
@@ -215,7 +218,7 @@ test('it stays while one of them lacks documents that a copy passed over, and sa
 test('it stays while all other owners of a leaderless database reject what it has', async () => {
   const { carts, leaving, remove } = cluster({ n2: 9_000, n3: 9_000 });
   const owners = ['n1', 'n2', 'n3'];
-  carts.place = { isOwner: true, isWhole: true, owners, standIns: [], settings: {} as never };
+  carts.place = { isOwner: true, isCaughtUp: true, owners, fallbackNodes: [], settings: {} as never };
   const counts = { startedAtMs: 0, elapsedMs: 0, fetched: 0, sent: 1, comparedBytes: 0 };
   const round = { ...counts, outcome: 'repaired', isRejected: true } as const;
   carts.rounds = ['n2', 'n3'].map((peer) => ({ ...round, peer }));

@@ -1,14 +1,14 @@
 import { describe, expect, it } from 'vitest';
-import { edit } from '../../test/support/memory-database.ts';
-import { TestLog } from '../../test/support/scripted-log.ts';
+import { documentEdit } from '../../test/support/memory-database.ts';
+import { ScriptedRaftLog } from '../../test/support/scripted-log.ts';
 import type { AckSettings } from '../database/model.ts';
-import type { AckWish } from '../database/writing/writes.ts';
+import type { RequestedAck } from '../database/writing/writes.ts';
 
 const byTwo: AckSettings = { policy: 'semi-sync', followers: 2, onTimeout: 'fail', timeoutMs: 1_000 };
 const choice = (ack: AckSettings) => ({ strategy: 'single-leader', ack }) as const;
 
 async function opened(ack: AckSettings) {
-  const log = new TestLog();
+  const log = new ScriptedRaftLog();
   const leader = await log.openLeader();
   await leader.cluster.createDatabase('ledger', choice(ack));
   const shrink = () => {
@@ -16,9 +16,11 @@ async function opened(ack: AckSettings) {
   };
   const change = (changed: Partial<AckSettings>) =>
     leader.cluster.setReplication('ledger', choice({ ...ack, ...changed }));
-  const writeBy = (wish?: Partial<AckWish>) => {
-    const said = { policy: undefined, followers: undefined, onTimeout: undefined, timeoutMs: undefined };
-    return leader.databases.get('ledger').edit([edit('x', {})], wish && { ack: { ...said, ...wish } });
+  const writeBy = (requestedAck?: Partial<RequestedAck>) => {
+    const defaults = { policy: undefined, followers: undefined, onTimeout: undefined, timeoutMs: undefined };
+    return leader.databases
+      .get('ledger')
+      .edit([documentEdit('x', {})], requestedAck && { ack: { ...defaults, ...requestedAck } });
   };
   return { log, leader, shrink, change, writeBy };
 }

@@ -1,18 +1,18 @@
 import { expect, it } from 'vitest';
-import type { GroupStatus } from '../log/group/group.ts';
-import { Addresses } from './addresses.ts';
-import { followMembers } from './followed-members.ts';
+import type { RaftNodeStatus } from '../log/group/group.ts';
+import { NodeAddressBook } from './addresses.ts';
+import { syncPeerLinksWithMembers } from './followed-members.ts';
 
-function status(names: readonly string[], stopped = false): GroupStatus {
+function status(names: readonly string[], stopped = false): RaftNodeStatus {
   const members = names.map((name) => ({ name, kind: 'voter', url: `http://${name}:5984` }));
-  return { members, stopped } as unknown as GroupStatus;
+  return { members, stopped } as unknown as RaftNodeStatus;
 }
 
 it('keeps the links to members while the own disk has failed', () => {
-  const addresses = new Addresses({ self: 'n1', url: 'http://n1:5984', fixed: [], learned: [] });
+  const addresses = new NodeAddressBook({ self: 'n1', url: 'http://n1:5984', fixed: [], learned: [] });
   const linked = new Set<string>();
-  let tell: (now: GroupStatus) => void = () => {};
-  const stop = followMembers(
+  let tell: (now: RaftNodeStatus) => void = () => {};
+  const stop = syncPeerLinksWithMembers(
     {
       status: () => status(['n1', 'n2']),
       onChange(listener) {

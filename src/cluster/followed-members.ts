@@ -1,9 +1,9 @@
-import type { Group, GroupStatus } from '../log/group/group.ts';
+import type { RaftGroup, RaftNodeStatus } from '../log/group/group.ts';
 import type { PeerTransport } from '../peers/peer-transport.ts';
-import type { Addresses } from './addresses.ts';
+import type { NodeAddressBook } from './addresses.ts';
 
-export interface MemberFollowers {
-  readonly addresses: Addresses;
+export interface PeerLinkSyncContext {
+  readonly addresses: NodeAddressBook;
   readonly transport: Pick<PeerTransport, 'addPeer' | 'removePeer'>;
 }
 
@@ -11,19 +11,19 @@ export interface MemberFollowers {
  * Keeps links to the members of the group, and to nodes that the group expects back, until the returned function is called. A
  * group whose disk has failed names no members: the links then stay as they are.
  */
-export function followMembers(
-  group: Pick<Group, 'status' | 'onChange'>,
-  { addresses, transport }: MemberFollowers,
+export function syncPeerLinksWithMembers(
+  group: Pick<RaftGroup, 'status' | 'onChange'>,
+  { addresses, transport }: PeerLinkSyncContext,
 ): () => void {
   const stop = addresses.onChange(({ added, removed }) => {
     for (const peer of added) transport.addPeer(peer);
     for (const { name } of removed) void transport.removePeer(name);
   });
-  const learn = ({ leader, leftBehind, members, stopped }: GroupStatus): void => {
+  const learn = ({ leader, leftBehind, members, stopped }: RaftNodeStatus): void => {
     if (stopped) return;
     addresses.setMembers(members, leftBehind);
     // A leader that the own log names brings all other members.
-    if (members.some(({ name }) => name === leader)) addresses.expect([]);
+    if (members.some(({ name }) => name === leader)) addresses.expectMembers([]);
   };
   learn(group.status());
   group.onChange(learn);

@@ -13,8 +13,8 @@ import {
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, describe, expect, test, vi } from 'vitest';
-import { useStore } from '../../test/support/data-directories.ts';
-import { openIdentity, rememberPlace, rememberSeparated } from './identity.ts';
+import { touchStoreDirectory } from '../../test/support/data-directories.ts';
+import { openNodeIdentity, saveDataDirectoryLocation, saveNewClusterIdentity } from './identity.ts';
 
 const directories: string[] = [];
 afterEach(async () => {
@@ -42,7 +42,7 @@ async function open(name: keyof typeof urls, options: Options = {}) {
   const dataDirectory = options.dataDirectory ?? (await mkdtemp(join(tmpdir(), 'tercet-identity-')));
   if (options.dataDirectory === undefined) directories.push(dataDirectory);
   const others = (options.nodes ?? []).filter((node) => node !== name);
-  const identity = await openIdentity({
+  const identity = await openNodeIdentity({
     settings: {
       copy: options.copy,
       dataDirectory,
@@ -161,7 +161,7 @@ test('a copy is made a cluster of its own once, also where its machine gets anot
   const copy = 'new-cluster';
   const own = await open('n1', { dataDirectory, copy });
   expect(own.mustSeparate).toBe(true);
-  await rememberSeparated({ dataDirectory, name: 'n1' }, own);
+  await saveNewClusterIdentity({ dataDirectory, name: 'n1' }, own);
   const path = join(dataDirectory, 'node.json');
   const remembered = JSON.parse(await readFile(path, 'utf8'));
   const separatedAt = { ...remembered.separatedAt, host: 'another-container' };
@@ -186,10 +186,10 @@ test.each([
   ['over its files', overFiles],
 ])('an older copy that was laid %s is no data directory of a cluster', async (_way, lay) => {
   const { dataDirectory } = await open('n1', { nodes: three });
-  await useStore(dataDirectory);
+  await touchStoreDirectory(dataDirectory);
   const restart = async (copy?: 'moved') => {
     await open('n1', { nodes: three, dataDirectory, ...(copy && { copy }) });
-    await rememberPlace(dataDirectory);
+    await saveDataDirectoryLocation(dataDirectory);
   };
   await restart();
   const backup = await mkdtemp(join(tmpdir(), 'tercet-identity-'));

@@ -13,10 +13,17 @@
 import { createHmac, randomBytes } from 'node:crypto';
 import { open, readFile, rename, stat } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
-import { isNodeName, type NodeSettings, nodeUrl, OptionsError, type Peer } from '../config/config.ts';
-import { syncDirectory } from '../store/data-directory.ts';
-import { type DirectoryPlace, isCopied, isLaidOver, isPlace, isPutBack, placeOfDirectory } from './copied-directory.ts';
-import { askAgain } from './peer-questions.ts';
+import { isValidNodeName, type NodeSettings, normalizeNodeUrl, OptionsError, type PeerNode } from '../config/config.ts';
+import { fsyncDirectory } from '../store/data-directory.ts';
+import {
+  type DataDirectoryLocation,
+  detectCopiedDataDirectory,
+  isDataDirectoryLocation,
+  readDataDirectoryLocation,
+  wasDirectoryOverwrittenByCopy,
+  wasDirectoryReplacedByCopy,
+} from './copied-directory.ts';
+import { retryUntilPeerResponds } from './peer-questions.ts';
 
 export interface NodeIdentity {
   /** 32 lowercase hex digits. */
@@ -24,12 +31,12 @@ export interface NodeIdentity {
   /** Signs session cookies on a node without a shared secret. */
   readonly cookieSecret: string;
   /** The nodes of the cluster that this node was told to join, as the cluster named them last. */
-  readonly learned?: readonly Peer[];
-  /** The directory is a copy that must become a cluster of its own: see separating.ts, and then {@link rememberSeparated}. */
+  readonly learned?: readonly PeerNode[];
+  /** The directory is a copy that must become a cluster of its own: see separating.ts, and then {@link saveNewClusterIdentity}. */
   readonly mustSeparate?: boolean;
 }
 
-export interface IdentityContext {
+export interface NodeIdentityContext {
   readonly settings: Pick<NodeSettings, 'dataDirectory' | 'name' | 'peers' | 'join' | 'cluster' | 'secret' | 'copy'>;
   /** A random uuid of the data directory: good enough for a cluster of one. */
   readonly directoryUuid: string;
@@ -37,35 +44,35 @@ export interface IdentityContext {
   readonly askPeer: (url: string) => Promise<string | undefined>;
 }
 
-interface Remembered extends NodeIdentity {
+interface StoredIdentity extends NodeIdentity {
   readonly node: string;
   /** Where the directory was when the node last had peers; undefined: it has had none. */
-  readonly place?: DirectoryPlace;
+  readonly place?: DataDirectoryLocation;
   /** Where the directory was when it became a cluster of its own. */
-  readonly separatedAt?: DirectoryPlace;
-  /** When this file was made, as the file itself says; see isLaidOver. */
+  readonly separatedAt?: DataDirectoryLocation;
+  /** When this file was made, as the file itself says; see wasDirectoryOverwrittenByCopy. */
   readonly bornAt?: string;
 }
 
 const uuidPattern = /^[0-9a-f]{32}$/;
 
 /** @throws OptionsError when the directory belongs to another node */
-export async function openIdentity(context: IdentityContext): Promise<NodeIdentity> {
+export async function openNodeIdentity(context: NodeIdentityContext): Promise<NodeIdentity> {
   const { name, dataDirectory, cluster } = context.settings;
   const path = join(dataDirectory, 'node.json');
-  const remembered = await recall(path);
-  if (remembered !== undefined && remembered.node !== name) {
+  const stored = await readIdentityFile(path);
+  if (stored !== undefined && stored.node !== name) {
     throw new OptionsError(
-      `The data directory ${dataDirectory} belongs to the node ${remembered.node}, not to ${name}: ` +
-        `start it with --node ${remembered.node}, or choose another directory with --data.`,
+      `The data directory ${dataDirectory} belongs to the node ${stored.node}, not to ${name}: ` +
+        `start it with --node ${stored.node}, or choose another directory with --data.`,
     );
   }
-  if (remembered !== undefined) {
-    const place = await placeOfDirectory(dataDirectory);
+  if (stored !== undefined) {
+    const place = await readDataDirectoryLocation(dataDirectory);
     const { copy } = context.settings;
-    const { separatedAt } = remembered;
+    const { separatedAt } = stored;
     // The option may stay in a script or a container's definition. A second separation would drop nodes that have joined since.
-    const isSeparated = separatedAt !== undefined && !(await isCopied(separatedAt, place));
+    const isSeparated = separatedAt !== undefined && !(await detectCopiedDataDirectory(separatedAt, place));
     if (copy === 'new-cluster' && !isSeparated) {
       const ownCluster = {
         clusterUuid: randomBytes(16).toString('hex'),
@@ -73,35 +80,41 @@ export async function openIdentity(context: IdentityContext): Promise<NodeIdenti
       };
       return { ...ownCluster, mustSeparate: true };
     }
-    if (remembered.place !== undefined && copy === undefined) {
-      const facts = { before: remembered.place, now: place };
-      const note = { said: remembered.bornAt, bornAt: await birthOf(path) };
-      const isPutBackHere = isPutBack(facts.before, facts.now) || isLaidOver(facts, note);
-      if (isPutBackHere || (await isCopied(facts.before, facts.now)))
-        throw new OptionsError(copyText(dataDirectory, name, facts.before, isPutBackHere));
+    if (stored.place !== undefined && copy === undefined) {
+      const facts = { before: stored.place, now: place };
+      const identityFile = { said: stored.bornAt, bornAt: await birthTimeOf(path) };
+      const wasRestoredInPlace =
+        wasDirectoryReplacedByCopy(facts.before, facts.now) || wasDirectoryOverwrittenByCopy(facts, identityFile);
+      if (wasRestoredInPlace || (await detectCopiedDataDirectory(facts.before, facts.now)))
+        throw new OptionsError(copiedDirectoryMessage(dataDirectory, name, facts.before, wasRestoredInPlace));
     }
   }
-  const identity: Remembered = {
+  const identity: StoredIdentity = {
     node: name,
-    clusterUuid: cluster === undefined ? (remembered?.clusterUuid ?? (await firstUuid(context))) : uuidOf(cluster),
-    cookieSecret: remembered?.cookieSecret ?? randomBytes(32).toString('hex'),
-    ...(remembered?.learned && { learned: remembered.learned }),
-    ...(remembered?.place && { place: remembered.place }),
-    ...(remembered?.separatedAt && { separatedAt: remembered.separatedAt }),
+    clusterUuid: cluster === undefined ? (stored?.clusterUuid ?? (await firstUuid(context))) : uuidOf(cluster),
+    cookieSecret: stored?.cookieSecret ?? randomBytes(32).toString('hex'),
+    ...(stored?.learned && { learned: stored.learned }),
+    ...(stored?.place && { place: stored.place }),
+    ...(stored?.separatedAt && { separatedAt: stored.separatedAt }),
   };
-  if (remembered?.clusterUuid !== identity.clusterUuid) await remember(path, identity);
+  if (stored?.clusterUuid !== identity.clusterUuid) await writeIdentityFile(path, identity);
   return identity;
 }
 
 /** The identity of a node that has no directory in which it could remember one. */
-export async function passingIdentity(context: IdentityContext): Promise<NodeIdentity> {
+export async function createInMemoryNodeIdentity(context: NodeIdentityContext): Promise<NodeIdentity> {
   const { cluster } = context.settings;
   const clusterUuid = cluster === undefined ? await firstUuid(context) : uuidOf(cluster);
   return { clusterUuid, cookieSecret: randomBytes(32).toString('hex') };
 }
 
-function copyText(directory: string, name: string, before: DirectoryPlace, isPutBackHere: boolean): string {
-  const [what, danger] = isPutBackHere
+function copiedDirectoryMessage(
+  directory: string,
+  name: string,
+  before: DataDirectoryLocation,
+  wasRestoredInPlace: boolean,
+): string {
+  const [what, danger] = wasRestoredInPlace
     ? [
         `${directory} was put back from a copy.`,
         'A node that forgot votes and writes would take them from the whole cluster.',
@@ -121,56 +134,56 @@ function copyText(directory: string, name: string, before: DirectoryPlace, isPut
  * Notes where the directory is, at each start with peers. A copy is dangerous to them; a note that is older than the last start
  * gives it away.
  */
-export async function rememberPlace(dataDirectory: string): Promise<void> {
+export async function saveDataDirectoryLocation(dataDirectory: string): Promise<void> {
   const path = join(dataDirectory, 'node.json');
-  const remembered = await recall(path);
-  const place = await placeOfDirectory(dataDirectory);
-  if (remembered !== undefined) await remember(path, { ...remembered, place });
+  const stored = await readIdentityFile(path);
+  const place = await readDataDirectoryLocation(dataDirectory);
+  if (stored !== undefined) await writeIdentityFile(path, { ...stored, place });
 }
 
-export async function rememberSeparated(
+export async function saveNewClusterIdentity(
   { dataDirectory, name }: Pick<NodeSettings, 'dataDirectory' | 'name'>,
   { clusterUuid, cookieSecret }: NodeIdentity,
 ): Promise<void> {
-  const separatedAt = await placeOfDirectory(dataDirectory);
-  await remember(join(dataDirectory, 'node.json'), { node: name, clusterUuid, cookieSecret, separatedAt });
+  const separatedAt = await readDataDirectoryLocation(dataDirectory);
+  await writeIdentityFile(join(dataDirectory, 'node.json'), { node: name, clusterUuid, cookieSecret, separatedAt });
 }
 
-async function firstUuid({ settings, directoryUuid, askPeer }: IdentityContext): Promise<string> {
+async function firstUuid({ settings, directoryUuid, askPeer }: NodeIdentityContext): Promise<string> {
   const { name, peers, join, secret = '' } = settings;
-  if (join !== undefined) return uuidToJoin(join, await askAgain(() => askPeer(join)));
+  if (join !== undefined) return uuidToJoin(join, await retryUntilPeerResponds(() => askPeer(join)));
   if (peers.length === 0) return directoryUuid.replaceAll('-', '');
-  const answers = await Promise.all(peers.map(({ url }) => askPeer(url)));
-  const known = answers.filter((answer) => answer !== undefined && uuidPattern.test(answer)).sort()[0];
-  return known ?? derive([name, ...peers.map((peer) => peer.name)].sort().join(' '), secret);
+  const responses = await Promise.all(peers.map(({ url }) => askPeer(url)));
+  const known = responses.filter((response) => response !== undefined && uuidPattern.test(response)).sort()[0];
+  return known ?? deriveUuid([name, ...peers.map((peer) => peer.name)].sort().join(' '), secret);
 }
 
-function uuidToJoin(join: string, answer: string | undefined): string {
-  if (answer !== undefined && uuidPattern.test(answer)) return answer;
+function uuidToJoin(join: string, response: string | undefined): string {
+  if (response !== undefined && uuidPattern.test(response)) return response;
   throw new OptionsError(`No node of Tercet answers at ${join} (--join): start it first, or name another one.`);
 }
 
 /** Remembers the nodes that this one may ask for its cluster. */
-export async function rememberLearned(
+export async function saveLearnedPeerAddresses(
   { dataDirectory, name }: Pick<NodeSettings, 'dataDirectory' | 'name'>,
   { clusterUuid, cookieSecret }: NodeIdentity,
-  learned: readonly Peer[],
+  learned: readonly PeerNode[],
 ): Promise<void> {
   const path = join(dataDirectory, 'node.json');
-  const { place } = (await recall(path)) ?? {};
-  await remember(path, { node: name, clusterUuid, cookieSecret, learned, ...(place && { place }) });
+  const { place } = (await readIdentityFile(path)) ?? {};
+  await writeIdentityFile(path, { node: name, clusterUuid, cookieSecret, learned, ...(place && { place }) });
 }
 
 /** A name becomes a uuid; a uuid, as `GET /` of a running node shows it, stays what it is. */
 function uuidOf(cluster: string): string {
-  return uuidPattern.test(cluster) ? cluster : derive(cluster, '');
+  return uuidPattern.test(cluster) ? cluster : deriveUuid(cluster, '');
 }
 
-function derive(text: string, secret: string): string {
+function deriveUuid(text: string, secret: string): string {
   return createHmac('sha256', `tercet cluster ${secret}`).update(text).digest('hex').slice(0, 32);
 }
 
-async function recall(path: string): Promise<Remembered | undefined> {
+async function readIdentityFile(path: string): Promise<StoredIdentity | undefined> {
   let text: string;
   try {
     text = await readFile(path, 'utf8');
@@ -178,7 +191,7 @@ async function recall(path: string): Promise<Remembered | undefined> {
     if ((error as NodeJS.ErrnoException).code === 'ENOENT') return undefined;
     throw error;
   }
-  const value = parse(text);
+  const value = parseIdentityFile(text);
   if (value === undefined) {
     throw new OptionsError(
       `${path} is damaged. Put it back from a backup and add --moved once, or delete it and add --cluster with the uuid that GET / of ` +
@@ -188,7 +201,7 @@ async function recall(path: string): Promise<Remembered | undefined> {
   return value;
 }
 
-function parse(text: string): Remembered | undefined {
+function parseIdentityFile(text: string): StoredIdentity | undefined {
   try {
     const {
       node,
@@ -199,9 +212,13 @@ function parse(text: string): Remembered | undefined {
       separatedAt,
       bornAt,
     } = JSON.parse(text) as Partial<Record<string, unknown>>;
-    const isWhole = typeof node === 'string' && typeof clusterUuid === 'string' && typeof cookieSecret === 'string';
-    if (!isWhole || !uuidPattern.test(clusterUuid) || !arePeers(learned)) return undefined;
-    const places = { ...(isPlace(place) && { place }), ...(isPlace(separatedAt) && { separatedAt }) };
+    const hasRequiredFields =
+      typeof node === 'string' && typeof clusterUuid === 'string' && typeof cookieSecret === 'string';
+    if (!hasRequiredFields || !uuidPattern.test(clusterUuid) || !arePeers(learned)) return undefined;
+    const places = {
+      ...(isDataDirectoryLocation(place) && { place }),
+      ...(isDataDirectoryLocation(separatedAt) && { separatedAt }),
+    };
     const birth = typeof bornAt === 'string' ? { bornAt } : {};
     return { node, clusterUuid, cookieSecret, learned, ...places, ...birth };
   } catch {
@@ -209,24 +226,26 @@ function parse(text: string): Remembered | undefined {
   }
 }
 
-function arePeers(value: unknown): value is readonly Peer[] {
+function arePeers(value: unknown): value is readonly PeerNode[] {
   if (!Array.isArray(value)) return false;
-  return value.every((each: Partial<Peer> | null) => {
+  return value.every((each: Partial<PeerNode> | null) => {
     const { name, url } = each ?? {};
-    return typeof name === 'string' && isNodeName(name) && typeof url === 'string' && nodeUrl(url) === url;
+    return (
+      typeof name === 'string' && isValidNodeName(name) && typeof url === 'string' && normalizeNodeUrl(url) === url
+    );
   });
 }
 
 /** Nanoseconds since 1970, as far as the file system knows. */
-async function birthOf(path: string): Promise<string> {
+async function birthTimeOf(path: string): Promise<string> {
   return String((await stat(path, { bigint: true })).birthtimeNs);
 }
 
-async function remember(path: string, identity: Remembered): Promise<void> {
+async function writeIdentityFile(path: string, identity: StoredIdentity): Promise<void> {
   const temporary = `${path}.new`;
   const file = await open(temporary, 'w', 0o600);
   try {
-    const bornAt = await birthOf(temporary);
+    const bornAt = await birthTimeOf(temporary);
     await file.writeFile(`${JSON.stringify({ ...identity, bornAt })}\n`);
     await file.sync();
   } finally {
@@ -234,5 +253,5 @@ async function remember(path: string, identity: Remembered): Promise<void> {
   }
   await rename(temporary, path);
   // Otherwise a loss of power may bring the old file back, and with it another secret and uuid.
-  await syncDirectory(dirname(path));
+  await fsyncDirectory(dirname(path));
 }

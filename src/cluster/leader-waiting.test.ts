@@ -1,13 +1,13 @@
-import { setImmediate as nextTurn } from 'node:timers/promises';
+import { setImmediate as nextTick } from 'node:timers/promises';
 import { afterEach, expect, it } from 'vitest';
 import { closeClusterNodes, startClusterNode } from '../../test/support/single-leader-nodes.ts';
-import { waitingMax } from '../log/leadership.ts';
+import { requestsAwaitingLeaderMax } from '../log/leadership.ts';
 
 afterEach(closeClusterNodes);
 
 it('refuses at once who comes to wait for a leader behind thousands, until their wait is over', async () => {
   const { cluster } = await startClusterNode('n1', ['n1', 'n2']);
-  const waiting = Array.from({ length: waitingMax }, () => cluster.leader(1_000));
+  const waiting = Array.from({ length: requestsAwaitingLeaderMax }, () => cluster.leader(1_000));
   const refused = [cluster.leader(600_000), cluster.readBarrier()] as const;
   expect(await refused[0]).toEqual({ kind: 'none' });
   await expect(refused[1]).rejects.toMatchObject({
@@ -16,6 +16,6 @@ it('refuses at once who comes to wait for a leader behind thousands, until their
   });
   await Promise.all(waiting);
   const next = cluster.leader(1_000);
-  expect(await Promise.race([next, nextTurn('waits')])).toBe('waits');
+  expect(await Promise.race([next, nextTick('waits')])).toBe('waits');
   await next;
 });

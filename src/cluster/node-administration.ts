@@ -9,71 +9,82 @@
  * HTTP brings each request to the leader. So the leader itself has reached a new node before it adds it.
  */
 
-import { isLoopback, isNodeName, type LeaderChoice, nodeUrl, type Peer } from '../config/config.ts';
+import {
+  isLoopbackHost,
+  isValidNodeName,
+  type LeaderChoiceMode,
+  normalizeNodeUrl,
+  type PeerNode,
+} from '../config/config.ts';
 import { failure, type TercetError } from '../errors/errors.ts';
-import type { AdmissionOutcome } from '../log/group/administration.ts';
-import type { Group, MemberStatus } from '../log/group/group.ts';
+import type { AddRaftMemberOutcome } from '../log/group/administration.ts';
+import type { RaftGroup, RaftMemberStatus } from '../log/group/group.ts';
 import type { PeerTransport } from '../peers/peer-transport.ts';
-import { majorityOf } from '../replication/quorum.ts';
-import { pause } from '../runtime/pause.ts';
+import { majoritySizeOf } from '../replication/quorum.ts';
+import { sleepOnClock } from '../runtime/pause.ts';
 import type { Clock } from '../runtime/ports.ts';
-import type { AdmittedNode, ClusterNodes, NewNode, RemovalPlan } from '../services/services.ts';
-import type { Addresses } from './addresses.ts';
+import type {
+  AddedClusterMember,
+  AddNodeRequest,
+  ClusterMembershipService,
+  NodeRemovalPlan,
+} from '../services/services.ts';
+import type { NodeAddressBook } from './addresses.ts';
 
 /** The time that a new node has to open its stream to this one. It is shorter if no process listens at the address. */
-const meetingMsMax = 5_000;
+const connectMsMax = 5_000;
 const startingMsMax = 1_000;
 const pollMs = 25;
 
-export interface NodeAdministrationContext {
-  readonly group: () => Group;
-  readonly addresses: Addresses;
+export interface ClusterMembershipAdminContext {
+  readonly group: () => RaftGroup;
+  readonly addresses: NodeAddressBook;
   readonly transport: Pick<PeerTransport, 'linkState' | 'takesPeers'>;
   /** Without a secret, only nodes on this machine can be added. */
   readonly hasSecret: boolean;
-  readonly leaderChoice: LeaderChoice;
+  readonly leaderChoice: LeaderChoiceMode;
   readonly clock: Clock;
 }
 
-export class NodeAdministration implements ClusterNodes {
-  readonly #context: NodeAdministrationContext;
+export class ClusterMembershipAdmin implements ClusterMembershipService {
+  readonly #context: ClusterMembershipAdminContext;
 
-  constructor(context: NodeAdministrationContext) {
+  constructor(context: ClusterMembershipAdminContext) {
     this.#context = context;
   }
 
-  async add({ name, url, kind }: NewNode, partner?: string): Promise<AdmittedNode> {
-    const peer = this.#checked({ name, url });
+  async add({ name, url, kind }: AddNodeRequest, partner?: string): Promise<AddedClusterMember> {
+    const peer = this.#validateNewPeer({ name, url });
     const { addresses, group } = this.#context;
     if (partner !== undefined && kind !== 'witness')
       throw failure('bad_request', 'A learner gets no vote: `with` is for a witness, or for promoting a learner.');
     if (partner !== undefined) this.#learnerNamed(partner);
-    const replaced = kind === 'witness' ? await this.#givingWay() : undefined;
+    const replaced = kind === 'witness' ? await this.#chooseSilentMemberToDemote() : undefined;
     addresses.invite(peer);
-    let outcome: AdmissionOutcome = 'unreachable';
+    let outcome: AddRaftMemberOutcome = 'unreachable';
     try {
-      await this.#meet(peer);
+      await this.#waitForLink(peer);
       outcome = await group().addMember({ name, kind, url: peer.url }, { partner, replaced });
     } finally {
       // The membership has the address of a node that was added. If the outcome is unknown, the node may have been added.
-      if (outcome !== 'committed' && outcome !== 'unknown') addresses.withdraw(name);
+      if (outcome !== 'committed' && outcome !== 'unknown') addresses.withdrawInvitation(name);
     }
     if (outcome !== 'committed')
       throw refusal(outcome, outcome === 'lagging' ? (partner ?? name) : name, this.#members());
-    return kind === 'witness' ? this.#shownElector(name, replaced) : this.#shown(name);
+    return kind === 'witness' ? this.#describeVotingMember(name, replaced) : this.#describeMember(name);
   }
 
-  async promote(name: string, replaced?: string, partner?: string): Promise<AdmittedNode> {
+  async promote(name: string, replaced?: string, partner?: string): Promise<AddedClusterMember> {
     const { id } = this.#learnerNamed(name);
     if (partner !== undefined && this.#learnerNamed(partner).id === id)
       throw failure('bad_request', `\`with\` has to name another learner than ${name}.`);
-    const silent = await this.#givingWay(replaced);
+    const silent = await this.#chooseSilentMemberToDemote(replaced);
     const outcome = await this.#context.group().promoteLearner(id, { partner, replaced: silent });
     const named = outcome === 'lagging' && partner !== undefined ? `${name} or ${partner}` : name;
     if (outcome !== 'committed') throw refusal(outcome, named, this.#members());
     return replaced !== undefined && (silent ?? replaced) === replaced
-      ? this.#shown(name)
-      : this.#shownElector(name, silent);
+      ? this.#describeMember(name)
+      : this.#describeVotingMember(name, silent);
   }
 
   async remove(name: string): Promise<void> {
@@ -81,7 +92,7 @@ export class NodeAdministration implements ClusterNodes {
     const known = [...members, ...leftBehind];
     // A node that was being taken in with a new disk has several.
     const disks = known.filter((each) => each.name === name || each.id === name);
-    if (disks.length === 0) throw noSuchMember(name, known);
+    if (disks.length === 0) throw noSuchMemberError(name, known);
     if (role === 'leader' && disks.some((disk) => disk.id === id)) await this.#handOver(name);
     for (const disk of disks) {
       const outcome = await this.#context.group().removeMember(disk.id);
@@ -89,39 +100,39 @@ export class NodeAdministration implements ClusterNodes {
     }
   }
 
-  async planRemoval(name: string): Promise<RemovalPlan> {
+  async planRemoval(name: string): Promise<NodeRemovalPlan> {
     const { leader, leftBehind = [], members } = this.#context.group().status();
     const known = [...members, ...leftBehind];
-    const stays = (each: Pick<MemberStatus, 'id' | 'name'>) => each.name !== name && each.id !== name;
-    if (known.every(stays)) throw noSuchMember(name, known);
-    const electors = members.filter((each) => each.kind !== 'learner' && stays(each));
-    const silent = await this.#silentElectors();
-    const inTouch = electors.filter((each) => !silent.includes(each.name)).length;
-    const needed = majorityOf(Math.max(1, electors.length));
+    const stays = (each: Pick<RaftMemberStatus, 'id' | 'name'>) => each.name !== name && each.id !== name;
+    if (known.every(stays)) throw noSuchMemberError(name, known);
+    const votingMembers = members.filter((each) => each.kind !== 'learner' && stays(each));
+    const silent = await this.#silentVotingMembers();
+    const inTouch = votingMembers.filter((each) => !silent.includes(each.name)).length;
+    const needed = majoritySizeOf(Math.max(1, votingMembers.length));
     const handsOver = leader === name;
-    const obstacle = () => {
+    const blocker = () => {
       if (leader === undefined) return refusal('not_leader', name, members);
-      if (electors.every(({ kind }) => kind !== 'voter')) return refusal('last_voter', name, members);
-      if (handsOver && this.#context.leaderChoice === 'appointed') return appointFirst(name);
+      if (votingMembers.every(({ kind }) => kind !== 'voter')) return refusal('last_voter', name, members);
+      if (handsOver && this.#context.leaderChoice === 'appointed') return appointLeaderFirstError(name);
       return inTouch < needed ? refusal('no_majority', name, members) : undefined;
     };
-    return { voters: electors.length, needed, inTouch, handsOver, obstacle: obstacle() };
+    return { voters: votingMembers.length, needed, inTouch, handsOver, blocker: blocker() };
   }
 
   /** Makes another node the leader, which then removes this one. So the cluster is never without a leader. @throws TercetError */
   async #handOver(name: string): Promise<void> {
     const hasSuccessor = this.#members().some((other) => other.kind === 'voter' && other.name !== name);
     if (!hasSuccessor) return;
-    if (this.#context.leaderChoice === 'appointed') throw appointFirst(name);
+    if (this.#context.leaderChoice === 'appointed') throw appointLeaderFirstError(name);
     if ((await this.#context.group().transferLeadership(undefined)) === 'done') throw failure('not_leader');
   }
 
-  #checked({ name, url: text }: Peer): Peer {
+  #validateNewPeer({ name, url: text }: PeerNode): PeerNode {
     const { addresses, hasSecret, transport } = this.#context;
-    if (!isNodeName(name)) {
+    if (!isValidNodeName(name)) {
       throw failure('bad_request', `${JSON.stringify(name)} cannot be a node's name: use for example n4.`);
     }
-    const url = nodeUrl(text);
+    const url = normalizeNodeUrl(text);
     if (url === undefined) {
       throw failure(
         'bad_request',
@@ -132,13 +143,13 @@ export class NodeAdministration implements ClusterNodes {
     const present = members.find((member) => member.name === name);
     if (present !== undefined) throw failure('conflict', `${name} is a ${present.kind} already.`);
     if (name === self) throw failure('conflict', `${name} is the node that was asked.`);
-    const fixed = addresses.toldUrlOf(name);
+    const fixed = addresses.operatorGivenUrlOf(name);
     if (fixed !== undefined && fixed !== url) {
       throw failure('conflict', `${self} was told that ${name} is at ${fixed}: use that, or correct its --peers.`);
     }
     const other = addresses.peers().find((peer) => peer.url === url && peer.name !== name);
     if (other !== undefined) throw failure('conflict', `${url} is the address of ${other.name}.`);
-    if (!transport.takesPeers || (!hasSecret && !isLoopback(new URL(url).hostname))) {
+    if (!transport.takesPeers || (!hasSecret && !isLoopbackHost(new URL(url).hostname))) {
       throw failure(
         'precondition_failed',
         `${self} was started without a secret, by which nodes know each other: restart all with the same --secret-file.`,
@@ -154,37 +165,37 @@ export class NodeAdministration implements ClusterNodes {
   }
 
   /** @throws TercetError `service_unavailable` with the reason */
-  async #meet({ name, url }: Peer): Promise<void> {
+  async #waitForLink({ name, url }: PeerNode): Promise<void> {
     const { clock, transport } = this.#context;
     const invitedAt = clock.monotonic();
     for (;;) {
       const state = transport.linkState(name);
       if (state.kind === 'up') return;
       const isUnderWay = state.kind !== 'down' || state.isPassing === true;
-      const patienceMs = isUnderWay ? meetingMsMax : state.isRefused ? 0 : startingMsMax;
-      if (clock.monotonic() - invitedAt >= patienceMs) {
+      const timeoutMs = isUnderWay ? connectMsMax : state.isRefused ? 0 : startingMsMax;
+      if (clock.monotonic() - invitedAt >= timeoutMs) {
         const why = state.kind === 'down' ? state.reason : 'it does not answer';
         throw failure(
           'service_unavailable',
           `${name} cannot be reached at ${url} (${why}): is it running, with --node ${name} and --join? Nothing was changed.`,
         );
       }
-      await pause(clock, pollMs);
+      await sleepOnClock(clock, pollMs);
     }
   }
 
-  #members(): readonly MemberStatus[] {
+  #members(): readonly RaftMemberStatus[] {
     return this.#context.group().status().members;
   }
 
-  #memberNamed(name: string): MemberStatus {
+  #memberNamed(name: string): RaftMemberStatus {
     const members = this.#members();
     const member = members.find((each) => each.name === name || each.id === name);
-    if (member === undefined) throw noSuchMember(name, members);
+    if (member === undefined) throw noSuchMemberError(name, members);
     return member;
   }
 
-  #learnerNamed(name: string): MemberStatus {
+  #learnerNamed(name: string): RaftMemberStatus {
     const member = this.#memberNamed(name);
     if (member.kind === 'voter') throw failure('conflict', `${name} is a voter already.`);
     if (member.kind === 'witness') {
@@ -194,60 +205,60 @@ export class NodeAdministration implements ClusterNodes {
   }
 
   /** Asks the members, because one that stopped a moment ago still seems to be in touch. */
-  async #silentElectors(): Promise<readonly string[]> {
+  async #silentVotingMembers(): Promise<readonly string[]> {
     const members = await this.#context.group().survey();
     return members.filter(({ kind, last }) => kind !== 'learner' && last === undefined).map(({ name }) => name);
   }
 
   /** The silent member that loses its vote before a node gets one: the one that is replaced, or any if the others would be no majority. */
-  async #givingWay(replaced?: string): Promise<string | undefined> {
-    const silent = await this.#silentElectors();
-    const electors = this.#members().filter(({ kind }) => kind !== 'learner');
+  async #chooseSilentMemberToDemote(replaced?: string): Promise<string | undefined> {
+    const silent = await this.#silentVotingMembers();
+    const votingMembers = this.#members().filter(({ kind }) => kind !== 'learner');
     if (replaced !== undefined && silent.includes(replaced)) return replaced;
-    return electors.length - silent.length < majorityOf(electors.length + 1) ? silent[0] : undefined;
+    return votingMembers.length - silent.length < majoritySizeOf(votingMembers.length + 1) ? silent[0] : undefined;
   }
 
   /** @param silent the member that has lost its vote although the operator did not name it */
-  #shownElector(name: string, silent: string | undefined): AdmittedNode {
+  #describeVotingMember(name: string, silent: string | undefined): AddedClusterMember {
     const members = this.#members();
     if (silent !== undefined) {
       const remedy = members.some((member) => member.name === silent) ? 'Promote it' : 'Add it again';
       const warning = `${silent} does not answer and has lost its vote, so that the cluster does not depend on ${name}. ${remedy} when it is back, or remove it.`;
-      return { ...this.#shown(name), warning };
+      return { ...this.#describeMember(name), warning };
     }
-    if (members.filter(({ kind }) => kind !== 'learner').length !== 2) return this.#shown(name);
+    if (members.filter(({ kind }) => kind !== 'learner').length !== 2) return this.#describeMember(name);
     return {
-      ...this.#shown(name),
+      ...this.#describeMember(name),
       warning: 'The cluster has two voters and needs both. Add a third one, or a witness.',
     };
   }
 
-  #shown(name: string): AdmittedNode {
+  #describeMember(name: string): AddedClusterMember {
     const { id, kind, url } = this.#memberNamed(name);
     return { name, id, kind, url: this.#context.addresses.urlOf(name) ?? url };
   }
 }
 
-function appointFirst(name: string): TercetError {
+function appointLeaderFirstError(name: string): TercetError {
   return failure('precondition_failed', `${name} leads: appoint another one first, with "tercet promote".`);
 }
 
-function noSuchMember(name: string, members: readonly Pick<MemberStatus, 'name'>[]): TercetError {
+function noSuchMemberError(name: string, members: readonly Pick<RaftMemberStatus, 'name'>[]): TercetError {
   const names = members.map((member) => member.name).toSorted();
   return failure('not_found', `${JSON.stringify(name)} is no member; there are ${names.join(', ')}.`);
 }
 
 /** Says why the change was not made, and what an operator can do. */
 function refusal(
-  outcome: Exclude<AdmissionOutcome, 'committed'>,
+  outcome: Exclude<AddRaftMemberOutcome, 'committed'>,
   name: string,
-  members: readonly MemberStatus[],
+  members: readonly RaftMemberStatus[],
 ): TercetError {
   switch (outcome) {
     case 'already_so':
       return failure('conflict', `${name} is a member of that kind already.`);
     case 'no_such_member':
-      return noSuchMember(name, members);
+      return noSuchMemberError(name, members);
     case 'other_group':
       return failure(
         'conflict',

@@ -1,52 +1,52 @@
 /** Opens the cluster's log with its content: the catalog of all databases, and the documents of single-leader ones. */
 
-import type { LeaderChoice } from '../config/config.ts';
-import { Catalog, type CatalogContext } from '../log/catalog/catalog.ts';
-import { repairBegun } from '../log/damage-repair.ts';
-import type { Group, GroupOptions } from '../log/group/group.ts';
+import type { LeaderChoiceMode } from '../config/config.ts';
+import { CatalogStateMachine, type CatalogStateMachineContext } from '../log/catalog/catalog.ts';
+import { waitForReplicaRepairToStart } from '../log/damage-repair.ts';
+import type { RaftGroup, RaftGroupOptions } from '../log/group/group.ts';
 import type { RaftOptions } from '../log/group/raft/state.ts';
 import type { CommittedMembership } from '../log/group/removal.ts';
-import { groupDefaults } from '../log/group/settings.ts';
-import type { LogContext, ReplicatedLog } from '../log/replicated-log.ts';
-import { arrangeCluster } from '../log/state-transfer/arrangement.ts';
-import type { Addresses } from './addresses.ts';
+import { raftGroupDefaults } from '../log/group/settings.ts';
+import type { ReplicatedLog, ReplicatedLogContext } from '../log/replicated-log.ts';
+import { planClusterSnapshotInstall } from '../log/state-transfer/arrangement.ts';
+import type { NodeAddressBook } from './addresses.ts';
 import type { Cluster } from './cluster.ts';
-import { followMembers } from './followed-members.ts';
-import { openSystemDatabases, type SystemDatabasesContext } from './system-databases.ts';
+import { syncPeerLinksWithMembers } from './followed-members.ts';
+import { type SystemDatabaseCreatorContext, startSystemDatabaseCreator } from './system-databases.ts';
 
-export interface OpenClusterOptions extends LogContext {
+export interface OpenClusterLogOptions extends ReplicatedLogContext {
   readonly diskUuid: string;
   readonly peers: readonly string[];
   /** Whether the node may found a group. Otherwise it waits until its peers take it into theirs. */
   readonly mayFound: boolean;
-  readonly addresses: Addresses;
-  readonly leaderChoice: LeaderChoice;
+  readonly addresses: NodeAddressBook;
+  readonly leaderChoice: LeaderChoiceMode;
   /** Whether the leader answers linearizable reads by a lease. */
   readonly readLease: boolean;
-  /** See {@link GroupOptions.askMembership}. Asks the node at that URL. */
+  /** See {@link RaftGroupOptions.fetchMembership}. Asks the node at that URL. */
   readonly askMembership: (url: string) => Promise<CommittedMembership | undefined>;
-  /** See {@link CatalogContext.region}. */
+  /** See {@link CatalogStateMachineContext.region}. */
   readonly region?: () => string | undefined;
-  readonly keepsDropped?: CatalogContext['keepsDropped'];
-  readonly isUpgraded?: SystemDatabasesContext['isUpgraded'];
+  readonly keepsDropped?: CatalogStateMachineContext['keepsDropped'];
+  readonly isUpgraded?: SystemDatabaseCreatorContext['isUpgraded'];
   /** Makes the function that brings back the writes of a deposed leader. */
-  readonly openRecovery: (catalog: Catalog) => GroupOptions['onRecovered'];
+  readonly openRecovery: (catalog: CatalogStateMachine) => RaftGroupOptions['onRecovered'];
 }
 
-export interface OpenCluster {
-  readonly catalog: Catalog;
-  readonly group: Group;
+export interface OpenedClusterLog {
+  readonly catalog: CatalogStateMachine;
+  readonly group: RaftGroup;
   close(): Promise<void>;
 }
 
 /** The databases have to be open already. The caller closes the log, after the result. */
-export async function openCluster(
+export async function openClusterLog(
   cluster: Cluster,
   replicated: ReplicatedLog,
-  options: OpenClusterOptions,
-): Promise<OpenCluster> {
+  options: OpenClusterLogOptions,
+): Promise<OpenedClusterLog> {
   const { addresses, clock, databases, diskUuid, log, mayFound, peers, region, store } = options;
-  const catalog = new Catalog({
+  const catalog = new CatalogStateMachine({
     store,
     self: options.self,
     region,
@@ -58,7 +58,7 @@ export async function openCluster(
         { name, newName },
         'a deleted database may have later writes: this node keeps its copy under a new name',
       ),
-    repair: () => repairBegun(clock),
+    repair: () => waitForReplicaRepairToStart(clock),
     onMovedAside: (name, newName) =>
       log.warn({ name, newName }, 'a database of this node alone gave its name to one of the cluster'),
   });
@@ -68,19 +68,19 @@ export async function openCluster(
     peers,
     mayFound,
     contacts: () => addresses.peers().map(({ name }) => name),
-    onNewerMembers: (names) => addresses.expect(names),
+    onNewerMembers: (names) => addresses.expectMembers(names),
     urlOf: (name) => addresses.urlOf(name),
-    askMembership: async (peer) => {
+    fetchMembership: async (peer) => {
       const url = addresses.urlOfPeer(peer);
       return url === undefined ? undefined : options.askMembership(url);
     },
     stateMachine: catalog,
-    arrange: (arrival) => arrangeCluster(held, arrival),
+    planInstall: (arrival) => planClusterSnapshotInstall(held, arrival),
     onRecovered: options.openRecovery(catalog),
     settings: { raft: raftOptions(options), ...options.settings },
   });
-  const stopFollowing = followMembers(group, options);
-  const systemDatabases = await openSystemDatabases({ ...options, cluster, group });
+  const stopFollowing = syncPeerLinksWithMembers(group, options);
+  const systemDatabases = await startSystemDatabaseCreator({ ...options, cluster, group });
   const close = () => {
     stopFollowing();
     return systemDatabases.close();
@@ -91,7 +91,7 @@ export async function openCluster(
 /** Far less than the ticks after which a node elects, because clocks drift and each side may begin to count within a tick. */
 const leaseTicksMax = 8;
 
-function raftOptions({ leaderChoice, readLease }: OpenClusterOptions): RaftOptions {
-  const { raft } = groupDefaults;
+function raftOptions({ leaderChoice, readLease }: OpenClusterLogOptions): RaftOptions {
+  const { raft } = raftGroupDefaults;
   return { ...raft, leaderChoice, leaseTicks: readLease ? leaseTicksMax : 0 };
 }

@@ -1,12 +1,17 @@
 /** Databases of the group whose content does not travel by its log: multi-leader and leaderless ones. */
 
 import { describe, expect, it } from 'vitest';
-import { bodyValue, write } from '../../test/support/memory-database.ts';
-import { applyInBatches, openReplica, TestLog, type TestReplica } from '../../test/support/scripted-log.ts';
-import { transfer } from '../../test/support/state-transfer.ts';
-import type { ReplicationChoice } from '../database/model.ts';
+import { readBodyValue, writeDocument } from '../../test/support/memory-database.ts';
+import {
+  applyEntriesInBatches,
+  openScriptedFollower,
+  type ScriptedLogReplica,
+  ScriptedRaftLog,
+} from '../../test/support/scripted-log.ts';
+import { transferSnapshot } from '../../test/support/state-transfer.ts';
+import type { ReplicationStrategyChoice } from '../database/model.ts';
 import type { LeaderlessSettings } from '../leaderless/core/leaderless-settings.ts';
-import { type Command, decodeCommand, encodeCommand } from '../log/catalog/commands.ts';
+import { decodeRaftCommand, encodeRaftCommand, type RaftCommand } from '../log/catalog/commands.ts';
 
 const settings: LeaderlessSettings = {
   preset: 'dynamo',
@@ -25,39 +30,39 @@ const settings: LeaderlessSettings = {
   hintWindowMs: 3,
   tombstoneHorizonMs: 4,
 };
-const leaderless: ReplicationChoice = { strategy: 'leaderless', settings };
-const multiLeader: ReplicationChoice = { strategy: 'multi-leader' };
+const leaderless: ReplicationStrategyChoice = { strategy: 'leaderless', settings };
+const multiLeader: ReplicationStrategyChoice = { strategy: 'multi-leader' };
 const ack = { policy: 'semi-sync', followers: 'majority', onTimeout: 'block', timeoutMs: 1_000 } as const;
 
 async function opened() {
-  const log = new TestLog();
+  const log = new ScriptedRaftLog();
   const leader = await log.openLeader();
   await leader.cluster.createDatabase('cart', leaderless);
   await leader.cluster.createDatabase('notes', multiLeader);
-  await log.settled();
+  await log.whenApplied();
   return { log, leader };
 }
 
-async function followerOf(log: TestLog, follower?: TestReplica): Promise<TestReplica> {
-  const replica = follower ?? (await openReplica());
-  await log.settled();
-  await applyInBatches(replica, log.entries.slice(replica.catalog.appliedIndex()), [1]);
+async function followerOf(log: ScriptedRaftLog, follower?: ScriptedLogReplica): Promise<ScriptedLogReplica> {
+  const replica = follower ?? (await openScriptedFollower());
+  await log.whenApplied();
+  await applyEntriesInBatches(replica, log.entries.slice(replica.catalog.appliedIndex()), [1]);
   return replica;
 }
 
-function incarnationsOf({ databases }: TestReplica): string[] {
+function incarnationsOf({ databases }: ScriptedLogReplica): string[] {
   return ['cart', 'notes'].map((name) => databases.get(name).incarnation);
 }
 
 /** A follower of one log and the leader of another one. Neither log knows the other, as after a forced membership. */
 async function forked() {
   const { log } = await opened();
-  const other = new TestLog();
+  const other = new ScriptedRaftLog();
   const leader = await other.openLeader();
   await leader.cluster.createDatabase('ledger', { strategy: 'single-leader', ack });
   await leader.cluster.createDatabase('other', multiLeader);
   await leader.cluster.createDatabase('notes', multiLeader);
-  await other.settled();
+  await other.whenApplied();
   return { returned: await followerOf(log), leader };
 }
 
@@ -89,8 +94,8 @@ describe('A database that is not single-leader', () => {
     const follower = await followerOf(log);
     await leader.cluster.setReplication('cart', { strategy: 'leaderless', settings: { ...settings, r: 3 } });
     await followerOf(log, follower);
-    const late = await openReplica();
-    await transfer({ from: leader, to: late });
+    const late = await openScriptedFollower();
+    await transferSnapshot({ from: leader, to: late });
     for (const { databases } of [leader, follower, late]) {
       expect(databases.replication('cart')).toMatchObject({ owners, settings: { r: 3 } });
     }
@@ -147,22 +152,22 @@ describe('A database that is not single-leader', () => {
   it('is created once, however often its entry is applied', async () => {
     const { log } = await opened();
     const follower = await followerOf(log);
-    await write(follower.databases.get('notes'), 'a', { n: 1 });
+    await writeDocument(follower.databases.get('notes'), 'a', { n: 1 });
     const before = incarnationsOf(follower);
-    await applyInBatches(follower, log.entries, [1]);
+    await applyEntriesInBatches(follower, log.entries, [1]);
     expect(incarnationsOf(follower)).toEqual(before);
-    expect(bodyValue(follower.databases.get('notes'), 'a')).toMatchObject({ n: 1 });
+    expect(readBodyValue(follower.databases.get('notes'), 'a')).toMatchObject({ n: 1 });
   });
 
   it('takes in what a node had under its name alone, where it is multi-leader', async () => {
     const { log } = await opened();
-    const follower = await openReplica();
-    for (const name of ['cart', 'notes']) await write(await follower.databases.create(name), 'a', { n: 1 });
+    const follower = await openScriptedFollower();
+    for (const name of ['cart', 'notes']) await writeDocument(await follower.databases.create(name), 'a', { n: 1 });
     const [cart, notes] = incarnationsOf(follower);
     await followerOf(log, follower);
     expect(follower.databases.names()).toEqual(['cart', `cart-local-${cart}`, 'notes']);
     expect(follower.databases.get('notes').incarnation).toBe(notes);
-    expect(bodyValue(follower.databases.get('notes'), 'a')).toMatchObject({ n: 1 });
+    expect(readBodyValue(follower.databases.get('notes'), 'a')).toMatchObject({ n: 1 });
     expect(follower.databases.get('cart').documentCount()).toBe(0);
   });
 });
@@ -171,46 +176,46 @@ describe('The state of the group', () => {
   it('tells that they exist and how they are set up, and leaves what is in them alone', async () => {
     const { log, leader } = await opened();
     const follower = await followerOf(log);
-    await write(follower.databases.get('notes'), 'own', { n: 1 });
-    await write(leader.databases.get('notes'), 'elsewhere', { n: 2 });
+    await writeDocument(follower.databases.get('notes'), 'own', { n: 1 });
+    await writeDocument(leader.databases.get('notes'), 'elsewhere', { n: 2 });
     await leader.cluster.createDatabase('late', leaderless);
     await leader.cluster.createDatabase('ledger', { strategy: 'single-leader', ack });
     await leader.databases.get('notes').setRevisionsLimit(7);
     await leader.cluster.deleteDatabase('cart');
-    await log.settled();
+    await log.whenApplied();
     const before = follower.databases.get('notes').incarnation;
-    const { opened: states } = await transfer({ from: leader, to: follower });
+    const { opened: states } = await transferSnapshot({ from: leader, to: follower });
     const scopes = Object.fromEntries(states[0]!.databases.map(({ name, scope }) => [name, scope]));
     expect(scopes).toEqual({ notes: 'settings', late: 'settings', ledger: 'whole' });
     expect(follower.databases.names()).toEqual(['late', 'ledger', 'notes']);
     const notes = follower.databases.get('notes');
     expect([notes.incarnation, notes.revisionsLimit()]).toEqual([before, 7]);
-    expect([notes.documentCount(), bodyValue(notes, 'own')]).toMatchObject([1, { n: 1 }]);
+    expect([notes.documentCount(), readBodyValue(notes, 'own')]).toMatchObject([1, { n: 1 }]);
     expect(follower.databases.replication('late')).toEqual(leader.databases.replication('late'));
     expect(follower.databases.get('late').incarnation).not.toBe(leader.databases.get('late').incarnation);
   });
 
   it('does not take away what only this side of a forced membership knows', async () => {
     const { returned, leader } = await forked();
-    await write(returned.databases.get('notes'), 'own', { n: 1 });
+    await writeDocument(returned.databases.get('notes'), 'own', { n: 1 });
     const [cart, notes] = incarnationsOf(returned);
-    await transfer({ from: leader, to: returned, scope: 'whole' });
+    await transferSnapshot({ from: leader, to: returned, scope: 'whole' });
     const aside = [`cart-local-${cart}`, `notes-local-${notes}`];
     expect(returned.databases.names()).toEqual([aside[0], 'ledger', 'notes', aside[1], 'other']);
-    expect(bodyValue(returned.databases.get(aside[1]!), 'own')).toMatchObject({ n: 1 });
+    expect(readBodyValue(returned.databases.get(aside[1]!), 'own')).toMatchObject({ n: 1 });
     expect(returned.databases.replication(aside[1]!)).toEqual({ strategy: 'multi-leader' });
     expect(new Map(returned.catalog.names())).toEqual(leader.catalog.names());
   });
 });
 
 it('Creations and settings in logs of before there were strategies are those of single-leader databases', () => {
-  const old = { kind: 'create', name: 'ledger', incarnation: 'aa', ack } as unknown as Command;
-  expect(decodeCommand(encodeCommand(old))).toEqual({
+  const old = { kind: 'create', name: 'ledger', incarnation: 'aa', ack } as unknown as RaftCommand;
+  expect(decodeRaftCommand(encodeRaftCommand(old))).toEqual({
     kind: 'create',
     name: 'ledger',
     incarnation: 'aa',
     replication: { strategy: 'single-leader', ack },
   });
-  const configure = { kind: 'configure', database: 1, ack } as unknown as Command;
-  expect(decodeCommand(encodeCommand(configure))).toMatchObject({ replication: { ack } });
+  const configure = { kind: 'configure', database: 1, ack } as unknown as RaftCommand;
+  expect(decodeRaftCommand(encodeRaftCommand(configure))).toMatchObject({ replication: { ack } });
 });

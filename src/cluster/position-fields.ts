@@ -2,7 +2,7 @@
 
 import { json } from '../peers/json-shapes.ts';
 
-export const positionFields = {
+export const feedPositionJsonFields = {
   incarnation: json.string,
   place: json.number,
   chapter: json.string.optional(),

@@ -1,8 +1,8 @@
 import { describe, expect, it } from 'vitest';
-import type { SurveyedMember } from '../log/group/administration.ts';
-import type { Group, GroupStatus } from '../log/group/group.ts';
-import { asIndex, asTerm } from '../log/group/raft/entry.ts';
-import { promoteHere } from './promotion.ts';
+import type { RaftMemberProbeResult } from '../log/group/administration.ts';
+import type { RaftGroup, RaftNodeStatus } from '../log/group/group.ts';
+import { asLogIndex, asRaftTerm } from '../log/group/raft/entry.ts';
+import { promoteSelfToLeader } from './promotion.ts';
 
 const status = {
   self: 'n2',
@@ -15,15 +15,15 @@ const status = {
   stopped: false,
   fencedOut: false,
   members: [{ id: 'n2#bb', name: 'n2', kind: 'voter' }],
-} as unknown as GroupStatus;
+} as unknown as RaftNodeStatus;
 
-function member(name: string, answers: boolean, more: Partial<SurveyedMember> = {}): SurveyedMember {
+function member(name: string, answers: boolean, more: Partial<RaftMemberProbeResult> = {}): RaftMemberProbeResult {
   return { name, kind: 'voter', answers, ...more };
 }
 
-function groupOf(members: readonly SurveyedMember[], own: Partial<GroupStatus> = {}) {
+function groupOf(members: readonly RaftMemberProbeResult[], own: Partial<RaftNodeStatus> = {}) {
   const asked: string[] = [];
-  const group: Pick<Group, 'status' | 'survey' | 'promote' | 'forcePromotion'> = {
+  const group: Pick<RaftGroup, 'status' | 'survey' | 'promote' | 'forcePromotion'> = {
     status: () => ({ ...status, ...own, ...(asked.length > 0 && { leader: 'n2' }) }),
     survey: async () => members,
     promote: async () => {
@@ -35,19 +35,19 @@ function groupOf(members: readonly SurveyedMember[], own: Partial<GroupStatus> =
       return 'elected';
     },
   };
-  return { group: group as Group, asked };
+  return { group: group as RaftGroup, asked };
 }
 
 const force = { dryRun: false, force: true };
-const at = (index: number, term: number) => ({ last: { index: asIndex(index), term: asTerm(term) } });
+const at = (index: number, term: number) => ({ last: { index: asLogIndex(index), term: asRaftTerm(term) } });
 
 it('an ordinary promotion loses nothing, and fences the leader', async () => {
   const { group, asked } = groupOf([], { leader: 'n1' });
   const plan = { node: 'n2', leader: 'n1', may_lose: 'nothing', fenced: ['n1'] };
-  const dry = await promoteHere(group, { dryRun: true, force: false }, 'elected');
+  const dry = await promoteSelfToLeader(group, { dryRun: true, force: false }, 'elected');
   expect(dry).toMatchObject({ ok: true, dry_run: true, uncommitted_entries_here: 10, ...plan });
   expect(asked).toEqual([]);
-  const done = await promoteHere(group, { dryRun: false, force: false }, 'elected');
+  const done = await promoteSelfToLeader(group, { dryRun: false, force: false }, 'elected');
   expect(done).toMatchObject({ outcome: 'elected', ...plan, leader: 'n2' });
   expect(asked).toEqual(['promote']);
 });
@@ -55,13 +55,13 @@ it('an ordinary promotion loses nothing, and fences the leader', async () => {
 it('an appointment does not wait until the successor has what only the leader had', async () => {
   const dryRun = { dryRun: true, force: false };
   const may = { may_lose: expect.stringContaining('only the old leader has') };
-  expect(await promoteHere(groupOf([], { leader: 'n1' }).group, dryRun, 'appointed')).toMatchObject(may);
-  expect(await promoteHere(groupOf([]).group, dryRun, 'elected')).toMatchObject(may);
+  expect(await promoteSelfToLeader(groupOf([], { leader: 'n1' }).group, dryRun, 'appointed')).toMatchObject(may);
+  expect(await promoteSelfToLeader(groupOf([]).group, dryRun, 'elected')).toMatchObject(may);
 });
 
 it('is forced where a majority is gone, and says whom that fences and what they may have had', async () => {
   const { group, asked } = groupOf([member('n1', false), member('n2', true), member('n3', false)]);
-  const dry = await promoteHere(group, { dryRun: true, force: true }, 'elected');
+  const dry = await promoteSelfToLeader(group, { dryRun: true, force: true }, 'elected');
   expect(dry).toMatchObject({
     ok: true,
     dry_run: true,
@@ -70,7 +70,7 @@ it('is forced where a majority is gone, and says whom that fences and what they 
     may_lose: expect.stringContaining('what only n1, n3 hold'),
   });
   expect(asked).toEqual([]);
-  expect(await promoteHere(group, force, 'elected')).toMatchObject({ ok: true, outcome: 'elected' });
+  expect(await promoteSelfToLeader(group, force, 'elected')).toMatchObject({ ok: true, outcome: 'elected' });
   expect(asked).toEqual(['force']);
 });
 
@@ -81,7 +81,7 @@ it('a forced leader keeps the voters that answer and have nothing that it lacks'
     member('n3', true, at(101, 4)),
     ...['n4', 'n5', 'n6'].map((name) => member(name, false)),
   ]);
-  expect(await promoteHere(group, force, 'elected')).toMatchObject({
+  expect(await promoteSelfToLeader(group, force, 'elected')).toMatchObject({
     goes_on_with: ['n1'],
     fenced: ['n3', 'n4', 'n5', 'n6'],
   });
@@ -96,7 +96,7 @@ it('says who of those that answer has more than this node', async () => {
     member('n4', true, { kind: 'learner', ...at(107, 4) }),
     member('n5', true, { kind: 'learner', ...at(3, 5) }),
   ]);
-  expect(await promoteHere(group, { dryRun: true, force: true }, 'elected')).toMatchObject({
+  expect(await promoteSelfToLeader(group, { dryRun: true, force: true }, 'elected')).toMatchObject({
     known_only_to: ['n4: 7 entries more', 'n5: entries of a later term'],
   });
 });
@@ -104,7 +104,7 @@ it('says who of those that answer has more than this node', async () => {
 it('says what keeps nodes apart that run, since correcting that loses nothing', async () => {
   const { group } = groupOf([member('n1', false), member('n2', true), member('n3', true), member('n4', false)]);
   const whyApart = (name: string) => (name === 'n1' ? 'The nodes need the same secret.' : undefined);
-  const asked = promoteHere(group, { dryRun: true, force: true }, 'elected', undefined, whyApart);
+  const asked = promoteSelfToLeader(group, { dryRun: true, force: true }, 'elected', undefined, whyApart);
   expect(await asked).toMatchObject({
     ok: true,
     correct_first: ['n1: The nodes need the same secret.', expect.stringMatching(/^n3: It runs, .* full disk/)],
@@ -112,20 +112,20 @@ it('says what keeps nodes apart that run, since correcting that loses nothing', 
 });
 
 it('goes to a learner only by force, and only where no voter is left', async () => {
-  const own = { members: [{ id: 'n2#bb', name: 'n2', kind: 'learner' }] } as unknown as GroupStatus;
+  const own = { members: [{ id: 'n2#bb', name: 'n2', kind: 'learner' }] } as unknown as RaftNodeStatus;
   const [self, witness] = [
     member('n2', true, { kind: 'learner' }),
     member('w', true, { kind: 'witness', ...at(101, 4) }),
   ];
   const alone = groupOf([member('n1', false), self, witness], own);
-  expect(await promoteHere(alone.group, { dryRun: true, force: true }, 'elected')).toMatchObject({
+  expect(await promoteSelfToLeader(alone.group, { dryRun: true, force: true }, 'elected')).toMatchObject({
     ok: true,
     may_lose: expect.stringContaining('a learner: it may lack any of them'),
     known_only_to: ['w: 1 entries more, without their documents'],
   });
-  expect(await promoteHere(alone.group, force, 'elected')).toMatchObject({ ok: true, outcome: 'elected' });
+  expect(await promoteSelfToLeader(alone.group, force, 'elected')).toMatchObject({ ok: true, outcome: 'elected' });
   const besideVoter = groupOf([member('n1', true), self, member('n3', false)], own);
-  await expect(promoteHere(besideVoter.group, force, 'elected')).rejects.toMatchObject({
+  await expect(promoteSelfToLeader(besideVoter.group, force, 'elected')).rejects.toMatchObject({
     reason: expect.stringContaining('n2 is a learner, which cannot lead'),
   });
   expect(besideVoter.asked).toEqual([]);
@@ -134,7 +134,7 @@ it('goes to a learner only by force, and only where no voter is left', async () 
 it('a removed node is told what it can be where nobody else is left', async () => {
   const removal = { by: 'n1', index: 5 };
   const { group } = groupOf([], { removal });
-  await expect(promoteHere(group, force, 'elected')).rejects.toMatchObject({
+  await expect(promoteSelfToLeader(group, force, 'elected')).rejects.toMatchObject({
     code: 'removed_from_cluster',
     reason: expect.stringContaining('start it with --new-cluster'),
   });
@@ -142,9 +142,9 @@ it('a removed node is told what it can be where nobody else is left', async () =
 
 it('is not forced while a majority answers, and says what does it instead', async () => {
   const { group, asked } = groupOf([member('n1', false), member('n2', true), member('n3', true, { kind: 'witness' })]);
-  const dry = await promoteHere(group, { dryRun: true, force: true }, 'elected');
+  const dry = await promoteSelfToLeader(group, { dryRun: true, force: true }, 'elected');
   expect(dry).toMatchObject({ ok: false, refused: expect.stringContaining('2 of 3 voters') });
-  await expect(promoteHere(group, force, 'elected')).rejects.toMatchObject({
+  await expect(promoteSelfToLeader(group, force, 'elected')).rejects.toMatchObject({
     code: 'precondition_failed',
     reason: expect.stringContaining('use "tercet promote n2" without --force'),
   });
@@ -157,25 +157,25 @@ it('is forced where a majority answers but can elect nobody: a witness has count
     member('n2', true, at(100, 4)),
     member('w', true, { kind: 'witness', ...at(101, 4) }),
   ]);
-  expect(await promoteHere(group, { dryRun: true, force: true }, 'elected')).toMatchObject({
+  expect(await promoteSelfToLeader(group, { dryRun: true, force: true }, 'elected')).toMatchObject({
     ok: true,
     may_lose: expect.stringContaining('what only n1 hold'),
     known_only_to: ['w: 1 entries more, without their documents'],
   });
-  expect(await promoteHere(group, force, 'elected')).toMatchObject({ ok: true, outcome: 'elected' });
+  expect(await promoteSelfToLeader(group, force, 'elected')).toMatchObject({ ok: true, outcome: 'elected' });
 });
 
 it('is not forced while another voter can be elected, and names that one', async () => {
   const { group } = groupOf([member('n1', false), member('n2', true, at(100, 4)), member('n3', true, at(101, 4))]);
-  await expect(promoteHere(group, force, 'elected')).rejects.toMatchObject({
+  await expect(promoteSelfToLeader(group, force, 'elected')).rejects.toMatchObject({
     reason: expect.stringContaining('use "tercet promote n3" without --force'),
   });
 });
 
-const witness = { members: [{ id: 'n2#bb', name: 'n2', kind: 'witness' }] } as unknown as GroupStatus;
-const learner = { members: [{ id: 'n2#bb', name: 'n2', kind: 'learner' }] } as unknown as GroupStatus;
-const voters = [{ id: 'n1#aa', name: 'n1', kind: 'voter' }] as unknown as GroupStatus['members'];
-const otherDisk = { members: [{ id: 'n2#cc', name: 'n2', kind: 'voter' }] } as unknown as GroupStatus;
+const witness = { members: [{ id: 'n2#bb', name: 'n2', kind: 'witness' }] } as unknown as RaftNodeStatus;
+const learner = { members: [{ id: 'n2#bb', name: 'n2', kind: 'learner' }] } as unknown as RaftNodeStatus;
+const voters = [{ id: 'n1#aa', name: 'n1', kind: 'voter' }] as unknown as RaftNodeStatus['members'];
+const otherDisk = { members: [{ id: 'n2#cc', name: 'n2', kind: 'voter' }] } as unknown as RaftNodeStatus;
 const noMember = 'n2 is no member of the cluster: name a voter.';
 
 describe.each([
@@ -206,10 +206,10 @@ describe.each([
 ])('$who', ({ own, code = 'precondition_failed', reason }) => {
   it.each([true, false])('is not promoted, and a dry run says so before (forced: %s)', async (isForced) => {
     const { group, asked } = groupOf([member('n1', false), member('n2', true), member('n3', false)], own);
-    const wish = { dryRun: false, force: isForced };
-    const dry = await promoteHere(group, { ...wish, dryRun: true }, 'elected');
+    const options = { dryRun: false, force: isForced };
+    const dry = await promoteSelfToLeader(group, { ...options, dryRun: true }, 'elected');
     expect(dry).toMatchObject({ ok: false, dry_run: true, refused: reason });
-    await expect(promoteHere(group, wish, 'elected')).rejects.toMatchObject({ code, reason });
+    await expect(promoteSelfToLeader(group, options, 'elected')).rejects.toMatchObject({ code, reason });
     expect(asked).toEqual([]);
   });
 });
@@ -217,7 +217,7 @@ describe.each([
 it('a node that is no voter any more, and has not heard of it, is told so', async () => {
   const { group } = groupOf([], { leader: 'n1' });
   group.promote = async () => 'no_voter';
-  await expect(promoteHere(group, { dryRun: false, force: false }, 'elected')).rejects.toMatchObject({
+  await expect(promoteSelfToLeader(group, { dryRun: false, force: false }, 'elected')).rejects.toMatchObject({
     code: 'precondition_failed',
     reason: 'n2 is no voter as the cluster has it now: see who the members are, and name one.',
   });
@@ -227,7 +227,7 @@ describe('what other voters say of the leader, where nobody listens to this node
   const three = {
     members: ['n1', 'n2', 'n3'].map((name) => ({ id: name === 'n2' ? 'n2#bb' : name, name, kind: 'voter' })),
   };
-  const own = three as unknown as GroupStatus;
+  const own = three as unknown as RaftNodeStatus;
   const silent = [member('n1', false), member('n2', true), member('n3', false)];
 
   it('is not forced while a majority is led', async () => {
@@ -237,7 +237,7 @@ describe('what other voters say of the leader, where nobody listens to this node
         ['n1', 'n1'],
         ['n3', 'n1'],
       ]);
-    await expect(promoteHere(group, force, 'elected', led)).rejects.toMatchObject({
+    await expect(promoteSelfToLeader(group, force, 'elected', led)).rejects.toMatchObject({
       code: 'precondition_failed',
       reason: expect.stringContaining('n1, n3 answer, and n1 leads them'),
     });
@@ -252,11 +252,11 @@ describe('what other voters say of the leader, where nobody listens to this node
       ]);
     const all = [member('n1', true), member('n2', true), member('n3', true)];
     const electable = groupOf(all, own);
-    expect(await promoteHere(electable.group, force, 'elected', nobody)).toMatchObject({ ok: true });
+    expect(await promoteSelfToLeader(electable.group, force, 'elected', nobody)).toMatchObject({ ok: true });
     expect(electable.asked).toEqual(['promote']);
     const stuck = groupOf(all, own);
     const promote = async () => 'not_elected' as const;
-    expect(await promoteHere({ ...stuck.group, promote }, force, 'elected', nobody)).toMatchObject({
+    expect(await promoteSelfToLeader({ ...stuck.group, promote }, force, 'elected', nobody)).toMatchObject({
       ok: true,
     });
     expect(stuck.asked).toEqual(['force']);
@@ -266,7 +266,7 @@ describe('what other voters say of the leader, where nobody listens to this node
     const members = [member('n1', false), member('n2', true, at(100, 4)), member('n3', true, at(101, 4))];
     const { asked, group } = groupOf(members, own);
     const nobody = async () => new Map([['n3', null]]);
-    await expect(promoteHere(group, force, 'elected', nobody)).rejects.toMatchObject({
+    await expect(promoteSelfToLeader(group, force, 'elected', nobody)).rejects.toMatchObject({
       code: 'precondition_failed',
       reason: expect.stringContaining('use "tercet promote n3" without --force'),
     });
@@ -282,7 +282,7 @@ describe('what other voters say of the leader, where nobody listens to this node
       return 'not_elected' as const;
     };
     const told = async () => new Map([['n3', leader]]);
-    expect(await promoteHere({ ...group, promote }, force, 'elected', told)).toMatchObject({
+    expect(await promoteSelfToLeader({ ...group, promote }, force, 'elected', told)).toMatchObject({
       ok: false,
       outcome: 'not_elected',
     });

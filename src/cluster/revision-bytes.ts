@@ -7,16 +7,16 @@
  * A peer of the oldest version cannot read marks, so it gets none.
  */
 
-import type { WholeRevision } from '../database/reading/whole-documents.ts';
-import { type Revision, revisionOf } from '../document/graph/revision.ts';
+import type { FullRevision } from '../database/reading/whole-documents.ts';
+import { formatRevisionId, type Revision } from '../document/graph/revision.ts';
 import { json } from '../peers/json-shapes.ts';
 import type { ByteReader, ByteWriter } from '../peers/message-bytes.ts';
-import { GarbageError } from '../peers/peer-frames.ts';
+import { MalformedMessageError } from '../peers/peer-frames.ts';
 
-const flag = { deleted: 1, attachments: 2, whole: 4, parents: 8, stamp: 16, marks: 32 } as const;
+const flag = { deleted: 1, attachments: 2, fullPath: 4, parents: 8, stamp: 16, fieldVersions: 32 } as const;
 const hexId = /^[0-9a-f]{32}$/;
 const attachmentsShape = json.array(
-  json.objectOf<WholeRevision['attachments'][number]>({
+  json.objectOf<FullRevision['attachments'][number]>({
     kind: json.oneOf('stored'),
     name: json.string,
     contentType: json.string,
@@ -26,41 +26,48 @@ const attachmentsShape = json.array(
 );
 
 /** A revision whose size is known, so that a writer can be made for it. */
-export interface PreparedRevision {
-  readonly revision: WholeRevision;
+export interface RevisionReadyToEncode {
+  readonly revision: FullRevision;
   readonly ids: readonly string[];
   readonly attachments: Uint8Array | undefined;
-  readonly marks: Uint8Array | undefined;
+  readonly fieldVersions: Uint8Array | undefined;
   readonly bytesMax: number;
 }
 
 /**
  * @param ids the newest ids of its path, or all of them
- * @param isOldest whether the receiver speaks the oldest version
+ * @param isOldestProtocol whether the receiver speaks the oldest version
  */
-export function prepareRevision(revision: WholeRevision, ids: readonly string[], isOldest: boolean): PreparedRevision {
+export function prepareRevisionForEncoding(
+  revision: FullRevision,
+  ids: readonly string[],
+  isOldestProtocol: boolean,
+): RevisionReadyToEncode {
   const { attachments: edits, body, id, parents = [], stamp } = revision;
   const attachments = edits.length === 0 ? undefined : attachmentsShape.encode(edits);
-  const marks = isOldest || revision.marks === undefined ? undefined : Buffer.from(revision.marks);
+  const fieldVersions = isOldestProtocol || revision.marks === undefined ? undefined : Buffer.from(revision.marks);
   const idBytes = ids.reduce((sum, each) => sum + 17 + each.length, 0);
   const parentBytes = parents.reduce((sum, parent) => sum + 2 + 3 * parent.length, 0);
   const texts = 3 * (id.length + (stamp?.node.length ?? 0)) + idBytes + parentBytes;
-  const bytesMax = 52 + texts + (attachments?.length ?? 0) + (marks?.length ?? 0) + body.length;
-  return { revision, ids, attachments, marks, bytesMax };
+  const bytesMax = 52 + texts + (attachments?.length ?? 0) + (fieldVersions?.length ?? 0) + body.length;
+  return { revision, ids, attachments, fieldVersions, bytesMax };
 }
 
-export function writeRevision(writer: ByteWriter, { revision, ids, attachments, marks }: PreparedRevision): void {
+export function encodeWireRevision(
+  writer: ByteWriter,
+  { revision, ids, attachments, fieldVersions }: RevisionReadyToEncode,
+): void {
   const { body, deleted, id, parents, path, stamp } = revision;
-  const isWhole = ids.length === path.ids.length;
+  const hasFullPath = ids.length === path.ids.length;
   writer
     .utf8(id)
     .u8(
       (deleted ? flag.deleted : 0) |
         (attachments === undefined ? 0 : flag.attachments) |
-        (isWhole ? flag.whole : 0) |
+        (hasFullPath ? flag.fullPath : 0) |
         (parents === undefined ? 0 : flag.parents) |
         (stamp === undefined ? 0 : flag.stamp) |
-        (marks === undefined ? 0 : flag.marks),
+        (fieldVersions === undefined ? 0 : flag.fieldVersions),
     );
   writer.f64(path.start).u32(ids.length);
   for (const each of ids) {
@@ -73,12 +80,12 @@ export function writeRevision(writer: ByteWriter, { revision, ids, attachments, 
     for (const parent of parents) writer.utf8(parent);
   }
   if (stamp !== undefined) writer.u48(stamp.ms).u16(stamp.counter).utf8(stamp.node);
-  if (marks !== undefined) writer.u32(marks.length).bytes(marks);
+  if (fieldVersions !== undefined) writer.u32(fieldVersions.length).bytes(fieldVersions);
   writer.u32(body.length).bytes(body);
 }
 
-/** `isWhole`: whether the whole path came. The body is a view of the reader's bytes. @throws GarbageError */
-export function readRevision(reader: ByteReader): { revision: WholeRevision; isWhole: boolean } {
+/** `hasFullPath`: whether the whole path came. The body is a view of the reader's bytes. @throws MalformedMessageError */
+export function decodeWireRevision(reader: ByteReader): { revision: FullRevision; hasFullPath: boolean } {
   const id = reader.utf8();
   const flags = reader.u8();
   const start = reader.f64();
@@ -88,18 +95,18 @@ export function readRevision(reader: ByteReader): { revision: WholeRevision; isW
     ids.push(length === 0 ? reader.hex(16) : reader.text(length));
   }
   const first = ids[0];
-  if (first === undefined || start < ids.length) throw new GarbageError('a revision without its path');
+  if (first === undefined || start < ids.length) throw new MalformedMessageError('a revision without its path');
   const attachments = (flags & flag.attachments) === 0 ? [] : attachmentsShape.decode(reader.bytes(reader.u32()));
-  const revision: Revision = revisionOf(start, first);
+  const revision: Revision = formatRevisionId(start, first);
   const parents = (flags & flag.parents) === 0 ? undefined : readParents(reader);
   const stamp =
     (flags & flag.stamp) === 0 ? undefined : { ms: reader.u48(), counter: reader.u16(), node: reader.utf8() };
-  const marks = (flags & flag.marks) === 0 ? undefined : readText(reader);
+  const fieldVersions = (flags & flag.fieldVersions) === 0 ? undefined : readText(reader);
   const deleted = (flags & flag.deleted) !== 0;
   const body = reader.bytes(reader.u32());
   return {
-    revision: { id, revision, deleted, body, attachments, path: { start, ids }, parents, stamp, marks },
-    isWhole: (flags & flag.whole) !== 0,
+    revision: { id, revision, deleted, body, attachments, path: { start, ids }, parents, stamp, marks: fieldVersions },
+    hasFullPath: (flags & flag.fullPath) !== 0,
   };
 }
 

@@ -6,40 +6,42 @@
  * replications, and run all those of the group.
  */
 
-import { isLogged } from '../config/strategies.ts';
+import { isLogReplicated } from '../config/strategies.ts';
 import type { Databases } from '../database/databases.ts';
-import type { Group } from '../log/group/group.ts';
-import { BackgroundTask, type NextRun } from '../runtime/background-task.ts';
-import type { Log } from '../runtime/log.ts';
+import type { RaftGroup } from '../log/group/group.ts';
+import { BackgroundTask, type NextTaskRun } from '../runtime/background-task.ts';
+import type { Logger } from '../runtime/log.ts';
 import type { Clock } from '../runtime/ports.ts';
 import type { Cluster } from './cluster.ts';
 
 const retryMs = 1_000;
-const upgradeLookMs = 100;
+const upgradePollMs = 100;
 
-export interface SystemDatabasesContext {
+export interface SystemDatabaseCreatorContext {
   readonly cluster: Cluster;
-  readonly group: Pick<Group, 'status' | 'onChange'>;
+  readonly group: Pick<RaftGroup, 'status' | 'onChange'>;
   readonly databases: Databases;
   /** Whether a member is known to run a release after 0.3.0. Absent: the cluster is opened without replications. */
   readonly isUpgraded?: ((node: string) => boolean) | undefined;
   readonly clock: Clock;
-  readonly log: Log;
+  readonly log: Logger;
 }
 
 /** A node without peers leads already, so its databases exist before the first request. */
-export async function openSystemDatabases(context: SystemDatabasesContext): Promise<SystemDatabases> {
-  const opened = new SystemDatabases(context);
+export async function startSystemDatabaseCreator(
+  context: SystemDatabaseCreatorContext,
+): Promise<SystemDatabaseCreator> {
+  const opened = new SystemDatabaseCreator(context);
   opened.wake();
   await opened.idle();
   return opened;
 }
 
-class SystemDatabases extends BackgroundTask {
-  readonly #context: SystemDatabasesContext;
+class SystemDatabaseCreator extends BackgroundTask {
+  readonly #context: SystemDatabaseCreatorContext;
   readonly #stopListening: () => void;
 
-  constructor(context: SystemDatabasesContext) {
+  constructor(context: SystemDatabaseCreatorContext) {
     super({
       clock: context.clock,
       run: () => this.#createMissing(),
@@ -63,7 +65,7 @@ class SystemDatabases extends BackgroundTask {
   async #shareReplicator(): Promise<boolean> {
     const { cluster, databases, isUpgraded } = this.#context;
     const name = '_replicator';
-    if (isUpgraded === undefined || isLogged(databases.replication(name))) return true;
+    if (isUpgraded === undefined || isLogReplicated(databases.replication(name))) return true;
     if (!cluster.status().members.every((member) => isUpgraded(member.name))) return false;
     // A restore makes it multi-leader while it is each node's own. Each node keeps its documents at this drop.
     if (cluster.isInCatalog(name)) await cluster.deleteDatabase(name);
@@ -71,10 +73,10 @@ class SystemDatabases extends BackgroundTask {
     return true;
   }
 
-  async #createMissing(): Promise<NextRun | undefined> {
+  async #createMissing(): Promise<NextTaskRun | undefined> {
     const { cluster } = this.#context;
     const waitsForUpgrade = this.#leads && !(await this.#shareReplicator());
     if (this.#leads && !cluster.isInCatalog('_users')) await cluster.createSystemDatabase('_users');
-    return this.#leads && waitsForUpgrade ? { afterMs: upgradeLookMs } : undefined;
+    return this.#leads && waitsForUpgrade ? { afterMs: upgradePollMs } : undefined;
   }
 }

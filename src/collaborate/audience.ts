@@ -6,20 +6,20 @@
 import type { Awareness } from 'y-protocols/awareness';
 import { encodeStateAsUpdate, encodeStateVector, mergeUpdates } from 'yjs';
 import type { Clock } from '../runtime/ports.ts';
-import { runInSlices, type Tenant } from '../runtime/time-slices.ts';
-import type { Editor } from './editor.ts';
-import type { LiveLimits } from './limits.ts';
-import { editMessage, presenceMessages } from './messages.ts';
-import type { Change } from './open-text.ts';
+import { runInTimeSlices, type Tenant } from '../runtime/time-slices.ts';
+import type { EditorConnection } from './editor.ts';
+import type { LiveEditingLimits } from './limits.ts';
+import { encodePresenceMessages, encodeYjsUpdateMessage } from './messages.ts';
+import type { AppliedTextChange } from './open-text.ts';
 
 /** The time for joining edits grows with the square of their number. */
 const joinedBytesMax = 8_000;
 
-interface AudienceContext {
-  readonly editors: ReadonlySet<Editor>;
+interface EditorBroadcasterContext {
+  readonly editors: ReadonlySet<EditorConnection>;
   readonly awareness: Awareness;
   readonly clock: Clock;
-  readonly limits: LiveLimits;
+  readonly limits: LiveEditingLimits;
   readonly tenant: Tenant;
   readonly onDefect: (error: unknown) => void;
 }
@@ -29,19 +29,19 @@ interface Edit {
   readonly origin: unknown;
 }
 
-export class Audience {
-  readonly #context: AudienceContext;
+export class EditorBroadcaster {
+  readonly #context: EditorBroadcasterContext;
   /** The edits that wait, in groups that become one message each. */
   readonly #groups: { readonly edits: Edit[]; bytes: number }[] = [];
-  readonly #moved = new Set<number>();
+  readonly #changedClients = new Set<number>();
   /** True from the first change that waits until all editors have it. */
-  #isTelling = false;
+  #isBroadcasting = false;
 
-  constructor(context: AudienceContext) {
+  constructor(context: EditorBroadcasterContext) {
     this.#context = context;
   }
 
-  edited({ before, origin, updates }: Change): void {
+  broadcastEdit({ before, origin, updates }: AppliedTextChange): void {
     if (this.#context.editors.size === 0) return;
     const bytes = updates.reduce((sum, { length }) => sum + length, 0);
     const update =
@@ -53,37 +53,37 @@ export class Audience {
     const group = this.#groups.at(-1)!;
     group.edits.push({ update, origin });
     group.bytes += update.length;
-    this.#tellSoon();
+    this.#scheduleBroadcast();
   }
 
   /** The sender hears of its own presence, too: editors take a silent connection for a broken one. */
-  moved(clients: readonly number[]): void {
-    for (const client of clients) this.#moved.add(client);
-    this.#tellSoon();
+  broadcastPresence(clients: readonly number[]): void {
+    for (const client of clients) this.#changedClients.add(client);
+    this.#scheduleBroadcast();
   }
 
-  #tellSoon(): void {
-    if (this.#isTelling) return;
+  #scheduleBroadcast(): void {
+    if (this.#isBroadcasting) return;
     const { clock, editors, limits, onDefect, tenant } = this.#context;
-    this.#isTelling = true;
-    const tell = () => void runInSlices(tenant, this.#tell()).catch(onDefect);
-    if (editors.size > limits.toldAtOnceMax) clock.after(editors.size * limits.gatheringPerEditorMs, tell);
-    else tell();
+    this.#isBroadcasting = true;
+    const broadcast = () => void runInTimeSlices(tenant, this.#broadcast()).catch(onDefect);
+    if (editors.size > limits.unbatchedEditorsMax) clock.after(editors.size * limits.batchDelayPerEditorMs, broadcast);
+    else broadcast();
   }
 
-  *#tell(): Generator<void> {
-    const [groups, moved] = [this.#groups.splice(0), [...this.#moved]];
-    this.#moved.clear();
+  *#broadcast(): Generator<void> {
+    const [groups, changedClients] = [this.#groups.splice(0), [...this.#changedClients]];
+    this.#changedClients.clear();
     try {
       for (const { edits } of groups) {
         const { origin } = edits[0]!;
-        const message = editMessage(mergeUpdates(edits.map(({ update }) => update)));
+        const message = encodeYjsUpdateMessage(mergeUpdates(edits.map(({ update }) => update)));
         yield* this.#send(message, edits.every((edit) => edit.origin === origin) && origin);
       }
-      for (const message of presenceMessages(this.#context.awareness, moved)) yield* this.#send(message);
+      for (const message of encodePresenceMessages(this.#context.awareness, changedClients)) yield* this.#send(message);
     } finally {
-      this.#isTelling = false;
-      if (this.#groups.length > 0 || this.#moved.size > 0) this.#tellSoon();
+      this.#isBroadcasting = false;
+      if (this.#groups.length > 0 || this.#changedClients.size > 0) this.#scheduleBroadcast();
     }
   }
 

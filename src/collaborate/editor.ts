@@ -5,33 +5,38 @@ import { WebSocket } from 'ws';
 import { type Awareness, applyAwarenessUpdate, removeAwarenessStates } from 'y-protocols/awareness';
 import { messageYjsSyncStep1, messageYjsSyncStep2 } from 'y-protocols/sync';
 import type { Doc } from 'yjs';
-import { afterToken } from '../access/token-end.ts';
+import { callAfterTokenExpiry } from '../access/token-end.ts';
 import { limits as nodeLimits } from '../config/config.ts';
-import { isNestedDeeper } from '../document/json/nesting.ts';
-import type { EditSteps } from '../document/text/edit-steps.ts';
+import { exceedsJsonDepth } from '../document/json/nesting.ts';
+import type { SplitYjsUpdate } from '../document/text/edit-steps.ts';
 import { TercetError } from '../errors/errors.ts';
 import type { Clock } from '../runtime/ports.ts';
 import { ThreadEnded } from '../runtime/thread.ts';
-import { type Tenant, yieldIfDue } from '../runtime/time-slices.ts';
-import type { RightsHolder } from '../services/collaboration.ts';
+import { type Tenant, yieldIfTimeSliceOver } from '../runtime/time-slices.ts';
+import type { AccessChangeListener } from '../services/collaboration.ts';
 import type { Principal } from '../services/services.ts';
-import { type LiveLimits, tooManyPieces, tooMuch } from './limits.ts';
+import { type LiveEditingLimits, liveEditingLimitError, tooManyTextPiecesError } from './limits.ts';
 import {
-  answerTo,
-  awarenessMessage,
-  awarenessQuestion,
+  encodeEditRefusalMessage,
+  encodePresenceMessages,
+  encodeYjsSyncRequest,
+  encodeYjsSyncResponse,
   type PresenceChange,
-  presenceMessages,
-  questionFor,
-  refusal,
-  syncMessage,
+  yjsAwarenessMessageType,
+  yjsAwarenessQueryType,
+  yjsSyncMessageType,
 } from './messages.ts';
-import { isTidying } from './needless-marks.ts';
-import { stepsOf } from './open-text.ts';
-import { countOfPeople, memoryOf, newsIn, updateOf } from './presence.ts';
+import { isFormattingCleanupOnly } from './needless-marks.ts';
+import { splitYjsUpdatesAsJob } from './open-text.ts';
+import {
+  countPresenceEntries,
+  decodeNewPresenceEntries,
+  encodePresenceUpdate,
+  estimatePresenceBytes,
+} from './presence.ts';
 
 /** Codes with which connections close. An editor does not connect again after those from 4400 to 4499. */
-export const closeCodes = {
+export const editorCloseCodes = {
   stopping: 1012,
   later: 1013,
   notUnderstood: 4400,
@@ -41,7 +46,7 @@ export const closeCodes = {
   tooMuch: 4413,
 } as const;
 
-export const nodeLeaves = 'The node leaves the cluster: connect to another one.';
+export const nodeLeavingCloseReason = 'The node leaves the cluster: connect to another one.';
 
 /** An editor shows itself under one number, and gets a new one when its page is loaded again. */
 const clientsMax = 16;
@@ -54,52 +59,52 @@ const messageTooBig = 1009;
 const confirmMsMax = 1_000;
 
 /** `ws` closes by itself when a message is too large, with a code after which editors send the same message again for ever. */
-export class EditorSocket extends WebSocket {
+export class EditorWebSocket extends WebSocket {
   override close(code?: number, reason?: string | Buffer): void {
     if (code === messageTooBig) this.emit('tooLarge');
     else super.close(code, reason);
   }
 }
 
-interface EditedPage {
+interface EditedDocument {
   readonly doc: Doc;
   readonly awareness: Awareness;
-  hasGuessBeyond(known: Uint8Array): boolean;
+  hasInferredEditSince(known: Uint8Array): boolean;
   /** Whether the page has all of these edits. */
-  has(edits: EditSteps, editor: Editor): Promise<boolean>;
+  has(edits: SplitYjsUpdate, editor: EditorConnection): Promise<boolean>;
   /** @param known the state vector of an editor that has made these edits while it was not connected */
-  edit(edits: EditSteps, editor: Editor, known: Uint8Array | undefined): Promise<void>;
+  edit(edits: SplitYjsUpdate, editor: EditorConnection, known: Uint8Array | undefined): Promise<void>;
   /** Runs work while no change is half applied. */
-  betweenChanges(work: () => void, editor: Editor): Promise<void>;
+  betweenChanges(work: () => void, editor: EditorConnection): Promise<void>;
   /** Counts memory for presence. @throws TercetError when the user has no room for more */
-  show(bytes: number, editor: Editor): void;
+  accountPresence(bytes: number, editor: EditorConnection): void;
   refusalFor(principal: Principal): Promise<TercetError | undefined> | undefined;
-  leave(editor: Editor): void;
+  leave(editor: EditorConnection): void;
 }
 
-export interface EditorContext {
+export interface EditorConnectionContext {
   readonly clock: Clock;
-  readonly page: EditedPage;
+  readonly liveDocument: EditedDocument;
   readonly principal: Principal;
   readonly tenant: Tenant;
-  readonly limits: LiveLimits;
+  readonly limits: LiveEditingLimits;
   readonly countRefusal: (limit: string) => void;
   readonly isLeaving: () => boolean;
   readonly onDefect: (error: unknown) => void;
 }
 
-export class Editor implements RightsHolder {
+export class EditorConnection implements AccessChangeListener {
   principal: Principal;
   readonly tenant: Tenant;
-  readonly #context: EditorContext;
+  readonly #context: EditorConnectionContext;
   readonly #socket: WebSocket;
   /** The numbers under which this editor shows itself to the others. */
   readonly clients = new Set<number>();
   /** The edits that the editor had when it connected, as a state vector of Yjs. */
-  #known: Uint8Array | undefined;
+  #stateVector: Uint8Array | undefined;
   /** The editor gets no edits of the page, because its own ones may have the same words. */
-  #isKeptApart = false;
-  #hasAnswered = false;
+  #isSyncWithheld = false;
+  #hasSentSyncResponse = false;
   /** Ends when all messages that have arrived are read. */
   #reading = Promise.resolve();
   #unread = 0;
@@ -107,70 +112,70 @@ export class Editor implements RightsHolder {
   #presenceBytes = 0;
   #mayWrite: 'unknown' | 'yes' | 'no' = 'unknown';
   /** Why the editor may not write. It is told when its person makes an edit. */
-  #untoldRefusal: string | undefined;
+  #unsentRefusal: string | undefined;
   #isAlive = true;
   /** Messages go on arriving until the client confirms a close. */
-  #isHeard = true;
+  #isAcceptingMessages = true;
   /** Counts changes of the rights, so that a verdict from before one is not used. */
   #rightsChanges = 0;
 
-  constructor(socket: WebSocket, context: EditorContext) {
+  constructor(socket: WebSocket, context: EditorConnectionContext) {
     this.#socket = socket;
     this.#context = context;
     this.principal = context.principal;
     this.tenant = context.tenant;
-    const { awareness, doc } = context.page;
+    const { awareness, doc } = context.liveDocument;
     const onPresence = (change: PresenceChange, origin: unknown) => {
-      if (origin === this) this.#shows(change);
+      if (origin === this) this.#trackClients(change);
     };
     awareness.on('update', onPresence);
     socket.binaryType = 'nodebuffer';
-    socket.on('message', (data, isBinary) => this.#arrived(data as Buffer, isBinary));
+    socket.on('message', (data, isBinary) => this.#onMessage(data as Buffer, isBinary));
     socket.on('pong', () => {
       this.#isAlive = true;
     });
     // `close` follows each error.
     socket.on('error', () => {});
     socket.on('tooLarge', () =>
-      this.#refuse(tooMuch('liveMessageBytesMax', 'The change is too large for one message.')),
+      this.#refuse(liveEditingLimitError('liveMessageBytesMax', 'The change is too large for one message.')),
     );
-    const cancelTokenEnd = afterToken(context.clock, context.principal, () =>
-      this.#dismiss(closeCodes.stopping, 'The token has ended: connect with a new one.'),
+    const cancelTokenEnd = callAfterTokenExpiry(context.clock, context.principal, () =>
+      this.#dismiss(editorCloseCodes.stopping, 'The token has ended: connect with a new one.'),
     );
     if (cancelTokenEnd !== undefined) socket.on('close', cancelTokenEnd);
     // The editor stays on its page until its messages are read.
     socket.on('close', () =>
-      this.#inTurn(() => {
+      this.#enqueue(() => {
         awareness.off('update', onPresence);
-        context.page.show(-this.#presenceBytes, this);
-        context.page.leave(this);
+        context.liveDocument.accountPresence(-this.#presenceBytes, this);
+        context.liveDocument.leave(this);
         removeAwarenessStates(awareness, [...this.clients], undefined);
       }),
     );
-    this.send(questionFor(doc));
-    this.#inTurn(() => this.#showEverybody());
+    this.send(encodeYjsSyncRequest(doc));
+    this.#enqueue(() => this.#sendAllPresence());
   }
 
   send(message: Uint8Array): void {
     if (this.#socket.readyState !== this.#socket.OPEN) return;
-    if (this.#isKeptApart && message[0] === syncMessage) return;
+    if (this.#isSyncWithheld && message[0] === yjsSyncMessageType) return;
     if (this.#socket.bufferedAmount > this.#context.limits.unreadBytesMax) this.#socket.terminate();
     else this.#socket.send(message);
   }
 
-  get isHeard(): boolean {
-    return this.#isHeard;
+  get isAcceptingMessages(): boolean {
+    return this.#isAcceptingMessages;
   }
 
   close(code: number, reason: string): void {
-    this.#isHeard = false;
+    this.#isAcceptingMessages = false;
     this.#socket.close(code, reason);
   }
 
   /** The page cannot take the edits of this editor without doubling words. */
-  turnAway(why: 'awaited' | 'apart'): undefined {
-    if (why === 'awaited') this.close(closeCodes.later, 'The editor has a revision that this node lacks.');
-    else this.close(closeCodes.conflict, 'The editor has another text than the one that this node shows.');
+  rejectReconnect(why: 'awaited' | 'apart'): undefined {
+    if (why === 'awaited') this.close(editorCloseCodes.later, 'The editor has a revision that this node lacks.');
+    else this.close(editorCloseCodes.conflict, 'The editor has another text than the one that this node shows.');
   }
 
   changed(principal: Principal): void {
@@ -181,8 +186,8 @@ export class Editor implements RightsHolder {
 
   ended({ reason, status }: TercetError): void {
     // A node that cannot read its users sends the editor to another one.
-    if (status >= 500) this.#dismiss(closeCodes.stopping, 'The node cannot tell whether you may read.');
-    else this.#dismiss(closeCodes.notAllowed, reason);
+    if (status >= 500) this.#dismiss(editorCloseCodes.stopping, 'The node cannot tell whether you may read.');
+    else this.#dismiss(editorCloseCodes.notAllowed, reason);
   }
 
   #dismiss(code: number, reason: string): void {
@@ -194,7 +199,7 @@ export class Editor implements RightsHolder {
   }
 
   /** Closes a connection that has not answered since the last call. */
-  beat(): void {
+  checkHeartbeat(): void {
     // The node reads no answers from a connection that rests.
     if (!this.#isAlive && !this.#socket.isPaused) {
       this.#socket.terminate();
@@ -206,17 +211,17 @@ export class Editor implements RightsHolder {
     this.#socket.ping();
   }
 
-  #arrived(message: Buffer, isBinary: boolean): void {
-    if (!isBinary) this.close(closeCodes.notUnderstood, 'Messages are binary, as y-websocket sends them.');
-    else this.#inTurn(() => (this.#isHeard ? this.#understand(message) : undefined));
+  #onMessage(message: Buffer, isBinary: boolean): void {
+    if (!isBinary) this.close(editorCloseCodes.notUnderstood, 'Messages are binary, as y-websocket sends them.');
+    else this.#enqueue(() => (this.#isAcceptingMessages ? this.#handleMessage(message) : undefined));
   }
 
   /** Runs work after the earlier messages, in a time slice. The connection rests while messages wait. */
-  #inTurn(work: () => Promise<void> | void): void {
+  #enqueue(work: () => Promise<void> | void): void {
     this.#unread += 1;
     if (this.#unread > 1) this.#socket.pause();
     this.#reading = this.#reading
-      .then(() => yieldIfDue(this.tenant)?.then(work) ?? work())
+      .then(() => yieldIfTimeSliceOver(this.tenant)?.then(work) ?? work())
       .catch((error: unknown) => this.#refuse(error))
       .then(() => {
         this.#unread -= 1;
@@ -228,124 +233,125 @@ export class Editor implements RightsHolder {
   }
 
   #refuse(error: unknown): void {
-    if (!this.#isHeard) return;
+    if (!this.#isAcceptingMessages) return;
     if (error instanceof TercetError && error.limit !== undefined) {
       this.#context.countRefusal(error.limit);
-      this.close(closeCodes.tooMuch, error.reason);
+      this.close(editorCloseCodes.tooMuch, error.reason);
     } else if (error instanceof TercetError && error.status >= 500) {
-      this.close(closeCodes.stopping, 'The node cannot read the document now: connect again.');
+      this.close(editorCloseCodes.stopping, 'The node cannot read the document now: connect again.');
     } else if (error instanceof ThreadEnded) {
       this.#context.onDefect(error);
-      this.close(closeCodes.stopping, 'The node could not read the message.');
+      this.close(editorCloseCodes.stopping, 'The node could not read the message.');
     } else {
       // The libraries throw errors of all kinds for bytes that they cannot read.
-      this.close(closeCodes.notUnderstood, 'The message cannot be understood.');
+      this.close(editorCloseCodes.notUnderstood, 'The message cannot be understood.');
     }
   }
 
-  #understand(message: Uint8Array): Promise<void> | void {
-    const { page } = this.#context;
+  #handleMessage(message: Uint8Array): Promise<void> | void {
+    const { liveDocument } = this.#context;
     const decoder = createDecoder(message);
     const kind = readVarUint(decoder);
     switch (kind) {
-      case syncMessage: {
+      case yjsSyncMessageType: {
         const step = readVarUint(decoder);
         const bytes = readVarUint8Array(decoder);
-        if (step === messageYjsSyncStep2) return this.#edit(bytes, true).then(() => this.#answered());
+        if (step === messageYjsSyncStep2) return this.#edit(bytes, true).then(() => this.#onSyncResponse());
         if (step !== messageYjsSyncStep1) return this.#edit(bytes, false);
-        this.#mustBeSummary(bytes);
-        this.#known = bytes;
+        this.#checkSummaryLength(bytes);
+        this.#stateVector = bytes;
         // One byte is the state vector of an empty text.
-        this.#isKeptApart = !this.#hasAnswered && bytes.length > 1 && page.hasGuessBeyond(bytes);
-        return this.#isKeptApart ? undefined : this.#answer(bytes);
+        this.#isSyncWithheld =
+          !this.#hasSentSyncResponse && bytes.length > 1 && liveDocument.hasInferredEditSince(bytes);
+        return this.#isSyncWithheld ? undefined : this.#sendSyncResponse(bytes);
       }
-      case awarenessMessage:
+      case yjsAwarenessMessageType:
         return this.#takePresence(readVarUint8Array(decoder));
-      case awarenessQuestion:
-        return this.#showEverybody();
+      case yjsAwarenessQueryType:
+        return this.#sendAllPresence();
       default:
-        this.close(closeCodes.notUnderstood, `There are no messages of kind ${kind}.`);
+        this.close(editorCloseCodes.notUnderstood, `There are no messages of kind ${kind}.`);
     }
   }
 
-  #answered(): Promise<void> | undefined {
-    this.#hasAnswered = true;
-    return this.#isKeptApart ? this.#answer(this.#known!) : undefined;
+  #onSyncResponse(): Promise<void> | undefined {
+    this.#hasSentSyncResponse = true;
+    return this.#isSyncWithheld ? this.#sendSyncResponse(this.#stateVector!) : undefined;
   }
 
-  #answer(known: Uint8Array): Promise<void> {
-    const { page } = this.#context;
-    return page.betweenChanges(() => {
-      this.#isKeptApart = false;
-      this.send(answerTo(known, page.doc));
+  #sendSyncResponse(known: Uint8Array): Promise<void> {
+    const { liveDocument } = this.#context;
+    return liveDocument.betweenChanges(() => {
+      this.#isSyncWithheld = false;
+      this.send(encodeYjsSyncResponse(known, liveDocument.doc));
     }, this);
   }
 
   /** A list of the authors or deletions of a text is read in one go. No text within the limit has a longer one. */
-  #mustBeSummary({ length }: Uint8Array): void {
-    if (length > this.#context.limits.piecesMax * summaryBytesOfPiece) throw tooManyPieces();
+  #checkSummaryLength({ length }: Uint8Array): void {
+    if (length > this.#context.limits.piecesMax * summaryBytesOfPiece) throw tooManyTextPiecesError();
   }
 
-  async #showEverybody(): Promise<void> {
-    for (const message of presenceMessages(this.#context.page.awareness)) {
+  async #sendAllPresence(): Promise<void> {
+    for (const message of encodePresenceMessages(this.#context.liveDocument.awareness)) {
       this.send(message);
-      await yieldIfDue(this.tenant);
+      await yieldIfTimeSliceOver(this.tenant);
       if (this.#socket.readyState !== this.#socket.OPEN) return;
     }
   }
 
   #takePresence(update: Uint8Array): void {
-    const { limits, page } = this.#context;
-    if (countOfPeople(update) > limits.presencesOfMessageMax) throw tooManyClients();
-    const news = newsIn(update, page.awareness, this.clients);
-    if (news.length === 0) return;
-    const people = new Set([...this.clients, ...news.map(({ client }) => client)]).size;
-    if (Math.max(people, news.length) > clientsMax) throw tooManyClients();
-    for (const { state } of news)
-      if (state.length > limits.presenceBytesMax || isNestedDeeper(state, nodeLimits.jsonDepthMax))
-        throw tooMuch('livePresenceBytesMax', 'The presence of an editor is too large.');
-    const growth = Math.max(0, people * Math.max(...news.map(memoryOf)) - this.#presenceBytes);
-    const newcomers = news.filter(({ client }) => !page.awareness.meta.has(client)).length;
-    page.show(growth + newcomers * clientBytes, this);
+    const { limits, liveDocument } = this.#context;
+    if (countPresenceEntries(update) > limits.presencesOfMessageMax) throw tooManyClients();
+    const updates = decodeNewPresenceEntries(update, liveDocument.awareness, this.clients);
+    if (updates.length === 0) return;
+    const people = new Set([...this.clients, ...updates.map(({ client }) => client)]).size;
+    if (Math.max(people, updates.length) > clientsMax) throw tooManyClients();
+    for (const { state } of updates)
+      if (state.length > limits.presenceBytesMax || exceedsJsonDepth(state, nodeLimits.jsonDepthMax))
+        throw liveEditingLimitError('livePresenceBytesMax', 'The presence of an editor is too large.');
+    const growth = Math.max(0, people * Math.max(...updates.map(estimatePresenceBytes)) - this.#presenceBytes);
+    const newcomers = updates.filter(({ client }) => !liveDocument.awareness.meta.has(client)).length;
+    liveDocument.accountPresence(growth + newcomers * clientBytes, this);
     this.#presenceBytes += growth;
-    applyAwarenessUpdate(page.awareness, updateOf(news), this);
+    applyAwarenessUpdate(liveDocument.awareness, encodePresenceUpdate(updates), this);
   }
 
-  /** @param isAnswer whether the editor answers the question for everything that the page lacks */
-  async #edit(update: Uint8Array, isAnswer: boolean): Promise<void> {
-    const { isLeaving, page } = this.#context;
+  /** @param isSyncResponse whether the editor answers the question for everything that the page lacks */
+  async #edit(update: Uint8Array, isSyncResponse: boolean): Promise<void> {
+    const { isLeaving, liveDocument } = this.#context;
     // No other node would copy these edits.
-    if (isLeaving()) return this.close(closeCodes.stopping, nodeLeaves);
-    const edits = await stepsOf([update], this.tenant);
-    this.#mustBeSummary(edits.reach);
+    if (isLeaving()) return this.close(editorCloseCodes.stopping, nodeLeavingCloseReason);
+    const edits = await splitYjsUpdatesAsJob([update], this.tenant);
+    this.#checkSummaryLength(edits.snapshot);
     // Each editor answers when it connects, also one who may only read.
-    if ((isAnswer || this.#mayWrite === 'unknown') && (await page.has(edits, this))) return;
-    while (this.#mayWrite === 'unknown' && this.#isHeard) await this.#askForRight();
-    if (this.#mayWrite === 'yes') return page.edit(edits, this, isAnswer ? this.#known : undefined);
-    if (this.#untoldRefusal === undefined || isTidying(page.doc, edits)) return;
-    this.send(refusal(this.#untoldRefusal));
-    this.#untoldRefusal = undefined;
+    if ((isSyncResponse || this.#mayWrite === 'unknown') && (await liveDocument.has(edits, this))) return;
+    while (this.#mayWrite === 'unknown' && this.#isAcceptingMessages) await this.#checkWritePermission();
+    if (this.#mayWrite === 'yes') return liveDocument.edit(edits, this, isSyncResponse ? this.#stateVector : undefined);
+    if (this.#unsentRefusal === undefined || isFormattingCleanupOnly(liveDocument.doc, edits)) return;
+    this.send(encodeEditRefusalMessage(this.#unsentRefusal));
+    this.#unsentRefusal = undefined;
   }
 
-  async #askForRight(): Promise<void> {
+  async #checkWritePermission(): Promise<void> {
     const rightsChanges = this.#rightsChanges;
     try {
-      const refused = await this.#context.page.refusalFor(this.principal);
+      const refused = await this.#context.liveDocument.refusalFor(this.principal);
       if (rightsChanges !== this.#rightsChanges) return;
       this.#mayWrite = refused === undefined ? 'yes' : 'no';
-      this.#untoldRefusal = refused?.reason;
+      this.#unsentRefusal = refused?.reason;
     } catch (error) {
       if (!(error instanceof TercetError)) this.#context.onDefect(error);
-      this.close(closeCodes.stopping, 'The node cannot tell whether you may write.');
+      this.close(editorCloseCodes.stopping, 'The node cannot tell whether you may write.');
     }
   }
 
-  #shows({ added, removed, updated }: PresenceChange): void {
+  #trackClients({ added, removed, updated }: PresenceChange): void {
     for (const client of [...added, ...updated]) this.clients.add(client);
     for (const client of removed) this.clients.delete(client);
   }
 }
 
 function tooManyClients(): TercetError {
-  return tooMuch('livePresenceBytesMax', 'One connection shows too many editors.');
+  return liveEditingLimitError('livePresenceBytesMax', 'One connection shows too many editors.');
 }

@@ -8,18 +8,18 @@ import { AbstractType, compareIDs, type Doc, decodeUpdate, getItem, getState, ID
 const comparedAtOnce = 1_000;
 
 /** Asks the caller to end its transaction before the next step. */
-export const endOfTransaction = Symbol('end of transaction');
-export type Pause = typeof endOfTransaction | undefined;
+export const endYjsTransactionSignal = Symbol('end of transaction');
+export type YjsStepPause = typeof endYjsTransactionSignal | undefined;
 
 /**
  * Each step has to run in a transaction, and nothing else may change the text between the steps.
  * @param update a step of edit-steps.ts
  * @returns false when the update is left to Yjs
  */
-export function* addFarPiece(doc: Doc, update: Uint8Array): Generator<Pause, boolean> {
+export function* integrateYjsItemInSteps(doc: Doc, update: Uint8Array): Generator<YjsStepPause, boolean> {
   if (!isFar(newPiece(doc, update))) return false;
   // The end of a transaction joins pieces. That must not happen to those that the search holds.
-  yield endOfTransaction;
+  yield endYjsTransactionSignal;
   const piece = newPiece(doc, update);
   if (piece === undefined) return false;
   doc.transact(({ _mergeStructs }) => _mergeStructs.splice(0));
@@ -68,19 +68,19 @@ function firstRival({ left, parent, parentSub }: Item): Item | null {
 
 /** Of pieces that were typed at one place, the lower author comes first, together with everything that was typed after its piece. */
 function* finalLeft({ store }: Doc, piece: Item): Generator<undefined, Item | null> {
-  const places = new Map<Item | null, number>([[piece.left, 0]]);
+  const positions = new Map<Item | null, number>([[piece.left, 0]]);
   let { left } = piece;
   for (let rival = firstRival(piece); rival !== null && rival !== piece.right; rival = rival.right) {
-    places.set(rival, places.size);
+    positions.set(rival, positions.size);
     if (compareIDs(rival.origin, piece.origin)) {
       if (rival.id.client < piece.id.client) left = rival;
       else if (compareIDs(rival.rightOrigin, piece.rightOrigin)) break;
     } else {
-      const typedAfter = rival.origin === null ? 0 : (places.get(getItem(store, rival.origin)) ?? 0);
+      const typedAfter = rival.origin === null ? 0 : (positions.get(getItem(store, rival.origin)) ?? 0);
       if (typedAfter === 0) break;
-      if (typedAfter <= places.get(left)!) left = rival;
+      if (typedAfter <= positions.get(left)!) left = rival;
     }
-    if (places.size % comparedAtOnce === 0) yield;
+    if (positions.size % comparedAtOnce === 0) yield;
   }
   return left;
 }

@@ -3,20 +3,20 @@
 import { limits } from '../config/config.ts';
 import { failure, type TercetError } from '../errors/errors.ts';
 
-export const liveLimits = {
+export const liveEditingLimits = {
   messageBytesMax: limits.liveMessageBytesMax,
   stateBytesMax: limits.liveStateBytesMax,
   piecesMax: limits.livePiecesMax,
   editTimeMsMax: limits.liveEditTimeMsMax,
-  pagesMax: limits.liveDocumentsMax,
-  editorsOfPageMax: limits.liveEditorsMax,
+  documentsMax: limits.liveDocumentsMax,
+  editorsPerDocumentMax: limits.liveEditorsMax,
   presenceBytesMax: limits.livePresenceBytesMax,
   /** The people of whom one message tells. Editors send back the presence of everybody else. */
   presencesOfMessageMax: 50_000,
   /** So many editors of a page hear of each change at once. */
-  toldAtOnceMax: 50,
+  unbatchedEditorsMax: 50,
   /** With more editors, a change waits so long for each of them. */
-  gatheringPerEditorMs: 0.4,
+  batchDelayPerEditorMs: 0.4,
   /** A connection that has so much to read is closed. Its editor connects again and gets what it lacks. */
   unreadBytesMax: 16_000_000,
   /** A change is stored after a pause of this length. */
@@ -26,7 +26,7 @@ export const liveLimits = {
   /** While people go on typing, the history gets a version this often. */
   versionMs: 60_000,
   /** Of several nodes with the document open, one stores it. The next one takes over after this time. */
-  turnMs: 4_000,
+  takeoverDelayMs: 4_000,
   /** The document stays in memory for this time after its last editor has left. */
   lingerMs: 10_000,
   /** A connection that does not answer within this time is closed. */
@@ -34,19 +34,19 @@ export const liveLimits = {
   /** A new page waits no longer than this for the nodes that have it open. */
   joinMsMax: 500,
   /** How often a node that did not answer is asked again. */
-  askAgainMs: 2_000,
+  rejoinDelayMs: 2_000,
   /** How long a node that stops or leaves the cluster tries to store its pages. */
   closeMsMax: 5_000,
   /** The greatest time for an answer of another node. */
-  answerMsMax: 5_000,
+  responseTimeMsMax: 5_000,
 } as const;
 
-export type LiveLimits = { readonly [Name in keyof typeof liveLimits]: number };
+export type LiveEditingLimits = { readonly [Name in keyof typeof liveEditingLimits]: number };
 
-export function tooMuch(limit: keyof typeof limits, reason: string): TercetError {
+export function liveEditingLimitError(limit: keyof typeof limits, reason: string): TercetError {
   return failure('too_large', reason, { limit });
 }
 
-export function tooManyPieces(): TercetError {
-  return tooMuch('livePiecesMax', 'The text and its history have more pieces than livePiecesMax allows.');
+export function tooManyTextPiecesError(): TercetError {
+  return liveEditingLimitError('livePiecesMax', 'The text and its history have more pieces than livePiecesMax allows.');
 }

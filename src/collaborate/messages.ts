@@ -13,36 +13,36 @@ import { type Awareness, encodeAwarenessUpdate } from 'y-protocols/awareness';
 import { writeSyncStep1, writeSyncStep2, writeUpdate } from 'y-protocols/sync';
 import type { Doc } from 'yjs';
 
-export const syncMessage = 0;
-export const awarenessMessage = 1;
-const refusalMessage = 2;
-export const awarenessQuestion = 3;
+export const yjsSyncMessageType = 0;
+export const yjsAwarenessMessageType = 1;
+const authMessageType = 2;
+export const yjsAwarenessQueryType = 3;
 
 /** Editors send each message of presence back. So many of the largest presences fit into a message that the node takes. */
 const peopleOfMessageMax = 60;
 
 /** Asks the editor for everything that the node lacks. */
-export function questionFor(doc: Doc): Uint8Array {
-  return written(syncMessage, (encoder) => writeSyncStep1(encoder, doc));
+export function encodeYjsSyncRequest(doc: Doc): Uint8Array {
+  return encodeMessage(yjsSyncMessageType, (encoder) => writeSyncStep1(encoder, doc));
 }
 
 /** Answers the question of an editor. @param known the state vector of the editor */
-export function answerTo(known: Uint8Array, doc: Doc): Uint8Array {
-  return written(syncMessage, (encoder) => writeSyncStep2(encoder, doc, known));
+export function encodeYjsSyncResponse(known: Uint8Array, doc: Doc): Uint8Array {
+  return encodeMessage(yjsSyncMessageType, (encoder) => writeSyncStep2(encoder, doc, known));
 }
 
-export function editMessage(update: Uint8Array): Uint8Array {
-  return written(syncMessage, (encoder) => writeUpdate(encoder, update));
+export function encodeYjsUpdateMessage(update: Uint8Array): Uint8Array {
+  return encodeMessage(yjsSyncMessageType, (encoder) => writeUpdate(encoder, update));
 }
 
 /** The presence of these people, or of everybody. */
-export function* presenceMessages(
+export function* encodePresenceMessages(
   awareness: Awareness,
   clients: readonly number[] = [...awareness.getStates().keys()],
 ): Generator<Uint8Array> {
   for (let at = 0; at < clients.length; at += peopleOfMessageMax) {
     const update = encodeAwarenessUpdate(awareness, clients.slice(at, at + peopleOfMessageMax));
-    yield written(awarenessMessage, (encoder) => writeVarUint8Array(encoder, update));
+    yield encodeMessage(yjsAwarenessMessageType, (encoder) => writeVarUint8Array(encoder, update));
   }
 }
 
@@ -53,11 +53,11 @@ export interface PresenceChange {
   readonly removed: readonly number[];
 }
 
-export function refusal(reason: string): Uint8Array {
-  return written(refusalMessage, (encoder) => writePermissionDenied(encoder, reason));
+export function encodeEditRefusalMessage(reason: string): Uint8Array {
+  return encodeMessage(authMessageType, (encoder) => writePermissionDenied(encoder, reason));
 }
 
-function written(kind: number, write: (encoder: ReturnType<typeof createEncoder>) => void): Uint8Array {
+function encodeMessage(kind: number, write: (encoder: ReturnType<typeof createEncoder>) => void): Uint8Array {
   const encoder = createEncoder();
   writeVarUint(encoder, kind);
   write(encoder);

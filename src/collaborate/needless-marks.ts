@@ -6,13 +6,13 @@
  */
 
 import { type AbstractType, ContentFormat, type Doc, decodeSnapshot, findIndexSS, getState, Item } from 'yjs';
-import type { EditSteps } from '../document/text/edit-steps.ts';
+import type { SplitYjsUpdate } from '../document/text/edit-steps.ts';
 
 /** Whether these edits would do no more than delete marks that have no effect. */
-export function isTidying(doc: Doc, { pieces, reach }: EditSteps): boolean {
+export function isFormattingCleanupOnly(doc: Doc, { pieces, snapshot }: SplitYjsUpdate): boolean {
   if (pieces > 0) return false;
-  const marks: Item[] = [];
-  for (const [client, ranges] of decodeSnapshot(reach).ds.clients)
+  const formats: Item[] = [];
+  for (const [client, ranges] of decodeSnapshot(snapshot).ds.clients)
     for (const { clock, len } of ranges) {
       const end = clock + len;
       if (len === 0 || end > getState(doc.store, client)) return false;
@@ -20,16 +20,16 @@ export function isTidying(doc: Doc, { pieces, reach }: EditSteps): boolean {
       for (const piece of all.slice(findIndexSS(all, clock), findIndexSS(all, end - 1) + 1)) {
         if (piece.deleted) continue;
         if (!(piece instanceof Item && piece.content instanceof ContentFormat)) return false;
-        marks.push(piece);
+        formats.push(piece);
       }
     }
-  return areNeedless(marks);
+  return areRedundant(formats);
 }
 
 /** Whether each character has the same format without these marks. */
-function areNeedless(marks: readonly Item[]): boolean {
-  const leaving = new Set(marks);
-  for (const text of new Set(marks.map(({ parent }) => parent as AbstractType<unknown>))) {
+function areRedundant(formats: readonly Item[]): boolean {
+  const leaving = new Set(formats);
+  for (const text of new Set(formats.map(({ parent }) => parent as AbstractType<unknown>))) {
     const formatWithout = new Map<string, unknown>();
     const differing = new Set<string>();
     for (let item = text._start; item !== null; item = item.right) {

@@ -11,13 +11,13 @@ import {
   snapshot,
   Map as YMap,
 } from 'yjs';
-import { editSteps } from '../document/text/edit-steps.ts';
-import { OpenText } from './open-text.ts';
+import { splitYjsUpdates } from '../document/text/edit-steps.ts';
+import { TimeSlicedYjsDoc } from './open-text.ts';
 
 const tenant = 'user:ann';
 
-function take(text: OpenText, update: Uint8Array): Promise<void> {
-  return text.inTurn(tenant, () => text.apply(editSteps([update])!, { origin: undefined, tenant }));
+function take(text: TimeSlicedYjsDoc, update: Uint8Array): Promise<void> {
+  return text.runExclusive(tenant, () => text.apply(splitYjsUpdates([update])!, { origin: undefined, tenant }));
 }
 
 function shown(doc: Doc) {
@@ -25,7 +25,7 @@ function shown(doc: Doc) {
 }
 
 /** An editor that hears every change of the text. */
-function listenTo({ doc }: OpenText): Doc {
+function listenTo({ doc }: TimeSlicedYjsDoc): Doc {
   const listener = new Doc();
   doc.on('update', (update: Uint8Array) => applyUpdate(listener, update));
   return listener;
@@ -58,7 +58,7 @@ it('ends as Yjs does and tells of every change, in whatever order the edits come
         if (kind === 'meet') applyUpdate(doc, encodeStateAsUpdate(people[at % 3]!));
         doc.off('update', send);
       }
-      const [expected, text] = [new Doc(), new OpenText()];
+      const [expected, text] = [new Doc(), new TimeSlicedYjsDoc()];
       const listener = listenTo(text);
       for (const doc of people) applyUpdate(expected, encodeStateAsUpdate(doc));
       await Promise.all(sent.sort((a, b) => a.arrival - b.arrival).map(({ update }) => take(text, update)));
@@ -98,7 +98,7 @@ it('puts the pieces of returning editors where Yjs does, and Yjs passes few othe
   const authors = fc.shuffledSubarray([1, 2, 3, 4], { minLength: 4 });
   await fc.assert(
     fc.asyncProperty(authors, fc.nat(4), moves, async (ids, at, all) => {
-      const [expected, text] = [new Doc(), new OpenText()];
+      const [expected, text] = [new Doc(), new TimeSlicedYjsDoc()];
       const listener = listenTo(text);
       watched = text.doc;
       const send = (doc: Doc) => {
@@ -129,7 +129,7 @@ it('puts the pieces of returning editors where Yjs does, and Yjs passes few othe
 it('takes many pieces, and their deletion in one range, in small transactions', async () => {
   const doc = new Doc();
   for (let at = 0; at < 1_000; at++) doc.getText('text').insert(0, 'a');
-  const text = new OpenText();
+  const text = new TimeSlicedYjsDoc();
   const listener = listenTo(text);
   const sizes: number[] = [];
   text.doc.on('update', ({ length }: Uint8Array) => sizes.push(length));
@@ -145,7 +145,7 @@ it('takes many pieces, and their deletion in one range, in small transactions', 
 it('counts the values of an edit once, however often it comes', async () => {
   const doc = new Doc();
   doc.getMap('notes').set('numbers', Array(1_000).fill(0));
-  const text = new OpenText();
+  const text = new TimeSlicedYjsDoc();
   for (let round = 0; round < 3; round++) await take(text, encodeStateAsUpdate(doc));
   expect(Math.round(text.pieces / 1_000)).toBe(1);
 });

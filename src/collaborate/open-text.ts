@@ -20,12 +20,12 @@ import {
   snapshot,
   type Transaction,
 } from 'yjs';
-import { runJob } from '../database/conflicts/merge-queue.ts';
-import { type EditSteps, type Step, stepsIn } from '../document/text/edit-steps.ts';
-import { emptyText, includes } from '../document/text/live-text.ts';
-import { type Tenant, yieldIfDue } from '../runtime/time-slices.ts';
-import { addFarPiece, endOfTransaction, type Pause } from './far-pieces.ts';
-import { isTidying } from './needless-marks.ts';
+import { scheduleMergeJob } from '../database/conflicts/merge-queue.ts';
+import { iterateYjsUpdateSteps, type SplitYjsUpdate, type YjsUpdateStep } from '../document/text/edit-steps.ts';
+import { createEmptyYjsDoc, yjsSnapshotIncludes } from '../document/text/live-text.ts';
+import { type Tenant, yieldIfTimeSliceOver } from '../runtime/time-slices.ts';
+import { endYjsTransactionSignal, integrateYjsItemInSteps, type YjsStepPause } from './far-pieces.ts';
+import { isFormattingCleanupOnly } from './needless-marks.ts';
 
 /** Yjs tidies up after a transaction, for each piece that the transaction has inserted or deleted. */
 const piecesAtOnce = 100;
@@ -37,8 +37,8 @@ const piecesOfAuthor = 4;
 const pieceBytes = 250;
 
 /** A step that has to wait until the text has more than `clock` edits of an author. */
-interface Unplaced {
-  readonly step: Step;
+interface PendingStep {
+  readonly step: YjsUpdateStep;
   readonly client: number;
   readonly clock: number;
 }
@@ -46,7 +46,7 @@ interface Unplaced {
 /** The ranges that a transaction has deleted, each with its author. */
 type Deleted = readonly [number, NonNullable<ReturnType<Snapshot['ds']['clients']['get']>>[number]];
 
-export interface Source {
+export interface TextEditSource {
   /** The origin of the transactions. */
   readonly origin: unknown;
   readonly tenant: Tenant;
@@ -54,37 +54,37 @@ export interface Source {
   readonly mustGoOn?: (spentMs: number) => void;
 }
 
-/** What one call of {@link OpenText.apply} has done. */
-export interface Change {
+/** What one call of {@link TimeSlicedYjsDoc.apply} has done. */
+export interface AppliedTextChange {
   readonly origin: unknown;
   /** One for each transaction. */
   readonly updates: readonly Uint8Array[];
   /** The state vector of the text without the change. */
   readonly before: Map<number, number>;
   /** Whether it has only deleted needless format marks, which is no edit of a person. */
-  readonly isTidying: boolean;
+  readonly isFormattingCleanup: boolean;
 }
 
 /** @throws RangeError when the bytes are no edits; TercetError when they are too many for a thread */
-export async function stepsOf(updates: readonly Uint8Array[], tenant: Tenant): Promise<EditSteps> {
+export async function splitYjsUpdatesAsJob(updates: readonly Uint8Array[], tenant: Tenant): Promise<SplitYjsUpdate> {
   const weight = updates.reduce((sum, { length }) => sum + length, 0);
-  const steps = await runJob({ tenant, name: 'editSteps', read: () => ({ input: updates, weight }) });
+  const steps = await scheduleMergeJob({ tenant, name: 'splitYjsUpdates', read: () => ({ input: updates, weight }) });
   if (steps === undefined) throw new RangeError('the bytes are no edits of Yjs');
   return steps;
 }
 
-export class OpenText {
-  readonly doc: Doc = emptyText();
-  #turns = Promise.resolve();
-  readonly #unplaced = new Set<Unplaced>();
-  #unplacedBytes = 0;
+export class TimeSlicedYjsDoc {
+  readonly doc: Doc = createEmptyYjsDoc();
+  #queueTail = Promise.resolve();
+  readonly #pending = new Set<PendingStep>();
+  #pendingBytes = 0;
   #values = 0;
   #bytes = 0;
-  readonly #onChange: (change: Change) => void;
+  readonly #onChange: (change: AppliedTextChange) => void;
   /** The transactions of the change that is being applied. */
-  #partial: { readonly before: Change['before']; readonly updates: Uint8Array[] } | undefined;
+  #partial: { readonly before: AppliedTextChange['before']; readonly updates: Uint8Array[] } | undefined;
 
-  constructor(onChange: (change: Change) => void = () => {}) {
+  constructor(onChange: (change: AppliedTextChange) => void = () => {}) {
     this.#onChange = onChange;
     this.doc.on('update', (update, _origin, _doc, { beforeState }) => {
       this.#bytes += update.length;
@@ -95,14 +95,14 @@ export class OpenText {
 
   /** The runs of characters that were typed together, with everything else that costs as much time. */
   get pieces(): number {
-    let pieces = this.#values + this.#unplaced.size;
+    let pieces = this.#values + this.#pending.size;
     for (const { length } of this.doc.store.clients.values()) pieces += length + piecesOfAuthor;
     return pieces;
   }
 
   /** At least the size of the state. */
   get bytes(): number {
-    return this.#bytes + this.#unplacedBytes;
+    return this.#bytes + this.#pendingBytes;
   }
 
   get memoryBytes(): number {
@@ -115,25 +115,25 @@ export class OpenText {
     return this.bytes > bytes;
   }
 
-  has({ reach }: EditSteps): boolean {
-    return includes(snapshot(this.doc), decodeSnapshot(reach));
+  has({ snapshot: editsSnapshot }: SplitYjsUpdate): boolean {
+    return yjsSnapshotIncludes(snapshot(this.doc), decodeSnapshot(editsSnapshot));
   }
 
   /** Runs work after all earlier work. Typing waits meanwhile, so the work must wait for nothing but time slices. */
-  inTurn<Result>(tenant: Tenant, work: () => Result | Promise<Result>): Promise<Result> {
-    const turn = this.#turns.then(() => yieldIfDue(tenant)?.then(work) ?? work());
+  runExclusive<Result>(tenant: Tenant, work: () => Result | Promise<Result>): Promise<Result> {
+    const result = this.#queueTail.then(() => yieldIfTimeSliceOver(tenant)?.then(work) ?? work());
     // The caller hears of a failure.
     const end = () => {};
-    this.#turns = turn.then(end, end);
-    return turn;
+    this.#queueTail = result.then(end, end);
+    return result;
   }
 
   /** To be called in a turn. If it throws, the text keeps the earlier steps. */
-  async apply(edits: EditSteps, source: Source): Promise<void> {
+  async apply(edits: SplitYjsUpdate, source: TextEditSource): Promise<void> {
     // Steps that have waited may become a part of this change.
     const kind = {
       origin: source.origin,
-      isTidying: this.#unplaced.size === 0 && isTidying(this.doc, edits),
+      isFormattingCleanup: this.#pending.size === 0 && isFormattingCleanupOnly(this.doc, edits),
     };
     try {
       await this.#applyInSlices(edits, source);
@@ -144,78 +144,78 @@ export class OpenText {
     }
   }
 
-  async #applyInSlices(edits: EditSteps, { mustGoOn, origin, tenant }: Source): Promise<void> {
-    const steps = this.#place(edits);
-    const untold: Deleted[] = [];
+  async #applyInSlices(edits: SplitYjsUpdate, { mustGoOn, origin, tenant }: TextEditSource): Promise<void> {
+    const steps = this.#applySteps(edits);
+    const unannounced: Deleted[] = [];
     let [isDone, spentMs] = [false, 0];
     while (!this.doc.isDestroyed) {
       const begunMs = performance.now();
-      if (untold.length === 0) mustGoOn?.(spentMs);
+      if (unannounced.length === 0) mustGoOn?.(spentMs);
       this.doc.transact((transaction) => {
         try {
-          if (untold.length === 0) isDone = takeSome(steps);
-          keepSomeDeletions(transaction, untold);
+          if (unannounced.length === 0) isDone = takeSome(steps);
+          keepSomeDeletions(transaction, unannounced);
         } finally {
           // Nobody observes the text here. Yjs would also remove needless formats, which the editors do by themselves.
           transaction.changed.clear();
         }
       }, origin);
-      if (isDone && untold.length === 0) return;
+      if (isDone && unannounced.length === 0) return;
       const tookMs = performance.now() - begunMs;
       spentMs += tookMs;
       // A tenant can get two slices in a row.
       if (tookMs > longMs) await setImmediate();
-      await yieldIfDue(tenant);
+      await yieldIfTimeSliceOver(tenant);
     }
   }
 
   /** Applies one step at most for each call of `next`. */
-  *#place(edits: EditSteps): Generator<Pause> {
-    for (const step of stepsIn(edits)) yield* this.#try(step);
+  *#applySteps(edits: SplitYjsUpdate): Generator<YjsStepPause> {
+    for (const step of iterateYjsUpdateSteps(edits)) yield* this.#try(step);
     for (let isAgain = true; isAgain; ) {
       isAgain = false;
-      for (const waiting of this.#unplaced) {
+      for (const waiting of this.#pending) {
         if (getState(this.doc.store, waiting.client) <= waiting.clock) continue;
         isAgain = true;
-        this.#unplaced.delete(waiting);
-        this.#unplacedBytes -= waiting.step.update.length;
+        this.#pending.delete(waiting);
+        this.#pendingBytes -= waiting.step.update.length;
         yield* this.#try(waiting.step);
       }
     }
   }
 
-  *#try(step: Step): Generator<Pause> {
+  *#try(step: YjsUpdateStep): Generator<YjsStepPause> {
     const { author, update, values } = step;
     const { store } = this.doc;
     const known = getState(store, author);
-    if (!(yield* addFarPiece(this.doc, update))) applyUpdate(this.doc, update);
+    if (!(yield* integrateYjsItemInSteps(this.doc, update))) applyUpdate(this.doc, update);
     if (getState(store, author) > known) this.#values += values;
     if (store.pendingDs === null && store.pendingStructs === null) return yield;
     const [[client, clock] = [author, known]] = store.pendingStructs?.missing ?? [];
     [store.pendingDs, store.pendingStructs] = [null, null];
     // A copy, so that the step does not keep all the other ones in memory.
-    this.#unplaced.add({ step: { ...step, update: update.slice() }, client, clock });
-    this.#unplacedBytes += update.length;
+    this.#pending.add({ step: { ...step, update: update.slice() }, client, clock });
+    this.#pendingBytes += update.length;
     yield;
   }
 }
 
 /** Returns whether no step is left. */
-function takeSome(steps: Iterator<Pause>): boolean {
+function takeSome(steps: Iterator<YjsStepPause>): boolean {
   const endsAtMs = performance.now() + transactionMs;
   for (let left = piecesAtOnce; left > 0 && performance.now() < endsAtMs; left--) {
     const { done, value } = steps.next();
     if (done === true) return true;
-    if (value === endOfTransaction) break;
+    if (value === endYjsTransactionSignal) break;
   }
   return false;
 }
 
 /** One step can delete all pieces of the text. The transaction then announces some, and leaves the others to the next ones. */
-function keepSomeDeletions({ _mergeStructs, deleteSet: { clients } }: Transaction, untold: Deleted[]): void {
-  for (const [client, ranges] of clients) for (const range of ranges) untold.push([client, range]);
+function keepSomeDeletions({ _mergeStructs, deleteSet: { clients } }: Transaction, unannounced: Deleted[]): void {
+  for (const [client, ranges] of clients) for (const range of ranges) unannounced.push([client, range]);
   clients.clear();
-  for (const [client, range] of untold.splice(-piecesAtOnce))
+  for (const [client, range] of unannounced.splice(-piecesAtOnce))
     clients.set(client, [...(clients.get(client) ?? []), range]);
   // Joining these pieces with their neighbours only saves memory.
   _mergeStructs.splice(2 * piecesAtOnce);

@@ -17,46 +17,46 @@ import {
   removeAwarenessStates,
 } from 'y-protocols/awareness';
 import { type Doc, decodeSnapshot, encodeSnapshot, encodeStateAsUpdate, encodeStateVector } from 'yjs';
-import { formatOnBehalfOf } from '../access/on-behalf-of.ts';
+import { formatOnBehalfOfHeader } from '../access/on-behalf-of.ts';
 import { PeerRequestError } from '../peers/peer-link.ts';
 import type { Clock } from '../runtime/ports.ts';
 import type { Principal } from '../services/services.ts';
-import type { LiveLimits } from './limits.ts';
+import type { LiveEditingLimits } from './limits.ts';
 import type { PresenceChange } from './messages.ts';
-import type { Taken } from './stored-text.ts';
+import type { LiveDocumentBaseRevisions } from './stored-text.ts';
 
 /** What a frame says. */
-const joinWord = 0;
-const editWord = 1;
-const presenceWord = 2;
-const leaveWord = 3;
+const joinKind = 0;
+const editKind = 1;
+const presenceKind = 2;
+const leaveKind = 3;
 /** Asks a node that may write the document to store these edits. */
-export const storeWord = 4;
+export const storeEditsFrameKind = 4;
 
 /** With more frames on their way, edits wait until an answer comes. */
 const framesMax = 8;
 
-const closedAnswer = Uint8Array.of(0);
-const takenAnswer = Uint8Array.of(1);
+const closedResponse = Uint8Array.of(0);
+const acceptedResponse = Uint8Array.of(1);
 
-export interface PageName {
+export interface LiveDocumentKey {
   readonly database: string;
   readonly id: string;
 }
 
-export interface Frame extends PageName {
-  readonly word: number;
+export interface LiveEditingPeerFrame extends LiveDocumentKey {
+  readonly kind: number;
   /** The user who made the edit, in the form that nodes send to each other. */
   readonly onBehalfOf: string;
   readonly bytes: Uint8Array;
 }
 
-export interface OtherNodesContext {
-  readonly page: PageName;
+export interface LiveDocumentPeersContext {
+  readonly key: LiveDocumentKey;
   readonly doc: Doc;
   readonly awareness: Awareness;
   readonly clock: Clock;
-  readonly limits: LiveLimits;
+  readonly limits: LiveEditingLimits;
   readonly peers: () => readonly string[];
   readonly request: (peer: string, bytes: Uint8Array, timeoutMs: number) => Promise<Uint8Array>;
   /** The user of the latest edit, in the form that nodes send to each other. */
@@ -64,28 +64,28 @@ export interface OtherNodesContext {
   /** The editors that are connected to this node. */
   readonly editors: () => Iterable<{ readonly clients: ReadonlySet<number>; readonly principal: Principal }>;
   /** The stored revisions that the page has taken in. */
-  readonly taken: () => Taken;
+  readonly loadedRevisions: () => LiveDocumentBaseRevisions;
   /** Takes the edits of another node. */
-  readonly edit: (updates: readonly Uint8Array[], node: OtherNode) => Promise<void>;
+  readonly edit: (updates: readonly Uint8Array[], node: LiveDocumentPeer) => Promise<void>;
   /** Takes the edits that a node with this state vector has made apart. Returns false if they do not fit the page. */
-  readonly meet: (update: Uint8Array, node: OtherNode, known: Uint8Array) => Promise<boolean>;
+  readonly mergeOnJoin: (update: Uint8Array, node: LiveDocumentPeer, known: Uint8Array) => Promise<boolean>;
   /** Runs work in a time slice, while no edits are half applied. */
-  readonly inTurn: <Result>(work: () => Result) => Promise<Result>;
+  readonly runExclusive: <Result>(work: () => Result) => Promise<Result>;
   /** Another node with the page open has these revisions in it, and so has this node now. */
-  readonly onTaken: (taken: Taken) => void;
+  readonly onLoadedRevisions: (loaded: LiveDocumentBaseRevisions) => void;
   readonly onDefect: (error: unknown) => void;
   /** Called when another node has opened the page, has closed it, or is gone. */
   readonly onChange: () => void;
 }
 
 /** Another node, as one page sees it. It is also the origin of the changes that come from there. */
-export class OtherNode {
+export class LiveDocumentPeer {
   readonly name: string;
   state: 'asked' | 'open' | 'closed' | 'lost' = 'asked';
   /** The user of the latest edit that this node sent. */
   author = '';
   /** The user behind the presence that came last. */
-  shown = '';
+  presenceUser = '';
   /** The editors that are connected there. */
   readonly clients = new Set<number>();
   /** How often the node has joined this page. */
@@ -99,16 +99,16 @@ export class OtherNode {
   }
 }
 
-export class OtherNodes {
-  readonly #context: OtherNodesContext;
-  readonly #nodes = new Map<string, OtherNode>();
+export class LiveDocumentPeers {
+  readonly #context: LiveDocumentPeersContext;
+  readonly #nodes = new Map<string, LiveDocumentPeer>();
   #cancel: (() => void) | undefined;
   #isClosed = false;
 
-  constructor(context: OtherNodesContext) {
+  constructor(context: LiveDocumentPeersContext) {
     this.#context = context;
     context.awareness.on('update', ({ added, updated }: PresenceChange, origin: unknown) => {
-      if (origin instanceof OtherNode) for (const client of [...added, ...updated]) origin.clients.add(client);
+      if (origin instanceof LiveDocumentPeer) for (const client of [...added, ...updated]) origin.clients.add(client);
     });
   }
 
@@ -131,137 +131,137 @@ export class OtherNodes {
   /** @param author the user who shows this, in the form that nodes send to each other */
   sendPresence(update: Uint8Array, author: string): void {
     for (const node of this.#nodes.values())
-      if (node.state === 'open') void this.#send(node, presenceWord, update, author);
+      if (node.state === 'open') void this.#send(node, presenceKind, update, author);
   }
 
   /** Shows the editors of this node to another one. */
-  async #introduce(node: OtherNode): Promise<void> {
-    const { awareness, editors, inTurn } = this.#context;
+  async #sendLocalPresence(node: LiveDocumentPeer): Promise<void> {
+    const { awareness, editors, runExclusive } = this.#context;
     for (const { clients, principal } of [...editors()])
-      await inTurn(() => {
+      await runExclusive(() => {
         if (clients.size === 0 || node.state !== 'open') return;
-        const shown = encodeAwarenessUpdate(awareness, [...clients]);
-        void this.#send(node, presenceWord, shown, formatOnBehalfOf(principal));
+        const presence = encodeAwarenessUpdate(awareness, [...clients]);
+        void this.#send(node, presenceKind, presence, formatOnBehalfOfHeader(principal));
       });
   }
 
   /** Lets another node store the page. Returns whether it has done so. */
   async storeAt(name: string): Promise<boolean> {
-    const { doc, inTurn } = this.#context;
+    const { doc, runExclusive } = this.#context;
     const edits = createEncoder();
-    writeVarUint8Array(edits, await inTurn(() => encodeStateAsUpdate(doc)));
-    return (await this.#send(this.#node(name), storeWord, toUint8Array(edits))) !== undefined;
+    writeVarUint8Array(edits, await runExclusive(() => encodeStateAsUpdate(doc)));
+    return (await this.#send(this.#node(name), storeEditsFrameKind, toUint8Array(edits))) !== undefined;
   }
 
   close(): void {
     this.#isClosed = true;
     this.#cancel?.();
     for (const node of this.#nodes.values())
-      if (node.state === 'open') void this.#send(node, leaveWord, new Uint8Array(0));
+      if (node.state === 'open') void this.#send(node, leaveKind, new Uint8Array(0));
   }
 
   /** Answers a frame of another node. */
-  async serve(from: string, { bytes, onBehalfOf, word }: Frame): Promise<Uint8Array> {
-    const { awareness, edit, inTurn } = this.#context;
+  async serve(from: string, { bytes, onBehalfOf, kind }: LiveEditingPeerFrame): Promise<Uint8Array> {
+    const { awareness, edit, runExclusive } = this.#context;
     const node = this.#node(from);
-    switch (word) {
-      case joinWord:
-        return inTurn(() => this.#welcome(node, bytes));
-      case editWord:
-      case storeWord:
+    switch (kind) {
+      case joinKind:
+        return runExclusive(() => this.#respondToJoin(node, bytes));
+      case editKind:
+      case storeEditsFrameKind:
         node.author = onBehalfOf;
         await edit(updatesIn(bytes), node);
-        return takenAnswer;
-      case presenceWord:
-        node.shown = onBehalfOf;
+        return acceptedResponse;
+      case presenceKind:
+        node.presenceUser = onBehalfOf;
         applyAwarenessUpdate(awareness, bytes, node);
-        return takenAnswer;
+        return acceptedResponse;
       default:
-        this.#became(node, 'closed');
-        return takenAnswer;
+        this.#setState(node, 'closed');
+        return acceptedResponse;
     }
   }
 
   /** The answer to a node that joins. @param known its state vector */
-  #welcome(node: OtherNode, known: Uint8Array): Uint8Array {
-    if (this.#isClosed) return closedAnswer;
-    const { author, doc, onDefect, taken } = this.#context;
-    const { revisions, state } = taken();
-    const answer = createEncoder();
-    writeVarUint(answer, 1);
-    writeVarString(answer, author());
-    writeVarString(answer, revisions);
-    writeVarUint8Array(answer, encodeStateAsUpdate(doc, known));
-    writeVarUint8Array(answer, encodeStateVector(doc));
-    if (state !== undefined) writeVarUint8Array(answer, encodeSnapshot(state));
+  #respondToJoin(node: LiveDocumentPeer, known: Uint8Array): Uint8Array {
+    if (this.#isClosed) return closedResponse;
+    const { author, doc, onDefect, loadedRevisions: loaded } = this.#context;
+    const { revisions, state } = loaded();
+    const response = createEncoder();
+    writeVarUint(response, 1);
+    writeVarString(response, author());
+    writeVarString(response, revisions);
+    writeVarUint8Array(response, encodeStateAsUpdate(doc, known));
+    writeVarUint8Array(response, encodeStateVector(doc));
+    if (state !== undefined) writeVarUint8Array(response, encodeSnapshot(state));
     node.joins += 1;
-    this.#became(node, 'open');
-    this.#introduce(node).catch(onDefect);
-    return toUint8Array(answer);
+    this.#setState(node, 'open');
+    this.#sendLocalPresence(node).catch(onDefect);
+    return toUint8Array(response);
   }
 
-  #node(name: string): OtherNode {
+  #node(name: string): LiveDocumentPeer {
     const known = this.#nodes.get(name);
     if (known !== undefined) return known;
-    const node = new OtherNode(name);
+    const node = new LiveDocumentPeer(name);
     this.#nodes.set(name, node);
     return node;
   }
 
-  async #join(node: OtherNode): Promise<void> {
-    const { doc, inTurn, meet, onDefect, onTaken } = this.#context;
-    const answer = await this.#send(node, joinWord, encodeStateVector(doc));
-    if (answer === undefined || this.#isClosed) return;
-    const decoder = createDecoder(answer);
+  async #join(node: LiveDocumentPeer): Promise<void> {
+    const { doc, runExclusive, mergeOnJoin, onDefect, onLoadedRevisions } = this.#context;
+    const response = await this.#send(node, joinKind, encodeStateVector(doc));
+    if (response === undefined || this.#isClosed) return;
+    const decoder = createDecoder(response);
     readVarUint(decoder);
     node.author = readVarString(decoder);
     const revisions = readVarString(decoder);
     const update = readVarUint8Array(decoder);
     const known = readVarUint8Array(decoder);
     const state = hasContent(decoder) ? decodeSnapshot(readVarUint8Array(decoder)) : undefined;
-    const hasMet = await meet(update, node, known);
-    await inTurn(() => {
+    const hasMerged = await mergeOnJoin(update, node, known);
+    await runExclusive(() => {
       if (this.#isClosed) return;
-      if (hasMet) onTaken({ revisions, state });
-      this.#became(node, 'open');
-      if (hasMet) this.#sendEdit(node, encodeStateAsUpdate(doc, known));
-      this.#introduce(node).catch(onDefect);
+      if (hasMerged) onLoadedRevisions({ revisions, state });
+      this.#setState(node, 'open');
+      if (hasMerged) this.#sendEdit(node, encodeStateAsUpdate(doc, known));
+      this.#sendLocalPresence(node).catch(onDefect);
     });
   }
 
   /** Edits of one moment go together, as do those that come while many frames are on their way. */
-  #sendEdit(node: OtherNode, update: Uint8Array): void {
+  #sendEdit(node: LiveDocumentPeer, update: Uint8Array): void {
     node.waiting.push(update);
     if (node.waiting.length === 1) queueMicrotask(() => this.#sendWaiting(node));
   }
 
-  #sendWaiting(node: OtherNode): void {
+  #sendWaiting(node: LiveDocumentPeer): void {
     if (node.waiting.length === 0 || node.framesOut >= framesMax || node.state !== 'open') return;
     const edits = createEncoder();
     for (const update of node.waiting) writeVarUint8Array(edits, update);
     node.waiting = [];
-    void this.#send(node, editWord, toUint8Array(edits));
+    void this.#send(node, editKind, toUint8Array(edits));
   }
 
   /** The answer of the node. Undefined when the page is not open there, or when no answer comes. */
   async #send(
-    node: OtherNode,
-    word: number,
+    node: LiveDocumentPeer,
+    kind: number,
     bytes: Uint8Array,
     onBehalfOf = this.#context.author(),
   ): Promise<Uint8Array | undefined> {
-    const { limits, page, request } = this.#context;
-    const frame = encodeFrame({ ...page, word, onBehalfOf, bytes });
+    const { limits, key, request } = this.#context;
+    const frame = encodeFrame({ ...key, kind, onBehalfOf, bytes });
     const { joins } = node;
     node.framesOut += 1;
     try {
-      const answer = await request(node.name, frame, limits.answerMsMax);
-      if (answer[0] === 1) return answer;
+      const response = await request(node.name, frame, limits.responseTimeMsMax);
+      if (response[0] === 1) return response;
       // The node may have opened the page after it gave this answer, and its join may have come first.
-      if (node.joins === joins) this.#became(node, 'closed');
+      if (node.joins === joins) this.#setState(node, 'closed');
     } catch (error) {
       if (!(error instanceof PeerRequestError)) throw error;
-      this.#became(node, 'lost');
+      this.#setState(node, 'lost');
     } finally {
       node.framesOut -= 1;
       this.#sendWaiting(node);
@@ -269,21 +269,21 @@ export class OtherNodes {
     return undefined;
   }
 
-  #became(node: OtherNode, state: OtherNode['state']): void {
+  #setState(node: LiveDocumentPeer, state: LiveDocumentPeer['state']): void {
     if (state !== 'open') {
       node.waiting = [];
       removeAwarenessStates(this.#context.awareness, [...node.clients], node);
       node.clients.clear();
     }
-    if (state === 'lost') this.#askAgain();
+    if (state === 'lost') this.#scheduleRejoin();
     if (node.state === state) return;
     node.state = state;
     if (!this.#isClosed) this.#context.onChange();
   }
 
-  #askAgain(): void {
+  #scheduleRejoin(): void {
     if (this.#isClosed || this.#cancel !== undefined) return;
-    this.#cancel = this.#context.clock.after(this.#context.limits.askAgainMs, () => {
+    this.#cancel = this.#context.clock.after(this.#context.limits.rejoinDelayMs, () => {
       this.#cancel = undefined;
       for (const node of this.#nodes.values())
         if (node.state === 'lost') this.#join(node).catch(this.#context.onDefect);
@@ -298,13 +298,13 @@ function updatesIn(frame: Uint8Array): readonly Uint8Array[] {
   return updates;
 }
 
-export function closedPage(): Uint8Array {
-  return closedAnswer;
+export function documentNotOpenResponse(): Uint8Array {
+  return closedResponse;
 }
 
-function encodeFrame({ bytes, database, id, onBehalfOf, word }: Frame): Uint8Array {
+function encodeFrame({ bytes, database, id, onBehalfOf, kind }: LiveEditingPeerFrame): Uint8Array {
   const encoder = createEncoder();
-  writeVarUint(encoder, word);
+  writeVarUint(encoder, kind);
   writeVarString(encoder, database);
   writeVarString(encoder, id);
   writeVarString(encoder, onBehalfOf);
@@ -312,10 +312,10 @@ function encodeFrame({ bytes, database, id, onBehalfOf, word }: Frame): Uint8Arr
   return toUint8Array(encoder);
 }
 
-export function decodeFrame(bytes: Uint8Array): Frame {
+export function decodeLiveEditingFrame(bytes: Uint8Array): LiveEditingPeerFrame {
   const decoder = createDecoder(bytes);
   return {
-    word: readVarUint(decoder),
+    kind: readVarUint(decoder),
     database: readVarString(decoder),
     id: readVarString(decoder),
     onBehalfOf: readVarString(decoder),

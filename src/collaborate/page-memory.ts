@@ -9,7 +9,7 @@ import type { Tenant } from '../runtime/time-slices.ts';
 /** A user who has used up his share may still watch a document, and show so much of himself there. */
 const freePresenceBytes = 8_000;
 
-export class PageMemory {
+export class LiveDocumentMemoryAccount {
   readonly #ledger: MemoryLedger;
   readonly #paid = new Map<Tenant, MemoryReservation>();
   readonly #presence = new Map<Tenant, number>();
@@ -25,19 +25,19 @@ export class PageMemory {
   }
 
   /** @param user undefined for a page that another node has asked for */
-  grew(textBytes: number, user: Tenant | undefined): void {
+  accountTextSize(textBytes: number, user: Tenant | undefined): void {
     const bytes = Math.max(0, textBytes - this.#textBytes);
     this.#textBytes += bytes;
     if (user !== undefined) this.#pay(user, bytes);
   }
 
   /** Whether the user needs room in his share for so much more presence. */
-  isBeyondFree(bytes: number, user: Tenant): boolean {
+  exceedsFreePresence(bytes: number, user: Tenant): boolean {
     return bytes > 0 && (this.#presence.get(user) ?? 0) + bytes > freePresenceBytes;
   }
 
   /** @param bytes negative when a presence ends */
-  showed(bytes: number, user: Tenant): void {
+  accountPresence(bytes: number, user: Tenant): void {
     this.#presence.set(user, (this.#presence.get(user) ?? 0) + bytes);
     this.#pay(user, bytes);
   }

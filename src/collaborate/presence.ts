@@ -22,28 +22,32 @@ interface Presence {
  * other editors say the same of everybody of whom they have not heard for a while.
  * @param own the numbers under which the sender shows itself
  */
-export function newsIn(update: Uint8Array, { meta }: Awareness, own: ReadonlySet<number>): readonly Presence[] {
+export function decodeNewPresenceEntries(
+  update: Uint8Array,
+  { meta }: Awareness,
+  own: ReadonlySet<number>,
+): readonly Presence[] {
   const decoder = createDecoder(update);
-  const news: Presence[] = [];
+  const entries: Presence[] = [];
   for (let left = readVarUint(decoder); left > 0; left--) {
     const client = readVarUint(decoder);
     const clock = readVarUint(decoder);
     const state = readVarUint8Array(decoder);
-    if (own.has(client) || clock > (meta.get(client)?.clock ?? 0)) news.push({ client, clock, state });
+    if (own.has(client) || clock > (meta.get(client)?.clock ?? 0)) entries.push({ client, clock, state });
   }
-  return news;
+  return entries;
 }
 
 /** About the heap that a presence needs once it is parsed. */
-export function memoryOf({ state }: Presence): number {
+export function estimatePresenceBytes({ state }: Presence): number {
   return state.reduce((bytes, byte) => bytes + (beforeValues.has(byte) ? valueBytes : 1), 0);
 }
 
-export function countOfPeople(update: Uint8Array): number {
+export function countPresenceEntries(update: Uint8Array): number {
   return readVarUint(createDecoder(update));
 }
 
-export function updateOf(people: readonly Presence[]): Uint8Array {
+export function encodePresenceUpdate(people: readonly Presence[]): Uint8Array {
   const encoder = createEncoder();
   writeVarUint(encoder, people.length);
   for (const { client, clock, state } of people) {

@@ -9,15 +9,15 @@
  */
 
 import type { Clock } from '../runtime/ports.ts';
-import type { LiveLimits } from './limits.ts';
+import type { LiveEditingLimits } from './limits.ts';
 
 const retriesDoubledMax = 4;
 
-export interface SavingContext {
+export interface AutosaveSchedulerContext {
   readonly clock: Clock;
-  readonly limits: LiveLimits;
+  readonly limits: LiveEditingLimits;
   /** The number of nodes that store the page before this one does. */
-  readonly turn: () => number;
+  readonly rank: () => number;
   /** Stores the present state. */
   readonly save: () => Promise<void>;
   /** Called when there is nothing left to store. */
@@ -25,8 +25,8 @@ export interface SavingContext {
   readonly onFailure: (error: unknown) => void;
 }
 
-export class Saving {
-  readonly #context: SavingContext;
+export class AutosaveScheduler {
+  readonly #context: AutosaveSchedulerContext;
   /** When the oldest change came that is not stored, and when the newest one did. */
   #waiting: { readonly sinceMs: number; lastMs: number } | undefined;
   #running: Promise<boolean> | undefined;
@@ -34,7 +34,7 @@ export class Saving {
   #isClosed = false;
   #cancel: (() => void) | undefined;
 
-  constructor(context: SavingContext) {
+  constructor(context: AutosaveSchedulerContext) {
     this.#context = context;
   }
 
@@ -64,7 +64,7 @@ export class Saving {
   }
 
   /** The order of the nodes has changed. */
-  lookAgain(): void {
+  reschedule(): void {
     this.#stop();
     if (this.#running === undefined) this.#wait();
   }
@@ -91,17 +91,17 @@ export class Saving {
     const leftMs = this.#dueMs(this.#waiting) - this.#context.clock.monotonic();
     this.#cancel = this.#context.clock.after(Math.max(0, leftMs), () => {
       this.#cancel = undefined;
-      this.#look();
+      this.#saveIfDue();
     });
   }
 
   #dueMs({ lastMs, sinceMs }: { readonly sinceMs: number; readonly lastMs: number }): number {
-    const { limits, turn } = this.#context;
+    const { limits, rank } = this.#context;
     const retryMs = this.#failures === 0 ? 0 : limits.pauseMs * 2 ** Math.min(this.#failures, retriesDoubledMax);
-    return Math.min(lastMs + limits.pauseMs, sinceMs + limits.waitMsMax) + turn() * limits.turnMs + retryMs;
+    return Math.min(lastMs + limits.pauseMs, sinceMs + limits.waitMsMax) + rank() * limits.takeoverDelayMs + retryMs;
   }
 
-  #look(): void {
+  #saveIfDue(): void {
     if (this.#waiting === undefined) return;
     if (this.#dueMs(this.#waiting) > this.#context.clock.monotonic()) this.#wait();
     else void this.#run();

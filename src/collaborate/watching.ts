@@ -1,13 +1,13 @@
 import type { Database } from '../database/database.ts';
 
-export interface Watcher {
+export interface DocumentChangeListener {
   readonly onChange: (id: string) => void;
   /** Called when the database cannot be watched any more, because it is gone. */
   readonly onEnd: (error: unknown) => void;
 }
 
 /** Tells the id of each document that changes from now on, until the returned function is called. */
-export function watchDocuments(database: Database, watcher: Watcher): () => void {
+export function watchDocumentChanges(database: Database, listener: DocumentChangeListener): () => void {
   const stop = new AbortController();
   const query = {
     since: database.currentSequence(),
@@ -15,13 +15,13 @@ export function watchDocuments(database: Database, watcher: Watcher): () => void
     live: true,
     signal: stop.signal,
   } as const;
-  void follow(database.changes(query), watcher, stop.signal);
+  void follow(database.changes(query), listener, stop.signal);
   return () => stop.abort();
 }
 
 async function follow(
   changes: ReturnType<Database['changes']>,
-  { onChange, onEnd }: Watcher,
+  { onChange, onEnd }: DocumentChangeListener,
   signal: AbortSignal,
 ): Promise<void> {
   try {

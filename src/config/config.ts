@@ -5,8 +5,8 @@
  * for the command and for programs that embed a node.
  */
 
-import { unknownNameText } from '../errors/nearest-name.ts';
-import { type PerUserOptions, perUserSettings } from './per-user-settings.ts';
+import { formatUnknownNameMessage } from '../errors/nearest-name.ts';
+import { type PerUserDatabaseOptions, perUserSettingDefinitions } from './per-user-settings.ts';
 
 export const limits = {
   documentBytesMax: 8_000_000,
@@ -156,24 +156,24 @@ export const adjustableLimits = [
 ] as const satisfies readonly (keyof typeof limits)[];
 
 /** Reads and writes wait this long for a leader. An election takes a second or two, even if it needs a second vote. */
-export const leaderWaitMs = 5_000;
+export const leaderWaitTimeoutMs = 5_000;
 
 /** Deeper JSON would overflow the stack of the functions that walk through it, whatever an operator allows. */
-export const settableDepthMax = 1_000;
+export const jsonDepthHardMax = 1_000;
 
 export type AdjustableLimits = { readonly [Name in (typeof adjustableLimits)[number]]: number };
 
 export const logLevels = ['fatal', 'error', 'warn', 'info', 'debug', 'trace', 'silent'] as const;
 export type LogLevel = (typeof logLevels)[number];
 
-export const leaderChoices = ['elected', 'appointed'] as const;
-export type LeaderChoice = (typeof leaderChoices)[number];
+export const leaderChoiceModes = ['elected', 'appointed'] as const;
+export type LeaderChoiceMode = (typeof leaderChoiceModes)[number];
 
-export const followerWays = ['forward', 'refuse'] as const;
-export type FollowerWrites = (typeof followerWays)[number];
+export const followerWriteModes = ['forward', 'refuse'] as const;
+export type FollowerWriteMode = (typeof followerWriteModes)[number];
 
 /** Which regions copy from which. A star names the region in its middle. */
-export type Topology = 'all' | 'ring' | `star:${string}`;
+export type ReplicationTopology = 'all' | 'ring' | `star:${string}`;
 
 /** An identity provider whose tokens (JWT) sign people in. */
 export interface ProviderOptions {
@@ -192,7 +192,7 @@ export interface ProviderOptions {
 }
 
 /** The options of `openNode`. All but the data directory have a default. */
-export interface NodeOptions extends PerUserOptions {
+export interface NodeOptions extends PerUserDatabaseOptions {
   /** Where the node keeps its data; made when absent. */
   readonly dataDirectory: string;
   /** The node's name, unique in its cluster. Default `n1`. */
@@ -211,9 +211,9 @@ export interface NodeOptions extends PerUserOptions {
   /** Where other nodes reach this one. Default: its URL in `peers`, or where it listens. */
   readonly advertise?: string;
   /** Whether an election may start by itself. Equal on all nodes. Default `elected`. */
-  readonly leaderChoice?: LeaderChoice;
+  readonly leaderChoice?: LeaderChoiceMode;
   /** What a follower does with writes of single-leader databases. Default `forward`. */
-  readonly followerWrites?: FollowerWrites;
+  readonly followerWrites?: FollowerWriteMode;
   /** Linearizable reads by lease, which trusts clocks. Equal on all nodes. Default false. */
   readonly readLease?: boolean;
   /** The datacenter this node is in. */
@@ -222,7 +222,7 @@ export interface NodeOptions extends PerUserOptions {
    * From which regions each one copies multi-leader databases: from all (default), from the one before it, or from the one in the
    * middle. Equal on all nodes.
    */
-  readonly topology?: Topology;
+  readonly topology?: ReplicationTopology;
   /** Name of the cluster, equal on all nodes; fixes the `uuid` of `GET /`. Default: taken from the peers' names. */
   readonly cluster?: string;
   /** Server admins: name → password. Without one everybody is admin, and the node listens on loopback only. */
@@ -271,12 +271,12 @@ export type OpenOptions = Omit<NodeOptions, 'dataDirectory' | 'listen'> & {
       }
   );
 
-export interface Address {
+export interface ListenAddress {
   readonly host: string;
   readonly port: number;
 }
 
-export interface Peer {
+export interface PeerNode {
   readonly name: string;
   /** The URL has no slash at the end. */
   readonly url: string;
@@ -290,26 +290,26 @@ export interface TlsSettings {
   readonly isOptional: boolean;
 }
 
-/** Options after {@link resolveOptions}: complete, and safe to start a node with. */
+/** Options after {@link resolveNodeOptions}: complete, and safe to start a node with. */
 export interface NodeSettings {
   readonly dataDirectory: string;
   /** The node touches no file, and `dataDirectory` only says so. */
   readonly isInMemory: boolean;
   readonly name: string;
-  readonly listen: Address;
+  readonly listen: ListenAddress;
   /** False: the node does not use `listen`. */
   readonly isListening: boolean;
   /** All nodes that this one was told of, without itself. */
-  readonly peers: readonly Peer[];
+  readonly peers: readonly PeerNode[];
   readonly join: string | undefined;
   readonly copy: NodeOptions['copy'] | undefined;
   /** Undefined: the address where the node listens, once that is known. */
   readonly advertise: string | undefined;
-  readonly leaderChoice: LeaderChoice;
-  readonly followerWrites: FollowerWrites;
+  readonly leaderChoice: LeaderChoiceMode;
+  readonly followerWrites: FollowerWriteMode;
   readonly readLease: boolean;
   readonly region: string | undefined;
-  readonly topology: Topology;
+  readonly topology: ReplicationTopology;
   readonly cluster: string | undefined;
   readonly admins: ReadonlyMap<string, string>;
   readonly noAdmin: boolean;
@@ -340,12 +340,12 @@ export class OptionsError extends Error {
 
 const secretLengthMin = 16;
 /** A check of a hash with more iterations would hold a thread for seconds. */
-export const hashIterationsMax = 5_000_000;
+export const pbkdf2IterationsMax = 5_000_000;
 const sessionMinutesMax = 366 * 24 * 60;
 const namePattern = /^[A-Za-z0-9][A-Za-z0-9_.-]{0,62}$/;
 
 /** The compiler keeps this list complete. */
-const optionNames: Readonly<Record<Exclude<keyof OpenOptions, keyof PerUserOptions>, true>> = {
+const optionNames: Readonly<Record<Exclude<keyof OpenOptions, keyof PerUserDatabaseOptions>, true>> = {
   admins: true,
   advertise: true,
   cluster: true,
@@ -379,27 +379,27 @@ const optionNames: Readonly<Record<Exclude<keyof OpenOptions, keyof PerUserOptio
 };
 
 /** JavaScript has no compiler that finds `admin` in place of `admins`, and such a node would be open to everybody. */
-export function refuseUnknown(what: string, given: object, known: readonly string[]): void {
+export function refuseUnknownOptions(what: string, given: object, known: readonly string[]): void {
   const name = Object.keys(given).find((each) => !known.includes(each));
-  if (name !== undefined) throw new OptionsError(unknownNameText(what, name, known));
+  if (name !== undefined) throw new OptionsError(formatUnknownNameMessage(what, name, known));
 }
 
 /**
  * Fills in the defaults, and checks the rules between options.
  * @throws OptionsError
  */
-export function resolveOptions(options: OpenOptions): NodeSettings {
-  const perUserNames = Object.values(perUserSettings).map(({ option }) => option);
-  refuseUnknown('option', options, [...Object.keys(optionNames), ...perUserNames]);
+export function resolveNodeOptions(options: OpenOptions): NodeSettings {
+  const perUserNames = Object.values(perUserSettingDefinitions).map(({ option }) => option);
+  refuseUnknownOptions('option', options, [...Object.keys(optionNames), ...perUserNames]);
   const name = options.name ?? 'n1';
-  if (!isNodeName(name)) {
+  if (!isValidNodeName(name)) {
     throw new OptionsError(`"${name}" cannot be a node's name: use letters, digits, "-", "_" and ".", for example n1.`);
   }
   const settings: NodeSettings = {
     dataDirectory: checkedDirectory(options),
     isInMemory: options.memory === true,
     name,
-    listen: parseAddress(options.listen === false ? '0' : (options.listen ?? '127.0.0.1:5984')),
+    listen: parseListenAddress(options.listen === false ? '0' : (options.listen ?? '127.0.0.1:5984')),
     isListening: options.listen !== false,
     peers: otherNodes(name, options.peers ?? {}),
     copy: options.copy,
@@ -415,7 +415,7 @@ export function resolveOptions(options: OpenOptions): NodeSettings {
     noAdmin: options.noAdmin === true,
     secret: options.secret,
     tls: tlsSettings(options),
-    corsOrigins: (options.corsOrigins ?? []).map(originOf),
+    corsOrigins: (options.corsOrigins ?? []).map(parseCorsOrigin),
     hasConsole: options.console ?? true,
     sessionMs: sessionMs(options.sessionMinutes ?? 24 * 60),
     needsOldPassword: options.oldPassword ?? false,
@@ -437,7 +437,7 @@ function checkedDirectory({ dataDirectory, memory = false }: OpenOptions): strin
   return dataDirectory ?? '(memory)';
 }
 
-function checkedTopology(topology: Topology): Topology {
+function checkedTopology(topology: ReplicationTopology): ReplicationTopology {
   if (/^(all|ring|star:.+)$/.test(topology)) return topology;
   throw new OptionsError(`"${topology}" is no topology: use all, ring, or star:REGION (--topology).`);
 }
@@ -453,7 +453,7 @@ function checkSafety({ copy, isListening, listen, admins, noAdmin, join, peers, 
       'A cluster of its own (--new-cluster) begins with one node: leave out --peers and --join, and add others with "tercet node add".',
     );
   }
-  if (admins.size === 0 && !isLoopback(listen.host)) {
+  if (admins.size === 0 && !isLoopbackHost(listen.host)) {
     throw new OptionsError(
       `Without an admin everybody may do everything, so a node listens on loopback only, not on ${listen.host}: ` +
         'add --admin USER:PASSWORD, or --listen 127.0.0.1:PORT.',
@@ -466,10 +466,10 @@ function checkSafety({ copy, isListening, listen, admins, noAdmin, join, peers, 
     );
   }
   const others = join === undefined ? peers : [...peers, { name: 'to join', url: join }];
-  const far = others.find((peer) => !isLoopback(new URL(peer.url).hostname));
-  if (far !== undefined && secret === undefined) {
+  const remotePeer = others.find((peer) => !isLoopbackHost(new URL(peer.url).hostname));
+  if (remotePeer !== undefined && secret === undefined) {
     throw new OptionsError(
-      `The peer ${far.name} (${far.url}) is not on loopback, so the nodes need a shared secret: make one with ` +
+      `The peer ${remotePeer.name} (${remotePeer.url}) is not on loopback, so the nodes need a shared secret: make one with ` +
         '"openssl rand -hex 32 > secret", copy it to every node, and add --secret-file secret (or set TERCET_SECRET).',
     );
   }
@@ -481,35 +481,35 @@ function checkSafety({ copy, isListening, listen, admins, noAdmin, join, peers, 
 }
 
 /** @throws OptionsError unless it is `HOST:PORT`, `[IPV6]:PORT` or `PORT` */
-export function parseAddress(text: string): Address {
+export function parseListenAddress(text: string): ListenAddress {
   const match = /^(?:(?:\[([0-9A-Fa-f:.]+)\]|([^:[\]\s/]+)):)?(\d{1,5})$/.exec(text);
   const port = Number(match?.[3]);
   if (match === null || port > 65_535) {
     throw new OptionsError(`Cannot listen on "${text}": write HOST:PORT, for example --listen 127.0.0.1:5984.`);
   }
-  return { host: pinned(match[1] ?? match[2] ?? '127.0.0.1'), port };
+  return { host: pinLocalhost(match[1] ?? match[2] ?? '127.0.0.1'), port };
 }
 
 /**
  * A hosts file may point the name `localhost` elsewhere. Code that relies on this machine uses the address that the name stands
  * for.
  */
-function pinned(host: string): string {
+function pinLocalhost(host: string): string {
   return host.toLowerCase() === 'localhost' ? '127.0.0.1' : host;
 }
 
 /** Whether only this machine can reach the host. A name other than `localhost` might lead anywhere. */
-export function isLoopback(host: string): boolean {
+export function isLoopbackHost(host: string): boolean {
   const bare = host.replace(/^\[|\]$/g, '').toLowerCase();
   return bare === 'localhost' || bare === '::1' || /^127(\.\d{1,3}){3}$/.test(bare);
 }
 
 /** Peers whose traffic leaves the machine without TLS, so that others on the way can read and change it. */
-export function peersInTheOpen(peers: readonly Peer[]): readonly Peer[] {
-  return peers.filter(({ url }) => url.startsWith('http:') && !isLoopback(new URL(url).hostname));
+export function unencryptedRemotePeers(peers: readonly PeerNode[]): readonly PeerNode[] {
+  return peers.filter(({ url }) => url.startsWith('http:') && !isLoopbackHost(new URL(url).hostname));
 }
 
-function otherNodes(name: string, peers: Readonly<Record<string, string>>): Peer[] {
+function otherNodes(name: string, peers: Readonly<Record<string, string>>): PeerNode[] {
   const all = Object.entries(peers).map(([peer, url]) => ({ name: peer, url: checkedPeerUrl(peer, url) }));
   if (all.length > 0 && !all.some((peer) => peer.name === name)) {
     throw new OptionsError(
@@ -523,8 +523,9 @@ function otherNodes(name: string, peers: Readonly<Record<string, string>>): Peer
 }
 
 function checkedPeerUrl(name: string, text: string): string {
-  if (!isNodeName(name)) throw new OptionsError(`"${name}" in --peers cannot be a node's name: use for example n2.`);
-  const url = nodeUrl(text);
+  if (!isValidNodeName(name))
+    throw new OptionsError(`"${name}" in --peers cannot be a node's name: use for example n2.`);
+  const url = normalizeNodeUrl(text);
   if (url === undefined) {
     throw new OptionsError(
       `"${text}" is no URL of the peer ${name}: write it without path or password, for example ${name}=http://10.0.0.2:5984.`,
@@ -534,7 +535,7 @@ function checkedPeerUrl(name: string, text: string): string {
 }
 
 function checkedNodeUrl(text: string, flag: string): string {
-  const url = nodeUrl(text);
+  const url = normalizeNodeUrl(text);
   if (url !== undefined) return url;
   throw new OptionsError(
     `"${text}" is no URL of a node: write it without path or password, for example ${flag} http://10.0.0.1:5984.`,
@@ -564,18 +565,18 @@ function tlsSettings({ tlsCa, tlsCert, tlsKey, tlsOptional = false }: OpenOption
   return { cert: tlsCert, key: tlsKey, ca: tlsCa, isOptional: tlsOptional };
 }
 
-export function isNodeName(text: string): boolean {
+export function isValidNodeName(text: string): boolean {
   return namePattern.test(text);
 }
 
 /** `http://HOST:PORT` without a slash at the end; undefined for a text that cannot be a node's URL. */
-export function nodeUrl(text: string): string | undefined {
+export function normalizeNodeUrl(text: string): string | undefined {
   const url = URL.canParse(text) ? new URL(text) : undefined;
   const isPlain =
     url !== undefined && /^https?:$/.test(url.protocol) && `${url.pathname}${url.search}${url.hash}` === '/';
   if (!isPlain || url.username !== '' || url.password !== '') return undefined;
   // With TLS a certificate proves the name. It would not match an address.
-  if (url.protocol === 'http:') url.hostname = pinned(url.hostname);
+  if (url.protocol === 'http:') url.hostname = pinLocalhost(url.hostname);
   return url.origin;
 }
 
@@ -590,9 +591,9 @@ function checkedAdmins(admins: Readonly<Record<string, string>>): ReadonlyMap<st
   return new Map(Object.entries(admins));
 }
 
-function perUserValues(options: PerUserOptions): ReadonlyMap<string, string> {
+function perUserValues(options: PerUserDatabaseOptions): ReadonlyMap<string, string> {
   const values = new Map<string, string>();
-  for (const [name, { flag, option, pattern, rule }] of Object.entries(perUserSettings)) {
+  for (const [name, { flag, option, pattern, rule }] of Object.entries(perUserSettingDefinitions)) {
     const value = options[option]?.toString();
     if (value === undefined) continue;
     if (!pattern.test(value)) throw new OptionsError(`${flag} must be ${rule}, not "${value}".`);
@@ -602,8 +603,8 @@ function perUserValues(options: PerUserOptions): ReadonlyMap<string, string> {
 }
 
 function hashIterations(count: number | undefined): number | undefined {
-  if (count === undefined || (Number.isInteger(count) && count >= 1 && count <= hashIterationsMax)) return count;
-  throw new OptionsError(`passwordIterations must be a whole number from 1 to ${hashIterationsMax}.`);
+  if (count === undefined || (Number.isInteger(count) && count >= 1 && count <= pbkdf2IterationsMax)) return count;
+  throw new OptionsError(`passwordIterations must be a whole number from 1 to ${pbkdf2IterationsMax}.`);
 }
 
 function sessionMs(minutes: number): number {
@@ -612,7 +613,7 @@ function sessionMs(minutes: number): number {
 }
 
 /** The form in which browsers send `Origin`: `https://app.example.com`, `app://obsidian.md`. @throws OptionsError */
-export function originOf(text: string): string {
+export function parseCorsOrigin(text: string): string {
   if (text === '*' || text === 'loopback') return text;
   if (text.includes('*')) {
     throw new OptionsError(
@@ -635,7 +636,7 @@ export function originOf(text: string): string {
 }
 
 function resolveLimits(overrides: Partial<AdjustableLimits>): AdjustableLimits {
-  refuseUnknown('limit', overrides, adjustableLimits);
+  refuseUnknownOptions('limit', overrides, adjustableLimits);
   const resolved: Record<string, number> = {};
   for (const name of adjustableLimits) {
     const value = overrides[name] ?? limits[name];
@@ -645,5 +646,5 @@ function resolveLimits(overrides: Partial<AdjustableLimits>): AdjustableLimits {
     resolved[name] = value;
   }
   const { jsonDepthMax = limits.jsonDepthMax } = resolved;
-  return { ...resolved, jsonDepthMax: Math.min(jsonDepthMax, settableDepthMax) } as AdjustableLimits;
+  return { ...resolved, jsonDepthMax: Math.min(jsonDepthMax, jsonDepthHardMax) } as AdjustableLimits;
 }

@@ -1,12 +1,12 @@
 /** The settings of databases for users: CouchDB's section `couch_peruser`, and the options of a node that fix its values. */
 
-import { type StrategyName, strategyNames } from './strategies.ts';
+import { type ReplicationStrategyName, replicationStrategyNames } from './strategies.ts';
 
-export interface PerUserOptions {
+export interface PerUserDatabaseOptions {
   /** Gives each user of `_users` a private database. This option and the following ones are equal on all nodes. Default false. */
   readonly perUser?: boolean;
   /** The strategy of new databases of users. Default `single-leader`. */
-  readonly perUserStrategy?: StrategyName;
+  readonly perUserStrategy?: ReplicationStrategyName;
   /** The start of their names. Default `userdb-`. */
   readonly perUserPrefix?: string;
   /** Deletes the database of a deleted user. Default false. */
@@ -18,56 +18,56 @@ export interface PerUserOptions {
 }
 
 interface Setting {
-  readonly option: keyof PerUserOptions;
+  readonly option: keyof PerUserDatabaseOptions;
   readonly flag: string;
-  readonly standard: string;
+  readonly defaultValue: string;
   readonly pattern: RegExp;
   /** The pattern in words. */
   readonly rule: string;
 }
 
-const off = { standard: 'false', pattern: /^(?:true|false)$/, rule: 'true or false' };
+const off = { defaultValue: 'false', pattern: /^(?:true|false)$/, rule: 'true or false' };
 
-export const perUserSettings = {
+export const perUserSettingDefinitions = {
   enable: { option: 'perUser', flag: '--per-user', ...off },
   delete_dbs: { option: 'perUserDelete', flag: '--per-user-delete', ...off },
   member_only: { option: 'perUserMemberOnly', flag: '--per-user-member-only', ...off },
   bytes_max: {
     option: 'perUserBytesMax',
     flag: '--per-user-bytes-max',
-    standard: '0',
+    defaultValue: '0',
     pattern: /^\d{1,15}$/,
     rule: 'a whole number of bytes, or 0 for any size',
   },
   database_prefix: {
     option: 'perUserPrefix',
     flag: '--per-user-prefix',
-    standard: 'userdb-',
+    defaultValue: 'userdb-',
     pattern: /^[a-z][a-z0-9_$()+/-]{0,99}$/,
     rule: 'a valid name of a database with at most 100 characters',
   },
   strategy: {
     option: 'perUserStrategy',
     flag: '--per-user-strategy',
-    standard: 'single-leader',
-    pattern: new RegExp(`^(?:${strategyNames.join('|')})$`),
-    rule: `one of ${strategyNames.join(', ')}`,
+    defaultValue: 'single-leader',
+    pattern: new RegExp(`^(?:${replicationStrategyNames.join('|')})$`),
+    rule: `one of ${replicationStrategyNames.join(', ')}`,
   },
 } as const satisfies Record<string, Setting>;
 
-export type PerUserSection = Readonly<Record<keyof typeof perUserSettings, string>>;
+export type PerUserConfigSection = Readonly<Record<keyof typeof perUserSettingDefinitions, string>>;
 
 /**
  * The values in force. An option counts before a value that was written over HTTP. An admin can write the document of settings
  * past all checks, so an invalid value counts as none.
  */
-export function perUserSection(
+export function resolvePerUserConfig(
   byOption: ReadonlyMap<string, string>,
   written: ReadonlyMap<string, string> | undefined,
-): PerUserSection {
-  const values = Object.entries(perUserSettings).map(([name, { pattern, standard }]) => {
-    const value = byOption.get(name) ?? written?.get(name) ?? standard;
-    return [name, pattern.test(value) ? value : standard];
+): PerUserConfigSection {
+  const values = Object.entries(perUserSettingDefinitions).map(([name, { pattern, defaultValue }]) => {
+    const value = byOption.get(name) ?? written?.get(name) ?? defaultValue;
+    return [name, pattern.test(value) ? value : defaultValue];
   });
   return Object.fromEntries(values);
 }

@@ -5,7 +5,7 @@
  * for the settings that it needs (`replication.ack`, `replication.settings`). So it also fits a strategy that comes later.
  */
 
-interface Traits {
+interface StrategyTraits {
   /** The group's log carries the content: all replicas apply the same entries, and count alike. */
   readonly isLogged: boolean;
   /** Each node writes into a replica of its own, and pulls the changes of the others from their databases of the same name. */
@@ -16,28 +16,32 @@ const strategies = {
   'multi-leader': { isLogged: false, isPulled: true },
   'single-leader': { isLogged: true, isPulled: false },
   leaderless: { isLogged: false, isPulled: false },
-} as const satisfies Readonly<Record<string, Traits>>;
+} as const satisfies Readonly<Record<string, StrategyTraits>>;
 
-export type StrategyName = keyof typeof strategies;
+export type ReplicationStrategyName = keyof typeof strategies;
 
-export const strategyNames = Object.keys(strategies) as readonly StrategyName[];
+export const replicationStrategyNames = Object.keys(strategies) as readonly ReplicationStrategyName[];
 
 interface Replicated {
-  readonly strategy: StrategyName;
+  readonly strategy: ReplicationStrategyName;
 }
 
-type Logged = {
-  [Name in StrategyName]: (typeof strategies)[Name]['isLogged'] extends true ? Name : never;
-}[StrategyName];
+type LogReplicatedStrategy = {
+  [Name in ReplicationStrategyName]: (typeof strategies)[Name]['isLogged'] extends true ? Name : never;
+}[ReplicationStrategyName];
 
-export function isLogged<Any extends Replicated>(replication: Any): replication is Any & { readonly strategy: Logged } {
+export function isLogReplicated<Any extends Replicated>(
+  replication: Any,
+): replication is Any & { readonly strategy: LogReplicatedStrategy } {
   return strategies[replication.strategy].isLogged;
 }
 
-type Pulled = {
-  [Name in StrategyName]: (typeof strategies)[Name]['isPulled'] extends true ? Name : never;
-}[StrategyName];
+type PullReplicatedStrategy = {
+  [Name in ReplicationStrategyName]: (typeof strategies)[Name]['isPulled'] extends true ? Name : never;
+}[ReplicationStrategyName];
 
-export function isPulled<Any extends Replicated>(replication: Any): replication is Any & { readonly strategy: Pulled } {
+export function isPullReplicated<Any extends Replicated>(
+  replication: Any,
+): replication is Any & { readonly strategy: PullReplicatedStrategy } {
   return strategies[replication.strategy].isPulled;
 }

@@ -1,15 +1,15 @@
 import { describe, expect, it } from 'vitest';
 import {
-  arrival,
-  bodyOf,
-  bodyValue,
-  collect,
+  collectBatches,
   collectChanges,
-  edit,
+  documentEdit,
+  encodeTestBody,
   openTestDatabase,
   openTestDatabases,
-  revisionOf,
-  write,
+  readBodyValue,
+  replicatedRevision,
+  writeDocument,
+  writtenRevisionOf,
 } from '../../test/support/memory-database.ts';
 import type { Revision } from '../document/graph/revision.ts';
 import { failure } from '../errors/errors.ts';
@@ -21,8 +21,8 @@ const c = 'c'.repeat(32);
 
 describe('Edits', () => {
   it('gives a new document a first revision, and the same edit elsewhere the same one', async () => {
-    const here = await write(await openTestDatabase(), 'x', { n: 1, m: 2 });
-    const there = await write(await openTestDatabase(), 'x', { m: 2, n: 1 });
+    const here = await writeDocument(await openTestDatabase(), 'x', { n: 1, m: 2 });
+    const there = await writeDocument(await openTestDatabase(), 'x', { m: 2, n: 1 });
     expect(here).toMatch(/^1-[0-9a-f]{32}$/);
     expect(there).toBe(here);
   });
@@ -30,9 +30,9 @@ describe('Edits', () => {
   it('keeps long bodies as short ones, also that of an earlier revision', async () => {
     const database = await openTestDatabase();
     const [one, two] = ['1', '2'].map((digit) => ({ text: digit.repeat(1_200_000) }));
-    const first = await write(database, 'x', one!);
-    await write(database, 'x', two!, first);
-    expect(bodyValue(database, 'x')).toEqual(two);
+    const first = await writeDocument(database, 'x', one!);
+    await writeDocument(database, 'x', two!, first);
+    expect(readBodyValue(database, 'x')).toEqual(two);
     const [earlier] = database.readOpenRevisions('x', [first]);
     expect(earlier).toMatchObject({ document: { revision: first } });
     expect(JSON.stringify(one)).toBe(
@@ -42,20 +42,24 @@ describe('Edits', () => {
 
   it('refuses an edit that names no leaf, an old leaf, or an unknown document', async () => {
     const database = await openTestDatabase();
-    const first = await write(database, 'x', { n: 1 });
-    await write(database, 'x', { n: 2 }, first);
-    const outcomes = await database.edit([edit('x', { n: 3 }), edit('x', { n: 3 }, first), edit('nobody', {}, first)]);
+    const first = await writeDocument(database, 'x', { n: 1 });
+    await writeDocument(database, 'x', { n: 2 }, first);
+    const outcomes = await database.edit([
+      documentEdit('x', { n: 3 }),
+      documentEdit('x', { n: 3 }, first),
+      documentEdit('nobody', {}, first),
+    ]);
     expect(outcomes.map((outcome) => outcome.kind === 'failed' && outcome.error.error)).toEqual(
       Array(3).fill('conflict'),
     );
-    expect(bodyValue(database, 'x')).toEqual({ n: 2 });
+    expect(readBodyValue(database, 'x')).toEqual({ n: 2 });
   });
 
   it('refuses to go on from the last generation, and lets the other documents of the request pass', async () => {
     const database = await openTestDatabase();
-    const last = arrival('x', Number.MAX_SAFE_INTEGER, [a]);
+    const last = replicatedRevision('x', Number.MAX_SAFE_INTEGER, [a]);
     expect(await database.insert([last])).toEqual([]);
-    const outcomes = await database.edit([edit('x', {}, last.revision), edit('y', {})]);
+    const outcomes = await database.edit([documentEdit('x', {}, last.revision), documentEdit('y', {})]);
     expect(outcomes).toMatchObject([
       { kind: 'failed', id: 'x', error: { status: 400 } },
       { kind: 'written', id: 'y' },
@@ -65,8 +69,8 @@ describe('Edits', () => {
 
   it('lets exactly one of many simultaneous edits of one revision through', async () => {
     const database = await openTestDatabase();
-    const base = await write(database, 'x', {});
-    const racing = Array.from({ length: 20 }, (_, n) => database.edit([edit('x', { n }, base)]));
+    const base = await writeDocument(database, 'x', {});
+    const racing = Array.from({ length: 20 }, (_, n) => database.edit([documentEdit('x', { n }, base)]));
     const outcomes = (await Promise.all(racing)).flat();
     expect(outcomes.filter((outcome) => outcome.kind === 'written')).toHaveLength(1);
     expect(database.read('x', { conflicts: true })).toHaveProperty('document.conflicts', undefined);
@@ -74,11 +78,11 @@ describe('Edits', () => {
 
   it('hides a deleted document, and continues its history when it is written again', async () => {
     const database = await openTestDatabase();
-    const first = await write(database, 'x', {});
-    const tombstone = revisionOf((await database.edit([edit('x', {}, first, true)]))[0]);
+    const first = await writeDocument(database, 'x', {});
+    const tombstone = writtenRevisionOf((await database.edit([documentEdit('x', {}, first, true)]))[0]);
     expect(database.read('x')).toEqual({ kind: 'deleted' });
-    expect(await collect(database.allDocuments({}))).toEqual([]);
-    const again = await write(database, 'x', { back: true });
+    expect(await collectBatches(database.allDocuments({}))).toEqual([]);
+    const again = await writeDocument(database, 'x', { back: true });
     expect(again).toMatch(/^3-/);
     const read = database.read('x', { path: true });
     expect(read).toMatchObject({
@@ -88,17 +92,17 @@ describe('Edits', () => {
 
   it('counts documents and tombstones', async () => {
     const database = await openTestDatabase();
-    const first = await write(database, 'x', {});
-    await write(database, 'y', {});
-    await database.edit([edit('x', {}, first, true)]);
+    const first = await writeDocument(database, 'x', {});
+    await writeDocument(database, 'y', {});
+    await database.edit([documentEdit('x', {}, first, true)]);
     expect(await database.info()).toMatchObject({ documentCount: 1, deletedDocumentCount: 1 });
   });
 
   it('keeps bodies of older revisions until compaction', async () => {
     const database = await openTestDatabase();
-    const first = await write(database, 'x', { n: 1 });
-    const second = await write(database, 'x', { n: 2 }, first);
-    expect(bodyValue(database, 'x', first)).toEqual({ n: 1 });
+    const first = await writeDocument(database, 'x', { n: 1 });
+    const second = await writeDocument(database, 'x', { n: 2 }, first);
+    expect(readBodyValue(database, 'x', first)).toEqual({ n: 1 });
     database.compact();
     await expect.poll(async () => (await database.info()).compactRunning).toBe(false);
     expect(database.read('x', { revision: first })).toEqual({ kind: 'missing' });
@@ -114,9 +118,9 @@ describe('Edits', () => {
 
   it('compacts by itself once superseded bodies take more room than current ones', async () => {
     const database = await openTestDatabase();
-    const first = await write(database, 'x', { n: 0, filler: 'f'.repeat(4_000_000) });
+    const first = await writeDocument(database, 'x', { n: 0, filler: 'f'.repeat(4_000_000) });
     let base = first;
-    for (let n = 1; n < 12; n++) base = await write(database, 'x', { n, filler: 'f'.repeat(4_000_000) }, base);
+    for (let n = 1; n < 12; n++) base = await writeDocument(database, 'x', { n, filler: 'f'.repeat(4_000_000) }, base);
     await expect.poll(() => database.read('x', { revision: first }).kind).toBe('missing');
     expect(database.read('x').kind).toBe('found');
   });
@@ -125,7 +129,7 @@ describe('Edits', () => {
     const database = await openTestDatabase();
     await database.setRevisionsLimit(3);
     let base: Revision | undefined;
-    for (let n = 0; n < 6; n++) base = await write(database, 'x', { n }, base);
+    for (let n = 0; n < 6; n++) base = await writeDocument(database, 'x', { n }, base);
     const read = database.read('x', { path: true });
     expect(read).toMatchObject({ document: { path: { start: 6 } } });
     expect(read.kind === 'found' && read.document.path?.ids).toHaveLength(3);
@@ -139,12 +143,12 @@ describe('Edits', () => {
       },
     });
     const database = await openTestDatabase(store);
-    const first = await write(database, 'x', { n: 1 });
+    const first = await writeDocument(database, 'x', { n: 1 });
     full = true;
-    await expect(database.edit([edit('x', { n: 2 }, first)])).rejects.toMatchObject({ status: 507 });
-    expect(bodyValue(database, 'x')).toEqual({ n: 1 });
+    await expect(database.edit([documentEdit('x', { n: 2 }, first)])).rejects.toMatchObject({ status: 507 });
+    expect(readBodyValue(database, 'x')).toEqual({ n: 1 });
     full = false;
-    await write(database, 'x', { n: 2 }, first);
+    await writeDocument(database, 'x', { n: 2 }, first);
     expect(await database.info()).toMatchObject({ documentCount: 1 });
   });
 });
@@ -152,32 +156,35 @@ describe('Edits', () => {
 describe('Replicated revisions', () => {
   it('makes a conflict with the same winner whatever the order of arrival', async () => {
     const arrivals = [
-      arrival('x', 2, [b, a], { n: 'b' }),
-      arrival('x', 2, [c, a], { n: 'c' }),
-      arrival('x', 1, [a], { n: 'a' }),
+      replicatedRevision('x', 2, [b, a], { n: 'b' }),
+      replicatedRevision('x', 2, [c, a], { n: 'c' }),
+      replicatedRevision('x', 1, [a], { n: 'a' }),
     ];
     for (const order of [arrivals, arrivals.toReversed()]) {
       const database = await openTestDatabase();
       for (const one of order) expect(await database.insert([one])).toEqual([]);
       const read = database.read('x', { conflicts: true });
       expect(read).toMatchObject({ document: { revision: `2-${c}`, conflicts: [`2-${b}`] } });
-      expect(bodyValue(database, 'x', `2-${b}`)).toEqual({ n: 'b' });
+      expect(readBodyValue(database, 'x', `2-${b}`)).toEqual({ n: 'b' });
     }
   });
 
   it('takes the same revision twice without a new change', async () => {
     const database = await openTestDatabase();
-    await database.insert([arrival('x', 1, [a])]);
+    await database.insert([replicatedRevision('x', 1, [a])]);
     const before = database.currentSequence();
-    await database.insert([arrival('x', 1, [a])]);
+    await database.insert([replicatedRevision('x', 1, [a])]);
     expect(database.currentSequence()).toBe(before);
   });
 
   it('shows the other branch when the winner is deleted', async () => {
     const database = await openTestDatabase();
-    await database.insert([arrival('x', 2, [b, a], { n: 'b' }), arrival('x', 2, [c, a], { n: 'c' })]);
-    await database.edit([edit('x', {}, `2-${c}`, true)]);
-    expect(bodyValue(database, 'x')).toEqual({ n: 'b' });
+    await database.insert([
+      replicatedRevision('x', 2, [b, a], { n: 'b' }),
+      replicatedRevision('x', 2, [c, a], { n: 'c' }),
+    ]);
+    await database.edit([documentEdit('x', {}, `2-${c}`, true)]);
+    expect(readBodyValue(database, 'x')).toEqual({ n: 'b' });
     expect(
       database.readOpenRevisions('x', 'all').map((leaf) => leaf.kind === 'found' && leaf.document.deleted),
     ).toEqual([false, true]);
@@ -185,7 +192,7 @@ describe('Replicated revisions', () => {
 
   it('tells what is missing, with possible ancestors', async () => {
     const database = await openTestDatabase();
-    await database.insert([arrival('x', 1, [a])]);
+    await database.insert([replicatedRevision('x', 1, [a])]);
     const wanted = new Map([
       ['x', [`1-${a}`, `2-${b}`]],
       ['y', [`1-${c}`]],
@@ -199,7 +206,7 @@ describe('Replicated revisions', () => {
 
   it('follows an asked-for revision to the leaf it became', async () => {
     const database = await openTestDatabase();
-    await database.insert([arrival('x', 3, [c, b, a], { n: 3 })]);
+    await database.insert([replicatedRevision('x', 3, [c, b, a], { n: 3 })]);
     const rows = database.readOpenRevisions('x', [`1-${a}`, `2-${b}`], { latest: true });
     expect(rows).toMatchObject([{ kind: 'found', document: { revision: `3-${c}` } }]);
   });
@@ -208,7 +215,7 @@ describe('Replicated revisions', () => {
 describe('Purge', () => {
   it('removes a document as if it had never been', async () => {
     const database = await openTestDatabase();
-    const revision = await write(database, 'x', {});
+    const revision = await writeDocument(database, 'x', {});
     const { purged } = await database.purge(
       new Map([
         ['x', [revision, `9-${a}`]],
@@ -226,9 +233,12 @@ describe('Purge', () => {
 
   it('leaves other branches', async () => {
     const database = await openTestDatabase();
-    await database.insert([arrival('x', 2, [b, a], { n: 'b' }), arrival('x', 2, [c, a], { n: 'c' })]);
+    await database.insert([
+      replicatedRevision('x', 2, [b, a], { n: 'b' }),
+      replicatedRevision('x', 2, [c, a], { n: 'c' }),
+    ]);
     await database.purge(new Map([['x', [`2-${c}`]]]));
-    expect(bodyValue(database, 'x')).toEqual({ n: 'b' });
+    expect(readBodyValue(database, 'x')).toEqual({ n: 'b' });
   });
 });
 
@@ -236,12 +246,12 @@ describe('Databases', () => {
   it('come back after a crash with everything that was acknowledged', async () => {
     const store = createMemoryStore();
     const database = await openTestDatabase(store);
-    const first = await write(database, 'x', { n: 1 });
-    await write(database, 'x', { n: 2 }, first);
-    await database.writeLocal('checkpoint', undefined, bodyOf({ at: 7 }));
+    const first = await writeDocument(database, 'x', { n: 1 });
+    await writeDocument(database, 'x', { n: 2 }, first);
+    await database.writeLocal('checkpoint', undefined, encodeTestBody({ at: 7 }));
     await database.setRevisionsLimit(7);
     const reopened = (await openTestDatabases(store.crash())).get('test');
-    expect(bodyValue(reopened, 'x')).toEqual({ n: 2 });
+    expect(readBodyValue(reopened, 'x')).toEqual({ n: 2 });
     expect(reopened.currentSequence()).toBe(database.currentSequence());
     expect(reopened.readLocal('checkpoint')).toMatchObject({ revision: '0-1' });
     expect(reopened.revisionsLimit()).toBe(7);
@@ -270,13 +280,13 @@ describe('Databases', () => {
   it('free a deleted name at once, and none of the old data shows again', async () => {
     const databases = await openTestDatabases();
     const old = await databases.create('x');
-    await write(old, 'doc', {});
+    await writeDocument(old, 'doc', {});
     const token = old.currentSequence();
     await databases.delete('x');
     expect(() => old.read('doc')).toThrow('Database does not exist.');
     const fresh = await databases.create('x');
     expect(fresh.read('doc')).toEqual({ kind: 'missing' });
-    await write(fresh, 'new', {});
+    await writeDocument(fresh, 'new', {});
     const rows = (await collectChanges(fresh.changes({ since: token, style: 'main_only' }))).rows;
     expect(rows.map((row) => row.id)).toEqual(['new']);
   });

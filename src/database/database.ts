@@ -6,28 +6,38 @@
 import { limits } from '../config/config.ts';
 import type { Revision } from '../document/graph/revision.ts';
 import type { SyncedDocument } from '../document/synced-document.ts';
-import { failure, noDatabase, type TercetError } from '../errors/errors.ts';
-import { formatPosition } from '../replication/position.ts';
+import { databaseNotFoundError, failure, type TercetError } from '../errors/errors.ts';
+import { formatFeedPosition } from '../replication/position.ts';
 import type { Tenant } from '../runtime/time-slices.ts';
-import { unlessLost } from '../store/changed-on-disk.ts';
-import { keyKinds } from '../store/keys.ts';
-import type { CommitOptions, Operation } from '../store/store.ts';
-import { WriteAdmission } from './admission/write-admission.ts';
-import { BackgroundResolver } from './conflicts/background-resolver.ts';
-import { type ConflictsPage, type ConflictsQuery, listConflicts, notListedYet } from './conflicts/conflict-list.ts';
-import { ConflictRules } from './conflicts/conflict-policy.ts';
+import { readUnlessDamaged } from '../store/changed-on-disk.ts';
+import { databaseKeyKinds } from '../store/keys.ts';
+import type { StoreCommitOptions, StoreOperation } from '../store/store.ts';
+import { WriteAdmissionControl } from './admission/write-admission.ts';
+import { BackgroundConflictResolver } from './conflicts/background-resolver.ts';
 import {
-  type ExplainedConflict,
+  type ConflictListPage,
+  type ConflictListQuery,
+  conflictListNotReadyError,
+  listConflicts,
+} from './conflicts/conflict-list.ts';
+import { ConflictPolicySelector } from './conflicts/conflict-policy.ts';
+import {
+  type ConflictExplanation,
   explainConflict,
-  type ShownConflict,
-  showConflict,
+  explainConflictForClient,
+  type FormattedConflictExplanation,
 } from './conflicts/explained-conflict.ts';
 import type { DatabaseContext } from './context.ts';
-import { ReplicaFeed } from './feed/replica-feed.ts';
-import { Gate, isSwitched } from './gate.ts';
-import type { HashTree } from './leaderless/hash-tree.ts';
-import { LeaderlessPart } from './leaderless/leaderless.ts';
-import { type LocalDocument, type LocalDocumentsQuery, localDocuments, readLocal } from './local-documents.ts';
+import { ReplicaChangesFeed } from './feed/replica-feed.ts';
+import { isDatabaseSwitchedError, StrategySwitchWriteGate } from './gate.ts';
+import type { MerkleTree } from './leaderless/hash-tree.ts';
+import { LeaderlessReplicaState } from './leaderless/leaderless.ts';
+import {
+  type LocalDocument,
+  type LocalDocumentsQuery,
+  readLocalDocument,
+  scanLocalDocuments,
+} from './local-documents.ts';
 import type {
   AllDocumentsQuery,
   AllDocumentsRow,
@@ -35,109 +45,116 @@ import type {
   ChangesBatch,
   ChangesQuery,
   DatabaseInfo,
-  DesignText,
+  DesignDocumentText,
   DocumentEdit,
+  DocumentReadOptions,
+  DocumentReadOutcome,
   DocumentRevision,
   EditOutcome,
-  OpenRevision,
+  OpenRevisionOutcome,
   PurgeOutcome,
-  ReadOptions,
-  ReadOutcome,
   ReplicatedRevision,
-  RevisionDifference,
+  RevsDiffResult,
   SecurityObject,
 } from './model.ts';
-import { expectNewDocuments } from './new-documents.ts';
-import { allDocuments, allDocumentsByIds } from './reading/all-documents.ts';
-import { type History, readHistory } from './reading/history.ts';
-import type { DifferenceOptions, DocumentContext, OpenOptions } from './reading/reads.ts';
-import { countRevisions, marksOf, openRevisions, readDocument, revisionsDifference } from './reading/reads.ts';
-import { type DatabaseSnapshot, snapshotOf } from './reading/snapshot.ts';
-import { readSynced } from './reading/synced-reads.ts';
-import { Mending } from './repair/mending.ts';
-import type { ConflictResolver, DatabaseSettings } from './settings.ts';
-import { decodeSettings, resolverIn, settingsFor } from './settings.ts';
-import { type BlobContent, Blobs } from './storage/blobs.ts';
-import { Compactor, isCompactionDue } from './storage/compaction.ts';
-import { type PurgeRecord, purgeRecords } from './storage/purge-records.ts';
-import { bytesPut } from './storage/weight.ts';
-import type { ApplySettings } from './writing/apply.ts';
-import { type InTurnContext, LocalWrites } from './writing/local-writes.ts';
-import type { Transaction } from './writing/transaction.ts';
-import { type Counters, Turn, type TurnContext, type TurnResult } from './writing/turn.ts';
-import { Writer } from './writing/writer.ts';
-import type { WriteOptions, Writes } from './writing/writes.ts';
+import { hintStoreOfNewDocuments } from './new-documents.ts';
+import { readAllDocsRowsByIds, readAllDocuments } from './reading/all-documents.ts';
+import { type DocumentRevisionHistory, readRevisionHistory } from './reading/history.ts';
+import type { DocumentReadContext, OpenRevisionsOptions, RevsDiffOptions } from './reading/reads.ts';
+import {
+  computeRevsDiff,
+  countRevisions,
+  fieldVersionsOfRevision,
+  iterateOpenRevisions,
+  readDocument,
+} from './reading/reads.ts';
+import { type DatabaseSnapshot, takeDatabaseSnapshot } from './reading/snapshot.ts';
+import { readDocumentForDeviceSync } from './reading/synced-reads.ts';
+import { ReplicaRepairer } from './repair/mending.ts';
+import type { ConflictResolverSetting, DatabaseSettings } from './settings.ts';
+import { conflictResolverOfSettings, decodeDatabaseSettings, settingsForConflictResolver } from './settings.ts';
+import { AttachmentBlobStore, type BlobContent } from './storage/blobs.ts';
+import { DatabaseCompactor, isCompactionDue } from './storage/compaction.ts';
+import { type PurgeRecord, readPurgeRecords } from './storage/purge-records.ts';
+import { bytesWrittenByOperations } from './storage/weight.ts';
+import type { WriteApplySettings } from './writing/apply.ts';
+import { type BatchStorageContext, LocalStoreWritePath } from './writing/local-writes.ts';
+import type { MultiDocumentTransaction } from './writing/transaction.ts';
+import { type DatabaseCounters, type FinishedWriteBatch, WriteBatch, type WriteBatchContext } from './writing/turn.ts';
+import { DatabaseBatchWriter } from './writing/writer.ts';
+import type { DatabaseWriteOptions, DatabaseWritePath } from './writing/writes.ts';
 
 export class Database {
   readonly name: string;
   readonly incarnation: string;
   /** The parts that writes within a turn need; for strategies. */
-  readonly inTurn: InTurnContext;
+  readonly batchContext: BatchStorageContext;
   /** The parts that only leaderless databases have. */
-  readonly leaderless: LeaderlessPart | undefined;
-  readonly gate: Gate;
-  readonly feed: ReplicaFeed;
-  readonly admission: WriteAdmission;
+  readonly leaderless: LeaderlessReplicaState | undefined;
+  readonly gate: StrategySwitchWriteGate;
+  readonly feed: ReplicaChangesFeed;
+  readonly admission: WriteAdmissionControl;
   /** The replica is empty, although its log has gone on. It takes only settings until a fetched one replaces it. */
-  readonly isLacking: boolean;
-  readonly #context: DatabaseContext & DocumentContext;
-  readonly #writer: Writer;
-  readonly #writes: Writes;
-  readonly #stamping: TurnContext['stamping'];
-  readonly #conflictRules: ConflictRules;
+  readonly needsBootstrap: boolean;
+  readonly #context: DatabaseContext & DocumentReadContext;
+  readonly #writer: DatabaseBatchWriter;
+  readonly #writePath: DatabaseWritePath;
+  readonly #stamping: WriteBatchContext['stamping'];
+  readonly #policySelector: ConflictPolicySelector;
   /** Most databases never need these parts, so each is made at its first use. */
-  #blobs: Blobs | undefined;
-  #mending: Mending | undefined;
-  #compactor: Compactor | undefined;
-  #resolver: BackgroundResolver | undefined;
-  #counters: Counters;
+  #blobs: AttachmentBlobStore | undefined;
+  #repairer: ReplicaRepairer | undefined;
+  #compactor: DatabaseCompactor | undefined;
+  #resolver: BackgroundConflictResolver | undefined;
+  #counters: DatabaseCounters;
   #designChanges = 0;
-  #applySettings!: ApplySettings & DatabaseSettings;
+  #applySettings!: WriteApplySettings & DatabaseSettings;
   /** The settings by which writes are applied. */
-  #rules!: ApplySettings & DatabaseSettings;
+  #effectiveSettings!: WriteApplySettings & DatabaseSettings;
   #newDocuments = 0;
-  #gone: TercetError | undefined;
+  #retiredError: TercetError | undefined;
   #hasLostData: boolean;
 
   constructor(context: DatabaseContext, { buckets, counters, designs, settings, tree }: OpenedState) {
     const { clock, keys, leaderless, node, store } = context;
-    const has = (key: Uint8Array) => unlessLost(() => store.get(key)) !== undefined;
+    const has = (key: Uint8Array) => readUnlessDamaged(() => store.get(key)) !== undefined;
     this.name = context.name;
     this.incarnation = context.incarnation;
-    this.isLacking = context.isLogged === true && counters.lastSequence === 0 && has(keys.single(keyKinds.lacking));
-    this.#hasLostData = has(keys.single(keyKinds.lostData));
+    this.needsBootstrap =
+      context.isLogged === true && counters.lastSequence === 0 && has(keys.single(databaseKeyKinds.needsBootstrap));
+    this.#hasLostData = has(keys.single(databaseKeyKinds.lostData));
     this.#context = {
       ...context,
-      keepsMarks: () => this.keepsMarks,
-      branchesLimit: () => (this.hasRule ? this.revisionsLimit() : undefined),
+      keepsFieldVersions: () => this.keepsFieldVersions,
+      branchesLimit: () => (this.forgetsMergedBranches ? this.revisionsLimit() : undefined),
     };
     this.#counters = counters;
     this.#adoptSettings(settings);
     this.#stamping = { node, nowMs: () => clock.now() };
-    this.#conflictRules = new ConflictRules(context, this);
-    this.gate = new Gate(clock);
-    this.feed = new ReplicaFeed(this.#context, this, buckets);
-    this.#writer = new Writer({
+    this.#policySelector = new ConflictPolicySelector(context, this);
+    this.gate = new StrategySwitchWriteGate(clock);
+    this.feed = new ReplicaChangesFeed(this.#context, this, buckets);
+    this.#writer = new DatabaseBatchWriter({
       tenant: () => `database:${this.name}`,
       begin: () => this.#begin(),
       commit: (batch, options) => this.#commit(batch, options),
     });
-    this.inTurn = { keys, store, settings: () => this.#rules };
-    this.leaderless = leaderless && tree && new LeaderlessPart(this.#context, leaderless, tree, this);
-    const local = new LocalWrites(this);
-    this.#writes = context.routeWrites?.(this, local) ?? local;
-    this.admission = new WriteAdmission(this.#context, this, this.#writes, designs);
+    this.batchContext = { keys, store, settings: () => this.#effectiveSettings };
+    this.leaderless = leaderless && tree && new LeaderlessReplicaState(this.#context, leaderless, tree, this);
+    const local = new LocalStoreWritePath(this);
+    this.#writePath = context.routeWrites?.(this, local) ?? local;
+    this.admission = new WriteAdmissionControl(this.#context, this, this.#writePath, designs);
   }
 
   // --- documents
 
-  read(id: string, options: ReadOptions = {}): ReadOutcome {
+  read(id: string, options: DocumentReadOptions = {}): DocumentReadOutcome {
     return readDocument(this.#records, id, options);
   }
 
-  /** The marks of a revision, for other replicas; see {@link keepsMarks}. */
-  marksOf({ id, revision }: Pick<DocumentRevision, 'id' | 'revision'>): string | undefined {
-    return marksOf(this.#context, id, revision);
+  /** The marks of a revision, for other replicas; see {@link keepsFieldVersions}. */
+  fieldVersionsOf({ id, revision }: Pick<DocumentRevision, 'id' | 'revision'>): string | undefined {
+    return fieldVersionsOfRevision(this.#context, id, revision);
   }
 
   countRevisions(id: string): number {
@@ -146,20 +163,28 @@ export class Database {
 
   /** The document in the form for devices. @param generations the length of its history; all of it by default */
   readSynced(id: string, generations?: number): SyncedDocument {
-    return readSynced(this.#records, id, generations);
+    return readDocumentForDeviceSync(this.#records, id, generations);
   }
 
   /**
    * `open_revs`: every leaf of the tree that CouchDB's clients see, or the named revisions. An unknown document has no
    * leaves, and each of its named revisions is missing.
    */
-  readOpenRevisions(id: string, wanted: 'all' | readonly string[], options: OpenOptions = {}): OpenRevision[] {
+  readOpenRevisions(
+    id: string,
+    wanted: 'all' | readonly string[],
+    options: OpenRevisionsOptions = {},
+  ): OpenRevisionOutcome[] {
     return [...this.openRevisions(id, wanted, options)];
   }
 
   /** Like {@link readOpenRevisions}, but reads one revision at a time. */
-  openRevisions(id: string, wanted: 'all' | readonly string[], options: OpenOptions = {}): Iterable<OpenRevision> {
-    return openRevisions(this.#records, id, wanted, options);
+  openRevisions(
+    id: string,
+    wanted: 'all' | readonly string[],
+    options: OpenRevisionsOptions = {},
+  ): Iterable<OpenRevisionOutcome> {
+    return iterateOpenRevisions(this.#records, id, wanted, options);
   }
 
   /**
@@ -167,34 +192,34 @@ export class Database {
    * Callers that decide on a write by what they read must wait for it. Undefined when there is nothing to wait for.
    */
   readable(id: string): Promise<void> | undefined {
-    return this.#writes.readable?.(id);
+    return this.#writePath.readable?.(id);
   }
 
   /** The given revisions that are not here. Documents that lack none are left out. */
   revisionsDifference(
     wanted: ReadonlyMap<string, readonly string[]>,
-    options?: DifferenceOptions,
-  ): Map<string, RevisionDifference> {
-    return revisionsDifference(this.#records, wanted, (id) => this.leaderless?.grave(id), options);
+    options?: RevsDiffOptions,
+  ): Map<string, RevsDiffResult> {
+    return computeRevsDiff(this.#records, wanted, (id) => this.leaderless?.grave(id), options);
   }
 
   /**
    * Resolves once the edits are durable, with outcomes in their order. Rejects only when no edit was accepted, or when
    * the outcome is unknown.
    */
-  edit(edits: readonly DocumentEdit[], options: WriteOptions = {}): Promise<EditOutcome[]> {
-    if (this.#writes.decidesHere?.() === false) return this.#writes.edit(edits, options);
+  edit(edits: readonly DocumentEdit[], options: DatabaseWriteOptions = {}): Promise<EditOutcome[]> {
+    if (this.#writePath.decidesHere?.() === false) return this.#writePath.edit(edits, options);
     return this.gate.pass(() => this.admission.edit(edits, options));
   }
 
   /** Makes all edits or none, and returns their revisions. @throws TercetError `conflict`, `forbidden`, ... */
-  transact(transaction: Transaction, options: WriteOptions = {}): Promise<readonly Revision[]> {
+  transact(transaction: MultiDocumentTransaction, options: DatabaseWriteOptions = {}): Promise<readonly Revision[]> {
     return this.gate.pass(() => this.admission.transact(transaction, options));
   }
 
   /** Whether functions of design documents decide on writes. */
   get hasValidation(): boolean {
-    return this.admission.validation.functions !== undefined;
+    return this.admission.validator.functions !== undefined;
   }
 
   /** The error with which functions of design documents would refuse this edit now. The edit is not made. */
@@ -203,34 +228,34 @@ export class Database {
   }
 
   /** `new_edits: false`: joins revisions that were made elsewhere. Returns only the failures. */
-  async insert(revisions: readonly ReplicatedRevision[], options: WriteOptions = {}): Promise<EditOutcome[]> {
+  async insert(revisions: readonly ReplicatedRevision[], options: DatabaseWriteOptions = {}): Promise<EditOutcome[]> {
     const outcomes = await this.#throughGate(options, () => this.admission.insert(revisions, options));
     return outcomes.filter((outcome) => outcome.kind === 'failed');
   }
 
-  #throughGate<Result>({ isGathered }: WriteOptions, write: () => Promise<Result>): Promise<Result> {
+  #throughGate<Result>({ isGathered }: DatabaseWriteOptions, write: () => Promise<Result>): Promise<Result> {
     return isGathered === true ? write() : this.gate.pass(write);
   }
 
   /** Removes leaves for good, as if they had never existed. Other revisions in the request are ignored. */
   async purge(
     request: ReadonlyMap<string, readonly string[]>,
-    options: WriteOptions = {},
+    options: DatabaseWriteOptions = {},
   ): Promise<{ readonly purged: PurgeOutcome; readonly purgeSequence: string }> {
-    const purged = await this.gate.pass(() => this.#writes.purge(request, options));
+    const purged = await this.gate.pass(() => this.#writePath.purge(request, options));
     return { purged, purgeSequence: this.#purgeToken() };
   }
 
   /** The recorded purges, oldest first. */
   purgeRecords(): AsyncIterable<readonly PurgeRecord[]> {
-    return purgeRecords(this.#records);
+    return readPurgeRecords(this.#records);
   }
 
   // --- lists
 
   /** Documents in chunks, from one snapshot. */
   allDocuments(query: AllDocumentsQuery): AsyncIterable<readonly AllDocumentsRow[]> {
-    return allDocuments(this.#records, query);
+    return readAllDocuments(this.#records, query);
   }
 
   /** Rows in the order of the ids; undefined for a document that never existed. */
@@ -242,7 +267,7 @@ export class Database {
       readonly showsLost?: boolean;
     } = {},
   ): (AllDocumentsRow | undefined)[] {
-    return allDocumentsByIds(this.#records, ids, options);
+    return readAllDocsRowsByIds(this.#records, ids, options);
   }
 
   /** @throws TercetError bad_request for a `since` that is no token */
@@ -266,13 +291,13 @@ export class Database {
    * @param release the function that `holdCompaction` returned
    */
   snapshot(release: () => void, onLost?: (error: TercetError) => void): DatabaseSnapshot {
-    return snapshotOf(this.#records, release, onLost);
+    return takeDatabaseSnapshot(this.#records, release, onLost);
   }
 
   // --- local documents
 
   readLocal(id: string): LocalDocument | undefined {
-    return readLocal(this.#records, id);
+    return readLocalDocument(this.#records, id);
   }
 
   /** @throws TercetError conflict when `base` is not the current revision */
@@ -280,14 +305,14 @@ export class Database {
     id: string,
     base: string | undefined,
     body: Uint8Array,
-    options: WriteOptions = {},
+    options: DatabaseWriteOptions = {},
   ): Promise<{ readonly revision: string }> {
-    return { revision: await this.gate.pass(() => this.#writes.writeLocal({ id, base, body }, options)) };
+    return { revision: await this.gate.pass(() => this.#writePath.writeLocal({ id, base, body }, options)) };
   }
 
   /** @throws TercetError not_found, conflict */
-  async deleteLocal(id: string, base: string | undefined, options: WriteOptions = {}): Promise<void> {
-    await this.gate.pass(() => this.#writes.writeLocal({ id, base, body: undefined }, options));
+  async deleteLocal(id: string, base: string | undefined, options: DatabaseWriteOptions = {}): Promise<void> {
+    await this.gate.pass(() => this.#writePath.writeLocal({ id, base, body: undefined }, options));
   }
 
   /**
@@ -300,22 +325,22 @@ export class Database {
       named,
       body,
     }: { readonly id: string; readonly named: string | undefined; readonly body: Uint8Array | undefined },
-    options: WriteOptions = {},
+    options: DatabaseWriteOptions = {},
   ): Promise<string> {
     const local = { id, base: named, replaces: 'anything', body } as const;
     return this.#throughGate(options, () => this.admission.writeLocal(local, options));
   }
 
   localDocuments(query: LocalDocumentsQuery): AsyncIterable<readonly LocalDocument[]> {
-    return localDocuments(this.#records, query);
+    return scanLocalDocuments(this.#records, query);
   }
 
   // --- attachments and size
 
   /** Streams a content in. Equal contents are stored once. @throws TercetError too_large above `bytesMax` */
-  storeBlob(content: BlobContent, bytesMax: number, options: WriteOptions = {}): Promise<BlobReference> {
+  storeBlob(content: BlobContent, bytesMax: number, options: DatabaseWriteOptions = {}): Promise<BlobReference> {
     this.mustExist();
-    return this.#writes.storeBlob(content, bytesMax, options);
+    return this.#writePath.storeBlob(content, bytesMax, options);
   }
 
   /** Streams a content out, from byte `start` up to but not including `end`. */
@@ -363,7 +388,7 @@ export class Database {
   }
 
   /** The counters of the last batch that is durable. */
-  get counters(): Counters {
+  get counters(): DatabaseCounters {
     return this.#counters;
   }
 
@@ -394,29 +419,29 @@ export class Database {
    * Documents in conflict; the one with the latest change comes first.
    * @throws TercetError `service_unavailable` while the list is being made, `bad_request` for a token of another replica
    */
-  conflicts(query: ConflictsQuery): Promise<ConflictsPage> {
+  conflicts(query: ConflictListQuery): Promise<ConflictListPage> {
     this.mustExist();
-    if (!this.hasConflictList) throw notListedYet();
+    if (!this.hasConflictList) throw conflictListNotReadyError();
     return listConflicts(this.#context, query);
   }
 
   /** Undefined when the document does not exist or is deleted. */
-  explainConflict(id: string): ExplainedConflict | undefined {
+  explainConflict(id: string): ConflictExplanation | undefined {
     return explainConflict(this.#records, id);
   }
 
   /** As {@link explainConflict}, without holding up the main thread. */
-  showConflict(id: string, tenant: Tenant): Promise<ShownConflict | undefined> {
-    return showConflict(this.#records, id, tenant);
+  showConflict(id: string, tenant: Tenant): Promise<FormattedConflictExplanation | undefined> {
+    return explainConflictForClient(this.#records, id, tenant);
   }
 
-  history(id: string, limit: number): History | undefined {
-    return readHistory(this.#records, id, limit);
+  history(id: string, limit: number): DocumentRevisionHistory | undefined {
+    return readRevisionHistory(this.#records, id, limit);
   }
 
   security(): SecurityObject {
     // A switch keeps the rights, and a request may need them before it waits for the successor.
-    if (!isSwitched(this.#gone)) this.mustExist();
+    if (!isDatabaseSwitchedError(this.#retiredError)) this.mustExist();
     return this.#applySettings.security;
   }
 
@@ -430,14 +455,14 @@ export class Database {
   }
 
   /** Resolves once the note is durable. It stays until the database is deleted. */
-  async noteLostData(): Promise<void> {
-    const key = this.#context.keys.single(keyKinds.lostData);
-    await this.submit((turn) => turn.add({ kind: 'put', key, value: new Uint8Array(0) }));
+  async recordLostData(): Promise<void> {
+    const key = this.#context.keys.single(databaseKeyKinds.lostData);
+    await this.submit((batch) => batch.add({ kind: 'put', key, value: new Uint8Array(0) }));
     this.#hasLostData = true;
   }
 
   #changeSettings(change: Partial<DatabaseSettings>): Promise<void> {
-    return this.gate.pass(() => this.#writes.changeSettings(change));
+    return this.gate.pass(() => this.#writePath.changeSettings(change));
   }
 
   revisionsLimit(): number {
@@ -457,37 +482,37 @@ export class Database {
   }
 
   /** The rule for conflicts. A leaderless database has its rule among the settings of its quorums. */
-  resolver(): ConflictResolver {
-    return resolverIn(this.#applySettings);
+  resolver(): ConflictResolverSetting {
+    return conflictResolverOfSettings(this.#applySettings);
   }
 
   /** Whether a rule merges the conflicts, so that revisions have marks; see storage/stored-marks.ts. */
-  get keepsMarks(): boolean {
-    return this.#conflictRules.needsFieldVersions || this.#counters.hasMarks === true;
+  get keepsFieldVersions(): boolean {
+    return this.#policySelector.needsFieldVersions || this.#counters.hasMarks === true;
   }
 
   /** Whether a rule resolves conflicts between replicas, so that old merged branches are forgotten. */
-  get hasRule(): boolean {
-    return this.#conflictRules.chosen?.forgetsBranches === true;
+  get forgetsMergedBranches(): boolean {
+    return this.#policySelector.chosen?.forgetsBranches === true;
   }
 
-  async setResolver(resolver: ConflictResolver): Promise<void> {
-    await this.#changeSettings(settingsFor(resolver));
+  async setResolver(resolver: ConflictResolverSetting): Promise<void> {
+    await this.#changeSettings(settingsForConflictResolver(resolver));
   }
 
   /** Applies the rule for conflicts in the background, if there is one. */
-  settleConflicts(): void {
+  resolveConflicts(): void {
     this.#backgroundResolver()?.update();
   }
 
-  #backgroundResolver(): BackgroundResolver | undefined {
-    if (this.#gone !== undefined || this.#conflictRules.chosen === undefined) return this.#resolver;
-    this.#resolver ??= new BackgroundResolver(this.#context, this, this.#conflictRules, this.#writes);
+  #backgroundResolver(): BackgroundConflictResolver | undefined {
+    if (this.#retiredError !== undefined || this.#policySelector.chosen === undefined) return this.#resolver;
+    this.#resolver ??= new BackgroundConflictResolver(this.#context, this, this.#policySelector, this.#writePath);
     return this.#resolver;
   }
 
   /** Resolves when the rule has been applied to all conflicts that existed at the call. */
-  async conflictsSettled(): Promise<void> {
+  async whenConflictsResolved(): Promise<void> {
     await this.#resolver?.idle();
   }
 
@@ -514,11 +539,11 @@ export class Database {
 
   /** Resolves when all writes that were accepted before are durable. */
   async ensureFullCommit(): Promise<void> {
-    await this.#writes.flush();
+    await this.#writePath.flush();
   }
 
   get isRetired(): boolean {
-    return this.#gone !== undefined;
+    return this.#retiredError !== undefined;
   }
 
   /**
@@ -526,14 +551,14 @@ export class Database {
    * @param reason the error for later calls; default: the database does not exist
    */
   async retire(reason?: TercetError): Promise<void> {
-    this.#gone ??= reason ?? noDatabase();
-    const settling = this.#resolver?.close();
-    this.feed.end(this.#gone);
-    this.gate.end(this.#gone);
-    const uploads = this.#blobs?.retire(this.#gone);
+    this.#retiredError ??= reason ?? databaseNotFoundError();
+    const resolverClosed = this.#resolver?.close();
+    this.feed.end(this.#retiredError);
+    this.gate.end(this.#retiredError);
+    const uploads = this.#blobs?.retire(this.#retiredError);
     // An upload ends with its next bytes. All writes of a switching database would wait for a client that sends none.
-    if (!isSwitched(this.#gone)) await uploads;
-    await settling;
+    if (!isDatabaseSwitchedError(this.#retiredError)) await uploads;
+    await resolverClosed;
     await this.#writer.idle();
     await this.admission.idle();
     await this.#compactor?.running;
@@ -542,37 +567,37 @@ export class Database {
   // --- for strategies
 
   /** Runs work in one of the next turns. Resolves with its result once that is durable. */
-  submit<Result>(work: (turn: Turn) => Result, options?: CommitOptions): Promise<Result> {
-    if (!this.gate.isSealed) return this.submitPastGate(work, options);
+  submit<Result>(work: (batch: WriteBatch) => Result, options?: StoreCommitOptions): Promise<Result> {
+    if (!this.gate.isFrozen) return this.submitPastGate(work, options);
     return this.gate.opened().then(() => this.submit(work, options));
   }
 
   /** Like {@link submit}, for work that a switch waits for: entries of a log, and writes that have passed the gate. */
-  async submitPastGate<Result>(work: (turn: Turn) => Result, options?: CommitOptions): Promise<Result> {
-    if (this.#gone !== undefined) throw this.#gone;
+  async submitPastGate<Result>(work: (batch: WriteBatch) => Result, options?: StoreCommitOptions): Promise<Result> {
+    if (this.#retiredError !== undefined) throw this.#retiredError;
     return this.#writer.submit(work, options);
   }
 
   /** Runs work in a turn that is thrown away, to find out what these writes would do now. */
-  preview<Result>(work: (turn: Turn) => Result): Result {
+  preview<Result>(work: (batch: WriteBatch) => Result): Result {
     this.mustExist();
     return work(this.#begin());
   }
 
   /** The contents of attachments, for installing chunks that another replica cut. */
-  get blobs(): Blobs {
+  get blobs(): AttachmentBlobStore {
     if (this.#blobs === undefined) {
-      this.#blobs = new Blobs({
+      this.#blobs = new AttachmentBlobStore({
         ...this.#context,
-        onStored: (bytes) => this.admission.noteStored(() => bytes),
+        onStored: (bytes) => this.admission.recordStoredBytes(() => bytes),
       });
-      if (this.#gone !== undefined) void this.#blobs.retire(this.#gone);
+      if (this.#retiredError !== undefined) void this.#blobs.retire(this.#retiredError);
     }
     return this.#blobs;
   }
 
-  get compactor(): Compactor {
-    this.#compactor ??= new Compactor({
+  get compactor(): DatabaseCompactor {
+    this.#compactor ??= new DatabaseCompactor({
       ...this.#context,
       writer: this.#writer,
       blobs: this.blobs,
@@ -583,20 +608,20 @@ export class Database {
   }
 
   /** Repairs data that the disk lost. */
-  get mending(): Mending {
-    this.#mending ??= new Mending(this.#context, this);
-    return this.#mending;
+  get repairer(): ReplicaRepairer {
+    this.#repairer ??= new ReplicaRepairer(this.#context, this);
+    return this.#repairer;
   }
 
-  applySettings(): ApplySettings & DatabaseSettings {
-    return this.#rules;
+  applySettings(): WriteApplySettings & DatabaseSettings {
+    return this.#effectiveSettings;
   }
 
   // --- inside
 
-  #begin(): Turn {
+  #begin(): WriteBatch {
     const { digest, isLogged, keys, store } = this.#context;
-    return new Turn({
+    return new WriteBatch({
       store,
       keys,
       digest,
@@ -604,33 +629,33 @@ export class Database {
       bucketCount: (bucket) => this.feed.buckets.get(bucket) ?? 0,
       willNameBlob: (blob) => this.blobs.willBeNamed(blob),
       leaderless: this.leaderless?.begin(this.#counters.leaderless),
-      stamping: this.#conflictRules.needsStamps ? this.#stamping : undefined,
-      keepsMarks: this.keepsMarks,
-      forgetsBranches: this.hasRule && isLogged !== true,
-      lost: this.#mending?.lost,
-      validation: this.admission.validation.functions,
-      conflictRules: this.#conflictRules,
+      stamping: this.#policySelector.needsStamps ? this.#stamping : undefined,
+      keepsFieldVersions: this.keepsFieldVersions,
+      forgetsBranches: this.forgetsMergedBranches && isLogged !== true,
+      lost: this.#repairer?.lost,
+      validation: this.admission.validator.functions,
+      policySelector: this.#policySelector,
     });
   }
 
-  async #commit(batch: TurnResult, options: CommitOptions): Promise<void> {
+  async #commit(batch: FinishedWriteBatch, options: StoreCommitOptions): Promise<void> {
     if (batch.operations.length === 0) return;
     await this.feed.commit(batch, options, (stored) => this.#adopt(batch, stored));
     this.#backgroundResolver()?.update(batch);
   }
 
   /** Brings the parts in memory up to a batch that is durable. */
-  #adopt({ counters, designs, settings, sums }: TurnResult, stored: readonly Operation[]): void {
+  #adopt({ counters, designs, settings, sums }: FinishedWriteBatch, stored: readonly StoreOperation[]): void {
     const { compactions } = this.#applySettings;
     const hasChanges = counters.lastSequence !== this.place;
-    if (settings !== undefined) this.#adoptSettings(decodeSettings(settings));
-    this.#newDocuments = expectNewDocuments(this.#context, this.#newDocuments, this.#counters, counters);
+    if (settings !== undefined) this.#adoptSettings(decodeDatabaseSettings(settings));
+    this.#newDocuments = hintStoreOfNewDocuments(this.#context, this.#newDocuments, this.#counters, counters);
     this.#counters = counters;
     if (designs.length > 0) this.#designChanges += 1;
-    this.admission.validation.designsChanged(designs);
+    this.admission.validator.designsChanged(designs);
     if (sums !== undefined) this.leaderless?.tree.adopt(sums);
-    this.admission.noteStored(() => bytesPut(stored));
-    const isRequested = this.#applySettings.compactions !== compactions && !this.isLacking;
+    this.admission.recordStoredBytes(() => bytesWrittenByOperations(stored));
+    const isRequested = this.#applySettings.compactions !== compactions && !this.needsBootstrap;
     const isDue = hasChanges && this.#compactor?.running === undefined && isCompactionDue(counters);
     if (isRequested || isDue) void this.compactor.request();
   }
@@ -644,23 +669,23 @@ export class Database {
     const { digest, isOfRegion } = this.#context;
     this.#applySettings = { ...settings, digest };
     const revisionsLimit = limits.revisionsLimitDefault;
-    this.#rules = isOfRegion === true ? { ...this.#applySettings, revisionsLimit } : this.#applySettings;
+    this.#effectiveSettings = isOfRegion === true ? { ...this.#applySettings, revisionsLimit } : this.#applySettings;
   }
 
   #purgeToken(): string {
-    return formatPosition({ incarnation: this.incarnation, place: this.#counters.purgeSequence });
+    return formatFeedPosition({ incarnation: this.incarnation, place: this.#counters.purgeSequence });
   }
 
   /** @throws TercetError when the replica is retired, or has still to be fetched */
   mustExist(): void {
-    if (this.#gone !== undefined) throw this.#gone;
-    if (!this.isLacking) return;
+    if (this.#retiredError !== undefined) throw this.#retiredError;
+    if (!this.needsBootstrap) return;
     const reason = `This node took no part in the switch of ${JSON.stringify(this.name)}, and is fetching it. Ask another node.`;
     throw failure('service_unavailable', reason, { retryAfterSeconds: 1 });
   }
 
   /** The context for a read. @throws TercetError as {@link mustExist} */
-  get #records(): DatabaseContext & DocumentContext {
+  get #records(): DatabaseContext & DocumentReadContext {
     this.mustExist();
     return this.#context;
   }
@@ -668,9 +693,9 @@ export class Database {
 
 /** The parts that a database keeps in memory from the start. */
 interface OpenedState {
-  readonly counters: Counters;
+  readonly counters: DatabaseCounters;
   readonly settings: DatabaseSettings;
   readonly buckets: Map<number, number>;
-  readonly tree: HashTree | undefined;
-  readonly designs: readonly DesignText[];
+  readonly tree: MerkleTree | undefined;
+  readonly designs: readonly DesignDocumentText[];
 }

@@ -1,42 +1,42 @@
 /** All databases of a node: their catalog, creation, deletion, and listeners for changes. */
 
 import { limits } from '../config/config.ts';
-import { isLogged } from '../config/strategies.ts';
-import type { Digest } from '../document/graph/revision.ts';
-import { failure, noDatabase, type TercetError } from '../errors/errors.ts';
-import type { Clock, Random } from '../runtime/ports.ts';
-import { eachSideBySide } from '../runtime/side-by-side.ts';
+import { isLogReplicated } from '../config/strategies.ts';
+import type { DigestFunction } from '../document/graph/revision.ts';
+import { databaseNotFoundError, failure, type TercetError } from '../errors/errors.ts';
+import type { Clock, RandomSource } from '../runtime/ports.ts';
+import { forEachConcurrently } from '../runtime/side-by-side.ts';
 import {
-  catalogKey,
-  catalogNameOf,
-  catalogRange,
-  DatabaseKeys,
-  databaseRange,
-  droppedKey,
-  droppedNumberOf,
-  droppedRange,
-  nextNumberKey,
+  catalogEntryKey,
+  catalogKeyRange,
+  DatabaseKeyBuilder,
+  databaseKeyRange,
+  databaseNameOfCatalogKey,
+  droppedDatabaseKey,
+  droppedDatabaseKeyRange,
+  nextDatabaseNumberKey,
+  parseDroppedDatabaseKey,
 } from '../store/keys.ts';
-import type { Operation, Store } from '../store/store.ts';
-import { WatchedStore } from '../store/watched-store.ts';
-import type { SizeRules } from './admission/size-limit.ts';
-import type { Inherited, Judge } from './admission/validation.ts';
+import type { KeyValueStore, StoreOperation } from '../store/store.ts';
+import { CommitNotifyingStore } from '../store/watched-store.ts';
+import type { StorageQuotaRules } from './admission/size-limit.ts';
+import type { TemplateValidationFunction, ValidationFunctionRunner } from './admission/validation.ts';
 import type { Database } from './database.ts';
-import type { Replication } from './model.ts';
+import type { DatabaseReplicationConfig } from './model.ts';
 import { openDatabase } from './open-database.ts';
-import { keepSettings, returnSettings } from './settings-document.ts';
-import { RecordHolds } from './storage/record-holds.ts';
-import type { Writes } from './writing/writes.ts';
+import { stashDynamicSettings, unstashDynamicSettings } from './settings-document.ts';
+import { CompactionHolds } from './storage/record-holds.ts';
+import type { DatabaseWritePath } from './writing/writes.ts';
 
 export interface DatabasesContext {
-  readonly store: Store;
-  readonly digest: Digest;
+  readonly store: KeyValueStore;
+  readonly digest: DigestFunction;
   readonly clock: Clock;
-  readonly random: Random;
+  readonly random: RandomSource;
   /** The name of this node, for the stamps of revisions that it makes. At most 255 ASCII characters. */
   readonly node: string;
   /** Runs functions that decide on writes. */
-  readonly judge?: Judge;
+  readonly runValidation?: ValidationFunctionRunner;
   /** Called with the cause when background work fails: a compaction, or deleting the keys of a dropped database. */
   readonly onBackgroundFailure: (work: string, cause: unknown) => void;
 }
@@ -50,39 +50,43 @@ interface CatalogRecord {
   readonly number: number;
   readonly incarnation: string;
   /** Absent in records of databases that only this node knows. */
-  readonly replication?: Replication;
+  readonly replication?: DatabaseReplicationConfig;
 }
 
 /** The settings on which a group has agreed for a database that all its nodes create. */
-export interface CreateOptions {
+export interface CreateDatabaseOptions {
   readonly incarnation: string;
-  readonly replication: Replication;
+  readonly replication: DatabaseReplicationConfig;
 }
 
 /** A database that {@link Databases.exchange} puts in place of another. */
-export interface PlacedDatabase extends Pick<CreateOptions, 'incarnation'> {
+export interface ReplacementDatabase extends Pick<CreateDatabaseOptions, 'incarnation'> {
   readonly name: string;
   /** Absent when only this node has the database. */
-  readonly replication?: Replication;
+  readonly replication?: DatabaseReplicationConfig;
   /** The number that it has now, or a reserved one. */
   readonly number: number;
 }
 
 interface Replacement {
-  readonly placed: readonly PlacedDatabase[];
+  readonly placed: readonly ReplacementDatabase[];
   readonly dropped: readonly string[];
   /** The error for callers that still use an old database. */
   readonly refusal?: TercetError;
 }
 
 /** Returns a database's way of writes. `local` writes directly into the store. */
-export type RouteWrites = (database: Database, replication: Replication, local: Writes) => Writes;
+export type WritePathFactory = (
+  database: Database,
+  replication: DatabaseReplicationConfig,
+  local: DatabaseWritePath,
+) => DatabaseWritePath;
 
-const multiLeader: Replication = { strategy: 'multi-leader' };
+const multiLeader: DatabaseReplicationConfig = { strategy: 'multi-leader' };
 
 const NAME = /^[a-z][a-z0-9_$()+/-]*$/;
-export const templatesDatabase = '_templates';
-const SYSTEM_NAMES: ReadonlySet<string> = new Set(['_users', '_replicator', '_global_changes', templatesDatabase]);
+export const templatesDatabaseName = '_templates';
+const SYSTEM_NAMES: ReadonlySet<string> = new Set(['_users', '_replicator', '_global_changes', templatesDatabaseName]);
 const ILLEGAL_NAME =
   'Only lowercase characters (a-z), digits (0-9), and any of the characters _, $, (, ), +, -, and / are allowed. Must begin with a letter.';
 const SWEEP_KEYS_PER_BATCH = 2_000;
@@ -91,16 +95,16 @@ const OPENED_AT_ONCE = 32;
 
 export class Databases {
   /** The store through which all open databases write. */
-  readonly store: WatchedStore;
+  readonly store: CommitNotifyingStore;
   readonly #context: DatabasesContext;
-  readonly #holds = new RecordHolds();
+  readonly #holds = new CompactionHolds();
   readonly #open = new Map<string, Database>();
   readonly #numbers = new Map<string, number>();
-  readonly #replications = new Map<string, Replication>();
+  readonly #replications = new Map<string, DatabaseReplicationConfig>();
   readonly #listeners = new Set<(update: DatabaseUpdate) => void>();
   readonly #recordListeners = new Set<(name: string) => void>();
   readonly #commitListeners = new Set<(name: string) => void>();
-  readonly #lacking = new Set<string>();
+  readonly #needingBootstrap = new Set<string>();
   readonly #namesByIdentity = new Map<string, string>();
   /** Undefined after a database came or went. */
   #sortedNames: readonly string[] | undefined;
@@ -108,15 +112,15 @@ export class Databases {
   #changes: Promise<unknown> = Promise.resolve();
   #sweeping: Promise<void> = Promise.resolve();
   #counting: Promise<void> = Promise.resolve();
-  #routeWrites: RouteWrites | undefined;
-  #sizeRules: SizeRules | undefined;
+  #routeWrites: WritePathFactory | undefined;
+  #sizeRules: StorageQuotaRules | undefined;
   /** Databases are opened before the settings that give them a size can be read. */
-  readonly #sizes: SizeRules = {
+  readonly #sizes: StorageQuotaRules = {
     bytesMax: (name) => this.#sizeRules?.bytesMax(name),
     indexBytes: async (database, options) => this.#sizeRules?.indexBytes(database, options) ?? 0,
   };
-  #inheritedBy: ((name: string) => Inherited) | undefined;
-  readonly #inherited = (name: string): Inherited => this.#inheritedBy?.(name);
+  #inheritedBy: ((name: string) => TemplateValidationFunction) | undefined;
+  readonly #inherited = (name: string): TemplateValidationFunction => this.#inheritedBy?.(name);
   #bootstraps: ((name: string) => boolean) | undefined;
   readonly #isBootstrapping = (name: string): boolean => this.#bootstraps?.(name) === true;
   #closed = false;
@@ -124,36 +128,36 @@ export class Databases {
 
   /** There are no databases until {@link open}. */
   constructor(context: DatabasesContext) {
-    this.store = new WatchedStore(context.store);
+    this.store = new CommitNotifyingStore(context.store);
     this.#context = { ...context, store: this.store };
   }
 
   /** Reads the catalog and continues work that a crash interrupted. The node calls this once. */
-  async open(routeWrites?: RouteWrites): Promise<this> {
+  async open(routeWrites?: WritePathFactory): Promise<this> {
     this.#routeWrites = routeWrites;
     const { store } = this.#context;
     // A database begins to merge its conflicts when it is opened, which a function of its template would forbid.
-    if (store.get(catalogKey(templatesDatabase)) !== undefined) this.#inheritedBy = () => 'missing';
-    for await (const entries of store.scan(catalogRange)) {
-      await eachSideBySide(entries, OPENED_AT_ONCE, ({ key, value }) =>
-        this.load(catalogNameOf(key), JSON.parse(Buffer.from(value).toString()) as CatalogRecord),
+    if (store.get(catalogEntryKey(templatesDatabaseName)) !== undefined) this.#inheritedBy = () => 'missing';
+    for await (const entries of store.scan(catalogKeyRange)) {
+      await forEachConcurrently(entries, OPENED_AT_ONCE, ({ key, value }) =>
+        this.load(databaseNameOfCatalogKey(key), JSON.parse(Buffer.from(value).toString()) as CatalogRecord),
       );
     }
-    for await (const entries of store.scan(droppedRange, { keysOnly: true })) {
-      for (const { key } of entries) this.sweepLater(droppedNumberOf(key));
+    for await (const entries of store.scan(droppedDatabaseKeyRange, { keysOnly: true })) {
+      for (const { key } of entries) this.sweepLater(parseDroppedDatabaseKey(key));
     }
     return this;
   }
 
-  limitSizes(rules: SizeRules): void {
+  limitSizes(rules: StorageQuotaRules): void {
     this.#sizeRules = rules;
   }
 
   /** Gives databases the functions of their templates. The node calls this once, after {@link open}. */
-  inherit(inheritedBy: (name: string) => Inherited): void {
+  inherit(inheritedBy: (name: string) => TemplateValidationFunction): void {
     this.#inheritedBy = inheritedBy;
-    this.settleConflicts();
-    this.onUpdate(({ name }) => name === templatesDatabase && this.settleConflicts());
+    this.resolveConflicts();
+    this.onUpdate(({ name }) => name === templatesDatabaseName && this.resolveConflicts());
   }
 
   /** Tells databases when they may lack a validation function that other replicas have. The node calls this before {@link open}. */
@@ -162,14 +166,14 @@ export class Databases {
   }
 
   /** Begins the merges that have waited for a template, a bootstrap or the leadership of this node. */
-  settleConflicts(): void {
-    for (const database of this.#open.values()) database.settleConflicts();
+  resolveConflicts(): void {
+    for (const database of this.#open.values()) database.resolveConflicts();
   }
 
   /** @throws TercetError not_found */
   get(name: string): Database {
     const database = this.#open.get(name);
-    if (database === undefined) throw noDatabase();
+    if (database === undefined) throw databaseNotFoundError();
     return database;
   }
 
@@ -182,9 +186,9 @@ export class Databases {
     return this.#isExchanging;
   }
 
-  /** The names of the databases that have to be fetched whole; see Database.isLacking. */
-  get lacking(): ReadonlySet<string> {
-    return this.#lacking;
+  /** The names of the databases that have to be fetched whole; see Database.needsBootstrap. */
+  get namesNeedingBootstrap(): ReadonlySet<string> {
+    return this.#needingBootstrap;
   }
 
   get count(): number {
@@ -202,21 +206,21 @@ export class Databases {
     return this.#namesByIdentity.get(identity);
   }
 
-  replication(name: string): Replication {
+  replication(name: string): DatabaseReplicationConfig {
     return this.#replications.get(name) ?? multiLeader;
   }
 
   /** @throws TercetError illegal_database_name, file_exists */
-  create(name: string, options?: CreateOptions): Promise<Database> {
-    return this.#oneByOne(async () => {
-      checkName(name);
+  create(name: string, options?: CreateDatabaseOptions): Promise<Database> {
+    return this.#runExclusive(async () => {
+      validateDatabaseName(name);
       if (this.#open.has(name)) throw failure('file_exists');
       const { random, store } = this.#context;
       const { number, taken } = this.#nextNumber();
       const record: CatalogRecord = { number, incarnation: random.hex(8), ...options };
-      await store.commit([taken, ...returnSettings(store, name, number), putRecord(name, record)]);
+      await store.commit([taken, ...unstashDynamicSettings(store, name, number), putRecord(name, record)]);
       const database = await this.load(name, record);
-      this.#tell({ name, kind: 'created' });
+      this.#notify({ name, kind: 'created' });
       return database;
     });
   }
@@ -227,8 +231,8 @@ export class Databases {
    * @throws TercetError not_found, also for a database of the group, which {@link drop} deletes
    */
   delete(name: string): Promise<void> {
-    return this.#oneByOne(() => {
-      if (this.replication(name).reference !== undefined) throw noneOfItsOwn(name);
+    return this.#runExclusive(() => {
+      if (this.replication(name).reference !== undefined) throw notNodeLocalError(name);
       return this.#remove(name, []);
     });
   }
@@ -251,8 +255,8 @@ export class Databases {
    * @param withIt operations that become durable in the same batch
    * @throws TercetError not_found
    */
-  drop(name: string, withIt: readonly Operation[]): Promise<void> {
-    return this.#oneByOne(() => this.#remove(name, withIt));
+  drop(name: string, withIt: readonly StoreOperation[]): Promise<void> {
+    return this.#runExclusive(() => this.#remove(name, withIt));
   }
 
   /**
@@ -260,27 +264,31 @@ export class Databases {
    * @param replication how it is replicated under that name; default: not at all
    * @throws TercetError not_found
    */
-  setAside(name: string, newName: string, replication?: Replication): Promise<void> {
-    return this.#oneByOne(async () => {
+  setAside(name: string, newName: string, replication?: DatabaseReplicationConfig): Promise<void> {
+    return this.#runExclusive(async () => {
       const database = this.get(name);
-      checkName(newName);
+      validateDatabaseName(newName);
       const { incarnation } = database;
       const record: CatalogRecord = {
         number: this.#numbers.get(name)!,
         incarnation,
         ...(replication && { replication }),
       };
-      await this.#context.store.commit([{ kind: 'delete', key: catalogKey(name) }, putRecord(newName, record)]);
+      await this.#context.store.commit([{ kind: 'delete', key: catalogEntryKey(name) }, putRecord(newName, record)]);
       this.#forget(name);
       await database.retire();
       await this.load(newName, record);
-      this.#tell({ name: newName, kind: 'created' });
+      this.#notify({ name: newName, kind: 'created' });
     });
   }
 
   /** Records how a database is replicated from now on. @throws TercetError not_found */
-  configure(name: string, replication: Replication, withIt: readonly Operation[] = []): Promise<void> {
-    return this.#oneByOne(async () => {
+  configure(
+    name: string,
+    replication: DatabaseReplicationConfig,
+    withIt: readonly StoreOperation[] = [],
+  ): Promise<void> {
+    return this.#runExclusive(async () => {
       const { incarnation } = this.get(name);
       const record: CatalogRecord = { number: this.#numbers.get(name)!, incarnation, replication };
       await this.#context.store.commit([putRecord(name, record), ...withIt]);
@@ -299,10 +307,10 @@ export class Databases {
    * uses a number, its keys are deleted after a crash.
    */
   reserve(count = 1): Promise<number> {
-    return this.#oneByOne(async () => {
+    return this.#runExclusive(async () => {
       const { number, taken } = this.#nextNumber(count);
       const reserved = Buffer.from('reserved');
-      const doomed = Array.from({ length: count }, (_, at) => putOf(droppedKey(number + at), reserved));
+      const doomed = Array.from({ length: count }, (_, at) => putOf(droppedDatabaseKey(number + at), reserved));
       if (count > 0) await this.#context.store.commit([taken, ...doomed]);
       return number;
     });
@@ -314,10 +322,10 @@ export class Databases {
    * happened.
    */
   exchange(
-    { placed, dropped, refusal = beingReplaced() }: Replacement,
-    commit: (operations: readonly Operation[]) => Promise<boolean>,
+    { placed, dropped, refusal = beingReplacedError() }: Replacement,
+    commit: (operations: readonly StoreOperation[]) => Promise<boolean>,
   ): Promise<boolean> {
-    return this.#oneByOne(async () => {
+    return this.#runExclusive(async () => {
       const names = new Set([...dropped, ...placed.map(({ name }) => name)]);
       const kept = new Set(placed.map(({ number }) => number));
       const before = [...names].filter((name) => this.#open.has(name));
@@ -326,13 +334,13 @@ export class Databases {
       let isDurable = false;
       try {
         isDurable = await commit([
-          ...gone.map((number) => putOf(droppedKey(number), Buffer.from('replaced'))),
-          ...dropped.map((name): Operation => ({ kind: 'delete', key: catalogKey(name) })),
+          ...gone.map((number) => putOf(droppedDatabaseKey(number), Buffer.from('replaced'))),
+          ...dropped.map((name): StoreOperation => ({ kind: 'delete', key: catalogEntryKey(name) })),
           ...placed.flatMap(placeOperations),
         ]);
       } finally {
         this.#isExchanging = true;
-        await eachSideBySide(names, OPENED_AT_ONCE, (name) => this.#reload(name)).finally(() => {
+        await forEachConcurrently(names, OPENED_AT_ONCE, (name) => this.#reload(name)).finally(() => {
           this.#isExchanging = false;
         });
       }
@@ -372,14 +380,14 @@ export class Databases {
   async close(): Promise<void> {
     this.#closed = true;
     await this.#changes;
-    const closed = nodeClosed();
+    const closed = nodeClosedError();
     await Promise.all([...this.#open.values()].map((database) => database.retire(closed)));
     await this.#sweeping;
   }
 
   /** Only {@link open} and the methods that create databases may call this. */
   async load(name: string, { number, incarnation, replication }: CatalogRecord): Promise<Database> {
-    const { clock, digest, judge, node, onBackgroundFailure, random, store } = this.#context;
+    const { clock, digest, runValidation, node, onBackgroundFailure, random, store } = this.#context;
     const routeWrites = this.#routeWrites;
     // Every member is spelled out, because V8 gives an object with spread members a description of its own in memory.
     const database = await openDatabase({
@@ -388,17 +396,17 @@ export class Databases {
       digest,
       clock,
       random,
-      judge,
+      runValidation,
       inherited: this.#inherited,
       isBootstrapping: this.#isBootstrapping,
       sizes: this.#sizes,
       node,
       name,
       incarnation,
-      keys: new DatabaseKeys(number),
-      range: databaseRange(number),
+      keys: new DatabaseKeyBuilder(number),
+      range: databaseKeyRange(number),
       leaderless: replication?.settings && { node, resolver: () => this.#resolverOf(name) },
-      isLogged: replication !== undefined && (isLogged(replication) || replication.region !== undefined),
+      isLogged: replication !== undefined && (isLogReplicated(replication) || replication.region !== undefined),
       isOfRegion: replication?.region !== undefined,
       routeWrites: replication && routeWrites && ((opened, local) => routeWrites(opened, replication, local)),
       onCommit: (hasChanges) => this.#committed(name, hasChanges),
@@ -409,7 +417,7 @@ export class Databases {
     this.#numbers.set(name, number);
     // The node may have told the leader of a switch where this replica ends, and remembers nothing of that.
     database.gate.follow(replication?.switching?.closed);
-    database.gate.seal();
+    database.gate.freeze();
     this.#record(name, replication);
     if (!database.hasConflictList || database.leaderless?.isTreeStale === true) this.#countLater(database);
     return database;
@@ -420,10 +428,10 @@ export class Databases {
    * without chapters, as the successor of a switch does.
    */
   openCopy(name: string, { incarnation, number }: CatalogRecord): Promise<Database> {
-    const place = { name, incarnation, keys: new DatabaseKeys(number), range: databaseRange(number) };
+    const location = { name, incarnation, keys: new DatabaseKeyBuilder(number), range: databaseKeyRange(number) };
     return openDatabase({
       ...this.#context,
-      ...place,
+      ...location,
       holds: this.#holds,
       isLogged: true,
       isCopy: true,
@@ -435,7 +443,7 @@ export class Databases {
   #countLater(database: Database): void {
     const isOpen = () => !this.#closed && this.#open.get(database.name) === database;
     this.#counting = this.#counting
-      .then(() => (isOpen() ? database.mending.countMissing() : undefined))
+      .then(() => (isOpen() ? database.repairer.countMissing() : undefined))
       .catch(async (cause) => {
         // An exchange retires a database some time before it forgets it.
         await this.exchanged();
@@ -443,13 +451,13 @@ export class Databases {
       });
   }
 
-  async #remove(name: string, withIt: readonly Operation[]): Promise<void> {
+  async #remove(name: string, withIt: readonly StoreOperation[]): Promise<void> {
     const database = this.get(name);
     const number = this.#numbers.get(name)!;
     await this.#context.store.commit([
-      { kind: 'delete', key: catalogKey(name) },
-      { kind: 'put', key: droppedKey(number), value: Buffer.from(name) },
-      ...keepSettings(this.#context.store, name, number),
+      { kind: 'delete', key: catalogEntryKey(name) },
+      { kind: 'put', key: droppedDatabaseKey(number), value: Buffer.from(name) },
+      ...stashDynamicSettings(this.#context.store, name, number),
       ...withIt,
     ]);
     this.#forget(name);
@@ -475,39 +483,39 @@ export class Databases {
   async #sweep(number: number): Promise<void> {
     const { store } = this.#context;
     // A reserved number may be in use after all, because of a commit with an unknown outcome.
-    if (store.get(droppedKey(number)) === undefined) return;
-    let doomed: Operation[] = [];
-    for await (const entries of store.scan(databaseRange(number), { keysOnly: true })) {
+    if (store.get(droppedDatabaseKey(number)) === undefined) return;
+    let doomed: StoreOperation[] = [];
+    for await (const entries of store.scan(databaseKeyRange(number), { keysOnly: true })) {
       for (const { key } of entries) doomed.push({ kind: 'delete', key });
       if (doomed.length < SWEEP_KEYS_PER_BATCH) continue;
       await store.commit(doomed);
       doomed = [];
       if (this.#closed) return; // The marker is still there, so the next start continues.
     }
-    await store.commit([...doomed, { kind: 'delete', key: droppedKey(number) }]);
-    await store.reclaim(databaseRange(number));
+    await store.commit([...doomed, { kind: 'delete', key: droppedDatabaseKey(number) }]);
+    await store.reclaim(databaseKeyRange(number));
   }
 
   /** Opens, replaces or forgets a database so that it matches the store. */
   async #reload(name: string): Promise<void> {
-    const record = this.#context.store.get(catalogKey(name));
+    const record = this.#context.store.get(catalogEntryKey(name));
     const isNew = !this.#open.has(name);
     if (record !== undefined) {
       await this.load(name, JSON.parse(Buffer.from(record).toString()) as CatalogRecord);
-      this.#tell({ name, kind: isNew ? 'created' : 'updated' });
+      this.#notify({ name, kind: isNew ? 'created' : 'updated' });
     } else if (!isNew) this.#forget(name);
   }
 
-  #nextNumber(count = 1): { readonly number: number; readonly taken: Operation } {
-    const counter = this.#context.store.get(nextNumberKey);
+  #nextNumber(count = 1): { readonly number: number; readonly taken: StoreOperation } {
+    const counter = this.#context.store.get(nextDatabaseNumberKey);
     const number = counter === undefined ? 1 : Buffer.from(counter).readUInt32BE();
     const next = Buffer.alloc(4);
     next.writeUInt32BE(number + count);
-    return { number, taken: putOf(nextNumberKey, next) };
+    return { number, taken: putOf(nextDatabaseNumberKey, next) };
   }
 
-  #oneByOne<Result>(work: () => Promise<Result>): Promise<Result> {
-    if (this.#closed) return Promise.reject(nodeClosed());
+  #runExclusive<Result>(work: () => Promise<Result>): Promise<Result> {
+    if (this.#closed) return Promise.reject(nodeClosedError());
     const result = this.#changes.then(work);
     this.#changes = result.catch(() => undefined);
     return result;
@@ -518,12 +526,12 @@ export class Databases {
     this.#numbers.delete(name);
     this.#sortedNames = undefined;
     this.#record(name, undefined);
-    this.#tell({ name, kind: 'deleted' });
+    this.#notify({ name, kind: 'deleted' });
   }
 
-  #record(name: string, replication: Replication | undefined): void {
-    if (this.#open.get(name)?.isLacking === true) this.#lacking.add(name);
-    else this.#lacking.delete(name);
+  #record(name: string, replication: DatabaseReplicationConfig | undefined): void {
+    if (this.#open.get(name)?.needsBootstrap === true) this.#needingBootstrap.add(name);
+    else this.#needingBootstrap.delete(name);
     const before = this.replication(name);
     if ('identity' in before && this.nameOf(before.identity) === name) this.#namesByIdentity.delete(before.identity);
     if (replication === undefined) this.#replications.delete(name);
@@ -531,21 +539,23 @@ export class Databases {
     if (replication !== undefined && 'identity' in replication) this.#namesByIdentity.set(replication.identity, name);
     this.#open.get(name)?.gate.follow(replication?.switching?.closed);
     // The rule of a leaderless database is a part of its record.
-    if (replication?.settings !== undefined) this.#open.get(name)?.settleConflicts();
+    if (replication?.settings !== undefined) this.#open.get(name)?.resolveConflicts();
     for (const listener of this.#recordListeners) listener(name);
   }
 
   #committed(name: string, hasChanges: boolean): void {
     for (const listener of this.#commitListeners) listener(name);
-    if (hasChanges) this.#tell({ name, kind: 'updated' });
+    if (hasChanges) this.#notify({ name, kind: 'updated' });
   }
 
-  #tell(update: DatabaseUpdate): void {
+  #notify(update: DatabaseUpdate): void {
     for (const listener of [...this.#listeners]) listener(update);
   }
 }
 
-export function openDatabases(context: DatabasesContext & { readonly routeWrites?: RouteWrites }): Promise<Databases> {
+export function openDatabases(
+  context: DatabasesContext & { readonly routeWrites?: WritePathFactory },
+): Promise<Databases> {
   return new Databases(context).open(context.routeWrites);
 }
 
@@ -554,31 +564,31 @@ export function isSystemDatabase(name: string): boolean {
   return SYSTEM_NAMES.has(name);
 }
 
-export function checkName(name: string): void {
+export function validateDatabaseName(name: string): void {
   const legal = SYSTEM_NAMES.has(name) || (NAME.test(name) && name.length <= limits.databaseNameLengthMax);
   if (!legal) throw failure('illegal_database_name', `Name: '${name}'. ${ILLEGAL_NAME}`);
 }
 
-function placeOperations({ name, ...record }: PlacedDatabase): Operation[] {
-  return [putRecord(name, record), { kind: 'delete', key: droppedKey(record.number) }];
+function placeOperations({ name, ...record }: ReplacementDatabase): StoreOperation[] {
+  return [putRecord(name, record), { kind: 'delete', key: droppedDatabaseKey(record.number) }];
 }
 
-function putRecord(name: string, record: CatalogRecord): Operation {
-  return putOf(catalogKey(name), Buffer.from(JSON.stringify(record)));
+function putRecord(name: string, record: CatalogRecord): StoreOperation {
+  return putOf(catalogEntryKey(name), Buffer.from(JSON.stringify(record)));
 }
 
-function putOf(key: Uint8Array, value: Uint8Array): Operation {
+function putOf(key: Uint8Array, value: Uint8Array): StoreOperation {
   return { kind: 'put', key, value };
 }
 
-function beingReplaced() {
+function beingReplacedError() {
   return failure('service_unavailable', 'The database is being replaced by its latest state; try again.');
 }
 
-function noneOfItsOwn(name: string) {
+function notNodeLocalError(name: string) {
   return failure('not_found', `The database ${JSON.stringify(name)} belongs to the cluster, not to this node alone.`);
 }
 
-function nodeClosed(): TercetError {
+function nodeClosedError(): TercetError {
   return failure('service_unavailable', 'The node is closed.');
 }

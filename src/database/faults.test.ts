@@ -2,18 +2,18 @@
 
 import { describe, expect, it, vi } from 'vitest';
 import {
-  arrival,
   collectChanges,
-  edit,
+  documentEdit,
   openLeaderlessDatabase,
   openTestDatabase,
   openTestDatabases,
-  write,
+  replicatedRevision,
+  writeDocument,
 } from '../../test/support/memory-database.ts';
 import { failure } from '../errors/errors.ts';
 import { systemClock } from '../runtime/system-clock.ts';
 import { createMemoryStore, type MemoryStore } from '../store/memory-store.ts';
-import type { KeyRange } from '../store/store.ts';
+import type { StoreKeyRange } from '../store/store.ts';
 import type { Database } from './database.ts';
 
 const a = 'a'.repeat(32);
@@ -46,7 +46,7 @@ describe('A disk that fails in the middle', () => {
     const database = await openTestDatabase(store);
     commits = 2;
     const filler = 'f'.repeat(30_000);
-    const documents = Array.from({ length: 1_000 }, (_, n) => edit(`doc-${n}`, { n, filler }));
+    const documents = Array.from({ length: 1_000 }, (_, n) => documentEdit(`doc-${n}`, { n, filler }));
     const outcomes = await database.edit(documents);
     const written = outcomes.filter((outcome) => outcome.kind === 'written').length;
     expect(written).toBeGreaterThan(0);
@@ -67,8 +67,8 @@ describe('A disk that fails in the middle', () => {
       if (reads === 6) throw failure('disk_failure');
       return get(key);
     };
-    const half = database.edit(Array.from({ length: 10 }, (_, n) => edit(`half-${n}`, {})));
-    const whole = database.edit([edit('neighbour', {})]);
+    const half = database.edit(Array.from({ length: 10 }, (_, n) => documentEdit(`half-${n}`, {})));
+    const whole = database.edit([documentEdit('neighbour', {})]);
     await expect(half).rejects.toMatchObject({ error: 'disk_failure' });
     expect(await whole).toMatchObject([{ kind: 'written' }]);
     await database.ensureFullCommit();
@@ -81,7 +81,7 @@ describe('Compaction in the worst moment', () => {
   function interrupt(store: MemoryStore, meanwhile: () => Promise<void>): void {
     const scan = store.scan.bind(store);
     let pending: (() => Promise<void>) | undefined = meanwhile;
-    store.scan = (range: KeyRange, options) => {
+    store.scan = (range: StoreKeyRange, options) => {
       const entries = scan(range, options);
       if (range.from[5] !== 0x62 || options?.keysOnly === true) return entries;
       return (async function* () {
@@ -99,10 +99,10 @@ describe('Compaction in the worst moment', () => {
     const database = await openTestDatabase(store, { ...systemClock, monotonic: () => now });
     const blob = await database.storeBlob(streamOf('kept'), 1e9);
     const attachments = [{ kind: 'stored', name: 'f', contentType: 'text/plain', blob }] as const;
-    await database.insert([{ ...arrival('x', 1, [a]), attachments }]);
+    await database.insert([{ ...replicatedRevision('x', 1, [a]), attachments }]);
     now += 4_000_000;
     interrupt(store, async () => {
-      await database.insert([arrival('x', 1, [b])]);
+      await database.insert([replicatedRevision('x', 1, [b])]);
     });
     await compacted(database);
     expect(await contentOf(database, blob.blob)).toBe('kept');
@@ -116,7 +116,7 @@ describe('Compaction in the worst moment', () => {
     now += 4_000_000;
     const attachments = [{ kind: 'stored', name: 'f', contentType: 'text/plain', blob }] as const;
     interrupt(store, async () => {
-      expect(await database.edit([{ ...edit('x', {}), attachments }])).toMatchObject([{ kind: 'written' }]);
+      expect(await database.edit([{ ...documentEdit('x', {}), attachments }])).toMatchObject([{ kind: 'written' }]);
     });
     await compacted(database);
     expect(await contentOf(database, blob.blob)).toBe('named late');
@@ -128,7 +128,7 @@ describe('Compaction in the worst moment', () => {
     const database = await openTestDatabase();
     const blob = { blob: '0'.repeat(64), digest: 'md5-x', length: 3 };
     const attachments = [{ kind: 'stored', name: 'f', contentType: 'text/plain', blob }] as const;
-    const outcomes = await database.edit([{ ...edit('x', {}), attachments }]);
+    const outcomes = await database.edit([{ ...documentEdit('x', {}), attachments }]);
     expect(outcomes).toMatchObject([{ kind: 'failed', error: { status: 412 } }]);
   });
 });
@@ -156,15 +156,17 @@ describe('A database that is deleted', () => {
 describe('What is no document', () => {
   it('cannot be written under a local id by an edit or a replication', async () => {
     const database = await openTestDatabase();
-    expect(await database.edit([edit('_local/x', {})])).toMatchObject([{ kind: 'failed', error: { status: 400 } }]);
-    expect(await database.insert([arrival('_local/x', 1, [a])])).toMatchObject([{ error: { status: 400 } }]);
+    expect(await database.edit([documentEdit('_local/x', {})])).toMatchObject([
+      { kind: 'failed', error: { status: 400 } },
+    ]);
+    expect(await database.insert([replicatedRevision('_local/x', 1, [a])])).toMatchObject([{ error: { status: 400 } }]);
   });
 });
 
 describe('The last sequence of a feed read backwards', () => {
   it('is that of its last row', async () => {
     const database = await openTestDatabase();
-    for (const id of ['x', 'y', 'z']) await write(database, id, {});
+    for (const id of ['x', 'y', 'z']) await writeDocument(database, id, {});
     const query = { since: '0', style: 'main_only', descending: true, limit: 1 } as const;
     const { rows, lastSequence, pending } = await collectChanges(database.changes(query));
     expect({ lastSequence, pending }).toEqual({ lastSequence: rows[0]?.sequence, pending: 0 });
@@ -176,8 +178,8 @@ it('writes nothing for a turn in which all work failed', async () => {
   const store = createMemoryStore();
   const database = await openLeaderlessDatabase({ store });
   const commits = vi.spyOn(store, 'commit');
-  const failing = database.submit((turn) => {
-    turn.leaderless?.newStamp();
+  const failing = database.submit((batch) => {
+    batch.leaderless?.newStamp();
     throw failure('service_unavailable');
   });
   await expect(failing).rejects.toMatchObject({ code: 'service_unavailable' });

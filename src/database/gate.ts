@@ -13,10 +13,10 @@
  * 2. Only the cluster's log opens the gate. When a write has waited too long, the write fails and the gate stays shut.
  */
 
-import { leaderWaitMs } from '../config/config.ts';
+import { leaderWaitTimeoutMs } from '../config/config.ts';
 import { failure, TercetError } from '../errors/errors.ts';
 import type { Clock } from '../runtime/ports.ts';
-import { within } from '../runtime/within.ts';
+import { awaitWithTimeout } from '../runtime/within.ts';
 
 /** Requests that have begun get so long to end before the gate shuts. A large body cannot be read a second time. */
 const graceMs = 250;
@@ -30,14 +30,14 @@ interface Closing {
 }
 
 /** Counts work that is under way. */
-class Passage {
+class InFlightCounter {
   #count = 0;
   #onEmpty: (() => void)[] | undefined;
 
-  follow<Result>(work: Promise<Result>): Promise<Result> {
+  track<Result>(work: Promise<Result>): Promise<Result> {
     const leave = () => {
       this.#count -= 1;
-      if (this.#count === 0 && this.#onEmpty !== undefined) for (const tell of this.#onEmpty.splice(0)) tell();
+      if (this.#count === 0 && this.#onEmpty !== undefined) for (const notify of this.#onEmpty.splice(0)) notify();
     };
     this.#count += 1;
     work.then(leave, leave);
@@ -52,10 +52,10 @@ class Passage {
   }
 }
 
-export class Gate {
+export class StrategySwitchWriteGate {
   readonly #clock: Clock;
-  readonly #writes = new Passage();
-  #requests: Passage | undefined;
+  readonly #writes = new InFlightCounter();
+  #requests: InFlightCounter | undefined;
   #closing: Closing | undefined;
   #refusal: TercetError | undefined;
 
@@ -67,7 +67,7 @@ export class Gate {
     return this.#closing !== undefined;
   }
 
-  get isSealed(): boolean {
+  get isFrozen(): boolean {
     return this.#closing?.stage === 'sealed';
   }
 
@@ -87,12 +87,12 @@ export class Gate {
   /** Resolves when the writes that have passed have ended. */
   async shut(): Promise<void> {
     const closing = this.#closing;
-    if (this.#requests !== undefined) await within(this.#clock, graceMs, this.#requests.empty());
+    if (this.#requests !== undefined) await awaitWithTimeout(this.#clock, graceMs, this.#requests.empty());
     if (closing?.stage === 'closed') closing.stage = 'shut';
     await this.#writes.empty();
   }
 
-  seal(): void {
+  freeze(): void {
     if (this.#closing !== undefined) this.#closing.stage = 'sealed';
   }
 
@@ -100,25 +100,26 @@ export class Gate {
   end(refusal: TercetError): void {
     if (this.#closing === undefined) return;
     this.#refusal = refusal;
-    this.seal();
+    this.freeze();
     this.#closing.end();
   }
 
   /** Makes the write now, or once the gate has opened. @throws TercetError as {@link opened} */
   pass<Result>(write: () => Promise<Result>): Promise<Result> {
-    if (this.#closing === undefined || this.#closing.stage === 'closed') return this.#writes.follow(write());
+    if (this.#closing === undefined || this.#closing.stage === 'closed') return this.#writes.track(write());
     return this.opened().then(() => this.pass(write));
   }
 
   /** Lets {@link shut} wait a moment for a request that will write. */
   expect(request: Promise<void>): Promise<void> {
-    this.#requests ??= new Passage();
-    return this.#requests.follow(request);
+    this.#requests ??= new InFlightCounter();
+    return this.#requests.track(request);
   }
 
   /** Resolves when the present closing is over. @throws TercetError when the replica was retired, or the wait is too long */
   async opened(): Promise<void> {
-    const isOver = this.#closing === undefined || (await within(this.#clock, leaderWaitMs, this.#closing.ended));
+    const isOver =
+      this.#closing === undefined || (await awaitWithTimeout(this.#clock, leaderWaitTimeoutMs, this.#closing.ended));
     if (this.#refusal !== undefined) throw this.#refusal;
     if (isOver !== true) {
       const reason = 'The database is being switched, and this node has not heard the outcome; nothing was changed.';
@@ -128,11 +129,11 @@ export class Gate {
 }
 
 /** The refusal of a replica whose successor has another strategy. */
-export function switched(): TercetError {
+export function databaseSwitchedError(): TercetError {
   const reason = 'The database has just been switched; nothing was changed. Try again.';
   return failure('service_unavailable', reason, { subcode: 'switched' });
 }
 
-export function isSwitched(error: unknown): boolean {
+export function isDatabaseSwitchedError(error: unknown): boolean {
   return error instanceof TercetError && error.subcode === 'switched';
 }

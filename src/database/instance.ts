@@ -1,16 +1,16 @@
-import type { Digest } from '../document/graph/revision.ts';
-import type { SwitchHistory } from './model.ts';
+import type { DigestFunction } from '../document/graph/revision.ts';
+import type { StrategySwitchHistory } from './model.ts';
 
 /** As many hexadecimal digits as a JavaScript number holds exactly. */
 const hexDigits = 12;
 
 /** The identity of a database in the form of CouchDB's `instance_start_time`. Nodes of different releases compare it. */
-export function instanceOf(identity: string, digest: Digest): string {
+export function couchInstanceStartTimeOf(identity: string, digest: DigestFunction): string {
   return String(Number.parseInt(digest(Buffer.from(identity)).slice(0, hexDigits), 16));
 }
 
 /** The name from which the instance is made. It stays through switches, and changes with the lineage of a forced membership. */
-export function instanceName(identity: string, { past }: SwitchHistory): string {
+export function identityForInstanceStartTime(identity: string, { past }: StrategySwitchHistory): string {
   const inherited = past?.at(-1)?.instance;
   return inherited === undefined ? identity : identity.replace(/^[^.]*/, inherited);
 }

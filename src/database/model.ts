@@ -1,15 +1,15 @@
 /** The types with which other parts (HTTP, the replicator) call the database. */
 
-import type { StrategyName } from '../config/strategies.ts';
+import type { ReplicationStrategyName } from '../config/strategies.ts';
 import type { AttachmentStub, RevisionPath } from '../document/document.ts';
 import type { Revision } from '../document/graph/revision.ts';
-import type { Stamp } from '../document/stamp.ts';
+import type { HlcStamp } from '../document/stamp.ts';
 import type { TercetError } from '../errors/errors.ts';
 import type { LeaderlessSettings } from '../leaderless/core/leaderless-settings.ts';
-import type { Succeed, Switch } from '../replication/switch-state.ts';
+import type { StrategySwitchState, SwitchCutoverCommand } from '../replication/switch-state.ts';
 import type { Tenant } from '../runtime/time-slices.ts';
-import type { ConflictResolver } from './settings.ts';
-import type { TextStates } from './text/text-states.ts';
+import type { ConflictResolverSetting } from './settings.ts';
+import type { CrdtStatePreparer } from './text/text-states.ts';
 
 /** One stored revision of a document. */
 export interface DocumentRevision {
@@ -32,7 +32,7 @@ export interface DocumentRevision {
   /** All parents of a merge, the tree parent first; present with `path`. */
   readonly parents?: readonly Revision[] | undefined;
   /** The time and the author of the revision, if known. In single-leader databases without a rule only those of devices have a stamp. */
-  readonly stamp?: Stamp | undefined;
+  readonly stamp?: HlcStamp | undefined;
 }
 
 export interface RevisionInfo {
@@ -40,7 +40,7 @@ export interface RevisionInfo {
   readonly status: 'available' | 'missing' | 'deleted';
 }
 
-export interface ReadOptions {
+export interface DocumentReadOptions {
   /** A revision to read instead of the winner. It is found even when it is deleted. */
   readonly revision?: Revision;
   /** With `revision`: read the leaf that came from it, if there is one. */
@@ -52,17 +52,17 @@ export interface ReadOptions {
   readonly localSequence?: boolean;
 }
 
-export type ReadOutcome =
+export type DocumentReadOutcome =
   | { readonly kind: 'found'; readonly document: DocumentRevision }
   | { readonly kind: 'missing' }
   /** The winner is a tombstone. */
   | { readonly kind: 'deleted' };
 
-export type OpenRevision =
+export type OpenRevisionOutcome =
   | { readonly kind: 'found'; readonly document: DocumentRevision }
   | { readonly kind: 'missing'; readonly revision: string };
 
-export interface RevisionDifference {
+export interface RevsDiffResult {
   readonly missing: readonly string[];
   readonly possibleAncestors: readonly string[];
 }
@@ -95,7 +95,7 @@ export interface BlobReference {
 }
 
 /** The author of a write, as functions of design documents see it. */
-export interface Author {
+export interface WriteAuthor {
   /** Undefined for an anonymous author. */
   readonly name: string | undefined;
   readonly roles: readonly string[];
@@ -103,18 +103,18 @@ export interface Author {
 }
 
 /** A write that functions of design documents may refuse; see validation.ts. */
-export interface JudgedWrite {
+export interface ValidatableWrite {
   /** Undefined when the node itself brings the write: it was judged where it was first written. */
-  readonly author?: Author | undefined;
+  readonly author?: WriteAuthor | undefined;
   /** The functions that passed the write. Undefined when no function had to. */
   readonly passed?: ValidationFunctions | undefined;
 }
 
 /** The functions that are in force at one moment. Every change makes a new array, so two are compared by identity. */
-export type ValidationFunctions = readonly DesignText[];
+export type ValidationFunctions = readonly DesignDocumentText[];
 
 /** A design document, from which its functions are made. */
-export interface DesignText {
+export interface DesignDocumentText {
   readonly id: string;
   /** Identifies the text. */
   readonly digest: string;
@@ -123,7 +123,7 @@ export interface DesignText {
 }
 
 /** An ordinary write. It must name the leaf that it replaces; otherwise it is a conflict. */
-export interface DocumentEdit extends JudgedWrite {
+export interface DocumentEdit extends ValidatableWrite {
   readonly id: string;
   /** The leaf that this edit replaces. Undefined for a new document, or one whose winner is deleted. */
   readonly base: Revision | undefined;
@@ -143,7 +143,7 @@ export interface DocumentEdit extends JudgedWrite {
    */
   readonly idempotencyKey?: string | undefined;
   /** Set by the database, which writes the edit again when its turn has left the state of its text to a thread. */
-  readonly states?: TextStates | undefined;
+  readonly states?: CrdtStatePreparer | undefined;
 }
 
 export type EditOutcome =
@@ -154,7 +154,7 @@ export type EditOutcome =
  * A revision that was made elsewhere (`new_edits: false`). It is joined into the graph unchanged, and is never a
  * conflict.
  */
-export interface ReplicatedRevision extends JudgedWrite {
+export interface ReplicatedRevision extends ValidatableWrite {
   readonly id: string;
   readonly revision: Revision;
   /** The path from the revision back to its oldest known ancestor. */
@@ -165,7 +165,7 @@ export interface ReplicatedRevision extends JudgedWrite {
   /** All parents of a merge, the tree parent first; `path` names only that one. */
   readonly parents?: readonly Revision[] | undefined;
   /** The time and the author of the revision, if known. When two stamps of one revision meet, the lower one is kept. */
-  readonly stamp?: Stamp | undefined;
+  readonly stamp?: HlcStamp | undefined;
   /** See storage/stored-marks.ts. */
   readonly marks?: string | undefined;
   /**
@@ -288,7 +288,7 @@ export interface AckSettings {
 }
 
 /** The replication that a client requests for a database, and that a log carries. */
-export type ReplicationChoice = SwitchHistory & StrategyChoice;
+export type ReplicationStrategyChoice = StrategySwitchHistory & StrategyChoice;
 
 type StrategyChoice =
   | {
@@ -312,41 +312,44 @@ type StrategyChoice =
        * come or go. Absent before they are chosen, and in databases of earlier builds, whose replicas follow the list of
        * nodes.
        */
-      readonly owners?: readonly ReplicaOwner[];
+      readonly owners?: readonly LeaderlessReplicaOwner[];
     };
 
 /** The members that the commands of a switch add to a replication. No client requests them. */
-export interface SwitchHistory {
-  readonly switching?: Switching | undefined;
-  readonly lastSwitch?: EndedSwitch | undefined;
+export interface StrategySwitchHistory {
+  readonly switching?: ActiveStrategySwitch | undefined;
+  readonly lastSwitch?: EndedStrategySwitch | undefined;
   /** The databases that this one has succeeded, oldest first. */
-  readonly past?: readonly Predecessor[] | undefined;
+  readonly past?: readonly PreSwitchDatabase[] | undefined;
 }
 
 /** A switch to another strategy that is under way. */
-export interface Switching extends Switch<StrategyChoice> {
+export interface ActiveStrategySwitch extends StrategySwitchState<StrategyChoice> {
   /** The identity that the successor will have. Clients know the switch by it. */
   readonly identity: string;
   /** The successor's rule for conflicts, unless it is leaderless. */
-  readonly resolver: ConflictResolver;
+  readonly resolver: ConflictResolverSetting;
   readonly startedAtMs: number;
 }
 
-export interface EndedSwitch extends Pick<Switching, 'identity' | 'startedAtMs' | 'tries'> {
-  readonly from: StrategyName;
-  readonly to: StrategyName;
+export interface EndedStrategySwitch extends Pick<ActiveStrategySwitch, 'identity' | 'startedAtMs' | 'tries'> {
+  readonly from: ReplicationStrategyName;
+  readonly to: ReplicationStrategyName;
   readonly endedAtMs: number;
   /** Why the switch was taken back. Absent: it succeeded. */
   readonly takenBack?: string;
 }
 
-export interface Predecessor extends GroupReference, SharedIdentity, Pick<Succeed, 'at' | 'gathered'> {
+export interface PreSwitchDatabase
+  extends DatabaseCreationLogIndex,
+    ClusterDatabaseIdentity,
+    Pick<SwitchCutoverCommand, 'at' | 'gathered'> {
   /** See instance.ts. */
   readonly instance: string;
 }
 
 /** A node that holds a leaderless database. */
-export interface ReplicaOwner {
+export interface LeaderlessReplicaOwner {
   readonly node: string;
   /**
    * The id of the disk with which the node became an owner, as the group's members name it. With another disk, the node
@@ -363,7 +366,7 @@ export interface ReplicaOwner {
 }
 
 /** The additional member of a database that the group created. */
-export interface GroupReference {
+export interface DatabaseCreationLogIndex {
   /** The index of the log entry that created the database. It identifies the database in the group's log. */
   readonly reference: number;
 }
@@ -372,21 +375,21 @@ export interface GroupReference {
  * The identity of a database whose replicas count changes by themselves. Each replica has an incarnation of its own, so
  * that cannot identify it.
  */
-export interface SharedIdentity {
+export interface ClusterDatabaseIdentity {
   /** The same on all nodes, and unique even when a forced membership used a `reference` twice. */
   readonly identity: string;
 }
 
 /** The additional member of a multi-leader database on a node whose region has a log. */
-export interface InRegion {
+export interface RegionLogReference {
   /** Identifies the region's group, whose log carries the content here. Absent: this node writes by itself. */
   readonly region?: string;
 }
 
 /** The replication of a database. */
-export type Replication =
+export type DatabaseReplicationConfig =
   /** Only this node knows the database. A database with the same name on another node becomes a replica of it. */
-  | (Extract<ReplicationChoice, { strategy: 'multi-leader' }> & {
+  | (Extract<ReplicationStrategyChoice, { strategy: 'multi-leader' }> & {
       readonly reference?: undefined;
       readonly region?: undefined;
       /** The database to which this one still has to bring its documents, after which it is deleted. */
@@ -396,11 +399,15 @@ export type Replication =
       /** The place up to which this one has only what an earlier switch had gathered. Default 0. */
       readonly movesAfter?: number;
     })
-  | (Extract<ReplicationChoice, { strategy: 'multi-leader' }> & GroupReference & SharedIdentity & InRegion)
-  | (Extract<ReplicationChoice, { strategy: 'single-leader' }> & GroupReference & { readonly region?: undefined })
-  | (Extract<ReplicationChoice, { strategy: 'leaderless' }> &
-      GroupReference &
-      SharedIdentity & { readonly region?: undefined });
+  | (Extract<ReplicationStrategyChoice, { strategy: 'multi-leader' }> &
+      DatabaseCreationLogIndex &
+      ClusterDatabaseIdentity &
+      RegionLogReference)
+  | (Extract<ReplicationStrategyChoice, { strategy: 'single-leader' }> &
+      DatabaseCreationLogIndex & { readonly region?: undefined })
+  | (Extract<ReplicationStrategyChoice, { strategy: 'leaderless' }> &
+      DatabaseCreationLogIndex &
+      ClusterDatabaseIdentity & { readonly region?: undefined });
 
 export type PurgeOutcome = ReadonlyMap<string, readonly Revision[]>;
 

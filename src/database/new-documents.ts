@@ -1,8 +1,8 @@
 /** Tells the store of a database that grows, so that it expects reads of ids that it does not have. The database calls this after each batch. */
 
-import { keyKinds } from '../store/keys.ts';
+import { databaseKeyKinds } from '../store/keys.ts';
 import type { DatabaseContext } from './context.ts';
-import type { Counters } from './writing/turn.ts';
+import type { DatabaseCounters } from './writing/turn.ts';
 
 /** A store that expects new ids saves so much for each of them that a scan of this many documents is paid for. */
 const scannedPerNewDocument = 16;
@@ -10,16 +10,16 @@ const scannedBytesPerDocument = 1_000;
 const newDocumentsMin = 1_000;
 
 /** Waits until the new documents are worth a scan of all. @returns `unreported` for the next call */
-export function expectNewDocuments(
+export function hintStoreOfNewDocuments(
   { keys, store }: DatabaseContext,
   unreported: number,
-  before: Counters,
-  now: Counters,
+  before: DatabaseCounters,
+  now: DatabaseCounters,
 ): number {
   const heads = now.documents + now.tombstones;
   const added = unreported + heads - before.documents - before.tombstones;
   const scanCost = heads + now.bodyBytes / scannedBytesPerDocument;
   if (added < Math.max(newDocumentsMin, scanCost / scannedPerNewDocument)) return added;
-  store.expectNewKeys?.(keys.range(keyKinds.head), heads);
+  store.expectNewKeys?.(keys.range(databaseKeyKinds.head), heads);
   return 0;
 }

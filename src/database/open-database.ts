@@ -4,60 +4,64 @@
  */
 
 import { failure } from '../errors/errors.ts';
-import { isLost } from '../store/changed-on-disk.ts';
-import { keyKinds } from '../store/keys.ts';
-import { readDesigns } from './admission/validation.ts';
+import { isDamagedDataError } from '../store/changed-on-disk.ts';
+import { databaseKeyKinds } from '../store/keys.ts';
+import { readValidationDesignDocs } from './admission/validation.ts';
 import type { DatabaseContext } from './context.ts';
 import { Database } from './database.ts';
-import { readBuckets } from './feed/changes.ts';
-import { openHashTree } from './leaderless/hash-tree.ts';
-import { countersAfterSwitch } from './leaderless/leaderless-turn.ts';
-import { countersAnew } from './repair/lost-counters.ts';
-import { decodeSettings, defaultSettings } from './settings.ts';
-import { isCompactionOwed } from './storage/compaction.ts';
-import { type Counters, NO_COUNTS } from './writing/turn.ts';
+import { readChangeCountBuckets } from './feed/changes.ts';
+import { openMerkleTree } from './leaderless/hash-tree.ts';
+import { countersAfterStrategySwitch } from './leaderless/leaderless-turn.ts';
+import { rebuildDatabaseCounters } from './repair/lost-counters.ts';
+import { decodeDatabaseSettings, defaultDatabaseSettings } from './settings.ts';
+import { isRequestedCompactionPending } from './storage/compaction.ts';
+import { type DatabaseCounters, emptyDatabaseCounters } from './writing/turn.ts';
 
 /** When the disk has lost one of these parts, a database that a log writes refuses use until it has been fetched again. */
 export async function openDatabase(context: DatabaseContext): Promise<Database> {
   try {
     return await openStored(context);
   } catch (error) {
-    if (context.isLogged !== true || !isLost(error)) throw error;
-    const empty = { counters: NO_COUNTS, settings: defaultSettings, tree: undefined, designs: [] };
+    if (context.isLogged !== true || !isDamagedDataError(error)) throw error;
+    const empty = { counters: emptyDatabaseCounters, settings: defaultDatabaseSettings, tree: undefined, designs: [] };
     const database = new Database(context, { ...empty, buckets: new Map() });
-    await database.retire(lostDatabase(context.name));
+    await database.retire(damagedDatabaseError(context.name));
     return database;
   }
 }
 
 async function openStored(context: DatabaseContext): Promise<Database> {
-  const settings = decodeSettings(context.store.get(context.keys.single(keyKinds.settings)));
-  const noted = countersIn(context);
+  const settings = decodeDatabaseSettings(context.store.get(context.keys.single(databaseKeyKinds.settings)));
+  const stored = countersIn(context);
   const counters =
-    noted === 'lost' ? await countersAnew(context) : countersAfterSwitch(noted, context.leaderless !== undefined);
-  const tree = context.leaderless && (await openHashTree(context, counters.leaderless?.deltas));
-  const buckets = await readBuckets(context, counters.lastSequence);
-  const designs = counters.lastSequence === 0 ? [] : await readDesigns(context);
+    stored === 'lost'
+      ? await rebuildDatabaseCounters(context)
+      : countersAfterStrategySwitch(stored, context.leaderless !== undefined);
+  const tree = context.leaderless && (await openMerkleTree(context, counters.leaderless?.deltas));
+  const buckets = await readChangeCountBuckets(context, counters.lastSequence);
+  const designs = counters.lastSequence === 0 ? [] : await readValidationDesignDocs(context);
   const database = new Database(context, { counters, settings, buckets, tree, designs });
-  if (context.isCopy === true || database.isLacking) return database;
-  if (noted === 'lost') await database.mending.look();
-  database.settleConflicts();
-  if (isCompactionOwed(context, database.applySettings())) database.compact();
+  if (context.isCopy === true || database.needsBootstrap) return database;
+  if (stored === 'lost') await database.repairer.look();
+  database.resolveConflicts();
+  if (isRequestedCompactionPending(context, database.applySettings())) database.compact();
   return database;
 }
 
 /** @throws TercetError `damaged_data` for a database that is written by a log, because only the leader knows its counters */
-function countersIn({ isLogged, keys, store }: DatabaseContext): Counters | 'lost' {
+function countersIn({ isLogged, keys, store }: DatabaseContext): DatabaseCounters | 'lost' {
   try {
-    const bytes = store.get(keys.single(keyKinds.counters));
-    return bytes === undefined ? NO_COUNTS : (JSON.parse(Buffer.from(bytes).toString()) as Counters);
+    const bytes = store.get(keys.single(databaseKeyKinds.counters));
+    return bytes === undefined
+      ? emptyDatabaseCounters
+      : (JSON.parse(Buffer.from(bytes).toString()) as DatabaseCounters);
   } catch (error) {
-    if (isLogged === true || !isLost(error)) throw error;
+    if (isLogged === true || !isDamagedDataError(error)) throw error;
     return 'lost';
   }
 }
 
-function lostDatabase(name: string) {
+function damagedDatabaseError(name: string) {
   return failure(
     'damaged_data',
     `The disk damaged records that the database ${JSON.stringify(name)} needs. The leader restores it; ` +

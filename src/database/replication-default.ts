@@ -1,12 +1,12 @@
 /** The replication of a database for which the client requests none. */
 
-import type { AckSettings, ReplicationChoice } from './model.ts';
+import type { AckSettings, ReplicationStrategyChoice } from './model.ts';
 
 /**
  * Waits for a majority. After a time-out it returns an error with an unknown outcome, not an acknowledgement with a
  * weaker promise.
  */
-export const ackDefault: AckSettings = {
+export const defaultAckSettings: AckSettings = {
   policy: 'semi-sync',
   followers: 'majority',
   onTimeout: 'fail',
@@ -14,4 +14,7 @@ export const ackDefault: AckSettings = {
 };
 
 /** One order of writes, which a majority has. Most users of databases expect this. */
-export const replicationDefault: ReplicationChoice = { strategy: 'single-leader', ack: ackDefault };
+export const defaultReplicationStrategy: ReplicationStrategyChoice = {
+  strategy: 'single-leader',
+  ack: defaultAckSettings,
+};

@@ -4,35 +4,38 @@
  * `_users` moves the document to a key of the node, and the batch that creates `_users` moves it back.
  */
 
-import { unlessLost } from '../store/changed-on-disk.ts';
-import { DatabaseKeys, keyKinds, writtenSettingsKey } from '../store/keys.ts';
-import type { Operation, Store } from '../store/store.ts';
-import { decodeLocal, type LocalDocument } from './local-documents.ts';
+import { readUnlessDamaged } from '../store/changed-on-disk.ts';
+import { DatabaseKeyBuilder, databaseKeyKinds, dynamicSettingsKey } from '../store/keys.ts';
+import type { KeyValueStore, StoreOperation } from '../store/store.ts';
+import { decodeLocalDocument, type LocalDocument } from './local-documents.ts';
 
-export const settingsDocumentId = '_local/tercet-settings';
+export const dynamicSettingsDocumentId = '_local/tercet-settings';
 
 /** Operations for the batch that deletes this database. */
-export function keepSettings(store: Store, name: string, number: number): readonly Operation[] {
-  return name === '_users' ? move(store, { from: keyIn(number), to: writtenSettingsKey }) : [];
+export function stashDynamicSettings(store: KeyValueStore, name: string, number: number): readonly StoreOperation[] {
+  return name === '_users' ? move(store, { from: keyIn(number), to: dynamicSettingsKey }) : [];
 }
 
 /** Operations for the batch that creates this database. */
-export function returnSettings(store: Store, name: string, number: number): readonly Operation[] {
-  return name === '_users' ? move(store, { from: writtenSettingsKey, to: keyIn(number) }) : [];
+export function unstashDynamicSettings(store: KeyValueStore, name: string, number: number): readonly StoreOperation[] {
+  return name === '_users' ? move(store, { from: dynamicSettingsKey, to: keyIn(number) }) : [];
 }
 
 /** The document while there is no `_users`. */
-export function keptSettings(store: Store): LocalDocument | undefined {
-  const record = store.get(writtenSettingsKey);
-  return record && decodeLocal(settingsDocumentId, record);
+export function readStashedDynamicSettings(store: KeyValueStore): LocalDocument | undefined {
+  const record = store.get(dynamicSettingsKey);
+  return record && decodeLocalDocument(dynamicSettingsDocumentId, record);
 }
 
 function keyIn(number: number): Uint8Array {
-  return new DatabaseKeys(number).ofText(keyKinds.local, settingsDocumentId);
+  return new DatabaseKeyBuilder(number).ofText(databaseKeyKinds.local, dynamicSettingsDocumentId);
 }
 
-function move(store: Store, { from, to }: Readonly<Record<'from' | 'to', Uint8Array>>): readonly Operation[] {
-  const value = unlessLost(() => store.get(from));
+function move(
+  store: KeyValueStore,
+  { from, to }: Readonly<Record<'from' | 'to', Uint8Array>>,
+): readonly StoreOperation[] {
+  const value = readUnlessDamaged(() => store.get(from));
   return [
     { kind: 'delete', key: from },
     value === undefined ? { kind: 'delete', key: to } : { kind: 'put', key: to, value },

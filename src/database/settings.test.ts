@@ -1,10 +1,11 @@
 import { expect, it } from 'vitest';
-import { decodeSettings, encodeSettings } from './settings.ts';
+import { decodeDatabaseSettings, encodeDatabaseSettings } from './settings.ts';
 
 const nobody = { names: [], roles: [] };
 
 function stored(security: object) {
-  return decodeSettings(encodeSettings({ ...decodeSettings(undefined), security } as never)).security;
+  return decodeDatabaseSettings(encodeDatabaseSettings({ ...decodeDatabaseSettings(undefined), security } as never))
+    .security;
 }
 
 it('restrict a database to the members that an earlier release stored as readers', () => {

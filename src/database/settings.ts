@@ -1,8 +1,8 @@
 /** Per-database settings, kept as one small JSON record. */
 
 import { limits } from '../config/config.ts';
-import { readJsonText, writeJsonText } from '../document/json/json-text.ts';
-import type { ResolverRule } from '../document/merge/resolve.ts';
+import { parseLosslessJson, stringifyLosslessJson } from '../document/json/json-text.ts';
+import type { ConflictResolverName } from '../document/merge/resolve.ts';
 import type { SecurityObject } from './model.ts';
 
 export interface DatabaseSettings {
@@ -17,39 +17,42 @@ export interface DatabaseSettings {
    */
   readonly compactions?: number | undefined;
   /** The rule for conflicts in a multi-leader database. Absent: conflicts are kept. */
-  readonly resolver?: Exclude<ConflictResolver, 'text'> | undefined;
+  readonly resolver?: Exclude<ConflictResolverSetting, 'text'> | undefined;
   /** Makes the rule `merge` the rule `text`. Disks and logs have that rule in this form. */
   readonly mergesText?: boolean | undefined;
 }
 
 /** `keep` leaves conflicts to people; the others are rules that settle them. */
-export type ConflictResolver = 'keep' | ResolverRule;
+export type ConflictResolverSetting = 'keep' | ConflictResolverName;
 
 /** The rule for conflicts that these settings name. */
-export function resolverIn({ mergesText, resolver = 'keep' }: DatabaseSettings): ConflictResolver {
+export function conflictResolverOfSettings({
+  mergesText,
+  resolver = 'keep',
+}: DatabaseSettings): ConflictResolverSetting {
   return resolver === 'merge' && mergesText === true ? 'text' : resolver;
 }
 
-export function settingsFor(resolver: ConflictResolver): Partial<DatabaseSettings> {
+export function settingsForConflictResolver(resolver: ConflictResolverSetting): Partial<DatabaseSettings> {
   return resolver === 'text' ? { resolver: 'merge', mergesText: true } : { resolver, mergesText: false };
 }
 
 const admins = { names: [], roles: ['_admin'] };
 
-export const adminsOnly: SecurityObject = { admins, members: admins };
+export const adminsOnlySecurity: SecurityObject = { admins, members: admins };
 
 /** Only admins may use a new database, as in CouchDB 3. */
-export const defaultSettings: DatabaseSettings = {
-  security: adminsOnly,
+export const defaultDatabaseSettings: DatabaseSettings = {
+  security: adminsOnlySecurity,
   revisionsLimit: limits.revisionsLimitDefault,
   purgedInfosLimit: 1_000,
 };
 
-export function decodeSettings(record: Uint8Array | undefined): DatabaseSettings {
-  if (record === undefined) return defaultSettings;
-  const stored = readJsonText(record) as Partial<DatabaseSettings>;
-  const { security = defaultSettings.security } = stored;
-  return { ...defaultSettings, ...stored, security: withReaders(security) };
+export function decodeDatabaseSettings(record: Uint8Array | undefined): DatabaseSettings {
+  if (record === undefined) return defaultDatabaseSettings;
+  const stored = parseLosslessJson(record) as Partial<DatabaseSettings>;
+  const { security = defaultDatabaseSettings.security } = stored;
+  return { ...defaultDatabaseSettings, ...stored, security: withReaders(security) };
 }
 
 /** Records of earlier releases can have the members under the old name `readers`, beside an empty group `members`. */
@@ -63,6 +66,6 @@ function withReaders({ readers, ...security }: SecurityObject & { readonly reade
   return { ...security, members: { ...security.members, names: listOf('names'), roles: listOf('roles') } };
 }
 
-export function encodeSettings(settings: DatabaseSettings): Uint8Array {
-  return Buffer.from(writeJsonText(settings));
+export function encodeDatabaseSettings(settings: DatabaseSettings): Uint8Array {
+  return Buffer.from(stringifyLosslessJson(settings));
 }

@@ -3,7 +3,7 @@
 const namedMax = 5;
 
 /** `a, b`, or `a, b, c, d, e and 9995 more`. */
-export function someNames(names: readonly string[]): string {
+export function formatTruncatedNameList(names: readonly string[]): string {
   const named = names.toSorted().slice(0, namedMax).join(', ');
   return names.length > namedMax ? `${named} and ${names.length - namedMax} more` : named;
 }

@@ -11,21 +11,21 @@
 import type { Databases } from './databases.ts';
 import type { SecurityObject } from './model.ts';
 
-export const restoreNotePrefix = '_local/tercet-restoring/';
+export const restoreJournalIdPrefix = '_local/tercet-restoring/';
 
 /** The character "0" follows "/". */
-export const restoreNoteRange = { startKey: restoreNotePrefix, endKey: '_local/tercet-restoring0' } as const;
+export const restoreJournalIdRange = { startKey: restoreJournalIdPrefix, endKey: '_local/tercet-restoring0' } as const;
 
 /** The names of the databases that have a note. @throws TercetError */
-export async function readRestoreNotes(databases: Databases): Promise<ReadonlySet<string>> {
+export async function listUnfinishedRestores(databases: Databases): Promise<ReadonlySet<string>> {
   const names = new Set<string>();
   if (!databases.has('_users')) return names;
-  for await (const notes of databases.get('_users').localDocuments(restoreNoteRange))
-    for (const { id } of notes) names.add(id.slice(restoreNotePrefix.length));
+  for await (const documents of databases.get('_users').localDocuments(restoreJournalIdRange))
+    for (const { id } of documents) names.add(id.slice(restoreJournalIdPrefix.length));
   return names;
 }
 
 /** A restore shuts users out of a database that it creates, by a mark in `_security`. */
-export function isClosedByRestore(security: SecurityObject): boolean {
+export function isLockedByRestore(security: SecurityObject): boolean {
   return security.tercet_restoring === true;
 }

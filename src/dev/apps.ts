@@ -11,14 +11,14 @@ import { networkInterfaces } from 'node:os';
 import { extname, join, normalize } from 'node:path';
 import { promisify } from 'node:util';
 import { gzip } from 'node:zlib';
-import { isLoopback } from '../config/config.ts';
+import { isLoopbackHost } from '../config/config.ts';
 
-export interface DevApp {
+export interface ExampleAppLink {
   readonly name: string;
   readonly url: string;
 }
 
-export interface AppsOptions {
+export interface ExampleAppServerOptions {
   /** The folder of the built apps. It need not exist. */
   readonly directory: string;
   readonly port: number;
@@ -38,48 +38,53 @@ const contentTypes: Readonly<Record<string, string>> = {
 };
 
 /** @returns the apps with their addresses; none when they are not built. They are served until the process ends. */
-export async function serveApps({ directory, port, nodes, invitation }: AppsOptions): Promise<readonly DevApp[]> {
-  const names = appsIn(directory);
+export async function serveExampleApps({
+  directory,
+  port,
+  nodes,
+  invitation,
+}: ExampleAppServerOptions): Promise<readonly ExampleAppLink[]> {
+  const names = listBuiltExampleApps(directory);
   if (names.length === 0) return [];
   const server = createServer((request, response) => {
     // A foreign page can point its own host name to this machine. It must not learn the invitation.
-    const isLocal = isLoopback(request.headers.host?.replace(/:\d+$/, '') ?? '');
-    if (pathOf(request) === '/dev.json' && isLocal) {
-      sendJson(response, { node: nodes[0]?.url, invitation, addresses: networkAddresses() });
-    } else void sendAppFile(response, { directory, nodes });
+    const isLocal = isLoopbackHost(request.headers.host?.replace(/:\d+$/, '') ?? '');
+    if (requestPathWithoutQuery(request) === '/dev.json' && isLocal) {
+      sendJson(response, { node: nodes[0]?.url, invitation, addresses: listLocalNetworkAddresses() });
+    } else void sendExampleAppFile(response, { directory, nodes });
   });
   // The nodes keep the process running, and the apps end with them.
   await once(server.listen(port, '127.0.0.1').unref(), 'listening');
   return names.map((name) => ({ name, url: `http://127.0.0.1:${port}/${name}/` }));
 }
 
-export function appsIn(directory: string): readonly string[] {
+export function listBuiltExampleApps(directory: string): readonly string[] {
   if (!existsSync(directory)) return [];
   return readdirSync(directory).filter((name) => existsSync(join(directory, name, 'index.html')));
 }
 
 /** The addresses at which other machines may reach this one. */
-export function networkAddresses(): readonly string[] {
+export function listLocalNetworkAddresses(): readonly string[] {
   const all = Object.values(networkInterfaces()).flatMap((addresses) => addresses ?? []);
   return all.filter(({ family, internal }) => family === 'IPv4' && !internal).map(({ address }) => address);
 }
 
-export function pathOf({ url = '/' }: IncomingMessage): string {
+export function requestPathWithoutQuery({ url = '/' }: IncomingMessage): string {
   return url.split('?', 1)[0]!;
 }
 
-export async function sendAppFile(
+export async function sendExampleAppFile(
   response: ServerResponse,
-  { directory, nodes }: Pick<AppsOptions, 'directory' | 'nodes'>,
+  { directory, nodes }: Pick<ExampleAppServerOptions, 'directory' | 'nodes'>,
 ): Promise<void> {
-  const asked = pathOf(response.req);
-  if (asked === '/nodes.json')
+  const requestPath = requestPathWithoutQuery(response.req);
+  if (requestPath === '/nodes.json')
     return sendJson(
       response,
       nodes.map(({ name, url }) => ({ name, url })),
     );
   // From the root, `..` cannot lead out of the folder.
-  const path = join(directory, normalize(`/${asked.replace(/\/$/, '/index.html').replace(/^[/\\]+/, '')}`));
+  const path = join(directory, normalize(`/${requestPath.replace(/\/$/, '/index.html').replace(/^[/\\]+/, '')}`));
   try {
     const content = await readFile(path);
     const takesGzip = /\bgzip\s*(,|$)/.test(response.req.headers['accept-encoding'] ?? '');
@@ -88,13 +93,14 @@ export async function sendAppFile(
       .writeHead(200, {
         'Content-Type': contentTypes[extname(path)] ?? 'application/octet-stream',
         // The names in assets/ contain a hash of the content.
-        'Cache-Control': asked.startsWith('/assets/') ? 'max-age=31536000, immutable' : 'no-cache',
+        'Cache-Control': requestPath.startsWith('/assets/') ? 'max-age=31536000, immutable' : 'no-cache',
         Vary: 'Accept-Encoding',
         ...(takesGzip && { 'Content-Encoding': 'gzip' }),
       })
       .end(body);
   } catch {
-    if (appsIn(directory).includes(asked.slice(1))) response.writeHead(302, { Location: `${asked}/` }).end();
+    if (listBuiltExampleApps(directory).includes(requestPath.slice(1)))
+      response.writeHead(302, { Location: `${requestPath}/` }).end();
     else response.writeHead(404, { 'Content-Type': 'text/plain' }).end('There is no such file.\n');
   }
 }

@@ -9,32 +9,32 @@ import { existsSync, realpathSync } from 'node:fs';
 import { createRequire } from 'node:module';
 import { delimiter, dirname, join } from 'node:path';
 import { OptionsError } from '../config/config.ts';
-import type { Progress } from '../reporting/progress.ts';
-import { choosePorts, type PortChoice } from '../runtime/free-ports.ts';
-import { plainLine } from '../runtime/pino-log.ts';
-import { serveApps } from './apps.ts';
+import type { CliProgressReporter } from '../reporting/progress.ts';
+import { type FreePortSearchResult, findFreePorts } from '../runtime/free-ports.ts';
+import { formatLogLineForTerminal } from '../runtime/pino-log.ts';
+import { serveExampleApps } from './apps.ts';
 import {
-  type DevDirectory,
-  emptyDevDirectory,
-  findDevDirectory,
-  pouchdbCopy,
-  prepareDevDirectory,
-  recordRun,
-  sharingKey,
+  type DevClusterDirectory,
+  emptyDevClusterDirectory,
+  findDevClusterDirectory,
+  loadOrCreateDevProxyKey,
+  pouchdbSampleDirectoryName,
+  prepareDevClusterDirectory,
+  recordDevClusterRun,
 } from './directory.ts';
-import { type Guide, shellWord } from './guide.ts';
-import { type DevNode, startDevNode } from './nodes.ts';
-import { readCalendar } from './sample-data.ts';
-import { loadSamples } from './samples.ts';
-import { checkSharing, shareApps } from './sharing.ts';
-import { stopStrays } from './strays.ts';
+import { type DevClusterGuide, quoteShellArgument } from './guide.ts';
+import { type DevNodeProcess, startDevNodeProcess } from './nodes.ts';
+import { readSampleCalendar } from './sample-data.ts';
+import { loadSampleDatabases } from './samples.ts';
+import { checkDevProxyOptions, startDevLanProxy } from './sharing.ts';
+import { stopOrphanedDevNodes } from './strays.ts';
 
 /** One for each node: all of them take writes to multi-leader databases by themselves. */
 const regions = ['seoul', 'oregon', 'paris', 'mumbai', 'lagos', 'sydney', 'dublin', 'toronto', 'lima'] as const;
 /** The example apps have a port above those of nine nodes. */
 const appsPortDistance = 9;
 
-export interface DevOptions {
+export interface DevClusterOptions {
   readonly isFresh: boolean;
   readonly count: number;
   readonly directory: string;
@@ -48,36 +48,36 @@ export interface DevOptions {
 }
 
 export class DevCluster {
-  readonly #options: DevOptions;
-  readonly #progress: Progress;
-  readonly #started: Promise<DevNode>[] = [];
+  readonly #options: DevClusterOptions;
+  readonly #progress: CliProgressReporter;
+  readonly #started: Promise<DevNodeProcess>[] = [];
 
   /** @throws OptionsError */
-  constructor(options: DevOptions, progress: Progress) {
-    if (options.share !== undefined) checkSharing({ address: options.share, directory: builtFile('examples') });
+  constructor(options: DevClusterOptions, progress: CliProgressReporter) {
+    if (options.share !== undefined) checkDevProxyOptions({ address: options.share, directory: builtFile('examples') });
     this.#options = options;
     this.#progress = progress;
   }
 
   /** @throws OptionsError, RunningNodeError */
-  async start(): Promise<Guide> {
+  async start(): Promise<DevClusterGuide> {
     const [options, progress] = [this.#options, this.#progress];
     const names = Array.from({ length: options.count }, (_, index) => `n${index + 1}`);
     const directory = await openDirectory(options, names, progress);
-    const choice = await choosePorts(options.port, options.count);
-    tellTaken(choice, progress);
+    const choice = await findFreePorts(options.port, options.count);
+    printTakenPorts(choice, progress);
     const nodes = await this.#startNodes(names, choice.ports, directory);
-    recordRun(directory, {
+    recordDevClusterRun(directory, {
       pid: process.pid,
       nodes: nodes.map(({ name, url, pid }) => ({ name, url, pid })),
     });
-    const events = readCalendar(builtFile('sample', 'calendar.ndjson.gz'), new Date().getFullYear());
+    const events = readSampleCalendar(builtFile('sample', 'calendar.ndjson.gz'), new Date().getFullYear());
     return {
       nodes,
-      ...(await loadSamples(nodes, events, progress)),
+      ...(await loadSampleDatabases(nodes, events, progress)),
       ...(await startApps(options, nodes, directory)),
       pouchdb: resolveFrom('pouchdb'),
-      pouchdbData: join(directory.path, pouchdbCopy),
+      pouchdbData: join(directory.path, pouchdbSampleDirectoryName),
       executable: nodeProgram(),
       program: options.program,
     };
@@ -88,14 +88,14 @@ export class DevCluster {
     const outcomes = await Promise.allSettled(this.#started);
     await Promise.all(outcomes.map((outcome) => outcome.status === 'fulfilled' && outcome.value.stop()));
     // The user may have started nodes again in another terminal, which the Ctrl-C in this one does not reach.
-    const directory = findDevDirectory(this.#options.directory);
+    const directory = findDevClusterDirectory(this.#options.directory);
     if (directory?.run?.pid !== process.pid) return;
-    await stopStrays(directory, (name, pid) =>
+    await stopOrphanedDevNodes(directory, (name, pid) =>
       this.#progress.print(`Stopping ${name} too, which was started by hand (process ${pid})…`),
     );
   }
 
-  #startNodes(names: readonly string[], ports: readonly number[], directory: DevDirectory) {
+  #startNodes(names: readonly string[], ports: readonly number[], directory: DevClusterDirectory) {
     const progress = this.#progress;
     const peers = names.map((name, index) => `${name}=http://127.0.0.1:${ports[index]}`).join(',');
     progress.show(`Starting ${names.length} nodes…`);
@@ -106,10 +106,10 @@ export class DevCluster {
         ...['--data', data, '--peers', peers, '--region', region, '--cluster', directory.cluster],
         ...['--log-level', 'warn', '--cors-origins', this.#options.corsOrigins],
       ];
-      const onLog = (line: string) => progress.print(readable(line, name));
+      const onLog = (line: string) => progress.print(formatLogLine(line, name));
       const onEnd = (how: string) =>
-        progress.print(`\n${name} ${how}. Start it again with:\n\n   ${command.map(shellWord).join(' ')} &\n`);
-      this.#started.push(startDevNode({ name, data, command, url: `http://${listen}`, region, onLog, onEnd }));
+        progress.print(`\n${name} ${how}. Start it again with:\n\n   ${command.map(quoteShellArgument).join(' ')} &\n`);
+      this.#started.push(startDevNodeProcess({ name, data, command, url: `http://${listen}`, region, onLog, onEnd }));
     }
     return Promise.all(this.#started).catch((error: Error) => {
       throw new OptionsError(error.message);
@@ -118,33 +118,35 @@ export class DevCluster {
 }
 
 async function startApps(
-  { port, share }: DevOptions,
-  nodes: readonly DevNode[],
-  data: DevDirectory,
-): Promise<Pick<Guide, 'apps' | 'invitation'>> {
-  const { ports } = await choosePorts(port === 0 ? 0 : port + appsPortDistance, share ? 2 : 1);
+  { port, share }: DevClusterOptions,
+  nodes: readonly DevNodeProcess[],
+  data: DevClusterDirectory,
+): Promise<Pick<DevClusterGuide, 'apps' | 'invitation'>> {
+  const { ports } = await findFreePorts(port === 0 ? 0 : port + appsPortDistance, share ? 2 : 1);
   const served = { directory: builtFile('examples'), nodes };
-  const invitation = share && (await shareApps({ ...served, port: ports[1]!, address: share, key: sharingKey(data) }));
-  return { apps: await serveApps({ ...served, port: ports[0]!, invitation }), invitation };
+  const invitation =
+    share &&
+    (await startDevLanProxy({ ...served, port: ports[1]!, address: share, key: loadOrCreateDevProxyKey(data) }));
+  return { apps: await serveExampleApps({ ...served, port: ports[0]!, invitation }), invitation };
 }
 
 async function openDirectory(
-  { directory, isFresh }: DevOptions,
+  { directory, isFresh }: DevClusterOptions,
   names: readonly string[],
-  progress: Progress,
-): Promise<DevDirectory> {
-  const found = findDevDirectory(directory);
+  progress: CliProgressReporter,
+): Promise<DevClusterDirectory> {
+  const found = findDevClusterDirectory(directory);
   if (found !== undefined) {
-    await stopStrays(found, (name, pid) =>
+    await stopOrphanedDevNodes(found, (name, pid) =>
       progress.print(`${name} still runs since an earlier start (process ${pid}); stopping it…`),
     );
   }
-  if (!isFresh || found === undefined) return prepareDevDirectory(directory, names, found);
-  emptyDevDirectory(found);
-  return prepareDevDirectory(directory, names, undefined);
+  if (!isFresh || found === undefined) return prepareDevClusterDirectory(directory, names, found);
+  emptyDevClusterDirectory(found);
+  return prepareDevClusterDirectory(directory, names, undefined);
 }
 
-function tellTaken({ taken, ports }: PortChoice, progress: Progress): void {
+function printTakenPorts({ taken, ports }: FreePortSearchResult, progress: CliProgressReporter): void {
   if (taken.length === 0) return;
   const what = taken.length === 1 ? 'Port' : 'Ports';
   const verb = taken.length === 1 ? 'is' : 'are';
@@ -158,8 +160,8 @@ function nodeProgram(): string {
   return found !== undefined && realpathSync(found) === realpathSync(process.execPath) ? 'node' : process.execPath;
 }
 
-function readable(line: string, name: string): string {
-  return line.startsWith('{') ? plainLine(line).trimEnd() : `${name}: ${line}`;
+function formatLogLine(line: string, name: string): string {
+  return line.startsWith('{') ? formatLogLineForTerminal(line).trimEnd() : `${name}: ${line}`;
 }
 
 /** A file or folder that the build makes beside the program. */

@@ -16,7 +16,7 @@ import { OptionsError } from '../config/config.ts';
 import { asDataDirectoryError } from '../store/data-directory.ts';
 import { makeDirectory } from '../store/make-directory.ts';
 
-export interface DevDirectory {
+export interface DevClusterDirectory {
   /** An absolute path. */
   readonly path: string;
   /** The cluster uuid that all its nodes have. */
@@ -24,22 +24,22 @@ export interface DevDirectory {
   /** Every node that ever had a directory here. */
   readonly nodes: readonly string[];
   /** The latest start that came so far as to have nodes. It may have ended. */
-  readonly run: DevRun | undefined;
+  readonly run: DevClusterRunRecord | undefined;
 }
 
 /** One start: the process of `tercet dev`, and where its nodes listen or listened. */
-export interface DevRun {
+export interface DevClusterRunRecord {
   readonly pid: number;
   readonly nodes: readonly { readonly name: string; readonly url: string; readonly pid: number }[];
 }
 
-interface Marker extends Omit<DevDirectory, 'path' | 'run'> {
+interface Marker extends Omit<DevClusterDirectory, 'path' | 'run'> {
   readonly createdBy: 'tercet dev';
-  readonly run?: DevRun;
+  readonly run?: DevClusterRunRecord;
 }
 
 /** The directory of PouchDB's copy, which one of the things to try makes. */
-export const pouchdbCopy = 'pouchdb-calendar';
+export const pouchdbSampleDirectoryName = 'pouchdb-calendar';
 
 const markerName = 'dev.json';
 const keyName = 'share-key';
@@ -49,7 +49,7 @@ const nodePattern = /^n\d$/;
  * The directory as earlier starts left it; undefined when there is none.
  * @throws OptionsError when `tercet dev` did not make its content
  */
-export function findDevDirectory(directory: string): DevDirectory | undefined {
+export function findDevClusterDirectory(directory: string): DevClusterDirectory | undefined {
   const path = resolve(directory);
   const marker = readMarker(path);
   if (marker !== undefined) {
@@ -64,20 +64,21 @@ export function findDevDirectory(directory: string): DevDirectory | undefined {
 }
 
 /** Deletes the data of all nodes. None of them may be running. */
-export function emptyDevDirectory({ path, nodes }: DevDirectory): void {
-  for (const name of [...nodes, pouchdbCopy, keyName]) rmSync(join(path, name), { recursive: true, force: true });
+export function emptyDevClusterDirectory({ path, nodes }: DevClusterDirectory): void {
+  for (const name of [...nodes, pouchdbSampleDirectoryName, keyName])
+    rmSync(join(path, name), { recursive: true, force: true });
 }
 
 /**
  * Makes the directory for these nodes, or continues with the one that `found` describes.
  * @throws DataDirectoryError when it cannot be made or written
  */
-export function prepareDevDirectory(
+export function prepareDevClusterDirectory(
   directory: string,
   nodes: readonly string[],
-  found: DevDirectory | undefined,
-): DevDirectory {
-  const prepared: DevDirectory = {
+  found: DevClusterDirectory | undefined,
+): DevClusterDirectory {
+  const prepared: DevClusterDirectory = {
     path: resolve(directory),
     cluster: found?.cluster ?? randomBytes(16).toString('hex'),
     nodes: [...new Set([...(found?.nodes ?? []), ...nodes])].sort(),
@@ -93,12 +94,12 @@ export function prepareDevDirectory(
 }
 
 /** Records a start, so that the next one finds nodes that outlived it. */
-export function recordRun(directory: DevDirectory, run: DevRun): void {
+export function recordDevClusterRun(directory: DevClusterDirectory, run: DevClusterRunRecord): void {
   writeMarker({ ...directory, run });
 }
 
 /** The key stays from start to start, so that invited phones go on syncing. */
-export function sharingKey({ path }: DevDirectory): string {
+export function loadOrCreateDevProxyKey({ path }: DevClusterDirectory): string {
   const file = join(path, keyName);
   const kept = existsSync(file) ? readFileSync(file, 'utf8') : '';
   if (/^[0-9a-f]{32}$/.test(kept)) return kept;
@@ -107,7 +108,7 @@ export function sharingKey({ path }: DevDirectory): string {
   return key;
 }
 
-function writeMarker({ path, cluster, nodes, run }: DevDirectory): void {
+function writeMarker({ path, cluster, nodes, run }: DevClusterDirectory): void {
   const marker: Marker = { createdBy: 'tercet dev', cluster, nodes, ...(run && { run }) };
   writeFileSync(join(path, markerName), `${JSON.stringify(marker, null, 2)}\n`);
 }
@@ -145,7 +146,7 @@ function parseMarker(text: string): Marker | undefined {
   }
 }
 
-function isRun(value: unknown): value is DevRun {
+function isRun(value: unknown): value is DevClusterRunRecord {
   const { pid, nodes } = (value ?? {}) as Partial<Record<string, unknown>>;
   return (
     Number.isSafeInteger(pid) &&

@@ -1,7 +1,7 @@
 import { spawnSync } from 'node:child_process';
 import fc from 'fast-check';
 import { expect, test } from 'vitest';
-import { type Guide, guideText, shellWord, thingsToTry } from './guide.ts';
+import { buildTutorialSteps, type DevClusterGuide, formatDevClusterGuide, quoteShellArgument } from './guide.ts';
 
 const node = (index: number) => ({
   name: `n${index}`,
@@ -11,7 +11,7 @@ const node = (index: number) => ({
   data: `/home/anna's files/.tercet/n${index}`,
   command: ['node', '/opt/tercet main.js', 'serve', '--node', `n${index}`],
 });
-const guide: Guide = {
+const guide: DevClusterGuide = {
   nodes: [node(1), node(2), node(3)],
   leader: 'n2',
   databases: ['calendar (10 events)', 'notes (empty)'],
@@ -26,7 +26,7 @@ const guide: Guide = {
 };
 
 test('the table has a row for each node, its columns aligned', () => {
-  expect(guideText(guide).split('\n').slice(0, 3)).toEqual([
+  expect(formatDevClusterGuide(guide).split('\n').slice(0, 3)).toEqual([
     'node  URL                    region  pid   ledger   data',
     "n1    http://127.0.0.1:5984  seoul   1001  follows  /home/anna's files/.tercet/n1",
     "n2    http://127.0.0.1:5985  oregon  1002  leads    /home/anna's files/.tercet/n2",
@@ -34,14 +34,14 @@ test('the table has a row for each node, its columns aligned', () => {
 });
 
 test('the apps are named with their addresses, where there are any', () => {
-  expect(guideText(guide)).toContain('   memo      http://127.0.0.1:5993/memo/\n');
-  expect(guideText({ ...guide, apps: [] })).not.toContain('Apps');
+  expect(formatDevClusterGuide(guide)).toContain('   memo      http://127.0.0.1:5993/memo/\n');
+  expect(formatDevClusterGuide({ ...guide, apps: [] })).not.toContain('Apps');
 });
 
 test('the start page and the link for phones are among the last lines', () => {
   const invitation = 'http://phone.test:5994/join/0a';
   expect(
-    guideText({ ...guide, invitation })
+    formatDevClusterGuide({ ...guide, invitation })
       .split('\n')
       .slice(-6, -3),
   ).toEqual([
@@ -52,7 +52,7 @@ test('the start page and the link for phones are among the last lines', () => {
 });
 
 test('there are nine things to try, and none breaks a shell', () => {
-  const things = thingsToTry(guide);
+  const things = buildTutorialSteps(guide);
   expect(things).toHaveLength(9);
   for (const { lines } of things) {
     const { status, stderr } = spawnSync('sh', ['-n', '-c', lines.join('\n')], { encoding: 'utf8' });
@@ -61,7 +61,7 @@ test('there are nine things to try, and none breaks a shell', () => {
 });
 
 test('the leader, which nothing starts again, is killed after everything that needs all nodes', () => {
-  const titles = thingsToTry(guide).map(({ title }) => title);
+  const titles = buildTutorialSteps(guide).map(({ title }) => title);
   expect(titles.slice(-3)).toEqual([
     expect.stringContaining('Kill a replica of the carts'),
     expect.stringContaining('Kill the leader of the ledger'),
@@ -70,27 +70,27 @@ test('the leader, which nothing starts again, is killed after everything that ne
 });
 
 test('where PouchDB is not installed the line installs it first', () => {
-  const sync = (pouchdb: string | undefined) => thingsToTry({ ...guide, pouchdb })[2]!.lines[0]!;
+  const sync = (pouchdb: string | undefined) => buildTutorialSteps({ ...guide, pouchdb })[2]!.lines[0]!;
   expect(sync(undefined)).toMatch(/^npm install pouchdb && node -e/);
   expect(sync('/opt/pouchdb.js')).toMatch(/^node -e .*require\("\/opt\/pouchdb\.js"\)/);
 });
 
 test('one node alone can be tried too', () => {
-  expect(guideText({ ...guide, nodes: [node(1)] })).toContain('kill -9 1001');
+  expect(formatDevClusterGuide({ ...guide, nodes: [node(1)] })).toContain('kill -9 1001');
 });
 
 test('no leader is killed where nobody leads, or where no majority would be left', () => {
-  const text = guideText({ ...guide, leader: undefined });
+  const text = formatDevClusterGuide({ ...guide, leader: undefined });
   expect(text).toContain('1001  nobody leads');
   expect(text).toContain('Five things to try');
-  expect(thingsToTry({ ...guide, nodes: [node(1), node(2)] })).toHaveLength(5);
+  expect(buildTutorialSteps({ ...guide, nodes: [node(1), node(2)] })).toHaveLength(5);
 });
 
 test('a word reaches the program as it was, whatever is in it', () => {
   fc.assert(
     fc.property(fc.string({ unit: 'grapheme' }), (word) => {
       fc.pre(!word.includes('\0'));
-      const { stdout } = spawnSync('sh', ['-c', `printf %s ${shellWord(word)}`], { encoding: 'utf8' });
+      const { stdout } = spawnSync('sh', ['-c', `printf %s ${quoteShellArgument(word)}`], { encoding: 'utf8' });
       expect(stdout).toBe(word);
     }),
     { numRuns: 50, examples: [['']], seed: 1 },

@@ -2,9 +2,9 @@
  * The text that `tercet dev` prints once its nodes are equal: a table, and commands to paste that really work. Pure.
  */
 
-import { tableText } from '../reporting/columns.ts';
+import { formatTextTable } from '../reporting/columns.ts';
 
-export interface ShownNode {
+export interface DevNodeInfo {
   readonly name: string;
   readonly url: string;
   /** The datacenter in which the node pretends to be. */
@@ -16,8 +16,8 @@ export interface ShownNode {
   readonly command: readonly string[];
 }
 
-export interface Guide {
-  readonly nodes: readonly ShownNode[];
+export interface DevClusterGuide {
+  readonly nodes: readonly DevNodeInfo[];
   /** The node that leads the single-leader databases; undefined when there is none. */
   readonly leader: string | undefined;
   /** For example `calendar (10,209 public holidays of 207 countries)`. */
@@ -35,13 +35,13 @@ export interface Guide {
   readonly program: string;
 }
 
-export interface ThingToTry {
+export interface TutorialStep {
   readonly title: string;
   /** Commands to paste one after the other, or all at once. */
   readonly lines: readonly string[];
 }
 
-export function thingsToTry(guide: Guide): readonly ThingToTry[] {
+export function buildTutorialSteps(guide: DevClusterGuide): readonly TutorialStep[] {
   const one = guide.nodes[0]!;
   const two = guide.nodes[1] ?? one;
   const last = guide.nodes.at(-1)!;
@@ -49,15 +49,15 @@ export function thingsToTry(guide: Guide): readonly ThingToTry[] {
   return [
     {
       title: `Write on ${one.name}, read on ${two.name}`,
-      lines: ['id=note-$(date +%s)', write(`written on ${one.name}`), `${untilThere} ${two.url}/notes/$id`],
+      lines: ['id=note-$(date +%s)', write(`written on ${one.name}`), `${curlUntilFound} ${two.url}/notes/$id`],
     },
     {
       title: `Kill ${two.name}, write on, start it again, see it catch up`,
       lines: [
         `kill -9 ${two.pid}; id=missed-$(date +%s)`,
         write(`while ${two.name} was away`),
-        `${two.command.map(shellWord).join(' ')} &`,
-        `${untilThere} ${two.url}/notes/$id`,
+        `${two.command.map(quoteShellArgument).join(' ')} &`,
+        `${curlUntilFound} ${two.url}/notes/$id`,
       ],
     },
     {
@@ -68,11 +68,11 @@ export function thingsToTry(guide: Guide): readonly ThingToTry[] {
       title: `Read the changes feed of ${last.name} (with &feed=continuous it goes on for ever)`,
       lines: [`curl -s '${last.url}/calendar/_changes?limit=5&include_docs=true'`],
     },
-    ...(one === last ? [] : [conflict(guide)]),
+    ...(one === last ? [] : [conflictStep(guide)]),
     ...(guide.leader === undefined || guide.nodes.length < nodesForFailover
       ? []
       : // These come last: nothing starts the killed leader again, and the carts need all nodes.
-        [switchAndBack(guide), missedWrite(guide), ...failover(guide)]),
+        [switchStep(guide), missedWriteStep(guide), ...failoverSteps(guide)]),
   ];
 }
 
@@ -81,23 +81,23 @@ const nodesForFailover = 3;
 
 const jsonHeader = "-H 'content-type: application/json'";
 // Replication takes a moment, so reading tries again until the document is there.
-const untilThere = 'curl -sf --retry 40 --retry-delay 1 --retry-all-errors';
+const curlUntilFound = 'curl -sf --retry 40 --retry-delay 1 --retry-all-errors';
 
 /**
  * A paused node cannot be told from one whose cable is out. All others are paused while one side edits, so neither edit can
  * reach the other side before that has its own.
  */
-function conflict({ nodes }: Guide): ThingToTry {
+function conflictStep({ nodes }: DevClusterGuide): TutorialStep {
   const one = nodes[0]!;
   const last = nodes.at(-1)!;
-  const edit = ({ url }: ShownNode, text: string) =>
+  const edit = ({ url }: DevNodeInfo, text: string) =>
     `curl -s -X PUT "${url}/notes/$id?rev=$rev" ${jsonHeader} -d '{"lunch":"${text}"}'`;
-  const pids = (some: readonly ShownNode[]) => some.map(({ name }) => `$${name}`).join(' ');
+  const pids = (some: readonly DevNodeInfo[]) => some.map(({ name }) => `$${name}`).join(' ');
   return {
     title: `Cut ${last.region} off, edit one note there and in ${one.region}, see the conflict explained`,
     lines: [
       `id=plan-$(date +%s); rev=$(curl -s -X PUT ${one.url}/notes/$id ${jsonHeader} -d '{}' | sed 's/.*"rev":"\\([^"]*\\).*/\\1/')`,
-      `${untilThere} ${last.url}/notes/$id`,
+      `${curlUntilFound} ${last.url}/notes/$id`,
       ...nodes.map(({ name, url }) => `${name}=$(${pidAt(url)})`),
       // A paused node has one question open, whose answer waits in its socket. This write is that answer, so the edit stays behind.
       `kill -STOP ${pids(nodes.slice(0, -1))}; curl -s -X PUT ${last.url}/notes/$id-alone ${jsonHeader} -d '{}'`,
@@ -114,22 +114,22 @@ function pidAt(url: string): string {
 }
 
 /** The ledger ends with one leader again, whom a later thing to try kills. */
-function switchAndBack({ nodes, executable, program }: Guide): ThingToTry {
+function switchStep({ nodes, executable, program }: DevClusterGuide): TutorialStep {
   const { url } = nodes[0]!;
-  const command = (words: string) =>
-    `${[executable, program].map(shellWord).join(' ')} switch ledger ${words} --url ${url}`;
+  const command = (argumentsText: string) =>
+    `${[executable, program].map(quoteShellArgument).join(' ')} switch ledger ${argumentsText} --url ${url}`;
   return {
     title: 'Switch the ledger to another strategy while it is in use, and back',
     lines: [command('multi-leader --dry-run'), command('multi-leader'), command('single-leader')],
   };
 }
 
-function failover({ nodes, executable, program }: Guide): readonly ThingToTry[] {
+function failoverSteps({ nodes, executable, program }: DevClusterGuide): readonly TutorialStep[] {
   const eachUrl = `for url in ${nodes.map(({ url }) => url).join(' ')}; do`;
   const which = `case $(curl -s $url/_cluster) in *'"role":"leader","term"'*) leader=$url;; '{'*) other=$url;; esac`;
   const entry = `{"from":"anna","to":"bakery","amount_cents":480}`;
   const put = 'curl -sf --retry 10 --retry-delay 1 --retry-all-errors -X PUT';
-  const status = [executable, program, 'status'].map(shellWord).join(' ');
+  const status = [executable, program, 'status'].map(quoteShellArgument).join(' ');
   return [
     {
       title: 'Kill the leader of the ledger, write on through another node',
@@ -153,25 +153,25 @@ function failover({ nodes, executable, program }: Guide): readonly ThingToTry[] 
  * Shows a write that a replica missed: a read with a majority finds it at once, a read of that replica alone a moment
  * later.
  */
-function missedWrite({ nodes }: Guide): ThingToTry {
-  const [one, two] = nodes as [ShownNode, ShownNode];
+function missedWriteStep({ nodes }: DevClusterGuide): TutorialStep {
+  const [one, two] = nodes as [DevNodeInfo, DevNodeInfo];
   const last = nodes.at(-1)!;
   const majority = Math.floor(nodes.length / 2) + 1;
-  const read = (node: ShownNode, r: number) => `"${node.url}/carts/$id?r=${r}"`;
+  const read = (node: DevNodeInfo, r: number) => `"${node.url}/carts/$id?r=${r}"`;
   return {
     title: `Kill a replica of the carts, write on, start it again, read it with r=${majority} and r=1`,
     lines: [
       `kill -9 $(${pidAt(last.url)}); id=cart-$(date +%s)`,
       `curl -si -X PUT ${one.url}/carts/$id ${jsonHeader} -d '{"items":["bread"]}' | grep -i -e ^HTTP -e ^Tercet -e '^{'`,
       `curl -s ${read(two, majority)}`,
-      `${last.command.map(shellWord).join(' ')} &`,
-      `${untilThere} ${read(last, majority)}`,
-      `${untilThere} -i ${read(last, 1)}`,
+      `${last.command.map(quoteShellArgument).join(' ')} &`,
+      `${curlUntilFound} ${read(last, majority)}`,
+      `${curlUntilFound} -i ${read(last, 1)}`,
     ],
   };
 }
 
-function pouchdbLine({ pouchdb, pouchdbData, executable }: Guide, url: string): string {
+function pouchdbLine({ pouchdb, pouchdbData, executable }: DevClusterGuide, url: string): string {
   const script = [
     `const PouchDB = require(${JSON.stringify(pouchdb ?? 'pouchdb')})`,
     `const db = new PouchDB(${JSON.stringify(pouchdbData)})`,
@@ -179,22 +179,22 @@ function pouchdbLine({ pouchdb, pouchdbData, executable }: Guide, url: string): 
       'console.log(pull.docs_written + " documents pulled, " + push.docs_written + " pushed")).finally(() => db.close())',
   ].join('; ');
   const install = pouchdb === undefined ? 'npm install pouchdb && ' : '';
-  return `${install}${shellWord(executable)} -e ${shellWord(script)}`;
+  return `${install}${quoteShellArgument(executable)} -e ${quoteShellArgument(script)}`;
 }
 
 /** The word, quoted if a POSIX shell needs that. */
-export function shellWord(word: string): string {
+export function quoteShellArgument(word: string): string {
   return /^[\w@%+=:,./-]+$/.test(word) ? word : `'${word.replaceAll("'", "'\\''")}'`;
 }
 
 /** With one node, with two, and with more. */
-const counted: ReadonlyMap<number, string> = new Map([
+const numberWords: ReadonlyMap<number, string> = new Map([
   [4, 'Four'],
   [5, 'Five'],
   [9, 'Nine'],
 ]);
 
-export function guideText(guide: Guide): string {
+export function formatDevClusterGuide(guide: DevClusterGuide): string {
   const roleOf = (name: string) =>
     guide.leader === undefined ? 'nobody leads' : name === guide.leader ? 'leads' : 'follows';
   const rows = guide.nodes.map(({ name, url, region, pid, data }) => [
@@ -205,28 +205,28 @@ export function guideText(guide: Guide): string {
     roleOf(name),
     data,
   ]);
-  const things = thingsToTry(guide).map(
+  const steps = buildTutorialSteps(guide).map(
     ({ title, lines }, index) => `${index + 1}. ${title}\n\n${lines.map((line) => `   ${line}`).join('\n')}\n`,
   );
   return [
-    tableText([['node', 'URL', 'region', 'pid', 'ledger', 'data'], ...rows]),
+    formatTextTable([['node', 'URL', 'region', 'pid', 'ledger', 'data'], ...rows]),
     `databases: ${guide.databases.join(', ')}\n`,
     ...(guide.apps.length === 0 ? [] : [appsText(guide)]),
-    `${counted.get(things.length) ?? things.length} things to try, in another terminal:\n`,
-    ...things,
+    `${numberWords.get(steps.length) ?? steps.length} things to try, in another terminal:\n`,
+    ...steps,
     pagesText(guide),
     'Ctrl-C stops all nodes; the next start finds their data, "--fresh" starts over.',
   ].join('\n');
 }
 
-function appsText({ apps, nodes }: Guide): string {
+function appsText({ apps, nodes }: DevClusterGuide): string {
   const title = `Apps to open in a browser (with ?node=${nodes.at(-1)!.name} at that node):\n\n`;
-  return title + tableText(apps.map(({ name, url }) => [`   ${name}`, url]));
+  return title + formatTextTable(apps.map(({ name, url }) => [`   ${name}`, url]));
 }
 
 /** These lines come last, so that they stay on the screen. */
-function pagesText({ apps: [app], nodes, invitation }: Guide): string {
-  return tableText([
+function pagesText({ apps: [app], nodes, invitation }: DevClusterGuide): string {
+  return formatTextTable([
     ...(app ? [['Start here:', new URL('..', app.url).href]] : []),
     ...(invitation ? [['On a phone:', invitation]] : []),
     ['Console:', `${nodes[0]!.url}/_console/`],

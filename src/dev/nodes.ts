@@ -7,15 +7,15 @@
 import { type ChildProcess, spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { createInterface } from 'node:readline';
-import type { ShownNode } from './guide.ts';
+import type { DevNodeInfo } from './guide.ts';
 
-export interface DevNode extends ShownNode {
+export interface DevNodeProcess extends DevNodeInfo {
   isAlive(): boolean;
   /** Asks the node to stop, and waits until its process has ended. */
   stop(): Promise<void>;
 }
 
-export interface DevNodeOptions extends Omit<ShownNode, 'pid'> {
+export interface DevNodeProcessOptions extends Omit<DevNodeInfo, 'pid'> {
   /** Gets each line that the node logs. */
   readonly onLog: (line: string) => void;
   /** Called when the node ends without having been asked to. */
@@ -23,7 +23,7 @@ export interface DevNodeOptions extends Omit<ShownNode, 'pid'> {
 }
 
 /** Resolves when the node answers. @throws Error with the node's output, when it ends before that */
-export async function startDevNode(options: DevNodeOptions): Promise<DevNode> {
+export async function startDevNodeProcess(options: DevNodeProcessOptions): Promise<DevNodeProcess> {
   const { onLog, onEnd, ...node } = options;
   const [program, ...argv] = node.command;
   const child = spawn(program!, argv, {
@@ -37,10 +37,10 @@ export async function startDevNode(options: DevNodeOptions): Promise<DevNode> {
     else onLog(line);
   });
   const gone = once(child, 'close').then(() => {
-    if (state === 'running') onEnd(howItEnded(child));
+    if (state === 'running') onEnd(describeExit(child));
   });
   const isReady = await Promise.race([once(child, 'message').then(() => true), gone.then(() => false)]);
-  if (!isReady) throw new Error(`${node.name} did not start: ${lines.join('\n') || howItEnded(child)}`);
+  if (!isReady) throw new Error(`${node.name} did not start: ${lines.join('\n') || describeExit(child)}`);
   state = 'running';
   return {
     ...node,
@@ -54,7 +54,7 @@ export async function startDevNode(options: DevNodeOptions): Promise<DevNode> {
   };
 }
 
-function howItEnded(child: ChildProcess): string {
+function describeExit(child: ChildProcess): string {
   return child.signalCode === null ? `ended with code ${child.exitCode}` : `was ended by ${child.signalCode}`;
 }
 

@@ -3,8 +3,13 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { gzipSync } from 'node:zlib';
 import { afterEach, beforeEach, describe, expect, test } from 'vitest';
-import { emptyDevDirectory, findDevDirectory, prepareDevDirectory, recordRun } from './directory.ts';
-import { nearestYears, readCalendar } from './sample-data.ts';
+import {
+  emptyDevClusterDirectory,
+  findDevClusterDirectory,
+  prepareDevClusterDirectory,
+  recordDevClusterRun,
+} from './directory.ts';
+import { pickNearestYears, readSampleCalendar } from './sample-data.ts';
 
 let directory: string;
 beforeEach(() => {
@@ -14,7 +19,8 @@ afterEach(() => rmSync(directory, { recursive: true }));
 
 describe('the directory', () => {
   const at = () => join(directory, 'dev');
-  const open = (names: readonly string[] = ['n1', 'n2']) => prepareDevDirectory(at(), names, findDevDirectory(at()));
+  const open = (names: readonly string[] = ['n1', 'n2']) =>
+    prepareDevClusterDirectory(at(), names, findDevClusterDirectory(at()));
   const put = (name: string) => {
     mkdirSync(join(at(), name), { recursive: true });
     writeFileSync(join(at(), name, 'data'), 'x');
@@ -31,22 +37,22 @@ describe('the directory', () => {
 
   test('remembers the latest start until the next', () => {
     const run = { pid: 7, nodes: [{ name: 'n1', url: 'http://127.0.0.1:5984', pid: 8 }] };
-    recordRun(open(), run);
-    expect(findDevDirectory(at())?.run).toEqual(run);
+    recordDevClusterRun(open(), run);
+    expect(findDevClusterDirectory(at())?.run).toEqual(run);
     open();
-    expect(findDevDirectory(at())?.run).toBeUndefined();
+    expect(findDevClusterDirectory(at())?.run).toBeUndefined();
   });
 
   test("is emptied of the data of any node it ever had and PouchDB's copy, and of nothing else", () => {
     open(['n1', 'n2', 'n3']);
     for (const name of ['n1', 'n3', 'pouchdb-calendar', 'mine']) put(name);
-    emptyDevDirectory(open());
+    emptyDevClusterDirectory(open());
     expect(['n1', 'n3', 'pouchdb-calendar', 'mine'].map(has)).toEqual([false, false, false, true]);
   });
 
   test('is refused when something else made it', () => {
     put('n1');
-    expect(() => findDevDirectory(at())).toThrow('was not made by "tercet dev"');
+    expect(() => findDevClusterDirectory(at())).toThrow('was not made by "tercet dev"');
   });
 
   test.each(['{', '{}', '{"createdBy":"tercet dev","cluster":"x","nodes":[]}'])(
@@ -54,7 +60,7 @@ describe('the directory', () => {
     (text) => {
       open();
       writeFileSync(join(at(), 'dev.json'), text);
-      expect(() => findDevDirectory(at())).toThrow('is damaged');
+      expect(() => findDevClusterDirectory(at())).toThrow('is damaged');
     },
   );
 
@@ -62,31 +68,31 @@ describe('the directory', () => {
     const { cluster } = open();
     const marker = { createdBy: 'tercet dev', cluster, nodes: ['../victim'] };
     writeFileSync(join(at(), 'dev.json'), JSON.stringify(marker));
-    expect(() => findDevDirectory(at())).toThrow('is damaged');
+    expect(() => findDevClusterDirectory(at())).toThrow('is damaged');
   });
 
   test('that is a file is refused', () => {
     writeFileSync(at(), 'a file');
-    expect(() => findDevDirectory(at())).toThrow('--data DIR');
+    expect(() => findDevClusterDirectory(at())).toThrow('--data DIR');
   });
 });
 
 describe('the sample', () => {
   test('covers the years around now, or the nearest that there are', () => {
-    expect(nearestYears([2025, 2026, 2027, 2028, 2029], 2027)).toEqual([2026, 2027, 2028]);
-    expect(nearestYears([2029, 2025, 2026, 2028, 2027], 2040)).toEqual([2027, 2028, 2029]);
-    expect(nearestYears([2026], 2027)).toEqual([2026]);
+    expect(pickNearestYears([2025, 2026, 2027, 2028, 2029], 2027)).toEqual([2026, 2027, 2028]);
+    expect(pickNearestYears([2029, 2025, 2026, 2028, 2027], 2040)).toEqual([2027, 2028, 2029]);
+    expect(pickNearestYears([2026], 2027)).toEqual([2026]);
   });
 
   test('is read from its file, and its absence is told with what to do', () => {
     const file = join(directory, 'calendar.gz');
-    expect(() => readCalendar(file, 2027)).toThrow('npm run build');
+    expect(() => readSampleCalendar(file, 2027)).toThrow('npm run build');
     const events = ['2020-01-01', '2026-01-01', '2027-01-01', '2028-01-01'].map((date) => ({
       _id: date,
       date,
       country: 'KR',
     }));
     writeFileSync(file, gzipSync(events.map((event) => JSON.stringify(event)).join('\n')));
-    expect(readCalendar(file, 2027).map(({ _id }) => _id)).toEqual(['2026-01-01', '2027-01-01', '2028-01-01']);
+    expect(readSampleCalendar(file, 2027).map(({ _id }) => _id)).toEqual(['2026-01-01', '2027-01-01', '2028-01-01']);
   });
 });

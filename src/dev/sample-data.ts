@@ -10,7 +10,7 @@
 import { existsSync, readFileSync } from 'node:fs';
 import { gunzipSync } from 'node:zlib';
 
-export interface CalendarEvent {
+export interface SampleCalendarEvent {
   readonly _id: string;
   /** `YYYY-MM-DD`. */
   readonly date: string;
@@ -19,17 +19,17 @@ export interface CalendarEvent {
 }
 
 /** The events of three years around `year`, or of the three nearest that the file has. */
-export function readCalendar(file: string, year: number): CalendarEvent[] {
+export function readSampleCalendar(file: string, year: number): SampleCalendarEvent[] {
   if (!existsSync(file)) throw new Error(`The sample data ${file} is missing: run "npm run build".`);
   const events = gunzipSync(readFileSync(file))
     .toString()
     .split('\n')
-    .map((line) => JSON.parse(line) as CalendarEvent);
-  const years = nearestYears(yearsOf(events), year);
-  return events.filter((event) => years.includes(yearOf(event)));
+    .map((line) => JSON.parse(line) as SampleCalendarEvent);
+  const years = pickNearestYears(yearsOfCalendarEvents(events), year);
+  return events.filter((event) => years.includes(yearOfCalendarEvent(event)));
 }
 
-export function nearestYears(available: readonly number[], year: number): number[] {
+export function pickNearestYears(available: readonly number[], year: number): number[] {
   const byDistance = [...available].sort(
     (left, right) => Math.abs(left - year) - Math.abs(right - year) || left - right,
   );
@@ -37,11 +37,11 @@ export function nearestYears(available: readonly number[], year: number): number
 }
 
 /** The years of the events, ascending. */
-export function yearsOf(events: readonly CalendarEvent[]): number[] {
-  return [...new Set(events.map(yearOf))].sort((left, right) => left - right);
+export function yearsOfCalendarEvents(events: readonly SampleCalendarEvent[]): number[] {
+  return [...new Set(events.map(yearOfCalendarEvent))].sort((left, right) => left - right);
 }
 
-export function yearOf(event: CalendarEvent): number {
+export function yearOfCalendarEvent(event: SampleCalendarEvent): number {
   return Number(event.date.slice(0, 4));
 }
 
@@ -57,7 +57,7 @@ const accounts = ['anna', 'bakery', 'bruno', 'chen', 'rent', 'salary'] as const;
 const notes = ['bread', 'the flat', 'a loan', 'work in March', 'the concert'] as const;
 const entryCount = 36;
 
-export function ledgerEntries(): readonly LedgerEntry[] {
+export function sampleLedgerEntries(): readonly LedgerEntry[] {
   return Array.from({ length: entryCount }, (_, index) => ({
     _id: `entry-${String(index + 1).padStart(4, '0')}`,
     from: accounts[index % accounts.length]!,
@@ -83,7 +83,7 @@ export function sampleCarts(): readonly Cart[] {
   }));
 }
 
-export function wikiPages(): readonly { readonly _id: string; readonly text: string }[] {
+export function sampleWikiPages(): readonly { readonly _id: string; readonly text: string }[] {
   const pages = {
     Home: `Welcome. Everybody can change this page: choose **Edit** and type. Others see each letter at once, at any node.
 

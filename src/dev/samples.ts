@@ -8,13 +8,26 @@
 
 import { setTimeout as sleep } from 'node:timers/promises';
 import { isDeepStrictEqual } from 'node:util';
-import { call, callMsMax, makeIfMissing, securityOf, unlessMissing } from '../admin/database-calls.ts';
-import { nodeAt, type RunningNode, unlessRefused } from '../admin/running-node.ts';
+import {
+  adminRequestTimeoutMs,
+  createDatabaseIfMissing,
+  fetchDatabaseSecurity,
+  ignoreNotFound,
+  requestJsonWithRetry,
+} from '../admin/database-calls.ts';
+import { createRunningNodeClient, ignoreErrorStatuses, type RunningNodeClient } from '../admin/running-node.ts';
 import { formatCount } from '../reporting/counts.ts';
-import type { Progress } from '../reporting/progress.ts';
-import type { Guide } from './guide.ts';
-import type { DevNode } from './nodes.ts';
-import { type CalendarEvent, ledgerEntries, sampleCarts, wikiPages, yearOf, yearsOf } from './sample-data.ts';
+import type { CliProgressReporter } from '../reporting/progress.ts';
+import type { DevClusterGuide } from './guide.ts';
+import type { DevNodeProcess } from './nodes.ts';
+import {
+  type SampleCalendarEvent,
+  sampleCarts,
+  sampleLedgerEntries,
+  sampleWikiPages,
+  yearOfCalendarEvent,
+  yearsOfCalendarEvents,
+} from './sample-data.ts';
 
 /** Longer than an election takes. A cluster that lacks a majority never has a leader. */
 const leaderWaitMs = 15_000;
@@ -23,32 +36,32 @@ const batchSize = 500;
 const appRules = { calendar: 'merge', memo: 'text', wiki: 'text' };
 
 /** Resolves when all nodes have the calendar. @throws RunningNodeError */
-export async function loadSamples(
-  nodes: readonly DevNode[],
-  events: readonly CalendarEvent[],
-  progress: Progress,
-): Promise<Pick<Guide, 'leader' | 'databases'>> {
+export async function loadSampleDatabases(
+  nodes: readonly DevNodeProcess[],
+  events: readonly SampleCalendarEvent[],
+  progress: CliProgressReporter,
+): Promise<Pick<DevClusterGuide, 'leader' | 'databases'>> {
   const { name, url } = nodes[0]!;
-  const node = nodeAt(url);
+  const node = createRunningNodeClient(url);
   for (const [database, resolver] of Object.entries({ calendar: 'merge', notes: 'text', wiki: 'text' }))
-    await makeIfMissing(node, `/${database}`, `?strategy=multi-leader&resolver=${resolver}`);
-  await loadOnce(node, 'wiki', wikiPages());
+    await createDatabaseIfMissing(node, `/${database}`, `?strategy=multi-leader&resolver=${resolver}`);
+  await loadOnce(node, 'wiki', sampleWikiPages());
   const total = formatCount(events.length);
-  const years = yearsOf(events);
+  const years = yearsOfCalendarEvents(events);
   const period = `${years[0]} to ${years.at(-1)}`;
   await loadCalendar(node, events, (done) =>
     progress.show(`Loading ${period} on ${name}: ${formatCount(done)} of ${total} public holidays`),
   );
-  await untilEqual(nodes, progress);
+  await waitForEqualCounts(nodes, progress);
   progress.show('Waiting for a leader…');
-  const leader = await leaderOf(node);
+  const leader = await waitForLeader(node);
   if (leader !== undefined) {
-    await makeIfMissing(node, '/ledger', '?strategy=single-leader');
-    await loadOnce(node, 'ledger', ledgerEntries());
-    await makeIfMissing(node, '/carts', `?strategy=leaderless&n=${nodes.length}`);
+    await createDatabaseIfMissing(node, '/ledger', '?strategy=single-leader');
+    await loadOnce(node, 'ledger', sampleLedgerEntries());
+    await createDatabaseIfMissing(node, '/carts', `?strategy=leaderless&n=${nodes.length}`);
     await loadOnce(node, 'carts', sampleCarts());
     await mergeTextsIn(node, '/notes');
-    await prepareSharing(url);
+    await setUpExampleAppSharing(url);
   }
   const countries = new Set(events.map(({ country }) => country)).size;
   const calendar = `calendar (${total} public holidays of ${countries} countries, ${period})`;
@@ -59,7 +72,7 @@ export async function loadSamples(
 function ledgerText(leader: string | undefined): string {
   return leader === undefined
     ? 'ledger (nobody leads: a majority of the nodes that it was made with is not here)'
-    : `ledger (${ledgerEntries().length} sample payments, single-leader: ${leader} leads, the others forward writes to it)`;
+    : `ledger (${sampleLedgerEntries().length} sample payments, single-leader: ${leader} leads, the others forward writes to it)`;
 }
 
 /** Making the carts needs a leader; using them does not. */
@@ -69,46 +82,46 @@ function cartsText(leader: string | undefined, nodes: number): readonly string[]
   return [`carts (${sampleCarts().length} sample carts, leaderless: ${quorum})`];
 }
 
-async function loadOnce(node: RunningNode, database: string, docs: readonly object[]): Promise<void> {
+async function loadOnce(node: RunningNodeClient, database: string, docs: readonly object[]): Promise<void> {
   const marker = `/${database}/_local/tercet-dev-${database}`;
-  if ((await unlessMissing(call(node, 'GET', marker))) !== undefined) return;
-  await call(node, 'POST', `/${database}/_bulk_docs`, { docs });
-  await call(node, 'PUT', marker, { documents: docs.length });
+  if ((await ignoreNotFound(requestJsonWithRetry(node, 'GET', marker))) !== undefined) return;
+  await requestJsonWithRetry(node, 'POST', `/${database}/_bulk_docs`, { docs });
+  await requestJsonWithRetry(node, 'PUT', marker, { documents: docs.length });
 }
 
 /** Writes the events that were not loaded yet, and calls `onProgress` after every batch with the number written. */
 async function loadCalendar(
-  node: RunningNode,
-  events: readonly CalendarEvent[],
+  node: RunningNodeClient,
+  events: readonly SampleCalendarEvent[],
   onProgress: (done: number) => void,
 ): Promise<void> {
   const marker = '/calendar/_local/tercet-dev-sample';
-  const known = await unlessMissing(call<{ _rev: string; years: number[] }>(node, 'GET', marker));
-  const fresh = events.filter((event) => known?.years.includes(yearOf(event)) !== true);
+  const known = await ignoreNotFound(requestJsonWithRetry<{ _rev: string; years: number[] }>(node, 'GET', marker));
+  const fresh = events.filter((event) => known?.years.includes(yearOfCalendarEvent(event)) !== true);
   if (fresh.length === 0) return;
   for (let start = 0; start < fresh.length; start += batchSize) {
     const docs = fresh.slice(start, start + batchSize);
-    await call(node, 'POST', '/calendar/_bulk_docs', { docs });
+    await requestJsonWithRetry(node, 'POST', '/calendar/_bulk_docs', { docs });
     onProgress(start + docs.length);
   }
-  await call(node, 'PUT', marker, { _rev: known?._rev, years: yearsOf(events) });
+  await requestJsonWithRetry(node, 'PUT', marker, { _rev: known?._rev, years: yearsOfCalendarEvents(events) });
 }
 
 /** Waits until all running nodes have the same number of documents. Nodes that were killed do not count. */
-async function untilEqual(nodes: readonly DevNode[], progress: Progress): Promise<void> {
+async function waitForEqualCounts(nodes: readonly DevNodeProcess[], progress: CliProgressReporter): Promise<void> {
   for (; ; await sleep(pollMs)) {
     const alive = nodes.filter((node) => node.isAlive());
-    const counts = await Promise.all(alive.map(({ url }) => documentCount(nodeAt(url))));
+    const counts = await Promise.all(alive.map(({ url }) => documentCount(createRunningNodeClient(url))));
     if (new Set(counts).size <= 1) return;
-    const shown = alive.map(({ name }, index) => `${name} ${counts[index]?.toLocaleString('en') ?? 'away'}`);
-    progress.show(`Replicating: ${shown.join(', ')}`);
+    const countTexts = alive.map(({ name }, index) => `${name} ${counts[index]?.toLocaleString('en') ?? 'away'}`);
+    progress.show(`Replicating: ${countTexts.join(', ')}`);
   }
 }
 
 /** The number of events that are not deleted; undefined when the node does not answer. */
-async function documentCount(node: RunningNode): Promise<number | undefined> {
+async function documentCount(node: RunningNodeClient): Promise<number | undefined> {
   try {
-    return (await node.json<{ doc_count: number }>('GET', '/calendar', { timeoutMs: callMsMax })).doc_count;
+    return (await node.json<{ doc_count: number }>('GET', '/calendar', { timeoutMs: adminRequestTimeoutMs })).doc_count;
   } catch {
     // Users are invited to kill nodes, so a missing one is no error.
     return undefined;
@@ -116,34 +129,35 @@ async function documentCount(node: RunningNode): Promise<number | undefined> {
 }
 
 /** Undefined when nobody leads within `leaderWaitMs`. */
-async function leaderOf(node: RunningNode): Promise<string | undefined> {
+async function waitForLeader(node: RunningNodeClient): Promise<string | undefined> {
   for (const end = performance.now() + leaderWaitMs; performance.now() < end; await sleep(pollMs)) {
-    const { leader } = await call<{ leader: string | null }>(node, 'GET', '/_cluster');
+    const { leader } = await requestJsonWithRetry<{ leader: string | null }>(node, 'GET', '/_cluster');
     if (leader !== null) return leader;
   }
   return undefined;
 }
 
 /** The memos need merged texts. A directory of an earlier release has their database with the rule `merge`. */
-async function mergeTextsIn(node: RunningNode, path: string): Promise<void> {
-  const { replication } = await call<{ replication?: { resolver?: string } }>(node, 'GET', path);
-  if (replication?.resolver === 'merge') await call(node, 'PUT', `${path}/_replication`, { resolver: 'text' });
+async function mergeTextsIn(node: RunningNodeClient, path: string): Promise<void> {
+  const { replication } = await requestJsonWithRetry<{ replication?: { resolver?: string } }>(node, 'GET', path);
+  if (replication?.resolver === 'merge')
+    await requestJsonWithRetry(node, 'PUT', `${path}/_replication`, { resolver: 'text' });
 }
 
 /**
  * Lets people of the example apps have accounts, and share. A person who has signed in is no admin, so the sample databases are opened
  * to everybody. Templates and rights that somebody has changed stay. The cluster must have a leader.
  */
-export async function prepareSharing(nodeUrl: string): Promise<void> {
-  const node = nodeAt(nodeUrl);
-  for (const path of ['/_users', '/_templates']) await makeIfMissing(node, path);
+export async function setUpExampleAppSharing(nodeUrl: string): Promise<void> {
+  const node = createRunningNodeClient(nodeUrl);
+  for (const path of ['/_users', '/_templates']) await createDatabaseIfMissing(node, path);
   for (const [app, resolver] of Object.entries(appRules)) {
     const template = { replication: { strategy: 'multi-leader', resolver } };
-    await unlessRefused([409], call(node, 'PUT', `/_templates/_design/${app}`, template));
+    await ignoreErrorStatuses([409], requestJsonWithRetry(node, 'PUT', `/_templates/_design/${app}`, template));
   }
   for (const name of ['calendar', 'notes', 'wiki']) {
-    const security = await securityOf(node, name);
+    const security = await fetchDatabaseSecurity(node, name);
     if (isDeepStrictEqual({ names: [], ...security?.members }, { names: [], roles: ['_admin'] }))
-      await call(node, 'PUT', `/${name}/_security`, { ...security, members: {} });
+      await requestJsonWithRetry(node, 'PUT', `/${name}/_security`, { ...security, members: {} });
   }
 }

@@ -7,8 +7,8 @@ import { afterAll, beforeAll, expect, test } from 'vitest';
 import { WebSocket } from 'ws';
 import { freePorts } from '../../test/ports.ts';
 import { openTestCluster, type TestCluster } from '../testing.ts';
-import { serveApps } from './apps.ts';
-import { checkSharing, shareApps } from './sharing.ts';
+import { serveExampleApps } from './apps.ts';
+import { checkDevProxyOptions, startDevLanProxy } from './sharing.ts';
 
 const folder = mkdtempSync(join(tmpdir(), 'tercet-sharing-'));
 const directory = join(folder, 'apps');
@@ -28,8 +28,8 @@ beforeAll(async () => {
     { name: 'n1', url: cluster.urls[0]! },
     { name: 'n2', url: `http://127.0.0.1:${closed}` },
   ];
-  invitation = await shareApps({ directory, nodes, port: second, address: '127.0.0.1', key: '0a1b' });
-  await serveApps({ directory, nodes, port, invitation });
+  invitation = await startDevLanProxy({ directory, nodes, port: second, address: '127.0.0.1', key: '0a1b' });
+  await serveExampleApps({ directory, nodes, port, invitation });
   [local, shared] = [`http://127.0.0.1:${port}`, `http://127.0.0.1:${second}`];
 });
 
@@ -76,5 +76,5 @@ test('live editing needs the invitation, too', async () => {
 });
 
 test('a wrong address is refused with the right ones', () => {
-  expect(() => checkSharing({ address: 'wifi', directory })).toThrow(/127\.0\.0\.1\), not "wifi"/);
+  expect(() => checkDevProxyOptions({ address: 'wifi', directory })).toThrow(/127\.0\.0\.1\), not "wifi"/);
 });

@@ -17,48 +17,54 @@ import {
 } from 'node:http';
 import { type Duplex, pipeline } from 'node:stream';
 import { OptionsError } from '../config/config.ts';
-import { type AppsOptions, appsIn, networkAddresses, pathOf, sendAppFile } from './apps.ts';
+import {
+  type ExampleAppServerOptions,
+  listBuiltExampleApps,
+  listLocalNetworkAddresses,
+  requestPathWithoutQuery,
+  sendExampleAppFile,
+} from './apps.ts';
 
-interface Sharing extends AppsOptions {
+interface ProxyOptions extends ExampleAppServerOptions {
   readonly address: string;
   readonly key: string;
 }
 
 const cookieSeconds = 365 * 86_400;
-const uninvited =
+const uninvitedText =
   'Scan the code on the start page of "npm start" first.\n"npm start" 시작 페이지의 QR 코드를 먼저 스캔하세요.\n';
 
 /** @throws OptionsError */
-export function checkSharing({ address, directory }: Pick<Sharing, 'address' | 'directory'>): void {
-  const own = [...networkAddresses(), '127.0.0.1'];
+export function checkDevProxyOptions({ address, directory }: Pick<ProxyOptions, 'address' | 'directory'>): void {
+  const own = [...listLocalNetworkAddresses(), '127.0.0.1'];
   if (!own.includes(address)) {
     throw new OptionsError(`--share must be an address of this machine (${own.join(', ')}), not "${address}".`);
   }
-  if (appsIn(directory).length === 0) {
+  if (listBuiltExampleApps(directory).length === 0) {
     throw new OptionsError('--share needs the example apps: run "npm start" in a checkout of Tercet.');
   }
 }
 
 /** @returns the invitation. The apps are served until the process ends. */
-export async function shareApps(sharing: Sharing): Promise<string> {
-  const { address, port, key } = sharing;
-  const server = createServer((request, response) => answer(request, response, sharing));
+export async function startDevLanProxy(options: ProxyOptions): Promise<string> {
+  const { address, port, key } = options;
+  const server = createServer((request, response) => handleRequest(request, response, options));
   server.on('upgrade', (request: IncomingMessage, socket: Duplex, head: Buffer) => {
     socket.on('error', () => socket.destroy()).unshift(head);
-    const onward = toNode(request, sharing);
-    if (onward === undefined) socket.end('HTTP/1.1 403 Forbidden\r\n\r\n');
-    else passSocket(socket, onward);
+    const upstream = openUpstreamRequest(request, options);
+    if (upstream === undefined) socket.end('HTTP/1.1 403 Forbidden\r\n\r\n');
+    else proxyUpgrade(socket, upstream);
   });
   await once(server.listen(port, address).unref(), 'listening');
   return `http://${address}:${port}/join/${key}`;
 }
 
-function answer(request: IncomingMessage, response: ServerResponse, sharing: Sharing): void {
-  const onward = toNode(request, sharing);
-  if (onward !== undefined) return passRequest(response, onward);
-  const { key, directory, nodes } = sharing;
-  const path = pathOf(request);
-  if (isSame(path, `/join/${key}`)) {
+function handleRequest(request: IncomingMessage, response: ServerResponse, options: ProxyOptions): void {
+  const upstream = openUpstreamRequest(request, options);
+  if (upstream !== undefined) return proxyRequest(response, upstream);
+  const { key, directory, nodes } = options;
+  const path = requestPathWithoutQuery(request);
+  if (equalsSecret(path, `/join/${key}`)) {
     const cookie = `TercetShare=${key}; Path=/; Max-Age=${cookieSeconds}; HttpOnly; SameSite=Lax`;
     response.writeHead(302, { Location: '/', 'Set-Cookie': cookie }).end();
     return;
@@ -66,56 +72,59 @@ function answer(request: IncomingMessage, response: ServerResponse, sharing: Sha
   // Browsers ask for an app's manifest and icon without cookies.
   const isPublic = /^\/[\w-]+\/(manifest\.webmanifest|icon\.(svg|png))$/.test(path);
   if (!isPublic && !isInvited(request, key)) {
-    response.writeHead(403, { 'Content-Type': 'text/plain; charset=utf-8' }).end(uninvited);
+    response.writeHead(403, { 'Content-Type': 'text/plain; charset=utf-8' }).end(uninvitedText);
     return;
   }
-  void sendAppFile(response, {
+  void sendExampleAppFile(response, {
     directory,
     nodes: nodes.map(({ name }) => ({ name, url: `/nodes/${key}/${name}` })),
   });
 }
 
 function isInvited({ headers: { cookie = '' } }: IncomingMessage, key: string): boolean {
-  return isSame(/\bTercetShare=(\w+)/.exec(cookie)?.[1] ?? '', key);
+  return equalsSecret(/\bTercetShare=(\w+)/.exec(cookie)?.[1] ?? '', key);
 }
 
-function isSame(given: string, secret: string): boolean {
+function equalsSecret(given: string, secret: string): boolean {
   const digestOf = (text: string) => createHash('sha256').update(text).digest();
   return timingSafeEqual(digestOf(given), digestOf(secret));
 }
 
-function toNode({ url = '', method, headers }: IncomingMessage, { nodes, key }: Sharing): ClientRequest | undefined {
+function openUpstreamRequest(
+  { url = '', method, headers }: IncomingMessage,
+  { nodes, key }: ProxyOptions,
+): ClientRequest | undefined {
   const [, given = '', name, path] = /^\/nodes\/(\w+)\/(\w+)(\/[!-~]*)$/.exec(url) ?? [];
-  if (!isSame(given, key)) return undefined;
+  if (!equalsSecret(given, key)) return undefined;
   const node = nodes.find((each) => each.name === name);
   const { host: _host, origin: _origin, ...passed } = headers;
   return node && send(node.url, { method, path, headers: passed });
 }
 
 /** When one side breaks off, the other loses its connection too. A device then asks the next node. */
-function passRequest(response: ServerResponse, onward: ClientRequest): void {
-  response.on('close', () => response.writableFinished || onward.destroy());
-  onward.on('error', () => response.destroy());
-  onward.on('response', (reply) => {
+function proxyRequest(response: ServerResponse, upstream: ClientRequest): void {
+  response.on('close', () => response.writableFinished || upstream.destroy());
+  upstream.on('error', () => response.destroy());
+  upstream.on('response', (reply) => {
     // The node's headers would promise that an idle connection lasts longer than this server keeps it.
     const { connection: _connection, 'keep-alive': _keepAlive, ...headers } = reply.headers;
     response.writeHead(reply.statusCode!, headers).flushHeaders();
     reply.on('error', () => response.destroy()).pipe(response);
   });
-  response.req.pipe(onward);
+  response.req.pipe(upstream);
 }
 
-function passSocket(socket: Duplex, onward: ClientRequest): void {
-  socket.on('close', () => onward.destroy());
-  onward.on('error', () => socket.destroy());
-  onward.on('response', ({ statusCode, statusMessage }) =>
+function proxyUpgrade(socket: Duplex, upstream: ClientRequest): void {
+  socket.on('close', () => upstream.destroy());
+  upstream.on('error', () => socket.destroy());
+  upstream.on('response', ({ statusCode, statusMessage }) =>
     socket.end(`HTTP/1.1 ${statusCode} ${statusMessage}\r\n\r\n`),
   );
-  onward.on('upgrade', ({ headers }, far, head) => {
+  upstream.on('upgrade', ({ headers }, upstreamSocket, head) => {
     const lines = Object.entries(headers).map(([name, value]) => `${name}: ${value}\r\n`);
     socket.write(`HTTP/1.1 101 Switching Protocols\r\n${lines.join('')}\r\n`);
-    far.unshift(head);
-    pipeline(socket, far, socket, () => far.destroy());
+    upstreamSocket.unshift(head);
+    pipeline(socket, upstreamSocket, socket, () => upstreamSocket.destroy());
   });
-  onward.end();
+  upstream.end();
 }

@@ -12,10 +12,10 @@ import { existsSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { OptionsError } from '../config/config.ts';
-import { isInUse } from '../store/level-open.ts';
-import type { DevDirectory } from './directory.ts';
+import { isLevelDbLocked } from '../store/level-open.ts';
+import type { DevClusterDirectory } from './directory.ts';
 
-const answerMsMax = 2_000;
+const requestTimeoutMs = 2_000;
 /** A node that has just been started holds its directory for a moment before it answers. */
 const unknownMsMax = 5_000;
 /** Longer than a node takes to close. */
@@ -23,38 +23,41 @@ const stopMsMax = 30_000;
 const pollMs = 100;
 
 /**
- * Resolves once no process uses the data of any node. `onStray` is called for each node that is told to stop.
+ * Resolves once no process uses the data of any node. `onOrphan` is called for each node that is told to stop.
  * @throws OptionsError when another `tercet dev` runs here, or an unknown process holds a directory
  */
-export async function stopStrays(directory: DevDirectory, onStray: (name: string, pid: number) => void): Promise<void> {
-  for (const name of directory.nodes) await release(directory, name, onStray);
+export async function stopOrphanedDevNodes(
+  directory: DevClusterDirectory,
+  onOrphan: (name: string, pid: number) => void,
+): Promise<void> {
+  for (const name of directory.nodes) await release(directory, name, onOrphan);
 }
 
 async function release(
-  directory: DevDirectory,
+  directory: DevClusterDirectory,
   name: string,
-  onStray: (name: string, pid: number) => void,
+  onOrphan: (name: string, pid: number) => void,
 ): Promise<void> {
   const data = join(directory.path, name);
   const foundAt = performance.now();
-  let asked: number | undefined;
+  let signalledPid: number | undefined;
   while (await holdsData(data)) {
-    const pid = asked ?? (await pidOf(directory, name));
-    if (pid !== undefined && pid !== asked) {
-      refuseIfTended(directory);
-      onStray(name, pid);
-      askToStop(pid);
-      asked = pid;
+    const pid = signalledPid ?? (await pidOf(directory, name));
+    if (pid !== undefined && pid !== signalledPid) {
+      refuseIfDevRunning(directory);
+      onOrphan(name, pid);
+      sendSigterm(pid);
+      signalledPid = pid;
     }
-    if (performance.now() - foundAt > (asked === undefined ? unknownMsMax : stopMsMax)) {
-      const who = asked === undefined ? 'a process that does not answer as its node' : `process ${asked}`;
+    if (performance.now() - foundAt > (signalledPid === undefined ? unknownMsMax : stopMsMax)) {
+      const who = signalledPid === undefined ? 'a process that does not answer as its node' : `process ${signalledPid}`;
       throw new OptionsError(`${data} is in use by ${who}: stop that first. Nothing was deleted.`);
     }
     await sleep(pollMs);
   }
 }
 
-function askToStop(pid: number): void {
+function sendSigterm(pid: number): void {
   try {
     process.kill(pid, 'SIGTERM');
   } catch (error) {
@@ -65,11 +68,11 @@ function askToStop(pid: number): void {
 
 async function holdsData(data: string): Promise<boolean> {
   const store = join(data, 'level');
-  return existsSync(store) && (await isInUse(store));
+  return existsSync(store) && (await isLevelDbLocked(store));
 }
 
 /** A node whose `tercet dev` still runs is no stray, even if a user killed it and started it again by hand. */
-function refuseIfTended({ path, run }: DevDirectory): void {
+function refuseIfDevRunning({ path, run }: DevClusterDirectory): void {
   if (run === undefined || run.pid === process.pid || !isAlive(run.pid)) return;
   throw new OptionsError(
     `"tercet dev" runs in ${path} already (process ${run.pid}): stop it with Ctrl-C, or choose another directory ` +
@@ -87,14 +90,14 @@ function isAlive(pid: number): boolean {
 }
 
 /** The process id of the node, if the process that answers at its URL is that node. */
-async function pidOf({ cluster, run }: DevDirectory, name: string): Promise<number | undefined> {
+async function pidOf({ cluster, run }: DevClusterDirectory, name: string): Promise<number | undefined> {
   const url = run?.nodes.find((node) => node.name === name)?.url;
   if (url === undefined) return undefined;
   try {
-    const welcome = await ask(url);
-    const node = await ask(`${url}/_node/_local`);
+    const welcome = await fetchJson(url);
+    const node = await fetchJson(`${url}/_node/_local`);
     if (welcome.uuid !== cluster || node.name !== name) return undefined;
-    const { pid } = await ask(`${url}/_node/_local/_system`);
+    const { pid } = await fetchJson(`${url}/_node/_local/_system`);
     return typeof pid === 'number' && Number.isSafeInteger(pid) && pid > 1 ? pid : undefined;
   } catch {
     // No process answers, or an unknown one. The caller then reports that the directory is in use.
@@ -102,7 +105,7 @@ async function pidOf({ cluster, run }: DevDirectory, name: string): Promise<numb
   }
 }
 
-async function ask(url: string): Promise<Readonly<Record<string, unknown>>> {
-  const answer = await fetch(url, { signal: AbortSignal.timeout(answerMsMax), redirect: 'error' });
-  return (await answer.json()) as Readonly<Record<string, unknown>>;
+async function fetchJson(url: string): Promise<Readonly<Record<string, unknown>>> {
+  const response = await fetch(url, { signal: AbortSignal.timeout(requestTimeoutMs), redirect: 'error' });
+  return (await response.json()) as Readonly<Record<string, unknown>>;
 }

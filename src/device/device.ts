@@ -1,9 +1,9 @@
 /** `tercet/device`: a replica in the browser, with the API of the client. It takes writes offline and sends them later. */
 
-import { takeOnly, withCredentials } from '../client/options.ts';
-import { hexOf } from '../client/random-names.ts';
-import { bytesOf } from './core/edits.ts';
-import { OpenDevice } from './open-device.ts';
+import { checkOptionNames, extractUrlCredentials } from '../client/options.ts';
+import { bytesToHex } from '../client/random-names.ts';
+import { encodeUtf8 } from './core/edits.ts';
+import { BrowserDevice } from './open-device.ts';
 import type { Addresses, Device, DeviceOptions } from './ports/shapes.ts';
 import { memoryStorage } from './storage/memory-storage.ts';
 
@@ -36,15 +36,15 @@ export function openDevice(
   if (typeof addresses === 'object' && 'fetch' in addresses)
     return openDevice('http://localhost', { storage: memoryStorage(), fetch: addresses.fetch, ...options });
   // A program may give one object to `connect` and to a device.
-  takeOnly(
+  checkOptionNames(
     { ...options, signal: undefined, deadlineMs: undefined },
     'name user author storage credentials token headers fetch onFault',
   );
   const isAsked = typeof addresses === 'function';
-  const [urls, signed] = withCredentials(isAsked ? [] : [addresses].flat(), options);
+  const [urls, signed] = extractUrlCredentials(isAsked ? [] : [addresses].flat(), options);
   if (!urls.every((each) => typeof each === 'string'))
     throw new TypeError('openDevice needs URLs, a function or one node, not a list of nodes.');
-  return new OpenDevice(isAsked ? addresses : urls, signed);
+  return new BrowserDevice(isAsked ? addresses : urls, signed);
 }
 
 /**
@@ -52,5 +52,5 @@ export function openDevice(
  * @example const memos = tercet.database(userDatabase('anna'));
  */
 export function userDatabase(user: string): string {
-  return `userdb-${hexOf(bytesOf(user))}`;
+  return `userdb-${bytesToHex(encodeUtf8(user))}`;
 }

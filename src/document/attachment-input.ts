@@ -2,10 +2,10 @@
 
 import { failure, type TercetError } from '../errors/errors.ts';
 import type { AttachmentInput } from './document.ts';
-import { isJsonObject, namesInOrder, utf8Length } from './json/json-values.ts';
+import { isJsonObject, keysInSourceOrder, utf8Length } from './json/json-values.ts';
 
 const base64Pattern = /^[A-Za-z0-9+/]*={0,2}$/;
-export const contentTypeDefault = 'application/octet-stream';
+export const attachmentContentTypeDefault = 'application/octet-stream';
 /** The characters that an HTTP header can carry (RFC 9110 §5.5), because the content type will be sent back in one. */
 const contentTypePattern = /^[\t\x20-\x7e\x80-\xff]*$/;
 export const contentTypeLengthMax = 1_024;
@@ -16,7 +16,7 @@ export const contentTypeLengthMax = 1_024;
  */
 export function parseAttachments(value: unknown, nameBytesMax: number): readonly AttachmentInput[] {
   if (!isJsonObject(value)) throw failure('doc_validation', '_attachments must be an object');
-  return namesInOrder(value).map((name) => {
+  return keysInSourceOrder(value).map((name) => {
     checkAttachmentName(name, nameBytesMax);
     const attachment = value[name];
     if (!isJsonObject(attachment)) throw invalid(name, 'must be an object');
@@ -36,12 +36,12 @@ export function checkAttachmentName(name: string, bytesMax: number): void {
 
 /** @throws TercetError `doc_validation` */
 export function checkContentType(name: string, contentType: string): void {
-  if (!isContentType(contentType)) {
+  if (!isValidContentType(contentType)) {
     throw invalid(name, 'has a content_type that is too long, or not one line of Latin-1 text');
   }
 }
 
-export function isContentType(text: string): boolean {
+export function isValidContentType(text: string): boolean {
   return text.length <= contentTypeLengthMax && contentTypePattern.test(text);
 }
 
@@ -50,7 +50,7 @@ function parseAttachment(name: string, attachment: Readonly<Record<string, unkno
   const digest = text(name, attachment, 'digest');
   const origin = revpos === undefined ? {} : { revpos };
   if (attachment.stub === true) return { kind: 'stub', name, ...origin, ...(digest === undefined ? {} : { digest }) };
-  const contentType = text(name, attachment, 'content_type') ?? contentTypeDefault;
+  const contentType = text(name, attachment, 'content_type') ?? attachmentContentTypeDefault;
   checkContentType(name, contentType);
   const encoding = contentEncoding(name, attachment);
   const content = { name, contentType, ...origin, ...(encoding === undefined ? {} : { encoding }) };
@@ -85,17 +85,17 @@ function contentEncoding(name: string, attachment: Readonly<Record<string, unkno
   return encoding;
 }
 
-function text(name: string, attachment: Readonly<Record<string, unknown>>, member: string): string | undefined {
-  const value = attachment[member];
+function text(name: string, attachment: Readonly<Record<string, unknown>>, field: string): string | undefined {
+  const value = attachment[field];
   if (value === undefined || typeof value === 'string') return value;
-  throw invalid(name, `has a ${member} that is not a string`);
+  throw invalid(name, `has a ${field} that is not a string`);
 }
 
-function wholeNumber(name: string, attachment: Readonly<Record<string, unknown>>, member: string): number | undefined {
-  const value = attachment[member];
+function wholeNumber(name: string, attachment: Readonly<Record<string, unknown>>, field: string): number | undefined {
+  const value = attachment[field];
   if (value === undefined) return undefined;
   if (typeof value === 'number' && Number.isSafeInteger(value) && value >= 0) return value;
-  throw invalid(name, `has a ${member} that is not a whole number`);
+  throw invalid(name, `has a ${field} that is not a whole number`);
 }
 
 function invalid(name: string, fault: string): TercetError {

@@ -4,10 +4,10 @@ import {
   type AttachmentStub,
   checkDocumentId,
   type DocumentLimits,
+  type DocumentRenderOptions,
   type ParsedDocument,
   parseDocument,
   type RenderableDocument,
-  type RenderOptions,
   renderDocument,
 } from './document.ts';
 import type { Revision } from './graph/revision.ts';
@@ -209,7 +209,11 @@ describe('a document to a client', () => {
     blob: 'ff',
   };
 
-  function render(changes: Partial<RenderableDocument> = {}, body = '{"a":1}', options?: RenderOptions): string {
+  function render(
+    changes: Partial<RenderableDocument> = {},
+    body = '{"a":1}',
+    options?: DocumentRenderOptions,
+  ): string {
     const bytes = new TextEncoder().encode(body);
     const document = { id: 'x', revision: '2-b', deleted: false, body: bytes, attachments: [], ...changes };
     return new TextDecoder('utf-8', { fatal: true }).decode(renderDocument(document, options));
@@ -253,7 +257,7 @@ describe('a document to a client', () => {
 
   it('shows attachments as stubs, inline or following, never their blob', () => {
     const shown = { content_type: 'text/plain', revpos: 2, digest: 'md5-1' };
-    const attachmentOf = (options?: RenderOptions): unknown =>
+    const attachmentOf = (options?: DocumentRenderOptions): unknown =>
       JSON.parse(render({ attachments: [stub] }, '{}', options))._attachments['n é'];
     expect(attachmentOf()).toEqual({ ...shown, length: 3, stub: true });
     expect(attachmentOf({ attachmentData: new Map([['n é', 'YWJj']]) })).toEqual({ ...shown, data: 'YWJj' });

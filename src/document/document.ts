@@ -10,11 +10,11 @@
 
 import { failure } from '../errors/errors.ts';
 import { parseAttachments } from './attachment-input.ts';
-import { parseRevision, type Revision, revisionOf } from './graph/revision.ts';
-import { withFieldsInOrder } from './index-definition.ts';
-import { canonicalJson, canonicalMembers } from './json/canonical-json.ts';
-import { isJsonObject, type JsonObject, namesInOrder, utf8Length } from './json/json-values.ts';
-import { type Stamp, stampFrom } from './stamp.ts';
+import { formatRevisionId, parseRevision, type Revision } from './graph/revision.ts';
+import { restoreIndexFieldOrder } from './index-definition.ts';
+import { canonicalJson, canonicalJsonOfFields } from './json/canonical-json.ts';
+import { isJsonObject, type JsonObject, keysInSourceOrder, utf8Length } from './json/json-values.ts';
+import { type HlcStamp, parseHlcStamp } from './stamp.ts';
 
 /** The description of one attachment in a stored revision. The content is stored once for each database, under `blob`. */
 export interface AttachmentStub {
@@ -69,7 +69,7 @@ export interface ParsedDocument {
   readonly revision: Revision | undefined;
   readonly deleted: boolean;
   readonly path: RevisionPath | undefined;
-  readonly stamp: Stamp | undefined;
+  readonly stamp: HlcStamp | undefined;
   /** Canonical JSON of the object without its underscore members, as UTF-8; `{}` when empty. */
   readonly body: Uint8Array;
   readonly attachments: readonly AttachmentInput[];
@@ -85,9 +85,9 @@ export interface DocumentLimits {
 }
 
 /** Members that answers contain and clients send back. They do not change the write. */
-export const ignoredMembers = new Set(['_revs_info', '_conflicts', '_deleted_conflicts', '_local_seq']);
+export const ignoredUnderscoreFields = new Set(['_revs_info', '_conflicts', '_deleted_conflicts', '_local_seq']);
 /** Members that CouchDB's replicator writes into `_replicator` documents. They belong to the body in spite of their names. */
-const bodyMembers = new Set([
+const bodyFields = new Set([
   '_replication_id',
   '_replication_state',
   '_replication_state_reason',
@@ -98,12 +98,12 @@ const underscore = 95;
 const encoder = new TextEncoder();
 
 /** The names of the members that form the body of a document. */
-export function bodyNames(document: JsonObject): string[] {
-  return namesInOrder(document).filter(isOfBody);
+export function bodyFieldNamesOf(document: JsonObject): string[] {
+  return keysInSourceOrder(document).filter(isOfBody);
 }
 
 function isOfBody(name: string): boolean {
-  return name.charCodeAt(0) !== underscore || bodyMembers.has(name);
+  return name.charCodeAt(0) !== underscore || bodyFields.has(name);
 }
 
 /**
@@ -114,34 +114,34 @@ function isOfBody(name: string): boolean {
 export function parseDocument(value: unknown, limits: DocumentLimits, madeBody?: Uint8Array): ParsedDocument {
   if (!isJsonObject(value)) throw failure('bad_request', 'Document must be a JSON object');
   // A long document may have a million names, which its reader has listed already.
-  const names = madeBody === undefined ? Object.keys(value) : namesInOrder(value);
+  const names = madeBody === undefined ? Object.keys(value) : keysInSourceOrder(value);
   const special = names.filter((name) => !isOfBody(name));
-  if (special.length === 0) return withoutSpecialMembers(value, limits.depthMax, madeBody);
+  if (special.length === 0) return parseBodyOnly(value, limits.depthMax, madeBody);
   let id: string | undefined;
   let deleted = false;
   let namedRevision: Revision | undefined;
   let path: RevisionPath | undefined;
-  let stamp: Stamp | undefined;
+  let stamp: HlcStamp | undefined;
   let attachments: readonly AttachmentInput[] = [];
   for (const name of special) {
-    const member = value[name];
-    if (name === '_id') id = checkDocumentId(member, limits.documentIdBytesMax);
-    else if (name === '_rev') namedRevision = revisionMember(member);
-    else if (name === '_deleted' && typeof member === 'boolean') deleted = member;
-    else if (name === '_revisions') path = revisionsMember(member);
-    else if (name === '_attachments') attachments = parseAttachments(member, limits.attachmentNameBytesMax);
-    else if (name === '_stamp' && limits.takesStamps === true) stamp = stampMember(member);
-    else if (!ignoredMembers.has(name)) {
+    const field = value[name];
+    if (name === '_id') id = checkDocumentId(field, limits.documentIdBytesMax);
+    else if (name === '_rev') namedRevision = parseRevField(field);
+    else if (name === '_deleted' && typeof field === 'boolean') deleted = field;
+    else if (name === '_revisions') path = parseRevisionsField(field);
+    else if (name === '_attachments') attachments = parseAttachments(field, limits.attachmentNameBytesMax);
+    else if (name === '_stamp' && limits.takesStamps === true) stamp = parseStampField(field);
+    else if (!ignoredUnderscoreFields.has(name)) {
       throw failure('doc_validation', `Bad special document member: ${name}`);
     }
   }
   // As in CouchDB, `_revisions` counts when it names another revision than `_rev`.
-  const revision = path === undefined ? namedRevision : revisionOf(path.start, path.ids[0]!);
-  const body = madeBody ?? encoder.encode(canonicalMembers(value, names.filter(isOfBody), limits.depthMax));
+  const revision = path === undefined ? namedRevision : formatRevisionId(path.start, path.ids[0]!);
+  const body = madeBody ?? encoder.encode(canonicalJsonOfFields(value, names.filter(isOfBody), limits.depthMax));
   return { id, revision, deleted, path, stamp, body, attachments };
 }
 
-function withoutSpecialMembers(value: JsonObject, depthMax: number, madeBody?: Uint8Array): ParsedDocument {
+function parseBodyOnly(value: JsonObject, depthMax: number, madeBody?: Uint8Array): ParsedDocument {
   const body = madeBody ?? encoder.encode(canonicalJson(value, depthMax));
   return {
     id: undefined,
@@ -176,15 +176,15 @@ function isReservedId(id: string): boolean {
   return (id.startsWith('_design/') && id.length > 8) || (id.startsWith('_local/') && id.length > 7);
 }
 
-function revisionMember(member: unknown): Revision {
-  const revision = typeof member === 'string' ? parseRevision(member) : undefined;
+function parseRevField(field: unknown): Revision {
+  const revision = typeof field === 'string' ? parseRevision(field) : undefined;
   if (revision === undefined) throw failure('bad_request', 'Invalid rev format');
   return revision;
 }
 
 /** Undefined for `{"start":0,"ids":[]}`, by which CouchDB says that there is no history. */
-function revisionsMember(member: unknown): RevisionPath | undefined {
-  const { start, ids } = isJsonObject(member) ? member : { start: undefined, ids: undefined };
+function parseRevisionsField(field: unknown): RevisionPath | undefined {
+  const { start, ids } = isJsonObject(field) ? field : { start: undefined, ids: undefined };
   if (typeof start !== 'number' || !Number.isSafeInteger(start)) {
     throw failure('doc_validation', "_revisions.start isn't an integer.");
   }
@@ -201,8 +201,8 @@ function revisionsMember(member: unknown): RevisionPath | undefined {
   return { start, ids };
 }
 
-function stampMember(member: unknown): Stamp {
-  const stamp = stampFrom(member);
+function parseStampField(field: unknown): HlcStamp {
+  const stamp = parseHlcStamp(field);
   if (stamp !== undefined) return stamp;
   throw failure('doc_validation', '_stamp must be {"ms": …, "counter": …, "node": …}, as a replica tells it.');
 }
@@ -221,13 +221,13 @@ export interface RenderableDocument {
   readonly conflicts?: readonly Revision[] | undefined;
   readonly deletedConflicts?: readonly Revision[] | undefined;
   readonly localSequence?: number | undefined;
-  /** Shown only when {@link RenderOptions.stamp} is set. */
-  readonly stamp?: Stamp | undefined;
-  /** Shown only when {@link RenderOptions.parents} is set. */
+  /** Shown only when {@link DocumentRenderOptions.stamp} is set. */
+  readonly stamp?: HlcStamp | undefined;
+  /** Shown only when {@link DocumentRenderOptions.parents} is set. */
   readonly parents?: readonly Revision[] | undefined;
 }
 
-export interface RenderOptions {
+export interface DocumentRenderOptions {
   /** The base64 content of the attachments to show inline, by name; the others are shown as stubs. */
   readonly attachmentData?: ReadonlyMap<string, string>;
   /** Names of the attachments whose content follows in the same multipart body. */
@@ -241,17 +241,20 @@ export interface RenderOptions {
 }
 
 /** A document as clients read it, in two parts: the underscore members, and the rest of the body, which is not copied. */
-export interface DocumentParts {
+export interface RenderedDocumentParts {
   readonly head: string;
   readonly rest: Uint8Array;
 }
 
 /** The document as clients read it, as JSON in UTF-8. */
-export function renderDocument(document: RenderableDocument, options: RenderOptions = {}): Uint8Array {
-  return joined(documentParts(document, options));
+export function renderDocument(document: RenderableDocument, options: DocumentRenderOptions = {}): Uint8Array {
+  return concatParts(renderDocumentParts(document, options));
 }
 
-export function documentParts(document: RenderableDocument, options: RenderOptions = {}): DocumentParts {
+export function renderDocumentParts(
+  document: RenderableDocument,
+  options: DocumentRenderOptions = {},
+): RenderedDocumentParts {
   let head = `{"_id":${JSON.stringify(document.id)}`;
   if (document.revision !== undefined) head += `,"_rev":"${document.revision}"`;
   if (document.deleted) head += ',"_deleted":true';
@@ -277,23 +280,23 @@ export function documentParts(document: RenderableDocument, options: RenderOptio
     head += `,"_parents":${JSON.stringify(document.parents)}`;
   if (document.localSequence !== undefined) head += `,"_local_seq":${document.localSequence}`;
   // `head` is an object that is still open, and the body adds its members: `{"a":1` and `{"b":2}` give `{"a":1,"b":2}`.
-  const body = document.id.startsWith('_design/') ? withFieldsInOrder(document.body) : document.body;
+  const body = document.id.startsWith('_design/') ? restoreIndexFieldOrder(document.body) : document.body;
   return { head: body.length > 2 ? `${head},` : head, rest: body.subarray(1) };
 }
 
-function renderAttachment(stub: AttachmentStub, options: RenderOptions): string {
+function renderAttachment(stub: AttachmentStub, options: DocumentRenderOptions): string {
   const data = options.attachmentData?.get(stub.name);
-  const shown = { content_type: stub.contentType, revpos: stub.revpos, digest: stub.digest };
+  const common = { content_type: stub.contentType, revpos: stub.revpos, digest: stub.digest };
   const rest =
     data !== undefined
       ? { data }
       : options.following?.has(stub.name)
         ? { length: stub.length, follows: true }
         : { length: stub.length, stub: true };
-  return `${JSON.stringify(stub.name)}:${JSON.stringify({ ...shown, ...rest })}`;
+  return `${JSON.stringify(stub.name)}:${JSON.stringify({ ...common, ...rest })}`;
 }
 
-function joined({ head, rest }: DocumentParts): Uint8Array {
+function concatParts({ head, rest }: RenderedDocumentParts): Uint8Array {
   const bytes = new Uint8Array(head.length + rest.length);
   // The head is nearly always ASCII, which needs as many bytes as characters. Otherwise it is encoded separately.
   const { read, written } = encoder.encodeInto(head, bytes);

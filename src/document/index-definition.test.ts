@@ -1,9 +1,9 @@
 import { expect, test } from 'vitest';
-import { withFieldsInOrder } from './index-definition.ts';
+import { restoreIndexFieldOrder } from './index-definition.ts';
 import { canonicalJson } from './json/canonical-json.ts';
 
 function told(body: object): string {
-  return Buffer.from(withFieldsInOrder(Buffer.from(canonicalJson(body, 9)))).toString();
+  return Buffer.from(restoreIndexFieldOrder(Buffer.from(canonicalJson(body, 9)))).toString();
 }
 
 function view(...fields: string[]): object {

@@ -13,18 +13,18 @@ const encoder = new TextEncoder();
 const decoder = new TextDecoder();
 
 /** The body of a design document in the form for clients and other databases. */
-export function withFieldsInOrder(body: Uint8Array): Uint8Array {
+export function restoreIndexFieldOrder(body: Uint8Array): Uint8Array {
   const text = decoder.decode(body);
   if (!text.includes('"language":"query"')) return body;
-  const views = memberOf(JSON.parse(text), 'views');
+  const views = fieldOf(JSON.parse(text), 'views');
   if (!isJsonObject(views)) return body;
-  let told = '';
+  let rewritten = '';
   let end = 0;
   for (const view of Object.keys(views)
     .sort()
     .map((name) => views[name])) {
-    const map = memberOf(view, 'map');
-    const fields = memberOf(map, 'fields');
+    const map = fieldOf(view, 'map');
+    const fields = fieldOf(map, 'fields');
     if (!isJsonObject(map) || !isJsonObject(fields)) continue;
     // A search in vain would read the rest of the text, and that for each of thousands of views.
     const isFirst = Object.keys(map).every((name) => name >= 'fields');
@@ -32,16 +32,16 @@ export function withFieldsInOrder(body: Uint8Array): Uint8Array {
     const stored = `"map":{"fields":${canonicalJson(fields, Number.POSITIVE_INFINITY)}`;
     const start = text.indexOf(stored, end);
     if (start < 0) continue;
-    told += `${text.slice(end, start)}"map":{"fields":${textInOrder(fields, definedOrder(view, fields))}`;
+    rewritten += `${text.slice(end, start)}"map":{"fields":${textInOrder(fields, indexFieldOrderOf(view, fields))}`;
     end = start + stored.length;
   }
-  return encoder.encode(told + text.slice(end));
+  return encoder.encode(rewritten + text.slice(end));
 }
 
 /** The names of an index's fields in the order of its definition; in their present order when the definition names others. */
-export function definedOrder(view: unknown, fields: JsonObject): readonly string[] {
+export function indexFieldOrderOf(view: unknown, fields: JsonObject): readonly string[] {
   const names = Object.keys(fields);
-  const defined = memberOf(memberOf(memberOf(view, 'options'), 'def'), 'fields');
+  const defined = fieldOf(fieldOf(fieldOf(view, 'options'), 'def'), 'fields');
   const order = Array.isArray(defined) ? defined.map(nameIn) : [];
   const named = new Set(order);
   const isSame = order.length === names.length && names.every((name) => named.has(name));
@@ -58,6 +58,6 @@ function textInOrder(fields: JsonObject, order: readonly string[]): string {
   return `{${order.map((name) => `${JSON.stringify(name)}:${JSON.stringify(fields[name])}`).join(',')}}`;
 }
 
-function memberOf(value: unknown, name: string): unknown {
+function fieldOf(value: unknown, name: string): unknown {
   return isJsonObject(value) && Object.hasOwn(value, name) ? value[name] : undefined;
 }

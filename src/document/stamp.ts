@@ -14,12 +14,12 @@
 import { isJsonObject } from './json/json-values.ts';
 
 /** Ordered by time, then counter, then node, so that no two different stamps are equal. */
-export interface Stamp {
-  /** Wall-clock milliseconds since 1970, at most {@link stampMsMax}. */
+export interface HlcStamp {
+  /** Wall-clock milliseconds since 1970, at most {@link hlcTimeMsMax}. */
   readonly ms: number;
-  /** Distinguishes stamps of one millisecond; at most {@link stampCounterMax}. */
+  /** Distinguishes stamps of one millisecond; at most {@link hlcCounterMax}. */
   readonly counter: number;
-  /** The author of the revision: see {@link authorOf}. */
+  /** The author of the revision: see {@link parseStampAuthor}. */
   readonly node: string;
 }
 
@@ -29,11 +29,11 @@ export interface Stamp {
  *     n1   n1/anna   >n1/anna     the last one: anna brought n1 a revision that was made elsewhere, at an unknown time
  *     n1/anna#document            anna deleted the whole document
  */
-export interface Author {
+export interface StampAuthor {
   readonly node: string;
   readonly user: string | undefined;
   /** Whether the stamp has the time at which the revision arrived, not the time at which it was made. */
-  readonly isBringer: boolean;
+  readonly isArrivalTime: boolean;
   /**
    * What a deletion under the rule `last-write-wins` was meant for. CouchDB's way to settle a conflict is to delete the sides that
    * lose. Such a deletion is later than the side that its author wants to keep, and only its author's replica can tell it from that
@@ -41,71 +41,71 @@ export interface Author {
    */
   readonly deletes?: 'document' | 'side' | undefined;
   /** The time at which a device brought its deletion, which may be long after it was made. The age of a tombstone counts from then. */
-  readonly broughtMs?: number | undefined;
+  readonly arrivedMs?: number | undefined;
 }
 
 /** The time of the highest stamp made or seen. */
-export type StampTime = Pick<Stamp, 'ms' | 'counter'>;
+export type HlcTime = Pick<HlcStamp, 'ms' | 'counter'>;
 
 /** The largest number of six bytes, in the year 10889. */
-export const stampMsMax = 0xffff_ffff_ffff;
-export const stampCounterMax = 0xffff;
+export const hlcTimeMsMax = 0xffff_ffff_ffff;
+export const hlcCounterMax = 0xffff;
 const stampNodeLengthMax = 255;
 /** A character with which no node's name begins. */
-const bringerMark = '>';
+const arrivalPrefix = '>';
 /** Neither the name of a node nor the encoded one of a user has this character. */
-const deletionMark = /#(document|side)(?:@(\d+))?$/;
+const deletionSuffix = /#(document|side)(?:@(\d+))?$/;
 /** Nodes whose clocks differ by more than this refuse each other. */
 const skewMsMax = 60_000;
 
-export const beforeAllStamps: StampTime = { ms: 0, counter: 0 };
+export const earliestHlcTime: HlcTime = { ms: 0, counter: 0 };
 
 /** Negative when `a` is the earlier one. */
-export function compareStamps(a: Stamp, b: Stamp): number {
-  return compareStampTimes(a, b) || (a.node < b.node ? -1 : a.node > b.node ? 1 : 0);
+export function compareHlcStamps(a: HlcStamp, b: HlcStamp): number {
+  return compareHlcTimes(a, b) || (a.node < b.node ? -1 : a.node > b.node ? 1 : 0);
 }
 
-export function compareStampTimes(a: StampTime, b: StampTime): number {
+export function compareHlcTimes(a: HlcTime, b: HlcTime): number {
   return a.ms - b.ms || a.counter - b.counter;
 }
 
 /** The stamp of a revision of which two replicas know; undefined when neither has one. */
-export function mergedStamp(a: Stamp | undefined, b: Stamp | undefined): Stamp | undefined {
+export function mergeHlcStamps(a: HlcStamp | undefined, b: HlcStamp | undefined): HlcStamp | undefined {
   if (a === undefined || b === undefined) return a ?? b;
   // The time at which a revision was made says more than that at which it arrived somewhere.
-  const order = Number(a.node.startsWith(bringerMark)) - Number(b.node.startsWith(bringerMark));
-  return (order || compareStamps(a, b)) <= 0 ? a : b;
+  const order = Number(a.node.startsWith(arrivalPrefix)) - Number(b.node.startsWith(arrivalPrefix));
+  return (order || compareHlcStamps(a, b)) <= 0 ? a : b;
 }
 
 /** The next time after the highest one seen, when the wall clock says `nowMs`. */
-export function nextStampTime(seen: StampTime, nowMs: number): StampTime {
-  const ms = Math.min(Math.max(Math.floor(nowMs), 0), stampMsMax);
+export function nextHlcTime(seen: HlcTime, nowMs: number): HlcTime {
+  const ms = Math.min(Math.max(Math.floor(nowMs), 0), hlcTimeMsMax);
   if (ms > seen.ms) return { ms, counter: 0 };
-  if (seen.counter < stampCounterMax) return { ms: seen.ms, counter: seen.counter + 1 };
+  if (seen.counter < hlcCounterMax) return { ms: seen.ms, counter: seen.counter + 1 };
   return { ms: seen.ms + 1, counter: 0 };
 }
 
 /** The higher of two times. */
-export function laterStampTime(a: StampTime, b: StampTime): StampTime {
-  return compareStampTimes(a, b) >= 0 ? a : b;
+export function laterHlcTime(a: HlcTime, b: HlcTime): HlcTime {
+  return compareHlcTimes(a, b) >= 0 ? a : b;
 }
 
 /** The author as a stamp names it. A user whose name is too long for a stamp is left out. */
-export function stampedAuthor({ broughtMs, deletes, isBringer, node, user }: Author): string {
-  const marked = isBringer ? bringerMark + node : node;
-  const end = deletes === undefined ? '' : `#${deletes}${broughtMs === undefined ? '' : `@${broughtMs}`}`;
-  if (user?.isWellFormed() !== true) return marked + end;
-  const both = `${marked}/${encodeURIComponent(user)}${end}`;
-  return both.length <= stampNodeLengthMax ? both : marked + end;
+export function formatStampAuthor({ arrivedMs, deletes, isArrivalTime, node, user }: StampAuthor): string {
+  const prefixed = isArrivalTime ? arrivalPrefix + node : node;
+  const end = deletes === undefined ? '' : `#${deletes}${arrivedMs === undefined ? '' : `@${arrivedMs}`}`;
+  if (user?.isWellFormed() !== true) return prefixed + end;
+  const both = `${prefixed}/${encodeURIComponent(user)}${end}`;
+  return both.length <= stampNodeLengthMax ? both : prefixed + end;
 }
 
-export function authorOf({ node: text }: Stamp): Author {
-  const isBringer = text.startsWith(bringerMark);
-  const [names = '', deletes, brought] = text.slice(isBringer ? bringerMark.length : 0).split(deletionMark);
+export function parseStampAuthor({ node: text }: HlcStamp): StampAuthor {
+  const isArrivalTime = text.startsWith(arrivalPrefix);
+  const [names = '', deletes, arrived] = text.slice(isArrivalTime ? arrivalPrefix.length : 0).split(deletionSuffix);
   const [node = '', ...rest] = names.split('/');
   const user = rest.length === 0 ? undefined : decodedName(rest.join('/'));
-  const broughtMs = brought === undefined ? undefined : Number(brought);
-  return { node, user, isBringer, deletes: deletes as Author['deletes'], broughtMs };
+  const arrivedMs = arrived === undefined ? undefined : Number(arrived);
+  return { node, user, isArrivalTime, deletes: deletes as StampAuthor['deletes'], arrivedMs };
 }
 
 /**
@@ -119,17 +119,17 @@ export function authorOf({ node: text }: Stamp): Author {
  * @param arrival the stamp of a revision that arrives now, and was made at an unknown time
  * @param before the stamps of revisions from which the edit was made
  */
-export function stampOfDeviceEdit(
-  arrival: Stamp,
+export function hlcStampOfDeviceEdit(
+  arrival: HlcStamp,
   { ageMs, deleted }: { readonly ageMs: number; readonly deleted: boolean },
-  before: readonly Stamp[],
-): Stamp {
-  const seen = before.filter((stamp) => !authorOf(stamp).isBringer).reduce(laterStampTime, beforeAllStamps);
+  before: readonly HlcStamp[],
+): HlcStamp {
+  const seen = before.filter((stamp) => !parseStampAuthor(stamp).isArrivalTime).reduce(laterHlcTime, earliestHlcTime);
   const madeMs = arrival.ms - ageMs;
   if (ageMs < 0 || madeMs < seen.ms - skewMsMax) return arrival;
-  const deletion = deleted && ({ deletes: 'document', broughtMs: arrival.ms } as const);
-  const node = stampedAuthor({ ...authorOf(arrival), isBringer: false, ...deletion });
-  return { ...nextStampTime(seen, madeMs), node };
+  const deletion = deleted && ({ deletes: 'document', arrivedMs: arrival.ms } as const);
+  const node = formatStampAuthor({ ...parseStampAuthor(arrival), isArrivalTime: false, ...deletion });
+  return { ...nextHlcTime(seen, madeMs), node };
 }
 
 /** Other products may write names that are not encoded. */
@@ -142,30 +142,33 @@ function decodedName(text: string): string {
 }
 
 /** Whether a stamp from another system can be stored. */
-export function isStamp({ ms, counter, node }: Stamp): boolean {
+export function isValidHlcStamp({ ms, counter, node }: HlcStamp): boolean {
   return (
-    isWhole(ms, stampMsMax) && isWhole(counter, stampCounterMax) && node.length <= stampNodeLengthMax && isAscii(node)
+    isIntegerUpTo(ms, hlcTimeMsMax) &&
+    isIntegerUpTo(counter, hlcCounterMax) &&
+    node.length <= stampNodeLengthMax &&
+    isAscii(node)
   );
 }
 
 /** The stamp in a JSON value; undefined when it cannot be stored. */
-export function stampFrom(value: unknown): Stamp | undefined {
+export function parseHlcStamp(value: unknown): HlcStamp | undefined {
   if (!isJsonObject(value)) return undefined;
   const { counter, ms, node } = value;
   if (typeof ms !== 'number' || typeof counter !== 'number' || typeof node !== 'string') return undefined;
   const stamp = { ms, counter, node };
-  return isStamp(stamp) ? stamp : undefined;
+  return isValidHlcStamp(stamp) ? stamp : undefined;
 }
 
 /**
  * Limits a client's stamp to the present time. With a future time, the client's revision would win every conflict until
  * then.
  */
-export function notAfterNow(stamp: Stamp, nowMs: number): Stamp {
+export function clampStampToNow(stamp: HlcStamp, nowMs: number): HlcStamp {
   return stamp.ms > nowMs ? { ms: Math.floor(nowMs), counter: 0, node: stamp.node } : stamp;
 }
 
-function isWhole(value: number, max: number): boolean {
+function isIntegerUpTo(value: number, max: number): boolean {
   return Number.isInteger(value) && value >= 0 && value <= max;
 }
 

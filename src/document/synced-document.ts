@@ -10,10 +10,16 @@
 import type { AttachmentStub } from './document.ts';
 import { commonAncestor } from './graph/ancestors.ts';
 import { generationOf, type Revision } from './graph/revision.ts';
-import { countAbove, emptyGraph, graphOf, type RevisionGraph, type RevisionNode } from './graph/revision-graph.ts';
+import {
+  buildRevisionGraph,
+  countNodesAboveGeneration,
+  emptyRevisionGraph,
+  type RevisionGraph,
+  type RevisionNode,
+} from './graph/revision-graph.ts';
 
 /** A revision with its content. */
-export interface Version {
+export interface SyncedRevision {
   readonly rev: Revision;
   /** Canonical JSON. */
   readonly body: string;
@@ -31,13 +37,13 @@ export interface SyncedDocument {
   readonly history: string;
   /** The number of live leaves. Their versions come first, beginning with the winner. */
   readonly sides: number;
-  readonly versions: readonly Version[];
+  readonly versions: readonly SyncedRevision[];
   /** The history leaves out the generations up to this one. */
   readonly cut?: number | undefined;
 }
 
 /** A document that the device has asked for by its id comes with these. Nodes of 0.3.0 send none. */
-export interface Traces {
+export interface RemovedDocumentInfo {
   /** The history of a document that is gone: it is outside the selector, or a forgotten deletion. */
   readonly known?: string | undefined;
   /** Whether revisions of it were purged. A node remembers only its latest purges. */
@@ -45,7 +51,7 @@ export interface Traces {
 }
 
 /** The first line of an answer of `_sync`. */
-export interface SyncOpening {
+export interface SyncResponseHeader {
   /** The rule by which devices merge. The others need the clock of a node, or a person. */
   readonly rule?: 'merge' | 'text' | undefined;
   /** The later edit wins. So an edit needs a revision of its own, also if somebody else has made the same one earlier. */
@@ -63,12 +69,12 @@ export interface SyncOpening {
 }
 
 /** All changes up to `position` have been sent. The last line of an answer has `end`. */
-export interface SyncMark {
+export interface SyncCheckpointLine {
   readonly position: string;
   readonly end?: 'all' | 'more' | undefined;
 }
 
-export function goneDocument(id: string): SyncedDocument {
+export function removedSyncedDocument(id: string): SyncedDocument {
   return { id, history: '', sides: 0, versions: [] };
 }
 
@@ -76,54 +82,54 @@ export function goneDocument(id: string): SyncedDocument {
  * @param generations how far the history goes back from the oldest side
  * @param horizon see graph/old-branches.ts. A device counts on a history without gaps, so it gets only leaves from below
  */
-export function syncedDocument(
+export function buildSyncedDocument(
   id: string,
   graph: RevisionGraph,
-  versionOf: (revision: Revision) => Version | undefined,
+  versionOf: (revision: Revision) => SyncedRevision | undefined,
   generations = Number.POSITIVE_INFINITY,
   horizon = 0,
 ): SyncedDocument {
-  const sides = sidesOf(graph);
-  const versions = [...sides, ...baseOfSides(graph)].flatMap((revision) => versionOf(revision) ?? []);
+  const sides = liveLeafRevisionsOf(graph);
+  const versions = [...sides, ...conflictAncestorOf(graph)].flatMap((revision) => versionOf(revision) ?? []);
   const before = generationOf(sides.at(-1) ?? graph.leaves[0]!.revision) - generations;
   const cut = before > horizon ? before : undefined;
-  const above = countAbove(graph.nodes, cut ?? horizon);
+  const above = countNodesAboveGeneration(graph.nodes, cut ?? horizon);
   const oldSides = graph.leaves.filter(({ deleted, revision }) => !deleted && generationOf(revision) <= horizon);
   const nodes = graph.nodes.slice(0, above).concat(oldSides);
-  return { id, history: writeHistory(nodes), sides: sides.length, versions, cut };
+  return { id, history: formatRevisionHistory(nodes), sides: sides.length, versions, cut };
 }
 
-export function sidesOf({ leaves }: RevisionGraph): Revision[] {
+export function liveLeafRevisionsOf({ leaves }: RevisionGraph): Revision[] {
   return leaves.filter(({ deleted }) => !deleted).map(({ revision }) => revision);
 }
 
 /** The common ancestor of a conflict, if there is one. */
-export function baseOfSides(graph: RevisionGraph): [Revision] | [] {
-  const sides = sidesOf(graph);
+export function conflictAncestorOf(graph: RevisionGraph): [Revision] | [] {
+  const sides = liveLeafRevisionsOf(graph);
   const base = sides.length < 2 ? 'none' : commonAncestor(graph, sides);
   return base === 'none' || base === 'stemmed' ? [] : [base];
 }
 
-export function writeHistory(nodes: readonly RevisionNode[]): string {
-  const words = nodes.map(({ deleted, parents, revision }, at) => {
+export function formatRevisionHistory(nodes: readonly RevisionNode[]): string {
+  const tokens = nodes.map(({ deleted, parents, revision }, at) => {
     const isChain = parents.length < 2 && parents[0] === nodes[at + 1]?.revision;
     return `${deleted ? '!' : ''}${revision}${isChain ? '' : `<${parents.join('<')}`}`;
   });
-  return words.join(' ');
+  return tokens.join(' ');
 }
 
 /** One change of a document reads its history several times. */
-let lastRead = { history: '', graph: emptyGraph };
+let lastRead = { history: '', graph: emptyRevisionGraph };
 
-export function readHistory(history: string): RevisionGraph {
-  if (history === '') return emptyGraph;
+export function parseRevisionHistory(history: string): RevisionGraph {
+  if (history === '') return emptyRevisionGraph;
   if (history === lastRead.history) return lastRead.graph;
   const nodes: RevisionNode[] = [];
-  for (const word of history.split(' ').reverse()) {
-    const [revision, ...named] = word.replace('!', '').split('<');
+  for (const token of history.split(' ').reverse()) {
+    const [revision, ...named] = token.replace('!', '').split('<');
     const parents = (named.length > 0 ? named : [nodes.at(-1)?.revision]).filter(Boolean) as Revision[];
-    nodes.push({ revision: revision as Revision, parents, deleted: word[0] === '!', stored: false });
+    nodes.push({ revision: revision as Revision, parents, deleted: token[0] === '!', stored: false });
   }
-  lastRead = { history, graph: graphOf(nodes.reverse()) };
+  lastRead = { history, graph: buildRevisionGraph(nodes.reverse()) };
   return lastRead.graph;
 }

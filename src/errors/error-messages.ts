@@ -3,10 +3,10 @@
  * We cannot reword these sentences, so a better sentence elsewhere breaks nothing here.
  */
 
-import type { DiskCode, Subcode } from './errors.ts';
+import type { DiskErrorCode, ErrorSubcode } from './errors.ts';
 
 /** The `reason` of an answer without `Tercet-Subcode`. CouchDB fixes the first three, and nodes of 0.3.0 send the others. */
-export function subcodeInWords(status: number, reason: string): Subcode | undefined {
+export function errorSubcodeFromReason(status: number, reason: string): ErrorSubcode | undefined {
   if (status === 404 && (reason === 'missing' || reason === 'deleted')) return reason;
   if (status === 404 && reason.startsWith('Database')) return 'no_database';
   if (status === 412 && reason.includes('caught up')) return 'learner_lags';
@@ -15,21 +15,21 @@ export function subcodeInWords(status: number, reason: string): Subcode | undefi
 }
 
 /** The member `disk` in the status of a node of 0.3.0, which has no `disk_code`. */
-export function diskCodeInWords(trouble: string): DiskCode | undefined {
-  if (trouble.includes('not answered')) return 'disk_silent';
-  if (trouble.includes('lost writes')) return 'lost_writes';
-  return /^read-only: (\w+)/.exec(trouble)?.[1] as DiskCode | undefined;
+export function diskErrorCodeFromMessage(message: string): DiskErrorCode | undefined {
+  if (message.includes('not answered')) return 'disk_silent';
+  if (message.includes('lost writes')) return 'lost_writes';
+  return /^read-only: (\w+)/.exec(message)?.[1] as DiskErrorCode | undefined;
 }
 
 /** LevelDB passes on the operating system's messages, never its error numbers. */
-export function systemCodeInWords(message: string): 'ENOSPC' | 'EMFILE' | 'EACCES' | undefined {
+export function errnoFromMessage(message: string): 'ENOSPC' | 'EMFILE' | 'EACCES' | undefined {
   if (/no space left|quota exceeded|file too large|not enough space/i.test(message)) return 'ENOSPC';
   if (/too many open files/i.test(message)) return 'EMFILE';
   return /permission denied|not permitted|read-only file/i.test(message) ? 'EACCES' : undefined;
 }
 
 /** QuickJS throws the same kind of error for both of its limits. */
-export function sandboxLimitInWords(message: unknown): 'time' | 'memory' | undefined {
+export function sandboxLimitFromMessage(message: unknown): 'time' | 'memory' | undefined {
   if (message === 'interrupted') return 'time';
   return message === 'out of memory' ? 'memory' : undefined;
 }

@@ -204,13 +204,13 @@ export function isErrorCode(text: string): text is ErrorCode {
 }
 
 /** The effect of a failed request on the data: `did_not_happen` is a promise, `unknown` asks the caller to look. */
-export type WriteOutcome = 'did_not_happen' | 'unknown';
+export type FailedWriteOutcome = 'did_not_happen' | 'unknown';
 
 /**
  * Tells refusals with the same `error` apart, so that no caller has to read the sentence. Nodes send it as `Tercet-Subcode`.
  * CouchDB has `missing` and `deleted` as the whole `reason`, so these two need no header.
  */
-export type Subcode =
+export type ErrorSubcode =
   | 'missing'
   | 'deleted'
   | 'no_database'
@@ -225,10 +225,10 @@ export type Subcode =
   | 'switched';
 
 /** The trouble with a node's disk, as `disk_code` in the node's status. */
-export type DiskCode = 'disk_full' | 'disk_failure' | 'disk_silent' | 'too_many_open_files' | 'lost_writes';
+export type DiskErrorCode = 'disk_full' | 'disk_failure' | 'disk_silent' | 'too_many_open_files' | 'lost_writes';
 
-export interface FailureDetails {
-  readonly subcode?: Subcode | undefined;
+export interface TercetErrorDetails {
+  readonly subcode?: ErrorSubcode | undefined;
   readonly retryAfterSeconds?: number;
   /** The name of the limit that refuses the request, as the table of limits has it. */
   readonly limit?: string;
@@ -240,14 +240,14 @@ export class TercetError extends Error {
   readonly status: number;
   readonly error: string;
   readonly reason: string;
-  readonly writeOutcome: WriteOutcome;
+  readonly writeOutcome: FailedWriteOutcome;
   /** After this time another attempt may help. It becomes the answer's `Retry-After`. */
   readonly retryAfterSeconds: number | undefined;
   /** The limit that refused the request. The metrics count refusals by it. */
   declare readonly limit: string | undefined;
-  declare readonly subcode: Subcode | undefined;
+  declare readonly subcode: ErrorSubcode | undefined;
 
-  constructor(code: ErrorCode, row: ErrorShape, reason?: string, details: FailureDetails = {}) {
+  constructor(code: ErrorCode, row: ErrorShape, reason?: string, details: TercetErrorDetails = {}) {
     super(`${row.error}: ${reason ?? row.reason}`);
     this.name = 'TercetError';
     this.code = code;
@@ -262,16 +262,16 @@ export class TercetError extends Error {
 }
 
 /** Makes an error from the table; `reason` replaces the default sentence. */
-export function failure(code: ErrorCode, reason?: string, details?: FailureDetails): TercetError {
+export function failure(code: ErrorCode, reason?: string, details?: TercetErrorDetails): TercetError {
   return new TercetError(code, table[code], reason, details);
 }
 
-export function noDatabase(): TercetError {
+export function databaseNotFoundError(): TercetError {
   return failure('not_found', 'Database does not exist.', { subcode: 'no_database' });
 }
 
 /** The same as `failure(code, …)`, for code that pages load: their bundles then do without the table. */
-export function badRequest(
+export function badRequestError(
   reason: string,
   code: 'bad_request' | 'bad_arg' | 'invalid_operator' = 'bad_request',
 ): TercetError {
@@ -282,7 +282,7 @@ export function badRequest(
  * Changes an error if something of its request is written already, or on its way. A caller that took the request for not begun
  * would send it a second time.
  */
-export function onceBegun(cause: unknown): unknown {
+export function toUnknownOutcomeError(cause: unknown): unknown {
   if (!(cause instanceof TercetError) || cause.writeOutcome === 'unknown') return cause;
   const why = `A part or all of the request was on its way when it failed (${cause.error})`;
   return failure('write_outcome_unknown', `${why}; it may or may not have happened.`);

@@ -1,15 +1,16 @@
 /** Finds the name that a person probably meant, for the messages about unknown flags, options and limits. */
 
 /** The sentence for a name that is not in a closed list; it suggests the most similar known name. */
-export function unknownNameText(what: string, name: string, known: readonly string[]): string {
+export function formatUnknownNameMessage(what: string, name: string, known: readonly string[]): string {
   const near =
-    nearest(name, known) ?? known.find((candidate) => candidate.startsWith(name) || name.startsWith(candidate));
+    findMostSimilarName(name, known) ??
+    known.find((candidate) => candidate.startsWith(name) || name.startsWith(candidate));
   const hint = near === undefined ? `known are ${known.join(', ')}` : `did you mean ${near}?`;
   return `There is no ${what} ${name}: ${hint}`;
 }
 
 /** The known name that needs the fewest edits, if these are few enough for a typing mistake. */
-export function nearest(
+export function findMostSimilarName(
   name: string,
   known: readonly string[],
   editsMax = Math.max(2, Math.floor(name.length / 3)),

@@ -1,9 +1,9 @@
 /** Streams as async iterables, which nodes and all browsers have. */
 
-export type Bytes = AsyncIterable<Uint8Array> | ReadableStream<Uint8Array>;
+export type ByteStream = AsyncIterable<Uint8Array> | ReadableStream<Uint8Array>;
 
 /** Safari cannot iterate over a stream. */
-export async function* chunksOf(bytes: Bytes): AsyncGenerator<Uint8Array> {
+export async function* iterateByteStream(bytes: ByteStream): AsyncGenerator<Uint8Array> {
   if (!('getReader' in bytes)) return yield* bytes;
   const reader = bytes.getReader();
   try {
@@ -18,7 +18,7 @@ export async function* chunksOf(bytes: Bytes): AsyncGenerator<Uint8Array> {
  * Reads ahead until `isEnough` says so, or the source ends. `all` begins with the first item again. A failure of the source
  * is thrown by `all` in its place, so the items before it are not lost.
  */
-export async function peek<Item>(
+export async function peekAsyncIterator<Item>(
   source: AsyncGenerator<Item>,
   isEnough: (item: Item) => boolean,
 ): Promise<{ readonly first: readonly Item[]; readonly all: AsyncGenerator<Item> }> {
@@ -45,8 +45,8 @@ export async function peek<Item>(
   return { first, all: all() };
 }
 
-/** For {@link peek}: the chunks have this length together. */
-export function reaching(length: number): (chunk: { readonly length: number }) => boolean {
+/** For {@link peekAsyncIterator}: the chunks have this length together. */
+export function untilTotalLength(length: number): (chunk: { readonly length: number }) => boolean {
   let sum = 0;
   return (chunk) => {
     sum += chunk.length;
@@ -54,7 +54,7 @@ export function reaching(length: number): (chunk: { readonly length: number }) =
   };
 }
 
-export function joined(chunks: readonly Uint8Array[]): Uint8Array {
+export function concatByteChunks(chunks: readonly Uint8Array[]): Uint8Array {
   if (chunks.length === 1) return chunks[0]!;
   const bytes = new Uint8Array(chunks.reduce((sum, { length }) => sum + length, 0));
   let at = 0;
@@ -65,7 +65,7 @@ export function joined(chunks: readonly Uint8Array[]): Uint8Array {
   return bytes;
 }
 
-export function lineFeedsIn(text: string): number {
+export function countLineFeeds(text: string): number {
   let count = 0;
   for (let at = text.indexOf('\n'); at >= 0; at = text.indexOf('\n', at + 1)) count += 1;
   return count;

@@ -3,17 +3,17 @@
  * with a zero in front keeps the whole column text.
  */
 
-import { ExactNumber, isHeld } from '../document/json/exact-number.ts';
-import { writeJsonText } from '../document/json/json-text.ts';
+import { ExactNumber, fitsDoubleExactly } from '../document/json/exact-number.ts';
+import { stringifyLosslessJson } from '../document/json/json-text.ts';
 import { isJsonObject, type JsonObject } from '../document/json/json-values.ts';
-import { jsonValue } from './json-items.ts';
+import { parseJsonImportRow } from './json-items.ts';
 
-export type Decimal = '.' | ',';
-export type ColumnType = 'text' | 'number' | 'boolean' | 'json';
+export type DecimalSeparator = '.' | ',';
+export type CsvColumnType = 'text' | 'number' | 'boolean' | 'json';
 
 const jsonNumber = /^-?(?:0|[1-9]\d*)(?:\.\d+)?(?:e[+-]?\d+)?$/i;
 /** An exponent needs its sign, because `12E3` is more often the code of a product. */
-const numbers: Readonly<Record<Decimal, RegExp>> = {
+const numbers: Readonly<Record<DecimalSeparator, RegExp>> = {
   '.': /^[-−]?(?:0|[1-9]\d*|[1-9]\d{0,2}(?:[,'’\u00a0\u202f]\d{3})+)(?:\.\d+)?(?:e[+-]\d+)?$/i,
   ',': /^[-−]?(?:0|[1-9]\d*|[1-9]\d{0,2}(?:[.'’\u00a0\u202f]\d{3})+)(?:,\d+)?(?:e[+-]\d+)?$/i,
 };
@@ -31,29 +31,29 @@ const digitsKept = 15;
 const encoder = new TextEncoder();
 
 /** Undefined when the text is no number of JSON. */
-export function numberOf(text: string): number | ExactNumber | undefined {
+export function parseJsonNumberText(text: string): number | ExactNumber | undefined {
   if (!jsonNumber.test(text) || (!Number.isFinite(Number(text)) && /[.e]/i.test(text))) return undefined;
-  return isHeld(text) ? Number(text) : new ExactNumber(text);
+  return fitsDoubleExactly(text) ? Number(text) : new ExactNumber(text);
 }
 
 /** Undefined when the cell does not fit the type. */
-export function cellValue(cell: string, type: ColumnType, decimal: Decimal): unknown {
-  if (type === 'text') return textIn(cell);
+export function parseCsvCell(cell: string, type: CsvColumnType, decimal: DecimalSeparator): unknown {
+  if (type === 'text') return unescapeCsvCell(cell);
   const bare = cell.trim();
   if (type === 'boolean') return /^(?:true|false)$/i.test(bare) ? /^t/i.test(bare) : undefined;
   if (type === 'json') {
-    const read = /^[[{]/.test(bare) ? jsonValue(encoder.encode(bare), 1) : undefined;
+    const read = /^[[{]/.test(bare) ? parseJsonImportRow(encoder.encode(bare), 1) : undefined;
     return read?.kind === 'value' ? read.value : undefined;
   }
   if (!numbers[decimal].test(bare)) return undefined;
   const digits = bare.replace(decimal === '.' ? /[,'’\s]/g : /[.'’\s]/g, '');
-  return numberOf(digits.replace(',', '.').replace('−', '-'));
+  return parseJsonNumberText(digits.replace(',', '.').replace('−', '-'));
 }
 
 /** @param cells none is empty */
-export function typeOf(cells: readonly string[], decimal: Decimal): ColumnType {
+export function inferCsvColumnType(cells: readonly string[], decimal: DecimalSeparator): CsvColumnType {
   const known = cells.filter((cell) => !noValue.test(cell.trim()));
-  const fits = (type: ColumnType) => known.every((cell) => cellValue(cell, type, decimal) !== undefined);
+  const fits = (type: CsvColumnType) => known.every((cell) => parseCsvCell(cell, type, decimal) !== undefined);
   return (known.length > 0 && (['number', 'boolean', 'json'] as const).find(fits)) || 'text';
 }
 
@@ -61,7 +61,7 @@ export function typeOf(cells: readonly string[], decimal: Decimal): ColumnType {
  * Takes the numbers of a column, and gives one cell such as `1.10` when the column also has one such as `1.9`. These may be
  * versions, whose last zero counts. Prices all have the same number of places.
  */
-export function lostZeroFinder(decimal: Decimal): (cell: string) => string | undefined {
+export function createTrailingZeroDetector(decimal: DecimalSeparator): (cell: string) => string | undefined {
   let padded: { readonly cell: string; readonly places: number } | undefined;
   let placesMin = Number.POSITIVE_INFINITY;
   let isFound = false;
@@ -76,37 +76,37 @@ export function lostZeroFinder(decimal: Decimal): (cell: string) => string | und
   };
 }
 
-/** Undoes {@link cellOf}. */
-export function textIn(cell: string): string {
+/** Undoes {@link formatCsvCell}. */
+export function unescapeCsvCell(cell: string): string {
   if (cell.startsWith("'") && formula.test(cell)) return cell.slice(1);
   return /^="([^"]*)"$/.exec(cell)?.[1] ?? cell;
 }
 
 /** @param plain for programs, which need no guard against the guesses of a spreadsheet */
-export function cellOf(value: unknown, plain: boolean): string {
+export function formatCsvCell(value: unknown, plain: boolean): string {
   if (value === undefined || value === null) return '';
-  const text = typeof value === 'string' ? value : writeJsonText(value);
+  const text = typeof value === 'string' ? value : stringifyLosslessJson(value);
   if (plain) return text;
-  const isLongNumber = isNumber(value) && /^-?\d+$/.test(text) && text.replace('-', '').length > digitsKept;
+  const isLongNumber = isJsonNumber(value) && /^-?\d+$/.test(text) && text.replace('-', '').length > digitsKept;
   if (typeof value !== 'string' && !isLongNumber) return text;
   if (text.length <= literalLengthMax && convertible.test(text)) return `="${text}"`;
   return formula.test(text) ? `'${text}` : text;
 }
 
 /** Whether an export writes the value as this cell. Reading a file makes all its line ends line feeds. */
-export function isCellOf(value: unknown, cell: string): boolean {
-  return [false, true].some((plain) => cellOf(value, plain).replace(/\r\n?/g, '\n') === cell);
+export function valueMatchesCsvCell(value: unknown, cell: string): boolean {
+  return [false, true].some((plain) => formatCsvCell(value, plain).replace(/\r\n?/g, '\n') === cell);
 }
 
-export function isNumber(value: unknown): boolean {
+export function isJsonNumber(value: unknown): boolean {
   return typeof value === 'number' || value instanceof ExactNumber;
 }
 
 /** The paths of the values that get a cell each. */
-export function leavesOf(object: JsonObject, above: readonly string[] = []): (readonly string[])[] {
+export function flattenedFieldPaths(object: JsonObject, above: readonly string[] = []): (readonly string[])[] {
   return Object.entries(object).flatMap(([name, value]) => {
     if (above.length === 0 && name === '_rev') return [];
     const isBranch = isJsonObject(value) && Object.keys(value).length > 0;
-    return isBranch ? leavesOf(value, [...above, name]) : [[...above, name]];
+    return isBranch ? flattenedFieldPaths(value, [...above, name]) : [[...above, name]];
   });
 }

@@ -1,29 +1,42 @@
 /** Reads a table as people save it. Its first rows tell the delimiter, the header, the decimal mark and the types of the columns. */
 
-import { documentWith, type PathValue, valueAt, writeFieldPath } from '../document/json/field-paths.ts';
-import { writeJsonText } from '../document/json/json-text.ts';
-import type { JsonObject } from '../document/json/json-values.ts';
-import { peek } from './chunks.ts';
 import {
-  type ColumnType,
-  cellValue,
-  type Decimal,
-  isCellOf,
-  isNumber,
-  leavesOf,
-  lostZeroFinder,
-  textIn,
-  typeOf,
+  buildDocumentFromPaths,
+  type FieldPathAndValue,
+  formatFieldPath,
+  valueAtFieldPath,
+} from '../document/json/field-paths.ts';
+import { stringifyLosslessJson } from '../document/json/json-text.ts';
+import type { JsonObject } from '../document/json/json-values.ts';
+import { peekAsyncIterator } from './chunks.ts';
+import {
+  type CsvColumnType,
+  createTrailingZeroDetector,
+  type DecimalSeparator,
+  flattenedFieldPaths,
+  inferCsvColumnType,
+  isJsonNumber,
+  parseCsvCell,
+  unescapeCsvCell,
+  valueMatchesCsvCell,
 } from './csv-cells.ts';
-import { type CsvRecord, csvLineCount, csvRecords, type Dialect } from './csv-records.ts';
-import { badRow, FileFault, type FileValue, note, type ReadOptions, type Remark, shown } from './rows.ts';
+import { type CsvDialect, type CsvRecord, csvRecordLineCount, parseCsvRecords } from './csv-records.ts';
+import {
+  ImportExportError,
+  type ImportFileOptions,
+  type ImportRowDiagnostic,
+  importWarning,
+  type ParsedImportValue,
+  quoteForMessage,
+  rejectedImportRow,
+} from './rows.ts';
 
 export interface CsvLayout {
   readonly delimiter: string;
-  readonly decimal: Decimal;
+  readonly decimal: DecimalSeparator;
   /** The line of the header; undefined when the options name the columns of a file without one. */
   readonly header: number | undefined;
-  readonly columns: readonly { readonly name: string; readonly type: ColumnType }[];
+  readonly columns: readonly { readonly name: string; readonly type: CsvColumnType }[];
 }
 
 const delimiters = [',', ';', '\t', '|'];
@@ -33,16 +46,16 @@ const sumLabel = /^\s*(?:(?:grand |sub)?total|sum|합계|총계|소계):?\s*$/i;
 const sampleRowsMax = 10_000;
 const sampleLengthMax = 4_000_000;
 
-/** @param head the beginning of `text` @throws FileFault */
-export async function readCsv(
+/** @param head the beginning of `text` @throws ImportExportError */
+export async function readCsvFile(
   head: string,
   text: AsyncIterable<string>,
-  options: ReadOptions,
-): Promise<{ readonly layout: CsvLayout; readonly values: AsyncGenerator<FileValue | Remark> }> {
+  options: ImportFileOptions,
+): Promise<{ readonly layout: CsvLayout; readonly values: AsyncGenerator<ParsedImportValue | ImportRowDiagnostic> }> {
   const dialect = await dialectOf(head, options);
   let rows = 0;
   let length = 0;
-  const { all, first } = await peek(csvRecords(text, dialect), (read) => {
+  const { all, first } = await peekAsyncIterator(parseCsvRecords(text, dialect), (read) => {
     rows += 1;
     if (read.kind === 'record') length += read.cells.join().length;
     return rows >= sampleRowsMax || length >= sampleLengthMax;
@@ -52,20 +65,24 @@ export async function readCsv(
   const header = headerOf(records, options);
   const body = records.filter((record) => isOfBody(record, header));
   const names = namesOf(header, body, options);
-  const sound = body.filter(({ cells }) => fits(cells, names.length, options));
+  const wellFormed = body.filter(({ cells }) => fits(cells, names.length, options));
   const cells = names.map((name, at) =>
     name === '_id' || name === options.id || options.text?.includes(name)
       ? []
-      : sound.map((record) => record.cells[at] ?? '').filter(isFilled),
+      : wellFormed.map((record) => record.cells[at] ?? '').filter(hasContent),
   );
   const knownDecimal = options.decimal ?? decimalOf(cells, names, dialect.delimiter);
   const decimal = knownDecimal ?? '.';
-  const columns = names.map((name, at) => ({ name, type: typeOf(cells[at]!, decimal) }));
+  const columns = names.map((name, at) => ({ name, type: inferCsvColumnType(cells[at]!, decimal) }));
   const layout = { delimiter: dialect.delimiter, decimal, header: header?.line, columns };
   const above = records.filter(({ line }) => line < (header?.line ?? 0) && options.header === undefined);
-  async function* values(): AsyncGenerator<FileValue | Remark> {
+  async function* values(): AsyncGenerator<ParsedImportValue | ImportRowDiagnostic> {
     if (above.length > 0)
-      yield note(above[0]!.line, `The header is in line ${header?.line}. The lines above it are left out.`, 'header');
+      yield importWarning(
+        above[0]!.line,
+        `The header is in line ${header?.line}. The lines above it are left out.`,
+        'header',
+      );
     const valuesOf = recordReader(layout, options, knownDecimal);
     for await (const read of all) {
       if (read.kind !== 'record') yield read;
@@ -76,78 +93,83 @@ export async function readCsv(
 }
 
 /** @param knownDecimal undefined: the sample did not tell the decimal mark, so a later number may be ambiguous */
-function recordReader(layout: CsvLayout, options: ReadOptions, knownDecimal: Decimal | undefined) {
+function recordReader(layout: CsvLayout, options: ImportFileOptions, knownDecimal: DecimalSeparator | undefined) {
   const { columns, decimal, delimiter } = layout;
   const paths = pathsOf(columns.map(({ name }) => name));
   // An export has the ids, and points in its numbers. Other files must be able to mend the types of an earlier import.
   const mayBeExport = columns.some(({ name }) => name === '_id') && options.decimal !== ',';
-  const told = new Set<string | RegExp>();
-  const lostZeros = columns.map(() => lostZeroFinder(decimal));
-  return function* ({ cells, line }: CsvRecord): Generator<FileValue | Remark> {
+  const warned = new Set<string | RegExp>();
+  const lostZeros = columns.map(() => createTrailingZeroDetector(decimal));
+  return function* ({ cells, line }: CsvRecord): Generator<ParsedImportValue | ImportRowDiagnostic> {
     if (!fits(cells, columns.length, options)) {
       const text = `The row has ${cells.length} ${cells.length === 1 ? 'cell' : 'cells'}, and the table has ${columns.length} columns.`;
-      return yield badRow(line, text, cells.length < columns.length ? 'shortRows' : undefined);
+      return yield rejectedImportRow(line, text, cells.length < columns.length ? 'shortRows' : undefined);
     }
-    if (sumLabel.test(cells[0]!) && !told.has(sumLabel)) {
-      told.add(sumLabel);
-      yield note(line, 'The row may be a sum of other rows. It becomes a document too.');
+    if (sumLabel.test(cells[0]!) && !warned.has(sumLabel)) {
+      warned.add(sumLabel);
+      yield importWarning(line, 'The row may be a sum of other rows. It becomes a document too.');
     }
-    const members: PathValue[] = [];
+    const fields: FieldPathAndValue[] = [];
     for (const [at, { name, type }] of columns.entries()) {
       const cell = cells[at] ?? '';
-      if (!isFilled(cell)) continue;
-      const value = cellValue(cell, type, decimal);
-      if (isNumber(value) && /[.,]/.test(cell)) knownDecimal ??= decimalOf([[cell]], [name], delimiter);
-      members.push([paths[at]!, value ?? textIn(cell)]);
-      const padded = isNumber(value) ? lostZeros[at]!(cell) : undefined;
+      if (!hasContent(cell)) continue;
+      const value = parseCsvCell(cell, type, decimal);
+      if (isJsonNumber(value) && /[.,]/.test(cell)) knownDecimal ??= decimalOf([[cell]], [name], delimiter);
+      fields.push([paths[at]!, value ?? unescapeCsvCell(cell)]);
+      const padded = isJsonNumber(value) ? lostZeros[at]!(cell) : undefined;
       if (padded !== undefined)
-        yield note(
+        yield importWarning(
           line,
-          `The column ${shown(name)} becomes numbers, so ${shown(padded)} loses the zero at its end.`,
+          `The column ${quoteForMessage(name)} becomes numbers, so ${quoteForMessage(padded)} loses the zero at its end.`,
           'text',
         );
-      if (value !== undefined || told.has(name)) continue;
-      told.add(name);
-      yield note(line, `${shown(cell)} stays text, unlike other cells of the column ${shown(name)}.`, 'text');
+      if (value !== undefined || warned.has(name)) continue;
+      warned.add(name);
+      yield importWarning(
+        line,
+        `${quoteForMessage(cell)} stays text, unlike other cells of the column ${quoteForMessage(name)}.`,
+        'text',
+      );
     }
     // Another run may give a column another type, because of an option or a mended row. The row must keep its id then.
     const identity = () =>
-      documentWith(
-        members.map(([path, one]) => [
+      buildDocumentFromPaths(
+        fields.map(([path, one]) => [
           path,
-          typeof one === 'string' ? cellValue(one, typeOf([one], decimal), decimal) : one,
+          typeof one === 'string' ? parseCsvCell(one, inferCsvColumnType([one], decimal), decimal) : one,
         ]),
       );
-    const over = (stored: JsonObject) => documentWith(membersOver(stored, cells, paths, layout, options));
-    const value = documentWith(members);
+    const over = (stored: JsonObject) =>
+      buildDocumentFromPaths(fieldsOverStored(stored, cells, paths, layout, options));
+    const value = buildDocumentFromPaths(fields);
     yield { kind: 'value', line, value, identity, over: mayBeExport ? over : undefined };
   };
 }
 
 /** A cell that an export writes for the stored value stands for that value. So an edit changes only the edited cells. */
-function* membersOver(
+function* fieldsOverStored(
   stored: JsonObject,
   cells: readonly string[],
   paths: readonly (readonly string[])[],
   { columns, decimal }: CsvLayout,
-  options: ReadOptions,
-): Generator<PathValue> {
-  const filled = new Set(columns.filter((_, at) => isFilled(cells[at] ?? '')).map(({ name }) => name));
+  options: ImportFileOptions,
+): Generator<FieldPathAndValue> {
+  const filled = new Set(columns.filter((_, at) => hasContent(cells[at] ?? '')).map(({ name }) => name));
   const leaves = new Map(
-    leavesOf(stored)
+    flattenedFieldPaths(stored)
       // A value in the column `a` leaves no place for the stored `a.b`.
-      .filter((path) => !path.some((_, at) => filled.has(writeFieldPath(path.slice(0, at)))))
-      .map((path) => [writeFieldPath(path).trim(), path]),
+      .filter((path) => !path.some((_, at) => filled.has(formatFieldPath(path.slice(0, at)))))
+      .map((path) => [formatFieldPath(path).trim(), path]),
   );
   for (const [at, { name, type }] of columns.entries()) {
     const cell = cells[at] ?? '';
     const leaf = leaves.get(name);
-    const before = leaf && valueAt(stored, leaf);
+    const before = leaf && valueAtFieldPath(stored, leaf);
     const path = leaf ?? paths[at]!;
-    if (filled.has(name) && options.text?.includes(name)) yield [path, textIn(cell)];
-    else if (leaf && isCellOf(before, cell)) yield [path, before];
+    if (filled.has(name) && options.text?.includes(name)) yield [path, unescapeCsvCell(cell)];
+    else if (leaf && valueMatchesCsvCell(before, cell)) yield [path, before];
     else if (filled.has(name))
-      yield [path, cellValue(cell, isNumber(before) ? 'number' : type, decimal) ?? textIn(cell)];
+      yield [path, parseCsvCell(cell, isJsonNumber(before) ? 'number' : type, decimal) ?? unescapeCsvCell(cell)];
   }
 }
 
@@ -161,15 +183,16 @@ function pathsOf(names: readonly string[]): readonly (readonly string[])[] {
 }
 
 /** The delimiter that gives the most rows one number of cells. */
-async function dialectOf(head: string, options: ReadOptions): Promise<Dialect> {
+async function dialectOf(head: string, options: ImportFileOptions): Promise<CsvDialect> {
   const named = options.delimiter ?? delimiterLine.exec(head)?.[1];
   const tried = [];
   for (const delimiter of named === undefined ? delimiters : [named]) {
     const records: CsvRecord[] = [];
     // A wrong delimiter takes each line of a quoted cell for a row, so a divided row counts once for each of its lines.
-    for await (const read of csvRecords([head], { delimiter, isSpaced: false }))
+    for await (const read of parseCsvRecords([head], { delimiter, isSpaced: false }))
       if (isRecord(read))
-        for (let lines = read.cells.length > 1 ? csvLineCount(read.cells) : 1; lines > 0; lines--) records.push(read);
+        for (let lines = read.cells.length > 1 ? csvRecordLineCount(read.cells) : 1; lines > 0; lines--)
+          records.push(read);
     const divided = records.filter(({ cells }) => cells.length > 1);
     const width = usualWidth(divided);
     const even = divided.filter(({ cells }) => cells.length === width);
@@ -180,74 +203,86 @@ async function dialectOf(head: string, options: ReadOptions): Promise<Dialect> {
   }
   const [best, next] = tried.sort((one, other) => other.rows - one.rows || (one.rows && other.width - one.width));
   if (best!.rows > 0 && best!.rows === next?.rows && best!.width === next.width)
-    throw new FileFault(`Both ${shown(best!.delimiter)} and ${shown(next.delimiter)} may part the cells.`, 'delimiter');
+    throw new ImportExportError(
+      `Both ${quoteForMessage(best!.delimiter)} and ${quoteForMessage(next.delimiter)} may part the cells.`,
+      'delimiter',
+    );
   return best!;
 }
 
 /** The first row that is as wide as the table and mostly filled. A title fills a cell or two. */
-function headerOf(records: readonly CsvRecord[], { columns, header }: ReadOptions): CsvRecord | undefined {
+function headerOf(records: readonly CsvRecord[], { columns, header }: ImportFileOptions): CsvRecord | undefined {
   if (header !== undefined) {
     const named = records.find(({ line }) => line === header);
-    if (named === undefined) throw new FileFault(`No row begins in line ${header}.`, 'header');
+    if (named === undefined) throw new ImportExportError(`No row begins in line ${header}.`, 'header');
     return named;
   }
   if (columns !== undefined) return undefined;
   const divided = records.filter(({ cells }) => cells.length > 1);
-  const filled = ({ cells }: CsvRecord) => cells.filter(isFilled).length;
+  const filled = ({ cells }: CsvRecord) => cells.filter(hasContent).length;
   const usual = usualWidth(2 * divided.length >= records.length ? divided : records);
   const full = Math.max(0, ...records.filter(({ cells }) => cells.length === usual).map(filled));
   // The first column often has no name, because it numbers the rows.
-  const lacksOne = (record: CsvRecord) => filled(record) === full - 1 && (full > 3 || !isFilled(record.cells[0]!));
+  const lacksOne = (record: CsvRecord) => filled(record) === full - 1 && (full > 3 || !hasContent(record.cells[0]!));
   const found = records.find(
     (record) => (record.cells.length >= full && 2 * filled(record) > full) || lacksOne(record),
   );
-  if (found === undefined) throw new FileFault('No row names the columns.', 'columns');
+  if (found === undefined) throw new ImportExportError('No row names the columns.', 'columns');
   const number = found.cells.find((cell) => /^-?[\d.,]*\d$/.test(cell.trim()) && !/^(?:19|20)\d\d$/.test(cell.trim()));
   if (number !== undefined)
-    throw new FileFault(`Line ${found.line} has the number ${shown(number)}, so it may be no header.`, 'header');
+    throw new ImportExportError(
+      `Line ${found.line} has the number ${quoteForMessage(number)}, so it may be no header.`,
+      'header',
+    );
   return found;
 }
 
-function namesOf(header: CsvRecord | undefined, body: readonly CsvRecord[], options: ReadOptions): readonly string[] {
-  const given = options.columns ?? header?.cells.map((cell) => textIn(cell).trim()) ?? [];
+function namesOf(
+  header: CsvRecord | undefined,
+  body: readonly CsvRecord[],
+  options: ImportFileOptions,
+): readonly string[] {
+  const given = options.columns ?? header?.cells.map((cell) => unescapeCsvCell(cell).trim()) ?? [];
   // Spreadsheets add delimiters for columns that were once used.
-  const isUsed = (name: string, at: number) => name !== '' || body.some(({ cells }) => isFilled(cells[at] ?? ''));
+  const isUsed = (name: string, at: number) => name !== '' || body.some(({ cells }) => hasContent(cells[at] ?? ''));
   const names = given.slice(0, given.findLastIndex(isUsed) + 1).map((name, at) => name || `column${at + 1}`);
   const seen = new Set<string>();
   const twice = names.find((name) => seen.size === seen.add(name).size);
-  if (twice !== undefined) throw new FileFault(`Two columns have the name ${shown(twice)}.`, 'columns');
+  if (twice !== undefined)
+    throw new ImportExportError(`Two columns have the name ${quoteForMessage(twice)}.`, 'columns');
   for (const option of ['id', 'text'] as const) {
     const unknown = [options[option] ?? []].flat().find((name) => !seen.has(name));
     if (unknown !== undefined)
-      throw new FileFault(
-        `No column has the name ${shown(unknown)}: there are ${names.map(shown).join(', ')}.`,
+      throw new ImportExportError(
+        `No column has the name ${quoteForMessage(unknown)}: there are ${names.map(quoteForMessage).join(', ')}.`,
         option,
       );
   }
   return names;
 }
 
-/** `1,5` and `1.5` tell the mark. `1,500` does not. Undefined: no cell depends on it. @throws FileFault */
+/** `1,5` and `1.5` tell the mark. `1,500` does not. Undefined: no cell depends on it. @throws ImportExportError */
 function decimalOf(
   columns: readonly (readonly string[])[],
   names: readonly string[],
   delimiter: string,
-): Decimal | undefined {
+): DecimalSeparator | undefined {
   if (delimiter === ',') return '.';
-  const marks = new Set<Decimal>();
-  let doubt: { readonly cell: string; readonly name: string } | undefined;
+  const separators = new Set<DecimalSeparator>();
+  let ambiguous: { readonly cell: string; readonly name: string } | undefined;
   for (const [at, cells] of columns.entries()) {
-    const fitting = (['.', ','] as const).filter((mark) => typeOf(cells, mark) === 'number');
-    const read = (cell: string, mark: Decimal) => writeJsonText(cellValue(cell, 'number', mark) ?? null);
+    const fitting = (['.', ','] as const).filter((separator) => inferCsvColumnType(cells, separator) === 'number');
+    const read = (cell: string, separator: DecimalSeparator) =>
+      stringifyLosslessJson(parseCsvCell(cell, 'number', separator) ?? null);
     const cell = fitting.length === 0 ? undefined : cells.find((one) => read(one, '.') !== read(one, ','));
     if (cell === undefined) continue;
-    if (fitting.length === 1) marks.add(fitting[0]!);
+    if (fitting.length === 1) separators.add(fitting[0]!);
     // Programs write tabs and points. Semicolons come from places that write a comma.
-    if (delimiter === ';' || cell.includes(',')) doubt ??= { cell, name: names[at]! };
+    if (delimiter === ';' || cell.includes(',')) ambiguous ??= { cell, name: names[at]! };
   }
-  if (marks.size === 1 || doubt === undefined) return [...marks][0];
-  throw new FileFault(
-    `The file does not tell which number ${shown(doubt.cell)} in the column ${shown(doubt.name)} is.`,
+  if (separators.size === 1 || ambiguous === undefined) return [...separators][0];
+  throw new ImportExportError(
+    `The file does not tell which number ${quoteForMessage(ambiguous.cell)} in the column ${quoteForMessage(ambiguous.name)} is.`,
     'decimal',
   );
 }
@@ -266,14 +301,14 @@ function isOfBody({ cells, line }: CsvRecord, header: CsvRecord | undefined): bo
   return line > header.line && !isRepeated;
 }
 
-function fits(cells: readonly string[], width: number, { shortRows }: ReadOptions): boolean {
-  return cells.length < width ? shortRows === true : !cells.slice(width).some(isFilled);
+function fits(cells: readonly string[], width: number, { shortRows }: ImportFileOptions): boolean {
+  return cells.length < width ? shortRows === true : !cells.slice(width).some(hasContent);
 }
 
-function isRecord(read: CsvRecord | Remark): read is CsvRecord {
+function isRecord(read: CsvRecord | ImportRowDiagnostic): read is CsvRecord {
   return read.kind === 'record';
 }
 
-function isFilled(cell: string): boolean {
+function hasContent(cell: string): boolean {
   return cell.trim() !== '';
 }

@@ -4,8 +4,8 @@
  */
 
 import { CsvError, parse } from 'csv-parse/browser/esm/sync';
-import { lineFeedsIn } from './chunks.ts';
-import { badRow, FileFault, type Remark } from './rows.ts';
+import { countLineFeeds } from './chunks.ts';
+import { ImportExportError, type ImportRowDiagnostic, rejectedImportRow } from './rows.ts';
 
 export interface CsvRecord {
   readonly kind: 'record';
@@ -13,7 +13,7 @@ export interface CsvRecord {
   readonly cells: readonly string[];
 }
 
-export interface Dialect {
+export interface CsvDialect {
   readonly delimiter: string;
   /** Spaces follow each delimiter, and belong to no cell. */
   readonly isSpaced: boolean;
@@ -24,22 +24,22 @@ const windowLength = 16_384;
 /** A longer record is no document that a node takes by default. */
 const recordLengthMax = 8_000_000;
 
-/** Records without content are left out. @throws FileFault */
-export async function* csvRecords(
+/** Records without content are left out. @throws ImportExportError */
+export async function* parseCsvRecords(
   source: AsyncIterable<string> | Iterable<string>,
-  dialect: Dialect,
-): AsyncGenerator<CsvRecord | Remark> {
+  dialect: CsvDialect,
+): AsyncGenerator<CsvRecord | ImportRowDiagnostic> {
   let text = '';
   let line = 1;
   /** The least length that the parser gets. It is small after a failure, so that many bad lines cost little. */
   let wanted = windowLength;
 
-  function* take(isLast: boolean): Generator<CsvRecord | Remark> {
+  function* take(isLast: boolean): Generator<CsvRecord | ImportRowDiagnostic> {
     while (text !== '') {
       const end = text.indexOf('\n', Math.min(wanted, recordLengthMax)) + 1 || (isLast ? text.length : 0);
       if (end === 0) return;
       const isAll = (isLast && end === text.length) || end > recordLengthMax;
-      const { failure, records } = parsed(text.slice(0, end), dialect, false);
+      const { failure, records } = parseUntilFailure(text.slice(0, end), dialect, false);
       const isOpen = failure === 'CSV_QUOTE_NOT_CLOSED' && (!isAll || records.length > 0);
       for (const cells of records) yield* pass(cells);
       if (failure === undefined || isOpen) {
@@ -49,15 +49,15 @@ export async function* csvRecords(
       wanted = 0;
       // People write a quotation mark inside of a cell without doubling it: 5" disk.
       // In files that were joined, a byte-order mark may stand before the first quotation mark of a line.
-      const [cells] = parsed(text.split('\n', 1)[0]!.replace(/^\ufeff/, ''), dialect, true).records;
-      if (cells === undefined) yield badRow(line, 'A cell begins with a quotation mark that is not closed.');
+      const [cells] = parseUntilFailure(text.split('\n', 1)[0]!.replace(/^\ufeff/, ''), dialect, true).records;
+      if (cells === undefined) yield rejectedImportRow(line, 'A cell begins with a quotation mark that is not closed.');
       yield* pass(cells ?? []);
     }
   }
 
   function* pass(cells: readonly string[]): Generator<CsvRecord> {
     if (cells.some((cell) => cell.trim() !== '')) yield { kind: 'record', line, cells };
-    for (let lines = csvLineCount(cells); lines > 0; lines -= 1) {
+    for (let lines = csvRecordLineCount(cells); lines > 0; lines -= 1) {
       text = text.slice(text.indexOf('\n') + 1);
       line += 1;
     }
@@ -68,7 +68,7 @@ export async function* csvRecords(
       text += part;
       yield* take(false);
       if (text.length > 2 * recordLengthMax)
-        throw new FileFault(`A row has more than ${recordLengthMax / 1e6} million characters.`);
+        throw new ImportExportError(`A row has more than ${recordLengthMax / 1e6} million characters.`);
     }
   } catch (error) {
     // The whole lines before a fault still count.
@@ -81,12 +81,12 @@ export async function* csvRecords(
   yield* take(true);
 }
 
-export function csvLineCount(cells: readonly string[]): number {
-  return cells.reduce((sum, cell) => sum + lineFeedsIn(cell), 1);
+export function csvRecordLineCount(cells: readonly string[]): number {
+  return cells.reduce((sum, cell) => sum + countLineFeeds(cell), 1);
 }
 
 /** The records before the first failure, and the code of that failure. */
-function parsed(text: string, { delimiter, isSpaced }: Dialect, relaxed: boolean) {
+function parseUntilFailure(text: string, { delimiter, isSpaced }: CsvDialect, relaxed: boolean) {
   const records: string[][] = [];
   try {
     // The parser's own way from text to bytes is slow.

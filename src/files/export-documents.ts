@@ -1,12 +1,17 @@
 /** Writes the documents of a database, or those that a selector finds, as the text of a file. */
 
 import { stringify } from 'csv-stringify/browser/esm/sync';
-import { parseFieldPath, valueAt, withFields, writeFieldPath } from '../document/json/field-paths.ts';
-import { writeJsonText } from '../document/json/json-text.ts';
+import {
+  formatFieldPath,
+  parseFieldPath,
+  projectDocumentFields,
+  valueAtFieldPath,
+} from '../document/json/field-paths.ts';
+import { stringifyLosslessJson } from '../document/json/json-text.ts';
 import type { JsonObject } from '../document/json/json-values.ts';
-import { cellOf, leavesOf } from './csv-cells.ts';
-import { FileFault, shown } from './rows.ts';
-import { listed, type Post, storedDocuments } from './stored-documents.ts';
+import { flattenedFieldPaths, formatCsvCell } from './csv-cells.ts';
+import { ImportExportError, quoteForMessage } from './rows.ts';
+import { type PostJsonToDatabase, streamResponseItems, streamStoredDocuments } from './stored-documents.ts';
 
 export type ExportFormat = 'json-lines' | 'json' | 'csv';
 
@@ -20,90 +25,99 @@ export interface ExportOptions {
   readonly plain?: boolean | undefined;
 }
 
-export interface ExportPart {
+export interface ExportedTextChunk {
   readonly text: string;
   /** How many documents this part and the earlier ones have. */
   readonly documents: number;
 }
 
-interface Form {
+interface ExportWriter {
   readonly start: string;
-  row(document: JsonObject, place: number): string;
+  row(document: JsonObject, index: number): string;
   readonly end: string;
 }
 
-const partLength = 65_536;
+const chunkLength = 65_536;
 /** Excel has no more. */
 const columnsMax = 16_384;
 
-/** Gives at least one part. @throws FileFault, and what `post` throws */
-export async function* exportDocuments(post: Post, options: ExportOptions): AsyncGenerator<ExportPart> {
-  const form = options.format === 'csv' ? await tableForm(post, options) : jsonForm(options);
-  let text = form.start;
+/** Gives at least one part. @throws ImportExportError, and what `post` throws */
+export async function* exportDocuments(
+  post: PostJsonToDatabase,
+  options: ExportOptions,
+): AsyncGenerator<ExportedTextChunk> {
+  const writer = options.format === 'csv' ? await csvWriter(post, options) : jsonWriter(options);
+  let text = writer.start;
   let documents = 0;
-  for await (const document of chosen(post, options)) {
-    text += form.row(document, documents);
+  for await (const document of selectDocuments(post, options)) {
+    text += writer.row(document, documents);
     documents += 1;
-    if (text.length < partLength) continue;
+    if (text.length < chunkLength) continue;
     yield { text, documents };
     text = '';
   }
-  yield { text: text + form.end, documents };
+  yield { text: text + writer.end, documents };
 }
 
-async function* chosen(post: Post, options: ExportOptions): AsyncGenerator<JsonObject> {
+async function* selectDocuments(post: PostJsonToDatabase, options: ExportOptions): AsyncGenerator<JsonObject> {
   const { fields, format, selector, withoutAttachments } = options;
   const isWhole = format !== 'csv' && fields === undefined;
   const attachments = isWhole && !withoutAttachments;
   const found =
     selector === undefined
-      ? storedDocuments(post, { attachments })
-      : listed(await post('/_find', writeJsonText({ selector, limit: Number.MAX_SAFE_INTEGER })), 'docs');
+      ? streamStoredDocuments(post, { attachments })
+      : streamResponseItems(
+          await post('/_find', stringifyLosslessJson({ selector, limit: Number.MAX_SAFE_INTEGER })),
+          'docs',
+        );
   for await (const document of found) {
     const { _attachments, ...bare } = document;
     const id = document._id as string;
     if (!isWhole && id.startsWith('_design/')) continue;
     if (!attachments) yield bare;
     // `_find` does not give the contents of attachments.
-    else if (selector !== undefined && _attachments) yield* storedDocuments(post, { attachments, keys: [id] });
+    else if (selector !== undefined && _attachments) yield* streamStoredDocuments(post, { attachments, keys: [id] });
     else yield document;
   }
 }
 
-function jsonForm({ fields, format }: ExportOptions): Form {
+function jsonWriter({ fields, format }: ExportOptions): ExportWriter {
   const paths = fields?.map(pathOf);
-  const json = (document: JsonObject) => writeJsonText(paths ? withFields(document, paths) : document);
+  const json = (document: JsonObject) =>
+    stringifyLosslessJson(paths ? projectDocumentFields(document, paths) : document);
   if (format === 'json-lines') return { start: '', row: (document) => `${json(document)}\n`, end: '' };
   return {
     start: '[',
-    row: (document, place) => `${place === 0 ? '' : ','}\n${json(document)}`,
+    row: (document, index) => `${index === 0 ? '' : ','}\n${json(document)}`,
     end: '\n]\n',
   };
 }
 
 /** The header comes first, so without `fields` the documents are read twice. */
-async function tableForm(post: Post, options: ExportOptions): Promise<Form> {
+async function csvWriter(post: PostJsonToDatabase, options: ExportOptions): Promise<ExportWriter> {
   const { fields, plain = false } = options;
   const columns = new Map((fields ?? ['_id']).map((field) => [field, pathOf(field)]));
-  for await (const document of fields === undefined ? chosen(post, options) : []) {
-    for (const path of leavesOf(document)) columns.set(writeFieldPath(path), path);
+  for await (const document of fields === undefined ? selectDocuments(post, options) : []) {
+    for (const path of flattenedFieldPaths(document)) columns.set(formatFieldPath(path), path);
     if (columns.size > columnsMax)
-      throw new FileFault(`The documents have more than ${columnsMax} different fields.`, 'fields');
+      throw new ImportExportError(`The documents have more than ${columnsMax} different fields.`, 'fields');
   }
   const names = [...columns.keys()];
   const line = (values: readonly unknown[]) =>
     // Where Excel expects semicolons, it would begin a cell, and perhaps a formula, behind one that is not in quotes.
-    stringify([values.map((value) => cellOf(value, plain))], {
+    stringify([values.map((value) => formatCsvCell(value, plain))], {
       record_delimiter: 'windows',
       quoted_match: /[;\t\r\n]/,
     });
   const row = (document: JsonObject) => {
-    if (fields !== undefined) return line([...columns.values()].map((path) => valueAt(document, path)));
+    if (fields !== undefined) return line([...columns.values()].map((path) => valueAtFieldPath(document, path)));
     // Only leaves get a cell. The column of another document's field may name an object of this one, or an item of its array.
-    const leaves = new Map(leavesOf(document).map((path) => [writeFieldPath(path), valueAt(document, path)]));
+    const leaves = new Map(
+      flattenedFieldPaths(document).map((path) => [formatFieldPath(path), valueAtFieldPath(document, path)]),
+    );
     const late = [...leaves.keys()].find((name) => !columns.has(name));
     if (late !== undefined)
-      throw new FileFault(`A document got the new field ${shown(late)} during the export.`, 'fields');
+      throw new ImportExportError(`A document got the new field ${quoteForMessage(late)} during the export.`, 'fields');
     return line(names.map((name) => leaves.get(name)));
   };
   // Excel takes a file without the byte-order mark for the local encoding.
@@ -111,6 +125,7 @@ async function tableForm(post: Post, options: ExportOptions): Promise<Form> {
 }
 
 function pathOf(field: string): readonly string[] {
-  if (/^$|^\.|(?<!\\)\.(?:\.|$)/.test(field)) throw new FileFault(`${shown(field)} is no name of a field.`, 'fields');
+  if (/^$|^\.|(?<!\\)\.(?:\.|$)/.test(field))
+    throw new ImportExportError(`${quoteForMessage(field)} is no name of a field.`, 'fields');
   return parseFieldPath(field);
 }

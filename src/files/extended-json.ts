@@ -7,20 +7,20 @@
  */
 
 import { isJsonObject, type JsonObject } from '../document/json/json-values.ts';
-import { numberOf } from './csv-cells.ts';
+import { parseJsonNumberText } from './csv-cells.ts';
 
 /** A value without such types is returned itself. */
-export function withPlainValues(value: unknown): unknown {
+export function fromMongoExtendedJson(value: unknown): unknown {
   if (Array.isArray(value)) {
-    const items = value.map(withPlainValues);
+    const items = value.map(fromMongoExtendedJson);
     return items.some((item, at) => item !== value[at]) ? items : value;
   }
   if (!isJsonObject(value)) return value;
   const names = Object.keys(value);
   const plain = names[0]?.startsWith('$') ? plainValue(names.toSorted().join(), value) : undefined;
   if (plain !== undefined) return plain;
-  const members = names.map((name) => [name, withPlainValues(value[name])] as const);
-  return members.some(([name, member]) => member !== value[name]) ? Object.fromEntries(members) : value;
+  const fields = names.map((name) => [name, fromMongoExtendedJson(value[name])] as const);
+  return fields.some(([name, field]) => field !== value[name]) ? Object.fromEntries(fields) : value;
 }
 
 function plainValue(names: string, typed: JsonObject): unknown {
@@ -35,9 +35,9 @@ function plainValue(names: string, typed: JsonObject): unknown {
     case '$numberDouble':
     case '$numberDecimal':
       // JSON has no number for NaN and Infinity, so they stay text.
-      return typeof inner === 'string' ? (numberOf(inner) ?? inner) : undefined;
+      return typeof inner === 'string' ? (parseJsonNumberText(inner) ?? inner) : undefined;
     case '$date':
-      return dateOf(withPlainValues(inner));
+      return dateOf(fromMongoExtendedJson(inner));
     case '$binary':
       return isJsonObject(inner) ? binaryOf(inner.base64, inner.subType) : undefined;
     case '$binary,$type':

@@ -3,14 +3,21 @@
  * Windows' CP949 apart. Other encodings look too much alike, so the person has to name them.
  */
 
-import { markedEncoding } from '../document/text/text-encoding.ts';
-import { type Bytes, chunksOf, joined, lineFeedsIn, peek, reaching } from './chunks.ts';
-import { FileFault, shown } from './rows.ts';
+import { detectUtf16ByBom } from '../document/text/text-encoding.ts';
+import {
+  type ByteStream,
+  concatByteChunks,
+  countLineFeeds,
+  iterateByteStream,
+  peekAsyncIterator,
+  untilTotalLength,
+} from './chunks.ts';
+import { ImportExportError, quoteForMessage } from './rows.ts';
 
 /** Gives U+FFFD for bytes that the encoding does not have. A call without bytes ends the text. */
-export type Decode = (bytes?: Uint8Array) => string;
+export type StreamingTextDecoder = (bytes?: Uint8Array) => string;
 /** @param encoding its name in the Encoding Standard, such as `euc-kr`, which there means CP949 */
-export type Decoders = (encoding: string) => Decode;
+export type TextDecoderFactory = (encoding: string) => StreamingTextDecoder;
 
 const sampleBytes = 65_536;
 const replacement = '\ufffd';
@@ -21,29 +28,29 @@ const otherFiles: readonly (readonly [start: string, what: string])[] = [
   ['\xff\xfe\0\0', 'in UTF-32: save it as UTF-8'],
 ];
 
-/** @throws FileFault */
-export async function* textOf(
-  bytes: Bytes,
+/** @throws ImportExportError */
+export async function* decodeFileText(
+  bytes: ByteStream,
   named: string | undefined,
-  decoders: Decoders = standardDecoder,
+  decoders: TextDecoderFactory = standardDecoder,
 ): AsyncGenerator<string> {
   let line = 1;
   /** Dropped at the beginning of the next part: the byte-order mark, or the second half of a line end. */
   let surplus = '\ufeff';
-  for await (const part of decoded(unpacked(chunksOf(bytes)), named, decoders)) {
+  for await (const part of detectAndDecode(gunzipIfCompressed(iterateByteStream(bytes)), named, decoders)) {
     if (typeof part !== 'string')
-      throw new FileFault(`Line ${line} is not in ${part.notIn}. The file has another encoding.`, 'encoding');
+      throw new ImportExportError(`Line ${line} is not in ${part.notIn}. The file has another encoding.`, 'encoding');
     if (part === '') continue;
     const text = part.slice(part.startsWith(surplus) ? surplus.length : 0).replace(/\r\n?/g, '\n');
     surplus = part.endsWith('\r') ? '\n' : '';
-    line += lineFeedsIn(text);
+    line += countLineFeeds(text);
     yield text;
   }
 }
 
-async function* unpacked(source: AsyncGenerator<Uint8Array>): AsyncGenerator<Uint8Array> {
-  const { all, first } = await peek(source, reaching(2));
-  const [one, two] = joined(first);
+async function* gunzipIfCompressed(source: AsyncGenerator<Uint8Array>): AsyncGenerator<Uint8Array> {
+  const { all, first } = await peekAsyncIterator(source, untilTotalLength(2));
+  const [one, two] = concatByteChunks(first);
   if (one !== 0x1f || two !== 0x8b) return yield* all;
   const { readable, writable } = new DecompressionStream('gzip');
   const writer = writable.getWriter();
@@ -64,48 +71,48 @@ async function* unpacked(source: AsyncGenerator<Uint8Array>): AsyncGenerator<Uin
     return writer.abort(cause).catch(() => undefined);
   });
   try {
-    yield* chunksOf(readable);
+    yield* iterateByteStream(readable);
   } catch {
-    throw unread?.cause ?? new FileFault('The gzip file is damaged or incomplete.');
+    throw unread?.cause ?? new ImportExportError('The gzip file is damaged or incomplete.');
   }
 }
 
 type Decoded = string | { readonly notIn: string };
 
-async function* decoded(
+async function* detectAndDecode(
   source: AsyncGenerator<Uint8Array>,
   named: string | undefined,
-  decoders: Decoders,
+  decoders: TextDecoderFactory,
 ): AsyncGenerator<Decoded> {
-  const { all, first } = await peek(source, reaching(4));
-  const start = joined(first).subarray(0, 4);
+  const { all, first } = await peekAsyncIterator(source, untilTotalLength(4));
+  const start = concatByteChunks(first).subarray(0, 4);
   const letters = String.fromCharCode(...start);
   const other = otherFiles.find(([begin]) => letters.startsWith(begin));
-  if (other !== undefined) throw new FileFault(`The file is ${other[1]}.`);
-  const marked = letters.startsWith('\xef\xbb\xbf') ? 'utf-8' : markedEncoding(start);
-  const known = marked ?? (named === undefined ? wideEncoding(start) : standardName(named));
-  if (known !== undefined) return yield* decodedAs(known, all, decoders);
+  if (other !== undefined) throw new ImportExportError(`The file is ${other[1]}.`);
+  const bomEncoding = letters.startsWith('\xef\xbb\xbf') ? 'utf-8' : detectUtf16ByBom(start);
+  const known = bomEncoding ?? (named === undefined ? wideEncoding(start) : standardName(named));
+  if (known !== undefined) return yield* decodeAs(known, all, decoders);
   // ASCII is the same in the remaining encodings, and the first other letter may come late in the file.
   const ascii = new TextDecoder();
   for await (const chunk of all) {
     const end = chunk.findIndex((byte) => byte > 0x7f);
     yield ascii.decode(end < 0 ? chunk : chunk.subarray(0, end));
     if (end < 0) continue;
-    const rest = await peek(behind(chunk.subarray(end), all), reaching(sampleBytes));
-    const sample = joined(rest.first).subarray(0, sampleBytes);
-    yield* decodedAs(isKorean(sample) ? 'euc-kr' : 'utf-8', rest.all, decoders);
+    const rest = await peekAsyncIterator(prepend(chunk.subarray(end), all), untilTotalLength(sampleBytes));
+    const sample = concatByteChunks(rest.first).subarray(0, sampleBytes);
+    yield* decodeAs(isKorean(sample) ? 'euc-kr' : 'utf-8', rest.all, decoders);
   }
 }
 
-async function* behind(first: Uint8Array, rest: AsyncGenerator<Uint8Array>): AsyncGenerator<Uint8Array> {
+async function* prepend(first: Uint8Array, rest: AsyncGenerator<Uint8Array>): AsyncGenerator<Uint8Array> {
   yield first;
   yield* rest;
 }
 
-async function* decodedAs(
+async function* decodeAs(
   encoding: string,
   source: AsyncGenerator<Uint8Array>,
-  decoders: Decoders,
+  decoders: TextDecoderFactory,
 ): AsyncGenerator<Decoded> {
   const isUnicode = encoding.startsWith('utf-');
   const decode = isUnicode ? standardDecoder(encoding) : decoders(encoding);
@@ -113,8 +120,8 @@ async function* decodedAs(
   const strict = isUnicode ? standardDecoder(encoding, true) : undefined;
   function* step(bytes?: Uint8Array): Generator<Decoded> {
     const text = decode(bytes);
-    const isSound = strict === undefined ? !text.includes(replacement) : accepts(strict, bytes);
-    if (isSound) return yield text;
+    const isValid = strict === undefined ? !text.includes(replacement) : accepts(strict, bytes);
+    if (isValid) return yield text;
     yield text.slice(0, text.indexOf(replacement));
     yield { notIn: encoding === 'euc-kr' ? 'CP949' : encoding.toUpperCase() };
   }
@@ -123,12 +130,12 @@ async function* decodedAs(
 }
 
 /** It keeps U+FEFF, because it may begin in the middle of a file, where that is a letter of the text. */
-function standardDecoder(encoding: string, fatal = false): Decode {
+function standardDecoder(encoding: string, fatal = false): StreamingTextDecoder {
   const decoder = new TextDecoder(encoding, { fatal, ignoreBOM: true });
   return (bytes) => decoder.decode(bytes, { stream: bytes !== undefined });
 }
 
-function accepts(strict: Decode, bytes: Uint8Array | undefined): boolean {
+function accepts(strict: StreamingTextDecoder, bytes: Uint8Array | undefined): boolean {
   try {
     strict(bytes);
     return true;
@@ -142,7 +149,7 @@ function standardName(name: string): string {
   try {
     return new TextDecoder(name.replace(/^(?:cp|ms)-?949$/i, 'euc-kr')).encoding;
   } catch {
-    throw new FileFault(`${shown(name)} is no known encoding.`, 'encoding');
+    throw new ImportExportError(`${quoteForMessage(name)} is no known encoding.`, 'encoding');
   }
 }
 

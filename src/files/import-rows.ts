@@ -9,22 +9,29 @@
  * A row with `_revisions` is joined with its history, as replication does it.
  */
 
-import { contentTypeDefault } from '../document/attachment-input.ts';
+import { attachmentContentTypeDefault } from '../document/attachment-input.ts';
 import { canonicalJson } from '../document/json/canonical-json.ts';
-import { valueAt } from '../document/json/field-paths.ts';
-import { writeJsonText } from '../document/json/json-text.ts';
+import { valueAtFieldPath } from '../document/json/field-paths.ts';
+import { stringifyLosslessJson } from '../document/json/json-text.ts';
 import { isJsonObject, type JsonObject } from '../document/json/json-values.ts';
-import { sendInHalves } from './halving.ts';
-import { badRow, type DocumentRow, FileFault, type Remark, type Row, shown } from './rows.ts';
-import { jsonOf, type Post, storedDocuments } from './stored-documents.ts';
+import { sendBisectingOnRefusal } from './halving.ts';
+import {
+  type ImportDocumentRow,
+  ImportExportError,
+  type ImportRow,
+  type ImportRowDiagnostic,
+  quoteForMessage,
+  rejectedImportRow,
+} from './rows.ts';
+import { type PostJsonToDatabase, readJsonResponseBody, streamStoredDocuments } from './stored-documents.ts';
 
 export type ImportCounts = Readonly<Record<'created' | 'unchanged' | 'replaced' | 'bad', number>>;
 
-export interface ImportStep {
+export interface ImportProgress {
   /** Since the beginning. */
   readonly counts: ImportCounts;
   /** Since the last step, in the order of their lines. */
-  readonly remarks: readonly Remark[];
+  readonly remarks: readonly ImportRowDiagnostic[];
 }
 
 export interface ImportOptions {
@@ -34,9 +41,9 @@ export interface ImportOptions {
 
 const batchLengthMax = 2_000_000;
 
-type Outcome = 'created' | 'unchanged' | 'replaced' | Remark;
+type Outcome = 'created' | 'unchanged' | 'replaced' | ImportRowDiagnostic;
 
-interface Sent extends DocumentRow {
+interface SerializedRow extends ImportDocumentRow {
   readonly json: string;
 }
 
@@ -45,17 +52,20 @@ interface Refusal {
   readonly reason: string;
 }
 
-/** Gives a step after each batch, and at least one. Leaving the loop stops the import. @throws FileFault, and what `post` throws */
+/** Gives a step after each batch, and at least one. Leaving the loop stops the import. @throws ImportExportError, and what `post` throws */
 export async function* importRows(
-  rows: AsyncIterable<Row>,
-  post: Post,
+  rows: AsyncIterable<ImportRow>,
+  post: PostJsonToDatabase,
   { batchRowsMax = 1_000, overwrite = false }: ImportOptions = {},
-): AsyncGenerator<ImportStep> {
+): AsyncGenerator<ImportProgress> {
   const counts = { created: 0, unchanged: 0, replaced: 0, bad: 0 };
   for await (const { documents, remarks } of batchesOf(rows, batchRowsMax)) {
     const revisions = documents.filter(hasHistory);
     const edits = documents.filter((row) => !hasHistory(row));
-    for (const outcome of [...(await join(post, revisions)), ...(await edit(post, edits, overwrite))]) {
+    for (const outcome of [
+      ...(await writeAsRevisions(post, revisions)),
+      ...(await writeAsEdits(post, edits, overwrite)),
+    ]) {
       if (typeof outcome === 'string') counts[outcome] += 1;
       else remarks.push(outcome);
     }
@@ -64,17 +74,17 @@ export async function* importRows(
   }
 }
 
-function hasHistory({ document }: DocumentRow): boolean {
+function hasHistory({ document }: ImportDocumentRow): boolean {
   return '_revisions' in document;
 }
 
 interface Batch {
-  readonly documents: Sent[];
-  readonly remarks: Remark[];
+  readonly documents: SerializedRow[];
+  readonly remarks: ImportRowDiagnostic[];
 }
 
 /** No id is twice in a batch, so rows with one id are written in the order of the file. */
-async function* batchesOf(rows: AsyncIterable<Row>, rowsMax: number): AsyncGenerator<Batch> {
+async function* batchesOf(rows: AsyncIterable<ImportRow>, rowsMax: number): AsyncGenerator<Batch> {
   let batch: Batch = { documents: [], remarks: [] };
   let length = 0;
   const ids = new Set<string>();
@@ -88,7 +98,7 @@ async function* batchesOf(rows: AsyncIterable<Row>, rowsMax: number): AsyncGener
         ids.clear();
       }
       if (row.kind === 'document') {
-        const json = writeJsonText(row.document);
+        const json = stringifyLosslessJson(row.document);
         batch.documents.push({ ...row, json });
         length += json.length;
         ids.add(row.id);
@@ -96,78 +106,101 @@ async function* batchesOf(rows: AsyncIterable<Row>, rowsMax: number): AsyncGener
     }
   } catch (error) {
     // The rows before a fault go in, wherever the batch began.
-    if (error instanceof FileFault) yield batch;
+    if (error instanceof ImportExportError) yield batch;
     throw error;
   }
   yield batch;
 }
 
-async function edit(post: Post, rows: readonly Sent[], overwrite: boolean): Promise<Outcome[]> {
+async function writeAsEdits(
+  post: PostJsonToDatabase,
+  rows: readonly SerializedRow[],
+  overwrite: boolean,
+): Promise<Outcome[]> {
   const refusals = await write(post, rows, true);
-  const taken = new Map(rows.flatMap((row) => (refusals.get(row.id)?.error === 'conflict' ? [[row.id, row]] : [])));
+  const conflicting = new Map(
+    rows.flatMap((row) => (refusals.get(row.id)?.error === 'conflict' ? [[row.id, row]] : [])),
+  );
   const outcomes = new Map<string, Outcome>();
-  const replacing: Sent[] = [];
-  const attachments = [...taken.values()].some(({ document }) => '_attachments' in document);
-  for await (const stored of storedDocuments(post, { attachments, keys: [...taken.keys()] })) {
-    const row = taken.get(stored._id as string)!;
+  const replacing: SerializedRow[] = [];
+  const attachments = [...conflicting.values()].some(({ document }) => '_attachments' in document);
+  for await (const stored of streamStoredDocuments(post, { attachments, keys: [...conflicting.keys()] })) {
+    const row = conflicting.get(stored._id as string)!;
     const document = row.over?.(stored) ?? row.document;
     if (isSame(document, stored)) outcomes.set(row.id, 'unchanged');
-    else if (overwrite) replacing.push({ ...row, json: writeJsonText(inPlaceOf(stored, document)) });
-    else outcomes.set(row.id, badRow(row.line, `Another document has the id ${shown(row.id)}.`, 'overwrite'));
+    else if (overwrite) replacing.push({ ...row, json: stringifyLosslessJson(replacementFor(stored, document)) });
+    else
+      outcomes.set(
+        row.id,
+        rejectedImportRow(row.line, `Another document has the id ${quoteForMessage(row.id)}.`, 'overwrite'),
+      );
   }
   const late = await write(post, replacing, true);
-  for (const row of replacing) outcomes.set(row.id, refused(row, late) ?? 'replaced');
-  return rows.map((row) => outcomes.get(row.id) ?? refused(row, refusals) ?? 'created');
+  for (const row of replacing) outcomes.set(row.id, refusalOf(row, late) ?? 'replaced');
+  return rows.map((row) => outcomes.get(row.id) ?? refusalOf(row, refusals) ?? 'created');
 }
 
-async function join(post: Post, rows: readonly Sent[]): Promise<Outcome[]> {
+async function writeAsRevisions(post: PostJsonToDatabase, rows: readonly SerializedRow[]): Promise<Outcome[]> {
   if (rows.length === 0) return [];
   const named = rows.filter(({ document }) => /^[1-9]\d*-./.test(String(document._rev)));
   const asked = Object.fromEntries(named.map(({ document, id }) => [id, [document._rev]]));
-  const lacking = await jsonOf<object>(await post('/_revs_diff', JSON.stringify(asked)));
-  const isNew = ({ id }: Sent) => Object.hasOwn(lacking, id) || !Object.hasOwn(asked, id);
+  const missing = await readJsonResponseBody<object>(await post('/_revs_diff', JSON.stringify(asked)));
+  const isNew = ({ id }: SerializedRow) => Object.hasOwn(missing, id) || !Object.hasOwn(asked, id);
   const refusals = await write(post, rows.filter(isNew), false);
-  return rows.map((row) => refused(row, refusals) ?? (isNew(row) ? 'created' : 'unchanged'));
+  return rows.map((row) => refusalOf(row, refusals) ?? (isNew(row) ? 'created' : 'unchanged'));
 }
 
 /** The refusals by id. When the node refuses the whole request for the sake of one row, halving finds that row. */
-async function write(post: Post, rows: readonly Sent[], newEdits: boolean): Promise<Map<string, Refusal>> {
-  const send = async (some: readonly Sent[]): Promise<[string, Refusal][]> => {
+async function write(
+  post: PostJsonToDatabase,
+  rows: readonly SerializedRow[],
+  newEdits: boolean,
+): Promise<Map<string, Refusal>> {
+  const send = async (some: readonly SerializedRow[]): Promise<[string, Refusal][]> => {
     const body = `{"new_edits":${newEdits},"docs":[${some.map(({ json }) => json).join(',')}]}`;
     const answer = await post('/_bulk_docs?bad_rows_alone=true', body);
-    const results = await jsonOf<readonly (Partial<Refusal> & { readonly id: string })[]>(answer);
+    const results = await readJsonResponseBody<readonly (Partial<Refusal> & { readonly id: string })[]>(answer);
     // The answer to edits has a row for each one, in order. The answer to revisions has only the refused ones.
     const idAt = (at: number) => (newEdits ? some : results)[at]!.id;
     return results.flatMap(({ error, reason = '' }, at) => (error ? [[idAt(at), { error, reason }]] : []));
   };
   return new Map(
-    await sendInHalves<Sent, [string, Refusal]>(rows, {
+    await sendBisectingOnRefusal<SerializedRow, [string, Refusal]>(rows, {
       send,
-      isOfRows: (error) => [400, 413].includes((error as { readonly status?: number }).status ?? 0),
-      alone: ({ id }, { message }) => [[id, { error: 'bad_request', reason: message }]],
+      isCausedByRows: (error) => [400, 413].includes((error as { readonly status?: number }).status ?? 0),
+      onRowRefused: ({ id }, { message }) => [[id, { error: 'bad_request', reason: message }]],
     }),
   );
 }
 
-function refused({ id, line }: Sent, refusals: ReadonlyMap<string, Refusal>): Remark | undefined {
+function refusalOf(
+  { id, line }: SerializedRow,
+  refusals: ReadonlyMap<string, Refusal>,
+): ImportRowDiagnostic | undefined {
   const refusal = refusals.get(id);
-  return refusal && badRow(line, `The node refuses ${shown(id)}: ${refusal.reason.replace(/\.?$/, '.')}`);
+  return (
+    refusal &&
+    rejectedImportRow(line, `The node refuses ${quoteForMessage(id)}: ${refusal.reason.replace(/\.?$/, '.')}`)
+  );
 }
 
 /** A row that names no attachments leaves those of the stored document alone: CSV cannot carry them. */
 function isSame(document: JsonObject, stored: JsonObject): boolean {
-  const comparable = ({ _attachments, _rev, ...members }: JsonObject) => {
+  const comparable = ({ _attachments, _rev, ...fields }: JsonObject) => {
     const files = '_attachments' in document && isJsonObject(_attachments) ? _attachments : {};
     const contents = Object.entries(files).map(([name, file]) => [
       name,
-      [valueAt(file, ['content_type']) ?? contentTypeDefault, valueAt(file, ['data']) ?? null],
+      [
+        valueAtFieldPath(file, ['content_type']) ?? attachmentContentTypeDefault,
+        valueAtFieldPath(file, ['data']) ?? null,
+      ],
     ]);
-    return canonicalJson([members, Object.fromEntries(contents)], Number.POSITIVE_INFINITY);
+    return canonicalJson([fields, Object.fromEntries(contents)], Number.POSITIVE_INFINITY);
   };
   return comparable(document) === comparable(stored);
 }
 
-function inPlaceOf({ _attachments, _rev }: JsonObject, document: JsonObject): JsonObject {
+function replacementFor({ _attachments, _rev }: JsonObject, document: JsonObject): JsonObject {
   const kept = Object.keys(_attachments ?? {}).map((name) => [name, { stub: true }]);
   return { _rev, _attachments: Object.fromEntries(kept), ...document };
 }

@@ -1,11 +1,11 @@
 /** The forms in which tools write documents as JSON. The beginning of the file tells which one it has. */
 
 import { isJsonObject } from '../document/json/json-values.ts';
-import { jsonItems, jsonValue, tooLong } from './json-items.ts';
-import { badRow, type FileValue, type Remark, rowBytesMax } from './rows.ts';
+import { importRowTooLongError, parseJsonImportRow, streamJsonItems } from './json-items.ts';
+import { type ImportRowDiagnostic, importRowBytesMax, type ParsedImportValue, rejectedImportRow } from './rows.ts';
 
-export type JsonFormat = 'json' | 'json-lines' | 'all-docs' | 'couchbackup';
-type Values = AsyncGenerator<FileValue | Remark>;
+export type JsonImportFormat = 'json' | 'json-lines' | 'all-docs' | 'couchbackup';
+type Values = AsyncGenerator<ParsedImportValue | ImportRowDiagnostic>;
 
 /** The answers of `_all_docs` and `_find`, and the body of `_bulk_docs`. */
 const wrapped =
@@ -13,7 +13,7 @@ const wrapped =
 const wholeLine = /(?:^|\n)\{[^\n]*\}[ \t]*(?:\n|$)/;
 const couchbackupHeader = /^\s*\{"name":"@cloudant\/couchbackup"/;
 /** couchbackup writes this behind the line at which it was interrupted, and then writes that line again. */
-const resumeMark = '{"marker":"@cloudant/couchbackup:resume"}';
+const resumeMarker = '{"marker":"@cloudant/couchbackup:resume"}';
 const encoder = new TextEncoder();
 
 /** It looks at several lines, so that JSON below a comment is not taken for a table. A title may begin with a bracket. */
@@ -23,24 +23,25 @@ export function looksLikeJson(head: string): boolean {
 }
 
 /** @param head the beginning of `text` */
-export function readJson(
+export function readJsonImportFile(
   head: string,
   text: AsyncIterable<string>,
   list: string | undefined,
-): { readonly format: JsonFormat; readonly values: Values } {
-  if (list !== undefined) return { format: 'json', values: jsonItems(encoded(text), list) };
+): { readonly format: JsonImportFormat; readonly values: Values } {
+  if (list !== undefined) return { format: 'json', values: streamJsonItems(encodeUtf8(text), list) };
   if (couchbackupHeader.test(head)) return { format: 'couchbackup', values: couchbackupValues(text) };
   const start = head.trimStart();
   // Rows may have a member `docs` too, but then another row follows the first one.
-  const member = /^\{[^\n]*\}\s*\n\s*\{/.test(start) ? undefined : wrapped.exec(start)?.[1];
-  if (member === 'rows') return { format: 'all-docs', values: documentsOfRows(jsonItems(encoded(text), member)) };
+  const listField = /^\{[^\n]*\}\s*\n\s*\{/.test(start) ? undefined : wrapped.exec(start)?.[1];
+  if (listField === 'rows')
+    return { format: 'all-docs', values: documentsOfRows(streamJsonItems(encodeUtf8(text), listField)) };
   const opensList = /^\[|^\{[^\n]*\[ *\n/.test(start);
   const hasLines = wholeLine.test(start) || !start.includes('\n');
-  if (member === undefined && !opensList && hasLines) return { format: 'json-lines', values: lineValues(text) };
-  return { format: 'json', values: jsonItems(encoded(text), member) };
+  if (listField === undefined && !opensList && hasLines) return { format: 'json-lines', values: lineValues(text) };
+  return { format: 'json', values: streamJsonItems(encodeUtf8(text), listField) };
 }
 
-async function* encoded(text: AsyncIterable<string>): AsyncGenerator<Uint8Array> {
+async function* encodeUtf8(text: AsyncIterable<string>): AsyncGenerator<Uint8Array> {
   for await (const part of text) yield encoder.encode(part);
 }
 
@@ -56,19 +57,19 @@ async function* linesOf(text: AsyncIterable<string>): AsyncGenerator<readonly [s
       if (/\S/.test(whole)) yield [whole, line];
       line += 1;
     }
-    if (begun.length > rowBytesMax) throw tooLong(line);
+    if (begun.length > importRowBytesMax) throw importRowTooLongError(line);
   }
   if (/\S/.test(begun)) yield [begun, line];
 }
 
 async function* lineValues(text: AsyncIterable<string>): Values {
-  for await (const [whole, line] of linesOf(text)) yield jsonValue(encoder.encode(whole), line);
+  for await (const [whole, line] of linesOf(text)) yield parseJsonImportRow(encoder.encode(whole), line);
 }
 
 async function* couchbackupValues(text: AsyncIterable<string>): Values {
   for await (const [whole, line] of linesOf(text)) {
-    if (couchbackupHeader.test(whole) || whole.endsWith(resumeMark)) continue;
-    const read = jsonValue(encoder.encode(whole), line);
+    if (couchbackupHeader.test(whole) || whole.endsWith(resumeMarker)) continue;
+    const read = parseJsonImportRow(encoder.encode(whole), line);
     if (read.kind !== 'value' || !Array.isArray(read.value)) yield read;
     else for (const value of read.value) yield { kind: 'value', line, value };
   }
@@ -80,7 +81,7 @@ async function* documentsOfRows(rows: Values): Values {
     // Other programs call their lists `rows`, too.
     if (read.kind !== 'value' || !('key' in row && ('value' in row || 'error' in row || 'doc' in row))) yield read;
     else if (isJsonObject(row.doc)) yield { ...read, value: row.doc };
-    else if ('error' in row || row.doc === null) yield badRow(read.line, 'The row has no document.');
-    else yield badRow(read.line, 'The row has no document: ask _all_docs with include_docs=true.');
+    else if ('error' in row || row.doc === null) yield rejectedImportRow(read.line, 'The row has no document.');
+    else yield rejectedImportRow(read.line, 'The row has no document: ask _all_docs with include_docs=true.');
   }
 }

@@ -5,45 +5,55 @@
  */
 
 import { Tokenizer, TokenizerError, TokenType } from '@streamparser/json';
-import { JsonFault } from '../document/json/json-reader.ts';
-import { readJsonText } from '../document/json/json-text.ts';
-import { placeIn } from '../document/text/text-encoding.ts';
-import { joined } from './chunks.ts';
-import { badRow, FileFault, type FileValue, type Remark, rowBytesMax, shown } from './rows.ts';
+import { JsonParseError } from '../document/json/json-reader.ts';
+import { parseLosslessJson } from '../document/json/json-text.ts';
+import { formatLineAndColumn } from '../document/text/text-encoding.ts';
+import { concatByteChunks } from './chunks.ts';
+import {
+  ImportExportError,
+  type ImportRowDiagnostic,
+  importRowBytesMax,
+  type ParsedImportValue,
+  quoteForMessage,
+  rejectedImportRow,
+} from './rows.ts';
 
 /** No node can be set to take more, and the functions that walk a value call themselves. */
 const depthMax = 1_000;
 const lineFeed = 0x0a;
 
 /** @param line the line of the file in which the bytes begin */
-export function jsonValue(bytes: Uint8Array, line: number): FileValue | Remark {
+export function parseJsonImportRow(bytes: Uint8Array, line: number): ParsedImportValue | ImportRowDiagnostic {
   const place = (index: number) => {
-    const inRow = placeIn(new TextDecoder().decode(bytes), index);
+    const inRow = formatLineAndColumn(new TextDecoder().decode(bytes), index);
     return inRow.replace(/\d+/, (own) => String(line + Number(own) - 1));
   };
   try {
-    return { kind: 'value', line, value: readJsonText(bytes, { depthMax, place }) };
+    return { kind: 'value', line, value: parseLosslessJson(bytes, { depthMax, place }) };
   } catch (error) {
-    if (!(error instanceof JsonFault)) throw error;
-    return badRow(line, error.message.replace(`line ${line}, `, '').replace(/\.?$/, '.'));
+    if (!(error instanceof JsonParseError)) throw error;
+    return rejectedImportRow(line, error.message.replace(`line ${line}, `, '').replace(/\.?$/, '.'));
   }
 }
 
-export function tooLong(line: number): FileFault {
-  return new FileFault(
-    `The row in line ${line} has more than ${rowBytesMax / 1e6} MB. It may be a list of documents.`,
+export function importRowTooLongError(line: number): ImportExportError {
+  return new ImportExportError(
+    `The row in line ${line} has more than ${importRowBytesMax / 1e6} MB. It may be a list of documents.`,
     'list',
   );
 }
 
-/** @param list the member of the outermost object that has the items @throws FileFault */
-export async function* jsonItems(source: AsyncIterable<Uint8Array>, list?: string): AsyncGenerator<FileValue | Remark> {
-  const cutter = new Cutter(list);
-  for await (const chunk of source) yield* cutter.take(chunk);
-  yield* cutter.take(undefined);
+/** @param list the member of the outermost object that has the items @throws ImportExportError */
+export async function* streamJsonItems(
+  source: AsyncIterable<Uint8Array>,
+  list?: string,
+): AsyncGenerator<ParsedImportValue | ImportRowDiagnostic> {
+  const splitter = new JsonItemSplitter(list);
+  for await (const chunk of source) yield* splitter.take(chunk);
+  yield* splitter.take(undefined);
 }
 
-class Cutter {
+class JsonItemSplitter {
   readonly #tokenizer = new Tokenizer();
   readonly #list: string | undefined;
   /** The bytes from `#offset` on, which lies in `#line`. Inside an item, they begin with that item. */
@@ -58,22 +68,22 @@ class Cutter {
   #openDepth: number | undefined;
   #lastValue: unknown;
   #hasList = false;
-  #found: (FileValue | Remark)[] = [];
+  #found: (ParsedImportValue | ImportRowDiagnostic)[] = [];
 
   constructor(list: string | undefined) {
     this.#list = list;
-    this.#tokenizer.onToken = ({ offset, token, value }) => this.#see(token, value, offset);
+    this.#tokenizer.onToken = ({ offset, token, value }) => this.#onToken(token, value, offset);
   }
 
   /** @param chunk undefined at the end */
-  *take(chunk: Uint8Array | undefined): Generator<FileValue | Remark> {
-    let fault: FileFault | undefined;
+  *take(chunk: Uint8Array | undefined): Generator<ParsedImportValue | ImportRowDiagnostic> {
+    let fault: ImportExportError | undefined;
     try {
       if (chunk === undefined) this.#end();
       else this.#write(chunk);
     } catch (error) {
-      if (!(error instanceof TokenizerError || error instanceof FileFault)) throw error;
-      fault = error instanceof FileFault ? error : this.#broken();
+      if (!(error instanceof TokenizerError || error instanceof ImportExportError)) throw error;
+      fault = error instanceof ImportExportError ? error : this.#syntaxError();
     }
     yield* this.#found.splice(0);
     if (fault !== undefined) throw fault;
@@ -83,38 +93,38 @@ class Cutter {
     this.#held.push(chunk);
     this.#length += chunk.length;
     this.#tokenizer.write(chunk);
-    if (this.#length - this.#offset > rowBytesMax) throw tooLong(this.#line);
+    if (this.#length - this.#offset > importRowBytesMax) throw importRowTooLongError(this.#line);
   }
 
   #end(): void {
-    if (this.#depth > 0 && this.#openDepth !== undefined) throw this.#broken();
-    if (this.#depth > 0) throw new FileFault(`The JSON is incomplete: it ends after line ${this.#line}.`);
+    if (this.#depth > 0 && this.#openDepth !== undefined) throw this.#syntaxError();
+    if (this.#depth > 0) throw new ImportExportError(`The JSON is incomplete: it ends after line ${this.#line}.`);
     this.#tokenizer.end();
     if (this.#list !== undefined && !this.#hasList)
-      throw new FileFault(`The file has no list named ${shown(this.#list)}.`);
+      throw new ImportExportError(`The file has no list named ${quoteForMessage(this.#list)}.`);
   }
 
-  #see(token: TokenType, value: unknown, offset: number): void {
+  #onToken(token: TokenType, value: unknown, offset: number): void {
     if (token === TokenType.COMMA || token === TokenType.COLON) return;
     const opens = token === TokenType.LEFT_BRACE || token === TokenType.LEFT_BRACKET;
     const closes = token === TokenType.RIGHT_BRACE || token === TokenType.RIGHT_BRACKET;
     if (closes) this.#depth -= 1;
     if (this.#openDepth === undefined) {
       this.#cut(offset);
-      if (this.#depth < 0) throw new FileFault(`Line ${this.#line} closes a bracket that is not open.`);
+      if (this.#depth < 0) throw new ImportExportError(`Line ${this.#line} closes a bracket that is not open.`);
       if (closes) this.#itemsDepth = undefined;
-      else this.#meet(token, opens);
+      else this.#onValueStart(token, opens);
       this.#lastValue = value;
     } else if (closes && this.#depth === this.#openDepth) {
       const line = this.#line;
-      this.#found.push(jsonValue(this.#cut(offset + 1), line));
+      this.#found.push(parseJsonImportRow(this.#cut(offset + 1), line));
       this.#openDepth = undefined;
     }
     if (opens) this.#depth += 1;
   }
 
   /** A value begins outside of all items. */
-  #meet(token: TokenType, opens: boolean): void {
+  #onValueStart(token: TokenType, opens: boolean): void {
     const isTop = this.#list === undefined && this.#depth === 0;
     const isListed = this.#list !== undefined && this.#depth === 1 && this.#lastValue === this.#list;
     if (this.#itemsDepth === undefined && token === TokenType.LEFT_BRACKET && (isTop || isListed)) {
@@ -139,14 +149,14 @@ class Cutter {
       this.#offset += part.length;
       parts.push(part);
     }
-    return joined(parts);
+    return concatByteChunks(parts);
   }
 
   /** Nobody can tell where the next item begins. */
-  #broken(): FileFault {
-    if (this.#openDepth === undefined) return new FileFault(`The JSON is broken after line ${this.#line}.`);
-    const read = jsonValue(joined(this.#held), this.#line);
+  #syntaxError(): ImportExportError {
+    if (this.#openDepth === undefined) return new ImportExportError(`The JSON is broken after line ${this.#line}.`);
+    const read = parseJsonImportRow(concatByteChunks(this.#held), this.#line);
     const cause = read.kind === 'value' ? '.' : `: ${read.text}`;
-    return new FileFault(`The JSON is broken in the row that begins in line ${this.#line}${cause}`);
+    return new ImportExportError(`The JSON is broken in the row that begins in line ${this.#line}${cause}`);
   }
 }

@@ -5,22 +5,22 @@
  *     {"n":1} → 2bfd14f4…     {"n":2} → 363379742…     {"n":1} → 2bfd14f4…-2
  */
 
-import { bodyNames, ignoredMembers } from '../document/document.ts';
-import type { Digest } from '../document/graph/revision.ts';
+import { bodyFieldNamesOf, ignoredUnderscoreFields } from '../document/document.ts';
+import type { DigestFunction } from '../document/graph/revision.ts';
 import { canonicalJson } from '../document/json/canonical-json.ts';
-import { valueAt } from '../document/json/field-paths.ts';
-import { writeJsonText } from '../document/json/json-text.ts';
+import { valueAtFieldPath } from '../document/json/field-paths.ts';
+import { stringifyLosslessJson } from '../document/json/json-text.ts';
 import { isJsonObject, type JsonObject } from '../document/json/json-values.ts';
-import { withPlainValues } from './extended-json.ts';
+import { fromMongoExtendedJson } from './extended-json.ts';
 import {
-  badRow,
-  type DocumentRow,
-  type FileValue,
-  note,
-  type ReadOptions,
-  type Remark,
-  type Row,
-  shown,
+  type ImportDocumentRow,
+  type ImportFileOptions,
+  type ImportRow,
+  type ImportRowDiagnostic,
+  importWarning,
+  type ParsedImportValue,
+  quoteForMessage,
+  rejectedImportRow,
 } from './rows.ts';
 
 /** Bounds the memory for counting equal rows. Later rows are told apart by their place in the file. */
@@ -28,22 +28,22 @@ const countedRowsMax = 1_000_000;
 /** Bounds the memory for finding an id that two rows have. */
 const comparedIdsMax = 1_000_000;
 const digestLength = 32;
-const renamingsToldMax = 20;
+const renameWarningsMax = 20;
 /** These describe a document in the database that it comes from. */
-const membersOfSource = ['_rev', '_revisions', '_deleted', ...ignoredMembers];
+const sourceOnlyFields = ['_rev', '_revisions', '_deleted', ...ignoredUnderscoreFields];
 const encoder = new TextEncoder();
 
-export async function* documentRows(
-  values: AsyncIterable<FileValue | Remark>,
-  options: ReadOptions,
-  digestOf: Digest,
-): AsyncGenerator<Row> {
-  const idOfContent = contentIds(digestOf, countedRowsMax);
-  const withoutRepeats = repeatedIds(digestOf, comparedIdsMax);
-  const told = new Set<string>();
+export async function* toImportDocuments(
+  values: AsyncIterable<ParsedImportValue | ImportRowDiagnostic>,
+  options: ImportFileOptions,
+  digestOf: DigestFunction,
+): AsyncGenerator<ImportRow> {
+  const idOfContent = createContentHashIdGenerator(digestOf, countedRowsMax);
+  const withoutRepeats = createDuplicateIdDetector(digestOf, comparedIdsMax);
+  const warned = new Set<string>();
   let rows = 0;
   let isEmpty = true;
-  let first: FileValue | undefined;
+  let first: ParsedImportValue | undefined;
   for await (const read of values) {
     isEmpty &&= read.kind === 'note';
     if (read.kind !== 'value') {
@@ -52,43 +52,53 @@ export async function* documentRows(
     }
     rows += 1;
     first ??= read;
-    const made = documentOf(read, options, idOfContent);
-    for (const [name, text] of made.renamed ?? []) {
-      if (told.has(name) || told.size >= renamingsToldMax) continue;
-      told.add(name);
-      yield note(read.line, text);
+    const converted = documentOf(read, options, idOfContent);
+    for (const [name, text] of converted.renamed ?? []) {
+      if (warned.has(name) || warned.size >= renameWarningsMax) continue;
+      warned.add(name);
+      yield importWarning(read.line, text);
     }
-    if (made.hasId && made.row.kind === 'document') yield* withoutRepeats(made.row);
-    else yield made.row;
+    if (converted.hasId && converted.row.kind === 'document') yield* withoutRepeats(converted.row);
+    else yield converted.row;
   }
-  if (isEmpty) yield note(1, 'The file has no rows.');
+  if (isEmpty) yield importWarning(1, 'The file has no rows.');
   const list = rows === 1 && options.list === undefined ? listIn(first?.value) : undefined;
   if (first !== undefined && list !== undefined)
-    yield note(first.line, `The file is one document. Its field ${shown(list)} may be the list of documents.`, 'list');
+    yield importWarning(
+      first.line,
+      `The file is one document. Its field ${quoteForMessage(list)} may be the list of documents.`,
+      'list',
+    );
 }
 
 function listIn(value: unknown): string | undefined {
   if (!isJsonObject(value) || '_id' in value) return undefined;
-  return Object.entries(value).find(([, member]) => Array.isArray(member) && isJsonObject(member[0]))?.[0];
+  return Object.entries(value).find(([, fieldValue]) => Array.isArray(fieldValue) && isJsonObject(fieldValue[0]))?.[0];
 }
 
-export function contentIds(digestOf: Digest, countedMax: number): (content: JsonObject) => string {
+export function createContentHashIdGenerator(
+  digestOf: DigestFunction,
+  countedMax: number,
+): (content: JsonObject) => string {
   const counts = new Map<number, number>();
-  let place = 0;
+  let rowNumber = 0;
   return (content) => {
-    place += 1;
+    rowNumber += 1;
     const digest = digestOf(encoder.encode(canonicalJson(content, Number.POSITIVE_INFINITY)));
     // A number needs less memory than the digest. Two digests with one number only share their count.
     const key = Number.parseInt(digest.slice(0, 13), 16);
     const count = (counts.get(key) ?? 0) + 1;
-    if (count === 1 && counts.size >= countedMax) return `${digest}-row-${place}`;
+    if (count === 1 && counts.size >= countedMax) return `${digest}-row-${rowNumber}`;
     counts.set(key, count);
     return count === 1 ? digest : `${digest}-${count}`;
   };
 }
 
 /** Makes a bad row of a row whose id an earlier one has. Revisions of one document share their id. */
-export function repeatedIds(digestOf: Digest, comparedMax: number): (row: DocumentRow) => readonly Row[] {
+export function createDuplicateIdDetector(
+  digestOf: DigestFunction,
+  comparedMax: number,
+): (row: ImportDocumentRow) => readonly ImportRow[] {
   const lines = new Map<string, number>();
   let isFull = false;
   return (row) => {
@@ -96,65 +106,75 @@ export function repeatedIds(digestOf: Digest, comparedMax: number): (row: Docume
     if ('_revisions' in document) return [row];
     const key = id.length < digestLength ? id : digestOf(encoder.encode(id));
     const first = lines.get(key);
-    if (first !== undefined) return [badRow(line, `The row in line ${first} has the id ${shown(id)} too.`)];
+    if (first !== undefined)
+      return [rejectedImportRow(line, `The row in line ${first} has the id ${quoteForMessage(id)} too.`)];
     if (isFull) return [row];
     isFull = lines.set(key, line).size >= comparedMax;
     const limit = 'The file has too many ids to remember. Two later rows with one id are not named as such.';
-    return isFull ? [note(line, limit), row] : [row];
+    return isFull ? [importWarning(line, limit), row] : [row];
   };
 }
 
-interface Made {
-  readonly row: Row;
+interface ConvertedRow {
+  readonly row: ImportRow;
   /** The file names the id. */
   readonly hasId?: boolean;
   readonly renamed?: readonly (readonly [name: string, text: string])[];
 }
 
 function documentOf(
-  { identity, line, over, value }: FileValue,
-  options: ReadOptions,
+  { identity, line, over, value }: ParsedImportValue,
+  options: ImportFileOptions,
   idOfContent: (content: JsonObject) => string,
-): Made {
+): ConvertedRow {
   const { id: idField, withoutAttachments } = options;
-  const bad = (...said: [string, Remark['option']?]) => ({ row: badRow(line, ...said) });
+  const bad = (...problem: [string, ImportRowDiagnostic['option']?]) => ({ row: rejectedImportRow(line, ...problem) });
   // A document with a revision does not come from MongoDB, so a member such as `$date` is its own.
-  const given = isJsonObject(value) && '_rev' in value ? value : withPlainValues(value);
+  const given = isJsonObject(value) && '_rev' in value ? value : fromMongoExtendedJson(value);
   if (!isJsonObject(given)) return bad('The row is no JSON object.');
-  const { _attachments, _id, ...members } = given;
+  const { _attachments, _id, ...fields } = given;
   const attachments = withoutAttachments ? undefined : _attachments;
-  if (isJsonObject(attachments) && Object.values(attachments).some((one) => valueAt(one, ['data']) === undefined))
+  if (
+    isJsonObject(attachments) &&
+    Object.values(attachments).some((one) => valueAtFieldPath(one, ['data']) === undefined)
+  )
     return bad('The file names attachments of this document, but lacks their content.', 'withoutAttachments');
   // A revision stands for one content under one id, so a changed document cannot keep it.
   const keepsHistory = '_revisions' in given && idField === undefined && attachments === _attachments;
   if (given._deleted === true && !keepsHistory) return bad('The row is a deletion, and an import deletes nothing.');
 
-  const content = new Map(Object.entries(members));
+  const content = new Map(Object.entries(fields));
   if (idField !== undefined && idField !== '_id' && _id !== undefined) content.set('_id', _id);
-  const allowed = new Set(bodyNames(members));
+  const allowed = new Set(bodyFieldNamesOf(fields));
   const renamed: [string, string][] = [];
-  for (const [name, member] of [...content]) {
-    if (allowed.has(name) || (keepsHistory && membersOfSource.includes(name))) continue;
+  for (const [name, fieldValue] of [...content]) {
+    if (allowed.has(name) || (keepsHistory && sourceOnlyFields.includes(name))) continue;
     content.delete(name);
-    if (membersOfSource.includes(name)) continue;
+    if (sourceOnlyFields.includes(name)) continue;
     const free = name.replace(/^(_+)(.*)$/s, '$2$1');
-    const cause = `A field cannot begin with an underscore, so ${shown(name)}`;
+    const cause = `A field cannot begin with an underscore, so ${quoteForMessage(name)}`;
     if (content.has(free) || free.startsWith('_')) return bad(`${cause} needs another name.`);
-    content.set(free, member);
-    renamed.push([name, `${cause} is stored as ${shown(free)}.`]);
+    content.set(free, fieldValue);
+    renamed.push([name, `${cause} is stored as ${quoteForMessage(free)}.`]);
   }
   if (attachments !== undefined) content.set('_attachments', attachments);
 
-  const named = idField === undefined ? _id : (valueAt(given, [idField]) ?? valueAt(given, idField.split('.')));
+  const named =
+    idField === undefined ? _id : (valueAtFieldPath(given, [idField]) ?? valueAtFieldPath(given, idField.split('.')));
   const hasId = named !== undefined && named !== null && named !== '';
-  if (!hasId && idField !== undefined) return bad(`The row has no ${shown(idField)} for its id.`);
+  if (!hasId && idField !== undefined) return bad(`The row has no ${quoteForMessage(idField)} for its id.`);
   const body = Object.fromEntries(content);
-  const id = !hasId ? idOfContent(identity?.() ?? body) : typeof named === 'string' ? named : writeJsonText(named);
-  if (id.startsWith('_') && !id.startsWith('_design/')) return bad(`The id ${shown(id)} begins with an underscore.`);
+  const id = !hasId
+    ? idOfContent(identity?.() ?? body)
+    : typeof named === 'string'
+      ? named
+      : stringifyLosslessJson(named);
+  if (id.startsWith('_') && !id.startsWith('_design/'))
+    return bad(`The id ${quoteForMessage(id)} begins with an underscore.`);
   const document = { _id: id, ...body };
   const documentOver = (stored: JsonObject) => {
     // The revision protects members such as `$date`, where the stored document has them as its own.
-    const own = withPlainValues(stored) === stored ? {} : { _rev: stored._rev };
+    const own = fromMongoExtendedJson(stored) === stored ? {} : { _rev: stored._rev };
     const { row } = documentOf({ kind: 'value', line, value: { ...over!(stored), ...own } }, options, () => id);
     return row.kind === 'document' && row.id === id ? row.document : document;
   };

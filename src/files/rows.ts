@@ -3,10 +3,10 @@
 import type { JsonObject } from '../document/json/json-values.ts';
 
 /** A row is in memory as a whole. Attachments make rows this long, because they stand in them as base64. */
-export const rowBytesMax = 128_000_000;
+export const importRowBytesMax = 128_000_000;
 
 /** Each option settles something that the content does not tell. */
-export interface ReadOptions {
+export interface ImportFileOptions {
   readonly format?: 'json' | 'csv' | undefined;
   /** A name that browsers know, or `cp949`. */
   readonly encoding?: string | undefined;
@@ -27,20 +27,20 @@ export interface ReadOptions {
   readonly shortRows?: boolean | undefined;
 }
 
-export type OptionName = keyof ReadOptions | 'overwrite' | 'fields';
+export type ImportExportOptionName = keyof ImportFileOptions | 'overwrite' | 'fields';
 
 /** A sentence for the person. The command adds the flag of `option`, and the console shows its field. */
-export interface Remark {
-  /** `bad`: the row is left out. `note`: the row goes in, perhaps not as the person expects. */
+export interface ImportRowDiagnostic {
+  /** `bad`: the row is left out. `importWarning`: the row goes in, perhaps not as the person expects. */
   readonly kind: 'bad' | 'note';
   /** Counted from 1. */
   readonly line: number;
   readonly text: string;
-  readonly option?: OptionName | undefined;
+  readonly option?: ImportExportOptionName | undefined;
 }
 
 /** A value as the file has it. */
-export interface FileValue {
+export interface ParsedImportValue {
   readonly kind: 'value';
   readonly line: number;
   readonly value: unknown;
@@ -50,38 +50,38 @@ export interface FileValue {
   readonly over?: ((stored: JsonObject) => JsonObject) | undefined;
 }
 
-export interface DocumentRow {
+export interface ImportDocumentRow {
   readonly kind: 'document';
   readonly line: number;
   readonly id: string;
-  /** With `_id`. It may hold an `ExactNumber`, so `writeJsonText` writes it. */
+  /** With `_id`. It may hold an `ExactNumber`, so `stringifyLosslessJson` writes it. */
   readonly document: JsonObject;
   /** What takes the place of a stored document with this id. Default: `document`. */
   readonly over?: ((stored: JsonObject) => JsonObject) | undefined;
 }
 
-export type Row = DocumentRow | Remark;
+export type ImportRow = ImportDocumentRow | ImportRowDiagnostic;
 
 /** The rest of the file cannot be read or written. */
-export class FileFault extends Error {
-  override readonly name = 'FileFault';
-  readonly option: OptionName | undefined;
+export class ImportExportError extends Error {
+  override readonly name = 'ImportExportError';
+  readonly option: ImportExportOptionName | undefined;
 
-  constructor(message: string, option?: OptionName) {
+  constructor(message: string, option?: ImportExportOptionName) {
     super(message);
     this.option = option;
   }
 }
 
-export function badRow(line: number, text: string, option?: OptionName): Remark {
+export function rejectedImportRow(line: number, text: string, option?: ImportExportOptionName): ImportRowDiagnostic {
   return { kind: 'bad', line, text, option };
 }
 
-export function note(line: number, text: string, option?: OptionName): Remark {
+export function importWarning(line: number, text: string, option?: ImportExportOptionName): ImportRowDiagnostic {
   return { kind: 'note', line, text, option };
 }
 
 /** A name or a cell as messages show it. */
-export function shown(text: string): string {
+export function quoteForMessage(text: string): string {
   return JSON.stringify(text.length > 60 ? `${text.slice(0, 60)}…` : text);
 }

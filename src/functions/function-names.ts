@@ -1,9 +1,9 @@
 /** The names of functions in messages for users. */
 
-import type { FunctionPath } from './questions.ts';
+import type { DesignFunctionPath } from './questions.ts';
 
 /** For example `the map function in the 'by_year' view`. */
-export function functionName([kind, name, part]: FunctionPath): string {
+export function describeDesignFunction([kind, name, part]: DesignFunctionPath): string {
   switch (kind) {
     case 'views':
       return `${part} function in the '${name}' view`;
@@ -15,6 +15,6 @@ export function functionName([kind, name, part]: FunctionPath): string {
 }
 
 /** CouchDB's message, with the name of the function. */
-export function notCompiled(path: FunctionPath, reason: string): string {
-  return `Compilation of the ${functionName(path)} failed: ${reason}`;
+export function formatCompilationError(path: DesignFunctionPath, reason: string): string {
+  return `Compilation of the ${describeDesignFunction(path)} failed: ${reason}`;
 }

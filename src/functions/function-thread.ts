@@ -1,18 +1,18 @@
 /** The thread for validations and filters. It runs users' functions, so the node may end it at any moment. */
 
 import { workerData } from 'node:worker_threads';
-import type { ThreadData } from '../runtime/thread.ts';
-import { answerQuestions } from '../runtime/thread-port.ts';
-import { loadEngine } from './engine.ts';
-import { FunctionWork } from './function-work.ts';
-import type { FunctionQuestion } from './questions.ts';
-import type { FunctionLimits } from './sandbox.ts';
+import type { WorkerThreadData } from '../runtime/thread.ts';
+import { serveThreadRequests } from '../runtime/thread-port.ts';
+import { loadQuickJsEngine } from './engine.ts';
+import { DesignFunctionRunner } from './function-work.ts';
+import type { DesignFunctionRequest } from './questions.ts';
+import type { SandboxLimits } from './sandbox.ts';
 
-const { data: limits } = workerData as ThreadData<FunctionLimits>;
-const work = loadEngine(limits.engineBytesMax).then((engine) => new FunctionWork(engine, limits));
+const { data: limits } = workerData as WorkerThreadData<SandboxLimits>;
+const runner = loadQuickJsEngine(limits.engineBytesMax).then((engine) => new DesignFunctionRunner(engine, limits));
 
-answerQuestions<FunctionQuestion>(
-  async (question, giveSign) => (await work).answer(question, giveSign),
+serveThreadRequests<DesignFunctionRequest>(
+  async (request, reportProgress) => (await runner).handle(request, reportProgress),
   // Errors of users' functions are answers. Any other error may have damaged the engine, so the thread ends and a new one
   // starts.
   (error) => {

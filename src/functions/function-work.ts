@@ -1,74 +1,74 @@
 /** Runs validations and filters of design documents inside of their thread. Each design document has its own sandbox. */
 
 import type { JsonObject } from '../document/json/json-values.ts';
-import type { Engine } from './engine.ts';
-import { functionName, notCompiled } from './function-names.ts';
+import type { QuickJsEngine } from './engine.ts';
+import { describeDesignFunction, formatCompilationError } from './function-names.ts';
 import {
-  type FunctionPath,
-  type FunctionQuestion,
-  type LearnedDesign,
-  type Passed,
-  type Timed,
-  type ToldFailure,
-  unknownDesign,
-  type Verdicts,
+  type ChangesFilterResult,
+  type DesignDocumentSource,
+  type DesignFunctionFailure,
+  type DesignFunctionPath,
+  type DesignFunctionRequest,
+  type TimedResult,
+  unknownDesignDocResponse,
+  type WriteValidationResults,
 } from './questions.ts';
-import { FunctionFault, type FunctionLimits, Sandbox } from './sandbox.ts';
-import { type SelectorValidation, selectorValidation } from './selector-validation.ts';
+import { JavaScriptSandbox, SandboxFault, type SandboxLimits } from './sandbox.ts';
+import { createSelectorValidator, type SelectorWriteValidator } from './selector-validation.ts';
 
 /** Most open sandboxes. */
 const designsMax = 64;
 /** After this time other questions have their turn. */
-const turnMs = 50;
+const timeSliceMs = 50;
 
 /** A refusal goes to the main thread and into an answer, once for each write of a request. */
-const answerLengthMax = 100_000;
+const outputLengthMax = 100_000;
 
-type GiveSign = (sign: unknown) => void;
+type ReportProgress = (sign: unknown) => void;
 
-interface Design extends LearnedDesign {
+interface Design extends DesignDocumentSource {
   readonly content: unknown;
-  readonly bySelector: SelectorValidation | undefined;
+  readonly bySelector: SelectorWriteValidator | undefined;
   /** Opened by the first call. */
-  sandbox: Sandbox | undefined;
+  sandbox: JavaScriptSandbox | undefined;
   /** By path: the function's number in the sandbox, or the reason why it does not compile. */
-  readonly functions: Map<string, number | FunctionFault>;
+  readonly functions: Map<string, number | SandboxFault>;
 }
 
-export class FunctionWork {
-  readonly #engine: Engine;
-  readonly #limits: FunctionLimits;
+export class DesignFunctionRunner {
+  readonly #engine: QuickJsEngine;
+  readonly #limits: SandboxLimits;
   /** Ordered by last use, the most recent last. */
   readonly #designs = new Map<string, Design>();
 
-  constructor(engine: Engine, limits: FunctionLimits) {
+  constructor(engine: QuickJsEngine, limits: SandboxLimits) {
     this.#engine = engine;
     this.#limits = limits;
   }
 
-  answer(question: FunctionQuestion, giveSign: GiveSign): unknown {
-    switch (question.kind) {
+  handle(request: DesignFunctionRequest, reportProgress: ReportProgress): unknown {
+    switch (request.kind) {
       case 'learn':
-        return this.#learn(question.designs);
+        return this.#load(request.designs);
       case 'compile':
-        return timed(() => this.#compile(question.text, question.paths));
+        return timed(() => this.#compile(request.text, request.paths));
       case 'judge': {
-        const designs = question.digests.map((digest) => this.#known(digest));
-        if (designs.includes(undefined)) return unknownDesign;
-        return timed(() => this.#judge(designs as readonly Design[], question.texts, giveSign));
+        const designs = request.digests.map((digest) => this.#findDesign(digest));
+        if (designs.includes(undefined)) return unknownDesignDocResponse;
+        return timed(() => this.#validateAll(designs as readonly Design[], request.texts, reportProgress));
       }
       case 'filter': {
-        const design = this.#known(question.digest);
-        return design === undefined ? unknownDesign : timed(() => this.#filter(design, question));
+        const design = this.#findDesign(request.digest);
+        return design === undefined ? unknownDesignDocResponse : timed(() => this.#filter(design, request));
       }
     }
   }
 
-  #learn(designs: readonly LearnedDesign[]): void {
+  #load(designs: readonly DesignDocumentSource[]): void {
     for (const { digest, id, text } of designs) {
       if (this.#designs.has(digest)) continue;
       const content = JSON.parse(text) as JsonObject;
-      const bySelector = selectorValidation(id, content);
+      const bySelector = createSelectorValidator(id, content);
       this.#designs.set(digest, {
         digest,
         id,
@@ -88,7 +88,7 @@ export class FunctionWork {
     }
   }
 
-  #known(digest: string): Design | undefined {
+  #findDesign(digest: string): Design | undefined {
     const design = this.#designs.get(digest);
     if (design === undefined) return undefined;
     this.#designs.delete(digest);
@@ -96,14 +96,14 @@ export class FunctionWork {
     return design;
   }
 
-  #compile(text: string, paths: readonly FunctionPath[]): ToldFailure | undefined {
+  #compile(text: string, paths: readonly DesignFunctionPath[]): DesignFunctionFailure | undefined {
     const content: unknown = JSON.parse(text);
-    const sandbox = new Sandbox(this.#engine, { limits: this.#limits, library: content });
+    const sandbox = new JavaScriptSandbox(this.#engine, { limits: this.#limits, library: content });
     try {
       for (const path of paths) {
         const fault = faultOf(() => sandbox.compile(sourceAt(content, path)));
-        if (fault instanceof FunctionFault)
-          return { code: 'compilation_error', reason: notCompiled(path, fault.message) };
+        if (fault instanceof SandboxFault)
+          return { code: 'compilation_error', reason: formatCompilationError(path, fault.message) };
       }
       return undefined;
     } finally {
@@ -111,83 +111,96 @@ export class FunctionWork {
     }
   }
 
-  #judge(designs: readonly Design[], texts: readonly string[], giveSign: GiveSign): Verdicts {
+  #validateAll(
+    designs: readonly Design[],
+    texts: readonly string[],
+    reportProgress: ReportProgress,
+  ): WriteValidationResults {
     const startedAt = performance.now();
-    const verdicts: (ToldFailure | undefined)[] = [];
+    const results: (DesignFunctionFailure | undefined)[] = [];
     for (const text of texts) {
-      if (verdicts.length > 0 && performance.now() - startedAt > turnMs) break;
-      verdicts.push(this.#verdict(designs, text, texts.length === 1 ? giveSign : undefined));
+      if (results.length > 0 && performance.now() - startedAt > timeSliceMs) break;
+      results.push(this.#validate(designs, text, texts.length === 1 ? reportProgress : undefined));
     }
-    return verdicts;
+    return results;
   }
 
   /** The first function that refuses the write decides, in the order of the design documents. */
-  #verdict(designs: readonly Design[], text: string, giveSign: GiveSign | undefined): ToldFailure | undefined {
+  #validate(
+    designs: readonly Design[],
+    text: string,
+    reportProgress: ReportProgress | undefined,
+  ): DesignFunctionFailure | undefined {
     const endsAt = performance.now() + this.#limits.timeMsMax;
     for (const design of designs) {
       if (performance.now() > endsAt) {
         const reason = `The validate_doc_update functions were stopped: together they take longer than ${this.#limits.timeMsMax / 1_000} seconds`;
         return { code: 'function_failed', reason, isExhausted: true };
       }
-      giveSign?.(design.id);
-      const refusal = design.bySelector === undefined ? this.#byFunction(design, text) : design.bySelector(text);
+      reportProgress?.(design.id);
+      const refusal =
+        design.bySelector === undefined ? this.#validateByFunction(design, text) : design.bySelector(text);
       if (refusal !== undefined) return refusal;
     }
     return undefined;
   }
 
-  #byFunction(design: Design, text: string): ToldFailure | undefined {
-    const answer = this.#call(design, validationPath, (sandbox, number) => sandbox.call('validate', number, text));
-    if (typeof answer !== 'string') return answer;
-    return answer === '' ? undefined : refusalOf(design, answer);
+  #validateByFunction(design: Design, text: string): DesignFunctionFailure | undefined {
+    const output = this.#call(design, validationPath, (sandbox, number) => sandbox.call('validate', number, text));
+    if (typeof output !== 'string') return output;
+    return output === '' ? undefined : refusalOf(design, output);
   }
 
   #filter(
     design: Design,
-    { documents, path, request }: Extract<FunctionQuestion, { readonly kind: 'filter' }>,
-  ): Passed {
-    const answer = this.#call(design, path, (sandbox, number) =>
+    { documents, path, request }: Extract<DesignFunctionRequest, { readonly kind: 'filter' }>,
+  ): ChangesFilterResult {
+    const output = this.#call(design, path, (sandbox, number) =>
       path.at(-1) === 'map'
         ? sandbox.call('filterByMap', number, documents)
         : sandbox.call('filter', number, documents, request),
     );
-    if (typeof answer !== 'string') return { kind: 'failed', at: undefined, failure: answer };
-    const told = JSON.parse(answer) as readonly (0 | 1)[] | { readonly at: number; readonly error: string };
-    if ('at' in told && 'error' in told) {
-      const reason = `The ${functionName(path)} of ${design.id} failed: ${told.error}`;
-      return { kind: 'failed', at: told.at, failure: { code: 'function_failed', reason } };
+    if (typeof output !== 'string') return { kind: 'failed', at: undefined, failure: output };
+    const parsed = JSON.parse(output) as readonly (0 | 1)[] | { readonly at: number; readonly error: string };
+    if ('at' in parsed && 'error' in parsed) {
+      const reason = `The ${describeDesignFunction(path)} of ${design.id} failed: ${parsed.error}`;
+      return { kind: 'failed', at: parsed.at, failure: { code: 'function_failed', reason } };
     }
-    return { kind: 'told', passed: told as readonly (0 | 1)[] };
+    return { kind: 'told', passed: parsed as readonly (0 | 1)[] };
   }
 
-  #call(design: Design, path: FunctionPath, use: (sandbox: Sandbox, number: number) => string): string | ToldFailure {
-    design.sandbox ??= new Sandbox(this.#engine, { limits: this.#limits, library: design.content });
+  #call(
+    design: Design,
+    path: DesignFunctionPath,
+    use: (sandbox: JavaScriptSandbox, number: number) => string,
+  ): string | DesignFunctionFailure {
+    design.sandbox ??= new JavaScriptSandbox(this.#engine, { limits: this.#limits, library: design.content });
     const { sandbox } = design;
     const name = JSON.stringify(path);
     const number = design.functions.get(name) ?? faultOf(() => sandbox.compile(sourceAt(design.content, path)));
     design.functions.set(name, number);
-    if (number instanceof FunctionFault)
-      return { code: 'compilation_error', reason: `${notCompiled(path, number.message)} (${design.id})` };
-    const answer = faultOf(() => use(sandbox, number));
-    if (!(answer instanceof FunctionFault)) {
-      if (answer.length <= answerLengthMax) return answer;
-      const reason = `The ${functionName(path)} of ${design.id} failed: it gives more than ${answerLengthMax} characters`;
+    if (number instanceof SandboxFault)
+      return { code: 'compilation_error', reason: `${formatCompilationError(path, number.message)} (${design.id})` };
+    const output = faultOf(() => use(sandbox, number));
+    if (!(output instanceof SandboxFault)) {
+      if (output.length <= outputLengthMax) return output;
+      const reason = `The ${describeDesignFunction(path)} of ${design.id} failed: it gives more than ${outputLengthMax} characters`;
       return { code: 'function_failed', reason };
     }
     // The failed function may have left the sandbox in any state, so it is closed.
     close(design);
-    const isExhausted = answer.kind === 'time' || answer.kind === 'memory' ? true : undefined;
+    const isExhausted = output.kind === 'time' || output.kind === 'memory' ? true : undefined;
     const end = isExhausted ? 'was stopped' : 'failed';
-    const reason = `The ${functionName(path)} of ${design.id} ${end}: ${answer.message}`;
+    const reason = `The ${describeDesignFunction(path)} of ${design.id} ${end}: ${output.message}`;
     return { code: 'function_failed', reason, isExhausted };
   }
 }
 
 const validationPath = ['validate_doc_update'];
 
-function timed<Answer>(work: () => Answer): Timed<Answer> {
+function timed<Result>(work: () => Result): TimedResult<Result> {
   const startedAt = performance.now();
-  return { told: work(), tookMs: performance.now() - startedAt };
+  return { result: work(), tookMs: performance.now() - startedAt };
 }
 
 function close(design: Design): void {
@@ -196,11 +209,11 @@ function close(design: Design): void {
   design.functions.clear();
 }
 
-function faultOf<Result>(work: () => Result): Result | FunctionFault {
+function faultOf<Result>(work: () => Result): Result | SandboxFault {
   try {
     return work();
   } catch (error) {
-    if (error instanceof FunctionFault) return error;
+    if (error instanceof SandboxFault) return error;
     throw error;
   }
 }
@@ -209,23 +222,23 @@ function faultOf<Result>(work: () => Result): Result | FunctionFault {
  * The source of a function. A replicated design document may have any value there, which is then reported as a compilation
  * error.
  */
-function sourceAt(content: unknown, path: FunctionPath): string {
-  let place = content;
+function sourceAt(content: unknown, path: DesignFunctionPath): string {
+  let value = content;
   for (const name of path) {
-    if (typeof place !== 'object' || place === null || !Object.hasOwn(place, name)) return 'undefined';
-    place = (place as Readonly<Record<string, unknown>>)[name];
+    if (typeof value !== 'object' || value === null || !Object.hasOwn(value, name)) return 'undefined';
+    value = (value as Readonly<Record<string, unknown>>)[name];
   }
-  return typeof place === 'string' ? place : JSON.stringify(place);
+  return typeof value === 'string' ? value : JSON.stringify(value);
 }
 
 /** Treats a thrown value as CouchDB does: only its two kinds of refusal are refusals, and all others are failures. */
-function refusalOf({ id }: Design, answer: string): ToldFailure {
-  const thrown = JSON.parse(answer) as readonly [string] | Readonly<Record<string, unknown>>;
+function refusalOf({ id }: Design, output: string): DesignFunctionFailure {
+  const thrown = JSON.parse(output) as readonly [string] | Readonly<Record<string, unknown>>;
   if (Array.isArray(thrown)) {
     const reason = `The validate_doc_update function of ${id} failed: ${String(thrown[0])}`;
     return { code: 'unknown_error', reason };
   }
-  const [word, said] = Object.entries(thrown)[0] ?? ['', ''];
-  const reason = typeof said === 'string' ? said : JSON.stringify(said);
-  return { code: word === 'forbidden' || word === 'unauthorized' ? word : 'unknown_error', reason };
+  const [key, detail] = Object.entries(thrown)[0] ?? ['', ''];
+  const reason = typeof detail === 'string' ? detail : JSON.stringify(detail);
+  return { code: key === 'forbidden' || key === 'unauthorized' ? key : 'unknown_error', reason };
 }

@@ -6,7 +6,7 @@
  * The code is a text, for the engine in the sandbox. It saves the built-in functions that it needs before users' code runs,
  * because that code may replace them. The host treats every returned text like any other untrusted input.
  */
-export const harness = String.raw`(function (localize) {
+export const sandboxHarnessSource = String.raw`(function (localize) {
   'use strict';
   const { parse, stringify } = JSON;
   const { freeze, keys } = Object;

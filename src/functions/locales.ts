@@ -8,7 +8,7 @@ type Options = Readonly<Record<string, unknown>>;
 type Tool = Readonly<Record<string, (one: string, other: string) => unknown>>;
 
 /** The question of supplements.ts. Numbers come as texts, because JSON has no NaN. */
-interface Question {
+interface IntlRequest {
   readonly tool: ToolName;
   readonly locales?: string | string[];
   readonly options?: Options;
@@ -28,9 +28,9 @@ const settingsLengthMax = 2_000;
 const tools = new Map<string, { readonly tool: Tool; readonly weight: Buffer }>();
 
 /** Takes and gives JSON. The answer has a `value`, or an `error` for the function that asked. */
-export function localize(question: string): string {
+export function handleSandboxIntlCall(request: string): string {
   try {
-    const { method, texts, ...settings } = JSON.parse(question) as Question;
+    const { method, texts, ...settings } = JSON.parse(request) as IntlRequest;
     const tool = toolFor(settings);
     if (!Object.hasOwn(tool, method)) throw new TypeError('There is no such method.');
     return JSON.stringify({ value: tool[method]!(texts[0], texts[1]) });
@@ -39,7 +39,7 @@ export function localize(question: string): string {
   }
 }
 
-function toolFor({ locales = [], options = {}, tool }: Omit<Question, 'method' | 'texts'>): Tool {
+function toolFor({ locales = [], options = {}, tool }: Omit<IntlRequest, 'method' | 'texts'>): Tool {
   const name = JSON.stringify([tool, locales, options]);
   const known = tools.get(name);
   if (known !== undefined) return known.tool;

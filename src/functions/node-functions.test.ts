@@ -1,26 +1,31 @@
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest';
-import { bodyOf, edit, openTestDatabases, revisionOf } from '../../test/support/memory-database.ts';
-import type { DesignText, DocumentRevision } from '../database/model.ts';
+import {
+  documentEdit,
+  encodeTestBody,
+  openTestDatabases,
+  writtenRevisionOf,
+} from '../../test/support/memory-database.ts';
+import type { DesignDocumentText, DocumentRevision } from '../database/model.ts';
 import type { Revision } from '../document/graph/revision.ts';
 import { TercetError } from '../errors/errors.ts';
-import { NodeFunctions } from './node-functions.ts';
-import { functionLimits } from './sandbox.ts';
+import { DesignFunctionDispatcher } from './node-functions.ts';
+import { defaultSandboxLimits } from './sandbox.ts';
 
 /** The engine cannot check its time limit during this call. */
 const native = 'var a = []; a.length = 4294967295; a.sort();';
 
-let functions: NodeFunctions;
+let functions: DesignFunctionDispatcher;
 beforeAll(() => {
-  functions = new NodeFunctions({ ...functionLimits, timeMsMax: 500, memoryBytesMax: 8_000_000 });
+  functions = new DesignFunctionDispatcher({ ...defaultSandboxLimits, timeMsMax: 500, memoryBytesMax: 8_000_000 });
 });
 afterAll(() => functions.close());
 
-function designWith(source: string, id = '_design/v'): DesignText {
+function designWith(source: string, id = '_design/v'): DesignDocumentText {
   const text = JSON.stringify({ _id: id, validate_doc_update: source });
   return { id, digest: text, text };
 }
 
-async function judged(design: DesignText, ...documents: readonly object[]): Promise<readonly unknown[]> {
+async function validate(design: DesignDocumentText, ...documents: readonly object[]): Promise<readonly unknown[]> {
   const texts = documents.map((document) => JSON.stringify([document, null, {}, {}]));
   const refusals = await functions.judge([design], texts, design.id);
   return refusals.map((refusal) => refusal && `${refusal.error}: ${refusal.reason}`);
@@ -35,7 +40,7 @@ describe('A validation', () => {
     }`);
     const thrown = [{ forbidden: 'no' }, { unauthorized: 'who?' }, { other: 'bar' }, 'text'];
     const documents = [{}, ...thrown.map((one) => ({ thrown: one })), { self: true }, { fails: true }];
-    expect(await judged(design, ...documents)).toEqual([
+    expect(await validate(design, ...documents)).toEqual([
       undefined,
       'forbidden: no',
       'unauthorized: who?',
@@ -47,8 +52,8 @@ describe('A validation', () => {
   });
 
   it('that does not compile refuses every write and says why', async () => {
-    const [told] = await judged(designWith('function (doc) {\n doc..a; }'), {});
-    expect(told).toMatch(
+    const [refusal] = await validate(designWith('function (doc) {\n doc..a; }'), {});
+    expect(refusal).toMatch(
       /^compilation_error: Compilation of the validate_doc_update function failed: SyntaxError: .*line 2\) \(_design\/v\)$/,
     );
   });
@@ -61,8 +66,8 @@ describe('A validation', () => {
     const hurting = designWith(`function (doc) { if (doc.hurts) { ${code} } }`);
     const other = designWith(`function (doc) { if (doc.no) throw { forbidden: 'no' }; }`, '_design/other');
     const [mixed, others] = await Promise.all([
-      judged(hurting, {}, { hurts: true }, {}),
-      judged(other, {}, { no: true }),
+      validate(hurting, {}, { hurts: true }, {}),
+      validate(other, {}, { no: true }),
     ]);
     const reason = `function_failed: The validate_doc_update function of _design/v was stopped: ${why}`;
     expect(mixed).toEqual([undefined, reason, undefined]);
@@ -80,7 +85,7 @@ describe('A validation', () => {
       );
 
     function open() {
-      const limited = new NodeFunctions({ ...functionLimits, engineBytesMax: 50_000_000 });
+      const limited = new DesignFunctionDispatcher({ ...defaultSandboxLimits, engineBytesMax: 50_000_000 });
       onTestFinished(() => limited.close());
       return async (id: string, document: object) =>
         (await limited.judge([taking(id)], [JSON.stringify([document, null, {}, {}])], id))[0]?.reason;
@@ -102,14 +107,14 @@ describe('A validation', () => {
   it('does not wait for all slow writes of another database', async () => {
     const slow = 'function () { for (var end = Date.now() + 200; Date.now() < end; ); }';
     const quick = designWith('function () {}', '_design/quick');
-    await judged(quick, {});
+    await validate(quick, {});
     let done = 0;
     const slowOnes = [1, 2, 3, 4].map(async (n) => {
-      await judged(designWith(`${slow} // ${n}`, '_design/slow'), {});
+      await validate(designWith(`${slow} // ${n}`, '_design/slow'), {});
       done += 1;
     });
     await Promise.race(slowOnes);
-    await judged(quick, {});
+    await validate(quick, {});
     expect(done).toBeLessThan(4);
     await Promise.all(slowOnes);
   });
@@ -122,15 +127,15 @@ describe('A validation', () => {
   });
 
   it('does not hand a huge reason to the node', async () => {
-    const [told] = await judged(designWith(`function () { throw { forbidden: 'x'.repeat(200000) }; }`), {});
-    expect(told).toMatch(/^function_failed: .{1,200}characters$/);
+    const [refusal] = await validate(designWith(`function () { throw { forbidden: 'x'.repeat(200000) }; }`), {});
+    expect(refusal).toMatch(/^function_failed: .{1,200}characters$/);
   });
 
   it('is not tried again and again for the documents of a moment', async () => {
     const hurting = designWith('function () { for (;;); }', '_design/always');
-    const told = await judged(hurting, ...Array.from({ length: 50 }, () => ({})));
+    const refusal = await validate(hurting, ...Array.from({ length: 50 }, () => ({})));
     const counts = ['was stopped', 'was not judged'].map(
-      (words) => told.filter((one) => String(one).includes(words)).length,
+      (words) => refusal.filter((one) => String(one).includes(words)).length,
     );
     expect(counts).toEqual([3, 47]);
   });
@@ -139,7 +144,7 @@ describe('A validation', () => {
 describe('A filter', () => {
   async function passing(filters: object, name: string, documents: readonly DocumentRevision[], request = {}) {
     const database = await (await openTestDatabases()).create('test');
-    revisionOf((await database.edit([edit('_design/f', { filters })]))[0]);
+    writtenRevisionOf((await database.edit([documentEdit('_design/f', { filters })]))[0]);
     const filter = functions.filter(database, { kind: 'filter', design: 'f', name }, request);
     if (filter.kind !== 'function') throw new Error('no function');
     return filter.passes(documents);
@@ -147,7 +152,7 @@ describe('A filter', () => {
 
   const documents = [1, 2, 3].map((n): DocumentRevision => {
     const revision = `1-${String(n).repeat(32)}` as Revision;
-    return { id: `d${n}`, revision, deleted: false, body: bodyOf({ n }), attachments: [] };
+    return { id: `d${n}`, revision, deleted: false, body: encodeTestBody({ n }), attachments: [] };
   });
 
   it('gets the request, or emits as a map function does', async () => {

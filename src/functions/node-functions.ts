@@ -12,20 +12,27 @@
  *    server admin has one question in a thread, whatever the number of his databases.
  */
 
-import { type Judge, shownToFunctions } from '../database/admission/validation.ts';
+import { designFunctionRenderOptions, type ValidationFunctionRunner } from '../database/admission/validation.ts';
 import type { Database } from '../database/database.ts';
-import type { ChangesFilter, DesignText, DocumentRevision } from '../database/model.ts';
+import type { ChangesFilter, DesignDocumentText, DocumentRevision } from '../database/model.ts';
 import { renderDocument } from '../document/document.ts';
 import { assert, failure, type TercetError } from '../errors/errors.ts';
-import { digest128 } from '../runtime/digest.ts';
-import { Moment } from '../runtime/moment.ts';
-import { isToBlame, ThreadEnded } from '../runtime/thread.ts';
-import { ThreadQueue } from '../runtime/thread-queue.ts';
-import type { DesignFunctions, FilterWish } from '../services/functions.ts';
-import { functionName } from './function-names.ts';
-import type { FunctionPath, FunctionQuestion, LearnedDesign, Passed, ToldFailure, Verdicts } from './questions.ts';
-import { type FunctionLimits, functionLimits } from './sandbox.ts';
-import { TaughtThread } from './taught-thread.ts';
+import { sha256Digest128 } from '../runtime/digest.ts';
+import { Batcher } from '../runtime/moment.ts';
+import { isThreadEndedByRequest, ThreadEnded } from '../runtime/thread.ts';
+import { FairThreadQueue } from '../runtime/thread-queue.ts';
+import type { ChangesFilterName, DesignFunctionService } from '../services/functions.ts';
+import { describeDesignFunction } from './function-names.ts';
+import type {
+  ChangesFilterResult,
+  DesignDocumentSource,
+  DesignFunctionFailure,
+  DesignFunctionPath,
+  DesignFunctionRequest,
+  WriteValidationResults,
+} from './questions.ts';
+import { defaultSandboxLimits, type SandboxLimits } from './sandbox.ts';
+import { DesignFunctionThreadClient } from './taught-thread.ts';
 
 /** A function stops itself at its limit. If it does not, the thread is ended after this extra time. */
 const graceMs = 1_000;
@@ -41,43 +48,43 @@ const exhaustedMax = 3;
 /** How often a question is asked again if its thread ended for another reason. */
 const attemptsMax = 5;
 
-interface Waiting {
+interface PendingWrite {
   readonly text: string;
   readonly resolve: (refusal: TercetError | undefined) => void;
   readonly reject: (cause: unknown) => void;
 }
 
 interface Lane {
-  readonly thread: TaughtThread;
-  readonly queue: ThreadQueue;
+  readonly thread: DesignFunctionThreadClient;
+  readonly queue: FairThreadQueue;
 }
 
 /** The design documents that a question needs, and the tenant in whose turn it is asked. */
-interface Asker {
+interface RequestScope {
   readonly tenant: string;
   readonly user?: string | undefined;
-  readonly designs: readonly LearnedDesign[];
+  readonly designs: readonly DesignDocumentSource[];
 }
 
-export class NodeFunctions implements DesignFunctions {
-  readonly #answerMsMax: number;
+export class DesignFunctionDispatcher implements DesignFunctionService {
+  readonly #timeoutMs: number;
   readonly #lane: Lane;
   readonly #slowLane: Lane;
   /** Digests of slow design documents. */
   readonly #slow = new Set<string>();
-  readonly #writes = new Moment<Asker, Waiting>({
+  readonly #writes = new Batcher<RequestScope, PendingWrite>({
     itemsMax: writesAtOnce,
     bytesMax: textAtOnce,
-    send: (asker, writes) => void this.#judgeAll(asker, writes),
+    send: (scope, writes) => void this.#validateAll(scope, writes),
   });
   #isClosed = false;
 
-  constructor(limits: FunctionLimits = functionLimits) {
+  constructor(limits: SandboxLimits = defaultSandboxLimits) {
     const module = new URL('./function-thread', import.meta.url);
     const options = { module, data: limits, heapMegabytesMax };
-    this.#lane = { thread: new TaughtThread(options), queue: new ThreadQueue() };
-    this.#slowLane = { thread: new TaughtThread(options), queue: new ThreadQueue() };
-    this.#answerMsMax = limits.timeMsMax + graceMs;
+    this.#lane = { thread: new DesignFunctionThreadClient(options), queue: new FairThreadQueue() };
+    this.#slowLane = { thread: new DesignFunctionThreadClient(options), queue: new FairThreadQueue() };
+    this.#timeoutMs = limits.timeMsMax + graceMs;
   }
 
   async close(): Promise<void> {
@@ -88,67 +95,67 @@ export class NodeFunctions implements DesignFunctions {
   async mustCompile(design: object, tenant: string): Promise<void> {
     const paths = functionPaths(design);
     if (paths.length === 0) return;
-    const question = { kind: 'compile', text: JSON.stringify(design), paths } as const;
-    const fault = await this.#ask<ToldFailure | undefined>(question, { tenant, designs: [] });
+    const threadRequest = { kind: 'compile', text: JSON.stringify(design), paths } as const;
+    const fault = await this.#request<DesignFunctionFailure | undefined>(threadRequest, { tenant, designs: [] });
     if (fault !== undefined) throw failure(fault.code, fault.reason);
   }
 
   // --- writes
 
-  readonly judge: Judge = (functions, texts, database, author) => {
+  readonly judge: ValidationFunctionRunner = (functions, texts, database, author) => {
     const user = author?.isAdmin === false ? `user:${author.name ?? ''}` : undefined;
-    const asker = { tenant: `database:${database}`, user, designs: functions.map(learned) };
+    const scope = { tenant: `database:${database}`, user, designs: functions.map(toDesignSource) };
     const name = [database, ...functions.map(({ digest }) => digest)].join();
     return Promise.all(
       texts.map(
         (text) =>
           new Promise<TercetError | undefined>((resolve, reject) => {
-            this.#writes.add(name, asker, { text, resolve, reject }, text.length);
+            this.#writes.add(name, scope, { text, resolve, reject }, text.length);
           }),
       ),
     );
   };
 
-  async #judgeAll(asker: Asker, writes: readonly Waiting[]): Promise<void> {
-    const digests = asker.designs.map(({ digest }) => digest);
+  async #validateAll(scope: RequestScope, writes: readonly PendingWrite[]): Promise<void> {
+    const digests = scope.designs.map(({ digest }) => digest);
     let left = writes;
     let atOnce = writes.length;
     let exhausted = 0;
-    const settle = (verdicts: Verdicts) => {
-      for (const [at, told] of verdicts.entries()) {
-        if (told?.isExhausted === true) exhausted += 1;
-        left[at]!.resolve(told && failure(told.code, told.reason));
+    const resolveWrites = (results: WriteValidationResults) => {
+      for (const [at, result] of results.entries()) {
+        if (result?.isExhausted === true) exhausted += 1;
+        left[at]!.resolve(result && failure(result.code, result.reason));
       }
-      left = left.slice(verdicts.length);
+      left = left.slice(results.length);
     };
     try {
       while (left.length > 0) {
         const texts = left.slice(0, atOnce).map(({ text }) => text);
         try {
-          settle(await this.#ask<Verdicts>({ kind: 'judge', digests, texts }, asker));
+          resolveWrites(await this.#request<WriteValidationResults>({ kind: 'judge', digests, texts }, scope));
         } catch (cause) {
           if (!(cause instanceof ThreadEnded) || this.#isClosed) throw cause;
           // One of these writes ended the thread. Asking one by one finds it, and names the function.
           if (atOnce > 1) atOnce = 1;
-          else settle([stopped(validationPath, cause, this.#answerMsMax)]);
+          else resolveWrites([stoppedFunctionFailure(validationPath, cause, this.#timeoutMs)]);
         }
-        if (exhausted >= exhaustedMax) settle(left.map(() => tooOften));
+        if (exhausted >= exhaustedMax) resolveWrites(left.map(() => stoppedTooOftenFailure));
       }
     } catch (cause) {
-      for (const { reject } of left) reject(this.#isClosed ? stopping() : cause);
+      for (const { reject } of left) reject(this.#isClosed ? nodeStoppingError() : cause);
     }
   }
 
   // --- feeds
 
-  filter(database: Database, wish: FilterWish, request: object, user?: string): ChangesFilter {
-    const id = `_design/${wish.design}`;
+  filter(database: Database, filterName: ChangesFilterName, request: object, user?: string): ChangesFilter {
+    const id = `_design/${filterName.design}`;
     const outcome = database.read(id);
     if (outcome.kind !== 'found') throw failure('not_found', outcome.kind);
     const bytes = renderDocument(outcome.document);
     const text = Buffer.from(bytes).toString();
-    const path = filterPath(JSON.parse(text), wish);
-    const design = { id, digest: digest128(bytes), text };
+    const path = filterPath(JSON.parse(text), filterName);
+    const design = { id, digest: sha256Digest128(bytes), text };
     const requestText = JSON.stringify(request);
     const tenant = `feeds:${database.name}`;
     return {
@@ -158,51 +165,56 @@ export class NodeFunctions implements DesignFunctions {
   }
 
   async #passes(filter: Filter, documents: readonly DocumentRevision[]): Promise<readonly boolean[]> {
-    const texts = documents.map((document) => Buffer.from(renderDocument(document, shownToFunctions)).toString());
-    const told = await this.#filtered(filter, `[${texts.join()}]`);
-    if (told.kind === 'told') return told.passed.map((one) => one === 1);
+    const texts = documents.map((document) =>
+      Buffer.from(renderDocument(document, designFunctionRenderOptions)).toString(),
+    );
+    const result = await this.#runFilter(filter, `[${texts.join()}]`);
+    if (result.kind === 'told') return result.passed.map((one) => one === 1);
     // Several documents together may have taken too long although each alone does not.
-    if (told.failure.isExhausted === true && documents.length > 1) {
+    if (result.failure.isExhausted === true && documents.length > 1) {
       const passed: boolean[] = [];
       for (const document of documents) passed.push(...(await this.#passes(filter, [document])));
       return passed;
     }
-    const { id } = documents[told.at ?? 0]!;
-    const isOfOne = told.at !== undefined || documents.length === 1;
+    const { id } = documents[result.at ?? 0]!;
+    const isOfOne = result.at !== undefined || documents.length === 1;
     const where = isOfOne ? ` (document ${JSON.stringify(id)})` : '';
-    throw failure(told.failure.code, `${told.failure.reason}${where}`);
+    throw failure(result.failure.code, `${result.failure.reason}${where}`);
   }
 
-  async #filtered({ design, path, request, tenant, user }: Filter, documents: string): Promise<Passed> {
-    const question = { kind: 'filter', digest: design.digest, path, documents, request } as const;
+  async #runFilter({ design, path, request, tenant, user }: Filter, documents: string): Promise<ChangesFilterResult> {
+    const threadRequest = { kind: 'filter', digest: design.digest, path, documents, request } as const;
     try {
-      return await this.#ask<Passed>(question, { tenant, user, designs: [design] });
+      return await this.#request<ChangesFilterResult>(threadRequest, { tenant, user, designs: [design] });
     } catch (cause) {
       if (!(cause instanceof ThreadEnded) || this.#isClosed) throw cause;
-      const told = stopped(
+      const stoppedFailure = stoppedFunctionFailure(
         path,
         new ThreadEnded(cause.isTooSlow, { cause: cause.cause, lastSign: design.id }),
-        this.#answerMsMax,
+        this.#timeoutMs,
       );
-      return { kind: 'failed', at: undefined, failure: told };
+      return { kind: 'failed', at: undefined, failure: stoppedFailure };
     }
   }
 
   // --- threads
 
   /** @throws ThreadEnded if this question ended the thread */
-  async #ask<Answer>(question: FunctionQuestion, { designs, tenant, user }: Asker): Promise<Answer> {
+  async #request<Result>(
+    threadRequest: DesignFunctionRequest,
+    { designs, tenant, user }: RequestScope,
+  ): Promise<Result> {
     for (let attempt = 1; ; attempt += 1) {
-      if (this.#isClosed) throw stopping();
+      if (this.#isClosed) throw nodeStoppingError();
       const lane = this.#laneOf(designs);
       try {
-        const ask = async () => {
+        const send = async () => {
           // The function may have proved slow while this question waited.
           if (this.#laneOf(designs) !== lane) return undefined;
-          return this.#timed<Answer>(lane.thread, question, designs);
+          return this.#requestTimed<Result>(lane.thread, threadRequest, designs);
         };
-        const answer = await lane.queue.run(tenant, ask, { asker: user });
-        if (answer !== undefined) return answer.told;
+        const response = await lane.queue.run(tenant, send, { requester: user });
+        if (response !== undefined) return response.result;
       } catch (cause) {
         if (!(cause instanceof ThreadEnded)) throw cause;
         // Other functions may have filled the memory, so a question that ran out of it gets a second try.
@@ -211,30 +223,34 @@ export class NodeFunctions implements DesignFunctions {
     }
   }
 
-  #laneOf(designs: readonly LearnedDesign[]): Lane {
+  #laneOf(designs: readonly DesignDocumentSource[]): Lane {
     return designs.some(({ digest }) => this.#slow.has(digest)) ? this.#slowLane : this.#lane;
   }
 
-  async #timed<Answer>(thread: TaughtThread, question: FunctionQuestion, designs: readonly LearnedDesign[]) {
+  async #requestTimed<Result>(
+    thread: DesignFunctionThreadClient,
+    threadRequest: DesignFunctionRequest,
+    designs: readonly DesignDocumentSource[],
+  ) {
     try {
-      const answer = await thread.ask<Answer>(question, designs, this.#answerMsMax);
-      if (answer.tookMs > slowMs) this.#noteSlow(designs);
-      return answer;
+      const response = await thread.ask<Result>(threadRequest, designs, this.#timeoutMs);
+      if (response.tookMs > slowMs) this.#recordSlow(designs);
+      return response;
     } catch (cause) {
-      if (isToBlame(cause)) this.#noteSlow(designs);
+      if (isThreadEndedByRequest(cause)) this.#recordSlow(designs);
       throw cause;
     }
   }
 
-  #noteSlow(designs: readonly LearnedDesign[]): void {
+  #recordSlow(designs: readonly DesignDocumentSource[]): void {
     if (this.#slow.size > slowMax) this.#slow.clear();
     for (const { digest } of designs) this.#slow.add(digest);
   }
 }
 
 interface Filter {
-  readonly design: LearnedDesign;
-  readonly path: FunctionPath;
+  readonly design: DesignDocumentSource;
+  readonly path: DesignFunctionPath;
   readonly request: string;
   readonly tenant: string;
   readonly user: string | undefined;
@@ -242,35 +258,39 @@ interface Filter {
 
 const validationPath = ['validate_doc_update'];
 
-const tooOften: ToldFailure = {
+const stoppedTooOftenFailure: DesignFunctionFailure = {
   code: 'function_failed',
   reason:
     'The validate_doc_update functions of the database had to be stopped for other documents of this moment, so this one was not judged.',
 };
 
-function learned({ digest, id, text }: DesignText): LearnedDesign {
+function toDesignSource({ digest, id, text }: DesignDocumentText): DesignDocumentSource {
   assert(text !== undefined, 'functions that are asked can be read');
   return { digest, id, text };
 }
 
 /** The error for a function that did not stop at its limit. */
-function stopped(path: FunctionPath, { cause, isTooSlow, lastSign }: ThreadEnded, answerMsMax: number): ToldFailure {
+function stoppedFunctionFailure(
+  path: DesignFunctionPath,
+  { cause, isTooSlow, lastSign }: ThreadEnded,
+  timeoutMs: number,
+): DesignFunctionFailure {
   const why = isTooSlow
-    ? `it takes longer than ${(answerMsMax - graceMs) / 1_000} seconds`
+    ? `it takes longer than ${(timeoutMs - graceMs) / 1_000} seconds`
     : `its thread ended (${String(cause)})`;
-  const reason = `The ${functionName(path)} of ${String(lastSign)} was stopped: ${why}`;
+  const reason = `The ${describeDesignFunction(path)} of ${String(lastSign)} was stopped: ${why}`;
   return { code: 'function_failed', reason, isExhausted: true };
 }
 
-function stopping(): TercetError {
+function nodeStoppingError(): TercetError {
   return failure('service_unavailable', 'The node is stopping.');
 }
 
 /** Paths of the functions that run here. Functions in other languages are stored but not run. */
-function functionPaths(design: object): readonly FunctionPath[] {
-  const { filters, language, validate_doc_update: validation, views } = design as DesignMembers;
+function functionPaths(design: object): readonly DesignFunctionPath[] {
+  const { filters, language, validate_doc_update: validation, views } = design as DesignFields;
   if (language !== undefined && language !== 'javascript') return [];
-  const paths: FunctionPath[] = [];
+  const paths: DesignFunctionPath[] = [];
   for (const [name, { map, reduce }] of Object.entries(views ?? {})) {
     if (name === 'lib') continue;
     if (typeof map === 'string') paths.push(['views', name, 'map']);
@@ -281,7 +301,7 @@ function functionPaths(design: object): readonly FunctionPath[] {
   return paths;
 }
 
-interface DesignMembers {
+interface DesignFields {
   readonly language?: string;
   readonly views?: Readonly<Record<string, { readonly map?: unknown; readonly reduce?: unknown }>>;
   readonly filters?: Readonly<Record<string, unknown>>;
@@ -289,19 +309,19 @@ interface DesignMembers {
 }
 
 /** @throws TercetError `not_found` */
-function filterPath(design: unknown, { kind, name }: FilterWish): FunctionPath {
-  const members = kind === 'view' ? ['views', name, 'map'] : ['filters', name];
-  let place = design;
-  for (const member of members) {
-    if (typeof place !== 'object' || place === null || !Object.hasOwn(place, member))
-      throw failure('not_found', `missing json key: ${member}`);
-    place = (place as Readonly<Record<string, unknown>>)[member];
+function filterPath(design: unknown, { kind, name }: ChangesFilterName): DesignFunctionPath {
+  const fields = kind === 'view' ? ['views', name, 'map'] : ['filters', name];
+  let value = design;
+  for (const field of fields) {
+    if (typeof value !== 'object' || value === null || !Object.hasOwn(value, field))
+      throw failure('not_found', `missing json key: ${field}`);
+    value = (value as Readonly<Record<string, unknown>>)[field];
   }
-  return kind === 'view' ? members : pathOfFilter(name, place);
+  return kind === 'view' ? fields : pathOfFilter(name, value);
 }
 
 /** A filter may also be written like a view: `{"map": …}` passes documents for which it emits a row. */
-function pathOfFilter(name: string, filter: unknown): FunctionPath {
+function pathOfFilter(name: string, filter: unknown): DesignFunctionPath {
   const hasMap = typeof filter === 'object' && filter !== null && Object.hasOwn(filter, 'map');
   return hasMap ? ['filters', name, 'map'] : ['filters', name];
 }

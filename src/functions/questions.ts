@@ -3,13 +3,13 @@
 import type { ErrorCode } from '../errors/errors.ts';
 
 /** The place of a function in its design document: `['filters', 'mine']`. */
-export type FunctionPath = readonly string[];
+export type DesignFunctionPath = readonly string[];
 
-export type FunctionQuestion =
+export type DesignFunctionRequest =
   /** Stores design documents for later questions, which name them by their digests. */
-  | { readonly kind: 'learn'; readonly designs: readonly LearnedDesign[] }
+  | { readonly kind: 'learn'; readonly designs: readonly DesignDocumentSource[] }
   /** Checks that functions compile. Answers the {@link ToldFailure} of the first that does not. */
-  | { readonly kind: 'compile'; readonly text: string; readonly paths: readonly FunctionPath[] }
+  | { readonly kind: 'compile'; readonly text: string; readonly paths: readonly DesignFunctionPath[] }
   /** Runs all `validate_doc_update` functions for each write. Answers {@link Verdicts}. */
   | {
       readonly kind: 'judge';
@@ -21,13 +21,13 @@ export type FunctionQuestion =
   | {
       readonly kind: 'filter';
       readonly digest: string;
-      readonly path: FunctionPath;
+      readonly path: DesignFunctionPath;
       /** A JSON array. */
       readonly documents: string;
       readonly request: string;
     };
 
-export interface LearnedDesign {
+export interface DesignDocumentSource {
   readonly id: string;
   /** Digest of the text. */
   readonly digest: string;
@@ -36,26 +36,26 @@ export interface LearnedDesign {
 }
 
 /** An answer, and the time that it took the thread. */
-export interface Timed<Answer> {
-  readonly told: Answer;
+export interface TimedResult<Result> {
+  readonly result: Result;
   readonly tookMs: number;
 }
 
 /** The thread does not have one of the design documents, because it is new or has dropped it. */
-export const unknownDesign = 'unknown design document';
+export const unknownDesignDocResponse = 'unknown design document';
 
 /**
  * Verdicts on the first writes, where undefined accepts a write. The caller asks for the rest again, so that others have a
  * turn.
  */
-export type Verdicts = readonly (ToldFailure | undefined)[];
+export type WriteValidationResults = readonly (DesignFunctionFailure | undefined)[];
 
-export type Passed =
+export type ChangesFilterResult =
   | { readonly kind: 'told'; readonly passed: readonly (0 | 1)[] }
   /** Concerns the document at `at`, or all documents if that is undefined. */
-  | { readonly kind: 'failed'; readonly at: number | undefined; readonly failure: ToldFailure };
+  | { readonly kind: 'failed'; readonly at: number | undefined; readonly failure: DesignFunctionFailure };
 
-export interface ToldFailure {
+export interface DesignFunctionFailure {
   readonly code: ErrorCode;
   readonly reason: string;
   /** The function was stopped at a limit. */

@@ -1,10 +1,10 @@
 import { afterEach, describe, expect, it, vi } from 'vitest';
-import { loadEngine } from './engine.ts';
-import { FunctionFault, functionLimits, Sandbox } from './sandbox.ts';
+import { loadQuickJsEngine } from './engine.ts';
+import { defaultSandboxLimits, JavaScriptSandbox, SandboxFault } from './sandbox.ts';
 
-const engine = await loadEngine(functionLimits.engineBytesMax);
-const limits = { ...functionLimits, timeMsMax: 200, memoryBytesMax: 8_000_000 };
-const open = new Set<Sandbox>();
+const engine = await loadQuickJsEngine(defaultSandboxLimits.engineBytesMax);
+const limits = { ...defaultSandboxLimits, timeMsMax: 200, memoryBytesMax: 8_000_000 };
+const open = new Set<JavaScriptSandbox>();
 
 afterEach(() => {
   for (const sandbox of open) sandbox.close();
@@ -12,8 +12,8 @@ afterEach(() => {
   vi.unstubAllEnvs();
 });
 
-function openSandbox(library: unknown = {}): Sandbox {
-  const sandbox = new Sandbox(engine, { limits, library });
+function openSandbox(library: unknown = {}): JavaScriptSandbox {
+  const sandbox = new JavaScriptSandbox(engine, { limits, library });
   open.add(sandbox);
   return sandbox;
 }
@@ -23,11 +23,11 @@ function mapped(source: string, documents: readonly object[], library?: unknown)
   return JSON.parse(sandbox.call('map', sandbox.compile(source), JSON.stringify(documents), 10));
 }
 
-function faultOf(work: () => unknown): FunctionFault {
+function faultOf(work: () => unknown): SandboxFault {
   try {
     work();
   } catch (error) {
-    if (error instanceof FunctionFault) return error;
+    if (error instanceof SandboxFault) return error;
     throw error;
   }
   throw new Error('nothing went wrong');
@@ -138,8 +138,8 @@ describe('A function that hurts', () => {
     ],
     ['calls itself for ever', 'function f() { return f(); }', 'stack overflow'],
     ['sees the node', 'function () { emit([typeof process, typeof fetch, typeof setTimeout], null); }', 'undefined'],
-  ])('that %s has no rows', (_, source, told) => {
-    expect(JSON.stringify(mapped(source, [{}]))).toContain(told);
+  ])('that %s has no rows', (_, source, message) => {
+    expect(JSON.stringify(mapped(source, [{}]))).toContain(message);
   });
 
   it.each([

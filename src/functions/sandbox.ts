@@ -2,7 +2,7 @@
  * Runs users' functions in a separate engine (QuickJS as WebAssembly), with limits on time, memory and stack. The engine
  * reaches nothing of the node but locales.ts.
  *
- *     const sandbox = new Sandbox(engine, { limits: functionLimits, library: design });
+ *     const sandbox = new Sandbox(engine, { limits: defaultSandboxLimits, library: design });
  *     const map = sandbox.compile('function (doc) { emit(doc.year, 1); }');
  *     sandbox.call('map', map, '[{"_id":"a","year":2001}]', 10_000);            // '[[[2001,1]]]'
  *
@@ -16,14 +16,14 @@ import {
   type QuickJSHandle,
   type QuickJSRuntime,
 } from 'quickjs-emscripten-core';
-import { sandboxLimitInWords } from '../errors/error-messages.ts';
-import { interruptible } from '../runtime/safepoints.ts';
-import type { Engine } from './engine.ts';
-import { harness } from './harness.ts';
-import { localize } from './locales.ts';
-import { supplementsFor } from './supplements.ts';
+import { sandboxLimitFromMessage } from '../errors/error-messages.ts';
+import { runInterruptibly } from '../runtime/safepoints.ts';
+import type { QuickJsEngine } from './engine.ts';
+import { sandboxHarnessSource } from './harness.ts';
+import { handleSandboxIntlCall } from './locales.ts';
+import { sandboxPolyfillsFor } from './supplements.ts';
 
-export interface FunctionLimits {
+export interface SandboxLimits {
   readonly timeMsMax: number;
   /** Of one value, such as a text or an array. */
   readonly memoryBytesMax: number;
@@ -33,7 +33,7 @@ export interface FunctionLimits {
 }
 
 /** Limits of one call, which may process many documents. */
-export const functionLimits: FunctionLimits = {
+export const defaultSandboxLimits: SandboxLimits = {
   timeMsMax: 5_000,
   memoryBytesMax: 64_000_000,
   engineBytesMax: 400_000_000,
@@ -41,38 +41,38 @@ export const functionLimits: FunctionLimits = {
 };
 
 /** Functions choose the words of their errors, which the main thread gets. */
-export const reasonLengthMax = 2_000;
+export const functionErrorLengthMax = 2_000;
 
-export type FaultKind = 'compilation' | 'thrown' | 'time' | 'memory';
+export type SandboxFaultKind = 'compilation' | 'thrown' | 'time' | 'memory';
 
 /** An error in a user's function. The message is for its author. */
-export class FunctionFault extends Error {
-  readonly kind: FaultKind;
+export class SandboxFault extends Error {
+  readonly kind: SandboxFaultKind;
 
-  constructor(kind: FaultKind, message: string) {
+  constructor(kind: SandboxFaultKind, message: string) {
     super(message);
     this.kind = kind;
   }
 }
 
 /** The functions of harness.ts. */
-export type SandboxCall = 'map' | 'reduce' | 'validate' | 'filter' | 'filterByMap';
+export type SandboxCallName = 'map' | 'reduce' | 'validate' | 'filter' | 'filterByMap';
 
 export interface SandboxOptions {
-  readonly limits: FunctionLimits;
+  readonly limits: SandboxLimits;
   /** The design document, in which `require` finds modules. */
   readonly library: unknown;
 }
 
-export class Sandbox {
-  readonly #limits: FunctionLimits;
+export class JavaScriptSandbox {
+  readonly #limits: SandboxLimits;
   readonly #runtime: QuickJSRuntime;
   readonly #context: QuickJSContext;
   readonly #calls: QuickJSHandle;
-  readonly #supplements = new Set<string>();
+  readonly #polyfills = new Set<string>();
   #deadline = Number.POSITIVE_INFINITY;
 
-  constructor(engine: Engine, { library, limits }: SandboxOptions) {
+  constructor(engine: QuickJsEngine, { library, limits }: SandboxOptions) {
     this.#limits = limits;
     this.#runtime = engine.newRuntime();
     this.#runtime.setMemoryLimit(limits.memoryBytesMax);
@@ -84,17 +84,17 @@ export class Sandbox {
     this.#calls = startHarness(this.#context);
     const libraryText = JSON.stringify(library);
     this.#call('use', [libraryText], 'thrown');
-    this.#supplement(libraryText);
+    this.#loadPolyfills(libraryText);
   }
 
-  /** Returns a number for {@link call}. @throws FunctionFault `compilation` */
+  /** Returns a number for {@link call}. @throws SandboxFault `compilation` */
   compile(source: string): number {
-    this.#supplement(source);
+    this.#loadPolyfills(source);
     return Number(this.#call('compile', [source], 'compilation'));
   }
 
-  /** Calls a function of the harness and returns its text. @throws FunctionFault */
-  call(name: SandboxCall, ...values: readonly (string | number | boolean)[]): string {
+  /** Calls a function of the harness and returns its text. @throws SandboxFault */
+  call(name: SandboxCallName, ...values: readonly (string | number | boolean)[]): string {
     return this.#call(name, values, 'thrown');
   }
 
@@ -104,26 +104,26 @@ export class Sandbox {
     this.#runtime.dispose();
   }
 
-  #supplement(text: string): void {
-    for (const code of supplementsFor(text)) {
-      if (!this.#supplements.has(code)) this.#call('supplement', [code], 'compilation');
-      this.#supplements.add(code);
+  #loadPolyfills(text: string): void {
+    for (const code of sandboxPolyfillsFor(text)) {
+      if (!this.#polyfills.has(code)) this.#call('supplement', [code], 'compilation');
+      this.#polyfills.add(code);
     }
   }
 
-  #call(name: string, values: readonly (string | number | boolean)[], kind: FaultKind): string {
+  #call(name: string, values: readonly (string | number | boolean)[], kind: SandboxFaultKind): string {
     const context = this.#context;
     const handles = values.map((value) => handleOf(context, value));
     const callee = context.getProp(this.#calls, name);
     this.#deadline = performance.now() + this.#limits.timeMsMax;
     try {
       // Reading the result or the error may run code of the user, too.
-      return interruptible(() => {
+      return runInterruptibly(() => {
         const result = context.callFunction(callee, context.undefined, ...handles);
         if (result.error !== undefined) throw this.#faultOf(result.error, kind);
-        const answer = context.getString(result.value);
+        const output = context.getString(result.value);
         result.value.dispose();
-        return answer;
+        return output;
       });
     } finally {
       this.#deadline = Number.POSITIVE_INFINITY;
@@ -132,34 +132,36 @@ export class Sandbox {
     }
   }
 
-  #faultOf(error: QuickJSHandle, kind: FaultKind): FunctionFault {
-    const told = this.#context.dump(error) as unknown;
+  #faultOf(error: QuickJSHandle, kind: SandboxFaultKind): SandboxFault {
+    const thrown = this.#context.dump(error) as unknown;
     error.dispose();
-    const { lineNumber, message, name } = (typeof told === 'object' && told !== null ? told : {}) as {
-      readonly [member: string]: unknown;
+    const { lineNumber, message, name } = (typeof thrown === 'object' && thrown !== null ? thrown : {}) as {
+      readonly [field: string]: unknown;
     };
-    const whole = message === undefined ? String(told) : `${String(name)}: ${String(message)}`;
-    const text = whole.slice(0, reasonLengthMax);
-    const limit = sandboxLimitInWords(message);
+    const fullText = message === undefined ? String(thrown) : `${String(name)}: ${String(message)}`;
+    const text = fullText.slice(0, functionErrorLengthMax);
+    const limit = sandboxLimitFromMessage(message);
     if (limit === 'time')
-      return new FunctionFault('time', `it takes longer than ${this.#limits.timeMsMax / 1_000} seconds`);
+      return new SandboxFault('time', `it takes longer than ${this.#limits.timeMsMax / 1_000} seconds`);
     if (limit === 'memory') {
       const megabytes = this.#limits.memoryBytesMax / 1_000_000;
-      return new FunctionFault('memory', `it takes more than ${megabytes} MB of memory`);
+      return new SandboxFault('memory', `it takes more than ${megabytes} MB of memory`);
     }
-    return new FunctionFault(kind, lineNumber === undefined ? text : `${text} (line ${Number(lineNumber)})`);
+    return new SandboxFault(kind, lineNumber === undefined ? text : `${text} (line ${Number(lineNumber)})`);
   }
 }
 
 /** Returns the object with the calls of the harness. */
 function startHarness(context: QuickJSContext): QuickJSHandle {
-  const start = context.unwrapResult(context.evalCode(harness, 'harness.js'));
-  const ask = context.newFunction('localize', (question) => context.newString(localize(context.getString(question))));
+  const start = context.unwrapResult(context.evalCode(sandboxHarnessSource, 'harness.js'));
+  const hostFunction = context.newFunction('localize', (request) =>
+    context.newString(handleSandboxIntlCall(context.getString(request))),
+  );
   try {
-    return context.unwrapResult(context.callFunction(start, context.undefined, ask));
+    return context.unwrapResult(context.callFunction(start, context.undefined, hostFunction));
   } finally {
     start.dispose();
-    ask.dispose();
+    hostFunction.dispose();
   }
 }
 

@@ -7,25 +7,25 @@
 import type { JsonObject } from '../document/json/json-values.ts';
 import { TercetError } from '../errors/errors.ts';
 import { compileSelector } from '../query/selector.ts';
-import { notCompiled } from './function-names.ts';
-import type { ToldFailure } from './questions.ts';
+import { formatCompilationError } from './function-names.ts';
+import type { DesignFunctionFailure } from './questions.ts';
 
 /** Takes the arguments of a validation as a JSON array. Undefined accepts the write. */
-export type SelectorValidation = (text: string) => ToldFailure | undefined;
+export type SelectorWriteValidator = (text: string) => DesignFunctionFailure | undefined;
 
 /** Undefined: the design document has no such selector. */
-export function selectorValidation(id: string, design: JsonObject): SelectorValidation | undefined {
+export function createSelectorValidator(id: string, design: JsonObject): SelectorWriteValidator | undefined {
   const { language, validate_doc_update: selector } = design;
   if (language !== 'query' || typeof selector !== 'object') return undefined;
   // Compiling may take long, so it waits for the first write, whose time is limited.
-  let compiled: SelectorValidation | undefined;
+  let compiled: SelectorWriteValidator | undefined;
   return (text) => {
-    compiled ??= compiledValidation(id, selector);
+    compiled ??= compileValidator(id, selector);
     return compiled(text);
   };
 }
 
-function compiledValidation(id: string, selector: unknown): SelectorValidation {
+function compileValidator(id: string, selector: unknown): SelectorWriteValidator {
   try {
     const matches = compileSelector(selector);
     return (text) => {
@@ -35,7 +35,7 @@ function compiledValidation(id: string, selector: unknown): SelectorValidation {
   } catch (error) {
     if (!(error instanceof TercetError)) throw error;
     // A replicated design document is stored without a check.
-    const reason = `${notCompiled(['validate_doc_update'], error.reason)} (${id})`;
+    const reason = `${formatCompilationError(['validate_doc_update'], error.reason)} (${id})`;
     return () => ({ code: 'compilation_error', reason });
   }
 }

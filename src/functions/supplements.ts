@@ -96,13 +96,13 @@ const locales = `(function (localize) {
   };
 })`;
 
-const supplements = [
+const polyfills = [
   { words: ['RegExp'], code: lastMatch },
   { words: ['Date'], code: calendarDays },
   { words: ['localeCompare', 'toLocale', 'Intl'], code: locales },
 ];
 
 /** The parts that a source, or a JSON text with sources, may need. */
-export function supplementsFor(text: string): readonly string[] {
-  return supplements.filter(({ words }) => words.some((word) => text.includes(word))).map(({ code }) => code);
+export function sandboxPolyfillsFor(text: string): readonly string[] {
+  return polyfills.filter(({ words }) => words.some((word) => text.includes(word))).map(({ code }) => code);
 }

@@ -1,39 +1,47 @@
 /** A thread for functions that remembers which design documents it has. It gets missing ones before a question about them. */
 
-import { Thread, type ThreadOptions } from '../runtime/thread.ts';
-import { type FunctionQuestion, type LearnedDesign, type Timed, unknownDesign } from './questions.ts';
+import { WorkerThread, type WorkerThreadOptions } from '../runtime/thread.ts';
+import {
+  type DesignDocumentSource,
+  type DesignFunctionRequest,
+  type TimedResult,
+  unknownDesignDocResponse,
+} from './questions.ts';
 
 /** Most digests that are remembered; the thread itself keeps fewer documents. */
-const taughtMax = 1_000;
+const loadedMax = 1_000;
 
-export class TaughtThread {
-  readonly #thread: Thread<FunctionQuestion>;
-  readonly #taught = new Set<string>();
+export class DesignFunctionThreadClient {
+  readonly #thread: WorkerThread<DesignFunctionRequest>;
+  readonly #loaded = new Set<string>();
   /**
    * Whether the thread has answered before. A new one has to load its engine first, and that time does not count for limits.
    */
   #isWarm = false;
 
-  constructor(options: ThreadOptions) {
-    this.#thread = new Thread(options);
+  constructor(options: WorkerThreadOptions) {
+    this.#thread = new WorkerThread(options);
   }
 
   /** @throws ThreadEnded */
-  async ask<Answer>(
-    question: FunctionQuestion,
-    designs: readonly LearnedDesign[],
+  async ask<Result>(
+    request: DesignFunctionRequest,
+    designs: readonly DesignDocumentSource[],
     timeMsMax: number,
-  ): Promise<Timed<Answer>> {
+  ): Promise<TimedResult<Result>> {
     try {
       for (;;) {
-        if (!this.#isWarm || !designs.every(({ digest }) => this.#taught.has(digest))) await this.#teach(designs);
-        const answer = await this.#thread.ask<Timed<Answer> | typeof unknownDesign>(question, timeMsMax);
-        if (answer !== unknownDesign) return answer;
-        this.#taught.clear();
+        if (!this.#isWarm || !designs.every(({ digest }) => this.#loaded.has(digest))) await this.#load(designs);
+        const response = await this.#thread.ask<TimedResult<Result> | typeof unknownDesignDocResponse>(
+          request,
+          timeMsMax,
+        );
+        if (response !== unknownDesignDocResponse) return response;
+        this.#loaded.clear();
       }
     } catch (cause) {
       this.#isWarm = false;
-      this.#taught.clear();
+      this.#loaded.clear();
       throw cause;
     }
   }
@@ -42,10 +50,10 @@ export class TaughtThread {
     return this.#thread.close();
   }
 
-  async #teach(designs: readonly LearnedDesign[]): Promise<void> {
+  async #load(designs: readonly DesignDocumentSource[]): Promise<void> {
     await this.#thread.ask({ kind: 'learn', designs });
     this.#isWarm = true;
-    if (this.#taught.size > taughtMax) this.#taught.clear();
-    for (const { digest } of designs) this.#taught.add(digest);
+    if (this.#loaded.size > loadedMax) this.#loaded.clear();
+    for (const { digest } of designs) this.#loaded.add(digest);
   }
 }

@@ -10,35 +10,35 @@
 import type { IncomingMessage, ServerResponse } from 'node:http';
 import { getHeapStatistics } from 'node:v8';
 import { failure, type TercetError } from '../errors/errors.ts';
-import type { Services } from '../services/services.ts';
-import { ascendingIds } from './exchange/ascending-ids.ts';
-import { createBodyWatch } from './exchange/body.ts';
+import type { NodeServices } from '../services/services.ts';
+import { createAscendingIdGenerator } from './exchange/ascending-ids.ts';
+import { createSlowBodyWatchdog } from './exchange/body.ts';
 import { ClientConnection } from './exchange/client-connection.ts';
-import { ConnectionShares, tooManyConnections } from './exchange/connection-shares.ts';
-import { Connections } from './exchange/connections.ts';
-import { countRefusal, createCounters } from './exchange/counters.ts';
-import { DatabaseUpdates } from './exchange/database-updates.ts';
-import { Exchange, type ExchangeWays, type Shared } from './exchange/exchange.ts';
-import { createForwarder } from './exchange/forwarder.ts';
-import { Grants } from './exchange/grants.ts';
-import { answerError } from './exchange/respond.ts';
-import { AnswerMemory } from './memory/answer-memory.ts';
-import { BodyMemory } from './memory/body-memory.ts';
+import { FairConnectionLimiter, tooManyConnectionsError } from './exchange/connection-shares.ts';
+import { ConnectionDrainer } from './exchange/connections.ts';
+import { countLimitRefusal, createHttpCounters } from './exchange/counters.ts';
+import { DatabaseUpdatesFeed } from './exchange/database-updates.ts';
+import { HttpExchange, type HttpExchangeOptions, type HttpServerState } from './exchange/exchange.ts';
+import { createRequestForwarder } from './exchange/forwarder.ts';
+import { AccessRevocationMonitor } from './exchange/grants.ts';
+import { respondToThrownError } from './exchange/respond.ts';
+import { ResponseMemoryLimiter } from './memory/answer-memory.ts';
+import { RequestBodyMemoryLimiter } from './memory/body-memory.ts';
 import type { ClientSocket } from './memory/client-socket.ts';
-import { Compressors } from './memory/compressors.ts';
-import { refuseForeignPage } from './request/browser-guard.ts';
-import { dispatch } from './request/router.ts';
-import { routes } from './routes.ts';
-import { cutWith } from './server/client-errors.ts';
-import { refuseLongHead } from './server/head-size.ts';
+import { CompressionLimiter } from './memory/compressors.ts';
+import { rejectCrossOriginWrite } from './request/browser-guard.ts';
+import { dispatchRequest } from './request/router.ts';
+import { httpRoutes } from './routes.ts';
+import { destroySocketWithError } from './server/client-errors.ts';
+import { rejectOversizedHeaders } from './server/head-size.ts';
 import { HttpServer } from './server/http-server.ts';
 
 /** Share of the memory for answers that pieces may fill. The rest is for freed pieces that V8 has not collected yet. */
-const heldShare = 0.75;
+const heldMemoryShare = 0.75;
 /** How long `leave` waits for large requests before it hands over leadership, and again for clients to disconnect. */
 const finishMsMax = 8_000;
 
-export interface App {
+export interface HttpApp {
   readonly server: HttpServer;
   /** Resolves with the port, which the system chose when `port` is 0. Rejects when it is taken. */
   listen(host: string, port: number): Promise<{ readonly port: number }>;
@@ -51,58 +51,60 @@ export interface App {
   close(): Promise<void>;
 }
 
-export function createApp(services: Services): App {
+export function createHttpApp(services: NodeServices): HttpApp {
   const { clock, random } = services;
   const { limits } = services.http;
-  const bodies = createBodyWatch(clock, limits);
-  const bodyMemory = new BodyMemory(Math.max(limits.bodyMemoryBytesMax, limits.requestBodyBytesMax));
+  const bodyWatchdog = createSlowBodyWatchdog(clock, limits);
+  const bodyMemory = new RequestBodyMemoryLimiter(Math.max(limits.bodyMemoryBytesMax, limits.requestBodyBytesMax));
   // Values live on the heap, and a process whose heap is full ends.
   const parsedBytesMax = Math.min(limits.parsedMemoryBytesMax, getHeapStatistics().heap_size_limit / 2);
-  const parsedMemory = new BodyMemory(parsedBytesMax, 'parsedMemoryBytesMax');
-  const counters = createCounters();
-  const tenantOf = (socket: ClientSocket) => shares.tenantOf(socket);
-  const answers = new AnswerMemory({
+  const parsedMemory = new RequestBodyMemoryLimiter(parsedBytesMax, 'parsedMemoryBytesMax');
+  const counters = createHttpCounters();
+  const tenantOf = (socket: ClientSocket) => connectionLimiter.tenantOf(socket);
+  const responseMemory = new ResponseMemoryLimiter({
     clock,
     // The largest document always has room, whatever the limit.
-    bytesMax: Math.max(heldShare * limits.answerMemoryBytesMax, 2 * limits.documentBytesMax),
+    bytesMax: Math.max(heldMemoryShare * limits.answerMemoryBytesMax, 2 * limits.documentBytesMax),
     timeMsMax: limits.answerTimeMsMax,
     tenantOf,
-    onRefusal: (limit) => countRefusal(counters, limit),
+    onRefusal: (limit) => countLimitRefusal(counters, limit),
     onCut: (cut) => services.warn?.(cut, 'cut off clients that do not read their answers'),
   });
-  const updates = new DatabaseUpdates(services.databases, random);
-  const forwarder = services.cluster && createForwarder(clock, services.tls?.trust);
-  const connections = new Connections(clock);
-  const feeds: Shared['feeds'] = new Map();
-  const shares: ConnectionShares = new ConnectionShares({
+  const updates = new DatabaseUpdatesFeed(services.databases, random);
+  const forwarder = services.cluster && createRequestForwarder(clock, services.tls?.trust);
+  const connections = new ConnectionDrainer(clock);
+  const feeds: HttpServerState['feeds'] = new Map();
+  const connectionLimiter: FairConnectionLimiter = new FairConnectionLimiter({
     connectionsMax: limits.connectionsMax,
     feeds,
     shed: (socket, isSilent) => {
-      countRefusal(counters, 'connectionsMax');
+      countLimitRefusal(counters, 'connectionsMax');
       // Before its handshake a client of TLS could not read an answer.
-      if (isSilent && socket instanceof ClientConnection) cutWith(socket, tooManyConnections());
+      if (isSilent && socket instanceof ClientConnection) destroySocketWithError(socket, tooManyConnectionsError());
       else socket.destroy();
     },
   });
-  const shared: Shared = {
+  const shared: HttpServerState = {
     connections,
-    shares,
+    connectionLimiter,
     services,
     counters,
     updates,
-    newId: ascendingIds(random),
-    grants: new Grants(services),
-    bodies,
+    newId: createAscendingIdGenerator(random),
+    grants: new AccessRevocationMonitor(services),
+    bodyWatchdog,
     bodyMemory,
     parsedMemory,
-    answers,
+    responseMemory,
     forwarder,
-    compressors: new Compressors(),
+    compressors: new CompressionLimiter(),
     feeds,
-    toldOfPages: new Set(),
+    loggedOriginWarnings: new Set(),
     endWithClient: new WeakSet(),
   };
-  const server = new HttpServer(shared, (request, response, ways) => handle(shared, request, response, ways));
+  const server = new HttpServer(shared, (request, response, options) =>
+    handleRequest(shared, request, response, options),
+  );
   return {
     server,
     listen: (host, port) => server.listen(host, port),
@@ -114,44 +116,54 @@ export function createApp(services: Services): App {
       if (left > 0) services.warn?.({ connections: left }, 'cut off clients that were not done in time');
     },
     close: async () => {
-      bodies.close();
+      bodyWatchdog.close();
       updates.close();
       shared.grants.close();
       const closed = server.close();
       for (const feed of shared.feeds.keys()) feed.destroy();
       await closed;
-      answers.close();
+      responseMemory.close();
       forwarder?.close();
     },
   };
 }
 
-function handle(shared: Shared, request: IncomingMessage, response: ServerResponse, ways: ExchangeWays): void {
-  let exchange: Exchange;
+function handleRequest(
+  shared: HttpServerState,
+  request: IncomingMessage,
+  response: ServerResponse,
+  options: HttpExchangeOptions,
+): void {
+  let exchange: HttpExchange;
   try {
-    exchange = new Exchange(shared, request, response, ways);
+    exchange = new HttpExchange(shared, request, response, options);
   } catch (error) {
-    answerUnreadable(shared, request, response, error);
+    respondToUnparsable(shared, request, response, error);
     return;
   }
   try {
-    if (request.headers.host === undefined && request.httpVersion === '1.1') throw hostMissing();
-    refuseLongHead(request, shared.services.http.limits.headerBytesMax);
-    refuseForeignPage(exchange);
-    const pending = dispatch(routes, exchange);
-    if (pending !== undefined) pending.catch((error: unknown) => answerError(exchange, error));
+    if (request.headers.host === undefined && request.httpVersion === '1.1') throw missingHostError();
+    rejectOversizedHeaders(request, shared.services.http.limits.headerBytesMax);
+    rejectCrossOriginWrite(exchange);
+    const pending = dispatchRequest(httpRoutes, exchange);
+    if (pending !== undefined) pending.catch((error: unknown) => respondToThrownError(exchange, error));
   } catch (error) {
-    answerError(exchange, error);
+    respondToThrownError(exchange, error);
   }
 }
 
 /** RFC 9112 §3.2 requires status 400. */
-function hostMissing(): TercetError {
+function missingHostError(): TercetError {
   return failure('bad_request', 'A request needs a Host header.');
 }
 
 /** The target could not be parsed, so the answer is made for the path `/`, which always can. */
-function answerUnreadable(shared: Shared, request: IncomingMessage, response: ServerResponse, error: unknown): void {
+function respondToUnparsable(
+  shared: HttpServerState,
+  request: IncomingMessage,
+  response: ServerResponse,
+  error: unknown,
+): void {
   request.url = '/';
-  answerError(new Exchange(shared, request, response, { expectsContinue: false }), error);
+  respondToThrownError(new HttpExchange(shared, request, response, { expectsContinue: false }), error);
 }

@@ -1,68 +1,99 @@
 /** Every endpoint of the node: its path, its methods, who may use it, and which handler answers. */
 
 import { failure } from '../errors/errors.ts';
-import { type Listed, listByQueries, listDocuments } from './endpoints/all-documents.ts';
-import { compareReplicas } from './endpoints/anti-entropy.ts';
-import { deleteAttachment, putAttachment, readAttachment } from './endpoints/attachments.ts';
-import { backUp, confirmBackup } from './endpoints/backup.ts';
-import { readBulk } from './endpoints/bulk-reading.ts';
-import { writeBulk } from './endpoints/bulk-writing.ts';
-import { changes } from './endpoints/changes.ts';
-import { changeCluster, deleteInCluster, showCluster } from './endpoints/cluster.ts';
-import { collaborate, issueEditorToken } from './endpoints/collaborate.ts';
-import { settleConflict, showConflicts } from './endpoints/conflicts.ts';
-import { leadFromFauxton, serveConsole } from './endpoints/console.ts';
+import { type AllDocsScope, handleAllDocs, handleAllDocsQueries } from './endpoints/all-documents.ts';
+import { handleRunAntiEntropy } from './endpoints/anti-entropy.ts';
+import { handleDeleteAttachment, handleGetAttachment, handlePutAttachment } from './endpoints/attachments.ts';
+import { handleConfirmBackup, handleGetBackup } from './endpoints/backup.ts';
+import { handleBulkGet } from './endpoints/bulk-reading.ts';
+import { handleBulkDocs } from './endpoints/bulk-writing.ts';
+import { handleChangesFeed } from './endpoints/changes.ts';
+import { handleClusterDeleteRequest, handleClusterPostRequest, handleGetClusterStatus } from './endpoints/cluster.ts';
+import { handleIssueEditorToken, handleLiveEditing } from './endpoints/collaborate.ts';
+import { handleListConflicts, handleResolveConflict } from './endpoints/conflicts.ts';
+import { handleConsoleAssets, handleFauxtonRedirect } from './endpoints/console.ts';
 import {
-  createDatabase,
-  deleteDatabase,
-  describeDatabase,
-  setReplication,
-  showReplication,
+  handleCreateDatabase,
+  handleDeleteDatabase,
+  handleGetDatabaseInfo,
+  handleGetReplicationSettings,
+  handleSetReplicationSettings,
 } from './endpoints/database.ts';
-import { allDatabases, databasesInfo, databaseUpdates } from './endpoints/databases.ts';
-import { readDocument } from './endpoints/document-reading.ts';
-import { copyDocument, deleteDocument, postDocument, putDocument } from './endpoints/document-writing.ts';
-import { hearGraves } from './endpoints/graves.ts';
-import { mayWrite } from './endpoints/may-write.ts';
-import { metrics } from './endpoints/metrics.ts';
-import { news } from './endpoints/news.ts';
-import { changeNode, showNode } from './endpoints/node-info.ts';
-import { live, ready } from './endpoints/probes.ts';
-import { decideQuarantine, showQuarantine } from './endpoints/quarantine.ts';
-import { activeTasks, replicate, scheduler, tryReplication } from './endpoints/replications.ts';
-import { restoreDocuments, storePiece } from './endpoints/restore.ts';
-import { missingRevisions, revisionsDifference } from './endpoints/revisions.ts';
-import { clusterState, membership, setUpCluster, up, uuids, welcome } from './endpoints/root.ts';
-import { closeSession, openSession, showSession } from './endpoints/session.ts';
+import { handleDatabasesInfo, handleDatabaseUpdatesFeed, handleListDatabases } from './endpoints/databases.ts';
+import { handleGetDocument } from './endpoints/document-reading.ts';
 import {
-  cleanUpViews,
-  compact,
-  ensureFullCommit,
-  purge,
-  purgedInfos,
-  setPurgedInfosLimit,
-  setRevisionsLimit,
-  setSecurity,
-  showPurgedInfosLimit,
-  showRevisionsLimit,
-  showSecurity,
+  handleCopyDocument,
+  handleDeleteDocument,
+  handlePostDocument,
+  handlePutDocument,
+} from './endpoints/document-writing.ts';
+import { handleFetchGraves } from './endpoints/graves.ts';
+import { handleWritePermissionCheck } from './endpoints/may-write.ts';
+import { handlePrometheusMetrics } from './endpoints/metrics.ts';
+import { handleChangeNotifications } from './endpoints/news.ts';
+import { handleChangeNodeConfig, handleGetNodeInfo } from './endpoints/node-info.ts';
+import { handleLivenessProbe, handleReadinessProbe } from './endpoints/probes.ts';
+import { handleListQuarantine, handleQuarantineDecisions } from './endpoints/quarantine.ts';
+import {
+  handleActiveTasks,
+  handleReplicate,
+  handleReplicationDryRun,
+  handleReplicationScheduler,
+} from './endpoints/replications.ts';
+import { handleRestoreChunkUpload, handleRestoreDocuments } from './endpoints/restore.ts';
+import { handleMissingRevs, handleRevsDiff } from './endpoints/revisions.ts';
+import {
+  handleGetClusterSetup,
+  handleGetMembership,
+  handleGetUuids,
+  handlePostClusterSetup,
+  handleRootWelcome,
+  handleUpCheck,
+} from './endpoints/root.ts';
+import { handleGetSession, handleLogin, handleLogout } from './endpoints/session.ts';
+import {
+  handleCompact,
+  handleEnsureFullCommit,
+  handleGetPurgedInfos,
+  handleGetPurgedInfosLimit,
+  handleGetRevsLimit,
+  handleGetSecurity,
+  handlePurge,
+  handleSetPurgedInfosLimit,
+  handleSetRevsLimit,
+  handleSetSecurity,
+  handleViewCleanup,
 } from './endpoints/settings.ts';
-import { invite, join, leaveShared, listShared, setRight, showPeople, withdraw } from './endpoints/sharing.ts';
-import { signUp } from './endpoints/sign-up.ts';
-import { cancelSwitch } from './endpoints/switching.ts';
-import { sync } from './endpoints/sync.ts';
-import { transact } from './endpoints/transactions.ts';
-import { describeViews, queryView, refuseTemporaryView } from './endpoints/views.ts';
-import type { Exchange } from './exchange/exchange.ts';
-import { explain } from './mango/explain.ts';
-import { find } from './mango/find.ts';
-import { deleteIndex, listIndexes, postIndex } from './mango/index-endpoints.ts';
-import type { DatabaseEndpoint, DocumentEndpoint, Methods, Routes, ServerEndpoint } from './request/router.ts';
+import {
+  handleAcceptInvitation,
+  handleCreateInvitation,
+  handleLeaveSharedDatabases,
+  handleListDatabaseMembers,
+  handleListSharedDatabases,
+  handleRevokeInvitation,
+  handleSetUserRight,
+} from './endpoints/sharing.ts';
+import { handleSignUp } from './endpoints/sign-up.ts';
+import { handleCancelStrategySwitch } from './endpoints/switching.ts';
+import { handleDeviceSync } from './endpoints/sync.ts';
+import { handleTransaction } from './endpoints/transactions.ts';
+import { handleQueryView, handleUnsupportedTempView, handleViewIndexInfo } from './endpoints/views.ts';
+import type { HttpExchange } from './exchange/exchange.ts';
+import { handleMangoExplain } from './mango/explain.ts';
+import { handleMangoFind } from './mango/find.ts';
+import { handleDeleteIndex, handleListIndexes, handlePostIndex } from './mango/index-endpoints.ts';
+import type {
+  DatabaseEndpoint,
+  DocumentEndpoint,
+  EndpointsByMethod,
+  HttpRouteTable,
+  ServerEndpoint,
+} from './request/router.ts';
 
 function methodsOf<Endpoint extends { readonly level: string; readonly handle: unknown }>(
   level: Endpoint['level'],
   handlers: Readonly<Record<string, Endpoint['handle']>>,
-): Methods<Pick<Endpoint, 'level' | 'handle'>> {
+): EndpointsByMethod<Pick<Endpoint, 'level' | 'handle'>> {
   return new Map(Object.entries(handlers).map(([method, handle]) => [method, { level, handle }]));
 }
 
@@ -71,117 +102,139 @@ const database = methodsOf<DatabaseEndpoint>;
 const document = methodsOf<DocumentEndpoint>;
 
 /** A setting needs a higher level to change it than to read it. */
-function setting(show: DatabaseEndpoint['handle'], change: DatabaseEndpoint['handle']): Methods<DatabaseEndpoint> {
+function settingEndpoint(
+  show: DatabaseEndpoint['handle'],
+  change: DatabaseEndpoint['handle'],
+): EndpointsByMethod<DatabaseEndpoint> {
   return new Map([...database('list', { GET: show }), ...database('database_admin', { PUT: change })]);
 }
 
-function refusing(...why: Parameters<typeof failure>): Methods<DatabaseEndpoint> {
+function refusingEndpoint(...why: Parameters<typeof failure>): EndpointsByMethod<DatabaseEndpoint> {
   const refuse = (): never => {
     throw failure(...why);
   };
   return database('list', { GET: refuse, POST: refuse });
 }
 
-const search = refusing('not_implemented', 'Search indexes are not offered by this node yet.');
+const search = refusingEndpoint('not_implemented', 'Search indexes are not offered by this node yet.');
 
 /** CouchDB plans to remove show, list, update and rewrite functions, so they do not exist here. */
-const gone = database('document', { GET: missing, POST: missing, PUT: missing, DELETE: missing });
+const gone = database('document', { GET: throwMissing, POST: throwMissing, PUT: throwMissing, DELETE: throwMissing });
 
-/** A plain `missing` would make the client look for a document. */
-const partitions = refusing('not_found', 'Databases have no partitions on this node.');
+/** A plain `throwMissing` would make the client look for a document. */
+const partitions = refusingEndpoint('not_found', 'Databases have no partitions on this node.');
 
-function missing(): never {
+function throwMissing(): never {
   throw failure('not_found', 'missing');
 }
 
 /** One list, or several below `queries`. */
-function lists(listed: Listed): Methods<DatabaseEndpoint> {
+function listEndpoint(scope: AllDocsScope): EndpointsByMethod<DatabaseEndpoint> {
   const list: DatabaseEndpoint['handle'] = (exchange, target) =>
-    isQueries(exchange) ? listByQueries(exchange, target, listed) : listDocuments(exchange, target, listed);
+    isQueries(exchange) ? handleAllDocsQueries(exchange, target, scope) : handleAllDocs(exchange, target, scope);
   return database('list', { GET: list, POST: list });
 }
 
-function isQueries(exchange: Exchange): boolean {
+function isQueries(exchange: HttpExchange): boolean {
   const rest = exchange.segments.slice(2).join('/');
   if (rest === 'queries' && exchange.method !== 'POST') throw failure('method_not_allowed', 'Only POST allowed');
-  if (rest !== '' && rest !== 'queries') return missing();
+  if (rest !== '' && rest !== 'queries') return throwMissing();
   return rest === 'queries';
 }
 
-export const routes: Routes = {
-  root: server('anyone', { GET: welcome }),
+export const httpRoutes: HttpRouteTable = {
+  root: server('anyone', { GET: handleRootWelcome }),
   server: new Map([
-    ['_up', server('anyone', { GET: up })],
-    ['_console', server('anyone', { GET: serveConsole })],
-    ['_utils', server('anyone', { GET: leadFromFauxton })],
-    ['_uuids', server('anyone', { GET: uuids })],
-    ['_membership', server('admin', { GET: membership })],
-    ['_cluster_setup', server('admin', { GET: clusterState, POST: setUpCluster })],
-    ['_all_dbs', server('admin', { GET: allDatabases })],
-    ['_dbs_info', server('admin', { GET: databasesInfo, POST: databasesInfo })],
-    ['_db_updates', server('admin', { GET: databaseUpdates, POST: databaseUpdates })],
+    ['_up', server('anyone', { GET: handleUpCheck })],
+    ['_console', server('anyone', { GET: handleConsoleAssets })],
+    ['_utils', server('anyone', { GET: handleFauxtonRedirect })],
+    ['_uuids', server('anyone', { GET: handleGetUuids })],
+    ['_membership', server('admin', { GET: handleGetMembership })],
+    ['_cluster_setup', server('admin', { GET: handleGetClusterSetup, POST: handlePostClusterSetup })],
+    ['_all_dbs', server('admin', { GET: handleListDatabases })],
+    ['_dbs_info', server('admin', { GET: handleDatabasesInfo, POST: handleDatabasesInfo })],
+    ['_db_updates', server('admin', { GET: handleDatabaseUpdatesFeed, POST: handleDatabaseUpdatesFeed })],
     [
       '_session',
       new Map([
-        ...server('anyone', { GET: showSession }),
-        ...server('nobody_asked', { POST: openSession, DELETE: closeSession }),
+        ...server('anyone', { GET: handleGetSession }),
+        ...server('nobody_asked', { POST: handleLogin, DELETE: handleLogout }),
       ]),
     ],
-    ['_news', server('anyone', { POST: news })],
-    ['_shared', server('anyone', { GET: listShared, DELETE: leaveShared })],
-    ['_backup', server('admin', { GET: backUp, POST: confirmBackup })],
-    ['_replicate', server('admin', { POST: replicate })],
-    ['_scheduler', server('admin', { GET: scheduler, POST: tryReplication })],
-    ['_active_tasks', server('admin', { GET: activeTasks })],
-    ['_node', server('admin', { GET: showNode, PUT: changeNode, DELETE: changeNode })],
-    ['_cluster', server('admin', { GET: showCluster, POST: changeCluster, DELETE: deleteInCluster })],
+    ['_news', server('anyone', { POST: handleChangeNotifications })],
+    ['_shared', server('anyone', { GET: handleListSharedDatabases, DELETE: handleLeaveSharedDatabases })],
+    ['_backup', server('admin', { GET: handleGetBackup, POST: handleConfirmBackup })],
+    ['_replicate', server('admin', { POST: handleReplicate })],
+    ['_scheduler', server('admin', { GET: handleReplicationScheduler, POST: handleReplicationDryRun })],
+    ['_active_tasks', server('admin', { GET: handleActiveTasks })],
+    ['_node', server('admin', { GET: handleGetNodeInfo, PUT: handleChangeNodeConfig, DELETE: handleChangeNodeConfig })],
+    [
+      '_cluster',
+      server('admin', {
+        GET: handleGetClusterStatus,
+        POST: handleClusterPostRequest,
+        DELETE: handleClusterDeleteRequest,
+      }),
+    ],
   ]),
   unlessDatabase: new Map([
-    ['livez', server('anyone', { GET: live })],
-    ['readyz', server('anyone', { GET: ready })],
-    ['metrics', server('metrics', { GET: metrics })],
+    ['livez', server('anyone', { GET: handleLivenessProbe })],
+    ['readyz', server('anyone', { GET: handleReadinessProbe })],
+    ['metrics', server('metrics', { GET: handlePrometheusMetrics })],
   ]),
   // Server admins, and for a shared database its maker and its managers. The handlers check that.
-  databaseName: server('anyone', { PUT: createDatabase, DELETE: deleteDatabase }),
-  database: new Map([...database('list', { GET: describeDatabase }), ...database('document', { POST: postDocument })]),
+  databaseName: server('anyone', { PUT: handleCreateDatabase, DELETE: handleDeleteDatabase }),
+  database: new Map([
+    ...database('list', { GET: handleGetDatabaseInfo }),
+    ...database('document', { POST: handlePostDocument }),
+  ]),
   inDatabase: new Map([
-    ['_all_docs', lists('all')],
-    ['_design_docs', lists('design')],
-    ['_local_docs', lists('local')],
-    ['_changes', database('list', { GET: changes, POST: changes })],
-    ['_sync', database('list', { POST: sync })],
-    ['_may_write', database('list', { POST: mayWrite })],
-    ['_bulk_docs', database('document', { POST: writeBulk })],
-    ['_transact', database('list', { POST: transact })],
-    ['_bulk_get', database('document', { POST: readBulk })],
-    ['_revs_diff', database('list', { POST: revisionsDifference })],
-    ['_missing_revs', database('list', { POST: missingRevisions })],
-    ['_security', setting(showSecurity, setSecurity)],
-    ['_people', new Map([...database('list', { GET: showPeople }), ...database('signed_in', { PUT: setRight })])],
-    ['_invitations', database('signed_in', { PUT: invite, DELETE: withdraw })],
-    ['_join', database('signed_in', { POST: join })],
+    ['_all_docs', listEndpoint('all')],
+    ['_design_docs', listEndpoint('design')],
+    ['_local_docs', listEndpoint('local')],
+    ['_changes', database('list', { GET: handleChangesFeed, POST: handleChangesFeed })],
+    ['_sync', database('list', { POST: handleDeviceSync })],
+    ['_may_write', database('list', { POST: handleWritePermissionCheck })],
+    ['_bulk_docs', database('document', { POST: handleBulkDocs })],
+    ['_transact', database('list', { POST: handleTransaction })],
+    ['_bulk_get', database('document', { POST: handleBulkGet })],
+    ['_revs_diff', database('list', { POST: handleRevsDiff })],
+    ['_missing_revs', database('list', { POST: handleMissingRevs })],
+    ['_security', settingEndpoint(handleGetSecurity, handleSetSecurity)],
+    [
+      '_people',
+      new Map([
+        ...database('list', { GET: handleListDatabaseMembers }),
+        ...database('signed_in', { PUT: handleSetUserRight }),
+      ]),
+    ],
+    ['_invitations', database('signed_in', { PUT: handleCreateInvitation, DELETE: handleRevokeInvitation })],
+    ['_join', database('signed_in', { POST: handleAcceptInvitation })],
     [
       '_replication',
-      new Map([...setting(showReplication, setReplication), ...database('server_admin', { DELETE: cancelSwitch })]),
+      new Map([
+        ...settingEndpoint(handleGetReplicationSettings, handleSetReplicationSettings),
+        ...database('server_admin', { DELETE: handleCancelStrategySwitch }),
+      ]),
     ],
-    ['_revs_limit', setting(showRevisionsLimit, setRevisionsLimit)],
-    ['_purged_infos_limit', setting(showPurgedInfosLimit, setPurgedInfosLimit)],
-    ['_purged_infos', database('list', { GET: purgedInfos })],
-    ['_purge', database('server_admin', { POST: purge })],
-    ['_restore', database('server_admin', { POST: restoreDocuments, PUT: storePiece })],
-    ['_quarantine', database('database_admin', { GET: showQuarantine, POST: decideQuarantine })],
-    ['_conflicts', database('list', { GET: showConflicts, POST: settleConflict })],
-    ['_collaborate', database('document', { GET: collaborate, POST: issueEditorToken })],
-    ['_graves', database('document', { POST: hearGraves })],
-    ['_compact', database('database_admin', { POST: compact })],
-    ['_anti_entropy', database('database_admin', { POST: compareReplicas })],
-    ['_view_cleanup', database('database_admin', { POST: cleanUpViews })],
-    ['_ensure_full_commit', database('list', { POST: ensureFullCommit })],
-    ['_find', database('list', { POST: find })],
-    ['_explain', database('list', { POST: explain })],
-    ['_index', database('list', { GET: listIndexes, POST: postIndex, DELETE: deleteIndex })],
+    ['_revs_limit', settingEndpoint(handleGetRevsLimit, handleSetRevsLimit)],
+    ['_purged_infos_limit', settingEndpoint(handleGetPurgedInfosLimit, handleSetPurgedInfosLimit)],
+    ['_purged_infos', database('list', { GET: handleGetPurgedInfos })],
+    ['_purge', database('server_admin', { POST: handlePurge })],
+    ['_restore', database('server_admin', { POST: handleRestoreDocuments, PUT: handleRestoreChunkUpload })],
+    ['_quarantine', database('database_admin', { GET: handleListQuarantine, POST: handleQuarantineDecisions })],
+    ['_conflicts', database('list', { GET: handleListConflicts, POST: handleResolveConflict })],
+    ['_collaborate', database('document', { GET: handleLiveEditing, POST: handleIssueEditorToken })],
+    ['_graves', database('document', { POST: handleFetchGraves })],
+    ['_compact', database('database_admin', { POST: handleCompact })],
+    ['_anti_entropy', database('database_admin', { POST: handleRunAntiEntropy })],
+    ['_view_cleanup', database('database_admin', { POST: handleViewCleanup })],
+    ['_ensure_full_commit', database('list', { POST: handleEnsureFullCommit })],
+    ['_find', database('list', { POST: handleMangoFind })],
+    ['_explain', database('list', { POST: handleMangoExplain })],
+    ['_index', database('list', { GET: handleListIndexes, POST: handlePostIndex, DELETE: handleDeleteIndex })],
     ['_partition', partitions],
-    ['_temp_view', database('document', { GET: refuseTemporaryView, POST: refuseTemporaryView })],
+    ['_temp_view', database('document', { GET: handleUnsupportedTempView, POST: handleUnsupportedTempView })],
     ['_shards', gone],
     ['_sync_shards', gone],
   ]),
@@ -204,17 +257,21 @@ export const routes: Routes = {
     '_temp_view',
     '_shards',
   ]),
-  signUp,
+  signUp: handleSignUp,
   document: document('document', {
-    GET: readDocument,
-    PUT: putDocument,
-    DELETE: deleteDocument,
-    COPY: copyDocument,
+    GET: handleGetDocument,
+    PUT: handlePutDocument,
+    DELETE: handleDeleteDocument,
+    COPY: handleCopyDocument,
   }),
-  attachment: document('document', { GET: readAttachment, PUT: putAttachment, DELETE: deleteAttachment }),
+  attachment: document('document', {
+    GET: handleGetAttachment,
+    PUT: handlePutAttachment,
+    DELETE: handleDeleteAttachment,
+  }),
   inDesign: new Map([
-    ['_view', database('list', { GET: queryView, POST: queryView })],
-    ['_info', database('list', { GET: describeViews })],
+    ['_view', database('list', { GET: handleQueryView, POST: handleQueryView })],
+    ['_info', database('list', { GET: handleViewIndexInfo })],
     ['_search', search],
     ['_nouveau', search],
     ['_show', gone],

@@ -7,27 +7,27 @@
  */
 
 import type { Database } from '../database/database.ts';
-import type { IndexedPlace } from '../database/feed/index-feed.ts';
+import type { IndexFeedPosition } from '../database/feed/index-feed.ts';
 import { TercetError } from '../errors/errors.ts';
-import type { DesignIndexes, IndexDefinition } from '../services/indexes.ts';
+import type { DesignDocumentIndexes, IndexDefinition } from '../services/indexes.ts';
 
 type UpdateIndex = (database: Database, definition: IndexDefinition) => Promise<unknown>;
 
-export class DesignUpdates {
+export class DesignDocumentIndexUpdater {
   readonly #updateIndex: UpdateIndex;
-  readonly #rounds = new WeakMap<DesignIndexes, Rounds>();
+  readonly #rounds = new WeakMap<DesignDocumentIndexes, Rounds>();
 
   constructor(updateIndex: UpdateIndex) {
     this.#updateIndex = updateIndex;
   }
 
   /** Whether a query has updated the indexes of this design document. */
-  knows(design: DesignIndexes): boolean {
+  knows(design: DesignDocumentIndexes): boolean {
     return this.#rounds.has(design);
   }
 
   /** Never rejects: the error of an index is for the queries of that index, which meet it themselves. */
-  update(database: Database, design: DesignIndexes): Promise<void> {
+  update(database: Database, design: DesignDocumentIndexes): Promise<void> {
     const rounds = this.#rounds.get(design) ?? {
       definitions: new Set(design),
       wanted: undefined,
@@ -61,7 +61,7 @@ interface Rounds {
   /** The indexes to update. */
   readonly definitions: Set<IndexDefinition>;
   /** The place that the latest round reaches at least. */
-  wanted: IndexedPlace | undefined;
+  wanted: IndexFeedPosition | undefined;
   isNextWaiting: boolean;
   /** The end of the latest round. */
   done: Promise<void>;

@@ -3,7 +3,7 @@
 import type { Databases } from '../database/databases.ts';
 
 /** A database is due at the start and after a write. It is due once more when the indexes that were unused then may be removed. */
-export class DueCleanups {
+export class IndexCleanupSchedule {
   readonly #unusedMsMax: number;
   readonly #changed: Set<string>;
   /** Wall-clock milliseconds by name, the earliest first. */

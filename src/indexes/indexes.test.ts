@@ -5,23 +5,23 @@ import { join } from 'node:path';
 import { setImmediate } from 'node:timers/promises';
 import { Worker } from 'node:worker_threads';
 import { afterEach, describe, expect, it, vi } from 'vitest';
-import { edit, openTestDatabases } from '../../test/support/memory-database.ts';
+import { documentEdit, openTestDatabases } from '../../test/support/memory-database.ts';
 import type { Database } from '../database/database.ts';
 import type { Databases } from '../database/databases.ts';
-import { functionLimits } from '../functions/sandbox.ts';
+import { defaultSandboxLimits } from '../functions/sandbox.ts';
 import { systemClock } from '../runtime/system-clock.ts';
-import { Thread } from '../runtime/thread.ts';
-import type { IndexDefinition, OpenIndex, RowQuery } from '../services/indexes.ts';
+import { WorkerThread } from '../runtime/thread.ts';
+import type { IndexDefinition, IndexRowQuery, IndexSnapshot } from '../services/indexes.ts';
 import { createMemoryStore } from '../store/memory-store.ts';
-import { openPlainLevel } from '../store/plain-level.ts';
-import { NodeIndexes, type NodeIndexesOptions } from './indexes.ts';
-import type { IndexedDatabase, IndexQuestion } from './questions.ts';
-import { IndexWork } from './thread/index-work.ts';
+import { openIndexLevelDb } from '../store/plain-level.ts';
+import { IndexManager, type IndexManagerOptions } from './indexes.ts';
+import type { IndexedReplicaIdentity, IndexThreadRequest } from './questions.ts';
+import { IndexRequestHandler } from './thread/index-work.ts';
 
-const all: RowQuery = { inclusiveEnd: true, descending: false };
+const all: IndexRowQuery = { inclusiveEnd: true, descending: false };
 const byYear: IndexDefinition = { kind: 'map', source: 'function (doc) { emit(doc.year, 1); }', library: {} };
 
-const limits = { ...functionLimits, timeMsMax: 500 };
+const limits = { ...defaultSandboxLimits, timeMsMax: 500 };
 
 const closers: (() => Promise<void> | void)[] = [];
 afterEach(async () => {
@@ -30,16 +30,16 @@ afterEach(async () => {
 });
 
 async function begin(
-  options: Partial<NodeIndexesOptions> = {},
+  options: Partial<IndexManagerOptions> = {},
   store = createMemoryStore(),
 ): Promise<{
   readonly databases: Databases;
   readonly database: Database;
-  readonly indexes: NodeIndexes;
+  readonly indexes: IndexManager;
 }> {
   const databases = await openTestDatabases(store, systemClock);
   const directory = mkdtempSync(join(tmpdir(), 'tercet-indexes-'));
-  const indexes = new NodeIndexes({ directory, databases, clock: systemClock, limits, ...options });
+  const indexes = new IndexManager({ directory, databases, clock: systemClock, limits, ...options });
   closers.push(
     () => databases.close(),
     () => rmSync(directory, { recursive: true }),
@@ -48,14 +48,14 @@ async function begin(
   return { databases, database: await databases.create('films'), indexes };
 }
 
-async function rowsOf(index: OpenIndex, query: RowQuery = all): Promise<unknown[]> {
+async function rowsOf(index: IndexSnapshot, query: IndexRowQuery = all): Promise<unknown[]> {
   const rows: unknown[] = [];
   for await (const texts of index.rows(query)) rows.push(...texts.map((text) => JSON.parse(text)));
   return rows;
 }
 
 async function write(database: Database, id: string, body: object): Promise<string> {
-  const [outcome] = await database.edit([edit(id, body)]);
+  const [outcome] = await database.edit([documentEdit(id, body)]);
   if (outcome?.kind !== 'written') throw new Error('not written');
   return outcome.revision;
 }
@@ -84,7 +84,7 @@ describe('An index', () => {
     const [a, b] = [await write(database, 'a', { year: 1 }), await write(database, 'b', { year: 2 })];
     await write(database, 'c', { year: 3 });
     expect((await indexes.open(database, byYear, 'true')).rowCount).toBe(3);
-    await database.edit([edit('a', {}, a, true)]);
+    await database.edit([documentEdit('a', {}, a, true)]);
     await database.purge(new Map([['b', [b]]]));
     expect(await rowsOf(await indexes.open(database, byYear, 'true'))).toEqual([{ id: 'c', key: 3, value: 1 }]);
   }, 60_000);
@@ -112,17 +112,17 @@ describe('An index', () => {
 describe('After a long update', () => {
   it('an index reduces its rows before a query needs that', async () => {
     const { database, indexes } = await begin();
-    const asked = vi.spyOn(Thread.prototype, 'ask');
+    const asked = vi.spyOn(WorkerThread.prototype, 'ask');
     const reduce = { source: '_sum', library: {} };
     const isReducing = () =>
-      asked.mock.calls.some(([question]) => {
-        const { kind, reduce: wanted } = question as IndexQuestion & { readonly reduce?: unknown };
+      asked.mock.calls.some(([request]) => {
+        const { kind, reduce: wanted } = request as IndexThreadRequest & { readonly reduce?: unknown };
         return kind === 'reduce' && wanted === reduce;
       });
     await write(database, 'first', { year: 1 });
     await indexes.open(database, byYear, 'true', { reduce });
     expect(isReducing()).toBe(false);
-    await database.edit(Array.from({ length: 10_000 }, (_, at) => edit(`d${at}`, { year: at })));
+    await database.edit(Array.from({ length: 10_000 }, (_, at) => documentEdit(`d${at}`, { year: at })));
     await indexes.open(database, byYear, 'true', { reduce });
     expect(isReducing()).toBe(true);
   }, 60_000);
@@ -138,12 +138,12 @@ describe('A reduce function that cannot be stopped', () => {
     const index = await indexes.open(database, byYear, 'true');
     const other = await indexes.open(database, { ...byYear, source: 'function (doc) { emit(1); }' }, 'true');
     const bad = { source: `function () { ${endless} }`, library: {} };
-    const [told, rows, count] = await Promise.allSettled([
+    const [failed, rows, count] = await Promise.allSettled([
       index.groups(all, bad, 0)[Symbol.asyncIterator]().next(),
       rowsOf(other),
       other.offset({ ...all, start: { key: 2 } }),
     ]);
-    expect(told).toMatchObject({ reason: { code: 'function_failed' } });
+    expect(failed).toMatchObject({ reason: { code: 'function_failed' } });
     expect(rows).toMatchObject({ value: [{ id: 'a' }, { id: 'b' }] });
     expect(count).toMatchObject({ value: 2 });
     // Documents that were indexed earlier are still there.
@@ -197,16 +197,16 @@ describe('An index that no design document names', () => {
   it('is removed when its database is gone', async () => {
     const directory = mkdtempSync(join(tmpdir(), 'tercet-indexes-'));
     closers.push(() => rmSync(directory, { recursive: true }));
-    const work = await IndexWork.begin({ directory, limits });
+    const work = await IndexRequestHandler.begin({ directory, limits });
     closers.push(() => work.close());
-    const ask = (question: IndexQuestion) => work.answer(question, () => undefined);
+    const ask = (request: IndexThreadRequest) => work.handle(request, () => undefined);
     const [gone, kept] = [
       { number: 7, incarnation: 'a' },
       { number: 8, incarnation: 'b' },
     ];
     for (const database of [gone, kept]) await ask({ kind: 'open', database, definition: byYear });
     await ask({ kind: 'keepDatabases', numbers: [kept.number] });
-    const describe = (database: IndexedDatabase) => ask({ kind: 'describe', database, definitions: [byYear] });
+    const describe = (database: IndexedReplicaIdentity) => ask({ kind: 'describe', database, definitions: [byYear] });
     expect(await describe(gone)).toEqual([undefined]);
     expect(await describe(kept)).toEqual([expect.objectContaining({ place: 0 })]);
   });
@@ -220,18 +220,18 @@ it('tells a build that it failed, although it still reads documents', async () =
     goOn = resolve;
   });
   const { database, indexes } = await begin({}, store);
-  await database.edit(Array.from({ length: 500 }, (_, at) => edit(`d${at}`, { year: at })));
+  await database.edit(Array.from({ length: 500 }, (_, at) => documentEdit(`d${at}`, { year: at })));
   store.scan = async function* (...asked) {
     yield* scan(...asked);
     await isReading;
   };
   const opened = indexes.open(database, byYear, 'true');
-  const told = expect(opened).rejects.toMatchObject({ code: 'service_unavailable' });
+  const failed = expect(opened).rejects.toMatchObject({ code: 'service_unavailable' });
   while ((indexes.activeTasks()[0]?.changesDone ?? 0) < 400) await setImmediate();
   await indexes.close();
   await setImmediate();
   goOn();
-  await told;
+  await failed;
 }, 60_000);
 
 describe('A function that does not compile', () => {
@@ -257,7 +257,10 @@ describe('A map function that takes too long for many documents', () => {
     await expect(open()).rejects.toMatchObject(stopped);
     await expect(open()).rejects.toMatchObject(stopped);
 
-    await database.edit([edit('bad-1', {}, revisions.get('bad-1')), edit('bad-2', {}, revisions.get('bad-2'), true)]);
+    await database.edit([
+      documentEdit('bad-1', {}, revisions.get('bad-1')),
+      documentEdit('bad-2', {}, revisions.get('bad-2'), true),
+    ]);
     await expect(open()).rejects.toMatchObject({ reason: expect.stringContaining('"bad-11"') });
     await database.purge(new Map([['bad-3', [revisions.get('bad-3')!]]]));
     const rows = await rowsOf(await open());
@@ -270,7 +273,7 @@ describe('A map function that takes too long for many documents', () => {
 
 describe('A map function that fills the memory of the thread', () => {
   it('costs the rows of that document, and none of another view', async () => {
-    const { database, indexes } = await begin({ limits: { ...functionLimits, engineBytesMax: 50_000_000 } });
+    const { database, indexes } = await begin({ limits: { ...defaultSandboxLimits, engineBytesMax: 50_000_000 } });
     for (const [id, megabytes] of Object.entries({ a: 1, b: 60, c: 25 })) await write(database, id, { megabytes });
     const idsWith = async (start: string) => {
       const source = `function (doc) { ${start}; while (all.length < size) all.push('x'.repeat(1000).repeat(1000)); emit(1); }`;
@@ -307,7 +310,7 @@ describe('A function that cannot be stopped', () => {
       'true',
     );
     const of2000 = { key: [2000], isPrefix: true };
-    const read = async (query: Partial<RowQuery>) =>
+    const read = async (query: Partial<IndexRowQuery>) =>
       (await rowsOf(index, { ...all, start: of2000, end: of2000, ...query })).map((row) => (row as { id: string }).id);
     expect(await read({})).toEqual(['b', 'c', 'd']);
     expect(await read({ descending: true })).toEqual(['d', 'c', 'b']);
@@ -336,12 +339,12 @@ describe('An index that was stored in the first edition', () => {
         .update(JSON.stringify(['a', definition]))
         .digest()
         .subarray(0, 16);
-      const level = await openPlainLevel(directory);
+      const level = await openIndexLevelDb(directory);
       await level.put(Buffer.of(0, 0, 0, 0, 1, 0, 0, 0, 1, ...digest), Buffer.of(0, 0, 0, 7));
       await level.close();
-      const work = await IndexWork.begin({ directory, limits });
+      const work = await IndexRequestHandler.begin({ directory, limits });
       closers.push(() => work.close());
-      const state = await work.answer({ kind: 'open', database, definition }, () => undefined);
+      const state = await work.handle({ kind: 'open', database, definition }, () => undefined);
       expect(state).toMatchObject({ index: isUsed ? 7 : 1 });
     },
     60_000,
@@ -365,14 +368,15 @@ describe('Databases share the thread of indexes', () => {
       const other = await databases.create('other');
       await write(other, 'a', { year: 1 });
       for (let at = 0; at < documents; at++) await write(database, `d${at}`, {});
-      const asked = vi.spyOn(Thread.prototype, 'ask');
+      const asked = vi.spyOn(WorkerThread.prototype, 'ask');
       let isDone = false;
       const slowOnes = Promise.all(
         Array.from({ length: views }, (_, key) => indexes.open(database, slowMap(key), 'true')),
       ).finally(() => {
         isDone = true;
       });
-      while (!asked.mock.calls.some(([question]) => (question as IndexQuestion).kind === 'take')) await setImmediate();
+      while (!asked.mock.calls.some(([request]) => (request as IndexThreadRequest).kind === 'take'))
+        await setImmediate();
       expect(await rowsOf(await indexes.open(other, byYear, 'true'))).toHaveLength(1);
       expect(isDone).toBe(false);
       for (const { rowCount } of await slowOnes) expect(rowCount).toBe(documents);

@@ -11,39 +11,39 @@
 import type { Database } from '../database/database.ts';
 import type { Databases } from '../database/databases.ts';
 import { failure } from '../errors/errors.ts';
-import { type FunctionLimits, functionLimits } from '../functions/sandbox.ts';
+import { defaultSandboxLimits, type SandboxLimits } from '../functions/sandbox.ts';
 import { BackgroundTask } from '../runtime/background-task.ts';
 import type { Clock } from '../runtime/ports.ts';
-import { isToBlame } from '../runtime/thread.ts';
+import { isThreadEndedByRequest } from '../runtime/thread.ts';
 import type {
   IndexDefinition,
   IndexerTask,
-  Indexes,
-  IndexFigures,
-  IndexReduce,
-  IndexUpdate,
-  IndexUse,
-  OpenIndex,
-  ReducedGroup,
+  IndexService,
+  IndexSnapshot,
+  IndexStats,
+  IndexUpdateMode,
+  OpenIndexOptions,
+  ReducedViewRow,
+  ReduceFunctionSource,
 } from '../services/indexes.ts';
-import { DesignUpdates } from './design-updates.ts';
-import { DueCleanups } from './due-cleanups.ts';
-import { IndexBuilds } from './index-builds.ts';
-import type { IndexQuestion, Page } from './questions.ts';
-import { IndexThreadClient, identityOf } from './thread-client.ts';
+import { DesignDocumentIndexUpdater } from './design-updates.ts';
+import { IndexCleanupSchedule } from './due-cleanups.ts';
+import { IndexBuilder } from './index-builds.ts';
+import type { IndexResultPage, IndexThreadRequest } from './questions.ts';
+import { IndexThreadClient, indexedReplicaIdentityOf } from './thread-client.ts';
 
 /** A query that skips fewer rows reads them. For more, the rows of the index are counted first, which makes later queries fast. */
 const skipCountedMin = 1_000;
-const lookEveryMs = 3_600_000;
+const cleanupIntervalMs = 3_600_000;
 /** If a design document is changed by mistake, and changed back within this time, its index is still there. */
 const unusedMsMax = 24 * 3_600_000;
 
-export interface NodeIndexesOptions {
+export interface IndexManagerOptions {
   readonly directory: string | undefined;
   readonly databases: Databases;
   readonly clock: Clock;
   /** Limits of users' functions. */
-  readonly limits?: FunctionLimits;
+  readonly limits?: SandboxLimits;
   readonly onDefect?: (error: unknown) => void;
   /**
    * The indexes that the design documents of a database define. Without it, unused indexes stay until they are cleaned up by
@@ -52,31 +52,33 @@ export interface NodeIndexesOptions {
   readonly usedIn?: (database: Database) => Promise<readonly IndexDefinition[]>;
 }
 
-export class NodeIndexes implements Indexes {
-  readonly #options: NodeIndexesOptions;
+export class IndexManager implements IndexService {
+  readonly #options: IndexManagerOptions;
   readonly #thread: IndexThreadClient;
-  readonly #builds: IndexBuilds;
-  readonly #designs = new DesignUpdates((database, definition) => this.#openOne(database, definition, 'true'));
+  readonly #builder: IndexBuilder;
+  readonly #designs = new DesignDocumentIndexUpdater((database, definition) =>
+    this.#openOne(database, definition, 'true'),
+  );
   /** The bytes of a database's indexes, so that its writes do not wait for the thread. */
   readonly #bytes = new WeakMap<Database, number | 'changed'>();
   /** By the name of a database that is being switched: the number of its copy. */
   readonly #copies = new Map<string, number>();
-  readonly #cleanups: DueCleanups;
+  readonly #cleanups: IndexCleanupSchedule;
   readonly #task: BackgroundTask;
 
-  constructor(options: NodeIndexesOptions) {
+  constructor(options: IndexManagerOptions) {
     this.#options = options;
-    const { clock, directory, limits = functionLimits } = options;
-    this.#thread = new IndexThreadClient(directory, limits, () => this.#builds.forgetStates());
-    this.#builds = new IndexBuilds(this.#thread, clock, (database) => this.#bytes.set(database, 'changed'));
-    this.#cleanups = new DueCleanups(options.databases, unusedMsMax);
+    const { clock, directory, limits = defaultSandboxLimits } = options;
+    this.#thread = new IndexThreadClient(directory, limits, () => this.#builder.forgetStates());
+    this.#builder = new IndexBuilder(this.#thread, clock, (database) => this.#bytes.set(database, 'changed'));
+    this.#cleanups = new IndexCleanupSchedule(options.databases, unusedMsMax);
     this.#task = new BackgroundTask({
       clock,
       run: () => this.removeUnused(),
       onFailure: (error) => {
         if (!this.#task.isClosed) options.onDefect?.(error);
       },
-      pace: { afterMs: lookEveryMs },
+      pace: { afterMs: cleanupIntervalMs },
     });
     this.#task.start();
   }
@@ -93,7 +95,7 @@ export class NodeIndexes implements Indexes {
       for (const name of due) {
         if (!databases.has(name)) continue;
         const database = databases.get(name);
-        const kept = { database: identityOf(database), definitions: await usedIn(database) };
+        const kept = { database: indexedReplicaIdentityOf(database), definitions: await usedIn(database) };
         await this.#ask(database, { kind: 'keep', ...kept, nowMs, unusedMsMax });
       }
       for (const name of this.#copies.keys())
@@ -114,11 +116,11 @@ export class NodeIndexes implements Indexes {
   }
 
   activeTasks(): readonly IndexerTask[] {
-    return this.#builds.activeTasks();
+    return this.#builder.activeTasks();
   }
 
   async cleanUp(database: Database, definitions: readonly IndexDefinition[]): Promise<void> {
-    const kept = { database: identityOf(database), definitions };
+    const kept = { database: indexedReplicaIdentityOf(database), definitions };
     await this.#ask(database, { kind: 'keep', ...kept, nowMs: this.#options.clock.now(), unusedMsMax: 0 });
   }
 
@@ -128,9 +130,9 @@ export class NodeIndexes implements Indexes {
     if (known === 0 || (typeof known === 'number' && !reclaims)) return known;
     const used = await this.#options.usedIn?.(database);
     if (reclaims && used !== undefined) await this.cleanUp(database, used);
-    const question = { kind: 'bytes', database: identityOf(database).number, reclaims } as const;
+    const request = { kind: 'bytes', database: indexedReplicaIdentityOf(database).number, reclaims } as const;
     const hasNone = !this.#bytes.has(database) && used?.length === 0;
-    const bytes = hasNone ? 0 : await this.#ask<number>(database, question);
+    const bytes = hasNone ? 0 : await this.#ask<number>(database, request);
     this.#bytes.set(database, bytes);
     return bytes;
   }
@@ -139,27 +141,24 @@ export class NodeIndexes implements Indexes {
   async buildLike(copy: Database, replica: Database): Promise<void> {
     const used = (await this.#options.usedIn?.(copy)) ?? [];
     const built = used.length === 0 ? [] : await this.describe(replica, used);
-    this.#copies.set(copy.name, identityOf(copy).number);
+    this.#copies.set(copy.name, indexedReplicaIdentityOf(copy).number);
     await this.#designs.update(
       copy,
       used.filter((_, at) => (built[at]?.place ?? 0) > 0),
     );
   }
 
-  describe(
-    database: Database,
-    definitions: readonly IndexDefinition[],
-  ): Promise<readonly (IndexFigures | undefined)[]> {
-    return this.#ask(database, { kind: 'describe', database: identityOf(database), definitions });
+  describe(database: Database, definitions: readonly IndexDefinition[]): Promise<readonly (IndexStats | undefined)[]> {
+    return this.#ask(database, { kind: 'describe', database: indexedReplicaIdentityOf(database), definitions });
   }
 
   async open(
     database: Database,
     definition: IndexDefinition,
-    update: IndexUpdate,
-    { asker, design = [], reduce }: IndexUse = {},
-  ): Promise<OpenIndex> {
-    this.#thread.askers.set(database, asker);
+    update: IndexUpdateMode,
+    { requester, design = [], reduce }: OpenIndexOptions = {},
+  ): Promise<IndexSnapshot> {
+    this.#thread.requesters.set(database, requester);
     if (design.length < 2 || update === 'false') return this.#openOne(database, definition, update, reduce);
     // The query that builds a new index waits for the whole design document. Other queries wait only for their own index.
     const mayBeNew = update === 'true' && !this.#designs.knows(design);
@@ -174,20 +173,20 @@ export class NodeIndexes implements Indexes {
   async #openOne(
     database: Database,
     definition: IndexDefinition,
-    update: IndexUpdate,
-    reduce?: IndexReduce,
-  ): Promise<OpenIndex> {
+    update: IndexUpdateMode,
+    reduce?: ReduceFunctionSource,
+  ): Promise<IndexSnapshot> {
     const thread = this.#thread;
     const wanted = database.feed.indexedNow();
-    const current = () => this.#builds.current(database, update, { definition, reduce, wanted });
-    let state = await thread.again(current);
+    const current = () => this.#builder.current(database, update, { definition, reduce, wanted });
+    let state = await thread.withRetries(current);
     // An index stays open as long as the thread lives. A new thread has it up to the same place or further.
-    const ask = <Answer>(question: (index: number) => Promise<Answer>): Promise<Answer> => {
+    const ask = <Result>(request: (index: number) => Promise<Result>): Promise<Result> => {
       let isFirst = true;
-      return thread.again(async () => {
+      return thread.withRetries(async () => {
         if (!isFirst) state = await current();
         isFirst = false;
-        return question(state.index);
+        return request(state.index);
       });
     };
     return {
@@ -195,8 +194,8 @@ export class NodeIndexes implements Indexes {
       sequence: database.feed.sequenceAt(state.at?.place ?? 0),
       rows: (query) => {
         const first = async (index: number) => {
-          if ((query.skip ?? 0) >= skipCountedMin) await thread.reduced(database, index, undefined);
-          return thread.ask<Page<string>>(database, { kind: 'rows', index, query });
+          if ((query.skip ?? 0) >= skipCountedMin) await thread.computeReductions(database, index, undefined);
+          return thread.ask<IndexResultPage<string>>(database, { kind: 'rows', index, query });
         };
         return thread.pages(database, () => ask(first));
       },
@@ -209,8 +208,8 @@ export class NodeIndexes implements Indexes {
         }),
       groups: (query, reduce, level) => {
         const first = async (index: number) => {
-          await thread.reduced(database, index, reduce);
-          return thread.ask<Page<ReducedGroup>>(database, { kind: 'groups', index, query, reduce, level });
+          await thread.computeReductions(database, index, reduce);
+          return thread.ask<IndexResultPage<ReducedViewRow>>(database, { kind: 'groups', index, query, reduce, level });
         };
         return thread.pages(database, () => ask((index) => first(index).catch(tooSlowReduce)), reduce);
       },
@@ -218,12 +217,12 @@ export class NodeIndexes implements Indexes {
   }
 
   /** For a request that names no open index, so that a new thread can answer it too. */
-  #ask<Answer>(database: Database, question: IndexQuestion): Promise<Answer> {
-    return this.#thread.again(() => this.#thread.ask<Answer>(database, question));
+  #ask<Result>(database: Database, request: IndexThreadRequest): Promise<Result> {
+    return this.#thread.withRetries(() => this.#thread.ask<Result>(database, request));
   }
 }
 
 function tooSlowReduce(error: unknown): never {
-  if (!isToBlame(error)) throw error;
+  if (!isThreadEndedByRequest(error)) throw error;
   throw failure('function_failed', 'The reduce function does not come to an end, or takes too much memory.');
 }

@@ -2,35 +2,35 @@
 
 import { failure } from '../errors/errors.ts';
 
-export interface MapFailures {
+export interface MapFunctionFailures {
   /** Number of documents without rows because the function failed, and the last error. */
   readonly failures: number;
   readonly lastFailure: { readonly id: string; readonly reason: string } | undefined;
   /** Documents for which the function took too long or too much memory. */
-  readonly overLimit: readonly StoredDocument[];
+  readonly overLimit: readonly MappedDocumentRevision[];
 }
 
-export interface StoredDocument {
+export interface MappedDocumentRevision {
   readonly id: string;
   readonly revision: string;
 }
 
 /** An index stops after this many documents over a limit: each thousand of them would cost minutes. */
 const overLimitMax = 10;
-const shownIdLengthMax = 100;
+const quotedIdLengthMax = 100;
 
-export function isRunning({ overLimit }: Pick<MapFailures, 'overLimit'>): boolean {
+export function isUnderMapFailureLimit({ overLimit }: Pick<MapFunctionFailures, 'overLimit'>): boolean {
   return overLimit.length < overLimitMax;
 }
 
 /** @throws TercetError `function_failed` when the index has stopped */
-export function requireRunning(state: Pick<MapFailures, 'lastFailure' | 'overLimit'>): void {
-  if (isRunning(state)) return;
+export function requireUnderMapFailureLimit(state: Pick<MapFunctionFailures, 'lastFailure' | 'overLimit'>): void {
+  if (isUnderMapFailureLimit(state)) return;
   const { lastFailure, overLimit } = state;
-  const shown = (id = '') => JSON.stringify(id.slice(0, shownIdLengthMax));
+  const quote = (id = '') => JSON.stringify(id.slice(0, quotedIdLengthMax));
   throw failure(
     'function_failed',
-    `The map function failed for ${overLimit.length} documents, the last time for ${shown(lastFailure?.id)}: ` +
-      `${lastFailure?.reason}. Change the function, or these documents: ${overLimit.map(({ id }) => shown(id)).join(', ')}.`,
+    `The map function failed for ${overLimit.length} documents, the last time for ${quote(lastFailure?.id)}: ` +
+      `${lastFailure?.reason}. Change the function, or these documents: ${overLimit.map(({ id }) => quote(id)).join(', ')}.`,
   );
 }

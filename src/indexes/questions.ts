@@ -1,51 +1,51 @@
 /** The requests that the main thread (thread-client.ts) sends to the index thread (thread/index-work.ts), and their answers. */
 
-import type { IndexedPlace } from '../database/feed/index-feed.ts';
+import type { IndexFeedPosition } from '../database/feed/index-feed.ts';
 import type { ErrorCode } from '../errors/errors.ts';
-import type { IndexDefinition, IndexReduce, RowQuery } from '../services/indexes.ts';
-import type { MapFailures } from './map-failures.ts';
+import type { IndexDefinition, IndexRowQuery, ReduceFunctionSource } from '../services/indexes.ts';
+import type { MapFunctionFailures } from './map-failures.ts';
 
 /** After this time a question ends at its next chance, so that other databases have their turn. */
-export const turnMs = 150;
+export const indexTimeSliceMs = 150;
 
 /** Tells the main thread that the thread is alive, and what it works on. */
-export type GiveSign = (sign: unknown) => void;
+export type ReportIndexProgress = (progress: unknown) => void;
 
 /** The replica of a database that an index follows. If the incarnation or the number changes, it is another database. */
-export interface IndexedDatabase {
+export interface IndexedReplicaIdentity {
   readonly number: number;
   readonly incarnation: string;
 }
 
-export interface IndexState extends MapFailures {
+export interface IndexBuildState extends MapFunctionFailures {
   /** Identifies the index in later questions. */
   readonly index: number;
   /** Undefined: the index is still empty. */
-  readonly at: IndexedPlace | undefined;
+  readonly at: IndexFeedPosition | undefined;
   readonly rowCount: number;
 }
 
 /** A document as JSON, in the form that clients see. Without text it loses its rows. */
-export interface ChangedDocument {
+export interface DocumentToIndex {
   readonly id: string;
   readonly text: string | undefined;
 }
 
 /** The revision of a document; empty when it was deleted. */
-export function revisionIn({ text }: ChangedDocument): string {
+export function parseDocumentRevision({ text }: DocumentToIndex): string {
   return text === undefined ? '' : (JSON.parse(text) as { readonly _rev: string })._rev;
 }
 
-export type IndexQuestion =
+export type IndexThreadRequest =
   /** Answered once the thread is ready. */
   | { readonly kind: 'begin' }
   /** Opens an index, or creates it. Answers {@link IndexState}. */
-  | { readonly kind: 'open'; readonly database: IndexedDatabase; readonly definition: IndexDefinition }
+  | { readonly kind: 'open'; readonly database: IndexedReplicaIdentity; readonly definition: IndexDefinition }
   /** Adds changes to an index. Answers {@link IndexState}; undefined: the batch is not finished, go on with `takeOn`. */
   | {
       readonly kind: 'take';
       readonly index: number;
-      readonly documents: readonly ChangedDocument[];
+      readonly documents: readonly DocumentToIndex[];
       /**
        * The revisions, by id, for which the function did not return, so that it is not called for them again. If given, the
        * documents are processed one by one and each is named first, because a document has ended the thread.
@@ -56,7 +56,7 @@ export type IndexQuestion =
       /** The place at which the index must be. An earlier batch may have failed. */
       readonly after: number;
       /** The place in the feed up to which the batch goes. */
-      readonly through: IndexedPlace;
+      readonly through: IndexFeedPosition;
       /** Documents that were over a limit and have changed since, so they no longer count. */
       readonly changed: readonly string[];
       /** The number of the database, and the room for all its indexes if it has a size. */
@@ -64,20 +64,20 @@ export type IndexQuestion =
     }
   /** Answers the bytes of all indexes of a database. */
   | { readonly kind: 'bytes'; readonly database: number; readonly reclaims: boolean }
-  | { readonly kind: 'takeOn'; readonly index: number }
+  | { readonly kind: 'resume'; readonly index: number }
   /** Empties an index. Answers {@link IndexState}. */
   | { readonly kind: 'clear'; readonly index: number }
   /** Computes some of the reductions that a query needs. Answers whether all of them are ready. */
-  | { readonly kind: 'reduce'; readonly index: number; readonly reduce: IndexReduce | undefined }
+  | { readonly kind: 'reduce'; readonly index: number; readonly reduce: ReduceFunctionSource | undefined }
   /** Answers the number of rows before the first one of the query; undefined: a part of the rows is counted, ask again. */
-  | { readonly kind: 'offset'; readonly index: number; readonly query: RowQuery }
+  | { readonly kind: 'offset'; readonly index: number; readonly query: IndexRowQuery }
   /** Answers {@link Page}. */
-  | { readonly kind: 'rows'; readonly index: number; readonly query: RowQuery }
+  | { readonly kind: 'rows'; readonly index: number; readonly query: IndexRowQuery }
   | {
       readonly kind: 'groups';
       readonly index: number;
-      readonly query: RowQuery;
-      readonly reduce: IndexReduce;
+      readonly query: IndexRowQuery;
+      readonly reduce: ReduceFunctionSource;
       readonly level: number | undefined;
     }
   | { readonly kind: 'next'; readonly cursor: number }
@@ -85,7 +85,7 @@ export type IndexQuestion =
   /** Removes indexes of a database that are not in this list, and have not been for the given time. */
   | {
       readonly kind: 'keep';
-      readonly database: IndexedDatabase;
+      readonly database: IndexedReplicaIdentity;
       readonly definitions: readonly IndexDefinition[];
       readonly nowMs: number;
       readonly unusedMsMax: number;
@@ -95,28 +95,28 @@ export type IndexQuestion =
   /** Answers IndexFigures for each definition; undefined where there is no such index. */
   | {
       readonly kind: 'describe';
-      readonly database: IndexedDatabase;
+      readonly database: IndexedReplicaIdentity;
       readonly definitions: readonly IndexDefinition[];
     };
 
-export type IndexRequest<Kind extends IndexQuestion['kind']> = Extract<IndexQuestion, { kind: Kind }>;
+export type IndexRequestOfKind<Kind extends IndexThreadRequest['kind']> = Extract<IndexThreadRequest, { kind: Kind }>;
 
 /** Whether this is a user's function, and no built-in one such as `_sum`. */
-export function isUserReduce(reduce: IndexReduce | undefined): boolean {
+export function isCustomReduceFunction(reduce: ReduceFunctionSource | undefined): boolean {
   return reduce?.source.startsWith('_') === false;
 }
 
 /** The index has to be opened before this question: the thread is new, or the index was removed. */
-export class IndexClosed extends Error {}
+export class IndexNotOpenError extends Error {}
 
 /** Some items of an answer. A cursor asks for more. */
-export interface Page<Item> {
+export interface IndexResultPage<Item> {
   readonly items: readonly Item[];
   readonly cursor: number | undefined;
 }
 
 /** The form in which an error leaves the thread. */
-export interface ToldError {
+export interface IndexThreadError {
   /** The reason of a `defect` is its stack, which is for the log and not for clients. */
   readonly code: ErrorCode | 'defect';
   readonly reason: string;

@@ -2,14 +2,14 @@
 
 import type { Clock } from '../runtime/ports.ts';
 
-export interface ClosingClock {
+export interface CancellableClock {
   readonly clock: Clock;
   /** Cancels all timers: no callback runs afterwards. */
   close(): void;
 }
 
-export function closingClock(clock: Clock): ClosingClock {
-  const open = new Set<() => void>();
+export function createCancellableClock(clock: Clock): CancellableClock {
+  const pendingTimers = new Set<() => void>();
   let isClosed = false;
   return {
     clock: {
@@ -18,20 +18,20 @@ export function closingClock(clock: Clock): ClosingClock {
       after: (delayMs, callback) => {
         if (isClosed) return () => {};
         const cancel = clock.after(delayMs, () => {
-          open.delete(cancel);
+          pendingTimers.delete(cancel);
           callback();
         });
-        open.add(cancel);
+        pendingTimers.add(cancel);
         return () => {
-          open.delete(cancel);
+          pendingTimers.delete(cancel);
           cancel();
         };
       },
     },
     close() {
       isClosed = true;
-      for (const cancel of open) cancel();
-      open.clear();
+      for (const cancel of pendingTimers) cancel();
+      pendingTimers.clear();
     },
   };
 }

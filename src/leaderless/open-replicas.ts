@@ -1,52 +1,56 @@
 /**
  * Wires the parts of a node's leaderless databases together: questions to peers and their answers, writes, reads, hints, and
- * the failure detector. {@link Replicas} exists before anything is opened, because databases get their write path from it;
- * {@link openReplicas} then supplies its parts.
+ * the failure detector. {@link LeaderlessStrategy} exists before anything is opened, because databases get their write path from it;
+ * {@link openLeaderlessStrategy} then supplies its parts.
  */
 
 import type { Databases } from '../database/databases.ts';
-import type { Inbox } from '../peers/inbox.ts';
-import { messages } from '../peers/messages.ts';
+import type { PeerInbox } from '../peers/inbox.ts';
+import { peerMessages } from '../peers/messages.ts';
 import type { PeerTransport } from '../peers/peer-transport.ts';
-import type { Log } from '../runtime/log.ts';
-import type { Part } from '../runtime/parts.ts';
-import type { Clock, Random } from '../runtime/ports.ts';
-import { sparingLog } from '../runtime/sparing-log.ts';
-import type { Store } from '../store/store.ts';
-import { AntiEntropy, type AntiEntropyOptions } from './anti-entropy/anti-entropy.ts';
-import { Forgetting } from './anti-entropy/forgetting.ts';
-import { Rejoining } from './anti-entropy/rejoining.ts';
-import { Roots } from './anti-entropy/roots.ts';
-import { closingClock } from './closing-clock.ts';
-import type { DetectorOptions } from './core/failure-detector.ts';
-import { HintBook, type HintLimits, hintLimitsDefault } from './core/hints.ts';
-import { fullBucket, type Pace } from './core/token-bucket.ts';
-import { Handoff, hintFor } from './hints/handoff.ts';
+import type { Logger } from '../runtime/log.ts';
+import type { LifecycleComponent } from '../runtime/parts.ts';
+import type { Clock, RandomSource } from '../runtime/ports.ts';
+import { createThrottledLogger } from '../runtime/sparing-log.ts';
+import type { KeyValueStore } from '../store/store.ts';
+import { AntiEntropyScheduler, type AntiEntropySchedulerOptions } from './anti-entropy/anti-entropy.ts';
+import { TombstoneCollector } from './anti-entropy/forgetting.ts';
+import { ReplicaBootstrapper } from './anti-entropy/rejoining.ts';
+import { MerkleRootComparer } from './anti-entropy/roots.ts';
+import { createCancellableClock } from './closing-clock.ts';
+import type { FailureDetectorOptions } from './core/failure-detector.ts';
+import { defaultHintedHandoffLimits, HintDeliveryScheduler, type HintedHandoffLimits } from './core/hints.ts';
+import { createFullTokenBucket, type TokenBucketRate } from './core/token-bucket.ts';
+import { createHint, HintedHandoff } from './hints/handoff.ts';
 import { openHintStore } from './hints/hint-store.ts';
-import { ContentSender } from './messages/contents.ts';
-import { Delivery } from './messages/delivery.ts';
-import { Joining } from './messages/joining.ts';
-import { membersOnly } from './messages/members-only.ts';
-import { hearOfNewDatabases } from './messages/new-databases.ts';
-import { PeerDesk } from './messages/peer-desk.ts';
-import { ReplicaCaller } from './messages/replica-caller.ts';
-import { ReplicaServer } from './messages/replica-server.ts';
-import type { ArrivedRevision } from './messages/revision-codec.ts';
-import { Liveness } from './owners/liveness.ts';
-import type { ReplicaSets } from './owners/replica-sets.ts';
-import { standingHere } from './owners/replica-status.ts';
-import type { Replicas, ReplicasParts } from './replicas.ts';
+import { AttachmentSender } from './messages/contents.ts';
+import { ReplicaRevisionSender } from './messages/delivery.ts';
+import { RemoteRevisionApplier } from './messages/joining.ts';
+import { restrictTransportToMembers } from './messages/members-only.ts';
+import { waitForNewDatabases } from './messages/new-databases.ts';
+import { ReplicaRequestRouter } from './messages/peer-desk.ts';
+import { ReplicaRpcClient } from './messages/replica-caller.ts';
+import { ReplicaRpcServer } from './messages/replica-server.ts';
+import type { ReceivedReplicaInsert } from './messages/revision-codec.ts';
+import { PeerLivenessMonitor } from './owners/liveness.ts';
+import type { ReplicaSetRegistry } from './owners/replica-sets.ts';
+import { reportLocalReplicaReadiness } from './owners/replica-status.ts';
+import type { LeaderlessComponents, LeaderlessStrategy } from './replicas.ts';
 
-export interface ReplicasSettings {
-  readonly detector: DetectorOptions;
-  readonly hints: HintLimits;
+export interface LeaderlessNodeSettings {
+  readonly detector: FailureDetectorOptions;
+  readonly hints: HintedHandoffLimits;
   /** Time between two attempts to fill a replica whose disk was lost. */
-  readonly rejoinMs: number;
-  /** See AntiEntropyOptions. */
-  readonly antiEntropy: { readonly intervalMs: number; readonly returnMs: number; readonly pace: Pace };
+  readonly bootstrapRetryMs: number;
+  /** See AntiEntropySchedulerOptions. */
+  readonly antiEntropy: {
+    readonly intervalMs: number;
+    readonly peerReturnDelayMs: number;
+    readonly pace: TokenBucketRate;
+  };
 }
 
-const replicasDefaults: ReplicasSettings = {
+const defaultNodeSettings: LeaderlessNodeSettings = {
   detector: {
     heartbeatMs: 500,
     intervalMsMax: 2_500,
@@ -55,144 +59,145 @@ const replicasDefaults: ReplicasSettings = {
     slowFactor: 4,
     slowMsMin: 20,
   },
-  hints: hintLimitsDefault,
-  rejoinMs: 1_000,
+  hints: defaultHintedHandoffLimits,
+  bootstrapRetryMs: 1_000,
   antiEntropy: {
     intervalMs: 60_000,
-    returnMs: 2_000,
+    peerReturnDelayMs: 2_000,
     pace: { tokensPerSecond: 8_000_000, burst: 8_000_000 },
   },
 };
 
-export interface OpenReplicasOptions {
+export interface OpenLeaderlessOptions {
   readonly databases: Databases;
-  readonly store: Store;
+  readonly store: KeyValueStore;
   readonly self: string;
   readonly peers: () => readonly string[];
   readonly transport: Pick<PeerTransport, 'send' | 'request' | 'reportMalformed' | 'linkState'>;
-  readonly inbox: Inbox;
+  readonly inbox: PeerInbox;
   readonly clock: Clock;
-  readonly random: Random;
-  readonly log: Log;
+  readonly random: RandomSource;
+  readonly log: Logger;
   readonly onDefect: (error: unknown) => void;
   /** Absent where no log creates databases. */
-  readonly cluster?: Parameters<typeof hearOfNewDatabases>[0];
-  /** See RejoiningOptions. */
+  readonly cluster?: Parameters<typeof waitForNewDatabases>[0];
+  /** See ReplicaBootstrapperOptions. */
   readonly isReplaying: () => boolean;
-  /** See AntiEntropyOptions. */
-  readonly onCaughtUp?: AntiEntropyOptions['onCaughtUp'];
-  readonly settings?: Partial<ReplicasSettings>;
+  /** See AntiEntropySchedulerOptions. */
+  readonly onCaughtUp?: AntiEntropySchedulerOptions['onCaughtUp'];
+  readonly settings?: Partial<LeaderlessNodeSettings>;
 }
 
-export async function openReplicas(
-  replicas: Replicas,
-  options: OpenReplicasOptions,
-): Promise<Required<Omit<Part, 'handOver'>>> {
-  const closing = closingClock(options.clock);
-  const parts = await openParts(replicas, {
+export async function openLeaderlessStrategy(
+  strategy: LeaderlessStrategy,
+  options: OpenLeaderlessOptions,
+): Promise<Required<Omit<LifecycleComponent, 'handOver'>>> {
+  const timers = createCancellableClock(options.clock);
+  const parts = await openComponents(strategy, {
     ...options,
-    clock: closing.clock,
-    log: sparingLog(options.log, options.clock),
+    clock: timers.clock,
+    log: createThrottledLogger(options.log, options.clock),
   });
-  const { antiEntropy, contents, handoff, liveness, rejoining } = parts;
-  const { sets } = replicas;
-  const server = new ReplicaServer({
+  const { antiEntropy, attachments, handoff, liveness, bootstrapper } = parts;
+  const { sets } = strategy;
+  const server = new ReplicaRpcServer({
     databaseOf: (identity) => sets.databaseOf(identity),
     mayRead: (identity, node) => sets.mayRead(identity, node),
     isOwner: (identity, node) => sets.isOwner(identity, node),
-    hearOfNewDatabases: async () => options.cluster && hearOfNewDatabases(options.cluster, options.clock),
-    standIn: (arrivals) => standIn(arrivals, sets, handoff),
+    waitForNewDatabases: async () => options.cluster && waitForNewDatabases(options.cluster, options.clock),
+    storeFallbackHints: (arrivals) => storeFallbackHints(arrivals, sets, handoff),
   });
-  const desk = new PeerDesk({
+  const router = new ReplicaRequestRouter({
     server,
-    contents,
+    attachments,
     sets,
-    standing: (identity) => standingHere(sets.byIdentity(identity), { rejoining, members: sets.members() }),
+    readiness: (identity) =>
+      reportLocalReplicaReadiness(sets.byIdentity(identity), { bootstrapper, members: sets.members() }),
   });
-  replicas.begin(parts);
-  desk.listen(options.inbox);
-  options.inbox.hear(messages.replicaHeartbeat, (from) => liveness.heard(from));
+  strategy.begin(parts);
+  router.listen(options.inbox);
+  options.inbox.handleNotice(peerMessages.replicaHeartbeat, (from) => liveness.recordHeartbeat(from));
   return {
     start() {
-      for (const part of [liveness, handoff, antiEntropy, rejoining]) part.start();
+      for (const part of [liveness, handoff, antiEntropy, bootstrapper]) part.start();
     },
     async close() {
       liveness.stop();
       // A comparison may wait for a peer.
       void antiEntropy.close();
-      void rejoining.close();
+      void bootstrapper.close();
       sets.end();
-      closing.close();
+      timers.close();
       await handoff.close();
     },
   };
 }
 
-interface OpenParts extends ReplicasParts {
-  readonly contents: ContentSender;
+interface OpenComponents extends LeaderlessComponents {
+  readonly attachments: AttachmentSender;
 }
 
-async function openParts({ sets }: Replicas, options: OpenReplicasOptions): Promise<OpenParts> {
+async function openComponents({ sets }: LeaderlessStrategy, options: OpenLeaderlessOptions): Promise<OpenComponents> {
   const { clock, databases, log, onDefect, peers, random, self, store } = options;
-  const transport = membersOnly(options.transport, (node) => sets.isMember(node));
-  const settings = { ...replicasDefaults, ...options.settings };
+  const transport = restrictTransportToMembers(options.transport, (node) => sets.isMember(node));
+  const settings = { ...defaultNodeSettings, ...options.settings };
   sets.begin(databases);
-  const liveness: Liveness = new Liveness({
+  const liveness: PeerLivenessMonitor = new PeerLivenessMonitor({
     peers,
     transport,
     clock,
     detector: settings.detector,
-    onBack: (peer) => {
-      handoff.back(peer);
-      antiEntropy.back(peer);
+    onPeerReturned: (peer) => {
+      handoff.onOwnerReturned(peer);
+      antiEntropy.onPeerReturned(peer);
     },
   });
-  const caller = new ReplicaCaller({
+  const caller = new ReplicaRpcClient({
     transport,
     onDefect,
     now: () => clock.monotonic(),
     onReply: (peer, reply, elapsedMs) => {
-      if (reply === 'answered') liveness.answered(peer, elapsedMs);
+      if (reply === 'answered') liveness.recordResponse(peer, elapsedMs);
     },
   });
-  const contents = new ContentSender(transport, onDefect);
-  const delivery = new Delivery(caller, contents);
-  const book = new HintBook(settings.hints);
-  const hints = await openHintStore({ store, clock, random, book });
-  const handoff = new Handoff({
+  const attachments = new AttachmentSender(transport, onDefect);
+  const delivery = new ReplicaRevisionSender(caller, attachments);
+  const scheduler = new HintDeliveryScheduler(settings.hints);
+  const hints = await openHintStore({ store, clock, random, scheduler });
+  const handoff = new HintedHandoff({
     store: hints,
-    book,
+    scheduler,
     delivery,
     clock,
     random,
     log,
     sets,
-    isThere: (node) => !liveness.isSuspected(node),
+    isReachable: (node) => !liveness.isSuspected(node),
   });
-  const joining = new Joining({ self, transport, caller, clock, log });
+  const applier = new RemoteRevisionApplier({ self, transport, caller, clock, log });
   const { pace, ...times } = settings.antiEntropy;
-  const antiEntropy = new AntiEntropy({
+  const antiEntropy = new AntiEntropyScheduler({
     sets,
     liveness,
     clock,
     random,
     log,
     ...times,
-    forgetting: new Forgetting(self, clock),
+    tombstoneCollector: new TombstoneCollector(self, clock),
     comparison: {
       transport,
       caller,
       delivery,
-      joining,
+      applier,
       clock,
-      pace: { bucket: fullBucket(pace, clock.monotonic()) },
+      pace: { bucket: createFullTokenBucket(pace, clock.monotonic()) },
     },
-    roots: new Roots({ transport, clock, onDefect }),
+    roots: new MerkleRootComparer({ transport, clock, onDefect }),
     onCaughtUp: options.onCaughtUp ?? (() => undefined),
   });
-  const retryMs = settings.rejoinMs;
+  const retryMs = settings.bootstrapRetryMs;
   const { isReplaying } = options;
-  const rejoining = new Rejoining({
+  const bootstrapper = new ReplicaBootstrapper({
     sets,
     antiEntropy,
     liveness,
@@ -203,20 +208,20 @@ async function openParts({ sets }: Replicas, options: OpenReplicasOptions): Prom
     onDefect,
     retryMs,
   });
-  const talking = { transport, caller, contents, delivery, joining };
-  return { ...talking, self, clock, liveness, hints, handoff, antiEntropy, rejoining };
+  const messaging = { transport, caller, attachments, delivery, applier };
+  return { ...messaging, self, clock, liveness, hints, handoff, antiEntropy, bootstrapper };
 }
 
 /** Stores hints for the owners of these revisions: a stand-in counts only once they are durable. */
-function standIn(
-  arrivals: readonly ArrivedRevision[],
-  sets: ReplicaSets,
-  handoff: Handoff,
+function storeFallbackHints(
+  arrivals: readonly ReceivedReplicaInsert[],
+  sets: ReplicaSetRegistry,
+  handoff: HintedHandoff,
 ): Promise<'stored' | 'refused'> {
-  const kept = arrivals.flatMap(({ identity, owner, revision }) => {
+  const hints = arrivals.flatMap(({ identity, owner, revision }) => {
     const set = sets.byIdentity(identity);
     if (set === undefined || owner === undefined || owner === sets.self) return [];
-    return [hintFor(owner, set, revision.id, revision.revision)];
+    return [createHint(owner, set, revision.id, revision.revision)];
   });
-  return handoff.keepNow(kept);
+  return handoff.storeHints(hints);
 }

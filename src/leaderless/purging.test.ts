@@ -1,12 +1,12 @@
 import { afterEach, expect, test, vi } from 'vitest';
-import { closeReplicaNodes, startReplicas } from '../../test/support/leaderless-nodes.ts';
-import { arrival } from '../../test/support/memory-database.ts';
+import { closeLeaderlessNodes, startLeaderlessNodes } from '../../test/support/leaderless-nodes.ts';
+import { replicatedRevision } from '../../test/support/memory-database.ts';
 
-afterEach(closeReplicaNodes);
+afterEach(closeLeaderlessNodes);
 
 test('a purge also removes the revision from a stand-in, and needs none', async () => {
-  const [owner, standIn, gone] = await startReplicas(3, { n: 1, r: 1, w: 1 });
-  const revision = arrival('a', 1, ['a'.repeat(32)]);
+  const [owner, standIn, gone] = await startLeaderlessNodes(3, { n: 1, r: 1, w: 1 });
+  const revision = replicatedRevision('a', 1, ['a'.repeat(32)]);
   for (const node of [owner!, standIn!]) await node.database.insert([revision], { coordinator: 'client' });
   await gone!.close();
   // A stand-in is left out while it is suspected, which a busy machine may cause for a moment.

@@ -7,18 +7,18 @@ import type { PurgeOutcome } from '../database/model.ts';
 import type { Revision } from '../document/graph/revision.ts';
 import { failure } from '../errors/errors.ts';
 import { type PeerRequester, tryRequestPeer } from '../peers/typed-requests.ts';
-import { replicaQuestionMessage } from './messages/questions.ts';
-import type { Liveness } from './owners/liveness.ts';
+import { replicaControlMessage } from './messages/questions.ts';
+import type { PeerLivenessMonitor } from './owners/liveness.ts';
 
-export interface Purging {
+export interface ReplicaPurgeOptions {
   readonly identity: string;
   /** All owners but this node. */
   readonly others: readonly string[];
   /** They keep what they once took for an owner, and a switch of strategy would gather it from there. */
-  readonly standIns: readonly string[];
+  readonly fallbackNodes: readonly string[];
   readonly request: ReadonlyMap<string, readonly string[]>;
-  readonly here: () => Promise<PurgeOutcome>;
-  readonly liveness: Pick<Liveness, 'isSuspected'>;
+  readonly purgeLocally: () => Promise<PurgeOutcome>;
+  readonly liveness: Pick<PeerLivenessMonitor, 'isSuspected'>;
   readonly transport: PeerRequester;
 }
 
@@ -26,19 +26,19 @@ export interface Purging {
  * Resolves with the revisions that any of the replicas purged.
  * @throws TercetError `service_unavailable` when a replica is away; `write_outcome_unknown` when one went away during the purge
  */
-export async function purgeEverywhere(purging: Purging): Promise<PurgeOutcome> {
-  const { here, liveness, others } = purging;
-  const away = others.filter((node) => liveness.isSuspected(node));
-  if (away.length > 0) {
+export async function purgeOnAllReplicas(options: ReplicaPurgeOptions): Promise<PurgeOutcome> {
+  const { purgeLocally, liveness, others } = options;
+  const unreachable = others.filter((node) => liveness.isSuspected(node));
+  if (unreachable.length > 0) {
     throw failure(
       'service_unavailable',
-      `A purge needs every replica, and ${away.join(', ')} cannot be reached; nothing was purged.`,
+      `A purge needs every replica, and ${unreachable.join(', ')} cannot be reached; nothing was purged.`,
     );
   }
   // No read asks a stand-in, so the purge does not depend on one.
-  const standIns = purging.standIns.filter((node) => !liveness.isSuspected(node));
-  const outcomes = await Promise.all([...others, ...standIns].map((node) => purgeOn(node, purging)));
-  const purged = [await here(), ...outcomes.flatMap((outcome) => (outcome === undefined ? [] : [outcome]))];
+  const fallbackNodes = options.fallbackNodes.filter((node) => !liveness.isSuspected(node));
+  const outcomes = await Promise.all([...others, ...fallbackNodes].map((node) => purgeOn(node, options)));
+  const purged = [await purgeLocally(), ...outcomes.flatMap((outcome) => (outcome === undefined ? [] : [outcome]))];
   const failed = others.filter((_, at) => outcomes[at] === undefined);
   if (failed.length > 0) {
     throw failure(
@@ -49,10 +49,13 @@ export async function purgeEverywhere(purging: Purging): Promise<PurgeOutcome> {
   return union(purged);
 }
 
-async function purgeOn(node: string, { identity, request, transport }: Purging): Promise<PurgeOutcome | undefined> {
-  const question = { op: 'purge', identity, request: [...request] } as const;
-  const answer = await tryRequestPeer(transport, node, replicaQuestionMessage, question);
-  return answer?.kind === 'purged' ? new Map(answer.purged) : undefined;
+async function purgeOn(
+  node: string,
+  { identity, request, transport }: ReplicaPurgeOptions,
+): Promise<PurgeOutcome | undefined> {
+  const message = { op: 'purge', identity, request: [...request] } as const;
+  const response = await tryRequestPeer(transport, node, replicaControlMessage, message);
+  return response?.kind === 'purged' ? new Map(response.purged) : undefined;
 }
 
 function union(outcomes: readonly PurgeOutcome[]): PurgeOutcome {

@@ -1,100 +1,106 @@
 /** The leaderless databases of a node, as its databases and its HTTP server see them. */
 
 import type { Database } from '../database/database.ts';
-import type { RouteWrites } from '../database/databases.ts';
+import type { WritePathFactory } from '../database/databases.ts';
 import type { PurgeOutcome } from '../database/model.ts';
-import type { CopySource } from '../database/repair/mending.ts';
-import { someNames } from '../database/some-names.ts';
-import { purgeInTurn } from '../database/writing/local-writes.ts';
-import type { QuorumWish } from '../database/writing/writes.ts';
-import { failure, noDatabase } from '../errors/errors.ts';
+import type { RepairCopyFetcher } from '../database/repair/mending.ts';
+import { formatTruncatedNameList } from '../database/some-names.ts';
+import { applyPurgeRequest } from '../database/writing/local-writes.ts';
+import type { RequestedQuorum } from '../database/writing/writes.ts';
+import { databaseNotFoundError, failure } from '../errors/errors.ts';
 import type { PeerRequester } from '../peers/typed-requests.ts';
 import type {
-  ComparedReplica,
-  LeaderlessFigures,
-  LeaderlessPlace,
+  AntiEntropyResult,
+  BootstrappingReplica,
+  LeaderlessMetrics,
+  LeaderlessPlacement,
+  LeaderlessReplicaStatus,
   LeaderlessServices,
-  QuorumReadAnswer,
-  ReplicaStanding,
-  ReplicaStatus,
-  UnfilledReplica,
+  QuorumReadResult,
+  ReplicaReadiness,
 } from '../services/leaderless-services.ts';
-import type { ActiveTask, OwnerReplacement } from '../services/services.ts';
-import type { Strategy } from '../services/strategy.ts';
-import type { AntiEntropy } from './anti-entropy/anti-entropy.ts';
-import { copiesFromOwners } from './anti-entropy/copies.ts';
-import type { Rejoining } from './anti-entropy/rejoining.ts';
-import { settingsOfRequest } from './core/presets.ts';
-import { hindranceOf } from './core/replacing.ts';
+import type { ActiveTask, ReplicaOwnerReplacement } from '../services/services.ts';
+import type { ReplicationStrategy } from '../services/strategy.ts';
+import type { AntiEntropyScheduler } from './anti-entropy/anti-entropy.ts';
+import { fetchCopiesFromOwners } from './anti-entropy/copies.ts';
+import type { ReplicaBootstrapper } from './anti-entropy/rejoining.ts';
+import { applyQuorumOverrides } from './core/presets.ts';
+import { findOwnerReplacementBlocker } from './core/replacing.ts';
 import type { HintStore } from './hints/hint-store.ts';
-import { type ReplicaSet, ReplicaSets, type ReplicaSetsOptions } from './owners/replica-sets.ts';
-import { phiShownMax, replicaStandings, replicaStatuses, shownFill, shownTask } from './owners/replica-status.ts';
-import { purgeEverywhere } from './purging.ts';
-import { quorumRead } from './quorums/quorum-reads.ts';
-import { QuorumWrites, type QuorumWritesContext } from './quorums/quorum-writes.ts';
-import { isReadHere, type ReadRoundPorts } from './quorums/read-round.ts';
-import { type RoundParts, readRoundPorts, writeRoundPorts } from './quorums/round-ports.ts';
-import type { WriteRoundPorts } from './quorums/write-round.ts';
+import { type ReplicaSet, ReplicaSetRegistry, type ReplicaSetRegistryOptions } from './owners/replica-sets.ts';
+import {
+  antiEntropyToActiveTask,
+  bootstrapToActiveTask,
+  collectReplicaReadiness,
+  listReplicaStatuses,
+  reportedPhiMax,
+} from './owners/replica-status.ts';
+import { purgeOnAllReplicas } from './purging.ts';
+import { runQuorumRead } from './quorums/quorum-reads.ts';
+import { QuorumWritePath, type QuorumWritePathContext } from './quorums/quorum-writes.ts';
+import { canReadFromLocalReplica, type QuorumReadPorts } from './quorums/read-round.ts';
+import { createQuorumReadPorts, createQuorumWritePorts, type QuorumRoundComponents } from './quorums/round-ports.ts';
+import type { QuorumWritePorts } from './quorums/write-round.ts';
 
 /** The parts that exist once everything is open. */
-export interface ReplicasParts extends RoundParts {
+export interface LeaderlessComponents extends QuorumRoundComponents {
   readonly hints: HintStore;
   readonly transport: PeerRequester;
-  readonly antiEntropy: AntiEntropy;
-  readonly rejoining: Rejoining;
+  readonly antiEntropy: AntiEntropyScheduler;
+  readonly bootstrapper: ReplicaBootstrapper;
 }
 
-export interface ReplicasOptions extends ReplicaSetsOptions {
+export interface LeaderlessStrategyOptions extends ReplicaSetRegistryOptions {
   /** Changes settings on all nodes. */
-  readonly changeSettings: QuorumWritesContext['changeSettings'];
+  readonly changeSettings: QuorumWritePathContext['changeSettings'];
 }
 
-export class Replicas implements LeaderlessServices, Strategy {
-  readonly sets: ReplicaSets;
-  readonly #options: ReplicasOptions;
+export class LeaderlessStrategy implements LeaderlessServices, ReplicationStrategy {
+  readonly sets: ReplicaSetRegistry;
+  readonly #options: LeaderlessStrategyOptions;
   #readRepairs = 0;
-  #parts: ReplicasParts | undefined;
-  #readPorts: ReadRoundPorts | undefined;
-  #writePorts: WriteRoundPorts | undefined;
+  #parts: LeaderlessComponents | undefined;
+  #readPorts: QuorumReadPorts | undefined;
+  #writePorts: QuorumWritePorts | undefined;
 
-  constructor(options: ReplicasOptions) {
+  constructor(options: LeaderlessStrategyOptions) {
     this.#options = options;
-    this.sets = new ReplicaSets(options);
+    this.sets = new ReplicaSetRegistry(options);
   }
 
-  begin(parts: ReplicasParts): void {
+  begin(parts: LeaderlessComponents): void {
     this.#parts = parts;
-    this.#writePorts = writeRoundPorts(parts, this.sets);
+    this.#writePorts = createQuorumWritePorts(parts, this.sets);
     const onRepair = () => {
       this.#readRepairs += 1;
     };
-    this.#readPorts = readRoundPorts(parts, this.sets, { digest: this.#options.digest, onRepair });
+    this.#readPorts = createQuorumReadPorts(parts, this.sets, { digest: this.#options.digest, onRepair });
   }
 
   /** The write path of a leaderless database. Undefined for any other database. */
-  readonly routeWrites = (...[database, replication, local]: Parameters<RouteWrites>) => {
+  readonly routeWrites = (...[database, replication, local]: Parameters<WritePathFactory>) => {
     if (replication.settings === undefined) return undefined;
-    return new QuorumWrites({
+    return new QuorumWritePath({
       database,
       local,
-      round: () => this.#begun(this.#writePorts),
+      round: () => this.#requireOpen(this.#writePorts),
       setOf: (name) => this.sets.of(name),
-      catchUp: (set, ids) => this.#begun(this.#parts).joining.catchUp(set, ids),
+      catchUp: (set, ids) => this.#requireOpen(this.#parts).applier.catchUp(set, ids),
       changeSettings: this.#options.changeSettings,
       purge: (set, request) => this.#purge(set, request),
     });
   };
 
-  place(database: string): LeaderlessPlace | undefined {
+  placementOf(database: string): LeaderlessPlacement | undefined {
     const set = this.sets.of(database);
     if (set === undefined) return undefined;
-    const { isOwner, isWhole, owners, settings, standIns } = set;
-    return { isOwner, isWhole, owners, settings, standIns };
+    const { isOwner, isCaughtUp, owners, settings, fallbackNodes } = set;
+    return { isOwner, isCaughtUp, owners, settings, fallbackNodes };
   }
 
   /** The replicas here that are being filled: after a lost disk, or because this node is a new owner. */
-  unfilled(): readonly UnfilledReplica[] {
-    const sets = this.sets.unfilled();
+  bootstrappingReplicas(): readonly BootstrappingReplica[] {
+    const sets = this.sets.bootstrapping();
     return sets.map(({ database: { name }, owners }) => ({
       name,
       isDiskLost: this.sets.isDiskLost(name),
@@ -104,28 +110,29 @@ export class Replicas implements LeaderlessServices, Strategy {
 
   /** Owners that probably answer, the best one first. */
   reachableOwners(database: string): readonly string[] {
-    const { liveness, self } = this.#begun(this.#parts);
+    const { liveness, self } = this.#requireOpen(this.#parts);
     const others = (this.sets.of(database)?.owners ?? []).filter((node) => node !== self);
-    return liveness.preferred(others).filter((node) => !liveness.isSuspected(node));
+    return liveness.sortByPreference(others).filter((node) => !liveness.isSuspected(node));
   }
 
-  async read(database: string, id: string, wish: QuorumWish): Promise<QuorumReadAnswer> {
+  async read(database: string, id: string, requestedQuorum: RequestedQuorum): Promise<QuorumReadResult> {
     const set = this.#setOf(database);
-    const settings = settingsOfRequest(set.settings, wish);
+    const settings = applyQuorumOverrides(set.settings, requestedQuorum);
     const { n, r } = settings;
-    if (isReadHere(set, settings)) return { reader: undefined, from: [this.sets.self], isAgreed: false, n, r };
-    const { from, isAgreed, reader } = await quorumRead(this.#begun(this.#readPorts), { set, settings, id });
+    if (canReadFromLocalReplica(set, settings))
+      return { reader: undefined, from: [this.sets.self], isAgreed: false, n, r };
+    const { from, isAgreed, reader } = await runQuorumRead(this.#requireOpen(this.#readPorts), { set, settings, id });
     return { reader, from, isAgreed, n, r };
   }
 
-  readonly copies: CopySource = async ({ name }, damaged) => {
+  readonly copies: RepairCopyFetcher = async ({ name }, damaged) => {
     const ids = damaged.map(({ id }) => id);
-    return copiesFromOwners(this.#begun(this.#parts), this.#setOf(name), ids);
+    return fetchCopiesFromOwners(this.#requireOpen(this.#parts), this.#setOf(name), ids);
   };
 
   /** Fetches these documents from the other replicas and joins them. */
   fetchMissing({ name }: Database, missing: ReadonlyMap<string, readonly string[]>): Promise<void> {
-    return this.#begun(this.#parts).joining.catchUp(this.#setOf(name), [...missing.keys()]);
+    return this.#requireOpen(this.#parts).applier.catchUp(this.#setOf(name), [...missing.keys()]);
   }
 
   async catchUp(databases: readonly string[]): Promise<readonly string[]> {
@@ -137,91 +144,92 @@ export class Replicas implements LeaderlessServices, Strategy {
     );
     return [...new Set(failed.map(({ peer }) => peer))].map((peer) => {
       const names = failed.filter((round) => round.peer === peer).map(({ name }) => name);
-      return `writes to ${someNames(names)} that only ${peer} has`;
+      return `writes to ${formatTruncatedNameList(names)} that only ${peer} has`;
     });
   }
 
-  replicasOf(database: string): readonly ReplicaStatus[] {
+  replicasOf(database: string): readonly LeaderlessReplicaStatus[] {
     const set = this.sets.of(database);
-    return set === undefined ? [] : replicaStatuses(set, this.#begun(this.#parts));
+    return set === undefined ? [] : listReplicaStatuses(set, this.#requireOpen(this.#parts));
   }
 
-  async standingsOf(database: string): Promise<ReadonlyMap<string, ReplicaStanding>> {
+  async readinessOfOwners(database: string): Promise<ReadonlyMap<string, ReplicaReadiness>> {
     const set = this.sets.of(database);
-    return set === undefined ? new Map() : this.#standings(set, set.owners);
+    return set === undefined ? new Map() : this.#requestReadiness(set, set.owners);
   }
 
-  async confirmRemoved(database: string, { by, node: gone }: OwnerReplacement): Promise<void> {
+  async confirmRemoved(database: string, { by, node: removedOwner }: ReplicaOwnerReplacement): Promise<void> {
     const set = this.#setOf(database);
-    const others = set.owners.filter((owner) => owner !== gone && this.sets.isMember(owner));
+    const others = set.owners.filter((owner) => owner !== removedOwner && this.sets.isMember(owner));
     if (others.length === 0) {
       throw failure(
         'precondition_failed',
-        `No other node has the data of ${gone} in ${database}, so ${by} would be empty: take ${gone} in again, or delete the database.`,
+        `No other node has the data of ${removedOwner} in ${database}, so ${by} would be empty: take ${removedOwner} in again, or delete the database.`,
       );
     }
-    const standings = await this.#standings(set, [...others, by]);
-    const hindrance = hindranceOf({ gone, by, others, standings });
-    if (hindrance === undefined) return;
-    const { node } = hindrance;
+    const readinessByNode = await this.#requestReadiness(set, [...others, by]);
+    const blocker = findOwnerReplacementBlocker({ removedOwner, by, others, readinessByNode });
+    if (blocker === undefined) return;
+    const { node } = blocker;
     const reason =
-      hindrance.kind === 'silent'
+      blocker.kind === 'silent'
         ? `${node} does not answer: ${node === by ? 'it cannot bootstrap' : 'its data is needed to bootstrap another owner'}.`
-        : `${node} has not heard yet ${node === by ? 'what the cluster decided' : `that ${gone} was removed`}: try again.`;
+        : `${node} has not heard yet ${node === by ? 'what the cluster decided' : `that ${removedOwner} was removed`}: try again.`;
     throw failure('service_unavailable', reason);
   }
 
-  #standings(set: ReplicaSet, nodes: readonly string[]): ReturnType<typeof replicaStandings> {
-    return replicaStandings(set, nodes, { ...this.#begun(this.#parts), members: this.sets.members() });
+  #requestReadiness(set: ReplicaSet, nodes: readonly string[]): ReturnType<typeof collectReplicaReadiness> {
+    return collectReplicaReadiness(set, nodes, { ...this.#requireOpen(this.#parts), members: this.sets.members() });
   }
 
-  hearGraves(database: string, id: string): Promise<boolean> {
-    return this.#begun(this.#parts).joining.hearGraves(this.#setOf(database), id);
+  fetchGraves(database: string, id: string): Promise<boolean> {
+    return this.#requireOpen(this.#parts).applier.fetchGraves(this.#setOf(database), id);
   }
 
-  compareNow(database: string): Promise<readonly ComparedReplica[]> {
-    return this.#begun(this.#parts).antiEntropy.runNow(database);
+  compareNow(database: string): Promise<readonly AntiEntropyResult[]> {
+    return this.#requireOpen(this.#parts).antiEntropy.runNow(database);
   }
 
-  compareWith(database: string, peer: string): Promise<ComparedReplica> {
-    return this.#begun(this.#parts).antiEntropy.compare(this.#setOf(database), peer);
+  compareWith(database: string, peer: string): Promise<AntiEntropyResult> {
+    return this.#requireOpen(this.#parts).antiEntropy.compare(this.#setOf(database), peer);
   }
 
-  compareAll(databases: readonly string[]): Promise<ReadonlyMap<string, readonly ComparedReplica[]>> {
-    return this.#begun(this.#parts).antiEntropy.runAll(databases);
+  compareAll(databases: readonly string[]): Promise<ReadonlyMap<string, readonly AntiEntropyResult[]>> {
+    return this.#requireOpen(this.#parts).antiEntropy.runAll(databases);
   }
 
   activeTasks(): readonly ActiveTask[] {
-    const { antiEntropy, clock, rejoining } = this.#begun(this.#parts);
+    const { antiEntropy, clock, bootstrapper } = this.#requireOpen(this.#parts);
     const at = { node: this.sets.self, nowMs: clock.now() };
-    const fills = this.sets.unfilled().flatMap((set) => {
-      const fill = rejoining.progress(set);
-      return fill === undefined ? [] : [shownFill(set.database.name, fill, at)];
+    const bootstrapTasks = this.sets.bootstrapping().flatMap((set) => {
+      const progress = bootstrapper.progress(set);
+      return progress === undefined ? [] : [bootstrapToActiveTask(set.database.name, progress, at)];
     });
-    return [...fills, ...antiEntropy.present().map((round) => shownTask(round, at))];
+    return [...bootstrapTasks, ...antiEntropy.activeRounds().map((round) => antiEntropyToActiveTask(round, at))];
   }
 
-  figures(): LeaderlessFigures {
-    const { antiEntropy, hints, liveness } = this.#begun(this.#parts);
+  metrics(): LeaderlessMetrics {
+    const { antiEntropy, hints, liveness } = this.#requireOpen(this.#parts);
     return {
       hintsPending: hints.backlogs(),
       hints: { ...hints.counters() },
       rounds: antiEntropy.counts(),
       readRepairs: this.#readRepairs,
-      phi: new Map(liveness.health().map(({ peer, phi }) => [peer, Math.min(phi, phiShownMax)])),
+      phi: new Map(liveness.health().map(({ peer, phi }) => [peer, Math.min(phi, reportedPhiMax)])),
     };
   }
 
   async #purge(set: ReplicaSet, request: ReadonlyMap<string, readonly string[]>): Promise<PurgeOutcome> {
-    const { liveness, transport } = this.#begun(this.#parts);
-    const here = () => set.database.submit((turn) => purgeInTurn(turn, request, set.database.inTurn));
+    const { liveness, transport } = this.#requireOpen(this.#parts);
+    const purgeLocally = () =>
+      set.database.submit((batch) => applyPurgeRequest(batch, request, set.database.batchContext));
     const others = set.owners.filter((node) => node !== this.sets.self);
-    return purgeEverywhere({
+    return purgeOnAllReplicas({
       identity: set.identity,
       others,
-      standIns: set.standIns,
+      fallbackNodes: set.fallbackNodes,
       request,
-      here,
+      purgeLocally,
       liveness,
       transport,
     });
@@ -229,11 +237,11 @@ export class Replicas implements LeaderlessServices, Strategy {
 
   #setOf(database: string): ReplicaSet {
     const set = this.sets.of(database);
-    if (set === undefined) throw noDatabase();
+    if (set === undefined) throw databaseNotFoundError();
     return set;
   }
 
-  #begun<Part>(part: Part | undefined): Part {
+  #requireOpen<Part>(part: Part | undefined): Part {
     if (part === undefined) throw failure('service_unavailable', 'The node is starting.');
     return part;
   }

@@ -11,53 +11,54 @@
 
 import type { Databases } from '../database/databases.ts';
 import { BackgroundTask } from '../runtime/background-task.ts';
-import type { Log } from '../runtime/log.ts';
-import { pause } from '../runtime/pause.ts';
+import type { Logger } from '../runtime/log.ts';
+import { sleepOnClock } from '../runtime/pause.ts';
 import type { Clock } from '../runtime/ports.ts';
-import { databaseNumberOf } from '../store/keys.ts';
-import type { Store } from '../store/store.ts';
-import type { Catalog } from './catalog/catalog.ts';
-import type { Group, StateNeed } from './group/group.ts';
+import { databaseNumberOfKey } from '../store/keys.ts';
+import type { KeyValueStore } from '../store/store.ts';
+import type { CatalogStateMachine } from './catalog/catalog.ts';
+import type { RaftGroup, SnapshotFetchRequest } from './group/group.ts';
 
-export interface DamageRepairContext {
-  readonly store: Pick<Store, 'damage'>;
+export interface DamagedReplicaRefetcherContext {
+  readonly store: Pick<KeyValueStore, 'damage'>;
   readonly databases: Databases;
-  readonly catalog: Pick<Catalog, 'loggedNames'>;
-  readonly group: () => Pick<Group, 'status' | 'transferLeadership'>;
-  readonly target: { readonly need: (need: StateNeed) => void; readonly idle: () => Promise<void> };
+  readonly catalog: Pick<CatalogStateMachine, 'loggedNames'>;
+  readonly group: () => Pick<RaftGroup, 'status' | 'transferLeadership'>;
+  readonly target: { readonly need: (need: SnapshotFetchRequest) => void; readonly idle: () => Promise<void> };
   /** Lets the leader begin replicas that no member has. Resolves with whether there were any. */
-  readonly beginLacking?: () => Promise<boolean>;
+  readonly initMissingReplicas?: () => Promise<boolean>;
   readonly clock: Clock;
-  readonly log: Log;
+  readonly log: Logger;
   readonly onDefect: (error: unknown) => void;
 }
 
-const lookMs = 1_000;
+const checkIntervalMs = 1_000;
 
 /** Waits longer than a repair takes to see what is damaged. A repair that has begun by then holds entries up until it ends. */
-export function repairBegun(clock: Clock): Promise<void> {
-  return pause(clock, 3 * lookMs);
+export function waitForReplicaRepairToStart(clock: Clock): Promise<void> {
+  return sleepOnClock(clock, 3 * checkIntervalMs);
 }
 
-export class DamageRepair extends BackgroundTask {
-  readonly #context: DamageRepairContext;
+export class DamagedReplicaRefetcher extends BackgroundTask {
+  readonly #context: DamagedReplicaRefetcherContext;
   /** The names of the damaged databases that the log mentioned last. */
-  #told = '';
+  #loggedNames = '';
 
-  constructor(context: DamageRepairContext) {
+  constructor(context: DamagedReplicaRefetcherContext) {
     const { clock, onDefect } = context;
-    super({ clock, run: () => this.#repair(), onFailure: onDefect, pace: { beatMs: lookMs } });
+    super({ clock, run: () => this.#repair(), onFailure: onDefect, pace: { beatMs: checkIntervalMs } });
     this.#context = context;
   }
 
   async #repair(): Promise<void> {
-    const { beginLacking, group, log, target } = this.#context;
-    const found = this.#damaged();
+    const { initMissingReplicas, group, log, target } = this.#context;
+    const found = this.#findDamaged();
     const names = found.map(([, name]) => name).join(', ');
-    if (names !== this.#told && names !== '') log.warn({ databases: names }, 'databases are damaged or lacking here');
-    this.#told = names;
+    if (names !== this.#loggedNames && names !== '')
+      log.warn({ databases: names }, 'databases are damaged or lacking here');
+    this.#loggedNames = names;
     if (found.length === 0) return;
-    if (group().status().role === 'leader' && (await beginLacking?.()) === true) return;
+    if (group().status().role === 'leader' && (await initMissingReplicas?.()) === true) return;
     const damaged = found.map(([reference]) => reference);
     const { applied, leader, members, role } = group().status();
     // A node without peers has nowhere to fetch from: only a backup helps.
@@ -76,13 +77,13 @@ export class DamageRepair extends BackgroundTask {
   }
 
   /** The damaged databases, with the references that the group has for them. */
-  #damaged(): readonly (readonly [reference: number, name: string])[] {
+  #findDamaged(): readonly (readonly [reference: number, name: string])[] {
     const { catalog, databases, store } = this.#context;
     const { keys } = store.damage();
-    if (keys.length === 0 && databases.lacking.size === 0) return [];
-    const numbers = new Set(keys.map(databaseNumberOf));
+    if (keys.length === 0 && databases.namesNeedingBootstrap.size === 0) return [];
+    const numbers = new Set(keys.map(databaseNumberOfKey));
     return [...catalog.loggedNames()].filter(
-      ([, name]) => numbers.has(databases.numberOf(name)) || databases.lacking.has(name),
+      ([, name]) => numbers.has(databases.numberOf(name)) || databases.namesNeedingBootstrap.has(name),
     );
   }
 }

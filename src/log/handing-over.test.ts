@@ -1,12 +1,12 @@
 import { expect, it } from 'vitest';
-import type { Group } from './group/group.ts';
-import type { TransferOutcome } from './group/raft/events.ts';
-import { handOver } from './handing-over.ts';
+import type { RaftGroup } from './group/group.ts';
+import type { LeadershipTransferOutcome } from './group/raft/events.ts';
+import { handleLeadershipTransfer } from './handing-over.ts';
 
 const kinds = { n1: 'voter', n2: 'voter', n3: 'learner', n4: 'witness' } as const;
 const members = Object.entries(kinds).map(([name, kind]) => ({ id: `${name}#0a`, name, kind }));
 
-function groupOf(outcome: TransferOutcome) {
+function groupOf(outcome: LeadershipTransferOutcome) {
   const asked: (string | undefined)[] = [];
   const group = {
     status: () => ({ self: 'n1', leader: 'n1', members }),
@@ -15,13 +15,13 @@ function groupOf(outcome: TransferOutcome) {
       return outcome;
     },
   };
-  return { group: group as unknown as Group, asked };
+  return { group: group as unknown as RaftGroup, asked };
 }
 
 it('a leader hands over to the voter that is named, or to any', async () => {
   const { group, asked } = groupOf('done');
   const done = { ok: true, outcome: 'done' };
-  for (const to of ['n2', 'n2#0a', undefined]) expect(await handOver(group, to)).toEqual(done);
+  for (const to of ['n2', 'n2#0a', undefined]) expect(await handleLeadershipTransfer(group, to)).toEqual(done);
   expect(asked).toEqual(['n2', 'n2#0a', undefined]);
 });
 
@@ -32,7 +32,7 @@ it.each([
   ['n1', 'conflict', 'n1 leads already.'],
 ])('it is not handed over to %s, and nothing is begun: %s', async (to, code, reason) => {
   const { group, asked } = groupOf('done');
-  await expect(handOver(group, to)).rejects.toMatchObject({ code, reason });
+  await expect(handleLeadershipTransfer(group, to)).rejects.toMatchObject({ code, reason });
   expect(asked).toEqual([]);
 });
 
@@ -47,7 +47,7 @@ it.each([
   ],
 ] as const)('what came of it is told as a failure where it is one: %s', async (outcome, code, reason) => {
   const { group } = groupOf(outcome);
-  await expect(handOver(group, outcome === 'timed_out' ? 'n2' : undefined)).rejects.toMatchObject({
+  await expect(handleLeadershipTransfer(group, outcome === 'timed_out' ? 'n2' : undefined)).rejects.toMatchObject({
     code,
     reason,
   });

@@ -1,24 +1,27 @@
 /** Hands leadership over when an operator asks for it, and explains each refusal. The node that takes over is in promotion.ts. */
 
 import { failure, type TercetError } from '../errors/errors.ts';
-import type { Group, GroupStatus } from './group/group.ts';
-import type { TransferOutcome } from './group/raft/events.ts';
+import type { RaftGroup, RaftNodeStatus } from './group/group.ts';
+import type { LeadershipTransferOutcome } from './group/raft/events.ts';
 
 /**
  * Called on the leader.
  * @param to the name of a member; undefined: the voter whose log is furthest
  * @throws TercetError `not_found`, `conflict`, `precondition_failed`, `service_unavailable`, `write_outcome_unknown`
  */
-export async function handOver(group: Group, to: string | undefined): Promise<object> {
+export async function handleLeadershipTransfer(group: RaftGroup, to: string | undefined): Promise<object> {
   const status = group.status();
-  const obstacle = to === undefined ? undefined : whyNotTo(status, to);
-  if (obstacle !== undefined) throw obstacle;
+  const blocker = to === undefined ? undefined : errorIfIneligible(status, to);
+  if (blocker !== undefined) throw blocker;
   const outcome = await group.transferLeadership(to);
-  if (outcome !== 'done') throw refusal(outcome, status.self, to);
+  if (outcome !== 'done') throw transferError(outcome, status.self, to);
   return { ok: true, outcome };
 }
 
-function whyNotTo({ leader, members }: Pick<GroupStatus, 'leader' | 'members'>, to: string): TercetError | undefined {
+function errorIfIneligible(
+  { leader, members }: Pick<RaftNodeStatus, 'leader' | 'members'>,
+  to: string,
+): TercetError | undefined {
   const member = members.find(({ id, name }) => name === to || id === to);
   if (member === undefined) {
     const names = members.map(({ name }) => name).toSorted();
@@ -29,7 +32,11 @@ function whyNotTo({ leader, members }: Pick<GroupStatus, 'leader' | 'members'>, 
   return name === leader ? failure('conflict', `${name} leads already.`) : undefined;
 }
 
-function refusal(outcome: Exclude<TransferOutcome, 'done'>, self: string, to = 'The successor'): TercetError {
+function transferError(
+  outcome: Exclude<LeadershipTransferOutcome, 'done'>,
+  self: string,
+  to = 'The successor',
+): TercetError {
   switch (outcome) {
     case 'no_such_voter':
       return failure('precondition_failed', `No other voter is in touch that could lead; ${self} leads on.`);

@@ -2,49 +2,49 @@
 
 import { failure } from '../errors/errors.ts';
 import type { Clock } from '../runtime/ports.ts';
-import type { GroupPosition, LeaderPlace, LeaderServices } from '../services/services.ts';
-import type { Group } from './group/group.ts';
+import type { GroupLogPosition, LeaderLocation, LeadershipServices } from '../services/services.ts';
+import type { RaftGroup } from './group/group.ts';
 
-export interface LeadershipContext {
-  readonly group: () => Group;
+export interface RaftLeaderTrackerContext {
+  readonly group: () => RaftGroup;
   readonly clock: Clock;
   readonly addresses: { urlOfPeer(name: string): string | undefined };
-  readonly followerWrites: LeaderServices['followerWrites'];
+  readonly followerWrites: LeadershipServices['followerWrites'];
   readonly transport: { readonly takesPeers: boolean };
   /** Why this node is no member any more, and what to do; undefined while it is one. */
   readonly removal: () => string | undefined;
 }
 
 /** So many requests may wait for a leader at once. Without this limit, requests pile up on a node that is cut off. */
-export const waitingMax = 4_096;
+export const requestsAwaitingLeaderMax = 4_096;
 
-export class Leadership implements LeaderServices {
-  readonly followerWrites: LeaderServices['followerWrites'];
+export class RaftLeaderTracker implements LeadershipServices {
+  readonly followerWrites: LeadershipServices['followerWrites'];
   readonly forwardsEdits: boolean;
-  readonly #context: LeadershipContext;
+  readonly #context: RaftLeaderTrackerContext;
   /** The number of requests that wait for a leader. */
   #waiting = 0;
 
-  constructor(context: LeadershipContext) {
+  constructor(context: RaftLeaderTrackerContext) {
     this.#context = context;
     this.followerWrites = context.followerWrites;
     this.forwardsEdits = context.transport.takesPeers;
   }
 
-  leader(waitMs: number): Promise<LeaderPlace> {
-    const now = this.#leaderNow();
-    if (now.kind !== 'none' || waitMs <= 0 || this.#waiting >= waitingMax) return Promise.resolve(now);
+  leader(waitMs: number): Promise<LeaderLocation> {
+    const now = this.#currentLeader();
+    if (now.kind !== 'none' || waitMs <= 0 || this.#waiting >= requestsAwaitingLeaderMax) return Promise.resolve(now);
     this.#waiting += 1;
     return new Promise((resolve) => {
-      const end = (place: LeaderPlace) => {
+      const end = (location: LeaderLocation) => {
         this.#waiting -= 1;
         stopListening();
         cancel();
-        resolve(place);
+        resolve(location);
       };
       const stopListening = this.#group.onChange(() => {
-        const place = this.#leaderNow();
-        if (place.kind !== 'none') end(place);
+        const location = this.#currentLeader();
+        if (location.kind !== 'none') end(location);
       });
       const cancel = this.#context.clock.after(waitMs, () => end({ kind: 'none' }));
     });
@@ -54,9 +54,9 @@ export class Leadership implements LeaderServices {
     return this.#group.onChange(listener);
   }
 
-  readBarrier(): ReturnType<LeaderServices['readBarrier']> {
-    if (this.#group.standing().leader !== undefined) return this.#group.readBarrier();
-    if (this.#waiting >= waitingMax)
+  readBarrier(): ReturnType<LeadershipServices['readBarrier']> {
+    if (this.#group.statusSummary().leader !== undefined) return this.#group.readBarrier();
+    if (this.#waiting >= requestsAwaitingLeaderMax)
       return Promise.reject(failure('service_unavailable', 'Too many requests wait for a leader already.'));
     this.#waiting += 1;
     return this.#group.readBarrier().finally(() => {
@@ -68,23 +68,23 @@ export class Leadership implements LeaderServices {
     return this.#group.stalenessMs();
   }
 
-  visiblePosition(): GroupPosition {
-    return this.#group.standing().visible;
+  visiblePosition(): GroupLogPosition {
+    return this.#group.statusSummary().visible;
   }
 
-  async waitForPosition({ index, term }: GroupPosition, timeoutMs: number): Promise<void> {
+  async waitForPosition({ index, term }: GroupLogPosition, timeoutMs: number): Promise<void> {
     await this.#group.appliedThrough(index, timeoutMs);
     if (this.#termAt(index) !== term) {
       throw failure('service_unavailable', 'The position was never committed, and its writes are gone.');
     }
   }
 
-  get #group(): Group {
+  get #group(): RaftGroup {
     return this.#context.group();
   }
 
-  #leaderNow(): LeaderPlace {
-    const { leader, leaderReady } = this.#group.standing();
+  #currentLeader(): LeaderLocation {
+    const { leader, leaderReady } = this.#group.statusSummary();
     if (leaderReady) return { kind: 'here' };
     const advice = this.#context.removal();
     if (advice !== undefined) return { kind: 'removed', advice };

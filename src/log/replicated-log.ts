@@ -1,6 +1,6 @@
 /**
  * A log that carries databases, as one node has it. A node has two: the cluster's, and that of its region. They differ in their
- * content and their founders ({@link LogContent}), and share everything else:
+ * content and their founders ({@link ReplicatedLogOpenOptions}), and share everything else:
  *
  *     group/             members, elections, the entries on disk
  *     writes/            edits become entries on the leader; followers forward theirs
@@ -12,148 +12,151 @@
 
 import type { Databases } from '../database/databases.ts';
 import { failure } from '../errors/errors.ts';
-import type { Inbox } from '../peers/inbox.ts';
-import { messages } from '../peers/messages.ts';
+import type { PeerInbox } from '../peers/inbox.ts';
+import { peerMessages } from '../peers/messages.ts';
 import type { PeerTransport } from '../peers/peer-transport.ts';
-import type { GroupContent } from './catalog/group-content.ts';
-import { DamageRepair, type DamageRepairContext } from './damage-repair.ts';
-import { type Group, type GroupOptions, openGroup } from './group/group.ts';
-import { clusterGroup, regionGroup } from './group/kinds.ts';
-import type { NodeGroups } from './group/node-groups.ts';
-import { removedText } from './group/removal.ts';
-import { groupDefaults } from './group/settings.ts';
-import type { LeadershipContext } from './leadership.ts';
-import { clusterStateMessage, regionStateMessage } from './state-transfer/codec.ts';
-import { StateSource, stateSourceDefaults } from './state-transfer/source.ts';
-import { StateTarget, type StateTargetContext } from './state-transfer/target.ts';
-import { CommandLog } from './writes/command-log.ts';
-import { ForwardedEdits, type ForwardedEditsContext } from './writes/forwarded-edits.ts';
+import type { RaftGroupDatabases } from './catalog/group-content.ts';
+import { DamagedReplicaRefetcher, type DamagedReplicaRefetcherContext } from './damage-repair.ts';
+import { openRaftGroup, type RaftGroup, type RaftGroupOptions } from './group/group.ts';
+import { clusterRaftGroupNumber, regionRaftGroupNumber } from './group/kinds.ts';
+import type { RaftGroupRouter } from './group/node-groups.ts';
+import { formatRemovedNodeMessage } from './group/removal.ts';
+import { raftGroupDefaults } from './group/settings.ts';
+import type { RaftLeaderTrackerContext } from './leadership.ts';
+import { clusterSnapshotMessage, regionSnapshotMessage } from './state-transfer/codec.ts';
+import { SnapshotServer, snapshotServerDefaults } from './state-transfer/source.ts';
+import { SnapshotFetcher, type SnapshotFetcherContext } from './state-transfer/target.ts';
+import { RaftCommandProposer } from './writes/command-log.ts';
+import { DocumentEditForwarder, type DocumentEditForwarderContext } from './writes/forwarded-edits.ts';
 
 const logs = {
   cluster: {
-    number: clusterGroup,
-    state: clusterStateMessage,
-    edits: messages.clusterEdits,
+    number: clusterRaftGroupNumber,
+    state: clusterSnapshotMessage,
+    edits: peerMessages.clusterEdits,
     whileClosed: 'The node is starting.',
   },
   region: {
-    number: regionGroup,
-    state: regionStateMessage,
-    edits: messages.regionEdits,
+    number: regionRaftGroupNumber,
+    state: regionSnapshotMessage,
+    edits: peerMessages.regionEdits,
     whileClosed: 'This node is entering its region; try again.',
   },
 };
 
-type OfNode = 'self' | 'store' | 'clock' | 'random' | 'log' | 'settings' | 'watchPersist';
+type NodeOptionKeys = 'self' | 'store' | 'clock' | 'random' | 'log' | 'settings' | 'watchPersist';
 
 /** The parts of a node that both of its logs work with. */
-export interface LogContext
-  extends Pick<GroupOptions, OfNode>,
-    Pick<LeadershipContext, 'addresses' | 'followerWrites'>,
-    Pick<ForwardedEditsContext, 'requireWriter'> {
+export interface ReplicatedLogContext
+  extends Pick<RaftGroupOptions, NodeOptionKeys>,
+    Pick<RaftLeaderTrackerContext, 'addresses' | 'followerWrites'>,
+    Pick<DocumentEditForwarderContext, 'requireWriter'> {
   readonly databases: Databases;
   readonly transport: PeerTransport;
-  readonly inbox: Inbox;
-  readonly groups: NodeGroups;
+  readonly inbox: PeerInbox;
+  readonly groups: RaftGroupRouter;
 }
 
 /** The things in which one log differs from another. */
-export interface LogContent
-  extends Omit<GroupOptions, Exclude<OfNode, 'settings'> | 'number' | 'transport' | 'onStateNeeded' | 'onDefect'>,
-    Pick<StateTargetContext, 'alone' | 'arrange'>,
-    Pick<DamageRepairContext, 'beginLacking'> {
-  readonly stateMachine: GroupOptions['stateMachine'] & GroupContent;
+export interface ReplicatedLogOpenOptions
+  extends Omit<
+      RaftGroupOptions,
+      Exclude<NodeOptionKeys, 'settings'> | 'number' | 'transport' | 'onSnapshotNeeded' | 'onDefect'
+    >,
+    Pick<SnapshotFetcherContext, 'runExclusive' | 'planInstall'>,
+    Pick<DamagedReplicaRefetcherContext, 'initMissingReplicas'> {
+  readonly stateMachine: RaftGroupOptions['stateMachine'] & RaftGroupDatabases;
 }
 
 /** A log as the parts see it that read and write through it. */
-export type UsedLog = Pick<ReplicatedLog, 'group' | 'commands' | 'forward' | 'removal'>;
+export type ReplicatedLogHandle = Pick<ReplicatedLog, 'group' | 'commands' | 'forward' | 'removal'>;
 
 interface Opened {
-  readonly group: Group;
-  readonly source: StateSource;
-  readonly forwarded: ForwardedEdits;
+  readonly group: RaftGroup;
+  readonly snapshotServer: SnapshotServer;
+  readonly forwarder: DocumentEditForwarder;
   readonly close: () => Promise<void>;
 }
 
 export class ReplicatedLog {
-  readonly commands: CommandLog;
+  readonly commands: RaftCommandProposer;
   readonly #name: keyof typeof logs;
-  readonly #context: LogContext;
+  readonly #context: ReplicatedLogContext;
   #opened: Opened | undefined;
 
-  constructor(name: keyof typeof logs, context: LogContext) {
+  constructor(name: keyof typeof logs, context: ReplicatedLogContext) {
     this.#name = name;
     this.#context = context;
     const { clock, inbox, random, settings, transport } = context;
-    this.commands = new CommandLog({
+    this.commands = new RaftCommandProposer({
       isOpen: () => this.#opened !== undefined,
       group: () => this.group,
       clock,
       random,
-      tickMs: settings?.tickMs ?? groupDefaults.tickMs,
-      onWrite: () => transport.noteWrite(),
+      tickMs: settings?.tickMs ?? raftGroupDefaults.tickMs,
+      onWrite: () => transport.recordLeaderWrite(),
     });
-    inbox.answer(logs[name].state, (from, request) => this.#opened?.source.serve(from, request));
-    inbox.answer(logs[name].edits, (_, bytes) => this.#opened?.forwarded.serve(bytes));
+    inbox.handleRequest(logs[name].state, (from, request) => this.#opened?.snapshotServer.serve(from, request));
+    inbox.handleRequest(logs[name].edits, (_, bytes) => this.#opened?.forwarder.serve(bytes));
     inbox.onGone((peer) => {
-      this.#opened?.forwarded.peerGone(peer);
+      this.#opened?.forwarder.peerGone(peer);
       this.#opened?.group.peerGone(peer);
     });
   }
 
   /** @throws TercetError `service_unavailable` while the node has no group for this log */
-  get group(): Group {
+  get group(): RaftGroup {
     if (this.#opened === undefined) throw failure('service_unavailable', logs[this.#name].whileClosed);
     return this.#opened.group;
   }
 
   /** Why the group has removed this node, and what to do; undefined while it is a member. */
   removal(): string | undefined {
-    const { removal } = this.group.standing();
-    return removal && removedText(this.group.status().id, removal);
+    const { removal } = this.group.statusSummary();
+    return removal && formatRemovedNodeMessage(this.group.status().id, removal);
   }
 
-  /** See {@link ForwardedEdits.forward}. */
-  readonly forward: ForwardedEdits['forward'] = (edits, options) =>
-    this.#opened?.forwarded.forward(edits, options) ?? Promise.reject(failure('not_leader'));
+  /** See {@link DocumentEditForwarder.forward}. */
+  readonly forward: DocumentEditForwarder['forward'] = (edits, options) =>
+    this.#opened?.forwarder.forward(edits, options) ?? Promise.reject(failure('not_leader'));
 
-  async open(content: LogContent): Promise<Group> {
+  async open(options: ReplicatedLogOpenOptions): Promise<RaftGroup> {
     const context = this.#context;
     const { databases, groups, log, transport } = context;
     const { edits, number, state } = logs[this.#name];
     const onDefect = (error: unknown) => log.error({ err: error }, `a defect in the log of the ${this.#name}`);
-    const held = { ...context, ...content, onDefect, catalog: content.stateMachine, group: () => this.group };
-    const source = new StateSource({ ...held, settings: stateSourceDefaults });
-    const target = new StateTarget({ ...held, message: state });
-    const group = await openGroup({
-      ...held,
+    const shared = { ...context, ...options, onDefect, catalog: options.stateMachine, group: () => this.group };
+    const snapshotServer = new SnapshotServer({ ...shared, settings: snapshotServerDefaults });
+    const snapshotFetcher = new SnapshotFetcher({ ...shared, message: state });
+    const group = await openRaftGroup({
+      ...shared,
       number,
       transport: groups.transportOf(number),
-      onStateNeeded: (need) => target.need(need),
+      onSnapshotNeeded: (need) => snapshotFetcher.need(need),
     });
-    const forwarded = new ForwardedEdits({
-      ...held,
+    const forwarder = new DocumentEditForwarder({
+      ...shared,
       databases: () => databases,
       request: (peer, bytes, timeoutMs) => transport.request(peer, edits.kind, bytes, { timeoutMs }),
-      leader: () => group.standing().leader,
+      leader: () => group.statusSummary().leader,
       requireLeading: () => this.commands.requireLeading(),
       onLeaderChange: (listener) => group.onChange(listener),
     });
-    const forget = groups.add(number, group);
-    const repair = new DamageRepair({ ...held, target });
+    const unregister = groups.add(number, group);
+    const repair = new DamagedReplicaRefetcher({ ...shared, target: snapshotFetcher });
     repair.start();
     const close = async () => {
       // A repair may wait for another node.
       void repair.close();
-      await target.close();
-      forwarded.close();
+      await snapshotFetcher.close();
+      forwarder.close();
       await group.close();
-      forget();
-      await source.close();
+      unregister();
+      await snapshotServer.close();
     };
-    this.#opened = { group, source, forwarded, close };
+    this.#opened = { group, snapshotServer, forwarder, close };
     // Only a leader resolves conflicts. Without this, those that it finds would wait for the next write.
-    const resolveIfLeading = () => this.commands.isLeading && databases.settleConflicts();
+    const resolveIfLeading = () => this.commands.isLeading && databases.resolveConflicts();
     group.onChange(resolveIfLeading);
     resolveIfLeading();
     return group;

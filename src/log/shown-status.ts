@@ -1,11 +1,11 @@
 /** The group's status in the words that HTTP shows. */
 
-import { majorityOf } from '../replication/quorum.ts';
-import type { ClusterStatus } from '../services/services.ts';
-import type { GroupStatus, MemberStatus } from './group/group.ts';
-import { removedText } from './group/removal.ts';
+import { majoritySizeOf } from '../replication/quorum.ts';
+import type { RaftGroupStatus } from '../services/services.ts';
+import type { RaftMemberStatus, RaftNodeStatus } from './group/group.ts';
+import { formatRemovedNodeMessage } from './group/removal.ts';
 
-export function shownStatus(status: GroupStatus): ClusterStatus {
+export function toPublicClusterStatus(status: RaftNodeStatus): RaftGroupStatus {
   const {
     applied,
     awaitsAdmission,
@@ -33,29 +33,29 @@ export function shownStatus(status: GroupStatus): ClusterStatus {
     leftBehind: namesLeftBehind(status),
     split,
     kind: removal ? undefined : members.find((member) => member.id === id)?.kind,
-    removal: removal && { ...removal, advice: removedText(id, removal) },
+    removal: removal && { ...removal, advice: formatRemovedNodeMessage(id, removal) },
     hasQuorum: hasQuorum(status),
     quorum: quorumOf(members),
     epochs,
   };
 }
 
-function namesLeftBehind({ leftBehind = [], members }: GroupStatus): readonly string[] {
+function namesLeftBehind({ leftBehind = [], members }: RaftNodeStatus): readonly string[] {
   const names = new Set(leftBehind.map(({ name }) => name));
   for (const { name } of members) names.delete(name);
   return [...names];
 }
 
 /** Only a leader hears the other members. A follower can only tell whether there is a leader. */
-function hasQuorum({ leader, leaderReady }: GroupStatus): boolean | undefined {
+function hasQuorum({ leader, leaderReady }: RaftNodeStatus): boolean | undefined {
   if (leaderReady) return true;
   return leader === undefined ? false : undefined;
 }
 
-function quorumOf(members: readonly MemberStatus[]): ClusterStatus['quorum'] {
-  const electors = members.filter(({ kind }) => kind !== 'learner');
-  if (electors.length === 0) return undefined;
-  const heard = electors.map(({ isInTouch }) => isInTouch);
-  const inTouch = heard.includes(undefined) ? undefined : heard.filter(Boolean).length;
-  return { voters: electors.length, needed: majorityOf(electors.length), inTouch };
+function quorumOf(members: readonly RaftMemberStatus[]): RaftGroupStatus['quorum'] {
+  const votingMembers = members.filter(({ kind }) => kind !== 'learner');
+  if (votingMembers.length === 0) return undefined;
+  const inTouchFlags = votingMembers.map(({ isInTouch }) => isInTouch);
+  const inTouch = inTouchFlags.includes(undefined) ? undefined : inTouchFlags.filter(Boolean).length;
+  return { voters: votingMembers.length, needed: majoritySizeOf(votingMembers.length), inTouch };
 }

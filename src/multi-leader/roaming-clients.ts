@@ -13,21 +13,21 @@
  * Nodes that are out of touch delay nobody. Losing a checkpoint only makes a client compare its data again.
  */
 
-import { isLogged } from '../config/strategies.ts';
+import { isLogReplicated } from '../config/strategies.ts';
 import type { Database } from '../database/database.ts';
 import type { Databases } from '../database/databases.ts';
-import { keepLaterLocal, type LocalDocument } from '../database/local-documents.ts';
-import type { Inbox } from '../peers/inbox.ts';
-import { json, type ValueOf } from '../peers/json-shapes.ts';
+import { type LocalDocument, putLocalDocumentIfNewer } from '../database/local-documents.ts';
+import type { PeerInbox } from '../peers/inbox.ts';
+import { type DecodedValueOf, json } from '../peers/json-shapes.ts';
 import type { PeerTransport } from '../peers/peer-transport.ts';
-import { declareRequest, tryRequestPeer } from '../peers/typed-requests.ts';
-import type { WantedRevisions } from '../replicator/endpoint.ts';
-import { missingHere } from '../replicator/local-endpoint.ts';
-import type { RoamingClients } from '../services/services.ts';
-import type { Strategies } from '../services/strategy.ts';
-import type { LinkedPeer } from './links/linked-peer.ts';
+import { declarePeerRequest, tryRequestPeer } from '../peers/typed-requests.ts';
+import type { RevisionsByDocumentId } from '../replicator/endpoint.ts';
+import { revisionsMissingInReplica } from '../replicator/local-endpoint.ts';
+import type { RoamingClientService } from '../services/services.ts';
+import type { ReplicationStrategies } from '../services/strategy.ts';
+import type { ReplicationPeer } from './links/linked-peer.ts';
 
-type Message = ValueOf<typeof messageShape>;
+type Message = DecodedValueOf<typeof messageShape>;
 type Version = NonNullable<Message['version']>;
 
 const messageShape = json.object({
@@ -41,32 +41,32 @@ const messageShape = json.object({
   caughtUp: json.string.optional(),
 });
 
-const checkpointMessage = declareRequest('checkpoint', {
+const checkpointMessage = declarePeerRequest('checkpoint', {
   request: messageShape,
   response: messageShape,
   // Longer than any healthy node of a region needs, and short enough for a client that waits.
   timeoutMs: 500,
 });
 
-export interface PeersOfClientsOptions {
+export interface RoamingClientSyncOptions {
   readonly databases: Databases;
-  readonly inbox: Inbox;
+  readonly inbox: PeerInbox;
   readonly transport: Pick<PeerTransport, 'request' | 'reportMalformed' | 'linkState'>;
-  readonly peers: () => readonly LinkedPeer[];
-  readonly strategies: Strategies;
+  readonly peers: () => readonly ReplicationPeer[];
+  readonly strategies: ReplicationStrategies;
 }
 
-export class PeersOfClients implements RoamingClients {
-  readonly #options: PeersOfClientsOptions;
+export class RoamingClientSync implements RoamingClientService {
+  readonly #options: RoamingClientSyncOptions;
 
-  constructor(options: PeersOfClientsOptions) {
+  constructor(options: RoamingClientSyncOptions) {
     this.#options = options;
-    options.inbox.answer(checkpointMessage, (_, message) => this.#serve(message));
+    options.inbox.handleRequest(checkpointMessage, (_, message) => this.#serve(message));
   }
 
-  async fetchMissing(database: Database, wanted: WantedRevisions): Promise<void> {
+  async fetchMissing(database: Database, wanted: RevisionsByDocumentId): Promise<void> {
     const { databases, strategies } = this.#options;
-    const missing = missingHere(database, wanted);
+    const missing = revisionsMissingInReplica(database, wanted);
     const { strategy } = databases.replication(database.name);
     if (missing.size > 0) await strategies[strategy].fetchMissing(database, missing);
   }
@@ -74,24 +74,24 @@ export class PeersOfClients implements RoamingClients {
   async catchUp(database: Database, id: string): Promise<void> {
     const identity = this.#identityOf(database.name);
     if (identity === undefined) return;
-    const answers = await this.#ask({ identity, id });
-    for (const { version } of answers) {
+    const responses = await this.#requestAll({ identity, id });
+    for (const { version } of responses) {
       if (version !== undefined) await keepLater(database, id, version);
     }
   }
 
-  async tell(database: Database, id: string, replaced?: string): Promise<void> {
+  async broadcastLocal(database: Database, id: string, replaced?: string): Promise<void> {
     const identity = this.#identityOf(database.name);
     if (identity === undefined) return;
     const written = database.readLocal(id);
-    const version = written === undefined ? { revision: replaced ?? '0-0' } : shown(written);
-    await this.#ask({ identity, id, version });
+    const version = written === undefined ? { revision: replaced ?? '0-0' } : toVersion(written);
+    await this.#requestAll({ identity, id, version });
   }
 
   /** Tells a peer that it has everything up to this sequence here. Readers of the peer's feed can then continue here. */
-  async tellCaughtUp(database: Database, peer: string, sequence: string): Promise<void> {
+  async notifyCaughtUp(database: Database, peer: string, sequence: string): Promise<void> {
     const identity = this.#identityOf(database.name);
-    if (identity !== undefined) await this.#askOne(peer, { identity, caughtUp: sequence });
+    if (identity !== undefined) await this.#request(peer, { identity, caughtUp: sequence });
   }
 
   async #serve({ caughtUp, id, identity, version }: Message): Promise<Message> {
@@ -103,37 +103,37 @@ export class PeersOfClients implements RoamingClients {
     if (id === undefined) return { identity };
     if (version !== undefined) await keepLater(database, id, version);
     const here = version === undefined ? database.readLocal(id) : undefined;
-    return { identity, id, ...(here && { version: shown(here) }) };
+    return { identity, id, ...(here && { version: toVersion(here) }) };
   }
 
-  async #ask(message: Message): Promise<readonly Message[]> {
-    const answers = await Promise.all(this.#inTouch().map(({ name }) => this.#askOne(name, message)));
-    return answers.filter((answer) => answer !== undefined);
+  async #requestAll(message: Message): Promise<readonly Message[]> {
+    const responses = await Promise.all(this.#connectedPeers().map(({ name }) => this.#request(name, message)));
+    return responses.filter((response) => response !== undefined);
   }
 
-  #inTouch(): readonly LinkedPeer[] {
+  #connectedPeers(): readonly ReplicationPeer[] {
     const { peers, transport } = this.#options;
     return peers().filter(({ name }) => transport.linkState(name).kind === 'up');
   }
 
   /** Undefined when the peer does not answer in time. */
-  #askOne(peer: string, message: Message): Promise<Message | undefined> {
+  #request(peer: string, message: Message): Promise<Message | undefined> {
     return tryRequestPeer(this.#options.transport, peer, checkpointMessage, message);
   }
 
   /** Undefined for a database whose local documents a log replicates. */
   #identityOf(name: string): string | undefined {
     const replication = this.#options.databases.replication(name);
-    if (isLogged(replication) || replication.region !== undefined || name === '_replicator') return undefined;
+    if (isLogReplicated(replication) || replication.region !== undefined || name === '_replicator') return undefined;
     return replication.reference === undefined ? name : replication.identity;
   }
 }
 
 async function keepLater(database: Database, id: string, { body, revision }: Version): Promise<void> {
   const version = { id, revision, body: body === undefined ? undefined : Buffer.from(body) };
-  await database.submit((turn) => keepLaterLocal(turn, database.inTurn, version));
+  await database.submit((batch) => putLocalDocumentIfNewer(batch, database.batchContext, version));
 }
 
-function shown({ body, revision }: LocalDocument): Version {
+function toVersion({ body, revision }: LocalDocument): Version {
   return { revision, body: Buffer.from(body).toString() };
 }

@@ -1,11 +1,11 @@
 import { expect, test } from 'vitest';
 import { systemClock } from '../runtime/system-clock.ts';
 import { systemRandom } from '../runtime/system-random.ts';
-import { EventLog } from './event-log.ts';
+import { ClusterEventLog } from './event-log.ts';
 
-function logOf(links: readonly boolean[]): EventLog {
-  const log = new EventLog({ self: 'n1', clock: systemClock, random: systemRandom });
-  for (const up of links) log.note({ kind: 'link', peer: 'n2', up });
+function logOf(links: readonly boolean[]): ClusterEventLog {
+  const log = new ClusterEventLog({ self: 'n1', clock: systemClock, random: systemRandom });
+  for (const up of links) log.record({ kind: 'link', peer: 'n2', up });
   return log;
 }
 

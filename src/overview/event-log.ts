@@ -1,19 +1,24 @@
 /** The last events of this node, in memory. */
 
-import type { Clock, Random } from '../runtime/ports.ts';
-import type { ClusterEvents } from '../services/watching.ts';
-import { type ClusterEvent, type Fact, isAssumed, subjectOf } from './core/events.ts';
+import type { Clock, RandomSource } from '../runtime/ports.ts';
+import type { ClusterEventFeed } from '../services/watching.ts';
+import {
+  type ClusterEvent,
+  type ClusterEventPayload,
+  clusterEventKeyOf,
+  isDefaultClusterEvent,
+} from './core/events.ts';
 
 const eventsMax = 1_000;
 
-interface EventLogContext {
+interface ClusterEventLogContext {
   readonly self: string;
   readonly clock: Pick<Clock, 'now'>;
-  readonly random: Pick<Random, 'hex'>;
+  readonly random: Pick<RandomSource, 'hex'>;
 }
 
-export class EventLog implements ClusterEvents {
-  readonly #context: EventLogContext;
+export class ClusterEventLog implements ClusterEventFeed {
+  readonly #context: ClusterEventLogContext;
   /** Ids name the run of the node, so an id from before a restart skips nothing. */
   readonly #run: string;
   readonly #events: ClusterEvent[] = [];
@@ -22,14 +27,14 @@ export class EventLog implements ClusterEvents {
   readonly #listeners = new Set<() => void>();
   #count = 0;
 
-  constructor(context: EventLogContext) {
+  constructor(context: ClusterEventLogContext) {
     this.#context = context;
     this.#run = `${context.self}-${context.random.hex(4)}`;
   }
 
   /** Adds an event if the fact is new. */
-  note(fact: Fact): void {
-    if (!this.learn(fact)) return;
+  record(fact: ClusterEventPayload): void {
+    if (!this.remember(fact)) return;
     const { clock, self } = this.#context;
     this.#count += 1;
     const at = new Date(clock.now()).toISOString();
@@ -39,9 +44,9 @@ export class EventLog implements ClusterEvents {
   }
 
   /** Takes a fact without an event, and says whether it is new. */
-  learn(fact: Fact): boolean {
-    const subject = subjectOf(fact);
-    if (isAssumed(fact)) return this.#known.delete(subject);
+  remember(fact: ClusterEventPayload): boolean {
+    const subject = clusterEventKeyOf(fact);
+    if (isDefaultClusterEvent(fact)) return this.#known.delete(subject);
     const [before, now] = [this.#known.get(subject), JSON.stringify(fact)];
     this.#known.set(subject, now);
     return before !== now;

@@ -1,22 +1,22 @@
 import { expect, test } from 'vitest';
 import { TestClock } from '../../test/support/test-clock.ts';
-import type { Report } from './core/overview.ts';
-import { Reports } from './reports.ts';
+import type { NodeStatusReport } from './core/overview.ts';
+import { ClusterOverviewCollector } from './reports.ts';
 
-const report = { cluster: { nodes: [{ name: 'far', url: null }] } } as unknown as Report;
-const settled = () => new Promise((resolve) => setImmediate(resolve));
+const report = { cluster: { nodes: [{ name: 'far', url: null }] } } as unknown as NodeStatusReport;
+const nextTick = () => new Promise((resolve) => setImmediate(resolve));
 
 /** An overview at a node whose only peer needs half a second for each answer. Gives that peer. */
 function farCluster() {
   const clock = new TestClock();
   const request = () => new Promise((resolve) => clock.after(500, () => resolve(Buffer.from(JSON.stringify(report)))));
   const context = { clock, node: { name: 'near' }, inbox: { answer() {} }, transport: { request } };
-  const reports = new Reports({ ...context, own: async () => report } as never);
+  const reports = new ClusterOverviewCollector({ ...context, own: async () => report } as never);
   async function ask(limit: number) {
     const asking = reports.overview({ limit });
     for (const ms of [0, 300, 200]) {
       clock.jump(ms);
-      await settled();
+      await nextTick();
     }
     return (await asking).nodes[0];
   }

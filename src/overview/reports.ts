@@ -5,63 +5,63 @@
  * far or busy node shows with a report that is a moment old, and does not pass for a silent one.
  */
 
-import type { Inbox } from '../peers/inbox.ts';
+import type { PeerInbox } from '../peers/inbox.ts';
 import { json } from '../peers/json-shapes.ts';
-import { declareRequest, type PeerRequester, tryRequestPeer } from '../peers/typed-requests.ts';
+import { declarePeerRequest, type PeerRequester, tryRequestPeer } from '../peers/typed-requests.ts';
 import type { Clock } from '../runtime/ports.ts';
-import { within } from '../runtime/within.ts';
-import type { Services } from '../services/services.ts';
-import type { ReportWish } from '../services/watching.ts';
+import { awaitWithTimeout } from '../runtime/within.ts';
+import type { NodeServices } from '../services/services.ts';
+import type { NodeReportOptions } from '../services/watching.ts';
 import type { ClusterEvent } from './core/events.ts';
-import type { Health, Overview, OverviewNode, Report } from './core/overview.ts';
+import type { ClusterOverview, ClusterOverviewNode, NodeHealth, NodeStatusReport } from './core/overview.ts';
 
 const waitMs = 300;
 const reportAgeMsMax = 2_500;
 
-const reportMessage = declareRequest('report', {
-  request: json.objectOf<ReportWish>({ limit: json.number.optional(), events: json.number.optional() }),
+const reportMessage = declarePeerRequest('report', {
+  request: json.objectOf<NodeReportOptions>({ limit: json.number.optional(), events: json.number.optional() }),
   // Clients get these parts as they came. An odd figure must not hide a node from its operator.
-  response: json.objectOf<Report>({
-    cluster: json.partOf<Report['cluster']>({}),
-    health: json.partOf<Health>({}).optional(),
+  response: json.objectOf<NodeStatusReport>({
+    cluster: json.partOf<NodeStatusReport['cluster']>({}),
+    health: json.partOf<NodeHealth>({}).optional(),
     events: json.array(json.partOf<ClusterEvent>({})).optional(),
   }),
   // A node counts as silent once it has left a question open for so long.
   timeoutMs: 1_200,
 });
 
-interface ReportsContext extends Pick<Services, 'node' | 'region'> {
-  readonly inbox: Inbox;
+interface OverviewCollectorContext extends Pick<NodeServices, 'node' | 'region'> {
+  readonly inbox: PeerInbox;
   readonly transport: PeerRequester;
   readonly clock: Clock;
-  readonly own: (wish: ReportWish) => Promise<Report>;
+  readonly own: (options: NodeReportOptions) => Promise<NodeStatusReport>;
 }
 
 /** The end of a question. */
-interface Outcome {
-  readonly report: Report | undefined;
-  readonly limit: ReportWish['limit'];
+interface ReportOutcome {
+  readonly report: NodeStatusReport | undefined;
+  readonly limit: NodeReportOptions['limit'];
   readonly endedAt: number;
 }
 
-export class Reports {
-  readonly #context: ReportsContext;
-  readonly #last = new Map<string, Outcome>();
+export class ClusterOverviewCollector {
+  readonly #context: OverviewCollectorContext;
+  readonly #last = new Map<string, ReportOutcome>();
 
-  constructor(context: ReportsContext) {
+  constructor(context: OverviewCollectorContext) {
     this.#context = context;
-    context.inbox.answer(reportMessage, (_, wish) => context.own(wish));
+    context.inbox.handleRequest(reportMessage, (_, options) => context.own(options));
   }
 
-  readonly overview = async (wish: ReportWish): Promise<Overview> => {
+  readonly overview = async (options: NodeReportOptions): Promise<ClusterOverview> => {
     const { clock, node, own } = this.#context;
-    const report = await own(wish);
+    const report = await own(options);
     const { nodes: members, split } = report.cluster;
     // A node knows no members before it has joined, and while its disk fails.
     const listed = [...(members.length > 0 ? members : node.peers), ...(split?.nodes ?? [])];
     const urls = new Map(listed.map(({ name, url }) => [name, url]));
     urls.delete(node.name);
-    const others = await Promise.all([...urls].map(([name, url]) => this.#other(name, url, wish)));
+    const others = await Promise.all([...urls].map(([name, url]) => this.#peerEntry(name, url, options)));
     const self = {
       name: node.name,
       url: node.url ?? null,
@@ -76,14 +76,14 @@ export class Reports {
     };
   };
 
-  async #other(name: string, url: string | null, wish: ReportWish): Promise<OverviewNode> {
+  async #peerEntry(name: string, url: string | null, options: NodeReportOptions): Promise<ClusterOverviewNode> {
     const { clock, node, region, transport } = this.#context;
-    const asking = tryRequestPeer(transport, name, reportMessage, wish).then((report) => {
-      const outcome = { report, limit: wish.limit, endedAt: clock.monotonic() };
+    const pending = tryRequestPeer(transport, name, reportMessage, options).then((report) => {
+      const outcome = { report, limit: options.limit, endedAt: clock.monotonic() };
       this.#last.set(name, outcome);
       return outcome;
     });
-    const outcome = (await within(clock, waitMs, asking)) ?? this.#recent(name, wish);
+    const outcome = (await awaitWithTimeout(clock, waitMs, pending)) ?? this.#recent(name, options);
     const report = outcome?.report;
     const known = { name, url, region: report?.cluster.region_name ?? region?.regionOf(name) ?? null };
     if (report !== undefined) return { ...known, answers: true, ...report };
@@ -98,7 +98,7 @@ export class Reports {
   }
 
   /** A report with more ack policies will do, so `tercet status` does not take the last one away from a console. */
-  #recent(name: string, { limit = Infinity }: ReportWish): Outcome | undefined {
+  #recent(name: string, { limit = Infinity }: NodeReportOptions): ReportOutcome | undefined {
     const last = this.#last.get(name);
     if (last === undefined || (last.limit ?? Infinity) < limit) return undefined;
     return this.#context.clock.monotonic() - last.endedAt < reportAgeMsMax ? last : undefined;

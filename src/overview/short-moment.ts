@@ -1,5 +1,5 @@
 /** The time of day, with the day unless that is today. */
-export function shortMoment(atMs: number, locale: string, second?: '2-digit'): string {
+export function formatShortTime(atMs: number, locale: string, second?: '2-digit'): string {
   const at = new Date(atMs);
   const day = at.toDateString() === new Date().toDateString() ? {} : ({ month: 'short', day: 'numeric' } as const);
   return at.toLocaleString(locale, { ...day, hour: '2-digit', minute: '2-digit', second, hourCycle: 'h23' });

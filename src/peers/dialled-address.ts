@@ -3,15 +3,15 @@
  * reachable for others.
  */
 
-export interface PeerWhereabouts {
+export interface PeerDialCandidates {
   readonly url: string;
   /** Undefined: the peer has not reported an address. */
-  readonly saidUrl: string | undefined;
+  readonly reportedUrl: string | undefined;
   /** Failed attempts since the peer was last reached. */
   readonly failures: number;
 }
 
 /** Alternates between both addresses. */
-export function addressToDial({ failures, saidUrl, url }: PeerWhereabouts): string {
-  return failures % 2 === 1 ? (saidUrl ?? url) : url;
+export function choosePeerUrlToDial({ failures, reportedUrl, url }: PeerDialCandidates): string {
+  return failures % 2 === 1 ? (reportedUrl ?? url) : url;
 }

@@ -1,14 +1,14 @@
 import { readFileSync } from 'node:fs';
 import { expect, it } from 'vitest';
-import { Inbox } from './inbox.ts';
-import { type Message, messages } from './messages.ts';
+import { PeerInbox } from './inbox.ts';
+import { type PeerMessageSpec, peerMessages } from './messages.ts';
 import { PeerRefusal } from './peer-acceptor.ts';
 
-function inboxWithout(left?: Message): Inbox {
-  const inbox = new Inbox('n1');
-  for (const message of Object.values(messages).filter((one) => one !== left)) {
-    if (message.form === 'notice') inbox.hear(message, () => {});
-    else inbox.answer(message, () => Uint8Array.of(message.kind));
+function inboxWithout(left?: PeerMessageSpec): PeerInbox {
+  const inbox = new PeerInbox('n1');
+  for (const message of Object.values(peerMessages).filter((one) => one !== left)) {
+    if (message.form === 'notice') inbox.handleNotice(message, () => {});
+    else inbox.handleRequest(message, () => Uint8Array.of(message.kind));
   }
   return inbox;
 }
@@ -25,16 +25,16 @@ it('refuses an unknown kind in the words that nodes of 0.3.0 look for', () => {
 });
 
 it('does not start while a kind has no handler', () => {
-  for (const [name, message] of Object.entries(messages)) expect(() => inboxWithout(message).start()).toThrow(name);
+  for (const [name, message] of Object.entries(peerMessages)) expect(() => inboxWithout(message).start()).toThrow(name);
 });
 
 it('refuses a second handler', () => {
-  expect(() => inboxWithout().answer(messages.departure, () => undefined)).toThrow('only one handler');
-  expect(() => inboxWithout().hear(messages.groupLetter, () => {})).toThrow('only one handler');
+  expect(() => inboxWithout().handleRequest(peerMessages.feedProgress, () => undefined)).toThrow('only one handler');
+  expect(() => inboxWithout().handleNotice(peerMessages.raftMessage, () => {})).toThrow('only one handler');
 });
 
 it('names for each kind a file that handles it', () => {
-  for (const [name, { by }] of Object.entries(messages))
+  for (const [name, { by }] of Object.entries(peerMessages))
     expect(readFileSync(new URL(`../${by}`, import.meta.url), 'utf8')).toMatch(
       new RegExp(`[mM]essages\\.${name}|${name}Message`),
     );

@@ -1,7 +1,7 @@
 import fc from 'fast-check';
 import { expect, it } from 'vitest';
 import { type JsonShape, json } from './json-shapes.ts';
-import { GarbageError } from './peer-frames.ts';
+import { MalformedMessageError } from './peer-frames.ts';
 
 /** A shape, a value that fits it, and for each part of the value a copy in which only that part is wrong. */
 interface Sample {
@@ -70,7 +70,7 @@ it.each([
   ['{"op":"next","at":[1]}', 'body.at[1] is not a number'],
 ])('refuses %s', (text, reason) => {
   const shape = json.union('op', { open: {}, next: { at: json.tuple(json.number, json.number) } });
-  expect(() => shape.decode(Buffer.from(text))).toThrow(new GarbageError(reason));
+  expect(() => shape.decode(Buffer.from(text))).toThrow(new MalformedMessageError(reason));
 });
 
 it('compiles only if the shapes say exactly what the type says', () => {

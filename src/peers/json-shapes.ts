@@ -2,22 +2,22 @@
  * Schemas for the JSON that nodes send each other. The parts that declare a message (typed-requests.ts) build its shapes from `json`:
  *
  *     const rowShape = json.object({ id: json.string, place: json.number.optional() });
- *     type Row = ValueOf<typeof rowShape>;
+ *     type Row = DecodedValueOf<typeof rowShape>;
  *     rowShape.decode(Buffer.from('{"id":7}'));          // throws "body.id is not a string"
  *
  * A shape changes no value, and lets unknown fields pass, because a later release may add some. A field that an earlier release lacks
  * has to be optional. JSON turns NaN, Infinity and an `undefined` in an array into null, which only a nullable shape accepts.
  */
 
-import { GarbageError } from './peer-frames.ts';
+import { MalformedMessageError } from './peer-frames.ts';
 
-export interface Codec<Value> {
+export interface MessageCodec<Value> {
   readonly encode: (value: Value) => Uint8Array;
-  /** @throws GarbageError */
+  /** @throws MalformedMessageError */
   readonly decode: (bytes: Uint8Array) => Value;
 }
 
-export interface JsonShape<Value> extends Codec<Value> {
+export interface JsonShape<Value> extends MessageCodec<Value> {
   /** Undefined: the value fits. Otherwise the path of the first wrong field and its fault: `.rows[2].id is not a string`. */
   readonly findMismatch: (value: unknown) => string | undefined;
   readonly fits: (value: unknown) => value is Value;
@@ -25,15 +25,15 @@ export interface JsonShape<Value> extends Codec<Value> {
   readonly nullable: () => JsonShape<Value | null>;
 }
 
-export type ValueOf<Of extends Pick<Codec<unknown>, 'decode'>> = ReturnType<Of['decode']>;
+export type DecodedValueOf<Of extends Pick<MessageCodec<unknown>, 'decode'>> = ReturnType<Of['decode']>;
 
 type AnyShape = Pick<JsonShape<unknown>, 'decode' | 'findMismatch'>;
 type Fields = Readonly<Record<string, AnyShape>>;
 type FieldsOf<Value> = { readonly [Key in keyof Value]-?: JsonShape<Value[Key]> };
 type Needed<Of extends Fields> = {
-  [Key in keyof Of]: undefined extends ValueOf<Of[Key]> ? never : Key;
+  [Key in keyof Of]: undefined extends DecodedValueOf<Of[Key]> ? never : Key;
 }[keyof Of];
-type Values<Of extends Fields> = { readonly [Key in keyof Of]: ValueOf<Of[Key]> };
+type Values<Of extends Fields> = { readonly [Key in keyof Of]: DecodedValueOf<Of[Key]> };
 /** A field whose shape accepts undefined may be absent. */
 type ObjectOf<Of extends Fields> = Pick<Values<Of>, Needed<Of>> & Partial<Omit<Values<Of>, Needed<Of>>>;
 type UnionOf<Tag extends string, Of extends Record<string, Fields>> = {
@@ -57,7 +57,7 @@ function shapeOf<Value>(findMismatch: AnyShape['findMismatch']): JsonShape<Value
     decode(bytes) {
       const value = parse(bytes);
       if (fits(value)) return value;
-      throw new GarbageError(`body${findMismatch(value)}`);
+      throw new MalformedMessageError(`body${findMismatch(value)}`);
     },
   };
 }
@@ -66,7 +66,7 @@ function parse(bytes: Uint8Array): unknown {
   try {
     return JSON.parse(Buffer.from(bytes.buffer, bytes.byteOffset, bytes.byteLength).toString());
   } catch (cause) {
-    throw new GarbageError('body is not JSON', { cause });
+    throw new MalformedMessageError('body is not JSON', { cause });
   }
 }
 

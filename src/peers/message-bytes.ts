@@ -1,6 +1,6 @@
 /** Writes and reads numbers, texts and bytes, big-endian. A reader never reads beyond the end of its bytes. */
 
-import { GarbageError } from './peer-frames.ts';
+import { MalformedMessageError } from './peer-frames.ts';
 
 export class ByteWriter {
   readonly #buffer: Buffer;
@@ -86,7 +86,7 @@ export class ByteWriter {
   }
 }
 
-/** Every method throws GarbageError if there are too few bytes left. */
+/** Every method throws MalformedMessageError if there are too few bytes left. */
 export class ByteReader {
   readonly #buffer: Buffer;
   #at = 0;
@@ -153,14 +153,14 @@ export class ByteReader {
     return this.bytes(this.#buffer.length - this.#at);
   }
 
-  /** @throws GarbageError if any bytes are left */
+  /** @throws MalformedMessageError if any bytes are left */
   end(): void {
-    if (this.#at !== this.#buffer.length) throw new GarbageError('bytes after the end of a message');
+    if (this.#at !== this.#buffer.length) throw new MalformedMessageError('bytes after the end of a message');
   }
 
   #take(length: number): number {
     const at = this.#at;
-    if (at + length > this.#buffer.length) throw new GarbageError('a message that ends too early');
+    if (at + length > this.#buffer.length) throw new MalformedMessageError('a message that ends too early');
     this.#at += length;
     return at;
   }

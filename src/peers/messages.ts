@@ -2,13 +2,13 @@
  * Every kind of message between nodes: its number, its meaning, its encoding, and the file that answers it.
  *
  * To add one, give it a row here, declare its shapes beside its users (typed-requests.ts), and register its handler with the node's
- * inbox (inbox.ts). A binary message needs no declaration: it is sent with `messages.NAME.kind`, and its codec checks it.
+ * inbox (inbox.ts). A binary message needs no declaration: it is sent with `peerMessages.NAME.kind`, and its codec checks it.
  *
  * Releases work together during an upgrade, so a number keeps its meaning for ever. 32 and 34 are retired, and numbers from 240 on
  * belong to the transport (peer-frames.ts). A node drops a notice that it does not know, and refuses such a request.
  */
 
-export interface Message {
+export interface PeerMessageSpec {
   readonly kind: number;
   /** A request gets an answer. A notice gets none, and may be lost. */
   readonly form: 'notice' | 'request';
@@ -18,36 +18,36 @@ export interface Message {
   readonly by: string;
 }
 
-export const messages = {
+export const peerMessages = {
   /** A message between the Raft cores of the cluster's group: votes, entries, heartbeats. */
-  groupLetter: { kind: 16, form: 'notice', body: 'binary', by: 'log/group/node-groups.ts' },
+  raftMessage: { kind: 16, form: 'notice', body: 'binary', by: 'log/group/node-groups.ts' },
   /** A question beside Raft: a greeting, a wish to join, a change of members or of the leader. */
-  groupCall: { kind: 17, form: 'request', body: 'json', by: 'log/group/node-groups.ts' },
+  raftGroupRpc: { kind: 17, form: 'request', body: 'json', by: 'log/group/node-groups.ts' },
   /** The leader tells through which index all members have the log. */
   groupTruncate: { kind: 18, form: 'notice', body: 'binary', by: 'log/group/node-groups.ts' },
   /** A notice of kind 16 or 18 for the region's group. */
-  numberedNotice: { kind: 19, form: 'notice', body: 'binary', by: 'log/group/node-groups.ts' },
+  numberedGroupNotice: { kind: 19, form: 'notice', body: 'binary', by: 'log/group/node-groups.ts' },
   /** A request of kind 17 for the region's group. */
-  numberedCall: { kind: 19, form: 'request', body: 'json', by: 'log/group/node-groups.ts' },
+  numberedGroupCall: { kind: 19, form: 'request', body: 'json', by: 'log/group/node-groups.ts' },
 
   /** A node that the cluster's log does not reach fetches the catalog and the single-leader databases. */
-  clusterState: { kind: 33, form: 'request', body: 'mixed', by: 'log/replicated-log.ts' },
+  clusterSnapshot: { kind: 33, form: 'request', body: 'mixed', by: 'log/replicated-log.ts' },
   /** A follower brings edits of single-leader databases to the leader. */
   clusterEdits: { kind: 35, form: 'request', body: 'binary', by: 'log/replicated-log.ts' },
   /** A deposed leader brings the writes that it alone had to the present one. */
-  lateWrites: { kind: 36, form: 'request', body: 'mixed', by: 'single-leader/single-leader.ts' },
+  deposedLeaderWrites: { kind: 36, form: 'request', body: 'mixed', by: 'single-leader/single-leader.ts' },
   /** A node asks the leader for the database of a user whose request waits for it. */
   userDatabase: { kind: 37, form: 'request', body: 'binary', by: 'per-user/user-databases.ts' },
   /** The same for the person of an identity provider, whom `_users` does not know. */
   personDatabase: { kind: 38, form: 'request', body: 'binary', by: 'per-user/user-databases.ts' },
   /** Nodes find out whether they have all data of a node that leaves. */
-  departure: { kind: 40, form: 'request', body: 'json', by: 'cluster/departures.ts' },
+  feedProgress: { kind: 40, form: 'request', body: 'json', by: 'cluster/departures.ts' },
   /** A node that is being filled asks whether another one is whole, and which regions it knows. */
-  wholeness: { kind: 44, form: 'request', body: 'json', by: 'cluster/wholeness/fill-sources.ts' },
+  readiness: { kind: 44, form: 'request', body: 'json', by: 'cluster/wholeness/fill-sources.ts' },
   /** The leader is about to drop a multi-leader or leaderless database. */
   dropAnnouncement: { kind: 45, form: 'request', body: 'binary', by: 'cluster/wholeness/drops.ts' },
   /** A node whose disk takes no note of a write asks whether the database still exists at the end of the cluster's log. */
-  dropQuestion: { kind: 46, form: 'request', body: 'binary', by: 'cluster/wholeness/drops.ts' },
+  dropCheck: { kind: 46, form: 'request', body: 'binary', by: 'cluster/wholeness/drops.ts' },
 
   /** Revisions that a leaderless replica joins into its documents. */
   replicaInsert: { kind: 48, form: 'request', body: 'binary', by: 'leaderless/messages/peer-desk.ts' },
@@ -56,7 +56,7 @@ export const messages = {
   /** A question for all leaves of documents. */
   replicaDocuments: { kind: 50, form: 'request', body: 'binary', by: 'leaderless/messages/peer-desk.ts' },
   /** A rare question to a replica, as JSON: graves, purges, whether it is whole. */
-  replicaQuestion: { kind: 51, form: 'request', body: 'json', by: 'leaderless/messages/peer-desk.ts' },
+  replicaControl: { kind: 51, form: 'request', body: 'json', by: 'leaderless/messages/peer-desk.ts' },
   /** A chunk of an attachment's content. */
   replicaContent: { kind: 52, form: 'request', body: 'binary', by: 'leaderless/messages/peer-desk.ts' },
   /** A sign of life, for the failure detector. */
@@ -73,9 +73,9 @@ export const messages = {
   /** The checkpoint of a client whose requests reach different nodes. */
   checkpoint: { kind: 64, form: 'request', body: 'json', by: 'multi-leader/roaming-clients.ts' },
   /** A question for the region of a node, with its members and its leader. */
-  regionStanding: { kind: 65, form: 'request', body: 'json', by: 'multi-leader/regions/standings.ts' },
+  regionStatus: { kind: 65, form: 'request', body: 'json', by: 'multi-leader/regions/standings.ts' },
   /** A node that its region's log does not reach fetches the multi-leader databases. */
-  regionState: { kind: 66, form: 'request', body: 'mixed', by: 'log/replicated-log.ts' },
+  regionSnapshot: { kind: 66, form: 'request', body: 'mixed', by: 'log/replicated-log.ts' },
   /** A follower brings edits of multi-leader databases to the leader of its region. */
   regionEdits: { kind: 67, form: 'request', body: 'binary', by: 'log/replicated-log.ts' },
   /** A question for the lasting replications that a node runs, or to try the ends of one that it would run. */
@@ -85,7 +85,7 @@ export const messages = {
   liveEditing: { kind: 72, form: 'request', body: 'binary', by: 'collaborate/pages.ts' },
 
   /** A leader asks another one which multi-leader databases have changed. The answer waits until some have. */
-  streamNews: { kind: 80, form: 'request', body: 'mixed', by: 'multi-leader/stream/source.ts' },
+  streamUpdates: { kind: 80, form: 'request', body: 'mixed', by: 'multi-leader/stream/source.ts' },
   /** A question for the next changes of one of these databases. */
   streamBatch: { kind: 81, form: 'request', body: 'mixed', by: 'multi-leader/stream/source.ts' },
   /** A question for revisions that did not come along with their changes. */
@@ -94,9 +94,9 @@ export const messages = {
   streamContent: { kind: 83, form: 'request', body: 'mixed', by: 'multi-leader/stream/source.ts' },
 
   /** A question whether a replica has the data that the session of a client has seen. */
-  sessionMarks: { kind: 90, form: 'request', body: 'json', by: 'sessions/questions.ts' },
+  sessionPositions: { kind: 90, form: 'request', body: 'json', by: 'sessions/questions.ts' },
   /** A question for the leaves of documents, before a write that may be a repetition is refused. */
-  sessionLeaves: { kind: 91, form: 'request', body: 'json', by: 'sessions/questions.ts' },
+  leafRevisionsRequest: { kind: 91, form: 'request', body: 'json', by: 'sessions/questions.ts' },
 
   /** A question for the status and the health of a node, for the overview. */
   report: { kind: 110, form: 'request', body: 'json', by: 'overview/reports.ts' },
@@ -104,16 +104,16 @@ export const messages = {
   trace: { kind: 111, form: 'request', body: 'json', by: 'traces/traces.ts' },
 
   /** A question for the next records of a replica whose database changes its strategy. */
-  liveRecords: { kind: 120, form: 'request', body: 'mixed', by: 'wiring/switch-copying.ts' },
+  replicaStream: { kind: 120, form: 'request', body: 'mixed', by: 'wiring/switch-copying.ts' },
   /** The leader of a switch asks a node to take a step, and how it stands. */
-  switchQuestion: { kind: 124, form: 'request', body: 'json', by: 'cluster/switching/participant.ts' },
+  strategySwitchStep: { kind: 124, form: 'request', body: 'json', by: 'cluster/switching/participant.ts' },
   /** A question for the ids and leaves in the feed of a switch's base. */
-  switchFeed: { kind: 125, form: 'request', body: 'json', by: 'cluster/switching/participant.ts' },
+  switchBaseFeedPage: { kind: 125, form: 'request', body: 'json', by: 'cluster/switching/participant.ts' },
   /** The leader of a region asks a member which of these switched databases it lacks, too. */
   regionLacks: { kind: 126, form: 'request', body: 'json', by: 'multi-leader/regions/missed-switches.ts' },
-} as const satisfies Record<string, Message>;
+} as const satisfies Record<string, PeerMessageSpec>;
 
-type Rows = typeof messages;
-export type DeclaredMessageName = {
+type Rows = typeof peerMessages;
+export type TypedPeerRequestName = {
   [Name in keyof Rows]: Rows[Name]['body'] extends 'binary' ? never : Name;
 }[keyof Rows];

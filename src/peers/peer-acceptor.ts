@@ -9,26 +9,33 @@
 import type { IncomingMessage } from 'node:http';
 import type { Socket } from 'node:net';
 import { TercetError } from '../errors/errors.ts';
-import type { Log } from '../runtime/log.ts';
+import type { Logger } from '../runtime/log.ts';
 import type { Clock } from '../runtime/ports.ts';
-import { answerKind, callerKindMax, type Frame, failedKind, GarbageError, refusedKind } from './peer-frames.ts';
 import {
-  acceptanceHead,
-  answerToProve,
-  type JudgeContext,
-  type Judgement,
-  judge,
-  type PeerProver,
-  proofHeader,
-  type Refusal,
-  refusalAnswer,
-  refused,
+  applicationFrameKindMax,
+  failedRequestFrameKind,
+  MalformedMessageError,
+  type PeerFrame,
+  refusedRequestFrameKind,
+  responseFrameKind,
+} from './peer-frames.ts';
+import {
+  buildHandshakeRefusal,
+  decidePeerHandshake,
+  formatHandshakeAcceptance,
+  formatHandshakeRefusal,
+  handshakeResponseToSign,
+  type PeerAuthenticator,
+  type PeerHandshakeContext,
+  type PeerHandshakeDecision,
+  type PeerHandshakeRefusal,
+  peerAuthHeaderName,
 } from './peer-handshake.ts';
-import type { PeerLimits } from './peer-limits.ts';
-import type { DialledState } from './peer-link.ts';
+import type { PeerTransportLimits } from './peer-limits.ts';
+import type { PeerLinkStateAfterDial } from './peer-link.ts';
 import { PeerStream } from './peer-stream.ts';
-import { oldestVersion, pulseVersion } from './peer-versions.ts';
-import { watchPulse } from './pulse/watch.ts';
+import { heartbeatOnlyPeerProtocol, oldestPeerProtocol } from './peer-versions.ts';
+import { monitorPeerHeartbeat } from './pulse/watch.ts';
 
 /** Thrown by a handler that did not begin the request. The peer then knows that the request had no effect. */
 export class PeerRefusal extends Error {
@@ -36,13 +43,13 @@ export class PeerRefusal extends Error {
 }
 
 /** Turns an operating error into a refusal, for a request that a peer may repeat without harm. Any other error stays a defect. */
-export function asRefusal(cause: unknown): unknown {
+export function toPeerRefusal(cause: unknown): unknown {
   return cause instanceof TercetError ? new PeerRefusal(cause.reason, { cause }) : cause;
 }
 
-export type MessageHandler = (from: string, kind: number, bytes: Uint8Array) => void;
+export type PeerMessageHandler = (from: string, kind: number, bytes: Uint8Array) => void;
 /** `isOldest`: the peer speaks the oldest version; see peer-versions.ts. */
-export type RequestHandler = (
+export type PeerRequestHandler = (
   from: string,
   kind: number,
   bytes: Uint8Array,
@@ -52,23 +59,23 @@ export type RequestHandler = (
 export interface PeerAcceptorOptions {
   readonly self: string;
   readonly cluster: string;
-  readonly prover: PeerProver;
+  readonly prover: PeerAuthenticator;
   readonly clock: Clock;
-  readonly log: Log;
-  readonly limits: PeerLimits;
-  readonly isPeer: JudgeContext['isPeer'];
-  readonly onMessage: MessageHandler;
-  readonly onRequest: RequestHandler;
+  readonly log: Logger;
+  readonly limits: PeerTransportLimits;
+  readonly isPeer: PeerHandshakeContext['isPeer'];
+  readonly onMessage: PeerMessageHandler;
+  readonly onRequest: PeerRequestHandler;
   /** Called when the peer has just asked for a stream. */
-  readonly onHeard: (peer: string, at: string | undefined) => void;
+  readonly onPeerDialled: (peer: string, at: string | undefined) => void;
   /** Calls back with the state of this node's own link to the peer, when no dial is under way. */
-  readonly afterDial: (peer: string, callback: (state: DialledState) => void) => void;
+  readonly afterDial: (peer: string, callback: (state: PeerLinkStateAfterDial) => void) => void;
   /** Called when the pulse of a peer has stopped: its machine is probably gone. */
-  readonly onPulseStopped?: (peer: string) => void;
+  readonly onHeartbeatStopped?: (peer: string) => void;
   readonly onDefect: (error: unknown) => void;
 }
 
-interface Accepted {
+interface AcceptedStream {
   readonly peer: string;
   readonly process: string;
   readonly isOldest: boolean;
@@ -81,8 +88,8 @@ interface Accepted {
 
 export class PeerAcceptor {
   readonly #options: PeerAcceptorOptions;
-  readonly #accepted = new Map<string, Accepted>();
-  readonly #pulses = new Map<string, Socket>();
+  readonly #accepted = new Map<string, AcceptedStream>();
+  readonly #heartbeatSockets = new Map<string, Socket>();
   #loggedRefusal = '';
   #isClosed = false;
 
@@ -96,99 +103,103 @@ export class PeerAcceptor {
       return;
     }
     const { method = '', url: target = '', headers } = request;
-    const proof = headers[proofHeader];
-    const judgement = judge(
+    const proof = headers[peerAuthHeaderName];
+    const decision = decidePeerHandshake(
       { method, target, upgrade: headers.upgrade, proof: typeof proof === 'string' ? proof : undefined },
-      { ...this.#options, otherCalled: (name, process) => this.#otherCalled(name, process) },
+      { ...this.#options, findNameClash: (name, process) => this.#findNameClash(name, process) },
     );
-    if (judgement.kind === 'refused') this.#refuse(socket, judgement);
-    else if (judgement.version === pulseVersion) this.#watch(judgement, socket);
-    else if (judgement.version === oldestVersion) this.#welcomeUnlessTooOld(judgement, socket, head);
+    if (decision.kind === 'refused') this.#refuse(socket, decision);
+    else if (decision.version === heartbeatOnlyPeerProtocol) this.#monitorHeartbeat(decision, socket);
+    else if (decision.version === oldestPeerProtocol) this.#acceptUnlessTooOld(decision, socket, head);
     else {
-      this.#welcome(judgement, socket, head);
-      this.#options.onHeard(judgement.peer, judgement.at);
+      this.#acceptStream(decision, socket, head);
+      this.#options.onPeerDialled(decision.peer, decision.at);
     }
   }
 
   drop(peer: string): void {
     this.#accepted.get(peer)?.stream.end('no peer any more');
-    this.#pulses.get(peer)?.destroy();
+    this.#heartbeatSockets.get(peer)?.destroy();
   }
 
   async close(): Promise<void> {
     this.#isClosed = true;
-    for (const socket of this.#pulses.values()) socket.destroy();
+    for (const socket of this.#heartbeatSockets.values()) socket.destroy();
     const all = [...this.#accepted.values()];
     for (const { stream } of all) stream.end('closed');
     await Promise.all(all.map(({ closed }) => closed));
   }
 
-  #otherCalled(name: string, process: string): string | undefined {
+  #findNameClash(name: string, process: string): string | undefined {
     const present = this.#accepted.get(name);
     if (present === undefined) return undefined;
     return present.process === process || present.stream.isSilent ? undefined : present.address;
   }
 
-  #refuse(socket: Socket, judgement: Refusal): void {
+  #refuse(socket: Socket, decision: PeerHandshakeRefusal): void {
     const { clock, limits, log } = this.#options;
-    const line = `${socket.remoteAddress} ${judgement.reason}`;
+    const line = `${socket.remoteAddress} ${decision.reason}`;
     // Repeated refusals are logged once. Only the last one is remembered, so many different callers use no memory.
     if (line !== this.#loggedRefusal)
-      log.warn({ address: socket.remoteAddress, reason: judgement.reason }, 'refused a peer');
+      log.warn({ address: socket.remoteAddress, reason: decision.reason }, 'refused a peer');
     this.#loggedRefusal = line;
     socket.on('error', () => socket.destroy());
     socket.resume();
     const cancel = clock.after(limits.closeMsMax, () => socket.destroy());
     socket.on('close', cancel);
-    socket.end(refusalAnswer(judgement));
+    socket.end(formatHandshakeRefusal(decision));
   }
 
   /** The invitation does not show the peer's release. This node's own dial does: see peer-versions.ts. */
-  #welcomeUnlessTooOld(judgement: Extract<Judgement, { kind: 'accepted' }>, socket: Socket, head: Uint8Array): void {
-    const { afterDial, onHeard, self } = this.#options;
-    const { at, peer } = judgement;
+  #acceptUnlessTooOld(
+    decision: Extract<PeerHandshakeDecision, { kind: 'accepted' }>,
+    socket: Socket,
+    head: Uint8Array,
+  ): void {
+    const { afterDial, onPeerDialled, self } = this.#options;
+    const { at, peer } = decision;
     socket.on('error', () => socket.destroy());
-    onHeard(peer, at);
+    onPeerDialled(peer, at);
     afterDial(peer, (link) => {
       if (this.#isClosed) socket.destroy();
-      else if (link.kind === 'up') this.#welcome(judgement, socket, head);
-      else if (link.isTooOld === true) this.#refuse(socket, refused(426, 'wrong_version', link.reason));
+      else if (link.kind === 'up') this.#acceptStream(decision, socket, head);
+      else if (link.isTooOld === true) this.#refuse(socket, buildHandshakeRefusal(426, 'wrong_version', link.reason));
       else {
         const reason = `${self} has to reach ${peer} to learn its release, and cannot: ${link.reason}`;
-        this.#refuse(socket, refused(503, 'service_unavailable', reason));
+        this.#refuse(socket, buildHandshakeRefusal(503, 'service_unavailable', reason));
       }
     });
   }
 
-  #welcome(
-    { peer, process, version, proof }: Extract<Judgement, { kind: 'accepted' }>,
+  #acceptStream(
+    { peer, process, version, proof }: Extract<PeerHandshakeDecision, { kind: 'accepted' }>,
     socket: Socket,
     head: Uint8Array,
   ): void {
     this.#accepted.get(peer)?.stream.destroy('replaced by a newer stream');
-    socket.write(acceptanceHead(version, this.#options.prover.prove(answerToProve(proof))));
-    this.#open({ peer, process, isOldest: version === oldestVersion }, socket, head);
+    socket.write(formatHandshakeAcceptance(version, this.#options.prover.prove(handshakeResponseToSign(proof))));
+    this.#open({ peer, process, isOldest: version === oldestPeerProtocol }, socket, head);
   }
 
-  #watch({ peer, proof }: Extract<Judgement, { kind: 'accepted' }>, socket: Socket): void {
-    const { clock, log, onPulseStopped, prover } = this.#options;
+  #monitorHeartbeat({ peer, proof }: Extract<PeerHandshakeDecision, { kind: 'accepted' }>, socket: Socket): void {
+    const { clock, log, onHeartbeatStopped, prover } = this.#options;
     const end = () => socket.destroy();
-    const stop = watchPulse({
+    const stop = monitorPeerHeartbeat({
       clock,
-      bytesHeard: () => socket.bytesRead + (this.#accepted.get(peer)?.stream.bytesRead ?? 0),
+      bytesReceived: () => socket.bytesRead + (this.#accepted.get(peer)?.stream.bytesRead ?? 0),
       onStopped: () => {
         log.info({ peer }, 'the heartbeat of a peer has stopped');
-        onPulseStopped?.(peer);
+        onHeartbeatStopped?.(peer);
       },
       onLost: end,
     });
-    this.#pulses.get(peer)?.destroy();
-    this.#pulses.set(peer, socket);
+    this.#heartbeatSockets.get(peer)?.destroy();
+    this.#heartbeatSockets.set(peer, socket);
     socket.on('error', end).on('end', end).on('close', stop).setTimeout(0).resume();
-    socket.write(acceptanceHead(pulseVersion, prover.prove(answerToProve(proof))));
+    socket.write(formatHandshakeAcceptance(heartbeatOnlyPeerProtocol, prover.prove(handshakeResponseToSign(proof))));
   }
 
-  #open(caller: Pick<Accepted, 'peer' | 'process' | 'isOldest'>, socket: Socket, head: Uint8Array): void {
+  #open(caller: Pick<AcceptedStream, 'peer' | 'process' | 'isOldest'>, socket: Socket, head: Uint8Array): void {
     const { peer } = caller;
     const { clock, limits, onDefect } = this.#options;
     let resolve = () => {};
@@ -208,24 +219,25 @@ export class PeerAcceptor {
       },
     });
     const address = socket.remoteAddress ?? 'an address that is not known';
-    const accepted: Accepted = { ...caller, address, stream, closed, requests: 0, requestBytes: 0 };
+    const accepted: AcceptedStream = { ...caller, address, stream, closed, requests: 0, requestBytes: 0 };
     this.#accepted.set(peer, accepted);
     stream.start(head);
   }
 
-  #onFrame(accepted: Accepted, { kind, id, body }: Frame): void {
-    if (kind === 0 || kind > callerKindMax) throw new GarbageError(`an unexpected frame of kind ${kind}`);
+  #onFrame(accepted: AcceptedStream, { kind, id, body }: PeerFrame): void {
+    if (kind === 0 || kind > applicationFrameKindMax)
+      throw new MalformedMessageError(`an unexpected frame of kind ${kind}`);
     if (id === 0) this.#options.onMessage(accepted.peer, kind, body);
     else this.#serve(accepted, { kind, id, body });
   }
 
-  #serve(accepted: Accepted, { kind, id, body }: Frame): void {
+  #serve(accepted: AcceptedStream, { kind, id, body }: PeerFrame): void {
     const { limits, onRequest } = this.#options;
     const { isOldest, peer, stream } = accepted;
     const held = accepted.requestBytes + stream.queuedBytes;
     const isFull = accepted.requests >= limits.requestsMax || (held > 0 && held + body.length > limits.servingBytesMax);
     if (isFull) {
-      this.#answerRefused(stream, id, 'it has too much to do for this peer already');
+      this.#respondWithRefusal(stream, id, 'it has too much to do for this peer already');
       return;
     }
     accepted.requests += 1;
@@ -236,29 +248,29 @@ export class PeerAcceptor {
         accepted.requestBytes -= body.length;
       })
       .then(
-        (answer) => this.#answer(stream, id, answer),
-        (error: unknown) => this.#answerError(stream, id, error),
+        (response) => this.#respond(stream, id, response),
+        (error: unknown) => this.#respondWithError(stream, id, error),
       );
   }
 
-  #answer(stream: PeerStream, id: number, body: Uint8Array): void {
-    if (body.length <= this.#options.limits.frameBytesMax) stream.push({ kind: answerKind, id, body }, 'any');
-    else this.#answerError(stream, id, new Error(`an answer of ${body.length} bytes to a peer is too large`));
+  #respond(stream: PeerStream, id: number, body: Uint8Array): void {
+    if (body.length <= this.#options.limits.frameBytesMax) stream.push({ kind: responseFrameKind, id, body }, 'any');
+    else this.#respondWithError(stream, id, new Error(`an answer of ${body.length} bytes to a peer is too large`));
   }
 
-  #answerError(stream: PeerStream, id: number, error: unknown): void {
+  #respondWithError(stream: PeerStream, id: number, error: unknown): void {
     if (error instanceof PeerRefusal) {
       // The sender may take a refusal for silence, so a malformed request would go unnoticed.
-      if (error.cause instanceof GarbageError) this.#options.onDefect(error);
-      this.#answerRefused(stream, id, error.message);
+      if (error.cause instanceof MalformedMessageError) this.#options.onDefect(error);
+      this.#respondWithRefusal(stream, id, error.message);
       return;
     }
     this.#options.onDefect(error);
-    stream.push({ kind: failedKind, id, body: new Uint8Array(0) }, 'any');
+    stream.push({ kind: failedRequestFrameKind, id, body: new Uint8Array(0) }, 'any');
   }
 
-  #answerRefused(stream: PeerStream, id: number, reason: string): void {
-    if (stream.offer({ kind: refusedKind, id, body: Buffer.from(reason) }, 'any') === undefined)
+  #respondWithRefusal(stream: PeerStream, id: number, reason: string): void {
+    if (stream.offer({ kind: refusedRequestFrameKind, id, body: Buffer.from(reason) }, 'any') === undefined)
       stream.destroy('the peer does not read its answers');
   }
 }

@@ -4,34 +4,39 @@ import { type IncomingMessage, request as requestHttp } from 'node:http';
 import { request as requestHttps } from 'node:https';
 import type { Socket } from 'node:net';
 import type { Duplex } from 'node:stream';
-import { type ConnectOptionsSource, systemConnectOptions } from '../runtime/certificates.ts';
-import { lookup } from '../runtime/name-lookups.ts';
+import { defaultTlsConnectOptions, type TlsConnectOptionsSource } from '../runtime/certificates.ts';
+import { sharedDnsLookup } from '../runtime/name-lookups.ts';
 import type { Clock } from '../runtime/ports.ts';
-import { tlsReason } from '../runtime/tls-errors.ts';
+import { explainTlsError } from '../runtime/tls-errors.ts';
 import {
-  answerToProve,
-  type Invitation,
-  justStarted,
-  namesRetiredVersion,
-  type PeerProver,
-  proofHeader,
-  targetOf,
-  whyNotProven,
+  explainPeerAuthFailure,
+  handshakeRequestTarget,
+  handshakeResponseToSign,
+  offersRetiredPeerProtocol,
+  type PeerAuthenticator,
+  type PeerHandshakeParameters,
+  peerAuthHeaderName,
+  peerJustStartedErrorCode,
 } from './peer-handshake.ts';
-import { oldestVersion, presentVersion, pulseVersion, whyTooOld } from './peer-versions.ts';
+import {
+  currentPeerProtocol,
+  explainPeerTooOld,
+  heartbeatOnlyPeerProtocol,
+  oldestPeerProtocol,
+} from './peer-versions.ts';
 
 const refusalBytesMax = 4_096;
 
-export interface DialOptions {
+export interface PeerDialOptions {
   readonly url: string;
-  readonly invitation: Invitation;
-  readonly prover: PeerProver;
+  readonly handshake: PeerHandshakeParameters;
+  readonly prover: PeerAuthenticator;
   readonly clock: Clock;
   readonly connectMsMax: number;
-  readonly trust?: ConnectOptionsSource | undefined;
+  readonly trust?: TlsConnectOptionsSource | undefined;
 }
 
-export type DialOutcome =
+export type PeerDialOutcome =
   | { readonly kind: 'open'; readonly socket: Socket; readonly head: Buffer; readonly version: string }
   /** The peer answered and refused. Unless the refusal `isPassing`, further attempts fail until a person changes something. */
   | {
@@ -43,67 +48,71 @@ export type DialOutcome =
   | { readonly kind: 'unreachable'; readonly reason: string };
 
 /**
- * @param settled called once, after this function has returned
- * @returns a function that gives up the attempt, so that `settled` is not called
+ * @param onOutcome called once, after this function has returned
+ * @returns a function that gives up the attempt, so that `onOutcome` is not called
  */
-export function dialPeer(options: DialOptions, settled: (outcome: DialOutcome) => void): () => void {
-  let cancel = offer([presentVersion, pulseVersion], options, (outcome) => {
-    if (outcome.kind !== 'open' || outcome.version === presentVersion) return settled(outcome);
+export function dialPeer(options: PeerDialOptions, onOutcome: (outcome: PeerDialOutcome) => void): () => void {
+  let cancel = offer([currentPeerProtocol, heartbeatOnlyPeerProtocol], options, (outcome) => {
+    if (outcome.kind !== 'open' || outcome.version === currentPeerProtocol) return onOutcome(outcome);
     // The peer chose the pulse, so it runs the oldest release that may be a peer: see peer-versions.ts.
     discard(outcome.socket);
-    cancel = offer([oldestVersion], options, settled);
+    cancel = offer([oldestPeerProtocol], options, onOutcome);
   });
   return () => cancel();
 }
 
-function offer(versions: readonly string[], options: DialOptions, settled: (outcome: DialOutcome) => void): () => void {
-  const { url, invitation, prover, clock, connectMsMax, trust = systemConnectOptions } = options;
-  const target = targetOf(invitation);
+function offer(
+  versions: readonly string[],
+  options: PeerDialOptions,
+  onOutcome: (outcome: PeerDialOutcome) => void,
+): () => void {
+  const { url, handshake, prover, clock, connectMsMax, trust = defaultTlsConnectOptions } = options;
+  const target = handshakeRequestTarget(handshake);
   const proof = prover.prove({ method: 'GET', target });
   const request = (url.startsWith('https:') ? requestHttps : requestHttp)(`${url}${target}`, {
     agent: false,
     ...trust(),
-    lookup,
-    headers: { Connection: 'Upgrade', Upgrade: versions.join(', '), [proofHeader]: proof },
+    lookup: sharedDnsLookup,
+    headers: { Connection: 'Upgrade', Upgrade: versions.join(', '), [peerAuthHeaderName]: proof },
   });
-  let isSettled = false;
+  let isFinished = false;
   const cancelDeadline = clock.after(connectMsMax, () =>
-    settle({ kind: 'unreachable', reason: `no answer within ${connectMsMax} ms` }),
+    finish({ kind: 'unreachable', reason: `no answer within ${connectMsMax} ms` }),
   );
-  function settle(outcome: DialOutcome | undefined): void {
-    if (isSettled) return;
-    isSettled = true;
+  function finish(outcome: PeerDialOutcome | undefined): void {
+    if (isFinished) return;
+    isFinished = true;
     cancelDeadline();
     if (outcome?.kind !== 'open') request.destroy();
-    if (outcome !== undefined) settled(outcome);
+    if (outcome !== undefined) onOutcome(outcome);
   }
-  request.on('upgrade', (answer, socket, head) => {
-    const reason = whyNotTrusted(answer, { proof, to: invitation.to, prover, versions });
-    if (reason === undefined && !isSettled) {
-      const version = answer.headers.upgrade ?? '';
-      return settle({ kind: 'open', socket: socket as Socket, head, version });
+  request.on('upgrade', (response, socket, head) => {
+    const reason = whyNotTrusted(response, { proof, to: handshake.to, prover, versions });
+    if (reason === undefined && !isFinished) {
+      const version = response.headers.upgrade ?? '';
+      return finish({ kind: 'open', socket: socket as Socket, head, version });
     }
     discard(socket);
-    if (reason !== undefined) settle({ kind: 'refused', reason });
+    if (reason !== undefined) finish({ kind: 'refused', reason });
   });
-  request.on('response', (answer) => {
-    const isTooOld = answer.statusCode === 426 && namesRetiredVersion(answer.headers.upgrade);
-    readRefusal(answer, ({ error, reason }) =>
-      settle({
+  request.on('response', (response) => {
+    const isTooOld = response.statusCode === 426 && offersRetiredPeerProtocol(response.headers.upgrade);
+    readRefusal(response, ({ error, reason }) =>
+      finish({
         kind: 'refused',
-        reason: isTooOld ? whyTooOld(invitation.to) : `${answer.statusCode}: ${reason}`,
+        reason: isTooOld ? explainPeerTooOld(handshake.to) : `${response.statusCode}: ${reason}`,
         isTooOld,
-        ...(error === justStarted && { isPassing: true }),
+        ...(error === peerJustStartedErrorCode && { isPassing: true }),
       }),
     );
   });
   request.on('error', (error: NodeJS.ErrnoException) => {
-    const reason = tlsReason(error);
-    if (reason !== undefined) settle({ kind: 'refused', reason: `No TLS with ${url}: ${reason}.` });
-    else settle({ kind: 'unreachable', reason: error.code ?? error.message });
+    const reason = explainTlsError(error);
+    if (reason !== undefined) finish({ kind: 'refused', reason: `No TLS with ${url}: ${reason}.` });
+    else finish({ kind: 'unreachable', reason: error.code ?? error.message });
   });
   request.end();
-  return () => settle(undefined);
+  return () => finish(undefined);
 }
 
 function discard(socket: Duplex): void {
@@ -115,7 +124,7 @@ function discard(socket: Duplex): void {
 interface Offered {
   readonly proof: string;
   readonly to: string;
-  readonly prover: PeerProver;
+  readonly prover: PeerAuthenticator;
   readonly versions: readonly string[];
 }
 
@@ -124,30 +133,30 @@ function whyNotTrusted(
   { proof, to, prover, versions }: Offered,
 ): string | undefined {
   if (statusCode !== 101 || !versions.includes(headers.upgrade ?? '')) return 'It is not a node of Tercet.';
-  const answered = headers[proofHeader];
-  const outcome = prover.check(typeof answered === 'string' ? answered : '', answerToProve(proof));
-  if (outcome.kind !== 'proven') return whyNotProven(outcome);
+  const responseProof = headers[peerAuthHeaderName];
+  const outcome = prover.check(typeof responseProof === 'string' ? responseProof : '', handshakeResponseToSign(proof));
+  if (outcome.kind !== 'proven') return explainPeerAuthFailure(outcome);
   return outcome.node === to ? undefined : `It is ${outcome.node}, not ${to}.`;
 }
 
-interface ToldRefusal {
+interface RefusalBody {
   readonly error?: unknown;
   readonly reason: string;
 }
 
-function readRefusal(answer: IncomingMessage, done: (refusal: ToldRefusal) => void): void {
+function readRefusal(response: IncomingMessage, done: (refusal: RefusalBody) => void): void {
   let text = '';
-  answer.setEncoding('utf8');
-  answer.on('data', (chunk: string) => {
+  response.setEncoding('utf8');
+  response.on('data', (chunk: string) => {
     text += chunk;
-    if (text.length > refusalBytesMax) answer.destroy();
+    if (text.length > refusalBytesMax) response.destroy();
   });
   // If the answer is cut off, `close` follows, and the text so far is the reason.
-  answer.on('error', () => answer.destroy());
-  answer.on('close', () => done(refusalIn(text)));
+  response.on('error', () => response.destroy());
+  response.on('close', () => done(parseRefusal(text)));
 }
 
-function refusalIn(text: string): ToldRefusal {
+function parseRefusal(text: string): RefusalBody {
   try {
     const { error, reason } = JSON.parse(text) as { error?: unknown; reason?: unknown };
     return { error, reason: typeof reason === 'string' ? reason : 'no reason was given' };

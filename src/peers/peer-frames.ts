@@ -19,25 +19,25 @@
 import { assert } from '../errors/errors.ts';
 
 const frameHeaderBytes = 9;
-export const callerKindMax = 239;
+export const applicationFrameKindMax = 239;
 
 /** Kinds of the transport itself. */
-export const answerKind = 240;
+export const responseFrameKind = 240;
 /** The request was not begun, so it certainly did not happen; the body says why, in UTF-8. */
-export const refusedKind = 241;
+export const refusedRequestFrameKind = 241;
 /** The request was begun and then failed. */
-export const failedKind = 242;
+export const failedRequestFrameKind = 242;
 /** A heartbeat, which both ends send regularly. */
-export const beatKind = 243;
+export const heartbeatFrameKind = 243;
 /** The next bytes of the stream of long frames. */
-export const pieceKind = 244;
+export const fragmentFrameKind = 244;
 
-const pieceBytes = 131_072;
+const fragmentBytes = 131_072;
 
 /** Longer bodies are sent without a copy. For shorter ones, copying them together is cheaper. */
 const copiedBytesMax = 32_768;
 
-export interface Frame {
+export interface PeerFrame {
   /** From 1 to 255. */
   readonly kind: number;
   /** 0 for a frame that is neither a request nor an answer. */
@@ -46,44 +46,45 @@ export interface Frame {
 }
 
 /** Bytes to send: one piece, or several pieces that follow each other. Long pieces are sent without a copy. */
-export type MessageBytes = Uint8Array | readonly Uint8Array[];
+export type PeerMessageBytes = Uint8Array | readonly Uint8Array[];
 
-export interface SentFrame extends Omit<Frame, 'body'> {
-  readonly body: MessageBytes;
+export interface OutgoingPeerFrame extends Omit<PeerFrame, 'body'> {
+  readonly body: PeerMessageBytes;
 }
 
-export function bytesIn(body: MessageBytes): number {
-  return piecesOf(body).reduce((sum, { length }) => sum + length, 0);
+export function messageByteLength(body: PeerMessageBytes): number {
+  return messageBuffersOf(body).reduce((sum, { length }) => sum + length, 0);
 }
 
-export function joined(body: MessageBytes): Uint8Array {
-  const pieces = piecesOf(body);
+export function concatMessageBuffers(body: PeerMessageBytes): Uint8Array {
+  const pieces = messageBuffersOf(body);
   return pieces.length === 1 ? pieces[0]! : Buffer.concat(pieces);
 }
 
-export function piecesOf(body: MessageBytes): readonly Uint8Array[] {
+export function messageBuffersOf(body: PeerMessageBytes): readonly Uint8Array[] {
   return body instanceof Uint8Array ? [body] : body;
 }
 
 /** A peer sent bytes that are not a valid message. Its stream is closed, and nothing else happens. */
-export class GarbageError extends Error {
-  override readonly name = 'GarbageError';
+export class MalformedMessageError extends Error {
+  override readonly name = 'MalformedMessageError';
 }
 
 /** Splits a long frame into frames of kind 244. */
-export function inPieces(frame: SentFrame): Frame[] {
-  const pieceOf = (body: Uint8Array): Frame => ({ kind: pieceKind, id: 0, body });
-  const pieces = [pieceOf(headerOf(frame))];
-  for (const part of piecesOf(frame.body)) {
-    for (let at = 0; at < part.length; at += pieceBytes) pieces.push(pieceOf(part.subarray(at, at + pieceBytes)));
+export function fragmentLongFrame(frame: OutgoingPeerFrame): PeerFrame[] {
+  const fragmentOf = (body: Uint8Array): PeerFrame => ({ kind: fragmentFrameKind, id: 0, body });
+  const fragments = [fragmentOf(headerOf(frame))];
+  for (const part of messageBuffersOf(frame.body)) {
+    for (let at = 0; at < part.length; at += fragmentBytes)
+      fragments.push(fragmentOf(part.subarray(at, at + fragmentBytes)));
   }
-  return pieces;
+  return fragments;
 }
 
 /** Packs frames into as few buffers as possible, in order. */
-export function packFrames(frames: readonly Frame[]): Uint8Array[] {
+export function packFramesIntoBuffers(frames: readonly PeerFrame[]): Uint8Array[] {
   const pieces: Uint8Array[] = [];
-  let run: Frame[] = [];
+  let run: PeerFrame[] = [];
   for (const frame of frames) {
     run.push(frame);
     if (frame.body.length <= copiedBytesMax) continue;
@@ -95,8 +96,8 @@ export function packFrames(frames: readonly Frame[]): Uint8Array[] {
 }
 
 /** Joins headers and bodies. A body that is too long to copy can only be the last, and the caller sends it. */
-function joinRun(run: readonly Frame[]): Buffer {
-  const copied = (frame: Frame) => (frame.body.length <= copiedBytesMax ? frame.body.length : 0);
+function joinRun(run: readonly PeerFrame[]): Buffer {
+  const copied = (frame: PeerFrame) => (frame.body.length <= copiedBytesMax ? frame.body.length : 0);
   const piece = Buffer.allocUnsafe(run.reduce((sum, frame) => sum + frameHeaderBytes + copied(frame), 0));
   let at = 0;
   for (const frame of run) {
@@ -108,25 +109,25 @@ function joinRun(run: readonly Frame[]): Buffer {
   return piece;
 }
 
-function headerOf(frame: SentFrame): Buffer {
+function headerOf(frame: OutgoingPeerFrame): Buffer {
   const header = Buffer.allocUnsafe(frameHeaderBytes);
   writeHeader(header, 0, frame);
   return header;
 }
 
 /** Returns the end of the header. */
-function writeHeader(target: Buffer, at: number, { body, id, kind }: SentFrame): number {
+function writeHeader(target: Buffer, at: number, { body, id, kind }: OutgoingPeerFrame): number {
   assert(kind > 0 && kind <= 255, 'a kind is one byte, and not 0');
-  target.writeUInt32BE(bytesIn(body), at);
+  target.writeUInt32BE(messageByteLength(body), at);
   target.writeUInt8(kind, at + 4);
   return target.writeUInt32BE(id, at + 5);
 }
 
 /** A longer body gets its own buffer, into which each chunk is copied when it arrives. */
-const gatheredBytesMax = 262_144;
+const concatenatedBytesMax = 262_144;
 
 /** A long frame of which a part has arrived. */
-interface Arriving extends Frame {
+interface PartialFrame extends PeerFrame {
   readonly body: Buffer;
   filled: number;
 }
@@ -136,11 +137,11 @@ interface Arriving extends Frame {
  * length from the start, but the system gives it memory page by page, when bytes arrive. So no turn of the event loop copies a
  * whole long frame.
  */
-export class FrameReader {
+export class PeerFrameReader {
   readonly #bodyBytesMax: number;
   #pieces: Uint8Array[] = [];
   #held = 0;
-  #arriving: Arriving | undefined;
+  #partial: PartialFrame | undefined;
   /** Number of bytes that have to arrive before the next frame can be read. */
   #wanted = frameHeaderBytes;
 
@@ -151,15 +152,15 @@ export class FrameReader {
   /**
    * The frames that are complete now. Their bodies are views of the received bytes, so a caller that keeps a small one for long
    * should copy it.
-   * @throws GarbageError when the rest of the stream cannot be read
+   * @throws MalformedMessageError when the rest of the stream cannot be read
    */
-  *push(arrived: Uint8Array): Generator<Frame, void, void> {
+  *push(arrived: Uint8Array): Generator<PeerFrame, void, void> {
     let chunk = arrived;
-    if (this.#arriving !== undefined) {
-      chunk = this.#fill(this.#arriving, arrived);
-      const { body, filled, id, kind } = this.#arriving;
+    if (this.#partial !== undefined) {
+      chunk = this.#fill(this.#partial, arrived);
+      const { body, filled, id, kind } = this.#partial;
       if (filled < body.length) return;
-      this.#arriving = undefined;
+      this.#partial = undefined;
       yield { kind, id, body };
     }
     this.#pieces.push(chunk);
@@ -172,14 +173,14 @@ export class FrameReader {
       if (bytes.length - at < this.#wanted) break;
       const length = bytes.readUInt32BE(at);
       if (length > this.#bodyBytesMax)
-        throw new GarbageError(`a frame of ${length} bytes, where ${this.#bodyBytesMax} are allowed`);
+        throw new MalformedMessageError(`a frame of ${length} bytes, where ${this.#bodyBytesMax} are allowed`);
       this.#wanted += length;
       const start = at + frameHeaderBytes;
       if (bytes.length - at < this.#wanted) {
-        if (length <= gatheredBytesMax) break;
+        if (length <= concatenatedBytesMax) break;
         const [kind, id] = [bytes.readUInt8(start - 5), bytes.readUInt32BE(start - 4)];
-        this.#arriving = { kind, id, body: Buffer.allocUnsafeSlow(length), filled: 0 };
-        this.#fill(this.#arriving, bytes.subarray(start));
+        this.#partial = { kind, id, body: Buffer.allocUnsafeSlow(length), filled: 0 };
+        this.#fill(this.#partial, bytes.subarray(start));
         this.#wanted = frameHeaderBytes;
         at = bytes.length;
         break;
@@ -196,10 +197,10 @@ export class FrameReader {
   }
 
   /** Returns the bytes after the end of the frame. */
-  #fill(arriving: Arriving, chunk: Uint8Array): Uint8Array {
-    const own = chunk.subarray(0, arriving.body.length - arriving.filled);
-    arriving.body.set(own, arriving.filled);
-    arriving.filled += own.length;
+  #fill(partial: PartialFrame, chunk: Uint8Array): Uint8Array {
+    const own = chunk.subarray(0, partial.body.length - partial.filled);
+    partial.body.set(own, partial.filled);
+    partial.filled += own.length;
     return chunk.subarray(own.length);
   }
 }

@@ -3,23 +3,28 @@ import { type AddressInfo, createConnection, type Socket } from 'node:net';
 import type { Duplex } from 'node:stream';
 import { afterEach, expect, onTestFinished, test } from 'vitest';
 import {
-  bytesOf,
-  closeTestNodes,
-  cluster,
-  link,
-  proverOf,
-  startNode,
-  startPair,
-  type TestNode,
-  until,
-  untilUp,
+  closePeerNodes,
+  createTestAuthenticator,
+  linkPeerNodes,
+  type PeerTestNode,
+  retryUntilPassing,
+  startLinkedPair,
+  startPeerNode,
+  testClusterUuid,
+  textToBuffer,
+  untilLinkUp,
 } from '../../test/support/peer-nodes.ts';
-import { packFrames } from './peer-frames.ts';
-import { acceptanceHead, answerToProve, proofHeader, targetOf } from './peer-handshake.ts';
+import { packFramesIntoBuffers } from './peer-frames.ts';
+import {
+  formatHandshakeAcceptance,
+  handshakeRequestTarget,
+  handshakeResponseToSign,
+  peerAuthHeaderName,
+} from './peer-handshake.ts';
 
-afterEach(closeTestNodes);
+afterEach(closePeerNodes);
 
-const run = { cluster, process: 'f0' };
+const run = { cluster: testClusterUuid, process: 'f0' };
 
 interface Invited {
   readonly target?: string;
@@ -29,16 +34,16 @@ interface Invited {
 
 /** Sends a hand-written handshake to `n1`, by default as `n2`. */
 async function knock(
-  n1: TestNode,
+  n1: PeerTestNode,
   { target, proof, upgrade }: Invited = {},
 ): Promise<{ socket: Socket; answer: string }> {
-  const path = target ?? targetOf({ from: 'n2', to: 'n1', ...run });
+  const path = target ?? handshakeRequestTarget({ from: 'n2', to: 'n1', ...run });
   const lines = [
     `GET ${path} HTTP/1.1`,
     'Host: n1',
     'Connection: Upgrade',
     `Upgrade: ${upgrade ?? 'tercet-peer/3'}`,
-    `Tercet-Peer: ${proof ?? proverOf('n2').prove({ method: 'GET', target: path })}`,
+    `Tercet-Peer: ${proof ?? createTestAuthenticator('n2').prove({ method: 'GET', target: path })}`,
   ];
   const socket = createConnection({ host: '127.0.0.1', port: n1.port });
   socket.on('error', () => socket.destroy());
@@ -47,9 +52,9 @@ async function knock(
   return { socket, answer };
 }
 
-async function reasonOf(n1: TestNode, invited: Invited): Promise<string> {
+async function reasonOf(n1: PeerTestNode, invited: Invited): Promise<string> {
   const { socket, answer } = await knock(n1, invited);
-  await until(() => expect(socket.destroyed).toBe(true));
+  await retryUntilPassing(() => expect(socket.destroyed).toBe(true));
   const logged = n1.logged.at(-1);
   expect(logged).toMatchObject({ level: 'warn', message: 'refused a peer' });
   const { reason } = JSON.parse(answer.slice(answer.indexOf('\r\n\r\n'))) as { reason: string };
@@ -58,15 +63,15 @@ async function reasonOf(n1: TestNode, invited: Invited): Promise<string> {
 }
 
 test('a peer with another secret is refused at both ends with a line that says so', async () => {
-  const n1 = await startNode('n1');
-  const n2 = await startNode('n2', { secret: 'some other secret' });
-  link(n1, n2);
+  const n1 = await startPeerNode('n1');
+  const n2 = await startPeerNode('n2', { secret: 'some other secret' });
+  linkPeerNodes(n1, n2);
   for (const node of [n1, n2]) {
     const expected = expect.objectContaining({
       level: 'warn',
       reason: expect.stringContaining('need the same secret'),
     });
-    await until(() => {
+    await retryUntilPassing(() => {
       expect(node.logged).toContainEqual(expected);
       expect(node.logged.map(({ message }) => message)).toContain('no link to a peer');
     });
@@ -76,32 +81,36 @@ test('a peer with another secret is refused at both ends with a line that says s
 });
 
 test('a peer of another cluster is refused, and the line names both', async () => {
-  const n1 = await startNode('n1');
-  const n2 = await startNode('n2', { cluster: 'd'.repeat(32) });
-  link(n1, n2);
-  await until(() => expect(n1.logged.some(({ message }) => message === 'no link to a peer')).toBe(true));
+  const n1 = await startPeerNode('n1');
+  const n2 = await startPeerNode('n2', { cluster: 'd'.repeat(32) });
+  linkPeerNodes(n1, n2);
+  await retryUntilPassing(() => expect(n1.logged.some(({ message }) => message === 'no link to a peer')).toBe(true));
   const { reason } = n1.logged.find(({ message }) => message === 'no link to a peer') ?? {};
-  expect(reason).toContain(`409: This cluster is ${'d'.repeat(32)}, the peer's is "${cluster}"`);
+  expect(reason).toContain(`409: This cluster is ${'d'.repeat(32)}, the peer's is "${testClusterUuid}"`);
   // Setting the same --cluster would hide this error, and leave two separate groups.
   expect(reason).toContain('if one of the two ran alone before, start it with an empty data directory');
 });
 
 test('who is not meant, not known or of another version is refused with the reason', async () => {
-  const n1 = await startNode('n1', { peers: ['n2'] });
-  const asN2 = (target: string) => ({ target, proof: proverOf('n2').prove({ method: 'GET', target }) });
+  const n1 = await startPeerNode('n1', { peers: ['n2'] });
+  const asN2 = (target: string) => ({ target, proof: createTestAuthenticator('n2').prove({ method: 'GET', target }) });
   expect(await reasonOf(n1, { upgrade: 'tercet-peer/9' })).toContain(
     '426 This node speaks tercet-peer/3, tercet-peer/2',
   );
-  expect(await reasonOf(n1, asN2(targetOf({ from: 'n2', to: 'n3', ...run })))).toContain('409 This is n1, not "n3"');
-  expect(await reasonOf(n1, asN2(targetOf({ from: 'n3', to: 'n1', ...run })))).toContain('401 The proof is that');
+  expect(await reasonOf(n1, asN2(handshakeRequestTarget({ from: 'n2', to: 'n3', ...run })))).toContain(
+    '409 This is n1, not "n3"',
+  );
+  expect(await reasonOf(n1, asN2(handshakeRequestTarget({ from: 'n3', to: 'n1', ...run })))).toContain(
+    '401 The proof is that',
+  );
   expect(await reasonOf(n1, { target: '/calendar' })).toContain('404 Peers are met at /_peer');
-  const target = targetOf({ from: 'n4', to: 'n1', ...run });
-  const stranger = { target, proof: proverOf('n4').prove({ method: 'GET', target }) };
-  expect(await reasonOf(n1, stranger)).toContain('403 n1 does not know a peer n4');
+  const target = handshakeRequestTarget({ from: 'n4', to: 'n1', ...run });
+  const unknownPeer = { target, proof: createTestAuthenticator('n4').prove({ method: 'GET', target }) };
+  expect(await reasonOf(n1, unknownPeer)).toContain('403 n1 does not know a peer n4');
 });
 
 test('of several versions the first that both speak is taken', async () => {
-  const n1 = await startNode('n1', { peers: ['n2'] });
+  const n1 = await startPeerNode('n1', { peers: ['n2'] });
   const { socket, answer } = await knock(n1, { upgrade: 'tercet-peer/9, tercet-peer/3' });
   expect(answer).toMatch(/^HTTP\/1\.1 101 .*Upgrade: tercet-peer\/3\r\n/s);
   socket.destroy();
@@ -119,7 +128,12 @@ async function startReleased(takes: readonly string[]) {
       return;
     }
     chosen.push(version);
-    socket.write(acceptanceHead(version, proverOf('n2').prove(answerToProve(String(headers[proofHeader])))));
+    socket.write(
+      formatHandshakeAcceptance(
+        version,
+        createTestAuthenticator('n2').prove(handshakeResponseToSign(String(headers[peerAuthHeaderName]))),
+      ),
+    );
   });
   await new Promise<void>((resolve) => server.listen(0, '127.0.0.1', resolve));
   onTestFinished(() => {
@@ -136,7 +150,7 @@ test.each([
   { release: '0.1.0 with format 2', offer: releasedOffer },
 ])('a node of $release gets no stream either way, and both nodes learn how to upgrade', async ({ offer }) => {
   const n2 = await startReleased(offer.split(', '));
-  const n1 = await startNode('n1');
+  const n1 = await startPeerNode('n1');
   n1.transport.addPeer({ name: 'n2', url: n2.url });
   const advice = /n2 runs a release before 0\.3\.0.* to 0\.3\.0 first.* Or stop all nodes/;
   const { socket, answer } = await knock(n1, { upgrade: offer });
@@ -145,15 +159,15 @@ test.each([
   expect(answer).toMatch(advice);
   n1.transport.start();
   const line = { level: 'warn', message: 'no link to a peer', reason: expect.stringMatching(advice) };
-  await until(() => expect(n1.logged).toContainEqual(line));
+  await retryUntilPassing(() => expect(n1.logged).toContainEqual(line));
   expect(n2.chosen).toEqual([]);
 });
 
 test('a node of 0.3.0 gets streams both ways, also at a new address', async () => {
   const n2 = await startReleased(['tercet-peer/2', 'tercet-peer/1', 'tercet-peer/pulse']);
-  const n1 = await startNode('n1', { peers: ['n2'] });
-  const target = targetOf({ from: 'n2', to: 'n1', at: n2.url, ...run });
-  await until(async () => {
+  const n1 = await startPeerNode('n1', { peers: ['n2'] });
+  const target = handshakeRequestTarget({ from: 'n2', to: 'n1', at: n2.url, ...run });
+  await retryUntilPassing(async () => {
     const { socket, answer } = await knock(n1, { target, upgrade: releasedOffer });
     socket.destroy();
     expect(answer).toMatch(/^HTTP\/1\.1 101 .*Upgrade: tercet-peer\/2\r\n/s);
@@ -163,16 +177,19 @@ test('a node of 0.3.0 gets streams both ways, also at a new address', async () =
 });
 
 test('a node whose release cannot be found out gets no stream', async () => {
-  const gone = await startNode('n2');
-  const n1 = await startNode('n1');
+  const gone = await startPeerNode('n2');
+  const n1 = await startPeerNode('n1');
   await gone.close();
   n1.transport.addPeer({ name: 'n2', url: gone.url });
   expect(await reasonOf(n1, { upgrade: releasedOffer })).toContain('503 n1 has to reach n2 to learn its release');
 });
 
 test('an invitation that was overheard is of no use a second time', async () => {
-  const n1 = await startNode('n1', { peers: ['n2'] });
-  const proof = proverOf('n2').prove({ method: 'GET', target: targetOf({ from: 'n2', to: 'n1', ...run }) });
+  const n1 = await startPeerNode('n1', { peers: ['n2'] });
+  const proof = createTestAuthenticator('n2').prove({
+    method: 'GET',
+    target: handshakeRequestTarget({ from: 'n2', to: 'n1', ...run }),
+  });
   const { socket, answer } = await knock(n1, { proof });
   expect(answer).toContain('101');
   expect(await reasonOf(n1, { proof })).toContain('401');
@@ -180,24 +197,24 @@ test('an invitation that was overheard is of no use a second time', async () => 
 });
 
 test('one who listens at the address of a peer without its secret is told nothing', async () => {
-  const heard: Buffer[] = [];
+  const received: Buffer[] = [];
   const impostor = createServer();
   impostor.on('upgrade', (_request, socket) => {
     // A refused node may be cut off in the middle of its message.
     socket.on('error', () => socket.destroy());
     socket.write('HTTP/1.1 101 Switching Protocols\r\nConnection: Upgrade\r\nUpgrade: tercet-peer/3\r\n\r\n');
-    socket.on('data', (chunk: Buffer) => heard.push(chunk));
+    socket.on('data', (chunk: Buffer) => received.push(chunk));
     socket.on('end', () => socket.end());
   });
   await new Promise<void>((resolve) => impostor.listen(0, '127.0.0.1', resolve));
-  const n1 = await startNode('n1');
+  const n1 = await startPeerNode('n1');
   n1.transport.addPeer({ name: 'n2', url: `http://127.0.0.1:${(impostor.address() as AddressInfo).port}` });
   n1.transport.start();
-  await until(() => expect(n1.logged.at(-1)?.reason).toContain('need the same secret'));
-  expect(n1.transport.send('n2', 16, bytesOf('a document'))).toBe('link_down');
+  await retryUntilPassing(() => expect(n1.logged.at(-1)?.reason).toContain('need the same secret'));
+  expect(n1.transport.send('n2', 16, textToBuffer('a document'))).toBe('link_down');
   await n1.close();
   await new Promise((resolve) => impostor.close(resolve));
-  expect(heard).toEqual([]);
+  expect(received).toEqual([]);
 });
 
 const tooLong = Buffer.from([0xff, 0xff, 0xff, 0xff, 16, 0, 0, 0, 0]);
@@ -206,39 +223,39 @@ const rows = [
   { name: 'a frame beyond the bound', bytes: tooLong },
   {
     name: 'an answer to nothing',
-    bytes: Buffer.concat(packFrames([{ kind: 240, id: 1, body: bytesOf('?') }])),
+    bytes: Buffer.concat(packFramesIntoBuffers([{ kind: 240, id: 1, body: textToBuffer('?') }])),
   },
   { name: 'kind 0', bytes: Buffer.alloc(9) },
 ];
 
 test.each(rows)('$name instead of frames closes that stream and nothing else', async ({ bytes }) => {
-  const { n1, n2 } = await startPair({ n1: { peers: ['n3'] } });
-  const target = targetOf({ from: 'n3', to: 'n1', ...run });
-  const { socket } = await knock(n1, { target, proof: proverOf('n3').prove({ method: 'GET', target }) });
+  const { n1, n2 } = await startLinkedPair({ n1: { peers: ['n3'] } });
+  const target = handshakeRequestTarget({ from: 'n3', to: 'n1', ...run });
+  const { socket } = await knock(n1, { target, proof: createTestAuthenticator('n3').prove({ method: 'GET', target }) });
   socket.write(bytes);
-  await until(() => expect(socket.destroyed).toBe(true));
+  await retryUntilPassing(() => expect(socket.destroyed).toBe(true));
   expect(n1.logged.at(-1)?.reason).toMatch(/^the peer sent an? (unexpected )?frame of/);
-  await n2.transport.request('n1', 16, bytesOf('still there'), { timeoutMs: 20_000 });
+  await n2.transport.request('n1', 16, textToBuffer('still there'), { timeoutMs: 20_000 });
   expect(n1.received).toEqual([]);
   expect(n1.defects).toEqual([]);
 });
 
 test('a second stream of a peer replaces its first', async () => {
-  const n1 = await startNode('n1', { peers: ['n2'] });
+  const n1 = await startPeerNode('n1', { peers: ['n2'] });
   const first = await knock(n1);
   const second = await knock(n1);
-  await until(() => expect(first.socket.destroyed).toBe(true));
-  second.socket.write(Buffer.concat(packFrames([{ kind: 16, id: 0, body: bytesOf('on the second') }])));
-  await until(() => expect(n1.received.map(({ text }) => text)).toEqual(['on the second']));
+  await retryUntilPassing(() => expect(first.socket.destroyed).toBe(true));
+  second.socket.write(Buffer.concat(packFramesIntoBuffers([{ kind: 16, id: 0, body: textToBuffer('on the second') }])));
+  await retryUntilPassing(() => expect(n1.received.map(({ text }) => text)).toEqual(['on the second']));
   second.socket.destroy();
 });
 
 test('a node that is removed from the peers is let go, and refused from then on', async () => {
-  const { n1, n2 } = await startPair();
+  const { n1, n2 } = await startLinkedPair();
   await n1.transport.removePeer('n2');
   expect(n1.transport.linkState('n2')).toEqual({ kind: 'down', reason: 'no peer', isRefused: false });
-  await until(() => expect(n2.logged.at(-1)?.reason).toContain('403: n1 does not know a peer n2'));
+  await retryUntilPassing(() => expect(n2.logged.at(-1)?.reason).toContain('403: n1 does not know a peer n2'));
   n1.transport.addPeer({ name: 'n2', url: n2.url });
-  await untilUp(n1, n2);
-  await untilUp(n2, n1);
+  await untilLinkUp(n1, n2);
+  await untilLinkUp(n2, n1);
 });

@@ -18,35 +18,40 @@
  */
 
 import { STATUS_CODES } from 'node:http';
-import { peerVersions, pulseVersion, retiredVersion, whyTooOld } from './peer-versions.ts';
+import {
+  explainPeerTooOld,
+  heartbeatOnlyPeerProtocol,
+  retiredPeerProtocol,
+  supportedPeerProtocols,
+} from './peer-versions.ts';
 
 const peerPath = '/_peer';
 /** The header of src/access/peer-proof.ts. */
-export const proofHeader = 'tercet-peer';
+export const peerAuthHeaderName = 'tercet-peer';
 
 /** The code of a refusal that ends by itself, when the peer's clock has passed the start of the refusing node. */
-export const justStarted = 'just_started';
+export const peerJustStartedErrorCode = 'just_started';
 
-export interface ProvenRequest {
+export interface PeerRequestToSign {
   readonly method: string;
   readonly target: string;
 }
 
 /** The functions of src/access/peer-proof.ts, for this node. */
-export interface PeerProver {
-  readonly prove: (request: ProvenRequest) => string;
+export interface PeerAuthenticator {
+  readonly prove: (request: PeerRequestToSign) => string;
   readonly check: (
     proof: string,
-    request: ProvenRequest,
-  ) => { readonly kind: 'proven'; readonly node: string } | NotProven;
+    request: PeerRequestToSign,
+  ) => { readonly kind: 'proven'; readonly node: string } | PeerAuthFailure;
 }
 
-export type NotProven =
+export type PeerAuthFailure =
   | { readonly kind: 'refused' }
   | { readonly kind: 'before_start'; readonly waitMs: number }
   | { readonly kind: 'clocks_differ'; readonly differenceMs: number };
 
-export interface Invitation {
+export interface PeerHandshakeParameters {
   readonly from: string;
   readonly to: string;
   /** The cluster's uuid. */
@@ -57,21 +62,21 @@ export interface Invitation {
   readonly at?: string | undefined;
 }
 
-export function targetOf({ at, from, to, cluster, process }: Invitation): string {
+export function handshakeRequestTarget({ at, from, to, cluster, process }: PeerHandshakeParameters): string {
   return `${peerPath}?${new URLSearchParams({ from, to, cluster, process, ...(at !== undefined && { at }) })}`;
 }
 
 /** The text that the accepting node proves: it shows that the node has seen this very invitation. */
-export function answerToProve(invitationProof: string): ProvenRequest {
-  return { method: '101', target: invitationProof };
+export function handshakeResponseToSign(requestProof: string): PeerRequestToSign {
+  return { method: '101', target: requestProof };
 }
 
 /** Whether the `Upgrade` header asks for a stream between nodes, in any version. */
-export function asksForPeerStream(upgrade: string | undefined): boolean {
+export function isPeerUpgradeHeader(upgrade: string | undefined): boolean {
   return tokensOf(upgrade).some((token) => token.startsWith('tercet-peer/'));
 }
 
-export type Judgement =
+export type PeerHandshakeDecision =
   | {
       readonly kind: 'accepted';
       readonly peer: string;
@@ -81,26 +86,26 @@ export type Judgement =
       readonly version: string;
       readonly proof: string;
     }
-  | Refusal;
+  | PeerHandshakeRefusal;
 
-export interface Refusal {
+export interface PeerHandshakeRefusal {
   readonly kind: 'refused';
   readonly status: number;
   readonly error: string;
   readonly reason: string;
 }
 
-export interface JudgeContext {
+export interface PeerHandshakeContext {
   readonly self: string;
   readonly cluster: string;
-  readonly prover: PeerProver;
+  readonly prover: PeerAuthenticator;
   /** Asked only about a node that has proved the secret. `at` is the address that the node reports. */
   readonly isPeer: (name: string, at: string | undefined) => boolean;
   /** The address of another running process with that name. Undefined: none is known. */
-  readonly otherCalled: (name: string, process: string) => string | undefined;
+  readonly findNameClash: (name: string, process: string) => string | undefined;
 }
 
-export interface UpgradeRequest {
+export interface PeerUpgradeRequest {
   readonly method: string;
   readonly target: string;
   readonly upgrade: string | undefined;
@@ -108,56 +113,61 @@ export interface UpgradeRequest {
 }
 
 /** Accepts or refuses an invitation. A caller without a valid proof learns nothing about the node. */
-export function judge(request: UpgradeRequest, context: JudgeContext): Judgement {
+export function decidePeerHandshake(request: PeerUpgradeRequest, context: PeerHandshakeContext): PeerHandshakeDecision {
   const { self, cluster, prover, isPeer } = context;
   const { method, target, upgrade, proof } = request;
   const [path, query = ''] = target.split('?', 2);
-  if (method !== 'GET' || path !== peerPath) return refused(404, 'not_found', `Peers are met at ${peerPath}.`);
-  if (proof === undefined) return refused(401, 'unauthorized', 'The peer did not prove that it has the secret.');
+  if (method !== 'GET' || path !== peerPath)
+    return buildHandshakeRefusal(404, 'not_found', `Peers are met at ${peerPath}.`);
+  if (proof === undefined)
+    return buildHandshakeRefusal(401, 'unauthorized', 'The peer did not prove that it has the secret.');
   const proven = prover.check(proof, { method, target });
-  if (proven.kind === 'before_start') return refused(401, justStarted, whyNotProven(proven));
-  if (proven.kind !== 'proven') return refused(401, 'unauthorized', whyNotProven(proven));
-  const asked = new URLSearchParams(query);
-  const from = asked.get('from') ?? '';
-  if (from !== proven.node) return refused(401, 'unauthorized', 'The proof is that of another node.');
-  if (asked.get('to') !== self)
-    return refused(
+  if (proven.kind === 'before_start')
+    return buildHandshakeRefusal(401, peerJustStartedErrorCode, explainPeerAuthFailure(proven));
+  if (proven.kind !== 'proven') return buildHandshakeRefusal(401, 'unauthorized', explainPeerAuthFailure(proven));
+  const parameters = new URLSearchParams(query);
+  const from = parameters.get('from') ?? '';
+  if (from !== proven.node) return buildHandshakeRefusal(401, 'unauthorized', 'The proof is that of another node.');
+  if (parameters.get('to') !== self)
+    return buildHandshakeRefusal(
       409,
       'wrong_node',
-      `This is ${self}, not ${shown(asked.get('to'))}: correct the addresses in --peers.`,
+      `This is ${self}, not ${quoteShort(parameters.get('to'))}: correct the addresses in --peers.`,
     );
-  if (asked.get('cluster') !== cluster) {
-    const reason = `This cluster is ${cluster}, the peer's is ${shown(asked.get('cluster'))}: if one of the two ran alone before, start it with an empty data directory; else give all nodes the same --cluster.`;
-    return refused(409, 'wrong_cluster', reason);
+  if (parameters.get('cluster') !== cluster) {
+    const reason = `This cluster is ${cluster}, the peer's is ${quoteShort(parameters.get('cluster'))}: if one of the two ran alone before, start it with an empty data directory; else give all nodes the same --cluster.`;
+    return buildHandshakeRefusal(409, 'wrong_cluster', reason);
   }
-  const at = asked.get('at') ?? undefined;
+  const at = parameters.get('at') ?? undefined;
   if (!isPeer(from, at))
-    return refused(
+    return buildHandshakeRefusal(
       403,
       'forbidden',
       `${self} does not know a peer ${from}: add it with "tercet node add", or to its peers.`,
     );
-  const process = asked.get('process') ?? '';
-  const other = context.otherCalled(from, process);
+  const process = parameters.get('process') ?? '';
+  const other = context.findNameClash(from, process);
   if (other !== undefined)
-    return refused(
+    return buildHandshakeRefusal(
       409,
       'name_taken',
       `Another node called ${from} is connected to ${self}, from ${other}: give each node a name of its own (--node), or stop one of the two.`,
     );
-  const version = tokensOf(upgrade).find((token) => peerVersions.includes(token) || token === pulseVersion);
+  const version = tokensOf(upgrade).find(
+    (token) => supportedPeerProtocols.includes(token) || token === heartbeatOnlyPeerProtocol,
+  );
   if (version !== undefined) return { kind: 'accepted', peer: from, process, at, version, proof };
-  const reason = namesRetiredVersion(upgrade)
-    ? whyTooOld(from)
-    : `This node speaks ${peerVersions.join(', ')}: update the older of the two.`;
-  return refused(426, 'wrong_version', reason);
+  const reason = offersRetiredPeerProtocol(upgrade)
+    ? explainPeerTooOld(from)
+    : `This node speaks ${supportedPeerProtocols.join(', ')}: update the older of the two.`;
+  return buildHandshakeRefusal(426, 'wrong_version', reason);
 }
 
-export function namesRetiredVersion(upgrade: string | undefined): boolean {
-  return tokensOf(upgrade).includes(retiredVersion);
+export function offersRetiredPeerProtocol(upgrade: string | undefined): boolean {
+  return tokensOf(upgrade).includes(retiredPeerProtocol);
 }
 
-export function whyNotProven(outcome: NotProven): string {
+export function explainPeerAuthFailure(outcome: PeerAuthFailure): string {
   switch (outcome.kind) {
     case 'refused':
       return 'The proof of the peer is not valid: the nodes need the same secret.';
@@ -168,14 +178,16 @@ export function whyNotProven(outcome: NotProven): string {
   }
 }
 
-export function acceptanceHead(version: string, proof: string): string {
+export function formatHandshakeAcceptance(version: string, proof: string): string {
   return headOf(101, ['Connection: Upgrade', `Upgrade: ${version}`, `Tercet-Peer: ${proof}`]);
 }
 
-export function refusalAnswer({ status, error, reason }: Refusal): string {
+export function formatHandshakeRefusal({ status, error, reason }: PeerHandshakeRefusal): string {
   const body = `${JSON.stringify({ error, reason })}\n`;
   const versions =
-    status === 426 ? [`Upgrade: ${peerVersions.join(', ')}`, 'Connection: Upgrade, close'] : ['Connection: close'];
+    status === 426
+      ? [`Upgrade: ${supportedPeerProtocols.join(', ')}`, 'Connection: Upgrade, close']
+      : ['Connection: close'];
   const headers = [...versions, 'Content-Type: application/json', `Content-Length: ${Buffer.byteLength(body)}`];
   return headOf(status, headers) + body;
 }
@@ -184,12 +196,12 @@ function headOf(status: number, headers: readonly string[]): string {
   return [`HTTP/1.1 ${status} ${STATUS_CODES[status]}`, ...headers, '', ''].join('\r\n');
 }
 
-export function refused(status: number, error: string, reason: string): Refusal {
+export function buildHandshakeRefusal(status: number, error: string, reason: string): PeerHandshakeRefusal {
   return { kind: 'refused', status, error, reason };
 }
 
 /** Short, because it becomes a part of a log line and of an answer. */
-function shown(text: string | null): string {
+function quoteShort(text: string | null): string {
   return JSON.stringify(text?.slice(0, 64) ?? '');
 }
 

@@ -1,6 +1,6 @@
 /** Limits of the transport between nodes, in memory and time. Both ends of a stream should have the same. */
 
-export interface PeerLimits {
+export interface PeerTransportLimits {
   /** Body of one frame. More than a client may send in one request, because requests are forwarded. */
   readonly frameBytesMax: number;
   /** Bytes that wait on a link for the peer to read. Further messages are dropped, but one frame may always wait. */
@@ -23,7 +23,7 @@ export interface PeerLimits {
   readonly closeMsMax: number;
 }
 
-export const peerLimits: PeerLimits = {
+export const defaultPeerTransportLimits: PeerTransportLimits = {
   frameBytesMax: 80_000_000,
   queueBytesMax: 16_000_000,
   flushBytesMax: 1_000_000,

@@ -11,27 +11,27 @@
  *             not_delivered                unknown
  */
 
-import type { ConnectOptionsSource } from '../runtime/certificates.ts';
-import type { Log } from '../runtime/log.ts';
-import type { Clock, Random } from '../runtime/ports.ts';
-import { addressToDial } from './dialled-address.ts';
-import { type DialOutcome, dialPeer } from './peer-dial.ts';
+import type { TlsConnectOptionsSource } from '../runtime/certificates.ts';
+import type { Logger } from '../runtime/log.ts';
+import type { Clock, RandomSource } from '../runtime/ports.ts';
+import { choosePeerUrlToDial } from './dialled-address.ts';
+import { dialPeer, type PeerDialOutcome } from './peer-dial.ts';
 import {
-  answerKind,
-  bytesIn,
-  type Frame,
-  failedKind,
-  GarbageError,
-  type MessageBytes,
-  refusedKind,
-  type SentFrame,
+  failedRequestFrameKind,
+  MalformedMessageError,
+  messageByteLength,
+  type OutgoingPeerFrame,
+  type PeerFrame,
+  type PeerMessageBytes,
+  refusedRequestFrameKind,
+  responseFrameKind,
 } from './peer-frames.ts';
-import type { PeerProver } from './peer-handshake.ts';
-import type { PeerLimits } from './peer-limits.ts';
-import { type Order, type Outgoing, PeerStream } from './peer-stream.ts';
-import { oldestVersion } from './peer-versions.ts';
+import type { PeerAuthenticator } from './peer-handshake.ts';
+import type { PeerTransportLimits } from './peer-limits.ts';
+import { type FrameDeliveryOrder, PeerStream, type QueuedPeerFrame } from './peer-stream.ts';
+import { oldestPeerProtocol } from './peer-versions.ts';
 
-export type LinkState =
+export type PeerLinkState =
   | { readonly kind: 'connecting' }
   /** `sinceMs`: milliseconds since 1970. `isOldest`: the peer speaks the oldest version; see peer-versions.ts. */
   | { readonly kind: 'up'; readonly sinceMs: number; readonly isOldest?: true }
@@ -48,13 +48,13 @@ export type LinkState =
       readonly isGone?: boolean;
     };
 
-export type DialledState = Exclude<LinkState, { kind: 'connecting' }>;
+export type PeerLinkStateAfterDial = Exclude<PeerLinkState, { kind: 'connecting' }>;
 
 /** The outcome of a message as far as this node can know. A message that was sent may still be lost. */
-export type SendOutcome = 'sent' | 'link_down' | 'queue_full' | 'too_large';
+export type PeerSendOutcome = 'sent' | 'link_down' | 'queue_full' | 'too_large';
 
-export type RequestFailure =
-  | Exclude<SendOutcome, 'sent'>
+export type PeerRequestFailureKind =
+  | Exclude<PeerSendOutcome, 'sent'>
   /** The peer did not begin it. */
   | 'refused'
   | 'failed_there'
@@ -62,14 +62,14 @@ export type RequestFailure =
   | 'link_lost';
 
 export class PeerRequestError extends Error {
-  readonly kind: RequestFailure;
+  readonly kind: PeerRequestFailureKind;
   /**
    * `not_delivered`: the peer certainly did not begin it. `unknown`: the peer may have done it, may still do it, or may never
    * get it.
    */
   readonly delivery: 'not_delivered' | 'unknown';
 
-  constructor(kind: RequestFailure, delivery: 'not_delivered' | 'unknown', detail: string) {
+  constructor(kind: PeerRequestFailureKind, delivery: 'not_delivered' | 'unknown', detail: string) {
     super(detail);
     this.name = 'PeerRequestError';
     this.kind = kind;
@@ -88,21 +88,21 @@ export interface PeerLinkOptions {
   readonly self: string;
   readonly process: string;
   readonly cluster: string;
-  readonly prover: PeerProver;
+  readonly prover: PeerAuthenticator;
   readonly clock: Clock;
-  readonly random: Pick<Random, 'next'>;
-  readonly log: Log;
-  readonly limits: PeerLimits;
+  readonly random: Pick<RandomSource, 'next'>;
+  readonly log: Logger;
+  readonly limits: PeerTransportLimits;
   readonly ownUrl?: (() => string | undefined) | undefined;
-  readonly trust?: ConnectOptionsSource | undefined;
+  readonly trust?: TlsConnectOptionsSource | undefined;
   readonly onMoved?: ((peer: PeerAddress) => void) | undefined;
-  readonly onState: (state: LinkState) => void;
+  readonly onState: (state: PeerLinkState) => void;
   readonly onDefect: (error: unknown) => void;
 }
 
-interface Pending {
+interface PendingRequest {
   readonly stream: PeerStream;
-  readonly outgoing: Outgoing;
+  readonly outgoing: QueuedPeerFrame;
   readonly cancelTimeout: () => void;
   readonly resolve: (bytes: Uint8Array) => void;
   readonly reject: (error: PeerRequestError) => void;
@@ -113,15 +113,15 @@ const nobodyListens = 'ECONNREFUSED';
 
 export class PeerLink {
   readonly #options: PeerLinkOptions;
-  readonly #pending = new Map<number, Pending>();
-  readonly #awaitingDial: ((state: DialledState) => void)[] = [];
-  #state: LinkState = { kind: 'down', reason: 'not started', isRefused: false };
+  readonly #pending = new Map<number, PendingRequest>();
+  readonly #awaitingDial: ((state: PeerLinkStateAfterDial) => void)[] = [];
+  #state: PeerLinkState = { kind: 'down', reason: 'not started', isRefused: false };
   #stream: PeerStream | undefined;
   #address: string | undefined;
   #lastId = 0;
   #failures = 0;
   /** The address that the peer reports. Undefined: it has not reported one. */
-  #saidUrl: string | undefined;
+  #reportedUrl: string | undefined;
   #loggedReason: string | undefined;
   /** Cancels the dial that is under way, or the timer until the next one. */
   #cancelWait: () => void = () => {};
@@ -141,18 +141,18 @@ export class PeerLink {
     return this.#address;
   }
 
-  get state(): LinkState {
+  get state(): PeerLinkState {
     return this.#state;
   }
 
   /** The peer has dialled this node, and reported its address. */
-  heard(at: string | undefined): void {
-    this.#saidUrl = at;
+  onPeerDialled(at: string | undefined): void {
+    this.#reportedUrl = at;
     this.wake();
   }
 
   /** Calls back when the dial that is under way has ended, or at once. */
-  afterDial(callback: (state: DialledState) => void): void {
+  afterDial(callback: (state: PeerLinkStateAfterDial) => void): void {
     if (this.#state.kind === 'connecting') this.#awaitingDial.push(callback);
     else callback(this.#state);
   }
@@ -163,10 +163,10 @@ export class PeerLink {
     this.#cancelWait();
     const { peer, self, process, cluster, prover, clock, limits, trust } = this.#options;
     this.#setState({ kind: 'connecting' });
-    const invitation = { from: self, to: peer.name, cluster, process, at: this.#options.ownUrl?.() };
-    const url = addressToDial({ url: peer.url, saidUrl: this.#saidUrl, failures: this.#failures });
+    const handshake = { from: self, to: peer.name, cluster, process, at: this.#options.ownUrl?.() };
+    const url = choosePeerUrlToDial({ url: peer.url, reportedUrl: this.#reportedUrl, failures: this.#failures });
     this.#cancelWait = dialPeer(
-      { url, invitation, prover, clock, trust, connectMsMax: limits.connectMsMax },
+      { url, handshake, prover, clock, trust, connectMsMax: limits.connectMsMax },
       (outcome) => {
         this.#onDialled(outcome);
         if (outcome.kind === 'open' && url !== peer.url) this.#options.onMoved?.({ name: peer.name, url });
@@ -174,12 +174,12 @@ export class PeerLink {
     );
   }
 
-  send(kind: number, body: MessageBytes, order: Order): SendOutcome {
+  send(kind: number, body: PeerMessageBytes, order: FrameDeliveryOrder): PeerSendOutcome {
     const outgoing = this.#offer({ kind, id: 0, body }, order);
     return typeof outgoing === 'string' ? outgoing : 'sent';
   }
 
-  request(kind: number, body: MessageBytes, timeoutMs: number): Promise<Uint8Array> {
+  request(kind: number, body: PeerMessageBytes, timeoutMs: number): Promise<Uint8Array> {
     return new Promise((resolve, reject) => {
       const isFull = this.#pending.size >= this.#options.limits.requestsMax;
       const id = this.#nextId();
@@ -211,8 +211,8 @@ export class PeerLink {
     });
   }
 
-  #offer(frame: SentFrame, order: Order): Outgoing | Exclude<SendOutcome, 'sent'> {
-    if (bytesIn(frame.body) > this.#options.limits.frameBytesMax) return 'too_large';
+  #offer(frame: OutgoingPeerFrame, order: FrameDeliveryOrder): QueuedPeerFrame | Exclude<PeerSendOutcome, 'sent'> {
+    if (messageByteLength(frame.body) > this.#options.limits.frameBytesMax) return 'too_large';
     if (this.#stream === undefined || this.#state.kind !== 'up' || this.#isClosed) return 'link_down';
     return this.#stream.offer(frame, order) ?? 'queue_full';
   }
@@ -223,12 +223,12 @@ export class PeerLink {
     return this.#lastId;
   }
 
-  #onDialled(outcome: DialOutcome): void {
+  #onDialled(outcome: PeerDialOutcome): void {
     if (outcome.kind === 'open') this.#onOpen(outcome);
     else this.#onDown(outcome);
   }
 
-  #onOpen({ socket, head, version }: Extract<DialOutcome, { kind: 'open' }>): void {
+  #onOpen({ socket, head, version }: Extract<PeerDialOutcome, { kind: 'open' }>): void {
     const { clock, limits, log, peer, onDefect } = this.#options;
     const stream = new PeerStream({
       socket,
@@ -249,7 +249,7 @@ export class PeerLink {
     this.#setState({
       kind: 'up',
       sinceMs: clock.now(),
-      ...(version === oldestVersion && { isOldest: true }),
+      ...(version === oldestPeerProtocol && { isOldest: true }),
     });
   }
 
@@ -261,7 +261,7 @@ export class PeerLink {
   }
 
   /** @param again `at_once` after a lost stream: a follower has to know quickly whether its leader is still there */
-  #onDown(cause: Exclude<DialOutcome, { kind: 'open' }>, again: 'at_once' | 'later' = 'later'): void {
+  #onDown(cause: Exclude<PeerDialOutcome, { kind: 'open' }>, again: 'at_once' | 'later' = 'later'): void {
     const { peer, clock, limits, log, random } = this.#options;
     const { reason } = cause;
     const isRefused = cause.kind === 'refused';
@@ -279,23 +279,23 @@ export class PeerLink {
     this.#setState({ ...cause, kind: 'down', isRefused, isGone: reason === nobodyListens });
   }
 
-  #onFrame({ kind, id, body }: Frame): void {
-    if (kind !== answerKind && kind !== refusedKind && kind !== failedKind)
-      throw new GarbageError(`a frame of kind ${kind}, which is no answer`);
+  #onFrame({ kind, id, body }: PeerFrame): void {
+    if (kind !== responseFrameKind && kind !== refusedRequestFrameKind && kind !== failedRequestFrameKind)
+      throw new MalformedMessageError(`a frame of kind ${kind}, which is no answer`);
     const pending = this.#pending.get(id);
     // This answer came too late: its request has failed already.
     if (pending === undefined) return;
-    if (kind === answerKind) {
+    if (kind === responseFrameKind) {
       this.#forget(id, pending);
       pending.resolve(body);
-    } else if (kind === refusedKind) {
+    } else if (kind === refusedRequestFrameKind) {
       this.#fail(id, 'refused', Buffer.from(body).toString());
     } else {
       this.#fail(id, 'failed_there');
     }
   }
 
-  #fail(id: number, kind: RequestFailure, detail: string = kind): void {
+  #fail(id: number, kind: PeerRequestFailureKind, detail: string = kind): void {
     const pending = this.#pending.get(id);
     if (pending === undefined) return;
     this.#forget(id, pending);
@@ -305,12 +305,12 @@ export class PeerLink {
     pending.reject(new PeerRequestError(kind, delivery, `${this.#options.peer.name}: ${detail}`));
   }
 
-  #forget(id: number, { cancelTimeout }: Pending): void {
+  #forget(id: number, { cancelTimeout }: PendingRequest): void {
     cancelTimeout();
     this.#pending.delete(id);
   }
 
-  #setState(state: LinkState): void {
+  #setState(state: PeerLinkState): void {
     this.#state = state;
     this.#options.onState(state);
     if (state.kind !== 'connecting') for (const callback of this.#awaitingDial.splice(0)) callback(state);

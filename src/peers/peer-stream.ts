@@ -19,49 +19,49 @@
  */
 
 import type { Socket } from 'node:net';
-import { atNextBeat } from '../runtime/beat.ts';
+import { scheduleAlignedTimer } from '../runtime/beat.ts';
 import type { Clock } from '../runtime/ports.ts';
-import { atTurnEnd } from '../runtime/turn-end.ts';
+import { runAtEndOfTick } from '../runtime/turn-end.ts';
 import {
-  beatKind,
-  bytesIn,
-  type Frame,
-  FrameReader,
-  GarbageError,
-  inPieces,
-  joined,
-  packFrames,
-  pieceKind,
-  type SentFrame,
+  concatMessageBuffers,
+  fragmentFrameKind,
+  fragmentLongFrame,
+  heartbeatFrameKind,
+  MalformedMessageError,
+  messageByteLength,
+  type OutgoingPeerFrame,
+  type PeerFrame,
+  PeerFrameReader,
+  packFramesIntoBuffers,
 } from './peer-frames.ts';
-import type { PeerLimits } from './peer-limits.ts';
+import type { PeerTransportLimits } from './peer-limits.ts';
 
 /** Counted for every waiting frame in addition to its body, so that the number of empty frames is limited too. */
 const waitingFrameBytes = 128;
 
-const beat: Frame = { kind: beatKind, id: 0, body: new Uint8Array(0) };
+const heartbeatFrame: PeerFrame = { kind: heartbeatFrameKind, id: 0, body: new Uint8Array(0) };
 
 /** Longer frames are sent in pieces. */
 const shortBytesMax = 262_144;
 /** Most bytes of long frames in each flush. */
-const piecesBytesMax = 262_144;
+const fragmentsBytesMax = 262_144;
 
 /** A frame on its way out. Its sender can read from it how far it is. */
-export interface Outgoing extends SentFrame {
+export interface QueuedPeerFrame extends OutgoingPeerFrame {
   /** Bytes of the body. */
   readonly bytes: number;
   isHanded: boolean;
 }
 
 /** `kept`: a frame does not arrive before any that was given to the stream earlier. */
-export type Order = 'kept' | 'any';
+export type FrameDeliveryOrder = 'kept' | 'any';
 
 export interface PeerStreamOptions {
   readonly socket: Socket;
   readonly clock: Clock;
-  readonly limits: PeerLimits;
-  /** Throws GarbageError for invalid content. Any other error is a defect of the program. */
-  readonly onFrame: (frame: Frame) => void;
+  readonly limits: PeerTransportLimits;
+  /** Throws MalformedMessageError for invalid content. Any other error is a defect of the program. */
+  readonly onFrame: (frame: PeerFrame) => void;
   /** Called at every heartbeat after the first: the stream has proved stable. */
   readonly onSteady?: () => void;
   /** Called once, when the socket is closed. */
@@ -71,27 +71,27 @@ export interface PeerStreamOptions {
 
 export class PeerStream {
   readonly #options: PeerStreamOptions;
-  readonly #reader: FrameReader;
-  readonly #longReader: FrameReader;
-  #queue: (Outgoing & Frame)[] = [];
+  readonly #reader: PeerFrameReader;
+  readonly #longReader: PeerFrameReader;
+  #queue: (QueuedPeerFrame & PeerFrame)[] = [];
   #queuedBytes = 0;
   /** Long frames, and frames that must not overtake them. */
-  #long: Outgoing[] = [];
+  #long: QueuedPeerFrame[] = [];
   #longBytes = 0;
   /** The remaining pieces of the long frame that is being sent. */
-  #pieces: Frame[] = [];
+  #fragments: PeerFrame[] = [];
   #isFlushDue = false;
   #closing: 'no' | 'after_queue' | 'now' = 'no';
   #reason = 'the peer closed the connection';
-  #hasHeard = true;
-  #silentBeats = 0;
-  #cancelBeat: () => void = () => {};
+  #hasReceived = true;
+  #missedHeartbeats = 0;
+  #cancelHeartbeat: () => void = () => {};
   #cancelGrace: () => void = () => {};
 
   constructor(options: PeerStreamOptions) {
     this.#options = options;
-    this.#reader = new FrameReader(options.limits.frameBytesMax);
-    this.#longReader = new FrameReader(options.limits.frameBytesMax);
+    this.#reader = new PeerFrameReader(options.limits.frameBytesMax);
+    this.#longReader = new PeerFrameReader(options.limits.frameBytesMax);
   }
 
   /** @param head bytes that arrived together with the end of the handshake */
@@ -107,12 +107,12 @@ export class PeerStream {
     // The HTTP server hands a socket over paused.
     socket.on('data', (chunk) => this.#read(chunk)).resume();
     if (head.length > 0) this.#read(head);
-    this.#setBeat();
+    this.#scheduleHeartbeat();
   }
 
   /** Whether the peer has been silent for half the time after which the stream is given up. */
   get isSilent(): boolean {
-    return 2 * this.#silentBeats >= this.#options.limits.silentBeatsMax;
+    return 2 * this.#missedHeartbeats >= this.#options.limits.silentBeatsMax;
   }
 
   get bytesRead(): number {
@@ -127,24 +127,24 @@ export class PeerStream {
    * Queues a frame. Undefined: it does not fit, or the stream is ending. The body must not change afterwards.
    * @param order `any`: it may overtake long frames that were offered earlier
    */
-  offer(frame: SentFrame, order: Order): Outgoing | undefined {
-    const bytes = bytesIn(frame.body);
+  offer(frame: OutgoingPeerFrame, order: FrameDeliveryOrder): QueuedPeerFrame | undefined {
+    const bytes = messageByteLength(frame.body);
     const waiting = this.#isForLong(bytes, order) ? this.#longBytes : this.#queuedBytes;
     const fits = waiting === 0 || waiting + costOf({ bytes }) <= this.#options.limits.queueBytesMax;
     return fits ? this.push(frame, order) : undefined;
   }
 
   /** As `offer`, without the limit: for answers, which are in memory anyway, and whose number is limited elsewhere. */
-  push({ kind, id, body }: SentFrame, order: Order): Outgoing | undefined {
+  push({ kind, id, body }: OutgoingPeerFrame, order: FrameDeliveryOrder): QueuedPeerFrame | undefined {
     if (this.#closing !== 'no') return undefined;
-    const bytes = bytesIn(body);
-    let outgoing: Outgoing;
+    const bytes = messageByteLength(body);
+    let outgoing: QueuedPeerFrame;
     if (this.#isForLong(bytes, order)) {
       outgoing = { kind, id, body, bytes, isHanded: false };
       this.#long.push(outgoing);
       this.#longBytes += costOf(outgoing);
     } else {
-      const short = { kind, id, body: joined(body), bytes, isHanded: false };
+      const short = { kind, id, body: concatMessageBuffers(body), bytes, isHanded: false };
       outgoing = short;
       this.#queue.push(short);
       this.#queuedBytes += costOf(short);
@@ -154,9 +154,9 @@ export class PeerStream {
   }
 
   /** Removes a frame from the queue. Returns false if it is on its way already. */
-  withdraw(outgoing: Outgoing): boolean {
+  withdraw(outgoing: QueuedPeerFrame): boolean {
     if (outgoing.isHanded) return false;
-    const queue: readonly Outgoing[] = this.#queue;
+    const queue: readonly QueuedPeerFrame[] = this.#queue;
     const [at, atLong] = [queue.indexOf(outgoing), this.#long.indexOf(outgoing)];
     if (at >= 0) {
       this.#queue.splice(at, 1);
@@ -192,48 +192,48 @@ export class PeerStream {
 
   #onSocketClosed(): void {
     this.#closing = 'now';
-    this.#cancelBeat();
+    this.#cancelHeartbeat();
     this.#cancelGrace();
     this.#queue = [];
     this.#queuedBytes = 0;
     this.#long = [];
     this.#longBytes = 0;
-    this.#pieces = [];
+    this.#fragments = [];
     this.#options.onClosed(this.#reason);
   }
 
   #read(chunk: Uint8Array): void {
-    this.#hasHeard = true;
+    this.#hasReceived = true;
     try {
       for (const frame of this.#framesIn(chunk)) {
         if (this.#closing === 'now') return;
-        if (frame.kind !== beatKind) this.#options.onFrame(frame);
+        if (frame.kind !== heartbeatFrameKind) this.#options.onFrame(frame);
       }
     } catch (error) {
-      if (!(error instanceof GarbageError)) this.#options.onDefect(error);
-      this.destroy(error instanceof GarbageError ? `the peer sent ${error.message}` : 'a defect in this node');
+      if (!(error instanceof MalformedMessageError)) this.#options.onDefect(error);
+      this.destroy(error instanceof MalformedMessageError ? `the peer sent ${error.message}` : 'a defect in this node');
     }
   }
 
-  *#framesIn(chunk: Uint8Array): Generator<Frame, void, void> {
+  *#framesIn(chunk: Uint8Array): Generator<PeerFrame, void, void> {
     for (const frame of this.#reader.push(chunk)) {
-      if (frame.kind === pieceKind) yield* this.#longReader.push(frame.body);
+      if (frame.kind === fragmentFrameKind) yield* this.#longReader.push(frame.body);
       else yield frame;
     }
   }
 
-  #isForLong(bytes: number, order: Order): boolean {
-    return bytes > shortBytesMax || (order === 'kept' && this.#long.length + this.#pieces.length > 0);
+  #isForLong(bytes: number, order: FrameDeliveryOrder): boolean {
+    return bytes > shortBytesMax || (order === 'kept' && this.#long.length + this.#fragments.length > 0);
   }
 
   get #isEmpty(): boolean {
-    return this.#queue.length + this.#long.length + this.#pieces.length === 0;
+    return this.#queue.length + this.#long.length + this.#fragments.length === 0;
   }
 
   #scheduleFlush(): void {
     if (this.#isFlushDue) return;
     this.#isFlushDue = true;
-    atTurnEnd(() => this.#flush());
+    runAtEndOfTick(() => this.#flush());
   }
 
   #flush(): void {
@@ -242,7 +242,7 @@ export class PeerStream {
     if (this.#closing === 'now' || socket.writableNeedDrain) return;
     const batch = this.#takeBatch();
     socket.cork();
-    for (const bytes of packFrames([...batch, ...this.#takePieces()])) socket.write(bytes);
+    for (const bytes of packFramesIntoBuffers([...batch, ...this.#takeFragments()])) socket.write(bytes);
     socket.uncork();
     if (this.#isEmpty) {
       if (this.#closing === 'after_queue') socket.end();
@@ -251,7 +251,7 @@ export class PeerStream {
     }
   }
 
-  #takeBatch(): readonly (Outgoing & Frame)[] {
+  #takeBatch(): readonly (QueuedPeerFrame & PeerFrame)[] {
     let bytes = 0;
     const taken = this.#queue.findIndex((outgoing) => {
       const isFull = bytes >= this.#options.limits.flushBytesMax;
@@ -267,14 +267,14 @@ export class PeerStream {
     return batch;
   }
 
-  #takePieces(): readonly Frame[] {
-    const taken: Frame[] = [];
-    for (let bytes = 0; bytes < piecesBytesMax; ) {
-      if (this.#pieces.length === 0) this.#beginLong();
-      const piece = this.#pieces.shift();
-      if (piece === undefined) break;
-      taken.push(piece);
-      bytes += piece.body.length;
+  #takeFragments(): readonly PeerFrame[] {
+    const taken: PeerFrame[] = [];
+    for (let bytes = 0; bytes < fragmentsBytesMax; ) {
+      if (this.#fragments.length === 0) this.#beginLong();
+      const fragment = this.#fragments.shift();
+      if (fragment === undefined) break;
+      taken.push(fragment);
+      bytes += fragment.body.length;
     }
     return taken;
   }
@@ -285,29 +285,29 @@ export class PeerStream {
     if (next === undefined) return;
     next.isHanded = true;
     this.#longBytes -= costOf(next);
-    this.#pieces = inPieces(next);
+    this.#fragments = fragmentLongFrame(next);
   }
 
-  #setBeat(): void {
+  #scheduleHeartbeat(): void {
     const { clock, limits } = this.#options;
-    this.#beat();
-    this.#cancelBeat = atNextBeat(clock, limits.beatMs, () => {
-      this.#silentBeats = this.#hasHeard ? 0 : this.#silentBeats + 1;
-      this.#hasHeard = false;
-      if (this.#silentBeats >= limits.silentBeatsMax) {
+    this.#sendHeartbeat();
+    this.#cancelHeartbeat = scheduleAlignedTimer(clock, limits.beatMs, () => {
+      this.#missedHeartbeats = this.#hasReceived ? 0 : this.#missedHeartbeats + 1;
+      this.#hasReceived = false;
+      if (this.#missedHeartbeats >= limits.silentBeatsMax) {
         return this.destroy(`no word from the peer for ${limits.beatMs * limits.silentBeatsMax} ms`);
       }
       this.#options.onSteady?.();
-      this.#setBeat();
+      this.#scheduleHeartbeat();
     });
   }
 
   /** Sends no heartbeat while other frames wait: they show as well that this node is alive. */
-  #beat(): void {
-    if (this.#isEmpty && !this.#options.socket.writableNeedDrain) this.push(beat, 'any');
+  #sendHeartbeat(): void {
+    if (this.#isEmpty && !this.#options.socket.writableNeedDrain) this.push(heartbeatFrame, 'any');
   }
 }
 
-function costOf({ bytes }: Pick<Outgoing, 'bytes'>): number {
+function costOf({ bytes }: Pick<QueuedPeerFrame, 'bytes'>): number {
   return bytes + waitingFrameBytes;
 }

@@ -22,17 +22,17 @@
 import type { IncomingMessage } from 'node:http';
 import type { Socket } from 'node:net';
 import type { Duplex } from 'node:stream';
-import type { ConnectOptionsSource } from '../runtime/certificates.ts';
-import type { Log } from '../runtime/log.ts';
-import type { Clock, Random } from '../runtime/ports.ts';
-import { type MessageHandler, PeerAcceptor, type RequestHandler } from './peer-acceptor.ts';
-import type { MessageBytes } from './peer-frames.ts';
-import { type PeerProver, proofHeader, targetOf } from './peer-handshake.ts';
-import { type PeerLimits, peerLimits } from './peer-limits.ts';
-import { type LinkState, type PeerAddress, PeerLink, PeerRequestError, type SendOutcome } from './peer-link.ts';
-import type { Order } from './peer-stream.ts';
-import { pulseVersion } from './peer-versions.ts';
-import { Pulse, type PulseDial } from './pulse/pulse.ts';
+import type { TlsConnectOptionsSource } from '../runtime/certificates.ts';
+import type { Logger } from '../runtime/log.ts';
+import type { Clock, RandomSource } from '../runtime/ports.ts';
+import { PeerAcceptor, type PeerMessageHandler, type PeerRequestHandler } from './peer-acceptor.ts';
+import type { PeerMessageBytes } from './peer-frames.ts';
+import { handshakeRequestTarget, type PeerAuthenticator, peerAuthHeaderName } from './peer-handshake.ts';
+import { defaultPeerTransportLimits, type PeerTransportLimits } from './peer-limits.ts';
+import { type PeerAddress, PeerLink, type PeerLinkState, PeerRequestError, type PeerSendOutcome } from './peer-link.ts';
+import type { FrameDeliveryOrder } from './peer-stream.ts';
+import { heartbeatOnlyPeerProtocol } from './peer-versions.ts';
+import { HeartbeatSender, type HeartbeatTarget } from './pulse/pulse.ts';
 
 export interface PeerTransportOptions {
   /** This node's name. */
@@ -41,30 +41,30 @@ export interface PeerTransportOptions {
   readonly cluster: string;
   /** All nodes but this one. */
   readonly peers: readonly PeerAddress[];
-  readonly prover: PeerProver;
+  readonly prover: PeerAuthenticator;
   readonly clock: Clock;
-  readonly random: Pick<Random, 'next' | 'hex'>;
-  readonly log: Log;
-  /** May throw GarbageError, which closes the stream. The bytes are a view of what arrived. */
-  readonly onMessage: MessageHandler;
+  readonly random: Pick<RandomSource, 'next' | 'hex'>;
+  readonly log: Logger;
+  /** May throw MalformedMessageError, which closes the stream. The bytes are a view of what arrived. */
+  readonly onMessage: PeerMessageHandler;
   /** May throw PeerRefusal for a request that it did not begin. Any other error is a defect. */
-  readonly onRequest: RequestHandler;
+  readonly onRequest: PeerRequestHandler;
   /** The address at which other nodes reach this one, if it is known. */
   readonly ownUrl?: () => string | undefined;
   /** The authorities whose certificates peers may have. Default: those of the system. */
-  readonly trust?: ConnectOptionsSource;
+  readonly trust?: TlsConnectOptionsSource;
   /** Called when a peer answers at another address than the known one. */
   readonly onMoved?: (peer: PeerAddress) => void;
   /** Called when a node that is no peer has proved the secret. Its stream is accepted if the callback adds it as a peer. */
-  readonly onStranger?: (stranger: PeerAddress) => void;
-  readonly onState?: (peer: string, state: LinkState) => void;
-  readonly onPulseStopped?: (peer: string) => void;
+  readonly onUnknownPeer?: (peer: PeerAddress) => void;
+  readonly onState?: (peer: string, state: PeerLinkState) => void;
+  readonly onHeartbeatStopped?: (peer: string) => void;
   readonly onDefect: (error: unknown) => void;
-  readonly limits?: Partial<PeerLimits>;
+  readonly limits?: Partial<PeerTransportLimits>;
 }
 
 export interface PeerTransport {
-  /** False for {@link noPeers}. */
+  /** False for {@link noopPeerTransport}. */
   readonly takesPeers: boolean;
   /** Starts to dial. Call it once this node listens itself. */
   start(): void;
@@ -74,25 +74,25 @@ export interface PeerTransport {
   addPeer(peer: PeerAddress): void;
   removePeer(name: string): Promise<void>;
   /** Returns at once. The bytes must not change afterwards. By default the order of messages is kept. */
-  send(peer: string, kind: number, bytes: MessageBytes, order?: Order): SendOutcome;
+  send(peer: string, kind: number, bytes: PeerMessageBytes, order?: FrameDeliveryOrder): PeerSendOutcome;
   /** @throws PeerRequestError, which says whether the peer certainly did not begin it */
   request(
     peer: string,
     kind: number,
-    bytes: MessageBytes,
+    bytes: PeerMessageBytes,
     options: { readonly timeoutMs: number },
   ): Promise<Uint8Array>;
   /** Logs a response that its reader could not decode. */
   reportMalformed(error: Error): void;
-  linkState(peer: string): LinkState;
+  linkState(peer: string): PeerLinkState;
   /** Tells that this node leads a write. A busy leader sends its peers a pulse. */
-  noteWrite(): void;
+  recordLeaderWrite(): void;
   /** Gives queued frames a moment to leave. Resolves when no socket or timer is left. */
   close(): Promise<void>;
 }
 
 /** The transport of a node that has no secret to share: it reaches no peer, and no peer reaches it. */
-export const noPeers: PeerTransport = {
+export const noopPeerTransport: PeerTransport = {
   takesPeers: false,
   start() {},
   accept: (_request, socket) => socket.destroy(),
@@ -102,14 +102,14 @@ export const noPeers: PeerTransport = {
   request: () => Promise.reject(new PeerRequestError('link_down', 'not_delivered', 'This node has no peers.')),
   reportMalformed() {},
   linkState: () => ({ kind: 'down', reason: 'This node has no peers.', isRefused: false }),
-  noteWrite() {},
+  recordLeaderWrite() {},
   close: async () => {},
 };
 
 const processBytes = 8;
 
 export function createPeerTransport(options: PeerTransportOptions): PeerTransport {
-  const limits = { ...peerLimits, ...options.limits };
+  const limits = { ...defaultPeerTransportLimits, ...options.limits };
   const links = new Map<string, PeerLink>();
   const process = options.random.hex(processBytes);
   const leaving = new Set<Promise<void>>();
@@ -119,21 +119,21 @@ export function createPeerTransport(options: PeerTransportOptions): PeerTranspor
     ...options,
     limits,
     isPeer: (name, url) => {
-      if (!links.has(name) && url !== undefined) options.onStranger?.({ name, url });
+      if (!links.has(name) && url !== undefined) options.onUnknownPeer?.({ name, url });
       return links.has(name);
     },
-    onHeard: (peer, at) => links.get(peer)?.heard(at),
+    onPeerDialled: (peer, at) => links.get(peer)?.onPeerDialled(at),
     afterDial: (peer, callback) => links.get(peer)?.afterDial(callback),
   });
-  const pulse = new Pulse({
+  const heartbeat = new HeartbeatSender({
     ...options,
-    dials: () => [...links].filter(([, { state }]) => state.kind === 'up').flatMap(pulseDial),
+    dials: () => [...links].filter(([, { state }]) => state.kind === 'up').flatMap(heartbeatTargetOf),
   });
-  function pulseDial([peer, { address, url }]: readonly [string, PeerLink]): readonly PulseDial[] {
+  function heartbeatTargetOf([peer, { address, url }]: readonly [string, PeerLink]): readonly HeartbeatTarget[] {
     if (address === undefined) return [];
-    const target = targetOf({ from: options.self, to: peer, cluster: options.cluster, process });
+    const target = handshakeRequestTarget({ from: options.self, to: peer, cluster: options.cluster, process });
     const proof = options.prover.prove({ method: 'GET', target });
-    const headers = { Connection: 'Upgrade', Upgrade: pulseVersion, [proofHeader]: proof };
+    const headers = { Connection: 'Upgrade', Upgrade: heartbeatOnlyPeerProtocol, [peerAuthHeaderName]: proof };
     return [{ peer, url: url + target, address, headers }];
   }
   async function leave(link: PeerLink): Promise<void> {
@@ -181,10 +181,10 @@ export function createPeerTransport(options: PeerTransportOptions): PeerTranspor
     },
     reportMalformed: options.onDefect,
     linkState: (peer) => links.get(peer)?.state ?? { kind: 'down', reason: 'no peer', isRefused: false },
-    noteWrite: () => pulse.noteWrite(),
+    recordLeaderWrite: () => heartbeat.recordLeaderWrite(),
     async close() {
       isClosed = true;
-      await Promise.all([acceptor.close(), pulse.close(), ...leaving, ...[...links.values()].map(leave)]);
+      await Promise.all([acceptor.close(), heartbeat.close(), ...leaving, ...[...links.values()].map(leave)]);
     },
   };
 }

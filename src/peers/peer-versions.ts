@@ -15,17 +15,17 @@
 
 const oldestPeerRelease = '0.3.0';
 
-export const presentVersion = 'tercet-peer/3';
-export const oldestVersion = 'tercet-peer/2';
+export const currentPeerProtocol = 'tercet-peer/3';
+export const oldestPeerProtocol = 'tercet-peer/2';
 /** The best one first. */
-export const peerVersions: readonly string[] = [presentVersion, oldestVersion];
+export const supportedPeerProtocols: readonly string[] = [currentPeerProtocol, oldestPeerProtocol];
 /** In place of a version: the connection carries no frames, only a pulse (pulse/pulse.ts). */
-export const pulseVersion = 'tercet-peer/pulse';
+export const heartbeatOnlyPeerProtocol = 'tercet-peer/pulse';
 /** A node that has no version in common with this one, and speaks this one, is the older of the two. */
-export const retiredVersion = 'tercet-peer/1';
+export const retiredPeerProtocol = 'tercet-peer/1';
 
 /** Both nodes log this reason, and `tercet status` shows it. */
-export function whyTooOld(peer: string): string {
+export function explainPeerTooOld(peer: string): string {
   return (
     `${peer} runs a release before ${oldestPeerRelease}, the oldest one that may be a peer. Upgrade all nodes to ` +
     `${oldestPeerRelease} first, one after the other. Or stop all nodes, upgrade them, and start them again.`

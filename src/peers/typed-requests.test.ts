@@ -1,21 +1,21 @@
 import { afterEach, expect, test } from 'vitest';
-import { bytesOf, closeTestNodes, startPair } from '../../test/support/peer-nodes.ts';
+import { closePeerNodes, startLinkedPair, textToBuffer } from '../../test/support/peer-nodes.ts';
 import { failure } from '../errors/errors.ts';
-import { type Answering, Inbox } from './inbox.ts';
+import { PeerInbox, type PeerInboxRequestHandler } from './inbox.ts';
 import { json } from './json-shapes.ts';
-import { declareRequest, requestPeer, tryRequestPeer } from './typed-requests.ts';
+import { declarePeerRequest, requestPeer, tryRequestPeer } from './typed-requests.ts';
 
-afterEach(closeTestNodes);
+afterEach(closePeerNodes);
 
 const timeoutMs = 20_000;
 const shape = json.object({ ids: json.strings });
-const message = declareRequest('regionLacks', { request: shape, response: shape, timeoutMs });
+const message = declarePeerRequest('regionLacks', { request: shape, response: shape, timeoutMs });
 type Ids = { readonly ids: readonly string[] };
 
-function pairWith(handler: Answering<Ids, Ids>, served = message) {
-  const inbox = new Inbox('n2');
-  inbox.answer(served, handler);
-  return startPair({ n2: { onRequest: inbox.onRequest } });
+function pairWith(handler: PeerInboxRequestHandler<Ids, Ids>, served = message) {
+  const inbox = new PeerInbox('n2');
+  inbox.handleRequest(served, handler);
+  return startLinkedPair({ n2: { onRequest: inbox.onRequest } });
 }
 
 test('a handler and a sender get values, also with fields of a later release', async () => {
@@ -29,7 +29,7 @@ test('a malformed request reaches no handler, and its receiver logs it', async (
   const { n1, n2 } = await pairWith(() => expect.unreachable());
   const reason = 'n1 sent a malformed request regionLacks: body.ids[1] is not a string';
   await expect(
-    n1.transport.request('n2', message.kind, bytesOf('{"ids":["a",null]}'), { timeoutMs }),
+    n1.transport.request('n2', message.kind, textToBuffer('{"ids":["a",null]}'), { timeoutMs }),
   ).rejects.toMatchObject({
     delivery: 'not_delivered',
     message: `n2: ${reason}`,
@@ -38,7 +38,7 @@ test('a malformed request reaches no handler, and its receiver logs it', async (
 });
 
 test('a malformed response counts as none, and its receiver logs it', async () => {
-  const { n1 } = await startPair({ n2: { onRequest: () => bytesOf('{"ids":7}') } });
+  const { n1 } = await startLinkedPair({ n2: { onRequest: () => textToBuffer('{"ids":7}') } });
   expect(await tryRequestPeer(n1.transport, 'n2', message, { ids: [] })).toBeUndefined();
   const reason = 'n2 sent a malformed response to regionLacks: body.ids is not an array';
   expect(n1.defects).toMatchObject([{ delivery: 'unknown', message: reason }]);

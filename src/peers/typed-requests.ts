@@ -2,7 +2,7 @@
  * Declares a request between nodes with its types, sends it, and checks what arrives at both ends. Every part that exchanges JSON
  * with a peer goes through this file:
  *
- *     const reportMessage = declareRequest('report', { request: json.object({ … }), response: …, timeoutMs: 1_200 });
+ *     const reportMessage = declarePeerRequest('report', { request: json.object({ … }), response: …, timeoutMs: 1_200 });
  *     inbox.answer(reportMessage, (from, request) => response);
  *     const response = await requestPeer(transport, 'n2', reportMessage, request);
  *
@@ -10,20 +10,20 @@
  * 2. The node that gets such a value logs an error, which names the message, the peer and the field. The request then fails.
  */
 
-import type { Codec } from './json-shapes.ts';
-import { type DeclaredMessageName, messages } from './messages.ts';
-import { asRefusal, PeerRefusal } from './peer-acceptor.ts';
-import { GarbageError } from './peer-frames.ts';
+import type { MessageCodec } from './json-shapes.ts';
+import { peerMessages, type TypedPeerRequestName } from './messages.ts';
+import { PeerRefusal, toPeerRefusal } from './peer-acceptor.ts';
+import { MalformedMessageError } from './peer-frames.ts';
 import { PeerRequestError } from './peer-link.ts';
 import type { PeerTransport } from './peer-transport.ts';
 
 export type PeerRequester = Pick<PeerTransport, 'request' | 'reportMalformed'>;
 
-export interface TypedMessage<Request, Response> {
-  readonly name: DeclaredMessageName;
+export interface TypedPeerRequest<Request, Response> {
+  readonly name: TypedPeerRequestName;
   readonly kind: number;
-  readonly request: Codec<Request>;
-  readonly response: Codec<Response>;
+  readonly request: MessageCodec<Request>;
+  readonly response: MessageCodec<Response>;
   /** How long a sender waits for the response, unless it names another time. */
   readonly timeoutMs: number;
   /** The sender may repeat the request without harm. An operating error of the handler is then a refusal, and no defect. */
@@ -31,23 +31,23 @@ export interface TypedMessage<Request, Response> {
 }
 
 /** Bytes that their reader decodes. It gets a copy, so that the buffer in which they arrived can be freed. */
-export const copiedBytes: Codec<Uint8Array> = {
+export const copiedBytesCodec: MessageCodec<Uint8Array> = {
   encode: (bytes) => bytes,
   decode: (bytes) => new Uint8Array(bytes),
 };
 
-export function declareRequest<Request, Response>(
-  name: DeclaredMessageName,
-  declaration: Omit<TypedMessage<Request, Response>, 'name' | 'kind'>,
-): TypedMessage<Request, Response> {
-  return { name, kind: messages[name].kind, ...declaration };
+export function declarePeerRequest<Request, Response>(
+  name: TypedPeerRequestName,
+  declaration: Omit<TypedPeerRequest<Request, Response>, 'name' | 'kind'>,
+): TypedPeerRequest<Request, Response> {
+  return { name, kind: peerMessages[name].kind, ...declaration };
 }
 
 /** @throws PeerRequestError, also for a malformed response */
 export async function requestPeer<Request, Response>(
   transport: PeerRequester,
   peer: string,
-  message: TypedMessage<Request, Response>,
+  message: TypedPeerRequest<Request, Response>,
   request: NoInfer<Request>,
   timeoutMs = message.timeoutMs,
 ): Promise<Response> {
@@ -55,7 +55,7 @@ export async function requestPeer<Request, Response>(
   try {
     return message.response.decode(bytes);
   } catch (cause) {
-    if (!(cause instanceof GarbageError)) throw cause;
+    if (!(cause instanceof MalformedMessageError)) throw cause;
     const reason = `${peer} sent a malformed response to ${message.name}: ${cause.message}`;
     const error = new PeerRequestError('failed_there', 'unknown', reason);
     transport.reportMalformed(error);
@@ -72,9 +72,9 @@ export function tryRequestPeer<Request, Response>(
   );
 }
 
-/** @throws PeerRefusal for a malformed request. Its cause is a GarbageError, so the transport logs it (peer-acceptor.ts). */
-export async function serveRequest<Request, Response>(
-  message: TypedMessage<Request, Response>,
+/** @throws PeerRefusal for a malformed request. Its cause is a MalformedMessageError, so the transport logs it (peer-acceptor.ts). */
+export async function servePeerRequest<Request, Response>(
+  message: TypedPeerRequest<Request, Response>,
   { bytes, from }: { readonly bytes: Uint8Array; readonly from: string },
   handler: (request: Request) => Response | Promise<Response>,
 ): Promise<Uint8Array> {
@@ -82,12 +82,12 @@ export async function serveRequest<Request, Response>(
   try {
     request = message.request.decode(bytes);
   } catch (cause) {
-    if (!(cause instanceof GarbageError)) throw cause;
+    if (!(cause instanceof MalformedMessageError)) throw cause;
     throw new PeerRefusal(`${from} sent a malformed request ${message.name}: ${cause.message}`, { cause });
   }
   try {
     return message.response.encode(await handler(request));
   } catch (cause) {
-    throw message.isRepeatable ? asRefusal(cause) : cause;
+    throw message.isRepeatable ? toPeerRefusal(cause) : cause;
   }
 }

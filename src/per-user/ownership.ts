@@ -4,12 +4,12 @@ import { isUtf8 } from 'node:buffer';
 import type { SecurityGroup, SecurityObject } from '../database/model.ts';
 
 /** `userdb-` and `anna` give `userdb-616e6e61`. */
-export function databaseOf(prefix: string, user: string): string {
+export function perUserDatabaseNameOf(prefix: string, user: string): string {
   return prefix + Buffer.from(user).toString('hex');
 }
 
-/** Undefined for a name that {@link databaseOf} gives to no user. */
-export function userOf(prefix: string, database: string): string | undefined {
+/** Undefined for a name that {@link perUserDatabaseNameOf} gives to no user. */
+export function ownerOfPerUserDatabase(prefix: string, database: string): string | undefined {
   if (!database.startsWith(prefix)) return undefined;
   const hex = database.slice(prefix.length);
   const bytes = Buffer.from(hex, 'hex');
@@ -17,15 +17,19 @@ export function userOf(prefix: string, database: string): string | undefined {
 }
 
 /** Whether the database is that of this user under some prefix. */
-export function isNamedAfter(database: string, user: string | undefined): boolean {
-  return user !== undefined && database.endsWith(databaseOf('', user));
+export function isDatabaseNamedAfterUser(database: string, user: string | undefined): boolean {
+  return user !== undefined && database.endsWith(perUserDatabaseNameOf('', user));
 }
 
 /** An `admin` is a member too. */
-export type OwnerRight = 'admin' | 'member';
+export type PerUserDatabaseOwnerRight = 'admin' | 'member';
 
 /** Gives the user exactly this right. Undefined: the user has it already. */
-export function withUser(security: SecurityObject, user: string, right: OwnerRight): SecurityObject | undefined {
+export function addUserToSecurity(
+  security: SecurityObject,
+  user: string,
+  right: PerUserDatabaseOwnerRight,
+): SecurityObject | undefined {
   const { admins, members } = security;
   if (admins.names.includes(user) === (right === 'admin') && members.names.includes(user)) return undefined;
   const added = (group: SecurityGroup) => ({ ...group, names: [...new Set([user, ...group.names])] });
@@ -34,7 +38,7 @@ export function withUser(security: SecurityObject, user: string, right: OwnerRig
 }
 
 /** Takes the user's name out. Undefined: the object does not name the user. */
-export function withoutUser(security: SecurityObject, user: string): SecurityObject | undefined {
+export function removeUserFromSecurity(security: SecurityObject, user: string): SecurityObject | undefined {
   const { admins, members } = security;
   if (!admins.names.includes(user) && !members.names.includes(user)) return undefined;
   const removed = (group: SecurityGroup) => {

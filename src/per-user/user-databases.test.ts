@@ -1,5 +1,5 @@
 import { expect, test, vi } from 'vitest';
-import { UserDatabases, type UserDatabasesContext } from './user-databases.ts';
+import { PerUserDatabases, type PerUserDatabasesContext } from './user-databases.ts';
 
 function warningsWith(options: Record<string, string>): unknown[] {
   const warn = vi.fn();
@@ -10,9 +10,9 @@ function warningsWith(options: Record<string, string>): unknown[] {
     inbox: { answer: () => {} },
     log: { warn },
   };
-  const userDatabases = new UserDatabases(context as unknown as UserDatabasesContext);
-  userDatabases.warnOfOpenDoors();
-  userDatabases.warnOfOpenDoors();
+  const userDatabases = new PerUserDatabases(context as unknown as PerUserDatabasesContext);
+  userDatabases.warnOfUnsafeSettings();
+  userDatabases.warnOfUnsafeSettings();
   return warn.mock.calls.map(([, message]) => message);
 }
 

@@ -6,25 +6,25 @@
  * first.
  */
 
-import { settingsOpenSignUp } from '../access/user-documents.ts';
+import { settingsAllowSignUp } from '../access/user-documents.ts';
 import type { Cluster } from '../cluster/cluster.ts';
-import { leaderWaitMs } from '../config/config.ts';
-import { type PerUserSection, perUserSection } from '../config/per-user-settings.ts';
+import { leaderWaitTimeoutMs } from '../config/config.ts';
+import { type PerUserConfigSection, resolvePerUserConfig } from '../config/per-user-settings.ts';
 import { failure, TercetError } from '../errors/errors.ts';
-import type { Inbox } from '../peers/inbox.ts';
-import { messages } from '../peers/messages.ts';
-import { asRefusal } from '../peers/peer-acceptor.ts';
+import type { PeerInbox } from '../peers/inbox.ts';
+import { peerMessages } from '../peers/messages.ts';
+import { toPeerRefusal } from '../peers/peer-acceptor.ts';
 import { PeerRequestError } from '../peers/peer-link.ts';
 import type { PeerTransport } from '../peers/peer-transport.ts';
-import { pause } from '../runtime/pause.ts';
-import type { AdminSettings, Principal, SettingSections } from '../services/services.ts';
-import type { UserDatabaseServices } from '../services/user-databases.ts';
-import { databaseOf, isNamedAfter, userOf } from './ownership.ts';
-import { UserUpkeep, type UserUpkeepContext } from './user-upkeep.ts';
+import { sleepOnClock } from '../runtime/pause.ts';
+import type { ClusterConfigService, ConfigSections, Principal } from '../services/services.ts';
+import type { PerUserDatabaseServices } from '../services/user-databases.ts';
+import { isDatabaseNamedAfterUser, ownerOfPerUserDatabase, perUserDatabaseNameOf } from './ownership.ts';
+import { UserDatabaseProvisioner, type UserDatabaseProvisionerContext } from './user-upkeep.ts';
 
 const retryMs = 200;
 
-export interface UserDatabasesContext extends Omit<UserUpkeepContext, 'section'> {
+export interface PerUserDatabasesContext extends Omit<UserDatabaseProvisionerContext, 'section'> {
   readonly cluster: Cluster;
   readonly byOption: ReadonlyMap<string, string>;
   readonly signUpByOption?: boolean | undefined;
@@ -32,44 +32,44 @@ export interface UserDatabasesContext extends Omit<UserUpkeepContext, 'section'>
   readonly hasProviders?: boolean;
   /** The size that the template `userdb` names. It goes before the setting. */
   readonly templateBytesMax?: () => number | undefined;
-  readonly written: Pick<AdminSettings, 'sections'>;
-  readonly inbox: Inbox;
+  readonly written: Pick<ClusterConfigService, 'sections'>;
+  readonly inbox: PeerInbox;
   readonly transport: Pick<PeerTransport, 'request'>;
 }
 
-export class UserDatabases implements UserDatabaseServices {
+export class PerUserDatabases implements PerUserDatabaseServices {
   readonly byOption: ReadonlyMap<string, string>;
-  readonly upkeep: UserUpkeep;
-  readonly #context: UserDatabasesContext;
-  #known: { readonly written: SettingSections; readonly section: PerUserSection } | undefined;
+  readonly provisioner: UserDatabaseProvisioner;
+  readonly #context: PerUserDatabasesContext;
+  #cached: { readonly written: ConfigSections; readonly section: PerUserConfigSection } | undefined;
 
   #warning = '';
 
-  constructor(context: UserDatabasesContext) {
+  constructor(context: PerUserDatabasesContext) {
     this.#context = context;
     this.byOption = context.byOption;
-    this.upkeep = new UserUpkeep({ ...context, section: () => this.section() });
-    const answer = (settle: (name: string) => Promise<void>) => async (_: unknown, bytes: Uint8Array) => {
-      await settle(Buffer.from(bytes).toString()).catch((cause: unknown) => {
-        throw asRefusal(cause);
+    this.provisioner = new UserDatabaseProvisioner({ ...context, section: () => this.section() });
+    const toHandler = (provision: (name: string) => Promise<void>) => async (_: unknown, bytes: Uint8Array) => {
+      await provision(Buffer.from(bytes).toString()).catch((cause: unknown) => {
+        throw toPeerRefusal(cause);
       });
       return new Uint8Array(0);
     };
-    context.inbox.answer(
-      messages.userDatabase,
-      answer((user) => this.upkeep.settle(user)),
+    context.inbox.handleRequest(
+      peerMessages.userDatabase,
+      toHandler((user) => this.provisioner.provision(user)),
     );
-    context.inbox.answer(
-      messages.personDatabase,
-      answer((person) => this.upkeep.settlePerson(person)),
+    context.inbox.handleRequest(
+      peerMessages.personDatabase,
+      toHandler((person) => this.provisioner.provisionTokenUser(person)),
     );
   }
 
-  section(): PerUserSection {
+  section(): PerUserConfigSection {
     const written = this.#context.written.sections();
-    if (this.#known?.written !== written)
-      this.#known = { written, section: perUserSection(this.byOption, written.get('couch_peruser')) };
-    return this.#known.section;
+    if (this.#cached?.written !== written)
+      this.#cached = { written, section: resolvePerUserConfig(this.byOption, written.get('couch_peruser')) };
+    return this.#cached.section;
   }
 
   /** The size of a user's database. Undefined for other databases, and when there is no size. */
@@ -84,18 +84,18 @@ export class UserDatabases implements UserDatabaseServices {
     return section !== undefined && this.#bytesMax(section) > 0;
   }
 
-  #bytesMax(section: PerUserSection): number {
+  #bytesMax(section: PerUserConfigSection): number {
     return this.#context.templateBytesMax?.() ?? Number(section.bytes_max);
   }
 
   /** Warns whenever the settings begin to let users take too much. That includes a start at which a flag was forgotten. */
-  warnOfOpenDoors(): void {
+  warnOfUnsafeSettings(): void {
     const { databases, hasProviders, log, signUpByOption, written } = this.#context;
     const section = this.#enabledSection();
     if (section === undefined) return;
     const isOpen =
       signUpByOption ??
-      (databases.has('_users') && settingsOpenSignUp(written.sections(), databases.get('_users').security()));
+      (databases.has('_users') && settingsAllowSignUp(written.sections(), databases.get('_users').security()));
     const runsFunctions = (isOpen || hasProviders) && section.member_only !== 'true';
     const advice = [
       ...(runsFunctions ? ['--per-user-member-only on, or strangers run functions here'] : []),
@@ -108,7 +108,7 @@ export class UserDatabases implements UserDatabaseServices {
   }
 
   existsFor(user: string): boolean {
-    return this.#context.databases.has(databaseOf(this.section().database_prefix, user));
+    return this.#context.databases.has(perUserDatabaseNameOf(this.section().database_prefix, user));
   }
 
   whenReady(
@@ -122,24 +122,24 @@ export class UserDatabases implements UserDatabaseServices {
       return user !== undefined && (isAdmin || user === name) ? this.#provide(database, person) : undefined;
     }
     // This node may not have heard yet of the user, or of the setting that gives users a database.
-    const mayCome = isAdmin ? this.ownerOf(database) !== undefined : isNamedAfter(database, name);
+    const mayCome = isAdmin ? this.ownerOf(database) !== undefined : isDatabaseNamedAfterUser(database, name);
     return mayCome && cluster.hasDocuments() ? this.#provide(database, person) : undefined;
   }
 
   /** Tries for as long as a write waits for a leader, because the leader may fail between any two steps. */
   async #provide(database: string, person: string | undefined): Promise<void> {
     const { clock } = this.#context;
-    const deadline = clock.monotonic() + leaderWaitMs;
+    const deadline = clock.monotonic() + leaderWaitTimeoutMs;
     for (;;) {
       try {
         return await this.#provideOnce(database, person);
       } catch (cause) {
-        const mayPass = cause instanceof PeerRequestError || (cause instanceof TercetError && cause.status === 503);
-        if (!mayPass) throw cause;
+        const isTransient = cause instanceof PeerRequestError || (cause instanceof TercetError && cause.status === 503);
+        if (!isTransient) throw cause;
         if (clock.monotonic() >= deadline)
           throw failure('service_unavailable', `The user's database is not ready: ${cause.message}`);
       }
-      await pause(clock, retryMs);
+      await sleepOnClock(clock, retryMs);
     }
   }
 
@@ -148,11 +148,12 @@ export class UserDatabases implements UserDatabaseServices {
     await cluster.readBarrier();
     const user = this.#waitingUser(database, person);
     if (user === undefined) return;
-    const place = await cluster.leader(0);
-    if (place.kind !== 'there') return person ? this.upkeep.settlePerson(user) : this.upkeep.settle(user);
-    const { kind } = person ? messages.personDatabase : messages.userDatabase;
-    await transport.request(place.name, kind, Buffer.from(user), {
-      timeoutMs: leaderWaitMs,
+    const leader = await cluster.leader(0);
+    if (leader.kind !== 'there')
+      return person ? this.provisioner.provisionTokenUser(user) : this.provisioner.provision(user);
+    const { kind } = person ? peerMessages.personDatabase : peerMessages.userDatabase;
+    await transport.request(leader.name, kind, Buffer.from(user), {
+      timeoutMs: leaderWaitTimeoutMs,
     });
     await cluster.readBarrier();
   }
@@ -162,17 +163,17 @@ export class UserDatabases implements UserDatabaseServices {
     const { databases } = this.#context;
     const user = this.ownerOf(database);
     if (user === undefined) return undefined;
-    if (person !== undefined) return user === person && this.upkeep.isPersonDue(user) ? user : undefined;
+    if (person !== undefined) return user === person && this.provisioner.isTokenUserDue(user) ? user : undefined;
     const hasIt = databases.has(database) && databases.get(database).security().members.names.includes(user);
-    return !hasIt && this.upkeep.isDue(user) ? user : undefined;
+    return !hasIt && this.provisioner.isDue(user) ? user : undefined;
   }
 
   ownerOf(database: string): string | undefined {
     const section = this.#enabledSection();
-    return section && userOf(section.database_prefix, database);
+    return section && ownerOfPerUserDatabase(section.database_prefix, database);
   }
 
-  #enabledSection(): PerUserSection | undefined {
+  #enabledSection(): PerUserConfigSection | undefined {
     try {
       const section = this.section();
       return section.enable === 'true' ? section : undefined;

@@ -14,19 +14,24 @@
  *    database is missing or nobody has written its settings.
  */
 
-import { readUserChanges, type UserChangesContext, UserChangesTask } from '../access/user-changes-task.ts';
-import { userIdPrefix } from '../access/user-documents.ts';
+import { readUserChanges, UserChangesTask, type UserChangesTaskContext } from '../access/user-changes-task.ts';
+import { userDocumentIdPrefix } from '../access/user-documents.ts';
 import type { Cluster } from '../cluster/cluster.ts';
 import { limits } from '../config/config.ts';
-import type { PerUserSection } from '../config/per-user-settings.ts';
+import type { PerUserConfigSection } from '../config/per-user-settings.ts';
 import type { Database } from '../database/database.ts';
-import type { ReplicationChoice } from '../database/model.ts';
-import { adminsOnly } from '../database/settings.ts';
+import type { ReplicationStrategyChoice } from '../database/model.ts';
+import { adminsOnlySecurity } from '../database/settings.ts';
 import { failure, TercetError } from '../errors/errors.ts';
-import { IdLocks } from '../log/writes/id-locks.ts';
-import { eachSideBySide } from '../runtime/side-by-side.ts';
-import type { RightChanges } from '../services/sharing.ts';
-import { databaseOf, type OwnerRight, withoutUser, withUser } from './ownership.ts';
+import { DocumentIdLocks } from '../log/writes/id-locks.ts';
+import { forEachConcurrently } from '../runtime/side-by-side.ts';
+import type { SharingCommands } from '../services/sharing.ts';
+import {
+  addUserToSecurity,
+  type PerUserDatabaseOwnerRight,
+  perUserDatabaseNameOf,
+  removeUserFromSecurity,
+} from './ownership.ts';
 
 const checkpointId = '_local/tercet-per-user';
 /** Users that share round trips of the log. Writes of clients wait behind their entries, so they are few. */
@@ -36,7 +41,7 @@ const backoff = { firstMs: 500, maxMs: 60_000, holdsWakes: true };
 
 interface Grant {
   readonly database: string;
-  readonly right: OwnerRight;
+  readonly right: PerUserDatabaseOwnerRight;
   /** That of `_users`. A backup may bring a grant without its database, so such a grant does not count. */
   readonly incarnation: string;
 }
@@ -48,51 +53,57 @@ interface Checkpoint {
   readonly earlier?: Pick<Checkpoint, 'rules' | 'sequence'>;
 }
 
-export interface UserUpkeepContext extends UserChangesContext {
+export interface UserDatabaseProvisionerContext extends UserChangesTaskContext {
   readonly cluster: Pick<Cluster, 'createDatabase' | 'deleteDatabase' | 'log' | 'onLeaderChange'>;
-  readonly changes: Pick<RightChanges, 'changeSecurity'>;
-  readonly section: () => PerUserSection;
+  readonly changes: Pick<SharingCommands, 'changeSecurity'>;
+  readonly section: () => PerUserConfigSection;
   /** The usual settings of a strategy for the present members. */
-  readonly replicationOf: (strategy: string) => ReplicationChoice;
+  readonly replicationOf: (strategy: string) => ReplicationStrategyChoice;
 }
 
-export class UserUpkeep extends UserChangesTask<UserUpkeepContext> {
-  readonly #locks = new IdLocks();
+export class UserDatabaseProvisioner extends UserChangesTask<UserDatabaseProvisionerContext> {
+  readonly #locks = new DocumentIdLocks();
 
-  constructor(context: UserUpkeepContext) {
+  constructor(context: UserDatabaseProvisionerContext) {
     super(context, backoff, 'the database of a user cannot be created or changed yet');
   }
 
   /** Whether the user exists, and has changed since the checkpoint. Every node can tell this. */
   isDue(user: string): boolean {
-    return this.#users()?.read(userIdPrefix + user).kind === 'found' && this.#hasChanged(user);
+    return this.#users()?.read(userDocumentIdPrefix + user).kind === 'found' && this.#hasChanged(user);
   }
 
   /** Does the steps for one user, without waiting for other users. @throws TercetError */
-  async settle(user: string): Promise<void> {
+  async provision(user: string): Promise<void> {
     const unlock = await this.#locks.acquire([user]);
-    await this.#settle(user).finally(unlock);
+    await this.#provisionLocked(user).finally(unlock);
   }
 
   /** Whether the person of an identity provider lacks the database, or has more rights in it than the settings allow. */
-  isPersonDue(person: string): boolean {
+  isTokenUserDue(person: string): boolean {
     const { databases, section } = this.context;
     const { database_prefix: prefix, enable } = section();
     if (enable !== 'true') return false;
-    const name = databaseOf(prefix, person);
+    const name = perUserDatabaseNameOf(prefix, person);
     if (!databases.has(name)) return true;
     const security = databases.get(name).security();
-    return security === adminsOnly || (this.#ownerRight() === 'member' && security.admins.names.includes(person));
+    return (
+      security === adminsOnlySecurity || (this.#ownerRight() === 'member' && security.admins.names.includes(person))
+    );
   }
 
   /** Rule 5. @throws TercetError */
-  async settlePerson(person: string): Promise<void> {
+  async provisionTokenUser(person: string): Promise<void> {
     const { cluster, section } = this.context;
     const unlock = await this.#locks.acquire([person]);
     try {
       cluster.log.requireLeading();
-      if (this.isPersonDue(person))
-        await this.#provision(databaseOf(section().database_prefix, person), person, this.#ownerRight());
+      if (this.isTokenUserDue(person))
+        await this.#createAndAuthorize(
+          perUserDatabaseNameOf(section().database_prefix, person),
+          person,
+          this.#ownerRight(),
+        );
     } finally {
       unlock();
     }
@@ -113,27 +124,27 @@ export class UserUpkeep extends UserChangesTask<UserUpkeepContext> {
         `A user's name has at most ${bytesMax} bytes, because it names the user's database.`,
       );
     // A deletion is handled once, because an admin may have restored the database since.
-    if (this.#hasChanged(user) || users.readLocal(grantId(user)) !== undefined) await this.settle(user);
+    if (this.#hasChanged(user) || users.readLocal(grantId(user)) !== undefined) await this.provision(user);
   }
 
   /** Records the grant of a user of an earlier release, because the change takes the user out of that release's checkpoint. */
   async beforeChange(user: string): Promise<void> {
     const users = this.#users();
     if (users === undefined || users.readLocal(grantId(user)) !== undefined) return;
-    if (this.#earlierGrant(users, user) !== undefined) await this.settle(user);
+    if (this.#earlierGrant(users, user) !== undefined) await this.provision(user);
   }
 
   #earlierGrant(users: Database, user: string): Grant | undefined {
     const { rules, sequence } = earlierCheckpoint(users);
     if (rules === undefined || this.#hasChanged(user, sequence)) return undefined;
     const [prefix = ''] = rules.split(' ');
-    return { database: databaseOf(prefix, user), right: 'admin', incarnation: users.incarnation };
+    return { database: perUserDatabaseNameOf(prefix, user), right: 'admin', incarnation: users.incarnation };
   }
 
   /** Whether the user was written or deleted since a sequence; by default, since the checkpoint. */
   #hasChanged(user: string, since?: string): boolean {
     const users = this.#users();
-    const [leaf] = users?.openRevisions(userIdPrefix + user, 'all') ?? [];
+    const [leaf] = users?.openRevisions(userDocumentIdPrefix + user, 'all') ?? [];
     if (users === undefined || leaf?.kind !== 'found') return false;
     const { id, revision } = leaf.document;
     const last = users.read(id, { revision, localSequence: true });
@@ -141,18 +152,18 @@ export class UserUpkeep extends UserChangesTask<UserUpkeepContext> {
     return (sequence ?? 0) > (users.feed.readThrough(since ?? this.#checkpoint(users)) ?? 0);
   }
 
-  async #settle(user: string): Promise<void> {
+  async #provisionLocked(user: string): Promise<void> {
     const { cluster, log, section } = this.context;
     cluster.log.requireLeading();
     const users = this.#users();
     if (users === undefined) return;
-    const name = databaseOf(section().database_prefix, user);
-    const state = users.read(userIdPrefix + user).kind;
+    const name = perUserDatabaseNameOf(section().database_prefix, user);
+    const state = users.read(userDocumentIdPrefix + user).kind;
     if (state === 'found') {
       if (Buffer.byteLength(user) <= this.#nameBytesMax()) return this.#grant(users, { user, name });
       return log.warn({ user }, 'a user gets no database, because the name is too long');
     }
-    if (state === 'deleted') await this.#takeAway({ user, name });
+    if (state === 'deleted') await this.#revoke({ user, name });
     const id = grantId(user);
     if (users.readLocal(id) !== undefined) await users.replaceLocal({ id, named: undefined, body: undefined });
   }
@@ -166,34 +177,34 @@ export class UserUpkeep extends UserChangesTask<UserUpkeepContext> {
     const isNew = known?.database !== name || known.incarnation !== users.incarnation;
     const isLowered = known?.right === 'admin' && right === 'member';
     if (!isNew && !isLowered && recorded !== undefined) return;
-    if (isNew) await this.#provision(name, user, right);
+    if (isNew) await this.#createAndAuthorize(name, user, right);
     else if (isLowered && databases.has(name))
       await changes.changeSecurity(databases.get(name), (latest) =>
-        latest.admins.names.includes(user) ? withUser(latest, user, right) : undefined,
+        latest.admins.names.includes(user) ? addUserToSecurity(latest, user, right) : undefined,
       );
     const grant: Grant = { database: name, right, incarnation: users.incarnation };
     await users.replaceLocal({ id, named: undefined, body: Buffer.from(JSON.stringify(grant)) });
   }
 
-  async #takeAway({ name, user }: { readonly user: string; readonly name: string }): Promise<void> {
+  async #revoke({ name, user }: { readonly user: string; readonly name: string }): Promise<void> {
     const { changes, cluster, databases, section } = this.context;
     if (!databases.has(name)) return;
     if (section().delete_dbs === 'true') return cluster.deleteDatabase(name);
-    await changes.changeSecurity(databases.get(name), (latest) => withoutUser(latest, user));
+    await changes.changeSecurity(databases.get(name), (latest) => removeUserFromSecurity(latest, user));
   }
 
   /** Creates the database if it is missing, and gives the user the right there. */
-  async #provision(name: string, user: string, right: OwnerRight): Promise<void> {
+  async #createAndAuthorize(name: string, user: string, right: PerUserDatabaseOwnerRight): Promise<void> {
     const { changes, cluster, databases, replicationOf, section } = this.context;
     if (!databases.has(name))
       await cluster.createDatabase(name, replicationOf(section().strategy)).catch((cause: unknown) => {
         // An admin has created the database at the same moment.
         if (!(cause instanceof TercetError) || cause.code !== 'file_exists') throw cause;
       });
-    await changes.changeSecurity(databases.get(name), (latest) => withUser(latest, user, right));
+    await changes.changeSecurity(databases.get(name), (latest) => addUserToSecurity(latest, user, right));
   }
 
-  #ownerRight(): OwnerRight {
+  #ownerRight(): PerUserDatabaseOwnerRight {
     return this.context.section().member_only === 'true' ? 'member' : 'admin';
   }
 
@@ -205,10 +216,10 @@ export class UserUpkeep extends UserChangesTask<UserUpkeepContext> {
     let failed: unknown;
     for await (const { changed, sequence } of readUserChanges(users, this.#checkpoint(users))) {
       let isCutShort = false;
-      await eachSideBySide(changed, usersAtOnce, async ({ name }) => {
+      await forEachConcurrently(changed, usersAtOnce, async ({ name }) => {
         isCutShort ||= !mayGoOn();
         if (isCutShort) return;
-        await this.settle(name).catch((cause: unknown) => {
+        await this.provision(name).catch((cause: unknown) => {
           failed ??= cause;
         });
       });

@@ -1,9 +1,9 @@
 import { describe, expect, it } from 'vitest';
-import { builtInReducer } from './built-in-reduces.ts';
+import { findBuiltInReducer } from './built-in-reduces.ts';
 
 /** Reduces values in one go and in parts, and checks that both give the same. */
 function reduced(name: string, values: readonly unknown[], keys: readonly unknown[] = values): unknown {
-  const reducer = builtInReducer(name)!;
+  const reducer = findBuiltInReducer(name)!;
   const rows = values.map((value, at) => ({ id: `d${at}`, key: keys[at], value }));
   const shown = (reduction: unknown) => (reducer.finish === undefined ? reduction : reducer.finish(reduction));
   const whole = shown(reducer.reduce(rows));
@@ -46,7 +46,7 @@ it.each([
 
 it('counts distinct keys to within a few percent', () => {
   const keys = Array.from({ length: 30_000 }, (_, at) => [`key ${at % 10_000}`, at % 2]);
-  const reducer = builtInReducer('_approx_count_distinct')!;
+  const reducer = findBuiltInReducer('_approx_count_distinct')!;
   const estimate = reducer.finish!(reducer.reduce(keys.map((key, at) => ({ id: `${at}`, key, value: null }))));
   expect(estimate).toBeGreaterThan(9_400);
   expect(estimate).toBeLessThan(10_600);
@@ -70,7 +70,7 @@ describe('what cannot be reduced', () => {
   });
 
   it('is a function that there is not', () => {
-    expect(builtInReducer('_top_0')).toBeUndefined();
-    expect(builtInReducer('_median')).toBeUndefined();
+    expect(findBuiltInReducer('_top_0')).toBeUndefined();
+    expect(findBuiltInReducer('_median')).toBeUndefined();
   });
 });

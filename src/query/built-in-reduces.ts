@@ -4,9 +4,9 @@
  */
 
 import { failure } from '../errors/errors.ts';
-import { compareValues } from './collation.ts';
+import { compareCollatedStrictly } from './collation.ts';
 
-export interface ReducedRow {
+export interface ReduceInputRow {
   readonly id: string;
   readonly key: unknown;
   readonly value: unknown;
@@ -16,37 +16,37 @@ export interface ReducedRow {
  * Reduces rows, and reductions of rows: a query combines the reductions of several parts of an index. Reductions are JSON. Rows
  * and reductions come in the order of their keys.
  */
-export interface Reducer {
+export interface ViewReducer {
   /** Identifies the function in stored indexes, so it must never change. */
   readonly name: string;
-  reduce(rows: readonly ReducedRow[]): unknown;
+  reduce(rows: readonly ReduceInputRow[]): unknown;
   rereduce(reductions: readonly unknown[]): unknown;
   /** Converts a reduction into the value for the client. Without it, the client gets the reduction itself. */
   readonly finish?: (reduction: unknown) => unknown;
 }
 
 /** Undefined: there is no such function. As in CouchDB, text after the name is ignored. */
-export function builtInReducer(source: string): Reducer | undefined {
+export function findBuiltInReducer(source: string): ViewReducer | undefined {
   const [name = ''] = /^_[a-z]+(?:_[a-z0-9]+)*/.exec(source) ?? [];
   const rank = /^_(top|bottom)_([1-9]\d{0,5})$/.exec(name);
   if (rank !== null) return ranking(name, Number(rank[2]), rank[1] === 'top' ? -1 : 1);
   return builtIn.find((reducer) => source.startsWith(reducer.name));
 }
 
-const count: Reducer = {
+const count: ViewReducer = {
   name: '_count',
   reduce: (rows) => rows.length,
   rereduce: (reductions) => reductions.reduce<number>((sum, one) => sum + (one as number), 0),
 };
 
-const first: Reducer = {
+const first: ViewReducer = {
   name: '_first',
   reduce: (rows) => [rows[0]?.value],
   rereduce: (reductions) => reductions[0],
   finish: (reduction) => (reduction as readonly unknown[])[0],
 };
 
-const last: Reducer = {
+const last: ViewReducer = {
   ...first,
   name: '_last',
   reduce: (rows) => [rows.at(-1)?.value],
@@ -54,11 +54,11 @@ const last: Reducer = {
 };
 
 /** Distinct values, the greatest or the least of them first. */
-function ranking(name: string, length: number, direction: 1 | -1): Reducer {
+function ranking(name: string, length: number, direction: 1 | -1): ViewReducer {
   const ranked = (values: readonly unknown[]) =>
     values
-      .toSorted((a, b) => direction * compareValues(a, b))
-      .filter((value, at, all) => at === 0 || compareValues(value, all[at - 1]) !== 0)
+      .toSorted((a, b) => direction * compareCollatedStrictly(a, b))
+      .filter((value, at, all) => at === 0 || compareCollatedStrictly(value, all[at - 1]) !== 0)
       .slice(0, length);
   return {
     name,
@@ -76,17 +76,17 @@ const reductionBytesMin = 4_906;
 
 type Summable = number | readonly number[] | { readonly [name: string]: Summable };
 
-/** Values that cannot be added. The client gets `shown` in place of the sum. */
+/** Values that cannot be added. The client gets `errorValue` in place of the sum. */
 class SumFault extends Error {
-  readonly shown: object;
+  readonly errorValue: object;
 
-  constructor(shown: object) {
+  constructor(errorValue: object) {
     super(notSummable);
-    this.shown = shown;
+    this.errorValue = errorValue;
   }
 }
 
-const sum: Reducer = {
+const sum: ViewReducer = {
   name: '_sum',
   reduce: (rows) => total(rows.map(({ value }) => value)),
   rereduce: total,
@@ -94,44 +94,44 @@ const sum: Reducer = {
 
 function total(values: readonly unknown[]): unknown {
   try {
-    const added = values.reduce<Summable>((so, value) => sumOf(so, value), 0);
-    return shrunk(values, added) ?? added;
+    const added = values.reduce<Summable>((subtotal, value) => sumOf(subtotal, value), 0);
+    return overflowErrorOf(values, added) ?? added;
   } catch (fault) {
-    if (fault instanceof SumFault) return fault.shown;
+    if (fault instanceof SumFault) return fault.errorValue;
     throw fault;
   }
 }
 
-function sumOf(so: Summable, value: unknown): Summable {
+function sumOf(subtotal: Summable, value: unknown): Summable {
   if (typeof value === 'number') {
-    if (typeof so === 'number') return so + value;
-    if (isList(so)) return sumOfLists(so, [value]);
+    if (typeof subtotal === 'number') return subtotal + value;
+    if (isList(subtotal)) return sumOfLists(subtotal, [value]);
   } else if (isList(value)) {
-    return sumOfLists(isList(so) ? so : typeof so === 'number' ? [so] : refuse(value), value);
+    return sumOfLists(isList(subtotal) ? subtotal : typeof subtotal === 'number' ? [subtotal] : refuse(value), value);
   } else if (typeof value === 'object' && value !== null) {
-    const members = value as { readonly [name: string]: unknown };
-    if (members.error === 'builtin_reduce_error') throw new SumFault(members);
-    if (so === 0) return members as Summable;
-    if (typeof so === 'object' && !isList(so)) return sumOfObjects(so, members);
+    const fields = value as { readonly [name: string]: unknown };
+    if (fields.error === 'builtin_reduce_error') throw new SumFault(fields);
+    if (subtotal === 0) return fields as Summable;
+    if (typeof subtotal === 'object' && !isList(subtotal)) return sumOfObjects(subtotal, fields);
   }
   return refuse(value);
 }
 
-function sumOfLists(so: readonly number[], values: readonly unknown[]): readonly number[] {
-  const length = Math.max(so.length, values.length);
+function sumOfLists(subtotal: readonly number[], values: readonly unknown[]): readonly number[] {
+  const length = Math.max(subtotal.length, values.length);
   return Array.from({ length }, (_, at) => {
     const value = values[at] ?? 0;
-    return typeof value === 'number' ? (so[at] ?? 0) + value : refuse(values);
+    return typeof value === 'number' ? (subtotal[at] ?? 0) + value : refuse(values);
   });
 }
 
 function sumOfObjects(
-  so: { readonly [name: string]: Summable },
+  subtotal: { readonly [name: string]: Summable },
   values: { readonly [name: string]: unknown },
 ): Summable {
-  const names = [...new Set([...Object.keys(so), ...Object.keys(values)])].sort();
+  const names = [...new Set([...Object.keys(subtotal), ...Object.keys(values)])].sort();
   return Object.fromEntries(
-    names.map((name) => [name, name in values ? sumOf(so[name] ?? 0, values[name]) : so[name]!]),
+    names.map((name) => [name, name in values ? sumOf(subtotal[name] ?? 0, values[name]) : subtotal[name]!]),
   );
 }
 
@@ -144,7 +144,7 @@ function refuse(value: unknown): never {
 }
 
 /** The error in place of a reduction that is hardly shorter than its input. */
-function shrunk(values: readonly unknown[], reduction: unknown): object | undefined {
+function overflowErrorOf(values: readonly unknown[], reduction: unknown): object | undefined {
   const bytes = JSON.stringify(reduction)?.length ?? 0;
   if (bytes <= reductionBytesMin) return undefined;
   const bytesBefore = JSON.stringify(values).length;
@@ -165,7 +165,7 @@ interface Stats {
 
 const statNames = ['sum', 'count', 'min', 'max', 'sumsqr'] as const;
 
-const stats: Reducer = {
+const stats: ViewReducer = {
   name: '_stats',
   reduce: (rows) => rows.map(({ value }) => statsOf(value)).reduce(joinStats),
   rereduce: (reductions) => (reductions as readonly (Stats | readonly Stats[])[]).reduce(joinStats),
@@ -176,22 +176,22 @@ function statsOf(value: unknown): Stats | readonly Stats[] {
   if (typeof value === 'number') return { sum: value, count: 1, min: value, max: value, sumsqr: value * value };
   if (Array.isArray(value)) return value.map((item) => statsOf(item) as Stats);
   if (typeof value !== 'object' || value === null)
-    throw notCountable(`non-numeric _stats input: ${JSON.stringify(value)}`);
-  const members = value as { readonly [name: string]: unknown };
+    throw invalidStatsInput(`non-numeric _stats input: ${JSON.stringify(value)}`);
+  const fields = value as { readonly [name: string]: unknown };
   for (const name of statNames) {
-    if (!(name in members)) {
-      throw notCountable(`user _stats input missing required field ${name} (${JSON.stringify(value)})`);
+    if (!(name in fields)) {
+      throw invalidStatsInput(`user _stats input missing required field ${name} (${JSON.stringify(value)})`);
     }
-    if (typeof members[name] !== 'number')
-      throw notCountable(`non-numeric _stats input received for ${name}: ${JSON.stringify(members[name])}`);
+    if (typeof fields[name] !== 'number')
+      throw invalidStatsInput(`non-numeric _stats input received for ${name}: ${JSON.stringify(fields[name])}`);
   }
-  return members as unknown as Stats;
+  return fields as unknown as Stats;
 }
 
 function joinStats(one: Stats | readonly Stats[], other: Stats | readonly Stats[]): Stats | readonly Stats[] {
   if (Array.isArray(one) && Array.isArray(other) && one.length === other.length)
     return one.map((item, at) => joinStats(item, other[at]) as Stats);
-  if (Array.isArray(one) || Array.isArray(other)) throw notCountable('_stats input of different lengths');
+  if (Array.isArray(one) || Array.isArray(other)) throw invalidStatsInput('_stats input of different lengths');
   const [a, b] = [one as Stats, other as Stats];
   return {
     sum: a.sum + b.sum,
@@ -202,7 +202,7 @@ function joinStats(one: Stats | readonly Stats[], other: Stats | readonly Stats[
   };
 }
 
-function notCountable(reason: string) {
+function invalidStatsInput(reason: string) {
   return failure('invalid_value', reason);
 }
 
@@ -218,7 +218,7 @@ const registers = 1 << registerBits;
  */
 type Registers = Readonly<Record<string, number>>;
 
-const distinct: Reducer = {
+const distinct: ViewReducer = {
   name: '_approx_count_distinct',
   reduce: (rows) => rows.map(({ key }) => registerOf(JSON.stringify(key))).reduce<Registers>(joinRegisters, {}),
   rereduce: (reductions) => (reductions as readonly Registers[]).reduce(joinRegisters, {}),
@@ -239,7 +239,7 @@ function joinRegisters(one: Registers, other: Registers): Registers {
 function estimate(used: Registers): number {
   const runs = Object.values(used);
   const empty = registers - runs.length;
-  const inverse = runs.reduce((so, run) => so + 2 ** -run, empty);
+  const inverse = runs.reduce((subtotal, run) => subtotal + 2 ** -run, empty);
   const raw = ((0.7213 / (1 + 1.079 / registers)) * registers * registers) / inverse;
   // For few keys the number of empty registers gives a better estimate.
   return Math.round(raw <= 2.5 * registers && empty > 0 ? registers * Math.log(registers / empty) : raw);
@@ -253,14 +253,14 @@ function hashOf(text: string): readonly [number, number] {
     high = Math.imul(high ^ unit, 0x01000193);
     low = Math.imul(low ^ unit, 0x85ebca6b) ^ (low >>> 15);
   }
-  return [mixed(high), mixed(low)];
+  return [mixBits(high), mixBits(low)];
 }
 
-function mixed(hash: number): number {
+function mixBits(hash: number): number {
   let bits = hash;
   bits = Math.imul(bits ^ (bits >>> 16), 0x85ebca6b);
   bits = Math.imul(bits ^ (bits >>> 13), 0xc2b2ae35);
   return (bits ^ (bits >>> 16)) >>> 0;
 }
 
-const builtIn: readonly Reducer[] = [count, sum, stats, distinct, first, last];
+const builtIn: readonly ViewReducer[] = [count, sum, stats, distinct, first, last];

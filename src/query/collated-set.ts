@@ -1,19 +1,19 @@
 /** Finds a value in a long list, where texts that collate alike count as equal, without comparing it with each item. */
 
-import { isPlainValue } from '../document/json/json-values.ts';
+import { isJsonPrimitive } from '../document/json/json-values.ts';
 import { compareCollated } from './collation.ts';
 
 /** Two different texts of these characters never collate alike. */
 const printableAscii = /^[ -~]*$/;
 
-export function collatedSet(list: readonly unknown[]): (value: unknown) => boolean {
-  const plain = new Set(list.filter(isPlainValue));
+export function createCollatedSetLookup(list: readonly unknown[]): (value: unknown) => boolean {
+  const plain = new Set(list.filter(isJsonPrimitive));
   const texts = [...plain].filter((item) => typeof item === 'string');
   const inAscii = searchOf(texts.filter((text) => printableAscii.test(text)));
   const inOtherTexts = searchOf(texts.filter((text) => !printableAscii.test(text)));
-  const inNested = searchOf(list.filter((item) => !isPlainValue(item)));
+  const inNested = searchOf(list.filter((item) => !isJsonPrimitive(item)));
   return (value) => {
-    if (!isPlainValue(value)) return inNested(value);
+    if (!isJsonPrimitive(value)) return inNested(value);
     if (plain.has(value)) return true;
     if (typeof value !== 'string') return false;
     return inOtherTexts(value) || (!printableAscii.test(value) && inAscii(value));

@@ -17,7 +17,7 @@ let inCollation = (a: string, b: string): number => {
 };
 
 /** The order of the values: ids of documents are ordered by code units. */
-export type ValueOrder = 'collated' | 'code_units';
+export type CollationMode = 'collated' | 'code_units';
 
 type CompareTexts = (a: string, b: string) => number;
 
@@ -27,7 +27,7 @@ export function compareCollated(a: unknown, b: unknown): number {
 }
 
 /** As {@link compareCollated}, but 0 only for the same value: code units decide between strings that collate alike. */
-export function compareValues(a: unknown, b: unknown): number {
+export function compareCollatedStrictly(a: unknown, b: unknown): number {
   return compare(a, b, compareTexts);
 }
 
@@ -72,15 +72,15 @@ function compareArrays(a: readonly unknown[], b: readonly unknown[], texts: Comp
 }
 
 function compareObjects(a: object, b: object, texts: CompareTexts): number {
-  const membersOfA = Object.entries(a).sort(byName);
-  const membersOfB = Object.entries(b).sort(byName);
-  for (let i = 0; i < membersOfA.length && i < membersOfB.length; i++) {
-    const [nameInA, valueInA] = membersOfA[i]!;
-    const [nameInB, valueInB] = membersOfB[i]!;
+  const fieldsOfA = Object.entries(a).sort(byName);
+  const fieldsOfB = Object.entries(b).sort(byName);
+  for (let i = 0; i < fieldsOfA.length && i < fieldsOfB.length; i++) {
+    const [nameInA, valueInA] = fieldsOfA[i]!;
+    const [nameInB, valueInB] = fieldsOfB[i]!;
     const order = texts(nameInA, nameInB) || compare(valueInA, valueInB, texts);
     if (order !== 0) return order;
   }
-  return membersOfA.length - membersOfB.length;
+  return fieldsOfA.length - fieldsOfB.length;
 }
 
 function byName([a]: readonly [string, unknown], [b]: readonly [string, unknown]): number {

@@ -10,36 +10,36 @@
  * Left out: `$text`, which needs a text index. The operators themselves are in selector-operators.ts.
  */
 
-import { parseFieldPath, valueAt } from '../document/json/field-paths.ts';
+import { parseFieldPath, valueAtFieldPath } from '../document/json/field-paths.ts';
 import { isJsonObject } from '../document/json/json-values.ts';
-import { badRequest, type TercetError } from '../errors/errors.ts';
-import { badArgument, type ValueMatcher, valueOperator } from './selector-operators.ts';
+import { badRequestError, type TercetError } from '../errors/errors.ts';
+import { badOperatorArgumentError, compileValueOperator, type FieldValueMatcher } from './selector-operators.ts';
 
-export type Matcher = (document: unknown) => boolean;
+export type DocumentMatcher = (document: unknown) => boolean;
 
 /** The field that a condition tests, and whether the condition is negated. */
-interface Context {
+interface ConditionContext {
   readonly path: readonly string[];
   readonly negated: boolean;
   /** It is an argument, so that a page loads it only for a selector with `$regex`. */
   readonly compileRegex: (pattern: string) => (text: string) => boolean;
 }
 
-export function compileCondition(condition: unknown, context: Context): Matcher {
+export function compileSelectorCondition(condition: unknown, context: ConditionContext): DocumentMatcher {
   if (!isJsonObject(condition)) return compileOperator('$eq', condition, context);
   const names = Object.keys(condition);
   if (names.length === 0) {
     return context.path.length === 0 ? () => !context.negated : compileOperator('$eq', condition, context);
   }
-  return combined(
-    names.map((name) => compileMember(name, condition[name], context)),
+  return combineMatchers(
+    names.map((name) => compileField(name, condition[name], context)),
     context.negated ? 'any' : 'all',
   );
 }
 
-function compileMember(name: string, argument: unknown, context: Context): Matcher {
+function compileField(name: string, argument: unknown, context: ConditionContext): DocumentMatcher {
   if (!name.startsWith('$'))
-    return compileCondition(argument, { ...context, path: [...context.path, ...parseFieldPath(name)] });
+    return compileSelectorCondition(argument, { ...context, path: [...context.path, ...parseFieldPath(name)] });
   switch (name) {
     case '$and':
       return compileEach(name, argument, context, context.negated ? 'any' : 'all');
@@ -48,42 +48,42 @@ function compileMember(name: string, argument: unknown, context: Context): Match
     case '$nor':
       return compileEach(name, argument, { ...context, negated: !context.negated }, context.negated ? 'any' : 'all');
     case '$not':
-      if (!isJsonObject(argument)) throw badArgument(name, argument);
-      return compileCondition(argument, { ...context, negated: !context.negated });
+      if (!isJsonObject(argument)) throw badOperatorArgumentError(name, argument);
+      return compileSelectorCondition(argument, { ...context, negated: !context.negated });
     default:
       return compileOperator(name, argument, context);
   }
 }
 
-function compileEach(name: string, argument: unknown, context: Context, mode: 'all' | 'any'): Matcher {
-  if (!Array.isArray(argument)) throw badArgument(name, argument);
-  const matchers = argument.map((condition: unknown) => compileCondition(condition, context));
+function compileEach(name: string, argument: unknown, context: ConditionContext, mode: 'all' | 'any'): DocumentMatcher {
+  if (!Array.isArray(argument)) throw badOperatorArgumentError(name, argument);
+  const matchers = argument.map((condition: unknown) => compileSelectorCondition(condition, context));
   // As in CouchDB, an empty list of conditions holds.
-  return matchers.length === 0 ? () => true : combined(matchers, mode);
+  return matchers.length === 0 ? () => true : combineMatchers(matchers, mode);
 }
 
-function combined(matchers: readonly Matcher[], mode: 'all' | 'any'): Matcher {
+function combineMatchers(matchers: readonly DocumentMatcher[], mode: 'all' | 'any'): DocumentMatcher {
   if (matchers.length === 1) return matchers[0]!;
   return mode === 'all'
     ? (document) => matchers.every((matches) => matches(document))
     : (document) => matchers.some((matches) => matches(document));
 }
 
-function compileOperator(name: string, argument: unknown, context: Context): Matcher {
+function compileOperator(name: string, argument: unknown, context: ConditionContext): DocumentMatcher {
   const { path, negated } = context;
   if (name === '$exists') {
-    if (typeof argument !== 'boolean') throw badArgument(name, argument);
+    if (typeof argument !== 'boolean') throw badOperatorArgumentError(name, argument);
     if (argument === negated) return (document) => isMissing(document, path);
-    return (document) => valueAt(document, path) !== undefined;
+    return (document) => valueAtFieldPath(document, path) !== undefined;
   }
   const isId = path.length === 1 && path[0] === '_id';
   const holds =
     quantifier(name, argument, context) ??
     pattern(name, argument, context) ??
-    valueOperator(name, argument, isId ? 'code_units' : 'collated');
+    compileValueOperator(name, argument, isId ? 'code_units' : 'collated');
   if (holds === undefined) throw unknownOperator(name);
   return (document) => {
-    const value = valueAt(document, path);
+    const value = valueAtFieldPath(document, path);
     return value !== undefined && holds(value) !== negated;
   };
 }
@@ -92,7 +92,7 @@ function compileOperator(name: string, argument: unknown, context: Context): Mat
 function isMissing(document: unknown, path: readonly string[]): boolean {
   let value = document;
   for (const part of path) {
-    const inner = valueAt(value, [part]);
+    const inner = valueAtFieldPath(value, [part]);
     if (inner === undefined) return isJsonObject(value);
     value = inner;
   }
@@ -100,10 +100,10 @@ function isMissing(document: unknown, path: readonly string[]): boolean {
 }
 
 /** Operators whose argument is a selector for the elements of the value. */
-function quantifier(name: string, argument: unknown, context: Context): ValueMatcher | undefined {
+function quantifier(name: string, argument: unknown, context: ConditionContext): FieldValueMatcher | undefined {
   if (name !== '$elemMatch' && name !== '$allMatch' && name !== '$keyMapMatch') return undefined;
-  if (!isJsonObject(argument)) throw badArgument(name, argument);
-  const matches = compileCondition(argument, { ...context, path: [], negated: false });
+  if (!isJsonObject(argument)) throw badOperatorArgumentError(name, argument);
+  const matches = compileSelectorCondition(argument, { ...context, path: [], negated: false });
   switch (name) {
     case '$elemMatch':
       return (value) => Array.isArray(value) && value.some(matches);
@@ -114,13 +114,13 @@ function quantifier(name: string, argument: unknown, context: Context): ValueMat
   }
 }
 
-function pattern(name: string, argument: unknown, { compileRegex }: Context): ValueMatcher | undefined {
+function pattern(name: string, argument: unknown, { compileRegex }: ConditionContext): FieldValueMatcher | undefined {
   if (name !== '$regex') return undefined;
-  if (typeof argument !== 'string') throw badArgument(name, argument);
+  if (typeof argument !== 'string') throw badOperatorArgumentError(name, argument);
   const matches = compileRegex(argument);
   return (value) => typeof value === 'string' && matches(value);
 }
 
 function unknownOperator(name: string): TercetError {
-  return badRequest(`Invalid operator: ${name}`, 'invalid_operator');
+  return badRequestError(`Invalid operator: ${name}`, 'invalid_operator');
 }

@@ -6,9 +6,9 @@
  * references, possessive repetition, atomic groups, conditions, recursion.
  */
 
-import { badRequest, type TercetError } from '../errors/errors.ts';
+import { badRequestError, type TercetError } from '../errors/errors.ts';
 
-export interface CharacterSet {
+export interface RegexCharacterSet {
   readonly negated: boolean;
   /** First and last code point of each range. */
   readonly ranges: readonly (readonly [number, number])[];
@@ -17,14 +17,14 @@ export interface CharacterSet {
 }
 
 /** Matches one character. */
-export interface SetNode {
+export interface RegexCharacterClassNode {
   readonly kind: 'set';
-  readonly sets: readonly CharacterSet[];
+  readonly sets: readonly RegexCharacterSet[];
   readonly negated: boolean;
   readonly ignoreCase: boolean;
 }
 
-export type Assertion =
+export type RegexAssertion =
   | 'text_start'
   | 'text_end'
   | 'last_line_end'
@@ -33,19 +33,19 @@ export type Assertion =
   | 'word_edge'
   | 'no_word_edge';
 
-export type RegexNode =
-  | SetNode
-  | { readonly kind: 'look'; readonly part: RegexNode; readonly isAhead: boolean; readonly negated: boolean }
-  | { readonly kind: 'assertion'; readonly assertion: Assertion }
-  | { readonly kind: 'sequence'; readonly parts: readonly RegexNode[] }
-  | { readonly kind: 'alternatives'; readonly parts: readonly RegexNode[] }
-  | { readonly kind: 'repeat'; readonly part: RegexNode; readonly min: number; readonly max: number };
+export type RegexSyntaxNode =
+  | RegexCharacterClassNode
+  | { readonly kind: 'look'; readonly part: RegexSyntaxNode; readonly isAhead: boolean; readonly negated: boolean }
+  | { readonly kind: 'assertion'; readonly assertion: RegexAssertion }
+  | { readonly kind: 'sequence'; readonly parts: readonly RegexSyntaxNode[] }
+  | { readonly kind: 'alternatives'; readonly parts: readonly RegexSyntaxNode[] }
+  | { readonly kind: 'repeat'; readonly part: RegexSyntaxNode; readonly min: number; readonly max: number };
 
-export const patternLengthMax = 512;
+export const regexPatternLengthMax = 512;
 const repeatMax = 1_000;
 
-const digits: CharacterSet = { negated: false, ranges: [[48, 57]] };
-export const wordCharacters: CharacterSet = {
+const digits: RegexCharacterSet = { negated: false, ranges: [[48, 57]] };
+export const regexWordCharacters: RegexCharacterSet = {
   negated: false,
   ranges: [
     [48, 57],
@@ -54,19 +54,19 @@ export const wordCharacters: CharacterSet = {
     [97, 122],
   ],
 };
-const spaces: CharacterSet = {
+const spaces: RegexCharacterSet = {
   negated: false,
   ranges: [
     [9, 13],
     [32, 32],
   ],
 };
-const classEscapes: ReadonlyMap<string, CharacterSet> = new Map([
+const classEscapes: ReadonlyMap<string, RegexCharacterSet> = new Map([
   ['d', digits],
-  ['w', wordCharacters],
+  ['w', regexWordCharacters],
   ['s', spaces],
   ['D', { ...digits, negated: true }],
-  ['W', { ...wordCharacters, negated: true }],
+  ['W', { ...regexWordCharacters, negated: true }],
   ['S', { ...spaces, negated: true }],
 ]);
 const characterEscapes: ReadonlyMap<string, number> = new Map([
@@ -77,7 +77,7 @@ const characterEscapes: ReadonlyMap<string, number> = new Map([
   ['v', 11],
   ['e', 27],
 ]);
-const assertionEscapes: ReadonlyMap<string, Assertion> = new Map([
+const assertionEscapes: ReadonlyMap<string, RegexAssertion> = new Map([
   ['b', 'word_edge'],
   ['B', 'no_word_edge'],
   ['A', 'text_start'],
@@ -111,33 +111,37 @@ const hexPattern = /^(?:x\{([0-9a-fA-F]{1,6})\}|x([0-9a-fA-F]{2})|u([0-9a-fA-F]{
 const letterOrDigit = /[0-9A-Za-z]/;
 
 /** @throws TercetError `bad_arg` for a malformed pattern or an unsupported construct */
-export function parseRegex(pattern: string): RegexNode {
-  if (pattern.length > patternLengthMax) throw refused(pattern, `it is longer than ${patternLengthMax} characters`);
-  const reader: PatternReader = { pattern, place: 0, options: [] };
+export function parseRegex(pattern: string): RegexSyntaxNode {
+  if (pattern.length > regexPatternLengthMax)
+    throw badPatternError(pattern, `it is longer than ${regexPatternLengthMax} characters`);
+  const reader: PatternReader = { pattern, offset: 0, options: [] };
   const root = readAlternatives(reader);
-  if (reader.place < pattern.length) throw refused(pattern, 'a parenthesis is not opened');
+  if (reader.offset < pattern.length) throw badPatternError(pattern, 'a parenthesis is not opened');
   return root;
 }
 
 interface PatternReader {
   readonly pattern: string;
-  place: number;
+  offset: number;
   /** The letters of the options that hold at this place. */
   options: readonly string[];
 }
 
-function refused(pattern: string, why: string): TercetError {
-  return badRequest(`Bad argument for operator $regex: ${JSON.stringify(pattern.slice(0, 80))}: ${why}`, 'bad_arg');
+function badPatternError(pattern: string, why: string): TercetError {
+  return badRequestError(
+    `Bad argument for operator $regex: ${JSON.stringify(pattern.slice(0, 80))}: ${why}`,
+    'bad_arg',
+  );
 }
 
 function peek(reader: PatternReader): string {
-  return reader.pattern[reader.place] ?? '';
+  return reader.pattern[reader.offset] ?? '';
 }
 
 /** Reads a construct if the pattern goes on with it. */
 function take(reader: PatternReader, construct: RegExp): RegExpExecArray | undefined {
-  const match = construct.exec(reader.pattern.slice(reader.place)) ?? undefined;
-  reader.place += match?.[0].length ?? 0;
+  const match = construct.exec(reader.pattern.slice(reader.offset)) ?? undefined;
+  reader.offset += match?.[0].length ?? 0;
   return match;
 }
 
@@ -149,53 +153,53 @@ function takeOptions(reader: PatternReader, construct: RegExp): boolean {
   return true;
 }
 
-function readAlternatives(reader: PatternReader): RegexNode {
+function readAlternatives(reader: PatternReader): RegexSyntaxNode {
   const parts = [readSequence(reader)];
   while (peek(reader) === '|') {
-    reader.place++;
+    reader.offset++;
     parts.push(readSequence(reader));
   }
   return parts.length === 1 ? parts[0]! : { kind: 'alternatives', parts };
 }
 
-function readSequence(reader: PatternReader): RegexNode {
-  const parts: RegexNode[] = [];
-  while (reader.place < reader.pattern.length && peek(reader) !== '|' && peek(reader) !== ')') {
+function readSequence(reader: PatternReader): RegexSyntaxNode {
+  const parts: RegexSyntaxNode[] = [];
+  while (reader.offset < reader.pattern.length && peek(reader) !== '|' && peek(reader) !== ')') {
     if (!takeOptions(reader, optionsPattern)) parts.push(readRepeated(reader, readAtom(reader)));
   }
   return { kind: 'sequence', parts };
 }
 
-function readRepeated(reader: PatternReader, part: RegexNode): RegexNode {
+function readRepeated(reader: PatternReader, part: RegexSyntaxNode): RegexSyntaxNode {
   const range = readRange(reader);
   if (range === undefined) return part;
   // Greedy and lazy repetition match the same texts; possessive repetition does not.
-  if (peek(reader) === '?') reader.place++;
-  else if (peek(reader) === '+') throw refused(reader.pattern, 'possessive repetition is not offered');
-  if (range.min > range.max) throw refused(reader.pattern, 'a repetition ends before it begins');
-  const repeated: RegexNode = { kind: 'repeat', part, ...range };
-  if (readRange(reader) !== undefined) throw refused(reader.pattern, 'there is nothing to repeat');
+  if (peek(reader) === '?') reader.offset++;
+  else if (peek(reader) === '+') throw badPatternError(reader.pattern, 'possessive repetition is not offered');
+  if (range.min > range.max) throw badPatternError(reader.pattern, 'a repetition ends before it begins');
+  const repeated: RegexSyntaxNode = { kind: 'repeat', part, ...range };
+  if (readRange(reader) !== undefined) throw badPatternError(reader.pattern, 'there is nothing to repeat');
   return repeated;
 }
 
 function readRange(reader: PatternReader): { min: number; max: number } | undefined {
   const sign = peek(reader);
   if (sign === '*' || sign === '+' || sign === '?') {
-    reader.place++;
+    reader.offset++;
     return { min: sign === '+' ? 1 : 0, max: sign === '?' ? 1 : Number.POSITIVE_INFINITY };
   }
-  const match = sign === '{' ? repeatPattern.exec(reader.pattern.slice(reader.place)) : null;
+  const match = sign === '{' ? repeatPattern.exec(reader.pattern.slice(reader.offset)) : null;
   if (match === null) return undefined;
-  reader.place += match[0].length;
+  reader.offset += match[0].length;
   const min = Number(match[1]);
   const max = match[2] === undefined ? min : match[3] === '' ? Number.POSITIVE_INFINITY : Number(match[3]);
   if (min > repeatMax || (max > repeatMax && max !== Number.POSITIVE_INFINITY)) {
-    throw refused(reader.pattern, `a repetition of more than ${repeatMax}`);
+    throw badPatternError(reader.pattern, `a repetition of more than ${repeatMax}`);
   }
   return { min, max };
 }
 
-function readAtom(reader: PatternReader): RegexNode {
+function readAtom(reader: PatternReader): RegexSyntaxNode {
   const sign = peek(reader);
   switch (sign) {
     case '(':
@@ -207,56 +211,63 @@ function readAtom(reader: PatternReader): RegexNode {
     case '*':
     case '+':
     case '?':
-      throw refused(reader.pattern, 'there is nothing to repeat');
+      throw badPatternError(reader.pattern, 'there is nothing to repeat');
     case '.':
-      reader.place++;
+      reader.offset++;
       return setNode(reader, reader.options.includes('s') ? [] : [character(10)], true);
     case '^':
-      reader.place++;
+      reader.offset++;
       return { kind: 'assertion', assertion: reader.options.includes('m') ? 'line_start' : 'text_start' };
     case '$':
-      reader.place++;
+      reader.offset++;
       return { kind: 'assertion', assertion: reader.options.includes('m') ? 'line_end' : 'last_line_end' };
     default:
       return setNode(reader, [character(readCodePoint(reader))]);
   }
 }
 
-function character(code: number): CharacterSet {
+function character(code: number): RegexCharacterSet {
   return { negated: false, ranges: [[code, code]] };
 }
 
-function setNode({ options }: PatternReader, sets: readonly CharacterSet[], negated = false): SetNode {
+function setNode(
+  { options }: PatternReader,
+  sets: readonly RegexCharacterSet[],
+  negated = false,
+): RegexCharacterClassNode {
   return { kind: 'set', sets, negated, ignoreCase: options.includes('i') };
 }
 
 function readCodePoint(reader: PatternReader): number {
-  const code = reader.pattern.codePointAt(reader.place)!;
-  reader.place += code > 0xffff ? 2 : 1;
+  const code = reader.pattern.codePointAt(reader.offset)!;
+  reader.offset += code > 0xffff ? 2 : 1;
   return code;
 }
 
-function readGroup(reader: PatternReader): RegexNode {
-  reader.place++;
+function readGroup(reader: PatternReader): RegexSyntaxNode {
+  reader.offset++;
   const { options } = reader;
   const look = take(reader, lookPattern);
   if (look === undefined && peek(reader) === '?') {
     const isKnown = take(reader, groupNamePattern) !== undefined || takeOptions(reader, groupOptionsPattern);
     if (!isKnown)
-      throw refused(reader.pattern, `(${reader.pattern.slice(reader.place, reader.place + 2)} is not offered`);
+      throw badPatternError(
+        reader.pattern,
+        `(${reader.pattern.slice(reader.offset, reader.offset + 2)} is not offered`,
+      );
   }
   const inner = readAlternatives(reader);
-  if (peek(reader) !== ')') throw refused(reader.pattern, 'a parenthesis is not closed');
-  reader.place++;
+  if (peek(reader) !== ')') throw badPatternError(reader.pattern, 'a parenthesis is not closed');
+  reader.offset++;
   reader.options = options;
   return look === undefined ? inner : { kind: 'look', part: inner, isAhead: look[1] === '', negated: look[2] === '!' };
 }
 
-function readEscape(reader: PatternReader): RegexNode {
-  const sign = reader.pattern[reader.place + 1] ?? '';
+function readEscape(reader: PatternReader): RegexSyntaxNode {
+  const sign = reader.pattern[reader.offset + 1] ?? '';
   const assertion = assertionEscapes.get(sign);
   if (assertion !== undefined) {
-    reader.place += 2;
+    reader.offset += 2;
     return { kind: 'assertion', assertion };
   }
   const escaped = readEscapedCharacter(reader);
@@ -264,8 +275,8 @@ function readEscape(reader: PatternReader): RegexNode {
 }
 
 /** An escape with the same meaning inside and outside of a class: a character, or a set of them. */
-function readEscapedCharacter(reader: PatternReader): number | CharacterSet {
-  reader.place++;
+function readEscapedCharacter(reader: PatternReader): number | RegexCharacterSet {
+  reader.offset++;
   const hex = take(reader, hexPattern);
   if (hex !== undefined) return Number.parseInt((hex[1] ?? hex[2] ?? hex[3])!, 16);
   const property = take(reader, propertyPattern);
@@ -273,15 +284,15 @@ function readEscapedCharacter(reader: PatternReader): number | CharacterSet {
   const sign = peek(reader);
   const known = classEscapes.get(sign) ?? characterEscapes.get(sign);
   if (known === undefined && (sign === '' || letterOrDigit.test(sign))) {
-    throw refused(reader.pattern, `\\${sign} is not offered`);
+    throw badPatternError(reader.pattern, `\\${sign} is not offered`);
   }
   if (known === undefined) return readCodePoint(reader);
-  reader.place++;
+  reader.offset++;
   return known;
 }
 
 /** A general category, such as `Lu`, or a script, such as `Hangul`. */
-function propertySet({ pattern }: PatternReader, [, sign, letter, not, word]: RegExpExecArray): CharacterSet {
+function propertySet({ pattern }: PatternReader, [, sign, letter, not, word]: RegExpExecArray): RegexCharacterSet {
   const name = (letter ?? word)!;
   const kind = /^[CLMNPSZ][a-z]?$/.test(name) ? 'General_Category' : 'Script';
   try {
@@ -291,23 +302,23 @@ function propertySet({ pattern }: PatternReader, [, sign, letter, not, word]: Re
       property: new RegExp(`\\p{${kind}=${name}}`, 'u'),
     };
   } catch {
-    throw refused(pattern, `${name} is no category or script of Unicode`);
+    throw badPatternError(pattern, `${name} is no category or script of Unicode`);
   }
 }
 
-function posixSet(reader: PatternReader): CharacterSet {
+function posixSet(reader: PatternReader): RegexCharacterSet {
   const [, not, name = ''] = take(reader, posixPattern) ?? [];
   const isAnyCase = reader.options.includes('i') && (name === 'lower' || name === 'upper');
   const property = posixClasses.get(isAnyCase ? 'alpha' : name);
-  if (property === undefined) throw refused(reader.pattern, 'a POSIX class is unknown');
+  if (property === undefined) throw badPatternError(reader.pattern, 'a POSIX class is unknown');
   return { negated: not === '^', ranges: [], property };
 }
 
-function readClass(reader: PatternReader): RegexNode {
-  reader.place++;
+function readClass(reader: PatternReader): RegexSyntaxNode {
+  reader.offset++;
   const negated = peek(reader) === '^';
-  if (negated) reader.place++;
-  const sets: CharacterSet[] = [];
+  if (negated) reader.offset++;
+  const sets: RegexCharacterSet[] = [];
   // A `]` at the start of a class is an ordinary character: `[]a]` has two.
   for (let isFirst = true; isFirst || peek(reader) !== ']'; isFirst = false) {
     const from = readClassItem(reader);
@@ -315,25 +326,26 @@ function readClass(reader: PatternReader): RegexNode {
       sets.push(from);
       continue;
     }
-    const isRange = peek(reader) === '-' && (reader.pattern[reader.place + 1] ?? ']') !== ']';
-    if (isRange) reader.place++;
+    const isRange = peek(reader) === '-' && (reader.pattern[reader.offset + 1] ?? ']') !== ']';
+    if (isRange) reader.offset++;
     const to = isRange ? readClassItem(reader) : from;
-    if (typeof to !== 'number' || to < from) throw refused(reader.pattern, 'a range of characters is out of order');
+    if (typeof to !== 'number' || to < from)
+      throw badPatternError(reader.pattern, 'a range of characters is out of order');
     sets.push({ negated: false, ranges: [[from, to]] });
   }
-  reader.place++;
+  reader.offset++;
   return setNode(reader, sets, negated);
 }
 
-function readClassItem(reader: PatternReader): number | CharacterSet {
+function readClassItem(reader: PatternReader): number | RegexCharacterSet {
   const sign = peek(reader);
-  if (sign === '') throw refused(reader.pattern, 'a bracket is not closed');
+  if (sign === '') throw badPatternError(reader.pattern, 'a bracket is not closed');
   if (sign === '\\') {
-    if (reader.pattern[reader.place + 1] !== 'b') return readEscapedCharacter(reader);
-    reader.place += 2;
+    if (reader.pattern[reader.offset + 1] !== 'b') return readEscapedCharacter(reader);
+    reader.offset += 2;
     return 8;
   }
-  const next = reader.pattern[reader.place + 1] ?? '';
+  const next = reader.pattern[reader.offset + 1] ?? '';
   if (sign === '[' && (next === ':' || next === '.' || next === '=')) return posixSet(reader);
   return readCodePoint(reader);
 }

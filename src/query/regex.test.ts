@@ -1,7 +1,7 @@
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
-import { compileRegex, searchedLengthMax } from './regex.ts';
-import { patternLengthMax } from './regex-parser.ts';
+import { compileRegex, regexInputLengthMax } from './regex.ts';
+import { regexPatternLengthMax } from './regex-parser.ts';
 
 /** Patterns that both this parser and RegExp support, without those that make RegExp slow on short texts. */
 const patterns = fc.letrec<{ any: string; atom: string }>((tie) => ({
@@ -111,7 +111,7 @@ describe('a regular expression', () => {
     '[z-a]',
     '[a-\\d]',
     '[[:nothing:]]',
-    'a'.repeat(patternLengthMax + 1),
+    'a'.repeat(regexPatternLengthMax + 1),
   ])('%j is refused', (pattern) => {
     expect(() => compileRegex(pattern)).toThrow('bad_arg');
   });
@@ -133,7 +133,7 @@ describe('a regular expression', () => {
   );
 
   it('does not search a text that is longer than the limit', () => {
-    expect(compileRegex('a')('a'.repeat(searchedLengthMax))).toBe(true);
-    expect(compileRegex('a')('a'.repeat(searchedLengthMax + 1))).toBe(false);
+    expect(compileRegex('a')('a'.repeat(regexInputLengthMax))).toBe(true);
+    expect(compileRegex('a')('a'.repeat(regexInputLengthMax + 1))).toBe(false);
   });
 });

@@ -10,25 +10,25 @@
  * written and run backwards, so that its matches end where the look-ahead begins.
  */
 
-import { badRequest } from '../errors/errors.ts';
+import { badRequestError } from '../errors/errors.ts';
 import {
-  type Assertion,
-  type CharacterSet,
   parseRegex,
-  type RegexNode,
-  type SetNode,
-  wordCharacters,
+  type RegexAssertion,
+  type RegexCharacterClassNode,
+  type RegexCharacterSet,
+  type RegexSyntaxNode,
+  regexWordCharacters,
 } from './regex-parser.ts';
 
 /** Most instructions and character ranges together: this limits the work for each character of the text. */
 const programWeightMax = 1_000;
 /** A longer text is not searched, and never matches. */
-export const searchedLengthMax = 65_536;
+export const regexInputLengthMax = 65_536;
 
 /** The repetitions of a set share one test, which keeps its last answer. So a character is looked up once for each set. */
 interface SetTest {
   readonly kind: 'set';
-  readonly node: SetNode;
+  readonly node: RegexCharacterClassNode;
   code: number;
   isAccepted: boolean;
 }
@@ -36,7 +36,7 @@ interface SetTest {
 type Instruction =
   | SetTest
   | { readonly kind: 'look'; readonly program: Program; readonly negated: boolean }
-  | { readonly kind: 'assertion'; readonly assertion: Assertion }
+  | { readonly kind: 'assertion'; readonly assertion: RegexAssertion }
   /** Continue at all of these places. */
   | { readonly kind: 'fork'; readonly to: readonly number[] }
   /** Continue at the next place and at `end`, a single place that is filled in later. */
@@ -47,7 +47,7 @@ interface Program {
   readonly instructions: Instruction[];
   readonly isBackwards: boolean;
   /** Shared by all programs of a pattern. */
-  readonly total: { weight: number; readonly tests: Map<SetNode, SetTest> };
+  readonly total: { weight: number; readonly tests: Map<RegexCharacterClassNode, SetTest> };
 }
 
 /**
@@ -61,10 +61,10 @@ export function compileRegex(pattern: string, work = { steps: 0 }): (text: strin
     total: { weight: 0, tests: new Map() },
   });
   work.steps += program.total.weight;
-  return (text) => text.length <= searchedLengthMax && search(program, text, () => true);
+  return (text) => text.length <= regexInputLengthMax && search(program, text, () => true);
 }
 
-function programOf(root: RegexNode, settings: Omit<Program, 'instructions'>): Program {
+function programOf(root: RegexSyntaxNode, settings: Omit<Program, 'instructions'>): Program {
   const program: Program = { ...settings, instructions: [] };
   emit(program, root);
   push(program, { kind: 'match' });
@@ -75,12 +75,12 @@ function programOf(root: RegexNode, settings: Omit<Program, 'instructions'>): Pr
 function push(program: Program, instruction: Instruction): number {
   program.total.weight += 1 + (instruction.kind === 'set' ? instruction.node.sets.length : 0);
   if (program.total.weight > programWeightMax) {
-    throw badRequest('Bad argument for operator $regex: the pattern is too complex', 'bad_arg');
+    throw badRequestError('Bad argument for operator $regex: the pattern is too complex', 'bad_arg');
   }
   return program.instructions.push(instruction) - 1;
 }
 
-function emit(program: Program, node: RegexNode): void {
+function emit(program: Program, node: RegexSyntaxNode): void {
   switch (node.kind) {
     case 'set':
       push(program, testOf(program, node));
@@ -104,13 +104,13 @@ function emit(program: Program, node: RegexNode): void {
   }
 }
 
-function testOf({ total: { tests } }: Program, node: SetNode): SetTest {
+function testOf({ total: { tests } }: Program, node: RegexCharacterClassNode): SetTest {
   const test = tests.get(node) ?? { kind: 'set', node, code: -1, isAccepted: false };
   tests.set(node, test);
   return test;
 }
 
-function emitAlternatives(program: Program, parts: readonly RegexNode[]): void {
+function emitAlternatives(program: Program, parts: readonly RegexSyntaxNode[]): void {
   const starts: number[] = [];
   const end: number[] = [];
   push(program, { kind: 'fork', to: starts });
@@ -122,7 +122,7 @@ function emitAlternatives(program: Program, parts: readonly RegexNode[]): void {
   end.push(program.instructions.length);
 }
 
-function emitRepeat(program: Program, { part, min, max }: RegexNode & { readonly kind: 'repeat' }): void {
+function emitRepeat(program: Program, { part, min, max }: RegexSyntaxNode & { readonly kind: 'repeat' }): void {
   const { instructions } = program;
   for (let i = 0; i < min; i++) {
     const start = instructions.length;
@@ -157,14 +157,14 @@ interface Pass {
 /** Calls `isEnough` with each index at which a match ends. Returns true as soon as that does. */
 function search({ instructions, isBackwards }: Program, text: string, isEnough: (index: number) => boolean): boolean {
   const pass: Pass = { instructions, text, reached: new Int32Array(instructions.length).fill(-1), looks: [] };
-  let places = [0];
+  let states = [0];
   for (let index = isBackwards ? text.length : 0; ; ) {
-    const waiting = enterAll(pass, places, index);
+    const waiting = enterAll(pass, states, index);
     const isMatch = pass.reached[instructions.length - 1] === index;
     if (isMatch && isEnough(index)) return true;
     const code = isBackwards ? codePointBefore(text, index) : text.codePointAt(index);
     if (code === undefined) return false;
-    places = advanced(instructions, waiting, code);
+    states = advanceStates(instructions, waiting, code);
     index += (code > 0xffff ? 2 : 1) * (isBackwards ? -1 : 1);
   }
 }
@@ -188,34 +188,34 @@ function codePointBefore(text: string, index: number): number | undefined {
 function enterAll({ instructions, looks, reached, text }: Pass, stack: number[], index: number): readonly number[] {
   const waiting: number[] = [];
   while (stack.length > 0) {
-    const place = stack.pop()!;
-    if (reached[place] === index) continue;
-    reached[place] = index;
-    const instruction = instructions[place]!;
+    const state = stack.pop()!;
+    if (reached[state] === index) continue;
+    reached[state] = index;
+    const instruction = instructions[state]!;
     switch (instruction.kind) {
       case 'match':
         break;
       case 'set':
-        waiting.push(place);
+        waiting.push(state);
         break;
       case 'assertion':
-        if (holds(instruction.assertion, text, index)) stack.push(place + 1);
+        if (holds(instruction.assertion, text, index)) stack.push(state + 1);
         break;
       case 'look':
-        looks[place] ??= matchEnds(instruction.program, text);
-        if ((looks[place][index] === 1) !== instruction.negated) stack.push(place + 1);
+        looks[state] ??= matchEnds(instruction.program, text);
+        if ((looks[state][index] === 1) !== instruction.negated) stack.push(state + 1);
         break;
       case 'fork':
         for (const next of instruction.to) stack.push(next);
         break;
       case 'option':
-        stack.push(place + 1, instruction.end[0]!);
+        stack.push(state + 1, instruction.end[0]!);
     }
   }
   return waiting;
 }
 
-function holds(assertion: Assertion, text: string, index: number): boolean {
+function holds(assertion: RegexAssertion, text: string, index: number): boolean {
   const before = text.codePointAt(index - 1);
   const after = text.codePointAt(index);
   switch (assertion) {
@@ -237,24 +237,24 @@ function holds(assertion: Assertion, text: string, index: number): boolean {
 }
 
 function isWord(code: number | undefined): boolean {
-  return code !== undefined && contains(wordCharacters, code);
+  return code !== undefined && contains(regexWordCharacters, code);
 }
 
 /** The places behind those that accept a character, and the first place, because a match may begin anywhere. */
-function advanced(instructions: readonly Instruction[], waiting: readonly number[], code: number): number[] {
-  const places = [0];
-  for (const place of waiting) {
-    const test = instructions[place] as SetTest;
+function advanceStates(instructions: readonly Instruction[], waiting: readonly number[], code: number): number[] {
+  const states = [0];
+  for (const state of waiting) {
+    const test = instructions[state] as SetTest;
     if (test.code !== code) {
       test.code = code;
       test.isAccepted = accepts(test.node, code);
     }
-    if (test.isAccepted) places.push(place + 1);
+    if (test.isAccepted) states.push(state + 1);
   }
-  return places;
+  return states;
 }
 
-function accepts({ ignoreCase, negated, sets }: SetNode, code: number): boolean {
+function accepts({ ignoreCase, negated, sets }: RegexCharacterClassNode, code: number): boolean {
   // As in PCRE, the option `i` leaves properties alone.
   const isIn = sets.some((set) =>
     !ignoreCase || set.property !== undefined
@@ -264,7 +264,7 @@ function accepts({ ignoreCase, negated, sets }: SetNode, code: number): boolean 
   return isIn !== negated;
 }
 
-function contains({ negated, property, ranges }: CharacterSet, code: number): boolean {
+function contains({ negated, property, ranges }: RegexCharacterSet, code: number): boolean {
   const isIn = property?.test(String.fromCodePoint(code)) ?? ranges.some(([from, to]) => code >= from && code <= to);
   return isIn !== negated;
 }

@@ -1,13 +1,13 @@
 /** The operators of Mango selectors that test a single value. */
 
 import { isJsonObject } from '../document/json/json-values.ts';
-import { badRequest, type TercetError } from '../errors/errors.ts';
+import { badRequestError, type TercetError } from '../errors/errors.ts';
 import { compareCodeUnits } from './code-units.ts';
-import { collatedSet } from './collated-set.ts';
-import { compareCollated, compareValues, type ValueOrder } from './collation.ts';
+import { createCollatedSetLookup } from './collated-set.ts';
+import { type CollationMode, compareCollated, compareCollatedStrictly } from './collation.ts';
 
 /** Called only for fields that exist. */
-export type ValueMatcher = (value: unknown) => boolean;
+export type FieldValueMatcher = (value: unknown) => boolean;
 
 type Compare = (a: unknown, b: unknown) => number;
 
@@ -16,7 +16,11 @@ type Compare = (a: unknown, b: unknown) => number;
  * @param order `code_units` for document ids, which the store keeps in that order
  * @throws TercetError `bad_arg`
  */
-export function valueOperator(name: string, argument: unknown, order: ValueOrder): ValueMatcher | undefined {
+export function compileValueOperator(
+  name: string,
+  argument: unknown,
+  order: CollationMode,
+): FieldValueMatcher | undefined {
   const compare: Compare = order === 'collated' ? compareCollated : compareIds;
   switch (name) {
     case '$eq':
@@ -45,7 +49,7 @@ export function valueOperator(name: string, argument: unknown, order: ValueOrder
 }
 
 /** Operators that test the form of a value and do not compare it. */
-function formOperator(name: string, argument: unknown): ValueMatcher | undefined {
+function formOperator(name: string, argument: unknown): FieldValueMatcher | undefined {
   switch (name) {
     case '$type': {
       const type = textArgument(name, argument);
@@ -58,7 +62,8 @@ function formOperator(name: string, argument: unknown): ValueMatcher | undefined
     case '$mod':
       return remainder(argument);
     case '$beginsWith': {
-      if (typeof argument !== 'string') throw badRequest(`Invalid operator: ${name} needs a text`, 'invalid_operator');
+      if (typeof argument !== 'string')
+        throw badRequestError(`Invalid operator: ${name} needs a text`, 'invalid_operator');
       return (value) => typeof value === 'string' && value.startsWith(argument);
     }
     default:
@@ -66,8 +71,8 @@ function formOperator(name: string, argument: unknown): ValueMatcher | undefined
   }
 }
 
-export function badArgument(name: string, argument: unknown): TercetError {
-  return badRequest(`Bad argument for operator ${name}: ${JSON.stringify(argument).slice(0, 200)}`, 'bad_arg');
+export function badOperatorArgumentError(name: string, argument: unknown): TercetError {
+  return badRequestError(`Bad argument for operator ${name}: ${JSON.stringify(argument).slice(0, 200)}`, 'bad_arg');
 }
 
 /** In this comparison any other type comes before all ids. */
@@ -76,47 +81,47 @@ function compareIds(id: unknown, other: unknown): number {
 }
 
 /** For an array, one of its elements has to be in the list. */
-function includedIn(list: readonly unknown[], order: ValueOrder): ValueMatcher {
-  const isIncluded = order === 'collated' ? collatedSet(list) : exactSet(list);
+function includedIn(list: readonly unknown[], order: CollationMode): FieldValueMatcher {
+  const isIncluded = order === 'collated' ? createCollatedSetLookup(list) : exactSet(list);
   return (value) => (Array.isArray(value) ? value.some(isIncluded) : isIncluded(value));
 }
 
-function exactSet(list: readonly unknown[]): ValueMatcher {
+function exactSet(list: readonly unknown[]): FieldValueMatcher {
   const items = new Set(list);
   return (value) => items.has(value);
 }
 
 /** `[[1,2]]` also matches a value that is `[1,2]` itself. As in CouchDB, this operator alone compares texts exactly. */
-function containingAll(list: readonly unknown[]): ValueMatcher {
+function containingAll(list: readonly unknown[]): FieldValueMatcher {
   const whole = list.length === 1 && Array.isArray(list[0]) ? list[0] : undefined;
   return (value) => {
     if (!Array.isArray(value) || list.length === 0) return false;
-    if (whole !== undefined && compareValues(value, whole) === 0) return true;
-    return list.every((item) => value.some((element) => compareValues(element, item) === 0));
+    if (whole !== undefined && compareCollatedStrictly(value, whole) === 0) return true;
+    return list.every((item) => value.some((element) => compareCollatedStrictly(element, item) === 0));
   };
 }
 
-function remainder(argument: unknown): ValueMatcher {
+function remainder(argument: unknown): FieldValueMatcher {
   const [divisor, rest] = Array.isArray(argument) && argument.length === 2 ? (argument as unknown[]) : [];
   if (!Number.isSafeInteger(divisor) || !Number.isSafeInteger(rest) || divisor === 0) {
-    throw badArgument('$mod', argument);
+    throw badOperatorArgumentError('$mod', argument);
   }
   return (value) => Number.isSafeInteger(value) && (value as number) % (divisor as number) === rest;
 }
 
 function listArgument(name: string, argument: unknown): readonly unknown[] {
-  if (!Array.isArray(argument)) throw badArgument(name, argument);
+  if (!Array.isArray(argument)) throw badOperatorArgumentError(name, argument);
   return argument;
 }
 
 function textArgument(name: string, argument: unknown): string {
-  if (typeof argument !== 'string') throw badArgument(name, argument);
+  if (typeof argument !== 'string') throw badOperatorArgumentError(name, argument);
   return argument;
 }
 
 function wholeNumberArgument(name: string, argument: unknown): number {
   if (typeof argument !== 'number' || !Number.isSafeInteger(argument) || argument < 0) {
-    throw badArgument(name, argument);
+    throw badOperatorArgumentError(name, argument);
   }
   return argument;
 }

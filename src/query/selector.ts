@@ -1,12 +1,12 @@
 /** Measures and compiles the Mango selector of a client, within the limits of a node. conditions.ts says what a selector means. */
 
 import { limits } from '../config/config.ts';
-import { ExactNumber, withPlainNumbers } from '../document/json/exact-number.ts';
-import { isJsonObject, isPlainValue, namesInOrder } from '../document/json/json-values.ts';
-import { badRequest, failure } from '../errors/errors.ts';
-import { compileCondition, type Matcher } from './conditions.ts';
+import { ExactNumber, exactNumbersToDoubles } from '../document/json/exact-number.ts';
+import { isJsonObject, isJsonPrimitive, keysInSourceOrder } from '../document/json/json-values.ts';
+import { badRequestError, failure } from '../errors/errors.ts';
+import { compileSelectorCondition, type DocumentMatcher } from './conditions.ts';
 import { compileRegex } from './regex.ts';
-import { patternLengthMax } from './regex-parser.ts';
+import { regexPatternLengthMax } from './regex-parser.ts';
 
 const selectorDepthMax = 64;
 /** So many characters cost about as much as one value. */
@@ -16,7 +16,7 @@ const stepsOfCondition = 4;
 const stepsOfLookup = 16;
 
 /** Upper bounds of the work that a selector causes. */
-export interface SelectorMeasures {
+export interface SelectorCostEstimate {
   /** The comparisons that a document may need. Plain values of `$in` and `$nin` do not count, because a set finds them. */
   conditions: number;
   /** In values. A long text counts as several. */
@@ -31,14 +31,14 @@ export interface SelectorMeasures {
  * Stops at the first limit, so a huge selector costs no more than one within the limits.
  * @throws TercetError `bad_request` when the selector is not an object, or beyond a limit
  */
-export function measureSelector(selector: unknown): SelectorMeasures {
-  if (!isJsonObject(selector)) throw badRequest('Selector error: expected a JSON object');
+export function estimateSelectorCost(selector: unknown): SelectorCostEstimate {
+  if (!isJsonObject(selector)) throw badRequestError('Selector error: expected a JSON object');
   const measures = { conditions: 0, size: 0, patterns: 0, steps: 0 };
   measure(measures, selector, { name: '', depth: 0, pathLength: 0 });
   return measures;
 }
 
-interface Place {
+interface ValueContext {
   /** The member that has the value. */
   readonly name: string;
   readonly depth: number;
@@ -46,7 +46,7 @@ interface Place {
   readonly pathLength: number;
 }
 
-function measure(measures: SelectorMeasures, value: unknown, { depth, name, pathLength }: Place): void {
+function measure(measures: SelectorCostEstimate, value: unknown, { depth, name, pathLength }: ValueContext): void {
   const size = sizeOf(value) + pathLength / charactersOfValue;
   measures.conditions += 1;
   measures.steps += stepsOfCondition + size - 1;
@@ -56,11 +56,11 @@ function measure(measures: SelectorMeasures, value: unknown, { depth, name, path
     throw failure('bad_request', reason, { limit: 'selectorConditionsMax' });
   }
   if (name === '$regex' && typeof value === 'string')
-    measures.patterns += value.slice(0, patternLengthMax).split(/\\p/i).length;
+    measures.patterns += value.slice(0, regexPatternLengthMax).split(/\\p/i).length;
   if (isLeaf(value)) return;
-  if (depth === selectorDepthMax) throw badRequest(`Selector error: nested deeper than ${selectorDepthMax}`);
+  if (depth === selectorDepthMax) throw badRequestError(`Selector error: nested deeper than ${selectorDepthMax}`);
   if (isJsonObject(value)) {
-    for (const inner of namesInOrder(value))
+    for (const inner of keysInSourceOrder(value))
       measure(measures, value[inner], {
         name: inner,
         depth: depth + 1,
@@ -80,14 +80,14 @@ function measure(measures: SelectorMeasures, value: unknown, { depth, name, path
 }
 
 function isLeaf(value: unknown): boolean {
-  return isPlainValue(value) || value instanceof ExactNumber;
+  return isJsonPrimitive(value) || value instanceof ExactNumber;
 }
 
 function sizeOf(value: unknown): number {
   return typeof value === 'string' ? 1 + value.length / charactersOfValue : 1;
 }
 
-function grow(measures: SelectorMeasures, size: number): void {
+function grow(measures: SelectorCostEstimate, size: number): void {
   measures.size += size;
   if (measures.size <= limits.selectorSizeMax) return;
   const reason = `Selector error: larger than ${limits.selectorSizeMax} values (selectorSizeMax)`;
@@ -95,37 +95,39 @@ function grow(measures: SelectorMeasures, size: number): void {
 }
 
 /** Whether any JSON value is within a size, counted as that of a selector. @param nameWeight the values that a name counts as */
-export function isWithinSize(whole: unknown, sizeMax: number, nameWeight = 0): boolean {
+export function isJsonWithinSize(json: unknown, sizeMax: number, nameWeight = 0): boolean {
   let left = sizeMax;
   const fits = (value: unknown, weight = 1): boolean => {
     left -= weight * sizeOf(value instanceof ExactNumber ? value.text : value);
     if (left < 0) return false;
     if (Array.isArray(value)) return value.every((item) => fits(item));
-    return !isJsonObject(value) || namesInOrder(value).every((name) => fits(name, nameWeight) && fits(value[name]));
+    return (
+      !isJsonObject(value) || keysInSourceOrder(value).every((name) => fits(name, nameWeight) && fits(value[name]))
+    );
   };
-  return fits(whole);
+  return fits(json);
 }
 
 export interface CompiledSelector {
-  readonly matches: Matcher;
+  readonly matches: DocumentMatcher;
   /** The most steps of its patterns for each character of a document. */
   readonly patternSteps: number;
 }
 
 /**
  * Takes as long as the selector demands. The main thread uses selectors/shared-selector.ts.
- * @throws TercetError as {@link measureSelector}; `invalid_operator`, `bad_arg`
+ * @throws TercetError as {@link estimateSelectorCost}; `invalid_operator`, `bad_arg`
  */
-export function compileSelector(selector: unknown): Matcher {
-  measureSelector(selector);
+export function compileSelector(selector: unknown): DocumentMatcher {
+  estimateSelectorCost(selector);
   // Documents are parsed by JavaScript, which rounds long numbers, so the selector's numbers are rounded too.
-  return compileMeasured(withPlainNumbers(selector)).matches;
+  return compileCheckedSelector(exactNumbersToDoubles(selector)).matches;
 }
 
-/** @param selector one that {@link measureSelector} accepts, with plain numbers */
-export function compileMeasured(selector: unknown): CompiledSelector {
+/** @param selector one that {@link estimateSelectorCost} accepts, with plain numbers */
+export function compileCheckedSelector(selector: unknown): CompiledSelector {
   const work = { steps: 0 };
-  const matches = compileCondition(selector, {
+  const matches = compileSelectorCondition(selector, {
     path: [],
     negated: false,
     compileRegex: (pattern) => compileRegex(pattern, work),

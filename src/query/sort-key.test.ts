@@ -3,13 +3,13 @@ import { createRequire } from 'node:module';
 import { dirname, join } from 'node:path';
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
-import { readCollation } from '../indexes/thread/collation.ts';
-import { compareValues } from './collation.ts';
-import { groupPrefixEnd, SortKeys, valueEnd } from './sort-key.ts';
-import { TextOrder } from './text-order.ts';
+import { loadCollationTable } from '../indexes/thread/collation.ts';
+import { compareCollatedStrictly } from './collation.ts';
+import { SortKeyEncoder, sortKeyGroupPrefixEnd, sortKeyValueEnd } from './sort-key.ts';
+import { TextCollationEncoder } from './text-order.ts';
 
-const keys = new SortKeys(new TextOrder(readCollation()));
-const compare = (a: unknown, b: unknown) => Math.sign(Buffer.compare(keys.of(a), keys.of(b)));
+const keys = new SortKeyEncoder(new TextCollationEncoder(loadCollationTable()));
+const compare = (a: unknown, b: unknown) => Math.sign(Buffer.compare(keys.encode(a), keys.encode(b)));
 const collator = new Intl.Collator('en', { usage: 'sort', sensitivity: 'variant', numeric: false });
 
 describe('the order of texts', () => {
@@ -24,10 +24,10 @@ describe('the order of texts', () => {
       .filter((codePoints) => !codePoints.some((codePoint) => codePoint >= 0xd800 && codePoint < 0xe000))
       .map((codePoints) => String.fromCodePoint(...codePoints));
     expect(texts.length).toBeGreaterThan(200_000);
-    let before = keys.of(texts[0]);
+    let before = keys.encode(texts[0]);
     const wrong: string[] = [];
     for (const text of texts) {
-      const key = keys.of(text);
+      const key = keys.encode(text);
       if (Buffer.compare(before, key) > 0) wrong.push(text);
       before = key;
     }
@@ -101,7 +101,7 @@ describe('the order of values', () => {
     const value = fc.jsonValue({ maxDepth: 3 }).filter((one) => !JSON.stringify(one).includes('{'));
     fc.assert(
       fc.property(value, value, (a, b) => {
-        const expected = Math.sign(compareValues(a, b));
+        const expected = Math.sign(compareCollatedStrictly(a, b));
         // Texts that differ only in code units have the same key.
         if (compare(a, b) !== 0) expect(compare(a, b)).toBe(expected);
       }),
@@ -109,10 +109,10 @@ describe('the order of values', () => {
   });
 
   it('keeps what begins alike together', () => {
-    const key = keys.of(['a', 7, ['b']]);
-    expect(valueEnd(key, 0)).toBe(key.length);
-    expect(key.subarray(0, groupPrefixEnd(key, 0, 2))).toEqual(keys.of(['a', 7]).subarray(0, -1));
-    expect(groupPrefixEnd(key, 0, undefined)).toBe(key.length);
-    expect(groupPrefixEnd(keys.of('a'), 0, 1)).toBe(keys.of('a').length);
+    const key = keys.encode(['a', 7, ['b']]);
+    expect(sortKeyValueEnd(key, 0)).toBe(key.length);
+    expect(key.subarray(0, sortKeyGroupPrefixEnd(key, 0, 2))).toEqual(keys.encode(['a', 7]).subarray(0, -1));
+    expect(sortKeyGroupPrefixEnd(key, 0, undefined)).toBe(key.length);
+    expect(sortKeyGroupPrefixEnd(keys.encode('a'), 0, 1)).toBe(keys.encode('a').length);
   });
 });

@@ -9,7 +9,7 @@
  * A view with `"collation": "raw"` has Erlang's order: numbers, false, null, true, objects, arrays, and texts by their bytes.
  */
 
-import { bytesMaxOf, type TextOrder } from './text-order.ts';
+import { collationKeyBytesMax, type TextCollationEncoder } from './text-order.ts';
 
 const end = 0;
 const kinds = { null: 2, false: 3, true: 4, number: 5, text: 6, array: 7, object: 8 } as const;
@@ -24,7 +24,7 @@ const rawKinds = {
   text: 14,
 } as const;
 
-const rawTexts: Pick<TextOrder, 'write'> = {
+const rawTexts: Pick<TextCollationEncoder, 'write'> = {
   write(out, at, text) {
     // UTF-8 never has the byte 255, so adding 1 keeps the order and frees 0 for the end.
     const bytes = Buffer.from(text).map((byte) => byte + 1);
@@ -36,19 +36,19 @@ const rawTexts: Pick<TextOrder, 'write'> = {
 
 const numberView = new DataView(new ArrayBuffer(8));
 
-export class SortKeys {
-  readonly #texts: Pick<TextOrder, 'write'>;
+export class SortKeyEncoder {
+  readonly #texts: Pick<TextCollationEncoder, 'write'>;
   readonly #kinds: typeof kinds | typeof rawKinds;
   #out: Buffer = Buffer.allocUnsafe(4_096);
   #at = 0;
 
-  constructor(order: TextOrder | 'raw') {
+  constructor(order: TextCollationEncoder | 'raw') {
     this.#texts = order === 'raw' ? rawTexts : order;
     this.#kinds = order === 'raw' ? rawKinds : kinds;
   }
 
   /** Returns a new buffer. The value must come from JSON.parse. */
-  of(value: unknown): Buffer {
+  encode(value: unknown): Buffer {
     this.#at = 0;
     this.#write(value);
     return Buffer.from(this.#out.subarray(0, this.#at));
@@ -74,11 +74,11 @@ export class SortKeys {
       this.#byte(end);
     } else {
       this.#byte(this.#kinds.object);
-      for (const [name, member] of Object.entries(value)) {
+      for (const [name, fieldValue] of Object.entries(value)) {
         // A name ends with a 0 of its own, so that an object that ends here sorts before one with more members.
         this.#byte(this.#kinds.text);
         this.#text(name);
-        this.#write(member);
+        this.#write(fieldValue);
       }
       this.#byte(end);
     }
@@ -100,7 +100,7 @@ export class SortKeys {
   }
 
   #text(text: string): void {
-    this.#reserve(bytesMaxOf(text));
+    this.#reserve(collationKeyBytesMax(text));
     this.#at = this.#texts.write(this.#out, this.#at, text);
   }
 
@@ -118,7 +118,7 @@ export class SortKeys {
 }
 
 /** The end of the value that begins at `at`. */
-export function valueEnd(key: Uint8Array, at: number): number {
+export function sortKeyValueEnd(key: Uint8Array, at: number): number {
   switch (key[at]) {
     case kinds.null:
     case kinds.false:
@@ -134,7 +134,7 @@ export function valueEnd(key: Uint8Array, at: number): number {
       return key.indexOf(end, at) + 1;
     default: {
       let inside = at + 1;
-      while (key[inside] !== end) inside = valueEnd(key, inside);
+      while (key[inside] !== end) inside = sortKeyValueEnd(key, inside);
       return inside + 1;
     }
   }
@@ -144,14 +144,14 @@ export function valueEnd(key: Uint8Array, at: number): number {
  * The end of the part of a key that all rows of its group share.
  * @param level number of array elements that count; undefined: the whole key
  */
-export function groupPrefixEnd(key: Uint8Array, at: number, level: number | undefined): number {
+export function sortKeyGroupPrefixEnd(key: Uint8Array, at: number, level: number | undefined): number {
   const isArray = key[at] === kinds.array || key[at] === rawKinds.array;
-  if (!isArray || level === undefined) return valueEnd(key, at);
+  if (!isArray || level === undefined) return sortKeyValueEnd(key, at);
   let inside = at + 1;
   for (let left = level; left > 0; left--) {
     // A shorter array forms a group of its own.
     if (key[inside] === end) return inside + 1;
-    inside = valueEnd(key, inside);
+    inside = sortKeyValueEnd(key, inside);
   }
   return inside;
 }

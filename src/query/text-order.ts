@@ -12,7 +12,7 @@
  */
 
 /** The output of scripts/make-collation.mjs. */
-export interface CollationData {
+export interface UnicodeCollationTable {
   /** A character, or several that sort as one, with three weights for each element. */
   readonly weights: readonly (readonly [characters: string, weights: readonly number[]])[];
   /** Ideographs in their order; `一-丆` is a range. */
@@ -53,15 +53,15 @@ const vastScripts: readonly (readonly [from: number, to: number])[] = [
 const ideographGroup = firstLetter + vastScripts.length;
 const unassignedGroup = ideographGroup + 1;
 
-const isMark = /^\p{M}$/u;
+const isCombiningCharacter = /^\p{M}$/u;
 const isAssigned = /^\P{Cn}$/u;
 
 /**
  * Most texts need a few of the thirty thousand elements and no ideograph, so both are computed when a text needs them: the first
  * query of a node waits for this table.
  */
-export class TextOrder {
-  readonly #data: CollationData;
+export class TextCollationEncoder {
+  readonly #data: UnicodeCollationTable;
   readonly #weights: ReadonlyMap<string, readonly number[]>;
   readonly #letters: ReadonlyMap<number, readonly number[]>;
   readonly #accents: ReadonlyMap<number, readonly number[]>;
@@ -75,7 +75,7 @@ export class TextOrder {
   /** First byte of characters without weights of their own. */
   readonly #implicitLetter: number;
 
-  constructor(data: CollationData) {
+  constructor(data: UnicodeCollationTable) {
     const { weights } = data;
     this.#data = data;
     this.#weights = new Map(weights);
@@ -94,7 +94,7 @@ export class TextOrder {
 
   /**
    * Writes a text's bytes and returns their end.
-   * @param out must have room for {@link bytesMaxOf} the text
+   * @param out must have room for {@link collationKeyBytesMax} the text
    */
   write(out: Uint8Array, at: number, text: string): number {
     const start = at;
@@ -152,22 +152,22 @@ export class TextOrder {
       run += characters[index + length - 1];
       if (this.#weights.has(run)) [best, taken] = [run, length];
     }
-    if (longest > 1) best = this.#withMarks(best, characters, index + taken);
+    if (longest > 1) best = this.#withCombiningCharacters(best, characters, index + taken);
     return { element: this.#element(best) ?? this.#implicitElement(first), taken };
   }
 
   /** A mark joins the character before it, even if other marks are in between, unless one of them has the same position. */
-  #withMarks(characters: string, all: string[], from: number): string {
+  #withCombiningCharacters(characters: string, all: string[], from: number): string {
     let joined = characters;
     let before = '';
-    for (let index = from; index < all.length && movesUnderMarks(all[index]!); ) {
-      const mark = all[index]!;
-      const isBlocked = before !== '' && (mark + before).normalize('NFD') === mark + before;
-      if (!isBlocked && this.#weights.has(joined + mark)) {
-        joined += mark;
+    for (let index = from; index < all.length && isReorderedByNormalization(all[index]!); ) {
+      const combining = all[index]!;
+      const isBlocked = before !== '' && (combining + before).normalize('NFD') === combining + before;
+      if (!isBlocked && this.#weights.has(joined + combining)) {
+        joined += combining;
         all.splice(index, 1);
       } else {
-        before = mark;
+        before = combining;
         index += 1;
       }
     }
@@ -198,8 +198,8 @@ export class TextOrder {
     const script = vastScripts.findIndex(([from, to]) => codePoint >= from && codePoint <= to);
     const isOfScript = script >= 0 && isAssigned.test(String.fromCodePoint(codePoint));
     const group = rank === undefined ? (isOfScript ? firstLetter + script : unassignedGroup) : ideographGroup;
-    const place = rank ?? codePoint;
-    const sevenBits = (shift: number) => firstLetter + ((place >> shift) & 127);
+    const position = rank ?? codePoint;
+    const sevenBits = (shift: number) => firstLetter + ((position >> shift) & 127);
     return [this.#implicitLetter, group, sevenBits(14), sevenBits(7), sevenBits(0)];
   }
 
@@ -228,14 +228,14 @@ export class TextOrder {
 }
 
 /** Most bytes that a text can take: normalisation makes at most four characters of a code unit. */
-export function bytesMaxOf(text: string): number {
+export function collationKeyBytesMax(text: string): number {
   return text.length * 4 * 8 + 4;
 }
 
 /** Whether normalisation may reorder this mark among others. Other characters start a new element. */
-function movesUnderMarks(character: string): boolean {
+function isReorderedByNormalization(character: string): boolean {
   const [lowest, highest] = ['\u0334', '\u0345'];
-  if (!isMark.test(character)) return false;
+  if (!isCombiningCharacter.test(character)) return false;
   return [character + lowest, highest + character].some((pair) => pair.normalize('NFD') !== pair);
 }
 
@@ -252,7 +252,7 @@ function usualFrom(bytes: readonly number[]): number {
  * Converts the weights of letters into bytes of the same order. Letters that sort between two ASCII characters share first
  * bytes.
  */
-function letterBytes(weights: CollationData['weights']): {
+function letterBytes(weights: UnicodeCollationTable['weights']): {
   readonly letters: ReadonlyMap<number, readonly number[]>;
   readonly implicitLetter: number;
 } {
@@ -282,7 +282,7 @@ function letterBytes(weights: CollationData['weights']): {
   return { letters, implicitLetter: first + 1 };
 }
 
-function accentBytes(weights: CollationData['weights']): ReadonlyMap<number, readonly number[]> {
+function accentBytes(weights: UnicodeCollationTable['weights']): ReadonlyMap<number, readonly number[]> {
   const known = new Set<number>();
   for (const [, elements] of weights) {
     for (let at = 1; at < elements.length; at += 3) if (elements[at] !== 0) known.add(elements[at]!);
@@ -290,11 +290,11 @@ function accentBytes(weights: CollationData['weights']): ReadonlyMap<number, rea
   return new Map(
     [...known]
       .sort((a, b) => a - b)
-      .map((weight, place) => {
-        const beyond = place - accentsOfOneByte;
+      .map((weight, position) => {
+        const beyond = position - accentsOfOneByte;
         const bytes =
           beyond < 0
-            ? [usual + place]
+            ? [usual + position]
             : [usual + accentsOfOneByte + Math.floor(beyond / accentsOfOneByte), usual + (beyond % accentsOfOneByte)];
         return [weight, bytes] as const;
       }),

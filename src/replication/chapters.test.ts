@@ -1,10 +1,10 @@
 import fc from 'fast-check';
 import { expect, test } from 'vitest';
-import { type Chapter, chapterAt, chaptersMax, isWithin, withChapter } from './chapters.ts';
+import { appendFeedChapter, type FeedChapter, feedChapterAt, feedChaptersMax, isPositionInFeed } from './chapters.ts';
 
 interface Disk {
   readonly feed: readonly number[];
-  readonly chapters: readonly Chapter[];
+  readonly chapters: readonly FeedChapter[];
 }
 
 /** A place that a reader was given, and the changes that the reader had seen by then. */
@@ -30,16 +30,16 @@ test('whatever a disk forgets, a place counts only for those who have seen the f
         states = states.slice(0, 1 + Math.floor(kept * (states.length - 1)));
         for (let at = 0; at < writes; at += 1) {
           const { chapters, feed } = states.at(-1)!;
-          const begun = at === 0 ? withChapter(chapters, { name: `c${run}`, after: feed.length }) : chapters;
+          const begun = at === 0 ? appendFeedChapter(chapters, { name: `c${run}`, after: feed.length }) : chapters;
           change += 1;
           states = [...states, { feed: [...feed, change], chapters: begun }];
         }
         const { chapters, feed } = states.at(-1)!;
         for (let place = 0; place <= feed.length; place += 1)
-          readers.push({ place, chapter: chapterAt(chapters, place), seen: feed.slice(0, place) });
+          readers.push({ place, chapter: feedChapterAt(chapters, place), seen: feed.slice(0, place) });
         for (const reader of readers) {
           const hasSeenTheFirst = reader.seen.every((seen, at) => seen === feed[at]);
-          if (isWithin(chapters, reader, feed.length)) expect(hasSeenTheFirst).toBe(true);
+          if (isPositionInFeed(chapters, reader, feed.length)) expect(hasSeenTheFirst).toBe(true);
           else expect(hasSeenTheFirst).toBe(false);
         }
       }
@@ -48,13 +48,14 @@ test('whatever a disk forgets, a place counts only for those who have seen the f
 });
 
 test('after very many runs the oldest places count no more, and later ones still do', () => {
-  let chapters: readonly Chapter[] = [];
-  const runsOfNode = chaptersMax + 10;
-  for (let run = 0; run < runsOfNode; run += 1) chapters = withChapter(chapters, { name: `c${run}`, after: 5 + run });
+  let chapters: readonly FeedChapter[] = [];
+  const runsOfNode = feedChaptersMax + 10;
+  for (let run = 0; run < runsOfNode; run += 1)
+    chapters = appendFeedChapter(chapters, { name: `c${run}`, after: 5 + run });
   const end = 5 + runsOfNode;
-  expect(chapters).toHaveLength(chaptersMax);
-  expect(isWithin(chapters, { chapter: undefined, place: 5 }, end)).toBe(false);
-  expect(isWithin(chapters, { chapter: 'c3', place: 9 }, end)).toBe(false);
-  expect(isWithin(chapters, { chapter: 'c10', place: 16 }, end)).toBe(true);
-  expect(isWithin(chapters, { chapter: chapterAt(chapters, 5), place: 5 }, end)).toBe(true);
+  expect(chapters).toHaveLength(feedChaptersMax);
+  expect(isPositionInFeed(chapters, { chapter: undefined, place: 5 }, end)).toBe(false);
+  expect(isPositionInFeed(chapters, { chapter: 'c3', place: 9 }, end)).toBe(false);
+  expect(isPositionInFeed(chapters, { chapter: 'c10', place: 16 }, end)).toBe(true);
+  expect(isPositionInFeed(chapters, { chapter: feedChapterAt(chapters, 5), place: 5 }, end)).toBe(true);
 });

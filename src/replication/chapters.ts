@@ -15,35 +15,35 @@
  * 2. A place counts only if all changes up to it, as its reader saw them, are the first changes of this feed.
  */
 
-import type { Position } from './position.ts';
+import type { FeedPosition } from './position.ts';
 
-export interface Chapter {
+export interface FeedChapter {
   readonly name: string;
   /** The number of places that were given before this chapter. */
   readonly after: number;
 }
 
 /** A reader that comes back after so many runs of the node begins again. */
-export const chaptersMax = 256;
+export const feedChaptersMax = 256;
 
 /** @param chapters oldest first, as everywhere here */
-export function withChapter(chapters: readonly Chapter[], begun: Chapter): readonly Chapter[] {
-  const [oldest, ...others] = [...chapters, begun].slice(-chaptersMax);
+export function appendFeedChapter(chapters: readonly FeedChapter[], begun: FeedChapter): readonly FeedChapter[] {
+  const [oldest, ...others] = [...chapters, begun].slice(-feedChaptersMax);
   // The oldest chapter that is still known takes over the places before it, so that places in forgotten chapters do not count any
   // more.
-  const isFirst = chapters.length < chaptersMax;
+  const isFirst = chapters.length < feedChaptersMax;
   return [isFirst ? oldest! : { ...oldest!, after: 0 }, ...others];
 }
 
 /** The chapter in which a place was given; undefined: the feed had no chapters yet. */
-export function chapterAt(chapters: readonly Chapter[], place: number): string | undefined {
-  return chapters.findLast(({ after }) => after < place)?.name;
+export function feedChapterAt(chapters: readonly FeedChapter[], sequence: number): string | undefined {
+  return chapters.findLast(({ after }) => after < sequence)?.name;
 }
 
 /** Whether the feed, which ends at `end`, begins with all changes up to that place of that chapter. */
-export function isWithin(
-  chapters: readonly Chapter[],
-  { chapter, place }: Pick<Position, 'chapter' | 'place'>,
+export function isPositionInFeed(
+  chapters: readonly FeedChapter[],
+  { chapter, place }: Pick<FeedPosition, 'chapter' | 'place'>,
   end: number,
 ): boolean {
   // The chapter of a log's leader comes again when a database switches its strategy and back within one term.

@@ -1,12 +1,12 @@
 /** The questions with which nodes find out how far they have copied each other's multi-leader databases, and the answers. */
 
 /** How far a database goes at a node, or how far another node has copied it from there. */
-export interface Extent {
+export interface DatabaseFeedProgress {
   readonly database: string;
   readonly place: number;
   readonly error?: string | undefined;
   /** Documents that the copy passed over. `place` is then 0. */
-  readonly passedOver?: PassedOver | undefined;
+  readonly passedOver?: SkippedDocumentsNotice | undefined;
   /** The cluster does not have the database, so only nodes with one of the same name copy it. */
   readonly isOwn?: true;
   /** Stands for no database: `error` says why the node cannot leave now. */
@@ -14,7 +14,7 @@ export interface Extent {
 }
 
 /** The fate of documents that a copy passed over. */
-export interface PassedOver {
+export interface SkippedDocumentsNotice {
   /** Continues a sentence that begins with the name of the node that passed over them. */
   readonly text: string;
   /** The documents cannot be copied: it does not help to ask again. */
@@ -22,9 +22,9 @@ export interface PassedOver {
 }
 
 /** Undefined: the node does not answer. */
-export type Extents = readonly Extent[] | undefined;
+export type FeedProgressResponse = readonly DatabaseFeedProgress[] | undefined;
 
-export type ProgressQuestion =
+export type CopyProgressRequest =
   /** What do you have? `region` is that of the node that asks, whose replicas need not be compared. */
   | { readonly op: 'extent'; readonly region?: string | undefined }
   /** How far have you copied this node? `isAsked`: another node of the region asks, because this one leads. */
@@ -33,15 +33,15 @@ export type ProgressQuestion =
   | { readonly op: 'applied' };
 
 /** The questions to a node that shall leave. A node of release 0.3.0 neither sends nor reads an `attempt`. */
-type LeavingQuestion =
+type LeavingNodeRequest =
   /** What would you take with you? With `attempt`: have you also refused all writes since that one closed you? */
   | { readonly op: 'extent'; readonly leaves: true; readonly attempt?: string | undefined }
   /** `close`: refuse writes, and say what you have then. `open`: you stay after all. */
   | { readonly op: 'close' | 'open'; readonly attempt?: string | undefined };
 
-export type Question = ProgressQuestion | LeavingQuestion;
+export type FeedProgressRequest = CopyProgressRequest | LeavingNodeRequest;
 
 /** With more changes to go, a node counts as far behind. */
-export const changesLeftMax = 2_000;
-export const answerMsMax = 5_000;
-export const pollMs = 50;
+export const caughtUpLagChangesMax = 2_000;
+export const copyProgressTimeoutMs = 5_000;
+export const copyProgressPollMs = 50;

@@ -11,46 +11,51 @@
  * 2. The end of another feed is not the end of the base's: its reader may lack changes that the base gathered last.
  */
 
-import { type Chapter, isWithin } from './chapters.ts';
-import type { Position } from './position.ts';
+import { type FeedChapter, isPositionInFeed } from './chapters.ts';
+import type { FeedPosition } from './position.ts';
 
-export type Landmark = readonly [own: number, inBase: number];
+export type SwitchSequenceMapping = readonly [own: number, inBase: number];
 
-export interface FormerFeed {
+export interface PreSwitchFeed {
   readonly incarnation: string;
-  readonly chapters: readonly Chapter[];
+  readonly chapters: readonly FeedChapter[];
   /** The last place of the base. Absent for another feed, which copies may have lengthened after its last write. */
   readonly end?: number;
   /** Absent for the base. Both places grow from one to the next. */
-  readonly landmarks?: readonly Landmark[];
+  readonly landmarks?: readonly SwitchSequenceMapping[];
 }
 
 /** Whether the present feed has all changes that a former one had up to this position. */
-export function feedWith(feeds: readonly FormerFeed[], position: Position): FormerFeed | undefined {
+export function findPreSwitchFeed(feeds: readonly PreSwitchFeed[], position: FeedPosition): PreSwitchFeed | undefined {
   return feeds.find(
     ({ chapters, end = Number.POSITIVE_INFINITY, incarnation }) =>
-      incarnation === position.incarnation && isWithin(chapters, position, end),
+      incarnation === position.incarnation && isPositionInFeed(chapters, position, end),
   );
 }
 
 /** The place of the present feed after which the reader of a former one goes on. Undefined: the position is of no such feed. */
-export function presentPlace(feeds: readonly FormerFeed[], position: Position): number | undefined {
-  const feed = feedWith(feeds, position);
+export function translatePreSwitchPosition(
+  feeds: readonly PreSwitchFeed[],
+  position: FeedPosition,
+): number | undefined {
+  const feed = findPreSwitchFeed(feeds, position);
   if (feed?.landmarks === undefined) return feed && position.place;
   return feed.landmarks.findLast(([own]) => own <= position.place)?.[1] ?? 0;
 }
 
 /** Notes the next change of the base, with its place in the own feed and in the base's. It keeps invariant 1. */
-export function addLandmark(landmarks: Landmark[], [own, inBase]: Landmark): void {
+export function addSequenceMapping(landmarks: SwitchSequenceMapping[], [own, inBase]: SwitchSequenceMapping): void {
   const seen = landmarks.at(-1)?.[0] ?? 0;
   if (own <= seen) landmarks.pop();
   landmarks.push([Math.max(seen, own), inBase]);
 }
 
 /** Drops landmarks, the more the older they are: a reader repeats at most half as many changes as lie ahead of it anyway. */
-export function thinned(landmarks: readonly Landmark[]): readonly Landmark[] {
+export function downsampleSequenceMappings(
+  landmarks: readonly SwitchSequenceMapping[],
+): readonly SwitchSequenceMapping[] {
   const end = landmarks.at(-1)?.[1] ?? 0;
-  const kept: Landmark[] = [];
+  const kept: SwitchSequenceMapping[] = [];
   for (const [at, landmark] of landmarks.entries()) {
     const [before, next] = [kept.at(-1)?.[1], landmarks[at + 1]?.[1]];
     if (before === undefined || next === undefined || next - before > (end - next) / 2) kept.push(landmark);

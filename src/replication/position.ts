@@ -18,9 +18,9 @@
  * and go on at the place. They would take a chapter behind `_` for a foreign one.
  */
 
-import { type Chapter, isWithin } from './chapters.ts';
+import { type FeedChapter, isPositionInFeed } from './chapters.ts';
 
-export interface Position {
+export interface FeedPosition {
   readonly incarnation: string;
   /** The number of changes of that incarnation before this position. */
   readonly place: number;
@@ -30,12 +30,12 @@ export interface Position {
   readonly logChapter?: string | undefined;
 }
 
-export type PositionToken =
+export type ParsedSinceToken =
   | {
       readonly kind: 'position';
-      readonly position: Position;
+      readonly position: FeedPosition;
       /** The reader's places in the feeds of other replicas. */
-      readonly others: readonly Position[];
+      readonly others: readonly FeedPosition[];
     }
   | { readonly kind: 'beginning' }
   | { readonly kind: 'now' }
@@ -48,41 +48,41 @@ const BETWEEN_FEEDS = /~(?!c[0-9a-f])/;
 const OTHER = /^(\d{1,15})-(.+)$/;
 
 /** More than the nodes of a cluster, and few enough that a token stays a short text. */
-export const otherPositionsMax = 8;
+export const positionsPerTokenMax = 8;
 
-export function formatPosition(position: Position, others: readonly Position[] = []): string {
-  return [position, ...others].map(formatPlace).join('~');
+export function formatFeedPosition(position: FeedPosition, others: readonly FeedPosition[] = []): string {
+  return [position, ...others].map(formatOnePosition).join('~');
 }
 
-function formatPlace({ chapter, incarnation, logChapter, place }: Position): string {
+function formatOnePosition({ chapter, incarnation, logChapter, place }: FeedPosition): string {
   return `${place}-${incarnation}${chapter ? `_${chapter}` : ''}${logChapter ? `~c${logChapter}` : ''}`;
 }
 
 /** Reads `since`: a token of any origin, `0`, `now`, or nothing. */
-export function parsePosition(text: string): PositionToken {
+export function parseSinceToken(text: string): ParsedSinceToken {
   if (text === 'now') return { kind: 'now' };
   if (text === '' || text === '0') return { kind: 'beginning' };
   const match = TOKEN.exec(text);
   if (match === null) return { kind: 'malformed' };
   const [feed = '', ...rest] = (match[2] ?? '').split(BETWEEN_FEEDS);
-  const others = rest.slice(0, otherPositionsMax).flatMap((part): Position[] => {
+  const others = rest.slice(0, positionsPerTokenMax).flatMap((part): FeedPosition[] => {
     const [, place, named = ''] = OTHER.exec(part) ?? [];
-    const position = positionIn(named, Number(place));
+    const position = parseFeedPart(named, Number(place));
     return position === undefined ? [] : [position];
   });
   const place = Number(match[1]);
-  return { kind: 'position', position: positionIn(feed, place) ?? { place, incarnation: feed }, others };
+  return { kind: 'position', position: parseFeedPart(feed, place) ?? { place, incarnation: feed }, others };
 }
 
 /** Undefined for a feed of another product. */
-function positionIn(feed: string, place: number): Position | undefined {
+function parseFeedPart(feed: string, place: number): FeedPosition | undefined {
   const [, incarnation, chapter, logChapter] = FEED.exec(feed) ?? [];
   if (incarnation === undefined) return undefined;
   return { place, incarnation, ...(chapter && { chapter }), ...(logChapter && { logChapter }) };
 }
 
 /** All places that a token names in feeds of this kind. A token from another product names none. */
-export function namedPositions(token: PositionToken): readonly Position[] {
+export function feedPositionsInToken(token: ParsedSinceToken): readonly FeedPosition[] {
   if (token.kind !== 'position') return [];
   const { others, position } = token;
   return FEED.test(position.incarnation) ? [position, ...others] : others;
@@ -93,9 +93,13 @@ export function namedPositions(token: PositionToken): readonly Position[] {
  * forgot it), rewinds to 0.
  * @param here the end of the feed
  */
-export function resumeFrom(named: readonly Position[], here: Position, chapters: readonly Chapter[] = []): number {
+export function resumeSequenceOf(
+  named: readonly FeedPosition[],
+  here: FeedPosition,
+  chapters: readonly FeedChapter[] = [],
+): number {
   const ours = named.filter(({ incarnation }) => incarnation === here.incarnation);
-  const counting = ours.filter((position) => isWithin(chapters, position, here.place));
+  const counting = ours.filter((position) => isPositionInFeed(chapters, position, here.place));
   return Math.max(0, ...counting.map(({ place }) => place));
 }
 
@@ -103,10 +107,10 @@ export function resumeFrom(named: readonly Position[], here: Position, chapters:
  * The later of two places in a group's log. After a forced membership the log may go on from an earlier index, but in a later
  * term.
  */
-export function later<Place extends { readonly index: number; readonly term: number }>(
-  left: Place,
-  right: Place,
-): Place {
+export function laterLogPosition<LogPosition extends { readonly index: number; readonly term: number }>(
+  left: LogPosition,
+  right: LogPosition,
+): LogPosition {
   const isRight = left.term === right.term ? right.index > left.index : right.term > left.term;
   return isRight ? right : left;
 }

@@ -3,7 +3,7 @@
 import { assert } from '../errors/errors.ts';
 
 /** The smallest number of members for which any two choices have one in common. */
-export function majorityOf(size: number): number {
+export function majoritySizeOf(size: number): number {
   return Math.floor(size / 2) + 1;
 }
 
@@ -11,7 +11,7 @@ export function majorityOf(size: number): number {
  * The highest value that at least `count` of `values` reach. For match indexes this is what a majority holds: of [9, 5, 7] two
  * reach 7. It is -Infinity if `count` exceeds the number of values.
  */
-export function reachedBy(count: number, values: readonly number[]): number {
+export function highestValueAtQuorum(count: number, values: readonly number[]): number {
   assert(count >= 1, 'at least one value is asked for');
   if (count > values.length) return Number.NEGATIVE_INFINITY;
   // A leader needs this at every step, for few values: comparing each with each is less work than sorting a copy.
@@ -25,13 +25,13 @@ export function reachedBy(count: number, values: readonly number[]): number {
   return reached;
 }
 
-export type Tally = 'won' | 'lost' | 'open';
+export type VoteCountResult = 'won' | 'lost' | 'open';
 
 /** The result of an election with these answers. A member without an answer may still grant or refuse its vote. */
-export function tally(answers: readonly (boolean | undefined)[]): Tally {
-  const needed = majorityOf(answers.length);
-  const granted = answers.filter((answer) => answer === true).length;
-  const refused = answers.filter((answer) => answer === false).length;
+export function tallyVotes(votes: readonly (boolean | undefined)[]): VoteCountResult {
+  const needed = majoritySizeOf(votes.length);
+  const granted = votes.filter((vote) => vote === true).length;
+  const refused = votes.filter((vote) => vote === false).length;
   if (granted >= needed) return 'won';
-  return answers.length - refused < needed ? 'lost' : 'open';
+  return votes.length - refused < needed ? 'lost' : 'open';
 }

@@ -9,7 +9,7 @@
  * Of two marks that are equal up to the colon, the one with the greater number includes the other. Clients rely on that.
  */
 
-export interface FeedMark {
+export interface SessionFeedPosition {
   readonly kind: 'place' | 'entry';
   /** The incarnation of a replica, which the nodes of a region share. */
   readonly feed: string;
@@ -18,80 +18,82 @@ export interface FeedMark {
   readonly chapter?: string | undefined;
 }
 
-export interface HoldersMark {
+export interface QuorumSessionPosition {
   readonly kind: 'holders';
   readonly nodes: readonly string[];
 }
 
-export type Mark = FeedMark | HoldersMark;
+export type SessionPosition = SessionFeedPosition | QuorumSessionPosition;
 
-export interface SentMarks {
+export interface ClientSessionPositions {
   readonly inLog: readonly { readonly term: number; readonly index: number }[];
-  readonly marks: readonly Mark[];
+  readonly positions: readonly SessionPosition[];
 }
 
 /** The database of marks, and the node that gives them out. Its `stamp` grows with each call. */
-export interface Issuer {
+export interface SessionPositionIssuer {
   readonly database: string;
   readonly node: string;
   readonly stamp: () => number;
 }
 
 const partsMax = 256;
-const holdersMarksMax = 4;
+const holdersPositionsMax = 4;
 const inLogPattern = /^(\d{1,15})-(\d{1,15})$/;
-const markPattern = /^(\w{1,8})\.([peh])\.([\w.+-]+):(\d{1,15})$/;
+const positionPattern = /^(\w{1,8})\.([peh])\.([\w.+-]+):(\d{1,15})$/;
 
 /** Leaves out the marks of other databases, such as a deleted one of the same name. Undefined: the text is malformed. */
-export function parseMarks(text: string, database?: string): SentMarks | undefined {
+export function parseSessionPositions(text: string, database?: string): ClientSessionPositions | undefined {
   const parts = text.split(',').map((part) => part.trim());
   if (parts.length > partsMax) return undefined;
   const inLog = [];
-  const marks: Mark[] = [];
+  const positions: SessionPosition[] = [];
   for (const part of parts) {
     const [, term, index] = inLogPattern.exec(part) ?? [];
-    const [, of, letter, name, number] = markPattern.exec(part) ?? [];
+    const [, of, letter, name, number] = positionPattern.exec(part) ?? [];
     if (term !== undefined) inLog.push({ term: Number(term), index: Number(index) });
     else if (name === undefined) return undefined;
     else if (of !== database) continue;
-    else if (letter === 'h') marks.push({ kind: 'holders', nodes: name.split('+').slice(1) });
-    else marks.push({ kind: letter === 'p' ? 'place' : 'entry', feed: name, through: Number(number) });
+    else if (letter === 'h') positions.push({ kind: 'holders', nodes: name.split('+').slice(1) });
+    else positions.push({ kind: letter === 'p' ? 'place' : 'entry', feed: name, through: Number(number) });
   }
-  return { inLog, marks: strongest(marks) };
+  return { inLog, positions: withoutImplied(positions) };
 }
 
-export function formatMarks(marks: readonly Mark[], issuer: Issuer): string {
-  if (marks.length === 1) return formatMark(marks[0]!, issuer);
-  return fewer(strongest(marks), issuer.node)
-    .map((mark) => formatMark(mark, issuer))
+export function formatSessionPositions(positions: readonly SessionPosition[], issuer: SessionPositionIssuer): string {
+  if (positions.length === 1) return formatPosition(positions[0]!, issuer);
+  return mergeQuorums(withoutImplied(positions), issuer.node)
+    .map((position) => formatPosition(position, issuer))
     .join();
 }
 
-function formatMark(mark: Mark, { database, node, stamp }: Issuer): string {
-  return mark.kind === 'holders'
-    ? `${database}.h.${node}+${mark.nodes.toSorted().join('+')}:${stamp()}`
-    : `${database}.${mark.kind[0]}.${mark.feed}:${mark.through}`;
+function formatPosition(position: SessionPosition, { database, node, stamp }: SessionPositionIssuer): string {
+  return position.kind === 'holders'
+    ? `${database}.h.${node}+${position.nodes.toSorted().join('+')}:${stamp()}`
+    : `${database}.${position.kind[0]}.${position.feed}:${position.through}`;
 }
 
-function strongest(marks: readonly Mark[]): readonly Mark[] {
-  let kept: readonly Mark[] = [];
-  for (const mark of marks) {
-    if (kept.some((other) => includes(other, mark))) continue;
-    kept = [...kept.filter((other) => !includes(mark, other)), mark];
+function withoutImplied(positions: readonly SessionPosition[]): readonly SessionPosition[] {
+  let kept: readonly SessionPosition[] = [];
+  for (const position of positions) {
+    if (kept.some((other) => implies(other, position))) continue;
+    kept = [...kept.filter((other) => !implies(position, other)), position];
   }
   return kept;
 }
 
 /** Whether a node that has reached the first mark has reached the second one, too. */
-function includes(one: Mark, other: Mark): boolean {
+function implies(one: SessionPosition, other: SessionPosition): boolean {
   if (one.kind === 'holders') return other.kind === 'holders' && one.nodes.every((node) => other.nodes.includes(node));
   return other.kind === one.kind && other.feed === one.feed && other.through <= one.through;
 }
 
 /** Many replicas form very many quorums. The nodes that several quorums have in common hold the data of all of them. */
-function fewer(marks: readonly Mark[], node: string): readonly Mark[] {
-  const quorums = marks.flatMap((mark) => (mark.kind === 'holders' && mark.nodes.includes(node) ? [mark.nodes] : []));
-  if (quorums.length <= holdersMarksMax) return marks;
+function mergeQuorums(positions: readonly SessionPosition[], node: string): readonly SessionPosition[] {
+  const quorums = positions.flatMap((position) =>
+    position.kind === 'holders' && position.nodes.includes(node) ? [position.nodes] : [],
+  );
+  if (quorums.length <= holdersPositionsMax) return positions;
   const nodes = quorums.reduce((common, quorum) => common.filter((each) => quorum.includes(each)));
-  return strongest([{ kind: 'holders', nodes }, ...marks]);
+  return withoutImplied([{ kind: 'holders', nodes }, ...positions]);
 }

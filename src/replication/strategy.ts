@@ -30,7 +30,7 @@ declare const nodeIdBrand: unique symbol;
  */
 export type NodeId = string & { readonly [nodeIdBrand]: true };
 
-export interface Tick {
+export interface ClockTickEvent {
   readonly kind: 'tick';
   /** Ticks of monotonic time since any fixed moment; never less than before. */
   readonly now: number;
@@ -46,14 +46,14 @@ export interface Tick {
 }
 
 /** An event that a core is told. `Request` has the requests of the node around it. */
-export type CoreEvent<Message, Request> =
-  | Tick
+export type ReplicationCoreEvent<Message, Request> =
+  | ClockTickEvent
   | { readonly kind: 'received'; readonly from: NodeId; readonly message: Message }
   | { readonly kind: 'persisted'; readonly ticket: number }
   | Request;
 
 /** An effect that a core wants. `Notice` has the messages to the node around it. */
-export type CoreEffect<Message, Write, Entry, Notice> =
+export type ReplicationCoreEffect<Message, Write, Entry, Notice> =
   | { readonly kind: 'persist'; readonly ticket: number; readonly write: Write }
   | { readonly kind: 'send'; readonly to: NodeId; readonly message: Message }
   /** These entries cannot be lost any more: make them visible. They follow the entries of the `apply` before. */
@@ -61,7 +61,7 @@ export type CoreEffect<Message, Write, Entry, Notice> =
   | Notice;
 
 /** A core as a driver holds it. */
-export interface Core<Event, Effect> {
+export interface ReplicationCore<Event, Effect> {
   step(event: Event): readonly Effect[];
   /** Throws when the core broke a rule of its own. */
   checkInvariants(): void;

@@ -4,7 +4,7 @@
  */
 
 /** Numbers of revisions. */
-export interface Tally {
+export interface ReplicatedRevisionCounts {
   readonly checked: number;
   readonly missing: number;
   readonly written: number;
@@ -12,7 +12,7 @@ export interface Tally {
 }
 
 /** The state of copying one database, for people and for the removal of a node. */
-export interface CopyProgress {
+export interface DatabaseCopyProgress {
   /** Sequences of the source: received, committed here, and in the checkpoint. Undefined while the source has not confirmed them. */
   readonly read: string | undefined;
   readonly through: string | undefined;
@@ -23,5 +23,5 @@ export interface CopyProgress {
   readonly lagMs: number;
   readonly error: string | undefined;
   /** Counted since the stream began. `passedOver` includes the checkpoint's number. */
-  readonly tally: Tally;
+  readonly tally: ReplicatedRevisionCounts;
 }

@@ -9,10 +9,10 @@
  * 2. A node deletes an old replica only if the base has gathered all of it.
  */
 
-import type { Position } from './position.ts';
-import type { Succeed } from './switch-state.ts';
+import type { FeedPosition } from './position.ts';
+import type { SwitchCutoverCommand } from './switch-state.ts';
 
-export type Succession =
+export type PostSwitchReplicaPlan =
   /** The node's replica becomes one of the new database. */
   | { readonly takes: 'replica' }
   /**
@@ -21,18 +21,18 @@ export type Succession =
    */
   | { readonly takes: 'copy' | 'nothing'; readonly old: 'deleted' | 'moves_in' };
 
-export interface Heir {
-  readonly own: Position;
-  readonly copy?: Position | undefined;
+export interface ReplicaStateAtSwitch {
+  readonly own: FeedPosition;
+  readonly copy?: FeedPosition | undefined;
   /** Whether the new strategy gives this node a replica. */
   readonly isHolder: boolean;
 }
 
-export function successionOf(
-  { copy, isHolder, own }: Heir,
-  { at, gathered }: Pick<Succeed, 'at' | 'gathered'>,
-): Succession {
-  const isBase = (held: Position | undefined) =>
+export function planReplicaAfterSwitch(
+  { copy, isHolder, own }: ReplicaStateAtSwitch,
+  { at, gathered }: Pick<SwitchCutoverCommand, 'at' | 'gathered'>,
+): PostSwitchReplicaPlan {
+  const isBase = (held: FeedPosition | undefined) =>
     isHolder && held?.incarnation === at.incarnation && held.place === at.place; // Invariant 1.
   if (isBase(own)) return { takes: 'replica' };
   const isGathered =

@@ -15,17 +15,17 @@
  * cluster/switching/core/leading.ts decides when the commands are logged, and succession.ts what a node does at `succeed`.
  */
 
-import type { StrategyName } from '../config/strategies.ts';
-import type { Position } from './position.ts';
+import type { ReplicationStrategyName } from '../config/strategies.ts';
+import type { FeedPosition } from './position.ts';
 
 /** The part of a database's replication that a switch depends on. */
-export interface Placement {
-  readonly strategy: StrategyName;
+export interface StrategyPlacement {
+  readonly strategy: ReplicationStrategyName;
   /** Undefined: every member with documents has a replica. */
   readonly owners?: readonly { readonly node: string }[] | undefined;
 }
 
-export interface Switch<To extends Placement = Placement> {
+export interface StrategySwitchState<To extends StrategyPlacement = StrategyPlacement> {
   /** The index of the `prepare` in force. It names the switch, and the copies that nodes make for it. */
   readonly prepared: number;
   readonly to: To;
@@ -39,39 +39,39 @@ export interface Switch<To extends Placement = Placement> {
   readonly setback?: string | undefined;
 }
 
-export interface Succeed {
+export interface SwitchCutoverCommand {
   readonly kind: 'succeed';
   readonly closed: number;
   /** The end of the base's feed. The replicas of the new database begin as the base is here. */
-  readonly at: Position;
+  readonly at: FeedPosition;
   /** The base has everything that the other feeds have up to these places. */
-  readonly gathered: readonly Position[];
+  readonly gathered: readonly FeedPosition[];
 }
 
 /** The log's commands also name the database, and its `succeed` names the new identity. */
-export type SwitchCommand<To extends Placement = Placement> =
+export type StrategySwitchCommand<To extends StrategyPlacement = StrategyPlacement> =
   /** `replaces`: the switch with this `prepared` begins anew, because its base or its copies are of no use. */
   | { readonly kind: 'prepare'; readonly to: To; readonly base: string; readonly replaces?: number }
   | { readonly kind: 'close'; readonly prepared: number }
   | { readonly kind: 'reopen'; readonly closed: number; readonly reason: string }
   /** `reason`: why the leader gave up. A user gives none. */
   | { readonly kind: 'cancel'; readonly prepared: number; readonly reason?: string }
-  | Succeed;
+  | SwitchCutoverCommand;
 
-export type Applied<To extends Placement = Placement> =
+export type SwitchCommandOutcome<To extends StrategyPlacement = StrategyPlacement> =
   | { readonly kind: 'ignored' }
-  | { readonly kind: 'changed'; readonly state: Switch<To> }
+  | { readonly kind: 'changed'; readonly state: StrategySwitchState<To> }
   | { readonly kind: 'cancelled' }
   | { readonly kind: 'succeeded'; readonly to: To };
 
 const ignored = { kind: 'ignored' } as const;
 
 /** @param index of the command's entry in the log */
-export function applySwitchCommand<To extends Placement>(
-  state: Switch<To> | undefined,
-  command: SwitchCommand<To>,
+export function applySwitchCommand<To extends StrategyPlacement>(
+  state: StrategySwitchState<To> | undefined,
+  command: StrategySwitchCommand<To>,
   index: number,
-): Applied<To> {
+): SwitchCommandOutcome<To> {
   if (command.kind === 'prepare') {
     if (command.replaces !== state?.prepared) return ignored;
     const { base, to } = command;
@@ -92,10 +92,10 @@ export function applySwitchCommand<To extends Placement>(
   }
 }
 
-function changed<To extends Placement>(state: Switch<To>): Applied<To> {
+function changed<To extends StrategyPlacement>(state: StrategySwitchState<To>): SwitchCommandOutcome<To> {
   return { kind: 'changed', state };
 }
 
-export function isHolder({ owners }: Placement, node: string): boolean {
+export function isReplicaHolder({ owners }: StrategyPlacement, node: string): boolean {
   return owners?.some((owner) => owner.node === node) ?? true;
 }

@@ -14,20 +14,24 @@
  */
 
 /** The answer of a document's history to the question whether an earlier attempt has made a write. */
-export type WriteTrace = 'made' | 'not_made' | 'forgotten';
+export type RetriedWriteStatus = 'made' | 'not_made' | 'forgotten';
 
-export interface TransactionFacts<Version> {
+export interface TransactionDecisionInput<Version> {
   /** Undefined stands for a document that is absent or deleted, here and in `current`. */
   readonly reads: ReadonlyMap<string, Version | undefined>;
   readonly current: (id: string) => Version | undefined;
-  readonly traces: readonly WriteTrace[];
+  readonly traces: readonly RetriedWriteStatus[];
 }
 
 export type TransactionDecision =
   | { readonly kind: 'commit' | 'repeated' | 'unknown' }
   | { readonly kind: 'conflict'; readonly id: string };
 
-export function decideTransaction<Version>({ current, reads, traces }: TransactionFacts<Version>): TransactionDecision {
+export function decideTransaction<Version>({
+  current,
+  reads,
+  traces,
+}: TransactionDecisionInput<Version>): TransactionDecision {
   // A transaction has outdated its own reads, so its repetition has to be recognised first.
   if (traces.includes('made')) return { kind: 'repeated' };
   if (traces.length > 0 && !traces.includes('not_made')) return { kind: 'unknown' };
@@ -36,6 +40,9 @@ export function decideTransaction<Version>({ current, reads, traces }: Transacti
 }
 
 /** The ids of invariant 1, each once. */
-export function lockedIds(reads: ReadonlyMap<string, unknown>, written: readonly string[]): readonly string[] {
+export function idsLockedByTransaction(
+  reads: ReadonlyMap<string, unknown>,
+  written: readonly string[],
+): readonly string[] {
   return [...new Set([...reads.keys(), ...written])];
 }

@@ -16,26 +16,26 @@
  */
 
 /** `note`: store a note first. `wait`: a drop is announced. `refuse`: the database is dropped. */
-export type Verdict = 'acknowledge' | 'note' | 'wait' | 'refuse';
+export type UnconfirmedWriteDecision = 'acknowledge' | 'note' | 'wait' | 'refuse';
 
 /** Databases are named by their identities. */
-export class UnconfirmedWrites {
+export class UnconfirmedWriteTracker {
   /** For each database with a note, the last round in which it took a write. */
-  readonly #notes: Map<string, number>;
+  readonly #markers: Map<string, number>;
   readonly #announced = new Map<string, number>();
   readonly #dropping = new Set<string>();
   #round = 0;
 
   constructor(stored: Iterable<string> = []) {
-    this.#notes = new Map([...stored].map((identity) => [identity, 0]));
+    this.#markers = new Map([...stored].map((identity) => [identity, 0]));
   }
 
-  get hasNotes(): boolean {
-    return this.#notes.size > 0;
+  get hasMarkers(): boolean {
+    return this.#markers.size > 0;
   }
 
-  hasNote(identity: string): boolean {
-    return this.#notes.has(identity);
+  hasMarker(identity: string): boolean {
+    return this.#markers.has(identity);
   }
 
   isClosed(identity: string): boolean {
@@ -43,17 +43,17 @@ export class UnconfirmedWrites {
   }
 
   /** Decides on a write. After `note` the caller acknowledges no write of the database until the note is durable, and asks again. */
-  write(identity: string): Verdict {
+  write(identity: string): UnconfirmedWriteDecision {
     if (this.#dropping.has(identity)) return 'refuse';
     if (this.#announced.has(identity)) return 'wait';
-    const hasNote = this.#notes.has(identity);
-    this.#notes.set(identity, this.#round);
-    return hasNote ? 'acknowledge' : 'note';
+    const hasMarker = this.#markers.has(identity);
+    this.#markers.set(identity, this.#round);
+    return hasMarker ? 'acknowledge' : 'note';
   }
 
   /** Takes back a note that is not on the disk. */
   withdraw(identity: string): void {
-    this.#notes.delete(identity);
+    this.#markers.delete(identity);
   }
 
   /** Returns the round for {@link confirm}. The read barrier has to begin after this call. */
@@ -64,13 +64,13 @@ export class UnconfirmedWrites {
 
   /** The databases with a note that took no write since the round began. */
   quietSince(round: number): readonly string[] {
-    return [...this.#notes].flatMap(([identity, last]) => (last < round ? [identity] : []));
+    return [...this.#markers].flatMap(([identity, last]) => (last < round ? [identity] : []));
   }
 
   /** Call this when the read barrier has passed. Returns the databases whose notes go. */
   confirm(round: number): readonly string[] {
     const confirmed = this.quietSince(round);
-    for (const identity of confirmed) this.#notes.delete(identity);
+    for (const identity of confirmed) this.#markers.delete(identity);
     return confirmed;
   }
 
@@ -88,7 +88,7 @@ export class UnconfirmedWrites {
   /** No write of the database is acknowledged after this call. */
   drop(identity: string): 'delete' | 'keep' {
     this.#dropping.add(identity);
-    return this.#notes.has(identity) ? 'keep' : 'delete';
+    return this.#markers.has(identity) ? 'keep' : 'delete';
   }
 
   /** Forgets the drops that are carried out. */

@@ -14,10 +14,10 @@
  * 2. A device that waits does not say `synced`, and takes no version for lost.
  */
 
-import type { FeedMark } from './session-marks.ts';
+import type { SessionFeedPosition } from './session-marks.ts';
 
 /** A reader has seen the data up to this place of a feed, at this time. */
-export interface Visit {
+export interface DeviceReplicaVisit {
   readonly feed: string;
   readonly place: number;
   /** Undefined in feeds without chapters. */
@@ -25,39 +25,43 @@ export interface Visit {
   readonly ms: number;
 }
 
-export type Whereabouts = 'here' | 'coming' | 'out_of_reach' | 'nowhere';
+export type SessionDataLocation = 'here' | 'coming' | 'out_of_reach' | 'nowhere';
 
-export interface Trail {
+export interface DeviceVisitHistory {
   /** The latest one first, and at most one for each feed. */
-  readonly visits: readonly Visit[];
+  readonly visits: readonly DeviceReplicaVisit[];
   /** Since this time the device waits only for nodes that are out of reach. */
   readonly strandedMs?: number | undefined;
 }
 
-export interface Verdict {
+export interface DeviceSyncDecision {
   readonly kind: 'covered' | 'waits' | 'compares';
   /** The visits to other replicas that still matter. */
-  readonly trail: Trail;
+  readonly trail: DeviceVisitHistory;
 }
 
-export const visitsMax = 5;
+export const deviceVisitsMax = 5;
 /** A node that restarts is back in touch within this time. */
 const strandedMsMax = 10_000;
 
-export function markOf({ chapter, feed, place }: Visit): FeedMark {
+export function sessionPositionOfVisit({ chapter, feed, place }: DeviceReplicaVisit): SessionFeedPosition {
   return { kind: 'place', feed, through: place, chapter };
 }
 
-/** @param found the whereabouts of each visit of the trail, which has only those to other replicas */
-export function judgeTrail(trail: Trail, found: readonly Whereabouts[], nowMs: number): Verdict {
-  const visits = trail.visits.filter((_, at) => found[at] !== 'here');
+/** @param locations the whereabouts of each visit of the trail, which has only those to other replicas */
+export function decideDeviceSync(
+  trail: DeviceVisitHistory,
+  locations: readonly SessionDataLocation[],
+  nowMs: number,
+): DeviceSyncDecision {
+  const visits = trail.visits.filter((_, at) => locations[at] !== 'here');
   if (visits.length === 0) return { kind: 'covered', trail: { visits } };
   // The visit to this replica needs room, too (invariant 1).
-  if (visits.length < visitsMax) {
-    if (found.includes('coming')) return { kind: 'waits', trail: { visits } };
+  if (visits.length < deviceVisitsMax) {
+    if (locations.includes('coming')) return { kind: 'waits', trail: { visits } };
     // The clock of another node may be ahead.
     const strandedMs = Math.min(trail.strandedMs ?? nowMs, nowMs);
-    if (found.includes('out_of_reach') && nowMs < strandedMs + strandedMsMax)
+    if (locations.includes('out_of_reach') && nowMs < strandedMs + strandedMsMax)
       return { kind: 'waits', trail: { visits, strandedMs } };
   }
   return { kind: 'compares', trail: { visits: [] } };

@@ -16,23 +16,23 @@
  * Left out: the content of leaderless replicas, which leaderless/core/rejoining.ts decides on.
  */
 
-export type Stage = 'replaying' | 'copying' | 'returning' | 'whole';
+export type NodeReadinessStage = 'replaying' | 'copying' | 'returning' | 'whole';
 
 /** The reason why a node does not answer for a database. */
-export type Gap = Exclude<Stage, 'whole'> | 'entering' | 'moving';
+export type NotReadyReason = Exclude<NodeReadinessStage, 'whole'> | 'entering' | 'moving';
 
 /**
  * `relayed`: a write that has passed these checks at the node of its client. `copy`: another node reads or writes for a
  * replication, which takes a part for a part.
  */
-export type Use = 'read' | 'write' | 'relayed' | 'copy';
+export type DatabaseAccessKind = 'read' | 'write' | 'relayed' | 'copy';
 
 /** `outside`: a node of the region answers and has a group, whose state is not here. `alone`: no such node answers. */
-export type RegionPlace = 'inside' | 'outside' | 'alone';
+export type RegionJoinState = 'inside' | 'outside' | 'alone';
 
-export interface ReplicaFacts {
-  readonly stage: Stage;
-  readonly place: RegionPlace;
+export interface ReplicaReadinessFacts {
+  readonly stage: NodeReadinessStage;
+  readonly place: RegionJoinState;
   /** The way by which the content comes to a node. */
   readonly content: 'logged' | 'pulled' | 'compared';
   /** Whether documents of this node are still on their way into the replica that it got from its region. */
@@ -40,7 +40,10 @@ export interface ReplicaFacts {
 }
 
 /** Undefined: the node may answer. */
-export function gapOf({ content, isMovingIn, place, stage }: ReplicaFacts, use: Use): Gap | undefined {
+export function notReadyReasonOf(
+  { content, isMovingIn, place, stage }: ReplicaReadinessFacts,
+  use: DatabaseAccessKind,
+): NotReadyReason | undefined {
   if (stage === 'replaying') return stage;
   // A request to a single-leader database names the consistency that it needs.
   if (content === 'logged') return undefined;
@@ -52,35 +55,35 @@ export function gapOf({ content, isMovingIn, place, stage }: ReplicaFacts, use: 
 }
 
 /** Whether the node had an empty disk, and does not have everything yet. */
-export function isFilling(stage: Stage): stage is 'replaying' | 'copying' {
+export function isBootstrapStage(stage: NodeReadinessStage): stage is 'replaying' | 'copying' {
   return stage === 'replaying' || stage === 'copying';
 }
 
 /** Whether the node copies from other leaders. An empty node that will get the state of its region would copy everything twice. */
-export function mayPull(stage: Stage, place: RegionPlace): boolean {
+export function mayPullFromLeaders(stage: NodeReadinessStage, place: RegionJoinState): boolean {
   return stage !== 'replaying' && !(stage === 'copying' && place === 'outside');
 }
 
-export interface StartFacts {
+export interface NodeStartupFacts {
   /** The stage that the disk names. A disk names one only while it is being filled. */
-  readonly stored: Stage | undefined;
+  readonly stored: NodeReadinessStage | undefined;
   readonly hasAppliedLog: boolean;
   readonly hasPeers: boolean;
 }
 
-export function firstStage({ hasAppliedLog, hasPeers, stored }: StartFacts): Stage {
+export function initialReadinessStage({ hasAppliedLog, hasPeers, stored }: NodeStartupFacts): NodeReadinessStage {
   if (stored !== undefined) return stored;
   if (hasAppliedLog) return 'returning';
   return hasPeers ? 'replaying' : 'whole';
 }
 
 /** How long a node waits after its start for others that do not answer. A request may wait longer, so it is not refused. */
-export const silenceMsMax = 3_000;
+export const startupPeerWaitMsMax = 3_000;
 /** A leader that has lost its majority may be known and never confirm anything. */
 const returningMsMax = 30_000;
 
 /** Another member with documents, as a node sees it that is being filled. */
-export interface Source {
+export interface BootstrapSource {
   readonly name: string;
   /** `copied`: everything is here that the member had at its first answer. `failing`: it answers, but gives no changes. */
   readonly progress: 'silent' | 'failing' | 'behind' | 'copied';
@@ -89,33 +92,33 @@ export interface Source {
   readonly mayHaveGroup: boolean;
 }
 
-export interface ProgressFacts {
+export interface ReadinessProgressFacts {
   readonly sinceStartMs: number;
   /** Whether the node has applied everything that the cluster's log had at the node's start. */
   readonly isCatalogCurrent: boolean;
   readonly knowsLeader: boolean;
-  /** Whether the node has heard enough of the others to know its {@link RegionPlace}. */
+  /** Whether the node has heard enough of the others to know its {@link RegionJoinState}. */
   readonly knowsPlace: boolean;
   readonly hasPulledDatabases: boolean;
   /** Whether the node has the state of its region, and has applied the region's log to its end. */
   readonly isRegionCurrent: boolean;
   /** Undefined: the members were not asked. */
-  readonly sources: readonly Source[] | undefined;
+  readonly sources: readonly BootstrapSource[] | undefined;
 }
 
-export function nextStage(stage: Stage, facts: ProgressFacts): Stage {
+export function nextReadinessStage(stage: NodeReadinessStage, facts: ReadinessProgressFacts): NodeReadinessStage {
   const { hasPulledDatabases, isCatalogCurrent, knowsLeader, sinceStartMs, sources } = facts;
   switch (stage) {
     case 'replaying':
       if (!isCatalogCurrent) return stage;
       return hasPulledDatabases ? 'copying' : 'whole';
     case 'copying': {
-      const isCopied = sources !== undefined && awaitedSource(sources) === undefined;
+      const isCopied = sources !== undefined && awaitedBootstrapSource(sources) === undefined;
       return facts.isRegionCurrent || isCopied ? 'whole' : stage;
     }
     case 'returning': {
-      const patienceMs = knowsLeader && !isCatalogCurrent ? returningMsMax : silenceMsMax;
-      return (isCatalogCurrent && facts.knowsPlace) || sinceStartMs >= patienceMs ? 'whole' : stage;
+      const timeoutMs = knowsLeader && !isCatalogCurrent ? returningMsMax : startupPeerWaitMsMax;
+      return (isCatalogCurrent && facts.knowsPlace) || sinceStartMs >= timeoutMs ? 'whole' : stage;
     }
     case 'whole':
       return stage;
@@ -126,10 +129,10 @@ export function nextStage(stage: Stage, facts: ProgressFacts): Stage {
  * A member for which a node outside a region's group has to wait; undefined: the node has copied enough. One whole member is
  * enough while the rest is away. Members that are being filled themselves are enough only if there is no other one.
  */
-export function awaitedSource<Member extends Source>(sources: readonly Member[]): Member | undefined {
-  const hasWholeCopy = sources.some(({ isWhole, progress }) => isWhole && progress === 'copied');
+export function awaitedBootstrapSource<Member extends BootstrapSource>(sources: readonly Member[]): Member | undefined {
+  const hasReadyCopy = sources.some(({ isWhole, progress }) => isWhole && progress === 'copied');
   return (
     sources.find(({ mayHaveGroup, progress }) => mayHaveGroup || progress === 'behind') ??
-    (hasWholeCopy ? undefined : sources.find(({ progress }) => progress !== 'copied'))
+    (hasReadyCopy ? undefined : sources.find(({ progress }) => progress !== 'copied'))
   );
 }

@@ -1,9 +1,9 @@
 import { expect, test } from 'vitest';
-import { openTestDatabases, write } from '../../test/support/memory-database.ts';
-import { ClusterCheckpoints } from './cluster-checkpoints.ts';
-import type { Checkpoint } from './core/checkpoint.ts';
+import { openTestDatabases, writeDocument } from '../../test/support/memory-database.ts';
+import { ClusterCheckpointStore } from './cluster-checkpoints.ts';
+import type { ReplicationCheckpoint } from './core/checkpoint.ts';
 
-const checkpoint: Checkpoint = {
+const checkpoint: ReplicationCheckpoint = {
   session_id: 's1',
   source_last_seq: '7',
   replication_id_version: 4,
@@ -15,9 +15,9 @@ test("a target's checkpoint counts only at a replica that has the writes, and on
   const databases = await openTestDatabases();
   await databases.create('_replicator');
   const [here, lost] = [await databases.create('inbox'), await databases.create('replica-of-a-lost-node')];
-  await write(lost, 'copied', {});
+  await writeDocument(lost, 'copied', {});
   const endpoint = { newestSequence: async () => lost.currentSequence() };
-  const checkpoints = new ClusterCheckpoints({ databases, name: 'inbox', endpoint, isTarget: true });
+  const checkpoints = new ClusterCheckpointStore({ databases, name: 'inbox', endpoint, isTarget: true });
   await checkpoints.readCheckpoint('id');
   await checkpoints.writeCheckpoint('id', checkpoint, new AbortController().signal);
 

@@ -10,41 +10,41 @@
  *    replica, and counts only at a replica that has copied it so far.
  */
 
-import { isPulled } from '../config/strategies.ts';
+import { isPullReplicated } from '../config/strategies.ts';
 import type { Databases } from '../database/databases.ts';
-import { namedPositions, parsePosition } from '../replication/position.ts';
-import { unlessLost } from '../store/changed-on-disk.ts';
-import { type Checkpoint, parseCheckpoint } from './core/checkpoint.ts';
-import { type Checkpoints, checkpointChanged, type ReplicationEndpoint } from './endpoint.ts';
+import { feedPositionsInToken, parseSinceToken } from '../replication/position.ts';
+import { readUnlessDamaged } from '../store/changed-on-disk.ts';
+import { parseReplicationCheckpoint, type ReplicationCheckpoint } from './core/checkpoint.ts';
+import { checkpointChangedError, type ReplicationCheckpointStore, type ReplicationEndpoint } from './endpoint.ts';
 
-export interface ClusterCheckpointsOptions {
+export interface ClusterCheckpointStoreOptions {
   readonly databases: Databases;
   readonly name: string;
   readonly endpoint: Pick<ReplicationEndpoint, 'newestSequence'>;
   readonly isTarget: boolean;
 }
 
-export class ClusterCheckpoints implements Checkpoints {
-  readonly #options: ClusterCheckpointsOptions;
+export class ClusterCheckpointStore implements ReplicationCheckpointStore {
+  readonly #options: ClusterCheckpointStoreOptions;
   /** The identity that the database had when the checkpoint was read. */
   #identity: string | undefined;
 
-  constructor(options: ClusterCheckpointsOptions) {
+  constructor(options: ClusterCheckpointStoreOptions) {
     this.#options = options;
   }
 
-  async readCheckpoint(id: string): Promise<Checkpoint | undefined> {
-    this.#identity = this.#presentIdentity();
+  async readCheckpoint(id: string): Promise<ReplicationCheckpoint | undefined> {
+    this.#identity = this.#currentIdentity();
     const replicator = this.#options.databases.get('_replicator');
-    const found = unlessLost(() => replicator.readLocal(this.#documentId(id)));
+    const found = readUnlessDamaged(() => replicator.readLocal(this.#documentId(id)));
     if (found === undefined) return undefined;
     const stored = JSON.parse(Buffer.from(found.body).toString()) as { readonly target_seq?: string };
-    return this.#hasReached(stored.target_seq) ? parseCheckpoint(stored) : undefined;
+    return this.#hasReached(stored.target_seq) ? parseReplicationCheckpoint(stored) : undefined;
   }
 
-  async writeCheckpoint(id: string, checkpoint: Checkpoint, signal: AbortSignal): Promise<void> {
+  async writeCheckpoint(id: string, checkpoint: ReplicationCheckpoint, signal: AbortSignal): Promise<void> {
     const { databases, endpoint, isTarget, name } = this.#options;
-    const isOfOneReplica = isTarget && isPulled(databases.replication(name));
+    const isOfOneReplica = isTarget && isPullReplicated(databases.replication(name));
     const sequence = isOfOneReplica ? await endpoint.newestSequence(signal) : undefined;
     await this.verifyCheckpoint();
     const body = Buffer.from(JSON.stringify({ ...checkpoint, target_seq: sequence }));
@@ -52,14 +52,14 @@ export class ClusterCheckpoints implements Checkpoints {
   }
 
   async verifyCheckpoint(): Promise<void> {
-    if (this.#presentIdentity() !== this.#identity) throw checkpointChanged(this.#options.name);
+    if (this.#currentIdentity() !== this.#identity) throw checkpointChangedError(this.#options.name);
   }
 
   #documentId(id: string): string {
     return `_local/${id}-${this.#identity}`;
   }
 
-  #presentIdentity(): string | undefined {
+  #currentIdentity(): string | undefined {
     const { databases, isTarget, name } = this.#options;
     if (!isTarget) return 'source';
     if (!databases.has(name)) return undefined;
@@ -68,7 +68,7 @@ export class ClusterCheckpoints implements Checkpoints {
   }
 
   #hasReached(sequence: string | undefined): boolean {
-    const [position] = sequence === undefined ? [] : namedPositions(parsePosition(sequence));
+    const [position] = sequence === undefined ? [] : feedPositionsInToken(parseSinceToken(sequence));
     if (position === undefined) return true;
     const { databases, name } = this.#options;
     const { chapter, incarnation: feed, place: through } = position;

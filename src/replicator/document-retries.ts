@@ -8,27 +8,27 @@
  */
 
 import type { Clock } from '../runtime/ports.ts';
-import type { Refusal, ReplicationEndpoint, TransferDocument, WantedRevisions } from './endpoint.ts';
+import type { ReplicationEndpoint, RevisionInTransit, RevisionsByDocumentId, SkippedRevision } from './endpoint.ts';
 
 const triesMax = 4;
 
 /** The two ends of a batch, and the pauses between tries. */
-export interface Patience {
+export interface DocumentRetryContext {
   readonly source: Pick<ReplicationEndpoint, 'fetchDocuments'>;
   readonly target: Pick<ReplicationEndpoint, 'writeDocuments'>;
   readonly clock: Clock;
   readonly pauses: { readonly firstMs: number; readonly maxMs: number };
   /** Called for every revision that is skipped. */
-  readonly onRefused: (refusal: Refusal) => void;
+  readonly onRefused: (refusal: SkippedRevision) => void;
   readonly signal: AbortSignal;
 }
 
 /** Writes all documents that can be written. Returns how many were written and how many were skipped. */
-export async function writePatiently(
-  documents: readonly TransferDocument[],
-  patience: Patience,
+export async function writeDocumentsWithRetries(
+  documents: readonly RevisionInTransit[],
+  retryContext: DocumentRetryContext,
 ): Promise<{ readonly written: number; readonly refused: number }> {
-  const { target, onRefused, signal } = patience;
+  const { target, onRefused, signal } = retryContext;
   let written = 0;
   let refused = 0;
   let waiting = documents;
@@ -36,15 +36,15 @@ export async function writePatiently(
     const report = await target.writeDocuments(waiting, signal);
     signal.throwIfAborted();
     const isLast = tries === triesMax;
-    const passedOver = isLast ? [...report.refused, ...report.failed] : report.refused;
-    for (const refusal of passedOver) onRefused(refusal);
+    const skipped = isLast ? [...report.refused, ...report.failed] : report.refused;
+    for (const refusal of skipped) onRefused(refusal);
     written += report.written;
-    refused += passedOver.length;
+    refused += skipped.length;
     waiting = [];
     if (isLast || report.failed.length === 0) break;
-    await pause(tries, patience);
+    await pauseBeforeRetry(tries, retryContext);
     // The documents are read again: a missing content may have belonged to a revision that was replaced in the meantime.
-    for await (const chunk of fetchPatiently(wantedOf(report.failed), patience)) {
+    for await (const chunk of fetchDocumentsWithRetries(toRevisionsByDocument(report.failed), retryContext)) {
       waiting = [...waiting, ...chunk.documents];
       refused += chunk.refused;
     }
@@ -53,35 +53,35 @@ export async function writePatiently(
 }
 
 /** Fetches all revisions that can be fetched, in chunks. Each chunk has the number of skipped revisions. */
-export async function* fetchPatiently(
-  wanted: WantedRevisions,
-  patience: Patience,
-): AsyncIterable<{ readonly documents: readonly TransferDocument[]; readonly refused: number }> {
-  const { source, onRefused, signal } = patience;
+export async function* fetchDocumentsWithRetries(
+  wanted: RevisionsByDocumentId,
+  retryContext: DocumentRetryContext,
+): AsyncIterable<{ readonly documents: readonly RevisionInTransit[]; readonly refused: number }> {
+  const { source, onRefused, signal } = retryContext;
   let waiting = wanted;
   for (let tries = 1; waiting.size > 0; tries++) {
     const isLast = tries === triesMax;
-    const failed: Refusal[] = [];
+    const failed: SkippedRevision[] = [];
     for await (const chunk of source.fetchDocuments(waiting, signal)) {
       signal.throwIfAborted();
-      const passedOver = isLast ? [...chunk.refused, ...chunk.failed] : chunk.refused;
-      for (const refusal of passedOver) onRefused(refusal);
+      const skipped = isLast ? [...chunk.refused, ...chunk.failed] : chunk.refused;
+      for (const refusal of skipped) onRefused(refusal);
       if (!isLast) failed.push(...chunk.failed);
-      yield { documents: chunk.documents, refused: passedOver.length };
+      yield { documents: chunk.documents, refused: skipped.length };
     }
-    waiting = wantedOf(failed);
-    if (waiting.size > 0) await pause(tries, patience);
+    waiting = toRevisionsByDocument(failed);
+    if (waiting.size > 0) await pauseBeforeRetry(tries, retryContext);
   }
 }
 
-function wantedOf(named: readonly Refusal[]): WantedRevisions {
+function toRevisionsByDocument(named: readonly SkippedRevision[]): RevisionsByDocumentId {
   const wanted = new Map<string, string[]>();
   for (const { id, revision } of named) wanted.set(id, [...(wanted.get(id) ?? []), revision]);
   return wanted;
 }
 
 /** Ends early, with an error, when the attempt is abandoned. */
-async function pause(tries: number, { clock, pauses, signal }: Patience): Promise<void> {
+async function pauseBeforeRetry(tries: number, { clock, pauses, signal }: DocumentRetryContext): Promise<void> {
   await new Promise<void>((resolve) => {
     const done = () => {
       cancel();

@@ -2,21 +2,21 @@
 
 import type { RevisionPath } from '../document/document.ts';
 import type { Revision } from '../document/graph/revision.ts';
-import type { Stamp } from '../document/stamp.ts';
+import type { HlcStamp } from '../document/stamp.ts';
 import { TercetError } from '../errors/errors.ts';
-import type { Checkpoint } from './core/checkpoint.ts';
+import type { ReplicationCheckpoint } from './core/checkpoint.ts';
 
 /** A revision on its way from a source to a target. */
-export interface TransferDocument {
+export interface RevisionInTransit {
   readonly id: string;
   readonly revision: Revision;
   readonly path: RevisionPath;
   readonly deleted: boolean;
   /** A canonical JSON object without underscore members, in UTF-8. */
   readonly body: Uint8Array;
-  readonly attachments: readonly TransferAttachment[];
+  readonly attachments: readonly AttachmentInTransit[];
   /** The time and the author of the revision, if the source reports them. */
-  readonly stamp?: Stamp | undefined;
+  readonly stamp?: HlcStamp | undefined;
   /** All parents of a merge, if the source reports them; `path` names only one. */
   readonly parents?: readonly Revision[] | undefined;
   /** Only a replica of this cluster reports them; see database/storage/stored-marks.ts. */
@@ -24,7 +24,7 @@ export interface TransferDocument {
 }
 
 /** An attachment whose content has not been read yet. */
-export interface TransferAttachment {
+export interface AttachmentInTransit {
   readonly name: string;
   readonly contentType: string;
   /** The length of the content in bytes; undefined when the source knows only the compressed length. */
@@ -35,32 +35,32 @@ export interface TransferAttachment {
    */
   readonly digest: string;
   readonly revpos: number;
-  /** Streams the content from the source. Throws a {@link ContentFault} when only this content cannot be read. */
-  readonly open: OpenContent;
+  /** Streams the content from the source. Throws a {@link AttachmentReadError} when only this content cannot be read. */
+  readonly open: OpenAttachmentStream;
   /**
    * The compressed content, if a client of CouchDB sent it compressed. CouchDB keeps that form, and its digest is that
    * of these bytes.
    */
-  readonly gzip?: { readonly length: number; readonly open: OpenContent };
+  readonly gzip?: { readonly length: number; readonly open: OpenAttachmentStream };
 }
 
-export type OpenContent = (signal: AbortSignal) => AsyncIterable<Uint8Array>;
+export type OpenAttachmentStream = (signal: AbortSignal) => AsyncIterable<Uint8Array>;
 
-export interface TransferChange {
+export interface SourceChangeRow {
   readonly id: string;
   readonly revisions: readonly string[];
 }
 
-export interface ChangesPage {
-  readonly rows: readonly TransferChange[];
+export interface SourceChangesPage {
+  readonly rows: readonly SourceChangeRow[];
   readonly lastSequence: string;
   /** The number of changes after these, before filtering, if the source reports it. */
   readonly pending: number | undefined;
   /** Revisions with malformed names, which no node could be asked for. */
-  readonly refused: readonly Refusal[];
+  readonly refused: readonly SkippedRevision[];
 }
 
-export interface ChangesRequest {
+export interface SourceChangesRequest {
   readonly since: string;
   /** The greatest number of rows. */
   readonly limit: number;
@@ -69,7 +69,7 @@ export interface ChangesRequest {
 }
 
 /** Selects the wanted changes of the source. At most one member is given. */
-export interface ChangesSelection {
+export interface ReplicationFilterOptions {
   readonly documentIds?: readonly string[];
   readonly selector?: Readonly<Record<string, unknown>>;
   readonly filter?: { readonly name: string; readonly parameters: Readonly<Record<string, string>> };
@@ -77,70 +77,73 @@ export interface ChangesSelection {
 }
 
 /** A revision that one end cannot read or the other does not accept, with a reason for people. */
-export interface Refusal {
+export interface SkippedRevision {
   readonly id: string;
   readonly revision: string;
   readonly reason: string;
 }
 
-export interface WriteReport {
+export interface TargetWriteReport {
   readonly written: number;
   /** Refused for good by a validation rule or a limit, so trying again would not help. */
-  readonly refused: readonly Refusal[];
+  readonly refused: readonly SkippedRevision[];
   /** Revisions that could not be written although others could. Trying again may help. */
-  readonly failed: readonly Refusal[];
+  readonly failed: readonly SkippedRevision[];
 }
 
 /** Some of the requested revisions. */
-export interface FetchedChunk {
-  readonly documents: readonly TransferDocument[];
+export interface FetchedRevisionsChunk {
+  readonly documents: readonly RevisionInTransit[];
   /** Revisions that break a rule or limit for documents of this node, and can never be stored. */
-  readonly refused: readonly Refusal[];
+  readonly refused: readonly SkippedRevision[];
   /** Revisions that could not be read although others could. Trying again may help. */
-  readonly failed: readonly Refusal[];
+  readonly failed: readonly SkippedRevision[];
 }
 
 /** Missing revisions, by document id. */
-export type WantedRevisions = ReadonlyMap<string, readonly string[]>;
+export type RevisionsByDocumentId = ReadonlyMap<string, readonly string[]>;
 
 /**
- * Every method rejects with an {@link EndpointFault}, or with a TercetError of the local database. A method that takes a
+ * Every method rejects with an {@link ReplicationEndpointError}, or with a TercetError of the local database. A method that takes a
  * signal ends soon after it aborts, with or without a result.
  */
 export interface ReplicationEndpoint {
   /** A name for people: a database name, or a URL without credentials. */
-  readonly shownName: string;
+  readonly displayName: string;
   /** A name for the replication id. It stays the same after a restart. */
   readonly identity: string;
   /** Rejects with a fatal fault when the database does not exist and should not be created. */
   open(signal: AbortSignal): Promise<void>;
-  readCheckpoint(id: string, signal: AbortSignal): Promise<Checkpoint | undefined>;
+  readCheckpoint(id: string, signal: AbortSignal): Promise<ReplicationCheckpoint | undefined>;
   /**
-   * Replaces the checkpoint that this end last read or wrote. Rejects with {@link checkpointChanged} when there is
+   * Replaces the checkpoint that this end last read or wrote. Rejects with {@link checkpointChangedError} when there is
    * another one, or none: then the database has been replaced, and a checkpoint in it would make false claims about its
    * content.
    */
-  writeCheckpoint(id: string, checkpoint: Checkpoint, signal: AbortSignal): Promise<void>;
-  /** Rejects with {@link checkpointChanged} under the same conditions as writing. */
+  writeCheckpoint(id: string, checkpoint: ReplicationCheckpoint, signal: AbortSignal): Promise<void>;
+  /** Rejects with {@link checkpointChangedError} under the same conditions as writing. */
   verifyCheckpoint(id: string, signal: AbortSignal): Promise<void>;
   /** The sequence of the newest change, if this end reports it. */
   newestSequence(signal: AbortSignal): Promise<string | undefined>;
   /** The design document `_design/{name}` as a JSON value; undefined when this end does not show one. */
   readDesign(name: string, signal: AbortSignal): Promise<unknown>;
-  readChanges(request: ChangesRequest, signal: AbortSignal): Promise<ChangesPage>;
+  readChanges(request: SourceChangesRequest, signal: AbortSignal): Promise<SourceChangesPage>;
   /** The given revisions that this end lacks. Documents that lack none are left out. */
-  missingRevisions(named: WantedRevisions, signal: AbortSignal): Promise<WantedRevisions>;
+  missingRevisions(named: RevisionsByDocumentId, signal: AbortSignal): Promise<RevisionsByDocumentId>;
   /** Gives the documents in chunks of bounded size. Revisions that this end has lost since are left out. */
-  fetchDocuments(wanted: WantedRevisions, signal: AbortSignal): AsyncIterable<FetchedChunk>;
-  writeDocuments(documents: readonly TransferDocument[], signal: AbortSignal): Promise<WriteReport>;
+  fetchDocuments(wanted: RevisionsByDocumentId, signal: AbortSignal): AsyncIterable<FetchedRevisionsChunk>;
+  writeDocuments(documents: readonly RevisionInTransit[], signal: AbortSignal): Promise<TargetWriteReport>;
   ensureFullCommit(signal: AbortSignal): Promise<void>;
   close(): void;
 }
 
-export type Checkpoints = Pick<ReplicationEndpoint, 'readCheckpoint' | 'writeCheckpoint' | 'verifyCheckpoint'>;
+export type ReplicationCheckpointStore = Pick<
+  ReplicationEndpoint,
+  'readCheckpoint' | 'writeCheckpoint' | 'verifyCheckpoint'
+>;
 
 /** A fault of one end. `fatal`: the same request cannot succeed until somebody changes something. */
-export class EndpointFault extends Error {
+export class ReplicationEndpointError extends Error {
   readonly fault: 'fatal' | 'transient';
   /** CouchDB's name for the fault, as clients see it. */
   readonly error:
@@ -153,9 +156,9 @@ export class EndpointFault extends Error {
     | 'checkpoint_changed'
     | 'failed';
 
-  constructor(fault: 'fatal' | 'transient', error: EndpointFault['error'], reason: string) {
+  constructor(fault: 'fatal' | 'transient', error: ReplicationEndpointError['error'], reason: string) {
     super(reason);
-    this.name = 'EndpointFault';
+    this.name = 'ReplicationEndpointError';
     this.fault = fault;
     this.error = error;
   }
@@ -165,33 +168,37 @@ export class EndpointFault extends Error {
  * The database was created again or restored, or another replicator uses the same checkpoint. So the histories must be
  * compared again.
  */
-export function checkpointChanged(shownName: string): EndpointFault {
-  return new EndpointFault(
+export function checkpointChangedError(displayName: string): ReplicationEndpointError {
+  return new ReplicationEndpointError(
     'transient',
     'checkpoint_changed',
-    `the checkpoint in ${shownName} has changed since this replication wrote it`,
+    `the checkpoint in ${displayName} has changed since this replication wrote it`,
   );
 }
 
 /** A proxy or a restart may cause a malformed reply, so the fault is transient. */
-export function badReply(reason: string): EndpointFault {
-  return new EndpointFault('transient', 'bad_reply', reason);
+export function malformedResponseError(reason: string): ReplicationEndpointError {
+  return new ReplicationEndpointError('transient', 'bad_reply', reason);
 }
 
 /** The source does not have the filter function that the replication names. */
-export function filterMissing(shownName: string, filter: string): EndpointFault {
-  return new EndpointFault('fatal', 'bad_request', `${shownName} has no filter ${filter}`);
+export function missingFilterError(displayName: string, filter: string): ReplicationEndpointError {
+  return new ReplicationEndpointError('fatal', 'bad_request', `${displayName} has no filter ${filter}`);
 }
 
 /** The content of one attachment cannot be read, although its source works otherwise. */
-export class ContentFault extends Error {}
+export class AttachmentReadError extends Error {}
 
 /**
  * Checks that a content has exactly the announced length. Otherwise a source that ends early would leave a shorter
  * attachment.
  */
-export async function* checkedContent(
-  { name, length, open }: { readonly name: string; readonly length: number | undefined; readonly open: OpenContent },
+export async function* readAttachmentCheckingLength(
+  {
+    name,
+    length,
+    open,
+  }: { readonly name: string; readonly length: number | undefined; readonly open: OpenAttachmentStream },
   signal: AbortSignal,
 ): AsyncIterable<Uint8Array> {
   let bytes = 0;
@@ -201,10 +208,10 @@ export async function* checkedContent(
     yield chunk;
   }
   if (length !== undefined && bytes !== length)
-    throw new ContentFault(`the length of attachment ${name} differs from that in its stub`);
+    throw new AttachmentReadError(`the length of attachment ${name} differs from that in its stub`);
 }
 
-const refusals: ReadonlySet<string> = new Set([
+const permanentDocumentErrors: ReadonlySet<string> = new Set([
   'forbidden',
   'unauthorized',
   'doc_validation',
@@ -216,18 +223,18 @@ const refusals: ReadonlySet<string> = new Set([
 ]);
 
 /** Whether a target's error for one document means that it will never accept the document. */
-export function isRefusal(error: string): boolean {
-  return refusals.has(error);
+export function isPermanentDocumentError(error: string): boolean {
+  return permanentDocumentErrors.has(error);
 }
 
 const functionErrors: ReadonlySet<string> = new Set(['compilation_error', 'function_failed', 'unknown_error']);
 
 /** Whether the error means that a function could not decide on the document. It is then not refused. */
-export function isOfFunction(error: string): boolean {
+export function isDesignFunctionError(error: string): boolean {
   return functionErrors.has(error);
 }
 
-const troubles: ReadonlySet<string> = new Set([
+const endpointWideErrors: ReadonlySet<string> = new Set([
   'disk_failure',
   'insufficient_storage',
   'no_db_file',
@@ -243,20 +250,20 @@ const troubles: ReadonlySet<string> = new Set([
 ]);
 
 /** Whether an error for one document is caused by a problem of the whole end, not of the document. */
-export function isTroubleOfTheEnd(error: string): boolean {
-  return troubles.has(error);
+export function isEndpointWideError(error: string): boolean {
+  return endpointWideErrors.has(error);
 }
 
 /** An error of an end, in the form that the job uses. `isDefect`: the error is a mistake of this program. */
-export interface Fault {
+export interface ClassifiedReplicationError {
   readonly fault: 'fatal' | 'transient';
   readonly error: string;
   readonly reason: string;
   readonly isDefect: boolean;
 }
 
-export function classify(error: unknown): Fault {
-  if (error instanceof EndpointFault) {
+export function classifyReplicationError(error: unknown): ClassifiedReplicationError {
+  if (error instanceof ReplicationEndpointError) {
     return { fault: error.fault, error: error.error, reason: error.message, isDefect: false };
   }
   if (error instanceof TercetError) {

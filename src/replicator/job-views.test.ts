@@ -1,15 +1,15 @@
 import { expect, test } from 'vitest';
-import { pullFrom } from '../multi-leader/links/linked-peer.ts';
-import { replicationFigures, type StreamedDatabase } from './job-views.ts';
+import { buildPullReplicationRequest } from '../multi-leader/links/linked-peer.ts';
+import { computeReplicationMetrics, type StreamedDatabaseStatus } from './job-views.ts';
 
 /** A link that has read everything but `pending` changes; undefined: its peer cannot be asked. */
-function linkTo(name: string, pending: number | undefined): StreamedDatabase {
-  const request = pullFrom({ name, url: `http://${name}` }, 'notes');
-  return { request, origin: { kind: 'peer', name }, progress: { pending, lagMs: 0 } } as StreamedDatabase;
+function linkTo(name: string, pending: number | undefined): StreamedDatabaseStatus {
+  const request = buildPullReplicationRequest({ name, url: `http://${name}` }, 'notes');
+  return { request, origin: { kind: 'peer', name }, progress: { pending, lagMs: 0 } } as StreamedDatabaseStatus;
 }
 
 test('links whose peer cannot be asked come first, then those with most to copy', () => {
   const jobs = [linkTo('n2', 0), linkTo('n3', undefined), linkTo('n4', 7), linkTo('n5', undefined)];
-  const { links } = replicationFigures(jobs);
+  const { links } = computeReplicationMetrics(jobs);
   expect(links.map(({ peer }) => peer)).toEqual(['n3', 'n5', 'n4', 'n2']);
 });

@@ -3,48 +3,51 @@
  * `_replicator` documents.
  */
 
-import type { CopyProgress } from '../replication/stream-progress.ts';
-import type { LinkFigures, ReplicationFigures } from '../services/services.ts';
-import { runOf } from './core/replicator-attempt.ts';
+import type { DatabaseCopyProgress } from '../replication/stream-progress.ts';
+import type { ReplicationLinkMetrics, ReplicationMetrics } from '../services/services.ts';
+import { replicationRunOf } from './core/replicator-attempt.ts';
 import type { ReplicatorState } from './core/replicator-model.ts';
-import type { EndSpec } from './replication-request.ts';
-import type { JobEvent, JobState, ScheduledJob } from './scheduler.ts';
+import type { ReplicationEndpointSpec } from './replication-request.ts';
+import type { ReplicationJobEvent, ReplicationJobState, ScheduledReplicationJob } from './scheduler.ts';
 
-type Listed = Pick<ScheduledJob, 'addedAt' | 'id' | 'refusals' | 'request' | 'startedAt' | 'updatedAt'>;
+type ListedJobFields = Pick<
+  ScheduledReplicationJob,
+  'addedAt' | 'id' | 'refusals' | 'request' | 'startedAt' | 'updatedAt'
+>;
 
 /** One database of the stream from a peer. Clients see it as a replication of its own. */
-export interface StreamedDatabase extends Listed {
+export interface StreamedDatabaseStatus extends ListedJobFields {
   readonly origin: { readonly kind: 'peer'; readonly name: string };
-  readonly progress: CopyProgress;
+  readonly progress: DatabaseCopyProgress;
 }
 
-type Shown = ScheduledJob | StreamedDatabase;
+type ListedReplication = ScheduledReplicationJob | StreamedDatabaseStatus;
 
 /** Formats milliseconds since 1970 as CouchDB's scheduler does: `2017-04-29T05:01:37Z`. */
-export function isoSeconds(wallMs: number): string {
+export function formatIsoSeconds(wallMs: number): string {
   return `${new Date(wallMs).toISOString().slice(0, 19)}Z`;
 }
 
 /** A database name, or a URL without credentials. */
-export function shownEnd(end: EndSpec): string {
-  return end.kind === 'local' ? end.name : `${end.url}/`;
+export function endpointDisplayName(endpoint: ReplicationEndpointSpec): string {
+  return endpoint.kind === 'local' ? endpoint.name : `${endpoint.url}/`;
 }
 
 /** One row of /_scheduler/jobs. */
-export function jobView(job: Shown, node: string): object {
+export function toSchedulerJobRow(job: ListedReplication, node: string): object {
   return {
     database: job.origin.kind === 'document' ? '_replicator' : null,
     id: job.id,
     pid: pidOf(job),
-    source: shownEnd(job.request.source),
-    target: shownEnd(job.request.target),
+    source: endpointDisplayName(job.request.source),
+    target: endpointDisplayName(job.request.target),
     user: null,
     doc_id: job.origin.kind === 'document' ? job.origin.id : null,
     ...(job.origin.kind === 'peer' ? { peer: job.origin.name } : {}),
-    info: 'progress' in job ? streamedInfo(job) : infoOf(job),
+    info: 'progress' in job ? streamedInfo(job) : schedulerJobInfoOf(job),
     history: ('progress' in job ? streamedEvents(job) : job.events).map(eventView),
     node,
-    start_time: isoSeconds(job.addedAt),
+    start_time: formatIsoSeconds(job.addedAt),
   };
 }
 
@@ -52,27 +55,27 @@ export function jobView(job: Shown, node: string): object {
  * The state of a job in CouchDB's words for /_scheduler/docs. A job is `crashing` until an attempt succeeds: an attempt at a silent
  * server takes long, and an alert must not begin anew with each one.
  */
-export function documentStateOf({ errorCount, job, state }: ScheduledJob): JobState {
+export function schedulerDocStateOf({ errorCount, job, state }: ScheduledReplicationJob): ReplicationJobState {
   if (job === undefined) return state;
   const { failures, phase } = job.state;
   return failures > 0 || (errorCount > 0 && phase.kind !== 'running') ? 'crashing' : state;
 }
 
 /** The `info` of a job: its counters, or the reason of its crash. */
-export function infoOf(job: ScheduledJob): object {
-  const isCrashing = documentStateOf(job) === 'crashing';
+export function schedulerJobInfoOf(job: ScheduledReplicationJob): object {
+  const isCrashing = schedulerDocStateOf(job) === 'crashing';
   if (isCrashing && job.lastFault !== undefined) return { error: `${job.lastFault.error}: ${job.lastFault.reason}` };
   return job.job === undefined ? {} : { ...counters(job.job.state), ...refusalsView(job) };
 }
 
 /** The last documents that `doc_write_failures` counts; left out when there are none. */
-function refusalsView({ refusals }: Listed): object {
+function refusalsView({ refusals }: ListedJobFields): object {
   if (refusals.length === 0) return {};
   return { refused_docs: refusals.map(({ id, revision, reason }) => ({ id, rev: revision, reason })) };
 }
 
 function counters(state: ReplicatorState): object {
-  const run = runOf(state);
+  const run = replicationRunOf(state);
   const { statistics } = state;
   return {
     revisions_checked: statistics.revisionsChecked,
@@ -87,12 +90,12 @@ function counters(state: ReplicatorState): object {
   };
 }
 
-function streamedInfo(streamed: StreamedDatabase): object {
+function streamedInfo(streamed: StreamedDatabaseStatus): object {
   const { error } = streamed.progress;
   return error === undefined ? { ...streamedCounters(streamed), ...refusalsView(streamed) } : { error };
 }
 
-function streamedCounters({ progress: { pending, read, saved, tally, through } }: StreamedDatabase): object {
+function streamedCounters({ progress: { pending, read, saved, tally, through } }: StreamedDatabaseStatus): object {
   return {
     revisions_checked: tally.checked,
     missing_revisions_found: tally.missing,
@@ -106,13 +109,18 @@ function streamedCounters({ progress: { pending, read, saved, tally, through } }
   };
 }
 
-function streamedEvents({ addedAt, progress: { error }, startedAt, updatedAt }: StreamedDatabase): readonly JobEvent[] {
+function streamedEvents({
+  addedAt,
+  progress: { error },
+  startedAt,
+  updatedAt,
+}: StreamedDatabaseStatus): readonly ReplicationJobEvent[] {
   const crashed = error === undefined ? [] : [{ kind: 'crashed', at: updatedAt, reason: error } as const];
   return [...crashed, { kind: 'started', at: startedAt }, { kind: 'added', at: addedAt }];
 }
 
 /** One row of /_active_tasks; undefined when the job does not run. */
-export function taskView(job: Shown, node: string) {
+export function toActiveTaskRow(job: ListedReplication, node: string) {
   const counted = 'progress' in job ? streamedCounters(job) : job.job && counters(job.job.state);
   if (counted === undefined) return undefined;
   return {
@@ -122,8 +130,8 @@ export function taskView(job: Shown, node: string) {
     database: job.origin.kind === 'document' ? '_replicator' : null,
     doc_id: job.origin.kind === 'document' ? job.origin.id : null,
     replication_id: job.id,
-    source: shownEnd(job.request.source),
-    target: shownEnd(job.request.target),
+    source: endpointDisplayName(job.request.source),
+    target: endpointDisplayName(job.request.target),
     user: null,
     continuous: job.request.continuous,
     checkpoint_interval: job.request.checkpointIntervalMs,
@@ -133,27 +141,27 @@ export function taskView(job: Shown, node: string) {
   } as const;
 }
 
-function eventView({ kind, at, reason }: JobEvent): object {
-  return { timestamp: isoSeconds(at), type: kind, ...(reason === undefined ? {} : { reason }) };
+function eventView({ kind, at, reason }: ReplicationJobEvent): object {
+  return { timestamp: formatIsoSeconds(at), type: kind, ...(reason === undefined ? {} : { reason }) };
 }
 
 /** CouchDB shows an Erlang process here. Clients only check whether there is one. */
-function pidOf(job: Shown): string | null {
+function pidOf(job: ListedReplication): string | null {
   return 'job' in job && job.job === undefined ? null : `<${process.pid}.${job.startedAt % 1_000_000}.0>`;
 }
 
 /** The metrics of replications. @param stranded the number of replications whose node is missing */
-export function replicationFigures(jobs: readonly Shown[], stranded = 0): ReplicationFigures {
+export function computeReplicationMetrics(jobs: readonly ListedReplication[], stranded = 0): ReplicationMetrics {
   const states = { pending: 0, running: 0, crashing: stranded };
-  const links: LinkFigures[] = [];
+  const links: ReplicationLinkMetrics[] = [];
   for (const scheduled of jobs) {
     if ('progress' in scheduled) {
       const { error, lagMs: lag, pending } = scheduled.progress;
-      const database = shownEnd(scheduled.request.target);
+      const database = endpointDisplayName(scheduled.request.target);
       links.push({ database, peer: scheduled.origin.name, pending, lagMs: Math.ceil(lag), error });
-    } else states[documentStateOf(scheduled)] += 1;
+    } else states[schedulerDocStateOf(scheduled)] += 1;
   }
   // A peer that cannot be asked may have more changes than all others, and must not be left out of a long list.
-  const toCopy = ({ pending = Number.MAX_SAFE_INTEGER }: LinkFigures) => pending;
+  const toCopy = ({ pending = Number.MAX_SAFE_INTEGER }: ReplicationLinkMetrics) => pending;
   return { states, links: links.sort((one, other) => toCopy(other) - toCopy(one)) };
 }

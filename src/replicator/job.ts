@@ -1,30 +1,30 @@
 /** Drives one replication. The pure core decides, two endpoints do the work, and the clock gives ticks. */
 
-import type { Clock, Random } from '../runtime/ports.ts';
-import { Timers } from '../runtime/timers.ts';
-import type { CheckpointIds } from './checkpoint-id.ts';
-import type { Checkpoint } from './core/checkpoint.ts';
-import { createReplicator, report, step } from './core/replicator.ts';
+import type { Clock, RandomSource } from '../runtime/ports.ts';
+import { TimerGroup } from '../runtime/timers.ts';
+import type { ReplicationCheckpointIds } from './checkpoint-id.ts';
+import type { ReplicationCheckpoint } from './core/checkpoint.ts';
+import { buildReplicationReport, createReplicatorState, stepReplicator } from './core/replicator.ts';
 import type {
-  Effect,
-  Finding,
-  Outcome,
+  ReplicationOutcome,
+  ReplicatorEffect,
+  ReplicatorEffectResult,
   ReplicatorEvent,
   ReplicatorOptions,
   ReplicatorState,
 } from './core/replicator-model.ts';
-import { fetchPatiently, type Patience, writePatiently } from './document-retries.ts';
+import { type DocumentRetryContext, fetchDocumentsWithRetries, writeDocumentsWithRetries } from './document-retries.ts';
 import {
-  classify,
-  EndpointFault,
-  type Fault,
-  type Refusal,
+  type ClassifiedReplicationError,
+  classifyReplicationError,
   type ReplicationEndpoint,
-  type TransferChange,
-  type TransferDocument,
+  ReplicationEndpointError,
+  type RevisionInTransit,
+  type SkippedRevision,
+  type SourceChangeRow,
 } from './endpoint.ts';
-import type { Ends } from './ends.ts';
-import { hasReached } from './sequences.ts';
+import type { ReplicationEndpoints } from './ends.ts';
+import { hasSequenceReached } from './sequences.ts';
 
 /** When a batch holds this many bytes of documents, some of them are written early. */
 const batchBytesMax = 8_000_000;
@@ -41,103 +41,103 @@ const goalsMax = 3;
  */
 const targetCheckMs = 30_000;
 
-export interface JobOptions {
+export interface ReplicationJobOptions {
   /** The id of the `_local` documents. It changes with the source's filter function. */
-  readonly checkpointIds: (source: ReplicationEndpoint, signal: AbortSignal) => Promise<CheckpointIds>;
+  readonly checkpointIds: (source: ReplicationEndpoint, signal: AbortSignal) => Promise<ReplicationCheckpointIds>;
   /** Called for every attempt, because the place where a database takes its writes may have changed. */
-  readonly createEnds: () => Ends;
+  readonly createEndpoints: () => ReplicationEndpoints;
   readonly replicator: ReplicatorOptions;
   readonly clock: Clock;
-  readonly random: Random;
+  readonly random: RandomSource;
   /** Called with errors that are mistakes of this program. The job then ends as failed. */
   readonly onDefect: (error: unknown) => void;
   /** Called for every fault. The core decides what follows. */
-  readonly onFault: (fault: Fault) => void;
+  readonly onFault: (fault: ClassifiedReplicationError) => void;
   /** Called for every revision that is skipped. */
-  readonly onRefused: (refusal: Refusal) => void;
+  readonly onRefused: (refusal: SkippedRevision) => void;
 }
 
-export interface JobEnd {
-  readonly outcome: Outcome;
+export interface ReplicationJobResult {
+  readonly outcome: ReplicationOutcome;
   /** CouchDB's name for the last fault of a failed job. */
   readonly error: string | undefined;
   /** A summary of the session; undefined when it never read changes. */
-  readonly report: Checkpoint | undefined;
+  readonly report: ReplicationCheckpoint | undefined;
 }
 
 interface BatchContent {
-  readonly rows: readonly TransferChange[];
+  readonly rows: readonly SourceChangeRow[];
   missing: ReadonlyMap<string, readonly string[]>;
-  documents: readonly TransferDocument[];
+  documents: readonly RevisionInTransit[];
 }
 
 export class ReplicationJob {
   /** Resolves once, when the replication has ended and both endpoints are closed. Never rejects. */
-  readonly ended: Promise<JobEnd>;
-  readonly #options: JobOptions;
+  readonly ended: Promise<ReplicationJobResult>;
+  readonly #options: ReplicationJobOptions;
   readonly #batches = new Map<number, BatchContent>();
-  readonly #timers = new Timers();
+  readonly #timers = new TimerGroup();
   #state: ReplicatorState;
   /** The ends of the present attempt, or of the last one. */
-  #ends: Ends | undefined;
+  #endpoints: ReplicationEndpoints | undefined;
   /** The id under which the present attempt has read its checkpoints. */
   #checkpointId = '';
   #abort = new AbortController();
-  #resolveEnded: (end: JobEnd) => void = () => undefined;
-  #lastFault: Fault | undefined;
+  #resolveEnded: (result: ReplicationJobResult) => void = () => undefined;
+  #lastFault: ClassifiedReplicationError | undefined;
   /** For a one-shot job: the sequence up to which it must at least read. It stays the same in later attempts. */
   #goal: string | undefined;
   #goalsReached = 0;
 
-  constructor(options: JobOptions) {
+  constructor(options: ReplicationJobOptions) {
     this.#options = options;
-    this.#state = createReplicator(options.replicator, options.random.hex(16), options.clock.now());
+    this.#state = createReplicatorState(options.replicator, options.random.hex(16), options.clock.now());
     this.ended = new Promise((resolve) => {
       this.#resolveEnded = resolve;
     });
   }
 
   start(): void {
-    this.#tell({ kind: 'start', now: this.#options.clock.now() });
+    this.#dispatch({ kind: 'start', now: this.#options.clock.now() });
   }
 
   stop(): void {
-    this.#tell({ kind: 'stop', now: this.#options.clock.now() });
+    this.#dispatch({ kind: 'stop', now: this.#options.clock.now() });
   }
 
   get state(): ReplicatorState {
     return this.#state;
   }
 
-  #tell(event: ReplicatorEvent): void {
-    const { state, effects } = step(this.#state, event);
+  #dispatch(event: ReplicatorEvent): void {
+    const { state, effects } = stepReplicator(this.#state, event);
     this.#state = state;
     for (const effect of effects) this.#perform(effect);
   }
 
-  #perform(effect: Effect): void {
+  #perform(effect: ReplicatorEffect): void {
     const { clock } = this.#options;
     switch (effect.kind) {
       case 'abandon':
         this.#abandon();
         return;
       case 'tick_after':
-        this.#timers.after(clock, effect.delayMs, () => this.#tell({ kind: 'tick', now: clock.now() }));
+        this.#timers.after(clock, effect.delayMs, () => this.#dispatch({ kind: 'tick', now: clock.now() }));
         return;
       case 'end':
         this.#finish(effect.outcome);
         return;
       default:
-        this.#work(effect.attempt, this.#do(effect, this.#abort.signal));
+        this.#dispatchWhenDone(effect.attempt, this.#execute(effect, this.#abort.signal));
     }
   }
 
   /** Gives the core the result of a piece of work. The core ignores results of abandoned attempts. */
-  #work(attempt: number, work: Promise<Finding>): void {
+  #dispatchWhenDone(attempt: number, work: Promise<ReplicatorEffectResult>): void {
     const { clock } = this.#options;
     work
       .then(
-        (finding) => this.#tell({ ...finding, attempt, now: clock.now() }),
+        (result) => this.#dispatch({ ...result, attempt, now: clock.now() }),
         (error: unknown) => this.#fail(attempt, error),
       )
       .catch((defect: unknown) => {
@@ -149,11 +149,11 @@ export class ReplicationJob {
   #fail(attempt: number, error: unknown): void {
     if (attempt !== this.#state.attempt || this.#state.phase.kind === 'ended') return;
     const { clock, random, onDefect, onFault } = this.#options;
-    const fault = classify(error);
+    const fault = classifyReplicationError(error);
     this.#lastFault = fault;
     if (fault.isDefect) onDefect(error);
     onFault(fault);
-    this.#tell({
+    this.#dispatch({
       kind: 'failed',
       attempt,
       now: clock.now(),
@@ -163,7 +163,10 @@ export class ReplicationJob {
     });
   }
 
-  #do(effect: Extract<Effect, { readonly attempt: number }>, signal: AbortSignal): Promise<Finding> {
+  #execute(
+    effect: Extract<ReplicatorEffect, { readonly attempt: number }>,
+    signal: AbortSignal,
+  ): Promise<ReplicatorEffectResult> {
     switch (effect.kind) {
       case 'read_checkpoints':
         return this.#readCheckpoints(signal);
@@ -176,17 +179,17 @@ export class ReplicationJob {
       case 'write':
         return this.#write(effect.batch, signal);
       case 'commit':
-        return this.#openEnds.target.ensureFullCommit(signal).then(() => ({ kind: 'committed' }));
+        return this.#openEndpoints.target.ensureFullCommit(signal).then(() => ({ kind: 'committed' }));
       case 'write_checkpoint':
         return this.#writeCheckpoint(effect.checkpoint, signal);
     }
   }
 
-  async #readCheckpoints(signal: AbortSignal): Promise<Finding> {
-    const { createEnds, replicator } = this.#options;
-    this.#ends?.close();
-    this.#ends = createEnds();
-    const { admit, checkpoints, source, target } = this.#ends;
+  async #readCheckpoints(signal: AbortSignal): Promise<ReplicatorEffectResult> {
+    const { createEndpoints, replicator } = this.#options;
+    this.#endpoints?.close();
+    this.#endpoints = createEndpoints();
+    const { admit, checkpoints, source, target } = this.#endpoints;
     await source.open(signal);
     await target.open(signal);
     await admit?.();
@@ -194,7 +197,7 @@ export class ReplicationJob {
     if (!replicator.useCheckpoints) return { kind: 'checkpoints_read', source: undefined, target: undefined };
     const { former, id } = await this.#options.checkpointIds(source, signal);
     this.#checkpointId = id;
-    const read = (from: Ends['checkpoints'], name: string) =>
+    const read = (from: ReplicationEndpoints['checkpoints'], name: string) =>
       Promise.all([from.source.readCheckpoint(name, signal), from.target.readCheckpoint(name, signal)]);
     let found = await read(checkpoints, id);
     for (const name of found.every((each) => each === undefined) ? former : []) {
@@ -210,11 +213,11 @@ export class ReplicationJob {
     this.#timers.after(this.#options.clock, targetCheckMs, async () => {
       if (attempt !== this.#state.attempt || this.#state.phase.kind !== 'running') return;
       try {
-        await this.#openEnds.checkpoints.target.verifyCheckpoint(this.#checkpointId, this.#abort.signal);
+        await this.#openEndpoints.checkpoints.target.verifyCheckpoint(this.#checkpointId, this.#abort.signal);
         await this.#verifyFilter(this.#abort.signal);
       } catch (error) {
         // Other faults will show when they hinder the work.
-        const isChanged = error instanceof EndpointFault && error.error === 'checkpoint_changed';
+        const isChanged = error instanceof ReplicationEndpointError && error.error === 'checkpoint_changed';
         if (isChanged && !this.#isSaving) this.#fail(attempt, error);
       }
       if (attempt === this.#state.attempt && this.#state.phase.kind === 'running') this.#checkTargetLater(attempt);
@@ -223,9 +226,13 @@ export class ReplicationJob {
 
   /** Another filter function may want changes that this attempt has passed over. The next attempt reads them. */
   async #verifyFilter(signal: AbortSignal): Promise<void> {
-    const { source } = this.#openEnds;
+    const { source } = this.#openEndpoints;
     if ((await this.#options.checkpointIds(source, signal)).id === this.#checkpointId) return;
-    throw new EndpointFault('transient', 'checkpoint_changed', `the filter in ${source.shownName} has changed`);
+    throw new ReplicationEndpointError(
+      'transient',
+      'checkpoint_changed',
+      `the filter in ${source.displayName} has changed`,
+    );
   }
 
   /** While this job writes a checkpoint, the changed one must not count as another replicator's. */
@@ -235,10 +242,10 @@ export class ReplicationJob {
   }
 
   async #readChanges(
-    effect: Extract<Effect, { readonly kind: 'read_changes' }>,
+    effect: Extract<ReplicatorEffect, { readonly kind: 'read_changes' }>,
     signal: AbortSignal,
-  ): Promise<Finding> {
-    const { source } = this.#openEnds;
+  ): Promise<ReplicatorEffectResult> {
+    const { source } = this.#openEndpoints;
     const { onRefused } = this.#options;
     const page = await source.readChanges(effect, signal);
     const goalReached = page.pending !== 0 && (await this.#passGoal(page.lastSequence, signal));
@@ -260,18 +267,18 @@ export class ReplicationJob {
 
   /** Counts a goal that was reached, and sets the next one. True when it was the last one. */
   async #passGoal(sequence: string, signal: AbortSignal): Promise<boolean> {
-    if (this.#goal === undefined || !hasReached(sequence, this.#goal)) return false;
+    if (this.#goal === undefined || !hasSequenceReached(sequence, this.#goal)) return false;
     this.#goalsReached += 1;
     if (this.#goalsReached >= goalsMax) return true;
-    this.#goal = (await this.#openEnds.source.newestSequence(signal)) ?? this.#goal;
+    this.#goal = (await this.#openEndpoints.source.newestSequence(signal)) ?? this.#goal;
     return false;
   }
 
-  async #compare(number: number, signal: AbortSignal): Promise<Finding> {
+  async #compare(number: number, signal: AbortSignal): Promise<ReplicatorEffectResult> {
     const batch = this.#batch(number);
     const named = new Map<string, readonly string[]>();
     for (const { id, revisions } of batch.rows) named.set(id, [...(named.get(id) ?? []), ...revisions]);
-    const missing = await this.#openEnds.target.missingRevisions(named, signal);
+    const missing = await this.#openEndpoints.target.missingRevisions(named, signal);
     signal.throwIfAborted();
     batch.missing = missing;
     const revisionsMissing = countRevisions(missing);
@@ -279,18 +286,18 @@ export class ReplicationJob {
     return { kind: 'compared', batch: number, revisionsChecked: countRevisions(named), revisionsMissing };
   }
 
-  async #fetch(number: number, signal: AbortSignal): Promise<Finding> {
+  async #fetch(number: number, signal: AbortSignal): Promise<ReplicatorEffectResult> {
     const batch = this.#batch(number);
     const found = { documentsRead: 0, documentsWritten: 0, documentWriteFailures: 0 };
-    let held: TransferDocument[] = [];
+    let held: RevisionInTransit[] = [];
     let bytes = 0;
-    for await (const chunk of fetchPatiently(batch.missing, this.#patience(signal))) {
+    for await (const chunk of fetchDocumentsWithRetries(batch.missing, this.#retryContext(signal))) {
       found.documentsRead += chunk.documents.length + chunk.refused;
       found.documentWriteFailures += chunk.refused;
       held.push(...chunk.documents);
       for (const document of chunk.documents) bytes += document.body.byteLength;
       if (bytes < batchBytesMax) continue;
-      const { written, refused } = await writePatiently(held, this.#patience(signal));
+      const { written, refused } = await writeDocumentsWithRetries(held, this.#retryContext(signal));
       found.documentsWritten += written;
       found.documentWriteFailures += refused;
       held = [];
@@ -302,16 +309,16 @@ export class ReplicationJob {
     return { kind: 'fetched', batch: number, ...found };
   }
 
-  async #write(number: number, signal: AbortSignal): Promise<Finding> {
+  async #write(number: number, signal: AbortSignal): Promise<ReplicatorEffectResult> {
     const { documents } = this.#batch(number);
-    const { written, refused } = await writePatiently(documents, this.#patience(signal));
+    const { written, refused } = await writeDocumentsWithRetries(documents, this.#retryContext(signal));
     signal.throwIfAborted();
     this.#batches.delete(number);
     return { kind: 'written', batch: number, documentsWritten: written, documentWriteFailures: refused };
   }
 
-  #patience(signal: AbortSignal): Patience {
-    const { source, target } = this.#openEnds;
+  #retryContext(signal: AbortSignal): DocumentRetryContext {
+    const { source, target } = this.#openEndpoints;
     const { clock, onRefused, replicator } = this.#options;
     return { source, target, clock, onRefused, pauses: replicator.backOff, signal };
   }
@@ -319,8 +326,8 @@ export class ReplicationJob {
   /**
    * The target comes first. After a crash in between, the target is ahead, and the next comparison uses the lower entry.
    */
-  async #writeCheckpoint(checkpoint: Checkpoint, signal: AbortSignal): Promise<Finding> {
-    const { checkpoints, source, target } = this.#openEnds;
+  async #writeCheckpoint(checkpoint: ReplicationCheckpoint, signal: AbortSignal): Promise<ReplicatorEffectResult> {
+    const { checkpoints, source, target } = this.#openEndpoints;
     const checkpointId = this.#checkpointId;
     await this.#verifyFilter(signal);
     signal.throwIfAborted();
@@ -331,9 +338,9 @@ export class ReplicationJob {
   }
 
   /** Every attempt begins by opening the ends. */
-  get #openEnds(): Ends {
-    if (this.#ends === undefined) throw new Error('invariant broken: an attempt has its ends');
-    return this.#ends;
+  get #openEndpoints(): ReplicationEndpoints {
+    if (this.#endpoints === undefined) throw new Error('invariant broken: an attempt has its ends');
+    return this.#endpoints;
   }
 
   #batch(number: number): BatchContent {
@@ -348,13 +355,13 @@ export class ReplicationJob {
     this.#batches.clear();
   }
 
-  #finish(outcome: Outcome): void {
+  #finish(outcome: ReplicationOutcome): void {
     const { clock } = this.#options;
     this.#timers.cancelAll();
     this.#abort.abort();
-    this.#ends?.close();
+    this.#endpoints?.close();
     const error = outcome.kind === 'failed' ? this.#lastFault?.error : undefined;
-    this.#resolveEnded({ outcome, error, report: report(this.#state, clock.now()) });
+    this.#resolveEnded({ outcome, error, report: buildReplicationReport(this.#state, clock.now()) });
   }
 }
 

@@ -1,23 +1,23 @@
 import { afterEach, beforeEach, expect, test } from 'vitest';
-import { arrival, openTestDatabases } from '../../test/support/memory-database.ts';
-import { noFunctions } from '../../test/support/no-functions.ts';
+import { openTestDatabases, replicatedRevision } from '../../test/support/memory-database.ts';
+import { noDesignFunctions } from '../../test/support/no-functions.ts';
 import type { Database } from '../database/database.ts';
 import type { Databases } from '../database/databases.ts';
-import { digestOf, type Revision } from '../document/graph/revision.ts';
-import { derivedTombstone } from '../document/graph/tree-projection.ts';
-import { digest128 } from '../runtime/digest.ts';
+import { type Revision, revisionDigestOf } from '../document/graph/revision.ts';
+import { derivedTombstoneIdOf } from '../document/graph/tree-projection.ts';
+import { sha256Digest128 } from '../runtime/digest.ts';
 import type { Clock } from '../runtime/ports.ts';
 import { systemClock } from '../runtime/system-clock.ts';
 import { createMemoryStore, type MemoryStore } from '../store/memory-store.ts';
-import type { TransferAttachment, TransferDocument } from './endpoint.ts';
-import { LocalEndpoint } from './local-endpoint.ts';
+import type { AttachmentInTransit, RevisionInTransit } from './endpoint.ts';
+import { LocalReplicationEndpoint } from './local-endpoint.ts';
 
 const [a, b, c] = ['a', 'b', 'c'].map((letter) => letter.repeat(32)) as [string, string, string];
 const { signal } = new AbortController();
 
 let databases: Databases;
 let target: Database;
-let endpoint: LocalEndpoint;
+let endpoint: LocalReplicationEndpoint;
 let store: MemoryStore;
 let elapsedMs: number;
 const clock: Clock = { ...systemClock, monotonic: () => systemClock.monotonic() + elapsedMs };
@@ -27,9 +27,9 @@ beforeEach(async () => {
   store = createMemoryStore();
   databases = await openTestDatabases(store, clock);
   target = await databases.create('target');
-  endpoint = new LocalEndpoint({
+  endpoint = new LocalReplicationEndpoint({
     databases,
-    functions: noFunctions,
+    functions: noDesignFunctions,
     name: 'target',
     identity: '',
     selection: {},
@@ -44,7 +44,7 @@ async function* bytes(text: string): AsyncIterable<Uint8Array> {
 }
 
 /** An attachment with the content `text`, as a source announces it. */
-async function attachment(name: string, text: string, before?: () => Promise<void>): Promise<TransferAttachment> {
+async function attachment(name: string, text: string, before?: () => Promise<void>): Promise<AttachmentInTransit> {
   const { digest, length } = await (await databases.create(`of-${name}-${text}`)).storeBlob(bytes(text), 1_000);
   const open = async function* () {
     await before?.();
@@ -53,7 +53,7 @@ async function attachment(name: string, text: string, before?: () => Promise<voi
   return { name, contentType: 'text/plain', length, digest, revpos: 1, open };
 }
 
-function document(ids: readonly string[], attachments: readonly TransferAttachment[]): TransferDocument {
+function document(ids: readonly string[], attachments: readonly AttachmentInTransit[]): RevisionInTransit {
   const path = { start: ids.length, ids };
   const revision = `${ids.length}-${ids[0]}` as Revision;
   return { id: 'x', revision, path, deleted: false, body: Buffer.from('{}'), attachments };
@@ -91,7 +91,7 @@ test('an attachment whose leaf is replaced and compacted before the write is rea
   const two = await attachment('two', 'more', async () => {
     if (isReplaced) return;
     isReplaced = true;
-    await target.insert([arrival('x', 2, [c, a])]);
+    await target.insert([replicatedRevision('x', 2, [c, a])]);
     elapsedMs += 4_000_000;
     target.compact();
     while ((await target.info()).compactRunning) await new Promise((resolve) => setTimeout(resolve, 1));
@@ -115,11 +115,14 @@ test('a document whose attachment the source has lost fails alone', async () => 
   const source = await databases.create('source');
   const blob = await source.storeBlob(bytes('text'), 1_000);
   const lost = { kind: 'stored', name: 'one', contentType: 'text/plain', blob } as const;
-  await source.insert([{ ...arrival('lost', 1, [a]), attachments: [lost] }, arrival('x', 1, [a])]);
+  await source.insert([
+    { ...replicatedRevision('lost', 1, [a]), attachments: [lost] },
+    replicatedRevision('x', 1, [a]),
+  ]);
   await forget(blob.blob);
-  const from = new LocalEndpoint({
+  const from = new LocalReplicationEndpoint({
     databases,
-    functions: noFunctions,
+    functions: noDesignFunctions,
     name: 'source',
     identity: '',
     selection: {},
@@ -148,8 +151,8 @@ test('a merged branch whose ancestors no replica has named yet ends once one doe
     revision: `${start}-${ids[0]}` as Revision,
   });
   const merge = { ...written([e, d, b, a]), parents: [`3-${d}`, `3-${m}`] as Revision[] };
-  const end = derivedTombstone(`3-${m}` as Revision, digest128);
-  const ended = (...ids: string[]) => ({ ...written([digestOf(end), m, ...ids], 4), deleted: true });
+  const end = derivedTombstoneIdOf(`3-${m}` as Revision, sha256Digest128);
+  const ended = (...ids: string[]) => ({ ...written([revisionDigestOf(end), m, ...ids], 4), deleted: true });
   const live = () =>
     target
       .readOpenRevisions('x', 'all')

@@ -1,40 +1,46 @@
 /** A database of this node as one end of a replication. It uses direct calls, not HTTP. */
 
-import { setImmediate as nextTurn } from 'node:timers/promises';
+import { setImmediate as nextTick } from 'node:timers/promises';
 import { limits } from '../config/config.ts';
 import type { Database } from '../database/database.ts';
 import type { Databases } from '../database/databases.ts';
-import { functionRequest } from '../database/feed/function-request.ts';
-import type { AttachmentEdit, Author, ChangesFilter, DocumentRevision, ReplicatedRevision } from '../database/model.ts';
-import type { DifferenceOptions } from '../database/reading/reads.ts';
+import { buildFilterFunctionRequest } from '../database/feed/function-request.ts';
+import type {
+  AttachmentEdit,
+  ChangesFilter,
+  DocumentRevision,
+  ReplicatedRevision,
+  WriteAuthor,
+} from '../database/model.ts';
+import type { RevsDiffOptions } from '../database/reading/reads.ts';
 import { type RevisionPath, renderDocument } from '../document/document.ts';
-import { digestOf, generationOf, type Revision } from '../document/graph/revision.ts';
-import { readJsonText } from '../document/json/json-text.ts';
+import { generationOf, type Revision, revisionDigestOf } from '../document/graph/revision.ts';
+import { parseLosslessJson } from '../document/json/json-text.ts';
 import { TercetError } from '../errors/errors.ts';
-import { SideBySide } from '../runtime/side-by-side.ts';
-import { SharedSelector } from '../selectors/shared-selector.ts';
-import { type DesignFunctions, filterWish } from '../services/functions.ts';
-import { isLost, unlessLost } from '../store/changed-on-disk.ts';
-import { type Checkpoint, parseCheckpoint } from './core/checkpoint.ts';
+import { BoundedTaskGroup } from '../runtime/side-by-side.ts';
+import { TimeLimitedSelector } from '../selectors/shared-selector.ts';
+import { type DesignFunctionService, parseChangesFilterName } from '../services/functions.ts';
+import { isDamagedDataError, readUnlessDamaged } from '../store/changed-on-disk.ts';
+import { parseReplicationCheckpoint, type ReplicationCheckpoint } from './core/checkpoint.ts';
 import {
-  type ChangesPage,
-  type ChangesRequest,
-  type ChangesSelection,
-  ContentFault,
-  checkedContent,
-  checkpointChanged,
-  EndpointFault,
-  type FetchedChunk,
-  filterMissing,
-  isOfFunction,
+  type AttachmentInTransit,
+  AttachmentReadError,
+  checkpointChangedError,
+  type FetchedRevisionsChunk,
+  isDesignFunctionError,
+  missingFilterError,
   type ReplicationEndpoint,
-  type TransferAttachment,
-  type TransferChange,
-  type TransferDocument,
-  type WantedRevisions,
-  type WriteReport,
+  ReplicationEndpointError,
+  type ReplicationFilterOptions,
+  type RevisionInTransit,
+  type RevisionsByDocumentId,
+  readAttachmentCheckingLength,
+  type SourceChangeRow,
+  type SourceChangesPage,
+  type SourceChangesRequest,
+  type TargetWriteReport,
 } from './endpoint.ts';
-import { WriteTally } from './write-tally.ts';
+import { WriteResultCollector } from './write-tally.ts';
 
 /** After this many documents, other work of the node gets a turn. */
 const chunkDocuments = 100;
@@ -47,61 +53,61 @@ const readTogetherBytes = 8_000_000;
 const contentBytesMin = 500_000;
 
 /** Replications act as an admin, because only admins can set them up. */
-const replicationsAuthor: Author = { name: undefined, roles: ['_admin'], isAdmin: true };
+const replicationsAuthor: WriteAuthor = { name: undefined, roles: ['_admin'], isAdmin: true };
 
-export interface LocalEndpointOptions {
+export interface LocalReplicationEndpointOptions {
   readonly databases: Databases;
   readonly name: string;
   readonly identity: string;
-  readonly selection: ChangesSelection;
-  readonly functions: DesignFunctions;
+  readonly selection: ReplicationFilterOptions;
+  readonly functions: DesignFunctionService;
   /** Creates the database when it is missing. Undefined: it must exist. */
   readonly createDatabase: ((name: string) => Promise<void>) | undefined;
 }
 
-export class LocalEndpoint implements ReplicationEndpoint {
-  readonly shownName: string;
+export class LocalReplicationEndpoint implements ReplicationEndpoint {
+  readonly displayName: string;
   readonly identity: string;
-  readonly #options: LocalEndpointOptions;
+  readonly #options: LocalReplicationEndpointOptions;
   /** The revisions of the checkpoints that this end knows. */
-  readonly #known = new Map<string, string | undefined>();
+  readonly #checkpointRevisions = new Map<string, string | undefined>();
 
-  constructor(options: LocalEndpointOptions) {
-    this.shownName = options.name;
+  constructor(options: LocalReplicationEndpointOptions) {
+    this.displayName = options.name;
     this.identity = options.identity;
     this.#options = options;
   }
 
   async open(): Promise<void> {
     const { databases, name, createDatabase } = this.#options;
-    if (!databases.has(name) && createDatabase !== undefined) await unlessThere(createDatabase(name));
+    if (!databases.has(name) && createDatabase !== undefined) await ignoreAlreadyExists(createDatabase(name));
     // A write may be acknowledged a moment before it can be read, and checkpoints are such writes.
     await this.#database().ensureFullCommit();
   }
 
-  async readCheckpoint(id: string): Promise<Checkpoint | undefined> {
+  async readCheckpoint(id: string): Promise<ReplicationCheckpoint | undefined> {
     // When the disk has lost the checkpoint, everything is compared again, and a new one is written.
-    const found = unlessLost(() => this.#database().readLocal(`_local/${id}`));
-    this.#known.set(id, found?.revision);
+    const found = readUnlessDamaged(() => this.#database().readLocal(`_local/${id}`));
+    this.#checkpointRevisions.set(id, found?.revision);
     return parseLocal(found?.body);
   }
 
-  async writeCheckpoint(id: string, checkpoint: Checkpoint): Promise<void> {
+  async writeCheckpoint(id: string, checkpoint: ReplicationCheckpoint): Promise<void> {
     const body = Buffer.from(JSON.stringify(checkpoint));
     try {
-      const { revision } = await this.#database().writeLocal(`_local/${id}`, this.#known.get(id), body);
-      this.#known.set(id, revision);
+      const { revision } = await this.#database().writeLocal(`_local/${id}`, this.#checkpointRevisions.get(id), body);
+      this.#checkpointRevisions.set(id, revision);
     } catch (error) {
       const isConflict = error instanceof TercetError && error.code === 'conflict';
-      throw isConflict ? checkpointChanged(this.shownName) : error;
+      throw isConflict ? checkpointChangedError(this.displayName) : error;
     }
   }
 
   async verifyCheckpoint(id: string): Promise<void> {
     // A leader acknowledges a write a moment before it can be read.
     await this.#database().readable(`_local/${id}`);
-    if (this.#database().readLocal(`_local/${id}`)?.revision !== this.#known.get(id))
-      throw checkpointChanged(this.shownName);
+    if (this.#database().readLocal(`_local/${id}`)?.revision !== this.#checkpointRevisions.get(id))
+      throw checkpointChangedError(this.displayName);
   }
 
   async newestSequence(): Promise<string> {
@@ -110,11 +116,11 @@ export class LocalEndpoint implements ReplicationEndpoint {
 
   async readDesign(name: string): Promise<unknown> {
     const outcome = this.#database().read(`_design/${name}`);
-    return outcome.kind === 'found' ? readJsonText(outcome.document.body) : undefined;
+    return outcome.kind === 'found' ? parseLosslessJson(outcome.document.body) : undefined;
   }
 
-  async readChanges(request: ChangesRequest, signal: AbortSignal): Promise<ChangesPage> {
-    const rows: TransferChange[] = [];
+  async readChanges(request: SourceChangesRequest, signal: AbortSignal): Promise<SourceChangesPage> {
+    const rows: SourceChangeRow[] = [];
     let lastSequence = request.since;
     let pending: number | undefined;
     const database = this.#database();
@@ -137,34 +143,34 @@ export class LocalEndpoint implements ReplicationEndpoint {
     return { rows, lastSequence, pending, refused: [] };
   }
 
-  async missingRevisions(named: WantedRevisions): Promise<WantedRevisions> {
-    return missingHere(this.#database(), named, { waysBack: true });
+  async missingRevisions(named: RevisionsByDocumentId): Promise<RevisionsByDocumentId> {
+    return revisionsMissingInReplica(this.#database(), named, { waysBack: true });
   }
 
-  async *fetchDocuments(wanted: WantedRevisions, signal: AbortSignal): AsyncIterable<FetchedChunk> {
+  async *fetchDocuments(wanted: RevisionsByDocumentId, signal: AbortSignal): AsyncIterable<FetchedRevisionsChunk> {
     const source = this.#database();
-    let documents: TransferDocument[] = [];
+    let documents: RevisionInTransit[] = [];
     let bytes = 0;
     for (const [id, revisions] of wanted) {
       for (const found of source.readOpenRevisions(id, revisions, { latest: true, path: true })) {
         if (found.kind === 'missing') continue;
-        documents.push(toTransfer(source, found.document));
+        documents.push(toRevisionInTransit(source, found.document));
         bytes += found.document.body.byteLength;
       }
       if (documents.length < chunkDocuments && bytes < chunkBytesMax) continue;
       yield { documents, refused: [], failed: [] };
       documents = [];
       bytes = 0;
-      await nextTurn();
+      await nextTick();
       signal.throwIfAborted();
     }
     if (documents.length > 0) yield { documents, refused: [], failed: [] };
   }
 
-  async writeDocuments(documents: readonly TransferDocument[], signal: AbortSignal): Promise<WriteReport> {
+  async writeDocuments(documents: readonly RevisionInTransit[], signal: AbortSignal): Promise<TargetWriteReport> {
     const target = this.#database();
-    const taken = target.keepsMarks ? documents : documents.map(withoutMarks);
-    return writeDocuments(target, taken, { author: replicationsAuthor, signal });
+    const taken = target.keepsFieldVersions ? documents : documents.map(withoutFieldVersions);
+    return writeRevisionsToReplica(target, taken, { author: replicationsAuthor, signal });
   }
 
   async ensureFullCommit(): Promise<void> {
@@ -177,22 +183,26 @@ export class LocalEndpoint implements ReplicationEndpoint {
 
   #database(): Database {
     const { databases, name } = this.#options;
-    if (!databases.has(name)) throw new EndpointFault('fatal', 'db_not_found', `could not open ${name}`);
+    if (!databases.has(name)) throw new ReplicationEndpointError('fatal', 'db_not_found', `could not open ${name}`);
     return databases.get(name);
   }
 }
 
-function withoutMarks(document: TransferDocument): TransferDocument {
+function withoutFieldVersions(document: RevisionInTransit): RevisionInTransit {
   return document.marks === undefined ? document : { ...document, marks: undefined };
 }
 
 /** The revisions that a replica does not have. */
-export function missingHere(database: Database, wanted: WantedRevisions, options?: DifferenceOptions): WantedRevisions {
+export function revisionsMissingInReplica(
+  database: Database,
+  wanted: RevisionsByDocumentId,
+  options?: RevsDiffOptions,
+): RevisionsByDocumentId {
   const differences = database.revisionsDifference(wanted, options);
   return new Map([...differences].map(([id, { missing }]) => [id, missing]));
 }
 
-async function unlessThere(creation: Promise<void>): Promise<void> {
+async function ignoreAlreadyExists(creation: Promise<void>): Promise<void> {
   try {
     await creation;
   } catch (error) {
@@ -201,14 +211,14 @@ async function unlessThere(creation: Promise<void>): Promise<void> {
   }
 }
 
-function parseLocal(body: Uint8Array | undefined): Checkpoint | undefined {
+function parseLocal(body: Uint8Array | undefined): ReplicationCheckpoint | undefined {
   if (body === undefined) return undefined;
-  return parseCheckpoint(JSON.parse(Buffer.from(body).toString('utf8')));
+  return parseReplicationCheckpoint(JSON.parse(Buffer.from(body).toString('utf8')));
 }
 
 async function localFilter(
   database: Database,
-  { functions, name, selection }: LocalEndpointOptions,
+  { functions, name, selection }: LocalReplicationEndpointOptions,
 ): Promise<ChangesFilter | undefined> {
   const { documentIds, selector, filter } = selection;
   if (documentIds !== undefined) return { kind: 'ids', ids: new Set(documentIds) };
@@ -217,7 +227,7 @@ async function localFilter(
   if (filter.name === '_design') return { kind: 'design' };
   const query = new Map([...Object.entries(filter.parameters), ['filter', filter.name]]);
   const path = [name, '_changes'];
-  const request = await functionRequest(database, {
+  const request = await buildFilterFunctionRequest(database, {
     author: replicationsAuthor,
     method: 'GET',
     path,
@@ -228,23 +238,23 @@ async function localFilter(
     peer: '',
   });
   try {
-    return functions.filter(database, filterWish(filter.name, query.get('view')), request);
+    return functions.filter(database, parseChangesFilterName(filter.name, query.get('view')), request);
   } catch (error) {
     const isMissing = error instanceof TercetError && error.code === 'not_found';
-    throw isMissing ? filterMissing(name, filter.name) : error;
+    throw isMissing ? missingFilterError(name, filter.name) : error;
   }
 }
 
 /** A selector may use underscore members too, so it gets the document as clients see it. */
 async function selectorFilter({ name }: Database, selector: object): Promise<ChangesFilter> {
-  const shared = await SharedSelector.compile(`database:${name}`, selector);
+  const shared = await TimeLimitedSelector.compile(`database:${name}`, selector);
   return {
     kind: 'matcher',
     matches: (document) => shared.matches(renderDocument(document)),
   };
 }
 
-function toTransfer(source: Database, document: DocumentRevision): TransferDocument {
+function toRevisionInTransit(source: Database, document: DocumentRevision): RevisionInTransit {
   if (document.path === undefined) throw new Error('a path was asked for');
   return {
     id: document.id,
@@ -254,7 +264,7 @@ function toTransfer(source: Database, document: DocumentRevision): TransferDocum
     body: document.body,
     stamp: document.stamp,
     parents: document.parents,
-    marks: source.marksOf(document),
+    marks: source.fieldVersionsOf(document),
     attachments: document.attachments.map((stub) => ({
       name: stub.name,
       contentType: stub.contentType,
@@ -266,47 +276,47 @@ function toTransfer(source: Database, document: DocumentRevision): TransferDocum
   };
 }
 
-interface Insertion {
+interface InsertOptions {
   /** The author that functions see. Undefined for copies from another node, where functions have decided already. */
-  readonly author: Author | undefined;
+  readonly author: WriteAuthor | undefined;
   /** See WriteOptions. */
   readonly isGathered?: true | undefined;
-  readonly tally: WriteTally;
+  readonly results: WriteResultCollector;
   readonly signal: AbortSignal;
   /** Whether to reuse contents that leaves of the document already have here, instead of reading them again. */
   readonly reuse: boolean;
 }
 
 /** Joins revisions into a replica, with the contents of their attachments. */
-export async function writeDocuments(
+export async function writeRevisionsToReplica(
   target: Database,
-  documents: readonly TransferDocument[],
-  wish: Pick<Insertion, 'author' | 'isGathered' | 'signal'>,
-): Promise<WriteReport> {
-  const tally = new WriteTally();
-  const missing = await insertAll(target, documents, { ...wish, tally, reuse: true });
+  documents: readonly RevisionInTransit[],
+  options: Pick<InsertOptions, 'author' | 'isGathered' | 'signal'>,
+): Promise<TargetWriteReport> {
+  const results = new WriteResultCollector();
+  const missing = await insertAll(target, documents, { ...options, results, reuse: true });
   // Attachments that should have been reused were replaced and compacted in the meantime.
-  if (missing.length > 0) await insertAll(target, missing, { ...wish, tally, reuse: false });
-  return tally.report(documents.length);
+  if (missing.length > 0) await insertAll(target, missing, { ...options, results, reuse: false });
+  return results.report(documents.length);
 }
 
 /** Returns the documents whose attachments could not be reused. */
 async function insertAll(
   target: Database,
-  documents: readonly TransferDocument[],
-  insertion: Insertion,
-): Promise<readonly TransferDocument[]> {
-  const { author, isGathered, tally, reuse } = insertion;
+  documents: readonly RevisionInTransit[],
+  options: InsertOptions,
+): Promise<readonly RevisionInTransit[]> {
+  const { author, isGathered, results, reuse } = options;
   const found: (ReplicatedRevision | undefined)[] = new Array(documents.length);
-  const reading = new SideBySide(readTogetherBytes);
+  const reading = new BoundedTaskGroup(readTogetherBytes);
   try {
-    for (const [place, document] of documents.entries()) {
+    for (const [index, document] of documents.entries()) {
       if (document.attachments.length === 0) {
-        found[place] = revisionOf(document, [], author);
+        found[index] = revisionOf(document, [], author);
         continue;
       }
       await reading.begin(attachedBytes(document), async () => {
-        found[place] = await toRevision(target, document, insertion);
+        found[index] = await toRevision(target, document, options);
       });
     }
   } finally {
@@ -314,20 +324,20 @@ async function insertAll(
   }
   const revisions = found.filter((revision) => revision !== undefined);
   if (revisions.length === 0) return [];
-  const missing: TransferDocument[] = [];
+  const missing: RevisionInTransit[] = [];
   for (const outcome of await target.insert(revisions, { isCopy: author === undefined, isGathered })) {
     if (outcome.kind !== 'failed') continue;
     const { error, id } = outcome;
-    const meant = documents.filter((document) => document.id === id);
-    if (isLost(error) || isOfFunction(error.code)) {
+    const matching = documents.filter((document) => document.id === id);
+    if (isDamagedDataError(error) || isDesignFunctionError(error.code)) {
       // Another node is about to restore this document, or its function must be corrected first. The other documents can
       // be written.
-      for (const document of meant) tally.fail(document, error.message);
+      for (const document of matching) results.fail(document, error.message);
       continue;
     }
     if (error.status >= 500) throw error;
-    if (reuse && error.code === 'missing_stub') missing.push(...meant);
-    else for (const document of meant) tally.refuse(document, error.message);
+    if (reuse && error.code === 'missing_stub') missing.push(...matching);
+    else for (const document of matching) results.refuse(document, error.message);
   }
   return missing;
 }
@@ -338,27 +348,27 @@ async function insertAll(
  */
 async function toRevision(
   target: Database,
-  document: TransferDocument,
-  insertion: Insertion,
+  document: RevisionInTransit,
+  options: InsertOptions,
 ): Promise<ReplicatedRevision | undefined> {
   try {
-    const attachments = await insertion.tally.unlessUnreadable(document, () =>
-      storeAttachments(target, document, insertion),
+    const attachments = await options.results.unlessUnreadable(document, () =>
+      storeAttachments(target, document, options),
     );
-    return attachments && revisionOf(document, attachments, insertion.author);
+    return attachments && revisionOf(document, attachments, options.author);
   } catch (error) {
     if (!(error instanceof TercetError && error.code === 'too_large')) throw error;
-    insertion.tally.refuse(document, error.message);
+    options.results.refuse(document, error.message);
     return undefined;
   }
 }
 
 function revisionOf(
-  { body, deleted, id, marks, parents, path, revision, stamp }: TransferDocument,
+  { body, deleted, id, marks: fieldVersions, parents, path, revision, stamp }: RevisionInTransit,
   attachments: readonly AttachmentEdit[],
-  author: Author | undefined,
+  author: WriteAuthor | undefined,
 ): ReplicatedRevision {
-  return { id, revision, path, deleted, body, parents, stamp, marks, attachments, author };
+  return { id, revision, path, deleted, body, parents, stamp, marks: fieldVersions, attachments, author };
 }
 
 /**
@@ -367,24 +377,24 @@ function revisionOf(
  */
 async function storeAttachments(
   target: Database,
-  document: TransferDocument,
-  { signal, reuse }: Insertion,
+  document: RevisionInTransit,
+  { signal, reuse }: InsertOptions,
 ): Promise<readonly AttachmentEdit[]> {
-  const leaves = (reuse && unlessLost(() => target.readOpenRevisions(document.id, 'all'))) || [];
+  const leaves = (reuse && readUnlessDamaged(() => target.readOpenRevisions(document.id, 'all'))) || [];
   const known = leaves.flatMap((leaf) => {
     if (leaf.kind === 'missing') return [];
     const isAncestor = isOnPath(document.path, leaf.document.revision);
     return leaf.document.attachments.map((stub) => ({ ...stub, isAncestor }));
   });
   const edits: AttachmentEdit[] = new Array(document.attachments.length);
-  const wanted: { readonly one: TransferAttachment; readonly place: number }[] = [];
-  const storing = new SideBySide(readTogetherBytes);
-  const store = async (one: TransferAttachment, place: number): Promise<void> => {
+  const wanted: { readonly one: AttachmentInTransit; readonly place: number }[] = [];
+  const storing = new BoundedTaskGroup(readTogetherBytes);
+  const store = async (one: AttachmentInTransit, index: number): Promise<void> => {
     const { name, contentType, revpos } = one;
-    const blob = await target.storeBlob(checkedContent(one, signal), limits.attachmentBytesMax);
-    edits[place] = { kind: 'stored', name, contentType, revpos, blob };
+    const blob = await target.storeBlob(readAttachmentCheckingLength(one, signal), limits.attachmentBytesMax);
+    edits[index] = { kind: 'stored', name, contentType, revpos, blob };
   };
-  for (const [place, one] of document.attachments.entries()) {
+  for (const [index, one] of document.attachments.entries()) {
     const { name, contentType, digest, revpos } = one;
     // The digest of a CouchDB source may be that of compressed text. The content is still the same when the same
     // ancestor wrote it.
@@ -396,11 +406,11 @@ async function storeAttachments(
         stub.length === (one.length ?? stub.length) &&
         stub.revpos === revpos,
     );
-    if (isHere) edits[place] = { kind: 'keep', name, digest, revpos };
-    else wanted.push({ one, place });
+    if (isHere) edits[index] = { kind: 'keep', name, digest, revpos };
+    else wanted.push({ one, place: index });
   }
   try {
-    for (const { one, place } of wanted) await storing.begin(heldBytes(one), () => store(one, place));
+    for (const { one, place: index } of wanted) await storing.begin(heldBytes(one), () => store(one, index));
   } finally {
     await storing.allDone();
   }
@@ -408,16 +418,16 @@ async function storeAttachments(
 }
 
 /** Even a small content needs a request of its own. */
-function heldBytes({ gzip, length = 0 }: TransferAttachment): number {
+function heldBytes({ gzip, length = 0 }: AttachmentInTransit): number {
   return Math.max(gzip?.length ?? length, contentBytesMin);
 }
 
-function attachedBytes({ attachments }: TransferDocument): number {
+function attachedBytes({ attachments }: RevisionInTransit): number {
   return attachments.reduce((sum, one) => sum + heldBytes(one), 0);
 }
 
 function isOnPath({ start, ids }: RevisionPath, revision: Revision): boolean {
-  return ids[start - generationOf(revision)] === digestOf(revision);
+  return ids[start - generationOf(revision)] === revisionDigestOf(revision);
 }
 
 /** The content is read after its leaf. In the meantime it may have been replaced and compacted. */
@@ -426,6 +436,6 @@ async function* contentOf(source: Database, blob: string): AsyncIterable<Uint8Ar
     yield* source.readBlob(blob);
   } catch (error) {
     if (!(error instanceof TercetError && error.code === 'not_found')) throw error;
-    throw new ContentFault(error.reason);
+    throw new AttachmentReadError(error.reason);
   }
 }

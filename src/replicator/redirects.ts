@@ -1,8 +1,8 @@
 /** Decides where a replication goes on when a remote database answers with a redirect. */
 
-import { EndpointFault } from './endpoint.ts';
+import { ReplicationEndpointError } from './endpoint.ts';
 
-export const redirectStatuses: ReadonlySet<number | undefined> = new Set([301, 302, 307, 308]);
+export const httpRedirectStatuses: ReadonlySet<number | undefined> = new Set([301, 302, 307, 308]);
 
 const redirectsMax = 5;
 
@@ -16,14 +16,14 @@ interface Redirect {
 
 /**
  * The new URL of a database. Credentials and documents go there, so it must be on the same host, and keep TLS.
- * @throws EndpointFault
+ * @throws ReplicationEndpointError
  */
-export function movedDatabase(database: URL, { followed, location, path }: Redirect): URL {
-  const refused = (why: string) => new EndpointFault('fatal', 'bad_request', `${database} redirects ${why}`);
+export function redirectedDatabaseUrl(database: URL, { followed, location, path }: Redirect): URL {
+  const refused = (why: string) => new ReplicationEndpointError('fatal', 'bad_request', `${database} redirects ${why}`);
   if (followed >= redirectsMax) throw refused('too often');
-  const asked = `${database.origin}${pathIn(database, path)}`;
-  if (!URL.canParse(location, asked)) throw refused('to a malformed URL');
-  const { hostname, origin, pathname, protocol } = new URL(location, asked);
+  const requestUrl = `${database.origin}${joinUrlPath(database, path)}`;
+  if (!URL.canParse(location, requestUrl)) throw refused('to a malformed URL');
+  const { hostname, origin, pathname, protocol } = new URL(location, requestUrl);
   if (hostname !== database.hostname)
     throw refused(`to another host: name ${origin} in the replication, if you trust it`);
   if (protocol !== 'https:' && protocol !== database.protocol) throw refused(`to ${origin}, which has no TLS`);
@@ -33,6 +33,6 @@ export function movedDatabase(database: URL, { followed, location, path }: Redir
 }
 
 /** The path is not built as a URL, because a URL would resolve a document called `..` to the parent path. */
-export function pathIn({ pathname }: URL, path: string): string {
+export function joinUrlPath({ pathname }: URL, path: string): string {
   return path === '' ? pathname : `${pathname.replace(/\/$/, '')}${path}`;
 }

@@ -1,10 +1,10 @@
 import { describe, expect, test } from 'vitest';
-import { digest128 } from '../runtime/digest.ts';
+import { sha256Digest128 } from '../runtime/digest.ts';
 import { parseReplicationRequest, replicationIdOf } from './replication-request.ts';
 
 const remote = (source: unknown) => parseReplicationRequest({ source, target: 'b' }).source;
 const idOf = (request: object) =>
-  replicationIdOf(parseReplicationRequest(request), { localIdentity: 'uuid/n1', digest: digest128 });
+  replicationIdOf(parseReplicationRequest(request), { localIdentity: 'uuid/n1', digest: sha256Digest128 });
 
 describe('an end', () => {
   test('is a database of this node when it is a plain name', () => {

@@ -2,14 +2,14 @@
 
 import { validateHeaderName, validateHeaderValue } from 'node:http';
 import { limits } from '../config/config.ts';
-import type { Digest } from '../document/graph/revision.ts';
+import type { DigestFunction } from '../document/graph/revision.ts';
 import { canonicalJson } from '../document/json/canonical-json.ts';
 import { isJsonObject } from '../document/json/json-values.ts';
 import { failure, TercetError } from '../errors/errors.ts';
-import { replicationId } from './core/checkpoint.ts';
-import type { ChangesSelection } from './endpoint.ts';
+import { computeReplicationId } from './core/checkpoint.ts';
+import type { ReplicationFilterOptions } from './endpoint.ts';
 
-export type EndSpec =
+export type ReplicationEndpointSpec =
   | {
       readonly kind: 'local';
       readonly name: string;
@@ -26,11 +26,11 @@ export type EndSpec =
     };
 
 export interface ReplicationRequest {
-  readonly source: EndSpec;
-  readonly target: EndSpec;
+  readonly source: ReplicationEndpointSpec;
+  readonly target: ReplicationEndpointSpec;
   readonly continuous: boolean;
   readonly createTarget: boolean;
-  readonly selection: ChangesSelection;
+  readonly selection: ReplicationFilterOptions;
   readonly since: string | undefined;
   readonly useCheckpoints: boolean;
   readonly checkpointIntervalMs: number;
@@ -71,29 +71,29 @@ export function parseReplicationRequest(value: unknown): ReplicationRequest {
     throw failure('bad_request', '`since_seq` must be a string or a number.');
   }
   return {
-    source: parseEnd(value.source, 'source'),
-    target: parseEnd(value.target, 'target'),
-    continuous: flag(value, 'continuous', replicationDefaults.continuous),
-    createTarget: flag(value, 'create_target', replicationDefaults.createTarget),
+    source: parseEndpoint(value.source, 'source'),
+    target: parseEndpoint(value.target, 'target'),
+    continuous: parseBooleanField(value, 'continuous', replicationDefaults.continuous),
+    createTarget: parseBooleanField(value, 'create_target', replicationDefaults.createTarget),
     selection: parseSelection(value),
     since: since === undefined ? undefined : String(since),
-    useCheckpoints: flag(value, 'use_checkpoints', replicationDefaults.useCheckpoints),
-    checkpointIntervalMs: count(value, 'checkpoint_interval', {
+    useCheckpoints: parseBooleanField(value, 'use_checkpoints', replicationDefaults.useCheckpoints),
+    checkpointIntervalMs: parseCountField(value, 'checkpoint_interval', {
       otherwise: replicationDefaults.checkpointIntervalMs,
       min: 100,
       max: 3_600_000,
     }),
-    batchRows: count(value, 'worker_batch_size', {
+    batchRows: parseCountField(value, 'worker_batch_size', {
       otherwise: replicationDefaults.batchRows,
       min: 1,
       max: 5_000,
     }),
-    connectionsMax: count(value, 'http_connections', {
+    connectionsMax: parseCountField(value, 'http_connections', {
       otherwise: replicationDefaults.connectionsMax,
       min: 1,
       max: 100,
     }),
-    idleMs: count(value, 'connection_timeout', {
+    idleMs: parseCountField(value, 'connection_timeout', {
       otherwise: replicationDefaults.idleMs,
       min: 3_000,
       max: 600_000,
@@ -102,7 +102,7 @@ export function parseReplicationRequest(value: unknown): ReplicationRequest {
 }
 
 /** Undefined for a value that is no request. */
-export function tryParseRequest(value: unknown): ReplicationRequest | undefined {
+export function tryParseReplicationRequest(value: unknown): ReplicationRequest | undefined {
   try {
     return parseReplicationRequest(value);
   } catch (error) {
@@ -112,14 +112,16 @@ export function tryParseRequest(value: unknown): ReplicationRequest | undefined 
 }
 
 /** Names the local ends after the cluster, so that the replication has the same id at every node. */
-export function forCluster(
+export function toClusterReplicationRequest(
   request: ReplicationRequest,
   clusterUuid: string,
   nodes: readonly string[],
 ): ReplicationRequest {
-  const named = (end: EndSpec): EndSpec =>
-    end.kind === 'local' ? { ...end, identity: identityOf(end, nodeIdentity(clusterUuid, '')) } : end;
-  const nodeIdentities = nodes.map((node) => nodeIdentity(clusterUuid, node));
+  const named = (endpoint: ReplicationEndpointSpec): ReplicationEndpointSpec =>
+    endpoint.kind === 'local'
+      ? { ...endpoint, identity: endpointIdentityOf(endpoint, globalNodeIdentity(clusterUuid, '')) }
+      : endpoint;
+  const nodeIdentities = nodes.map((node) => globalNodeIdentity(clusterUuid, node));
   return {
     ...request,
     source: named(request.source),
@@ -129,20 +131,20 @@ export function forCluster(
 }
 
 /** The name of a node among all clusters. */
-export function nodeIdentity(clusterUuid: string, node: string): string {
+export function globalNodeIdentity(clusterUuid: string, node: string): string {
   return `${clusterUuid}/${node}`;
 }
 
 /** The id of a replication, as far as its request decides it; see checkpoint-id.ts. */
 export function replicationIdOf(
   request: ReplicationRequest,
-  { localIdentity, digest }: { readonly localIdentity: string; readonly digest: Digest },
+  { localIdentity, digest }: { readonly localIdentity: string; readonly digest: DigestFunction },
 ): string {
   const { documentIds, selector, filter, winningRevisionsOnly } = request.selection;
-  return replicationId(
+  return computeReplicationId(
     {
-      source: identityOf(request.source, localIdentity),
-      target: identityOf(request.target, localIdentity),
+      source: endpointIdentityOf(request.source, localIdentity),
+      target: endpointIdentityOf(request.target, localIdentity),
       documentIds,
       selector: selector === undefined ? undefined : canonicalJson(selector, limits.jsonDepthMax),
       filter: filter?.name,
@@ -154,12 +156,12 @@ export function replicationIdOf(
 }
 
 /** The stable name of an end in replication ids. */
-export function identityOf(end: EndSpec, localIdentity: string): string {
-  if (end.identity !== undefined) return end.identity;
-  return end.kind === 'local' ? `${localIdentity}/${end.name}` : end.url;
+export function endpointIdentityOf(endpoint: ReplicationEndpointSpec, localIdentity: string): string {
+  if (endpoint.identity !== undefined) return endpoint.identity;
+  return endpoint.kind === 'local' ? `${localIdentity}/${endpoint.name}` : endpoint.url;
 }
 
-function parseEnd(value: unknown, name: 'source' | 'target'): EndSpec {
+function parseEndpoint(value: unknown, name: 'source' | 'target'): ReplicationEndpointSpec {
   if (typeof value === 'string') {
     return /^https?:\/\//i.test(value) ? parseRemote(value, {}, name) : parseLocalName(value, name);
   }
@@ -171,7 +173,7 @@ function parseEnd(value: unknown, name: 'source' | 'target'): EndSpec {
   return parseRemote(value.url, { ...parseHeaders(value.headers, name), ...parseAuth(value.auth, name) }, name);
 }
 
-function parseLocalName(text: string, name: string): EndSpec {
+function parseLocalName(text: string, name: string): ReplicationEndpointSpec {
   // A URL that lacks its scheme would show its password in every state and error of the replication.
   if (text === '' || text.length > limits.databaseNameLengthMax || /:\/\/|@/.test(text)) {
     throw failure('bad_request', `\`${name}\` is neither a database name nor an http(s) URL.`);
@@ -179,13 +181,15 @@ function parseLocalName(text: string, name: string): EndSpec {
   return { kind: 'local', name: text };
 }
 
-function parseRemote(text: string, given: Readonly<Record<string, string>>, name: string): EndSpec {
+function parseRemote(text: string, given: Readonly<Record<string, string>>, name: string): ReplicationEndpointSpec {
   if (!URL.canParse(text)) throw failure('bad_request', `The URL of \`${name}\` is malformed.`);
   const url = new URL(text);
   const path = url.pathname.replace(/\/+$/, '');
   if (path === '') throw failure('bad_request', `The URL of \`${name}\` names no database.`);
   const headers =
-    url.username === '' ? given : { ...basicAuth(decoded(url.username, name), decoded(url.password, name)), ...given };
+    url.username === ''
+      ? given
+      : { ...basicAuth(decodeCredential(url.username, name), decodeCredential(url.password, name)), ...given };
   return { kind: 'remote', url: `${url.origin}${path}`, headers };
 }
 
@@ -225,7 +229,7 @@ function basicAuth(user: string, password: string): Readonly<Record<string, stri
   return { authorization: `Basic ${Buffer.from(`${user}:${password}`).toString('base64')}` };
 }
 
-function decoded(text: string, name: string): string {
+function decodeCredential(text: string, name: string): string {
   try {
     return decodeURIComponent(text);
   } catch {
@@ -233,11 +237,11 @@ function decoded(text: string, name: string): string {
   }
 }
 
-function parseSelection(value: Readonly<Record<string, unknown>>): ChangesSelection {
+function parseSelection(value: Readonly<Record<string, unknown>>): ReplicationFilterOptions {
   const { doc_ids: documentIds, selector, filter, query_params: parameters } = value;
   const given = [documentIds, selector, filter].filter((one) => one !== undefined && one !== null);
   if (given.length > 1) throw failure('bad_request', '`doc_ids`, `selector` and `filter` exclude each other.');
-  const style = { winningRevisionsOnly: flag(value, 'winning_revs_only', false) };
+  const style = { winningRevisionsOnly: parseBooleanField(value, 'winning_revs_only', false) };
   if (documentIds !== undefined && documentIds !== null) {
     if (!Array.isArray(documentIds) || !documentIds.every((id) => typeof id === 'string')) {
       throw failure('bad_request', '`doc_ids` must be an array of strings.');
@@ -265,22 +269,22 @@ function parseParameters(value: unknown): Readonly<Record<string, string>> {
   );
 }
 
-function flag(value: Readonly<Record<string, unknown>>, name: string, otherwise: boolean): boolean {
-  const member = value[name];
-  if (member === undefined || member === null) return otherwise;
-  if (typeof member !== 'boolean') throw failure('bad_request', `\`${name}\` must be true or false.`);
-  return member;
+function parseBooleanField(value: Readonly<Record<string, unknown>>, name: string, otherwise: boolean): boolean {
+  const field = value[name];
+  if (field === undefined || field === null) return otherwise;
+  if (typeof field !== 'boolean') throw failure('bad_request', `\`${name}\` must be true or false.`);
+  return field;
 }
 
-function count(
+function parseCountField(
   value: Readonly<Record<string, unknown>>,
   name: string,
   bounds: { readonly otherwise: number; readonly min: number; readonly max: number },
 ): number {
-  const member = value[name];
-  if (member === undefined || member === null) return bounds.otherwise;
-  if (!Number.isSafeInteger(member) || (member as number) < 1) {
+  const field = value[name];
+  if (field === undefined || field === null) return bounds.otherwise;
+  if (!Number.isSafeInteger(field) || (field as number) < 1) {
     throw failure('bad_request', `\`${name}\` must be a whole number above 0.`);
   }
-  return Math.min(Math.max(member as number, bounds.min), bounds.max);
+  return Math.min(Math.max(field as number, bounds.min), bounds.max);
 }

@@ -1,15 +1,15 @@
 import { once } from 'node:events';
 import { type AddressInfo, createServer } from 'node:net';
 import { afterEach, beforeEach, expect, onTestFinished, test } from 'vitest';
-import { openTestDatabases, write } from '../../test/support/memory-database.ts';
+import { openTestDatabases, writeDocument } from '../../test/support/memory-database.ts';
 import { openTestReplications } from '../../test/support/replications.ts';
 import type { Databases } from '../database/databases.ts';
 import { systemClock } from '../runtime/system-clock.ts';
 import type { Principal } from '../services/services.ts';
-import type { NodeReplications } from './replications.ts';
+import type { NodeReplicator } from './replications.ts';
 
 let databases: Databases;
-let replications: NodeReplications;
+let replications: NodeReplicator;
 const defects: unknown[] = [];
 
 const admin: Principal = { name: 'root', roles: ['_admin'], isAdmin: true, isPeer: false, by: 'basic' };
@@ -19,7 +19,7 @@ const nobody: Principal = { name: undefined, roles: [], isAdmin: false, isPeer: 
 beforeEach(async () => {
   defects.length = 0;
   databases = await openTestDatabases();
-  await write(await databases.create('a'), 'one', {});
+  await writeDocument(await databases.create('a'), 'one', {});
   replications = openTestReplications(databases, {
     clock: systemClock,
     onDefect: (error) => defects.push(error),

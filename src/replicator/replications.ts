@@ -2,50 +2,65 @@
 
 import { isJsonObject } from '../document/json/json-values.ts';
 import { failure } from '../errors/errors.ts';
-import type { Inbox } from '../peers/inbox.ts';
+import type { PeerInbox } from '../peers/inbox.ts';
 import { json } from '../peers/json-shapes.ts';
-import { declareRequest, type PeerRequester, tryRequestPeer } from '../peers/typed-requests.ts';
-import type { ActiveTask, Principal, Replications } from '../services/services.ts';
-import type { Refusal } from './endpoint.ts';
-import type { JobEnd } from './job.ts';
-import { jobView, replicationFigures, type StreamedDatabase, shownEnd, taskView } from './job-views.ts';
-import { nodeIdentity, parseReplicationRequest, type ReplicationRequest } from './replication-request.ts';
-import { trialMsMax, tryEnds } from './replication-trial.ts';
-import { type DocumentRow, ReplicatorDocuments, type ReplicatorDocumentsOptions } from './replicator-documents.ts';
-import { type Body, dutyOf, nodeNamedBy, replicatorName } from './runners.ts';
-import { type ScheduledJob, Scheduler, type SchedulerOptions } from './scheduler.ts';
+import { declarePeerRequest, type PeerRequester, tryRequestPeer } from '../peers/typed-requests.ts';
+import type { ActiveTask, Principal, ReplicatorService } from '../services/services.ts';
+import type { SkippedRevision } from './endpoint.ts';
+import type { ReplicationJobResult } from './job.ts';
+import {
+  computeReplicationMetrics,
+  endpointDisplayName,
+  type StreamedDatabaseStatus,
+  toActiveTaskRow,
+  toSchedulerJobRow,
+} from './job-views.ts';
+import { globalNodeIdentity, parseReplicationRequest, type ReplicationRequest } from './replication-request.ts';
+import { endpointProbeMsMax, probeReplicationEndpoints } from './replication-trial.ts';
+import {
+  ReplicatorDatabaseWatcher,
+  type ReplicatorDatabaseWatcherOptions,
+  type SchedulerDocsRow,
+} from './replicator-documents.ts';
+import {
+  pinnedReplicationNodeOf,
+  type ReplicatorDocumentBody,
+  replicationRunnerRoleOf,
+  replicatorDatabaseName,
+} from './runners.ts';
+import { ReplicationScheduler, type ReplicationSchedulerOptions, type ScheduledReplicationJob } from './scheduler.ts';
 
-export interface ReplicationsOptions
-  extends Omit<SchedulerOptions, 'jobsMax' | 'turnMs' | 'localIdentity' | 'onRefused'>,
-    Omit<ReplicatorDocumentsOptions, 'scheduler'> {
-  readonly inbox: Inbox;
+export interface NodeReplicatorOptions
+  extends Omit<ReplicationSchedulerOptions, 'jobsMax' | 'timeSliceMs' | 'localIdentity' | 'onRefused'>,
+    Omit<ReplicatorDatabaseWatcherOptions, 'scheduler'> {
+  readonly inbox: PeerInbox;
   readonly transport: PeerRequester;
   /** The number of jobs that run at once. Default 500. */
   readonly jobsMax?: number;
   /** The time that a continuous job may run while others wait. Default one minute. */
-  readonly turnMs?: number;
+  readonly timeSliceMs?: number;
   /** Called for every revision that is skipped, for the log. */
-  readonly onRefused: (passedOver: Refusal & { readonly source: string; readonly target: string }) => void;
+  readonly onRefused: (skipped: SkippedRevision & { readonly source: string; readonly target: string }) => void;
 }
 
-type Streamed = () => readonly StreamedDatabase[];
+type ListStreamedDatabases = () => readonly StreamedDatabaseStatus[];
 
 /** The rows that a node has of the lasting replications that it runs. */
-interface Lists {
-  readonly documents: readonly DocumentRow[];
+interface ReplicationLists {
+  readonly documents: readonly SchedulerDocsRow[];
   readonly jobs: readonly object[];
   readonly tasks: readonly ActiveTask[];
 }
 
-const replicationsMessage = declareRequest('replications', {
+const replicationsMessage = declarePeerRequest('replications', {
   /** Has either `list` and `withEnded`, or the document of a replication whose ends the node is to try. */
   request: json.object({
     list: json.oneOf('documents', 'jobs', 'tasks').optional(),
     withEnded: json.boolean.optional(),
-    trial: json.partOf<Body>({}).optional(),
+    trial: json.partOf<ReplicatorDocumentBody>({}).optional(),
   }),
   /** Has the list, or the result of the trial. Clients get both as they came. */
-  response: json.objectOf<Partial<Lists>>({
+  response: json.objectOf<Partial<ReplicationLists>>({
     documents: json.array(json.object({ doc_id: json.string })).optional(),
     jobs: json.array(json.partOf<object>({})).optional(),
     tasks: json.array(json.partOf<ActiveTask>({})).optional(),
@@ -54,51 +69,57 @@ const replicationsMessage = declareRequest('replications', {
   timeoutMs: 2_000,
 });
 
-export interface NodeReplications extends Replications {
-  readonly scheduler: Scheduler;
+export interface NodeReplicator extends ReplicatorService {
+  readonly scheduler: ReplicationScheduler;
   /** Shows the databases of the streams between leaders beside the jobs of the scheduler. */
-  showStreams(streamed: Streamed): void;
+  showStreams(streamed: ListStreamedDatabases): void;
   /** Stops all replications. They resume from their checkpoints at the next start. */
   close(): Promise<void>;
 }
 
 /** Starts the replications that the `_replicator` database requests, as far as they are this node's duty. */
-export function createReplications(options: ReplicationsOptions): NodeReplications {
+export function createNodeReplicator(options: NodeReplicatorOptions): NodeReplicator {
   const { cluster, databases, inbox, isInTouch, self, transport } = options;
-  const localIdentity = nodeIdentity(options.clusterUuid, self);
-  const scheduler = new Scheduler({
+  const localIdentity = globalNodeIdentity(options.clusterUuid, self);
+  const scheduler = new ReplicationScheduler({
     ...options,
     localIdentity,
     jobsMax: options.jobsMax ?? 500,
-    turnMs: options.turnMs ?? 60_000,
+    timeSliceMs: options.timeSliceMs ?? 60_000,
     onRefused: ({ request }, refusal) =>
       options.onRefused({
-        source: shownEnd(request.source),
-        target: shownEnd(request.target),
+        source: endpointDisplayName(request.source),
+        target: endpointDisplayName(request.target),
         ...refusal,
       }),
   });
-  const documents = new ReplicatorDocuments({ ...options, scheduler });
-  let streamed: Streamed = () => [];
-  const shown = () => [...scheduler.jobs(), ...streamed()];
-  const jobsOf = (jobs: readonly (ScheduledJob | StreamedDatabase)[]) => jobs.map((job) => jobView(job, self));
-  const tasksOf = (jobs: readonly (ScheduledJob | StreamedDatabase)[]) =>
-    jobs.flatMap((job) => taskView(job, self) ?? []);
-  const tryHere = (body: Body) => tryEnds(parseReplicationRequest(body), { ...options, localIdentity });
+  const documents = new ReplicatorDatabaseWatcher({ ...options, scheduler });
+  let streamed: ListStreamedDatabases = () => [];
+  const allJobs = () => [...scheduler.jobs(), ...streamed()];
+  const jobsOf = (jobs: readonly (ScheduledReplicationJob | StreamedDatabaseStatus)[]) =>
+    jobs.map((job) => toSchedulerJobRow(job, self));
+  const tasksOf = (jobs: readonly (ScheduledReplicationJob | StreamedDatabaseStatus)[]) =>
+    jobs.flatMap((job) => toActiveTaskRow(job, self) ?? []);
+  const probeLocally = (body: ReplicatorDocumentBody) =>
+    probeReplicationEndpoints(parseReplicationRequest(body), { ...options, localIdentity });
 
-  inbox.answer(replicationsMessage, (_, { list, trial, withEnded = false }) => {
-    if (trial !== undefined) return tryHere(trial);
+  inbox.handleRequest(replicationsMessage, (_, { list, trial, withEnded = false }) => {
+    if (trial !== undefined) return probeLocally(trial);
     if (list === 'documents') return { documents: documents.ownRows({ withEnded }) };
-    const lasting = scheduler.jobs().filter(({ origin }) => origin.kind === 'document');
-    return list === 'jobs' ? { jobs: jobsOf(lasting) } : { tasks: tasksOf(lasting) };
+    const documentJobs = scheduler.jobs().filter(({ origin }) => origin.kind === 'document');
+    return list === 'jobs' ? { jobs: jobsOf(documentJobs) } : { tasks: tasksOf(documentJobs) };
   });
-  const ofOthers = async <List extends keyof Lists>(list: List): Promise<Lists[List][number][]> => {
+  const rowsFromPeers = async <List extends keyof ReplicationLists>(
+    list: List,
+  ): Promise<ReplicationLists[List][number][]> => {
     // A witness has no documents that would tell it which nodes to ask.
-    const withEnded = !databases.has(replicatorName);
+    const withEnded = !databases.has(replicatorDatabaseName);
     const nodes = withEnded ? new Set(cluster.status().members.map(({ name }) => name)) : documents.otherRunners();
-    const asked = [...nodes].filter((node) => node !== self && isInTouch(node));
-    const ask = (node: string) => tryRequestPeer(transport, node, replicationsMessage, { list, withEnded });
-    return (await Promise.all(asked.map(ask))).flatMap((answer): Lists[List][number][] => [...(answer?.[list] ?? [])]);
+    const peers = [...nodes].filter((node) => node !== self && isInTouch(node));
+    const requestRows = (node: string) => tryRequestPeer(transport, node, replicationsMessage, { list, withEnded });
+    return (await Promise.all(peers.map(requestRows))).flatMap((response): ReplicationLists[List][number][] => [
+      ...(response?.[list] ?? []),
+    ]);
   };
 
   return {
@@ -109,26 +130,26 @@ export function createReplications(options: ReplicationsOptions): NodeReplicatio
     replicate: (request, principal) => replicate(scheduler, streamed, request, principal),
     async trial(body) {
       parseReplicationRequest(body); // A request that makes no sense gets its error from this node.
-      const named = nodeNamedBy(body);
-      if (dutyOf(named, options) !== 'none') return tryHere(body);
+      const named = pinnedReplicationNodeOf(body);
+      if (replicationRunnerRoleOf(named, options) !== 'none') return probeLocally(body);
       // Another node may reach other servers than this one.
       const runner = named ?? cluster.status().leader;
-      const timeoutMs = trialMsMax + replicationsMessage.timeoutMs;
-      const answer =
+      const timeoutMs = endpointProbeMsMax + replicationsMessage.timeoutMs;
+      const response =
         runner && (await tryRequestPeer(transport, runner, replicationsMessage, { trial: body }, timeoutMs));
-      if (answer) return answer;
+      if (response) return response;
       throw failure(
         'service_unavailable',
         `${runner ?? 'The leader'} would run this replication, and does not answer.`,
       );
     },
-    jobs: async () => [...(await ofOthers('jobs')), ...jobsOf(shown())],
+    jobs: async () => [...(await rowsFromPeers('jobs')), ...jobsOf(allJobs())],
     async documents() {
-      const better = await ofOthers('documents');
-      return [...new Map([...documents.rows(), ...better].map((row) => [row.doc_id, row])).values()];
+      const runnerRows = await rowsFromPeers('documents');
+      return [...new Map([...documents.rows(), ...runnerRows].map((row) => [row.doc_id, row])).values()];
     },
-    activeTasks: async () => [...(await ofOthers('tasks')), ...tasksOf(shown())],
-    figures: () => replicationFigures(shown(), documents.stranded()),
+    activeTasks: async () => [...(await rowsFromPeers('tasks')), ...tasksOf(allJobs())],
+    metrics: () => computeReplicationMetrics(allJobs(), documents.countStranded()),
     close: async () => {
       await documents.close();
       await scheduler.close();
@@ -136,15 +157,15 @@ export function createReplications(options: ReplicationsOptions): NodeReplicatio
   };
 }
 
-type ReplicateAnswer = { readonly status: 200 | 202; readonly body: object };
+type ReplicateResponse = { readonly status: 200 | 202; readonly body: object };
 
 /** Only a server admin may request a replication: it reaches every server that the node reaches, and writes as an admin. */
 async function replicate(
-  scheduler: Scheduler,
-  streamed: Streamed,
+  scheduler: ReplicationScheduler,
+  streamed: ListStreamedDatabases,
   value: unknown,
   principal: Principal,
-): Promise<ReplicateAnswer> {
+): Promise<ReplicateResponse> {
   if (!principal.isAdmin) {
     const code = principal.name === undefined ? 'unauthorized' : 'forbidden';
     throw failure(code, 'You are not a server admin.', { subcode: 'not_admin' });
@@ -153,26 +174,28 @@ async function replicate(
     return cancel(scheduler, streamed, value);
   const request = parseReplicationRequest(value);
   const id = scheduler.jobIdOf(request);
-  const answer = { status: 202, body: { ok: true, _local_id: id } } as const;
+  const response = { status: 202, body: { ok: true, _local_id: id } } as const;
   const running = scheduler.find(id);
   if (running !== undefined) {
-    if (request.continuous) return answer;
-    if (running.job !== undefined) return oneShotAnswer(request, await running.job.ended);
+    if (request.continuous) return response;
+    if (running.job !== undefined) return oneShotResponse(request, await running.job.ended);
     throw failure('conflict', 'The same replication is already waiting for its turn.');
   }
   if (request.continuous) {
     scheduler.add(request, { kind: 'request' }, () => undefined);
-    return answer;
+    return response;
   }
-  const end = await new Promise<JobEnd>((resolve) => scheduler.add(request, { kind: 'request' }, resolve));
-  return oneShotAnswer(request, end);
+  const result = await new Promise<ReplicationJobResult>((resolve) =>
+    scheduler.add(request, { kind: 'request' }, resolve),
+  );
+  return oneShotResponse(request, result);
 }
 
 async function cancel(
-  scheduler: Scheduler,
-  streamed: Streamed,
+  scheduler: ReplicationScheduler,
+  streamed: ListStreamedDatabases,
   value: Readonly<Record<string, unknown>>,
-): Promise<ReplicateAnswer> {
+): Promise<ReplicateResponse> {
   if (value.cancel !== true) throw failure('bad_request', '`cancel` must be true or false.');
   const named = value.replication_id ?? value._local_id ?? value.id;
   const id = typeof named === 'string' ? named : scheduler.jobIdOf(parseReplicationRequest(value));
@@ -187,7 +210,10 @@ async function cancel(
   return { status: 200, body: { ok: true, _local_id: id } };
 }
 
-function oneShotAnswer({ selection }: ReplicationRequest, { outcome, error, report }: JobEnd): ReplicateAnswer {
+function oneShotResponse(
+  { selection }: ReplicationRequest,
+  { outcome, error, report }: ReplicationJobResult,
+): ReplicateResponse {
   if (outcome.kind === 'completed') {
     const entry = report?.history[0];
     const isQuiet = entry !== undefined && entry.start_last_seq === entry.end_last_seq;

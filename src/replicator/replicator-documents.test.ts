@@ -1,15 +1,15 @@
 import { afterEach, beforeEach, expect, test, vi } from 'vitest';
-import { openTestDatabases, write } from '../../test/support/memory-database.ts';
+import { openTestDatabases, writeDocument } from '../../test/support/memory-database.ts';
 import { openTestReplications } from '../../test/support/replications.ts';
 import type { Databases } from '../database/databases.ts';
 import { failure } from '../errors/errors.ts';
 import type { Clock } from '../runtime/ports.ts';
 import { systemClock } from '../runtime/system-clock.ts';
 import { createMemoryStore, type MemoryStore } from '../store/memory-store.ts';
-import type { NodeReplications } from './replications.ts';
+import type { NodeReplicator } from './replications.ts';
 
 let databases: Databases;
-let replications: NodeReplications;
+let replications: NodeReplicator;
 let store: MemoryStore;
 let isFull: boolean;
 const defects: unknown[] = [];
@@ -65,7 +65,7 @@ function stateWritten(): unknown {
 test('an end that a full disk does not take is written back when there is room again', async () => {
   start();
   // There is nothing to copy, so only the end of the replication needs the disk.
-  await write(databases.get('_replicator'), 'copy', { source: 'missing', target: 'b' });
+  await writeDocument(databases.get('_replicator'), 'copy', { source: 'missing', target: 'b' });
   isFull = true;
   await until(() => waiting.length > 0);
   expect(await replications.documents()).toMatchObject([{ doc_id: 'copy', state: 'failed' }]);
@@ -76,7 +76,7 @@ test('an end that a full disk does not take is written back when there is room a
 });
 
 test('documents that a failing disk does not give are followed as soon as it gives them', async () => {
-  await write(databases.get('_replicator'), 'copy', { source: 'a', target: 'b' });
+  await writeDocument(databases.get('_replicator'), 'copy', { source: 'a', target: 'b' });
   const { get, scan } = store;
   const fail = () => {
     throw failure('disk_failure');

@@ -15,22 +15,30 @@ import { limits } from '../config/config.ts';
 import type { Database } from '../database/database.ts';
 import type { ChangeRow, DocumentEdit, DocumentRevision, EditOutcome } from '../database/model.ts';
 import { canonicalJson } from '../document/json/canonical-json.ts';
-import { readJsonText } from '../document/json/json-text.ts';
+import { parseLosslessJson } from '../document/json/json-text.ts';
 import { failure, TercetError } from '../errors/errors.ts';
 import type { Clock } from '../runtime/ports.ts';
-import { Timers } from '../runtime/timers.ts';
-import type { JobEnd } from './job.ts';
-import { documentStateOf, infoOf, isoSeconds, shownEnd } from './job-views.ts';
+import { TimerGroup } from '../runtime/timers.ts';
+import type { ReplicationJobResult } from './job.ts';
+import { endpointDisplayName, formatIsoSeconds, schedulerDocStateOf, schedulerJobInfoOf } from './job-views.ts';
 import {
-  forCluster,
   parseReplicationRequest,
   type ReplicationRequest,
-  tryParseRequest,
+  toClusterReplicationRequest,
+  tryParseReplicationRequest,
 } from './replication-request.ts';
-import { type Body, type Duty, dutyOf, nodeNamedBy, type RunnersContext, replicatorName, whyNotAt } from './runners.ts';
-import type { Scheduler } from './scheduler.ts';
+import {
+  explainUnavailablePinnedNode,
+  pinnedReplicationNodeOf,
+  type ReplicationAssignmentContext,
+  type ReplicationRunnerRole,
+  type ReplicatorDocumentBody,
+  replicationRunnerRoleOf,
+  replicatorDatabaseName,
+} from './runners.ts';
+import type { ReplicationScheduler } from './scheduler.ts';
 
-const stateMembers = [
+const stateFields = [
   '_replication_state',
   '_replication_state_time',
   '_replication_state_reason',
@@ -41,81 +49,81 @@ const stateMembers = [
 const retryMs = 5_000;
 
 type EndedState = 'completed' | 'failed' | 'paused';
-type End =
+type FinalState =
   | { readonly state: 'completed'; readonly stats: object | undefined }
   | { readonly state: 'failed'; readonly reason: string };
 
 /** The state of one document, from one edit of a user to the next. */
-interface Followed {
+interface TrackedDocument {
   readonly id: string;
   /** The requested replication without the members that nodes write. It shows whether a change is a user's edit. */
-  readonly asked: string;
+  readonly requestJson: string;
   /** Undefined when the document makes no sense. */
   readonly request: ReplicationRequest | undefined;
-  readonly named: string | undefined;
-  duty: Duty;
+  readonly pinnedNode: string | undefined;
+  role: ReplicationRunnerRole;
   jobId: string | undefined;
   /** The end that the document has, or that this node still has to write into it. */
   ended: { readonly state: EndedState; readonly info: unknown; readonly isWritten: boolean } | undefined;
   changedAt: number;
 }
 
-export interface DocumentRow {
+export interface SchedulerDocsRow {
   readonly doc_id: string;
-  readonly [member: string]: unknown;
+  readonly [field: string]: unknown;
 }
 
-export interface ReplicatorDocumentsOptions extends RunnersContext {
+export interface ReplicatorDatabaseWatcherOptions extends ReplicationAssignmentContext {
   readonly clusterUuid: string;
   /** Edits `_replicator`, at the leader if the database is the cluster's. */
   readonly edit: (edit: DocumentEdit) => Promise<EditOutcome[]>;
-  readonly scheduler: Scheduler;
+  readonly scheduler: ReplicationScheduler;
   readonly clock: Clock;
   readonly onDefect: (error: unknown) => void;
 }
 
 /** Follows the `_replicator` database as soon as there is one. */
-export class ReplicatorDocuments {
-  readonly #options: ReplicatorDocumentsOptions;
-  readonly #followed = new Map<string, Followed>();
+export class ReplicatorDatabaseWatcher {
+  readonly #options: ReplicatorDatabaseWatcherOptions;
+  readonly #tracked = new Map<string, TrackedDocument>();
   readonly #stops: readonly (() => void)[];
   #reading: { readonly database: Database; readonly abort: AbortController } | undefined;
   #feedsEnded: Promise<unknown> = Promise.resolve();
   /** Jobs are started and stopped one after the other, so that a job has ended before the same one begins again. */
   #steps: Promise<void> = Promise.resolve();
-  readonly #retries = new Timers();
+  readonly #retries = new TimerGroup();
   #closed = false;
 
-  constructor(options: ReplicatorDocumentsOptions) {
+  constructor(options: ReplicatorDatabaseWatcherOptions) {
     this.#options = options;
     this.#stops = [
-      options.databases.follow((name) => name === replicatorName && this.#follow()),
-      options.cluster.onLeaderChange(() => this.#stepLater(() => this.#followDuties())),
+      options.databases.follow((name) => name === replicatorDatabaseName && this.#follow()),
+      options.cluster.onLeaderChange(() => this.#stepLater(() => this.#updateRoles())),
     ];
   }
 
   /** Rows of /_scheduler/docs. The node that runs a replication has a better row for it. */
-  rows(): readonly DocumentRow[] {
-    return [...this.#followed.values()].map((followed) => this.#row(followed));
+  rows(): readonly SchedulerDocsRow[] {
+    return [...this.#tracked.values()].map((tracked) => this.#row(tracked));
   }
 
   /** The rows of the replications that are this node's duty. */
-  ownRows({ withEnded }: { readonly withEnded: boolean }): readonly DocumentRow[] {
-    return [...this.#followed.values()]
-      .filter(({ duty, ended }) => duty !== 'none' && (withEnded || ended?.isWritten !== true))
-      .map((followed) => this.#row(followed));
+  ownRows({ withEnded }: { readonly withEnded: boolean }): readonly SchedulerDocsRow[] {
+    return [...this.#tracked.values()]
+      .filter(({ role, ended }) => role !== 'none' && (withEnded || ended?.isWritten !== true))
+      .map((tracked) => this.#row(tracked));
   }
 
   /** The other nodes that run replications now. */
   otherRunners(): readonly string[] {
     const { leader } = this.#options.cluster.status();
-    return [...new Set(this.#elsewhere().flatMap(({ named }) => named ?? leader ?? []))];
+    return [...new Set(this.#assignedElsewhere().flatMap(({ pinnedNode }) => pinnedNode ?? leader ?? []))];
   }
 
   /** The number of replications that no node runs, because the one that they name is missing. Only the leader counts them. */
-  stranded(): number {
+  countStranded(): number {
     if (!this.#options.cluster.log.isLeading) return 0;
-    return this.#elsewhere().filter((followed) => this.#whyStranded(followed) !== undefined).length;
+    return this.#assignedElsewhere().filter((tracked) => this.#whyStranded(tracked) !== undefined).length;
   }
 
   async close(): Promise<void> {
@@ -127,15 +135,17 @@ export class ReplicatorDocuments {
     await this.#steps;
   }
 
-  #elsewhere(): readonly Followed[] {
-    return [...this.#followed.values()].filter(({ duty, ended }) => duty === 'none' && ended === undefined);
+  #assignedElsewhere(): readonly TrackedDocument[] {
+    return [...this.#tracked.values()].filter(({ role, ended }) => role === 'none' && ended === undefined);
   }
 
-  #whyStranded({ duty, ended, named }: Followed): string | undefined {
-    return duty !== 'none' || ended !== undefined || named === undefined ? undefined : whyNotAt(named, this.#options);
+  #whyStranded({ role, ended, pinnedNode }: TrackedDocument): string | undefined {
+    return role !== 'none' || ended !== undefined || pinnedNode === undefined
+      ? undefined
+      : explainUnavailablePinnedNode(pinnedNode, this.#options);
   }
 
-  #later(work: () => void): void {
+  #retryLater(work: () => void): void {
     if (!this.#closed) this.#retries.after(this.#options.clock, retryMs, work);
   }
 
@@ -152,12 +162,12 @@ export class ReplicatorDocuments {
   /** Reads the database that has the name now. The replications of an earlier one end. */
   #follow(): void {
     const { databases, onDefect } = this.#options;
-    const database = databases.has(replicatorName) ? databases.get(replicatorName) : undefined;
+    const database = databases.has(replicatorDatabaseName) ? databases.get(replicatorDatabaseName) : undefined;
     if (database === this.#reading?.database) return;
     this.#reading?.abort.abort();
     this.#reading = undefined;
     this.#stepLater(async () => {
-      await Promise.all([...this.#followed.keys()].map((id) => this.#forget(id)));
+      await Promise.all([...this.#tracked.keys()].map((id) => this.#forget(id)));
     });
     if (database === undefined) return;
     const abort = new AbortController();
@@ -167,7 +177,7 @@ export class ReplicatorDocuments {
         if (abort.signal.aborted) return;
         if (!(error instanceof TercetError)) onDefect(error);
         // The disk fails, or the database is about to be replaced.
-        this.#later(() => abort.signal.aborted || read());
+        this.#retryLater(() => abort.signal.aborted || read());
       });
       this.#feedsEnded = Promise.all([this.#feedsEnded, feed]).then(() => undefined);
     };
@@ -183,70 +193,70 @@ export class ReplicatorDocuments {
       signal,
     });
     for await (const { rows } of feed) {
-      for (const row of rows) await this.#step(async () => (signal.aborted ? undefined : this.#take(row)));
+      for (const row of rows) await this.#step(async () => (signal.aborted ? undefined : this.#applyChange(row)));
     }
   }
 
   async #forget(id: string): Promise<void> {
-    const followed = this.#followed.get(id);
-    this.#followed.delete(id);
-    if (followed !== undefined) await this.#stop(followed);
+    const tracked = this.#tracked.get(id);
+    this.#tracked.delete(id);
+    if (tracked !== undefined) await this.#stop(tracked);
   }
 
-  async #stop(followed: Followed): Promise<void> {
-    const { jobId } = followed;
-    followed.jobId = undefined;
+  async #stop(tracked: TrackedDocument): Promise<void> {
+    const { jobId } = tracked;
+    tracked.jobId = undefined;
     if (jobId !== undefined) await this.#options.scheduler.remove(jobId);
   }
 
-  async #take({ deleted, document, id }: ChangeRow): Promise<void> {
+  async #applyChange({ deleted, document, id }: ChangeRow): Promise<void> {
     if (id.startsWith('_design/')) return;
     if (deleted || document === undefined) return this.#forget(id);
     const body = parseBody(document);
-    const asked = askedFor(body);
+    const requestJson = requestJsonOf(body);
     const state = endedState(body);
-    const before = this.#followed.get(id);
-    if (state === undefined && before?.asked === asked && before.ended === undefined) return;
+    const before = this.#tracked.get(id);
+    if (state === undefined && before?.requestJson === requestJson && before.ended === undefined) return;
     await this.#forget(id);
     const info = body._replication_stats ?? errorInfo(body._replication_state_reason);
-    const named = nodeNamedBy(body);
-    const followed: Followed = {
+    const pinnedNode = pinnedReplicationNodeOf(body);
+    const tracked: TrackedDocument = {
       id,
-      asked,
-      request: tryParseRequest(body),
-      named,
-      duty: dutyOf(named, this.#options),
+      requestJson,
+      request: tryParseReplicationRequest(body),
+      pinnedNode,
+      role: replicationRunnerRoleOf(pinnedNode, this.#options),
       jobId: undefined,
       ended: state && { state, info, isWritten: true },
       changedAt: this.#options.clock.now(),
     };
-    this.#followed.set(id, followed);
-    await this.#begin(followed);
+    this.#tracked.set(id, tracked);
+    await this.#begin(tracked);
   }
 
-  async #followDuties(): Promise<void> {
-    const changed = [...this.#followed.values()].filter((followed) => {
-      const before = followed.duty;
-      followed.duty = dutyOf(followed.named, this.#options);
-      return followed.duty !== before;
+  async #updateRoles(): Promise<void> {
+    const changed = [...this.#tracked.values()].filter((tracked) => {
+      const before = tracked.role;
+      tracked.role = replicationRunnerRoleOf(tracked.pinnedNode, this.#options);
+      return tracked.role !== before;
     });
-    await Promise.all(changed.map((followed) => this.#stop(followed)));
-    for (const followed of changed) {
+    await Promise.all(changed.map((tracked) => this.#stop(tracked)));
+    for (const tracked of changed) {
       // An end that this node could not write does not count: the next node runs the replication again.
-      if (followed.ended?.isWritten === false) followed.ended = undefined;
-      await this.#begin(followed);
+      if (tracked.ended?.isWritten === false) tracked.ended = undefined;
+      await this.#begin(tracked);
     }
   }
 
   /** Starts the replication if that is this node's duty. */
-  async #begin(followed: Followed): Promise<void> {
+  async #begin(tracked: TrackedDocument): Promise<void> {
     const { cluster, clusterUuid, scheduler } = this.#options;
-    const { asked, duty, ended, id } = followed;
-    if (duty === 'none' || ended !== undefined) return;
+    const { requestJson, role, ended, id } = tracked;
+    if (role === 'none' || ended !== undefined) return;
     try {
-      const parsed = followed.request ?? parseReplicationRequest(readJsonText(Buffer.from(asked)));
+      const parsed = tracked.request ?? parseReplicationRequest(parseLosslessJson(Buffer.from(requestJson)));
       const nodes = cluster.status().members.map(({ name }) => name);
-      const request = duty === 'own' ? parsed : forCluster(parsed, clusterUuid, nodes);
+      const request = role === 'own' ? parsed : toClusterReplicationRequest(parsed, clusterUuid, nodes);
       const jobId = scheduler.jobIdOf(request);
       const other = scheduler.find(jobId);
       if (other?.origin.kind === 'document')
@@ -254,41 +264,41 @@ export class ReplicatorDocuments {
       // A document takes the place of an equal request. Otherwise it would fail for good when its duty passes to this node.
       await scheduler.remove(jobId);
       scheduler.add(request, { kind: 'document', id }, (end) => {
-        if (end.outcome.kind !== 'stopped' && followed.jobId === jobId) this.#end(followed, endOf(end));
+        if (end.outcome.kind !== 'stopped' && tracked.jobId === jobId) this.#end(tracked, finalStateOf(end));
       });
-      followed.jobId = jobId;
+      tracked.jobId = jobId;
     } catch (error) {
       if (!(error instanceof TercetError)) throw error;
-      this.#end(followed, { state: 'failed', reason: error.reason });
+      this.#end(tracked, { state: 'failed', reason: error.reason });
     }
   }
 
-  #end(followed: Followed, end: End): void {
+  #end(tracked: TrackedDocument, end: FinalState): void {
     const { clock, onDefect } = this.#options;
     const info = end.state === 'failed' ? errorInfo(end.reason) : (end.stats ?? null);
     const ended = { state: end.state, info, isWritten: false };
-    Object.assign(followed, { jobId: undefined, ended, changedAt: clock.now() });
+    Object.assign(tracked, { jobId: undefined, ended, changedAt: clock.now() });
     const write = () => {
-      if (this.#closed || this.#followed.get(followed.id)?.ended !== ended) return;
-      this.#writeBack(followed, end).catch((error: unknown) =>
-        error instanceof TercetError ? this.#later(write) : onDefect(error),
+      if (this.#closed || this.#tracked.get(tracked.id)?.ended !== ended) return;
+      this.#writeBack(tracked, end).catch((error: unknown) =>
+        error instanceof TercetError ? this.#retryLater(write) : onDefect(error),
       );
     };
     write();
   }
 
   /** Writes the end of the replication into its document, unless a user has changed the request in the meantime. */
-  async #writeBack({ asked, id, named }: Followed, end: End): Promise<void> {
+  async #writeBack({ requestJson, id, pinnedNode }: TrackedDocument, end: FinalState): Promise<void> {
     const { clock, databases, edit } = this.#options;
-    const found = databases.get(replicatorName).read(id);
-    if (found.kind !== 'found' || dutyOf(named, this.#options) === 'none') return;
+    const found = databases.get(replicatorDatabaseName).read(id);
+    if (found.kind !== 'found' || replicationRunnerRoleOf(pinnedNode, this.#options) === 'none') return;
     const { document } = found;
     const body = parseBody(document);
-    if (askedFor(body) !== asked) return;
+    if (requestJsonOf(body) !== requestJson) return;
     const written = {
       ...withoutState(body),
       _replication_state: end.state,
-      _replication_state_time: isoSeconds(clock.now()),
+      _replication_state_time: formatIsoSeconds(clock.now()),
       ...(end.state === 'failed'
         ? { _replication_state_reason: end.reason }
         : end.stats && { _replication_stats: end.stats }),
@@ -303,30 +313,30 @@ export class ReplicatorDocuments {
     });
   }
 
-  #row(followed: Followed): DocumentRow {
-    const { changedAt, duty, ended, id, jobId, named, request } = followed;
+  #row(tracked: TrackedDocument): SchedulerDocsRow {
+    const { changedAt, role, ended, id, jobId, pinnedNode, request } = tracked;
     const job = jobId === undefined ? undefined : this.#options.scheduler.find(jobId);
-    const stranded = this.#whyStranded(followed);
+    const stranded = this.#whyStranded(tracked);
     const waiting = stranded === undefined ? 'initializing' : 'crashing';
     return {
-      database: replicatorName,
+      database: replicatorDatabaseName,
       doc_id: id,
       id: jobId ?? null,
-      source: request === undefined ? null : shownEnd(request.source),
-      target: request === undefined ? null : shownEnd(request.target),
+      source: request === undefined ? null : endpointDisplayName(request.source),
+      target: request === undefined ? null : endpointDisplayName(request.target),
       source_proxy: null,
       target_proxy: null,
-      state: ended?.state ?? (job === undefined ? waiting : documentStateOf(job)),
+      state: ended?.state ?? (job === undefined ? waiting : schedulerDocStateOf(job)),
       error_count: job?.job?.state.failures ?? job?.errorCount ?? 0,
-      info: ended?.info ?? (job === undefined ? errorInfo(stranded) : infoOf(job)),
-      node: duty === 'none' ? (named ?? null) : this.#options.self,
-      start_time: isoSeconds(job?.addedAt ?? changedAt),
-      last_updated: isoSeconds(job?.updatedAt ?? changedAt),
+      info: ended?.info ?? (job === undefined ? errorInfo(stranded) : schedulerJobInfoOf(job)),
+      node: role === 'none' ? (pinnedNode ?? null) : this.#options.self,
+      start_time: formatIsoSeconds(job?.addedAt ?? changedAt),
+      last_updated: formatIsoSeconds(job?.updatedAt ?? changedAt),
     };
   }
 }
 
-function endOf({ error, outcome, report }: JobEnd): End {
+function finalStateOf({ error, outcome, report }: ReplicationJobResult): FinalState {
   if (outcome.kind === 'failed') return { state: 'failed', reason: `${error ?? 'failed'}: ${outcome.reason}` };
   const entry = report?.history[0];
   const stats = entry && {
@@ -336,25 +346,25 @@ function endOf({ error, outcome, report }: JobEnd): End {
     docs_written: entry.docs_written,
     doc_write_failures: entry.doc_write_failures,
     checkpointed_source_seq: entry.recorded_seq,
-    start_time: isoSeconds(Date.parse(entry.start_time)),
+    start_time: formatIsoSeconds(Date.parse(entry.start_time)),
   };
   return { state: 'completed', stats };
 }
 
-function parseBody(document: DocumentRevision): Body {
-  return readJsonText(document.body) as Body;
+function parseBody(document: DocumentRevision): ReplicatorDocumentBody {
+  return parseLosslessJson(document.body) as ReplicatorDocumentBody;
 }
 
-function withoutState(body: Body): Body {
-  const names: readonly string[] = stateMembers;
+function withoutState(body: ReplicatorDocumentBody): ReplicatorDocumentBody {
+  const names: readonly string[] = stateFields;
   return Object.fromEntries(Object.entries(body).filter(([name]) => !names.includes(name)));
 }
 
-function askedFor(body: Body): string {
+function requestJsonOf(body: ReplicatorDocumentBody): string {
   return canonicalJson(withoutState(body), limits.jsonDepthMax);
 }
 
-function endedState(body: Body): EndedState | undefined {
+function endedState(body: ReplicatorDocumentBody): EndedState | undefined {
   const state = body._replication_state;
   return state === 'completed' || state === 'failed' || state === 'paused' ? state : undefined;
 }

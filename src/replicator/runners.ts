@@ -6,17 +6,17 @@
  * no harm, because a target joins a revision only once.
  */
 
-import { isLogged } from '../config/strategies.ts';
+import { isLogReplicated } from '../config/strategies.ts';
 import type { Databases } from '../database/databases.ts';
 import type { ClusterServices } from '../services/services.ts';
 
-export const replicatorName = '_replicator';
+export const replicatorDatabaseName = '_replicator';
 /** The member of a document that ties its replication to one node. */
-export const nodeMember = 'tercet_node';
+export const pinnedNodeField = 'tercet_node';
 
-export type Body = Readonly<Record<string, unknown>>;
+export type ReplicatorDocumentBody = Readonly<Record<string, unknown>>;
 
-export interface RunnersContext {
+export interface ReplicationAssignmentContext {
   readonly self: string;
   readonly databases: Databases;
   readonly cluster: Pick<ClusterServices, 'onLeaderChange' | 'removal' | 'status'> & {
@@ -26,7 +26,7 @@ export interface RunnersContext {
 }
 
 /** The part of a node in one replication. */
-export type Duty =
+export type ReplicationRunnerRole =
   /** The node runs it for the cluster, and the next leader goes on with it. */
   | 'for_cluster'
   /** The node runs it, and no other node will. */
@@ -34,26 +34,32 @@ export type Duty =
   | 'none';
 
 /** Whether `_replicator` is the cluster's. Each node has one of its own as long as a member may run 0.3.0. */
-export function isShared(databases: Databases): boolean {
-  return isLogged(databases.replication(replicatorName));
+export function isReplicatorDbClusterWide(databases: Databases): boolean {
+  return isLogReplicated(databases.replication(replicatorDatabaseName));
 }
 
-export function nodeNamedBy(body: Body): string | undefined {
-  const named = body[nodeMember];
-  return typeof named === 'string' ? named : undefined;
+export function pinnedReplicationNodeOf(body: ReplicatorDocumentBody): string | undefined {
+  const pinnedNode = body[pinnedNodeField];
+  return typeof pinnedNode === 'string' ? pinnedNode : undefined;
 }
 
-export function dutyOf(named: string | undefined, { cluster, databases, self }: RunnersContext): Duty {
-  if (!isShared(databases)) return 'own';
-  if (named === undefined) return cluster.log.isLeading ? 'for_cluster' : 'none';
+export function replicationRunnerRoleOf(
+  pinnedNode: string | undefined,
+  { cluster, databases, self }: ReplicationAssignmentContext,
+): ReplicationRunnerRole {
+  if (!isReplicatorDbClusterWide(databases)) return 'own';
+  if (pinnedNode === undefined) return cluster.log.isLeading ? 'for_cluster' : 'none';
   // A node that was removed would never hear that the document is deleted.
-  return named === self && cluster.removal() === undefined ? 'own' : 'none';
+  return pinnedNode === self && cluster.removal() === undefined ? 'own' : 'none';
 }
 
 /** Why the node that a document names does not run its replication; undefined: it does, as far as this node knows. */
-export function whyNotAt(named: string, { cluster, isInTouch, self }: RunnersContext): string | undefined {
-  const member = cluster.status().members.findLast(({ name }) => name === named);
-  const tied = `\`${nodeMember}\` ties this replication to ${JSON.stringify(named)}`;
+export function explainUnavailablePinnedNode(
+  pinnedNode: string,
+  { cluster, isInTouch, self }: ReplicationAssignmentContext,
+): string | undefined {
+  const member = cluster.status().members.findLast(({ name }) => name === pinnedNode);
+  const tied = `\`${pinnedNodeField}\` ties this replication to ${JSON.stringify(pinnedNode)}`;
   if (member === undefined || member.kind === 'witness') return `${tied}, which is no member with documents.`;
-  return named === self || isInTouch(named) ? undefined : `${tied}, which does not answer.`;
+  return pinnedNode === self || isInTouch(pinnedNode) ? undefined : `${tied}, which does not answer.`;
 }

@@ -1,29 +1,29 @@
 import { afterEach, beforeEach, describe, expect, test, vi } from 'vitest';
 import { closedUrl } from '../../test/ports.ts';
-import { openTestDatabases, write } from '../../test/support/memory-database.ts';
-import { noFunctions } from '../../test/support/no-functions.ts';
+import { openTestDatabases, writeDocument } from '../../test/support/memory-database.ts';
+import { noDesignFunctions } from '../../test/support/no-functions.ts';
 import type { Databases } from '../database/databases.ts';
-import { digest128 } from '../runtime/digest.ts';
+import { sha256Digest128 } from '../runtime/digest.ts';
 import type { Clock } from '../runtime/ports.ts';
 import { systemClock } from '../runtime/system-clock.ts';
 import { systemRandom } from '../runtime/system-random.ts';
-import type { LedDatabases } from './ends.ts';
+import type { LeaderRoutedDatabases } from './ends.ts';
 import { type ReplicationRequest, replicationDefaults } from './replication-request.ts';
-import { Scheduler } from './scheduler.ts';
+import { ReplicationScheduler } from './scheduler.ts';
 
 let databases: Databases;
-let scheduler: Scheduler;
+let scheduler: ReplicationScheduler;
 const defects: unknown[] = [];
 
 /** Real time, except that turns and checks of quiet targets come when the test says so. */
-const turnMs = 123_456;
+const timeSliceMs = 123_456;
 const targetCheckMs = 30_000;
-let endTurn: (() => void) | undefined;
+let endTimeSlice: (() => void) | undefined;
 let checkTarget: (() => void) | undefined;
 const clock: Clock = {
   ...systemClock,
   after: (delayMs, callback) => {
-    if (delayMs === turnMs) endTurn = callback;
+    if (delayMs === timeSliceMs) endTimeSlice = callback;
     else if (delayMs === targetCheckMs) checkTarget = callback;
     else return systemClock.after(delayMs, callback);
     return () => undefined;
@@ -32,19 +32,19 @@ const clock: Clock = {
 
 beforeEach(async () => {
   defects.length = 0;
-  endTurn = undefined;
+  endTimeSlice = undefined;
   checkTarget = undefined;
   databases = await openTestDatabases();
   for (const name of ['a', 'b', 'c', 'd']) await databases.create(name);
   scheduler = createScheduler();
 });
 
-function createScheduler(led?: LedDatabases): Scheduler {
-  return new Scheduler({
+function createScheduler(led?: LeaderRoutedDatabases): ReplicationScheduler {
+  return new ReplicationScheduler({
     databases,
-    functions: noFunctions,
+    functions: noDesignFunctions,
     ...(led === undefined ? {} : { led }),
-    digest: digest128,
+    digest: sha256Digest128,
     localIdentity: 'node',
     peerHeaders: () => ({}),
     clock,
@@ -52,7 +52,7 @@ function createScheduler(led?: LedDatabases): Scheduler {
     onDefect: (error) => defects.push(error),
     onRefused: () => undefined,
     jobsMax: 2,
-    turnMs,
+    timeSliceMs,
   });
 }
 
@@ -83,11 +83,11 @@ describe('more jobs than may run', () => {
   test('wait, and take turns', async () => {
     const [first, second, third] = [add('a', 'b'), add('a', 'c'), add('a', 'd')];
     expect([first, second, third].map(stateOf)).toEqual(['running', 'running', 'pending']);
-    endTurn?.();
+    endTimeSlice?.();
     await until(() => stateOf(third) === 'running');
     expect([first, second, third].map(stateOf).filter((state) => state === 'running')).toHaveLength(2);
-    await until(() => endTurn !== undefined);
-    await write(databases.get('a'), 'one', {});
+    await until(() => endTimeSlice !== undefined);
+    await writeDocument(databases.get('a'), 'one', {});
     await until(() => databases.get('d').documentCount() === 1);
     expect(scheduler.find(third)?.events.map((event) => event.kind)).toEqual(['started', 'added']);
   });
@@ -101,28 +101,28 @@ describe('more jobs than may run', () => {
   });
 
   test('cost a few looks each when another one is added', () => {
-    let looks = 0;
+    let lookups = 0;
     const origin = {
       get kind() {
-        looks += 1;
+        lookups += 1;
         return 'request' as const;
       },
     };
     for (const target of ['b', 'c']) scheduler.add(request('a', target), origin, () => undefined);
     for (let at = 0; at < 100; at += 1) add('a', `waiting-${at}`);
-    looks = 0;
+    lookups = 0;
     add('a', 'd');
-    expect(looks).toBeLessThan(10);
+    expect(lookups).toBeLessThan(10);
   });
 });
 
 describe('a job that ends', () => {
   test('is told once and forgotten', async () => {
-    await write(databases.get('a'), 'one', {});
-    const ends: string[] = [];
-    scheduler.add(request('a', 'b', false), { kind: 'request' }, (end) => ends.push(end.outcome.kind));
-    await until(() => ends.length > 0);
-    expect(ends).toEqual(['completed']);
+    await writeDocument(databases.get('a'), 'one', {});
+    const outcomes: string[] = [];
+    scheduler.add(request('a', 'b', false), { kind: 'request' }, (end) => outcomes.push(end.outcome.kind));
+    await until(() => outcomes.length > 0);
+    expect(outcomes).toEqual(['completed']);
     expect(scheduler.jobs()).toEqual([]);
     expect(databases.get('b').documentCount()).toBe(1);
   });
@@ -135,21 +135,21 @@ describe('a job that ends', () => {
       lastFault: { error: 'db_not_found', fault: 'fatal' },
     });
     const missing = await databases.create('missing');
-    await write(missing, 'one', {});
+    await writeDocument(missing, 'one', {});
     await until(() => databases.get('b').documentCount() === 1);
   });
 
   test('by a stop says so', async () => {
-    const ends: string[] = [];
-    scheduler.add(request('a', 'b'), { kind: 'request' }, (end) => ends.push(end.outcome.kind));
+    const outcomes: string[] = [];
+    scheduler.add(request('a', 'b'), { kind: 'request' }, (end) => outcomes.push(end.outcome.kind));
     await scheduler.remove(scheduler.jobIdOf(request('a', 'b')));
-    await until(() => ends.length > 0);
-    expect(ends).toEqual(['stopped']);
+    await until(() => outcomes.length > 0);
+    expect(outcomes).toEqual(['stopped']);
   });
 });
 
 test('a target that was made again is filled although its source is quiet', async () => {
-  await write(databases.get('a'), 'one', {});
+  await writeDocument(databases.get('a'), 'one', {});
   const options = { ...request('a', 'b'), checkpointIntervalMs: 100 };
   scheduler.add(options, { kind: 'request' }, () => undefined);
   const hasCheckpoint = async () => {
@@ -169,7 +169,7 @@ test('every attempt asks anew where a database of this node is written', async (
   const nowhere = await closedUrl();
   const urlOf = (name: string) => (isElsewhere && name === 'b' ? `${nowhere}/b` : undefined);
   scheduler = createScheduler({ urlOf, create: async () => undefined });
-  await write(databases.get('a'), 'one', {});
+  await writeDocument(databases.get('a'), 'one', {});
   const id = add('a', 'b');
   await until(() => scheduler.find(id)?.lastFault !== undefined);
   isElsewhere = false;

@@ -5,68 +5,68 @@
  * end a job: a one-shot replication is over, and a continuous one is started again later.
  */
 
-import type { Clock, Random } from '../runtime/ports.ts';
-import { checkpointIdsOf } from './checkpoint-id.ts';
-import type { Fault, Refusal } from './endpoint.ts';
-import { createEnds, type EndsContext } from './ends.ts';
-import { type JobEnd, ReplicationJob } from './job.ts';
+import type { Clock, RandomSource } from '../runtime/ports.ts';
+import { computeCheckpointIds } from './checkpoint-id.ts';
+import type { ClassifiedReplicationError, SkippedRevision } from './endpoint.ts';
+import { createReplicationEndpoints, type ReplicationEndpointsContext } from './ends.ts';
+import { ReplicationJob, type ReplicationJobResult } from './job.ts';
 import { type ReplicationRequest, replicationIdOf } from './replication-request.ts';
 
 /** The origin of a replication. */
-export type JobOrigin = { readonly kind: 'request' } | { readonly kind: 'document'; readonly id: string };
+export type ReplicationJobOrigin = { readonly kind: 'request' } | { readonly kind: 'document'; readonly id: string };
 
-export interface JobEvent {
+export interface ReplicationJobEvent {
   readonly kind: 'added' | 'started' | 'stopped' | 'crashed';
   /** Wall-clock milliseconds. */
   readonly at: number;
   readonly reason?: string;
 }
 
-export type JobState = 'pending' | 'running' | 'crashing';
+export type ReplicationJobState = 'pending' | 'running' | 'crashing';
 
 /** A replication that runs, or waits to run. */
-export interface ScheduledJob {
+export interface ScheduledReplicationJob {
   readonly id: string;
   readonly request: ReplicationRequest;
-  readonly origin: JobOrigin;
+  readonly origin: ReplicationJobOrigin;
   readonly addedAt: number;
   /** The latest events, newest first. */
-  readonly events: readonly JobEvent[];
-  readonly state: JobState;
+  readonly events: readonly ReplicationJobEvent[];
+  readonly state: ReplicationJobState;
   readonly job: ReplicationJob | undefined;
   readonly startedAt: number;
   readonly updatedAt: number;
   /** The number of crashes in a row. */
   readonly errorCount: number;
-  readonly lastFault: Fault | undefined;
+  readonly lastFault: ClassifiedReplicationError | undefined;
   /** The last revisions that were skipped, newest first. */
-  readonly refusals: readonly Refusal[];
+  readonly refusals: readonly SkippedRevision[];
 }
 
-type MutableJob = { -readonly [Member in keyof ScheduledJob]: ScheduledJob[Member] } & {
+type MutableJob = { -readonly [Field in keyof ScheduledReplicationJob]: ScheduledReplicationJob[Field] } & {
   cancelRetry: (() => void) | undefined;
-  refusalsTold: number;
-  readonly onEnd: (end: JobEnd) => void;
+  refusalCount: number;
+  readonly onEnd: (result: ReplicationJobResult) => void;
 };
 
-export interface SchedulerOptions extends EndsContext {
+export interface ReplicationSchedulerOptions extends ReplicationEndpointsContext {
   readonly clock: Clock;
-  readonly random: Random;
+  readonly random: RandomSource;
   readonly onDefect: (error: unknown) => void;
   /** Called for skipped revisions, for the log. When a job skips many, only for the first ones. */
-  readonly onRefused: (job: ScheduledJob, refusal: Refusal) => void;
+  readonly onRefused: (job: ScheduledReplicationJob, refusal: SkippedRevision) => void;
   /** The number of jobs that run at once. */
   readonly jobsMax: number;
   /** The time that a continuous job may run while others wait. */
-  readonly turnMs: number;
+  readonly timeSliceMs: number;
 }
 
 const eventsMax = 20;
-const refusalsShownMax = 20;
+const listedRefusalsMax = 20;
 /** The number of lines that one job may write into the log about skipped revisions. */
-const refusalsToldMax = 100;
+const loggedRefusalsMax = 100;
 /** The number of jobs that stop for waiting ones in one turn. */
-const turnsMax = 20;
+const preemptedJobsMax = 20;
 
 const backOffOf = {
   document: { firstMs: 1_000, maxMs: 300_000 },
@@ -76,32 +76,32 @@ const backOffOf = {
 const requestFailuresMax = 4;
 
 /** The skipped revisions of one replication. */
-export type Refusals = Pick<MutableJob, 'refusals' | 'refusalsTold'>;
+export type RecentSkippedRevisions = Pick<MutableJob, 'refusals' | 'refusalCount'>;
 
 /** Records a skipped revision, and returns whether the log should name it. A repeated attempt may report the same one again. */
-export function noteRefusal(noted: Refusals, refusal: Refusal): boolean {
-  const isSame = ({ id, revision }: Refusal) => id === refusal.id && revision === refusal.revision;
-  if (noted.refusals.some(isSame)) return false;
-  noted.refusals = [refusal, ...noted.refusals].slice(0, refusalsShownMax);
-  noted.refusalsTold += 1;
-  return noted.refusalsTold <= refusalsToldMax;
+export function recordSkippedRevision(recent: RecentSkippedRevisions, refusal: SkippedRevision): boolean {
+  const isSame = ({ id, revision }: SkippedRevision) => id === refusal.id && revision === refusal.revision;
+  if (recent.refusals.some(isSame)) return false;
+  recent.refusals = [refusal, ...recent.refusals].slice(0, listedRefusalsMax);
+  recent.refusalCount += 1;
+  return recent.refusalCount <= loggedRefusalsMax;
 }
 
-export class Scheduler {
-  readonly #options: SchedulerOptions;
+export class ReplicationScheduler {
+  readonly #options: ReplicationSchedulerOptions;
   readonly #jobs = new Map<string, MutableJob>();
-  #cancelTurn: (() => void) | undefined;
+  #cancelRotation: (() => void) | undefined;
   #closed = false;
 
-  constructor(options: SchedulerOptions) {
+  constructor(options: ReplicationSchedulerOptions) {
     this.#options = options;
   }
 
-  jobs(): readonly ScheduledJob[] {
+  jobs(): readonly ScheduledReplicationJob[] {
     return [...this.#jobs.values()];
   }
 
-  find(id: string): ScheduledJob | undefined {
+  find(id: string): ScheduledReplicationJob | undefined {
     return this.#jobs.get(id);
   }
 
@@ -120,8 +120,12 @@ export class Scheduler {
    * for good.
    * @throws TercetError when an end cannot be made from the request
    */
-  add(request: ReplicationRequest, origin: JobOrigin, onEnd: (end: JobEnd) => void): ScheduledJob {
-    createEnds(request, this.#options).close(); // An invalid request fails here, so that the caller gets the error.
+  add(
+    request: ReplicationRequest,
+    origin: ReplicationJobOrigin,
+    onEnd: (result: ReplicationJobResult) => void,
+  ): ScheduledReplicationJob {
+    createReplicationEndpoints(request, this.#options).close(); // An invalid request fails here, so that the caller gets the error.
     const id = this.jobIdOf(request);
     const now = this.#options.clock.now();
     const job: MutableJob = {
@@ -137,7 +141,7 @@ export class Scheduler {
       errorCount: 0,
       lastFault: undefined,
       refusals: [],
-      refusalsTold: 0,
+      refusalCount: 0,
       cancelRetry: undefined,
       onEnd,
     };
@@ -161,40 +165,40 @@ export class Scheduler {
 
   async close(): Promise<void> {
     this.#closed = true;
-    this.#cancelTurn?.();
+    this.#cancelRotation?.();
     await Promise.all([...this.#jobs.keys()].map((id) => this.remove(id)));
   }
 
   /** Decides which jobs run now. */
   #evaluate(): void {
     if (this.#closed) return;
-    let room = this.#room();
+    let freeSlots = this.#freeSlots();
     for (const job of this.#jobs.values()) {
-      if (job.state !== 'pending' || room <= 0) continue;
-      room -= 1;
+      if (job.state !== 'pending' || freeSlots <= 0) continue;
+      freeSlots -= 1;
       this.#start(job);
     }
     const someWait = [...this.#jobs.values()].some((job) => job.state === 'pending');
-    if (someWait && this.#cancelTurn === undefined) {
-      this.#cancelTurn = this.#options.clock.after(this.#options.turnMs, () => this.#nextTurn());
+    if (someWait && this.#cancelRotation === undefined) {
+      this.#cancelRotation = this.#options.clock.after(this.#options.timeSliceMs, () => this.#rotateJobs());
     }
   }
 
   /** The number of further jobs that may run. */
-  #room(): number {
+  #freeSlots(): number {
     const running = [...this.#jobs.values()].filter((job) => job.state === 'running');
     return this.#options.jobsMax - running.length;
   }
 
   /** The jobs that have run longest stop for waiting ones. A one-shot job continues, because it ends by itself. */
-  #nextTurn(): void {
-    this.#cancelTurn = undefined;
+  #rotateJobs(): void {
+    this.#cancelRotation = undefined;
     const all = [...this.#jobs.values()];
     const waiting = all.filter((job) => job.state === 'pending').length;
     const yielding = all
       .filter((job) => job.state === 'running' && job.request.continuous)
       .sort((one, other) => one.startedAt - other.startedAt)
-      .slice(0, Math.min(waiting, turnsMax));
+      .slice(0, Math.min(waiting, preemptedJobsMax));
     for (const job of yielding) {
       // Moves the job to the end of the queue: a map keeps the order in which keys were added.
       this.#jobs.delete(job.id);
@@ -209,8 +213,8 @@ export class Scheduler {
     const { request, origin } = job;
     const isAwaited = origin.kind === 'request' && !request.continuous;
     const running = new ReplicationJob({
-      checkpointIds: (source, signal) => checkpointIdsOf(request, this.#options, source, signal),
-      createEnds: () => createEnds(request, this.#options),
+      checkpointIds: (source, signal) => computeCheckpointIds(request, this.#options, source, signal),
+      createEndpoints: () => createReplicationEndpoints(request, this.#options),
       replicator: {
         continuous: request.continuous,
         batchRows: request.batchRows,
@@ -229,35 +233,35 @@ export class Scheduler {
       onDefect,
       onFault: (fault) => {
         job.lastFault = fault;
-        this.#note(job, 'crashed', fault.reason);
+        this.#recordEvent(job, 'crashed', fault.reason);
       },
       onRefused: (refusal) => {
-        if (noteRefusal(job, refusal)) this.#options.onRefused(job, refusal);
+        if (recordSkippedRevision(job, refusal)) this.#options.onRefused(job, refusal);
       },
     });
     job.job = running;
     job.state = 'running';
     job.startedAt = clock.now();
-    this.#note(job, 'started');
-    running.ended.then((end) => this.#ended(job, end)).catch(onDefect);
+    this.#recordEvent(job, 'started');
+    running.ended.then((result) => this.#ended(job, result)).catch(onDefect);
     running.start();
   }
 
-  #ended(job: MutableJob, end: JobEnd): void {
+  #ended(job: MutableJob, result: ReplicationJobResult): void {
     job.job = undefined;
     if (!this.#jobs.has(job.id) || this.#jobs.get(job.id) !== job) {
-      job.onEnd(end);
+      job.onEnd(result);
       return;
     }
-    if (end.outcome.kind === 'stopped') {
+    if (result.outcome.kind === 'stopped') {
       job.state = 'pending';
       job.errorCount = 0;
-      this.#note(job, 'stopped');
-    } else if (end.outcome.kind === 'failed' && job.request.continuous) {
-      this.#retryLater(job, end.report !== undefined);
+      this.#recordEvent(job, 'stopped');
+    } else if (result.outcome.kind === 'failed' && job.request.continuous) {
+      this.#retryLater(job, result.report !== undefined);
     } else {
       this.#jobs.delete(job.id);
-      job.onEnd(end);
+      job.onEnd(result);
     }
     this.#evaluate();
   }
@@ -275,10 +279,10 @@ export class Scheduler {
     });
   }
 
-  #note(job: MutableJob, kind: JobEvent['kind'], reason?: string): void {
+  #recordEvent(job: MutableJob, kind: ReplicationJobEvent['kind'], reason?: string): void {
     const at = this.#options.clock.now();
     job.updatedAt = at;
-    const event: JobEvent = reason === undefined ? { kind, at } : { kind, at, reason };
+    const event: ReplicationJobEvent = reason === undefined ? { kind, at } : { kind, at, reason };
     job.events = [event, ...job.events].slice(0, eventsMax);
   }
 }

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { hasReached } from './sequences.ts';
+import { hasSequenceReached } from './sequences.ts';
 
 const here = '0123456789abcdef';
 
@@ -10,7 +10,7 @@ test.each([
   [`9-${here}`, `12-${here}`, false],
   [`12-${here}.19b2c`, `9-${here}.19b2c`, true],
 ])('%s is as far as %s: %s', (sequence, goal, expected) => {
-  expect(hasReached(sequence, goal)).toBe(expected);
+  expect(hasSequenceReached(sequence, goal)).toBe(expected);
 });
 
 test.each([
@@ -20,5 +20,5 @@ test.each([
   ["sums over a cluster's shards", '12-g1AAAACReJzLYWBgYMpg', '9-g1AAAACReJzLYWBgYMpg'],
   ['lists', '[12,"x"]', '[9,"x"]'],
 ])('%s are never compared', (_name, sequence, goal) => {
-  expect(hasReached(sequence, goal)).toBe(false);
+  expect(hasSequenceReached(sequence, goal)).toBe(false);
 });

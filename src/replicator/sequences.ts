@@ -6,17 +6,17 @@
  * shards. It may be greater than another one's while one shard is behind, so such sequences are never compared.
  */
 
-import { namedPositions, parsePosition } from '../replication/position.ts';
+import { feedPositionsInToken, parseSinceToken } from '../replication/position.ts';
 
 const plainNumber = /^\d{1,15}$/;
 
 /** Whether `sequence` includes all changes that `goal` includes; false when that cannot be determined. */
-export function hasReached(sequence: string, goal: string): boolean {
+export function hasSequenceReached(sequence: string, goal: string): boolean {
   if (plainNumber.test(sequence) && plainNumber.test(goal)) return Number(sequence) >= Number(goal);
   // The first place is in the feed that gave the goal. The others only say how far its reader is in other feeds.
-  const [wanted] = namedPositions(parsePosition(goal));
+  const [wanted] = feedPositionsInToken(parseSinceToken(goal));
   if (wanted === undefined) return false;
-  return namedPositions(parsePosition(sequence)).some(
+  return feedPositionsInToken(parseSinceToken(sequence)).some(
     ({ incarnation, place }) => incarnation === wanted.incarnation && place >= wanted.place,
   );
 }

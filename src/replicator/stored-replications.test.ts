@@ -1,25 +1,25 @@
 import fc from 'fast-check';
 import { expect, test, vi } from 'vitest';
-import { openTestDatabases, write } from '../../test/support/memory-database.ts';
+import { openTestDatabases, writeDocument } from '../../test/support/memory-database.ts';
 import type { Databases } from '../database/databases.ts';
-import { ackDefault } from '../database/replication-default.ts';
+import { defaultAckSettings } from '../database/replication-default.ts';
 import { failure } from '../errors/errors.ts';
-import { digest128 } from '../runtime/digest.ts';
-import { createLog } from '../runtime/pino-log.ts';
+import { sha256Digest128 } from '../runtime/digest.ts';
+import { createLogger } from '../runtime/pino-log.ts';
 import { systemClock } from '../runtime/system-clock.ts';
-import { StoredReplications, type StoredReplicationsContext } from './stored-replications.ts';
+import { ReplicatorDatabaseMigration, type ReplicatorMigrationContext } from './stored-replications.ts';
 
 async function openShared(): Promise<Databases> {
   const databases = await openTestDatabases();
-  const replication = { strategy: 'single-leader', ack: ackDefault, reference: 1 } as const;
+  const replication = { strategy: 'single-leader', ack: defaultAckSettings, reference: 1 } as const;
   await databases.create('_replicator', { incarnation: 'a'.repeat(16), replication });
   return databases;
 }
 
 /** The nodes share one set of databases, in which each sees only its own renamed one. */
-function startNode(databases: Databases, self: string, own: Partial<StoredReplicationsContext> = {}) {
+function startNode(databases: Databases, self: string, own: Partial<ReplicatorMigrationContext> = {}) {
   const follow: Databases['follow'] = (listener) => databases.follow((name) => name.endsWith(self) && listener(name));
-  const node = new StoredReplications({
+  const node = new ReplicatorDatabaseMigration({
     self,
     databases: new Proxy(databases, {
       get: (real, member: 'get') => ((member as string) === 'follow' ? follow : real[member].bind(real)),
@@ -31,9 +31,9 @@ function startNode(databases: Databases, self: string, own: Partial<StoredReplic
     },
     edit: (edit) => databases.get('_replicator').edit([edit]),
     peers: () => [],
-    digest: digest128,
+    digest: sha256Digest128,
     clock: { ...systemClock, after: (_, callback) => systemClock.after(0, callback) },
-    log: createLog('silent', self),
+    log: createLogger('silent', self),
     onDefect: (error) => expect.unreachable(String(error)),
     ...own,
   });
@@ -69,12 +69,12 @@ test('each stored replication arrives once and a deleted one stays away, whereve
     for (const [at, documents] of stored.entries()) {
       const own = await databases.create(`replicator-local-n${at}`);
       for (const [id, target] of Object.entries(documents)) {
-        await write(own, id, { source: 'orders', target });
+        await writeDocument(own, id, { source: 'orders', target });
         expected.add(`${id} ${target}`);
       }
     }
     const left = [...drawn];
-    const edit: StoredReplicationsContext['edit'] = async (wanted) => {
+    const edit: ReplicatorMigrationContext['edit'] = async (wanted) => {
       const fate = left.pop() ?? 'written';
       if (fate === 'lost') throw failure('not_leader');
       const [outcome] = await shared.edit([wanted]);
@@ -99,9 +99,9 @@ test('a replication stays on its node if only that node has one of its ends', as
   const databases = await openShared();
   await databases.create('mine');
   const own = await databases.create('replicator-local-n1');
-  await write(own, 'database', { source: 'mine', target: 'https://example.com/copy' });
-  await write(own, 'tunnel', { source: 'orders', target: 'http://localhost:15984/copy' });
-  await write(own, 'anywhere', { source: 'orders', target: 'https://example.com/copy' });
+  await writeDocument(own, 'database', { source: 'mine', target: 'https://example.com/copy' });
+  await writeDocument(own, 'tunnel', { source: 'orders', target: 'http://localhost:15984/copy' });
+  await writeDocument(own, 'anywhere', { source: 'orders', target: 'https://example.com/copy' });
   const node = startNode(databases, 'n1', { peers: () => [{ url: 'https://n2.example.com' }] });
   await untilMoved(databases);
   await node.close();
@@ -113,7 +113,7 @@ test('a replication stays on its node if only that node has one of its ends', as
 test('a node keeps the renamed database if the cluster refuses one of its documents', async () => {
   const databases = await openShared();
   const own = await databases.create('replicator-local-n1');
-  await write(own, 'copy', { source: 'a', target: 'b' });
+  await writeDocument(own, 'copy', { source: 'a', target: 'b' });
   const node = startNode(databases, 'n1', {
     edit: async ({ id }) => [{ kind: 'failed', id, error: failure('forbidden', 'No.') }],
   });

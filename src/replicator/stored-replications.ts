@@ -12,48 +12,53 @@
  * after an edit or a deletion. So equal documents of several nodes become one, and a move that is repeated after a crash adds nothing.
  */
 
-import { isLoopback, limits } from '../config/config.ts';
+import { isLoopbackHost, limits } from '../config/config.ts';
 import type { Database } from '../database/database.ts';
 import type { Databases } from '../database/databases.ts';
 import type { DocumentEdit, DocumentRevision, EditOutcome } from '../database/model.ts';
-import { type Digest, deriveRevision, digestOf } from '../document/graph/revision.ts';
+import { type DigestFunction, deriveRevisionId, revisionDigestOf } from '../document/graph/revision.ts';
 import { canonicalJson } from '../document/json/canonical-json.ts';
-import { readJsonText } from '../document/json/json-text.ts';
+import { parseLosslessJson } from '../document/json/json-text.ts';
 import { TercetError } from '../errors/errors.ts';
 import { BackgroundTask } from '../runtime/background-task.ts';
-import type { Log } from '../runtime/log.ts';
+import type { Logger } from '../runtime/log.ts';
 import type { Clock } from '../runtime/ports.ts';
-import { sparingLog } from '../runtime/sparing-log.ts';
+import { createThrottledLogger } from '../runtime/sparing-log.ts';
 import type { ClusterServices } from '../services/services.ts';
-import { type EndSpec, tryParseRequest } from './replication-request.ts';
-import { type Body, isShared, nodeMember, replicatorName } from './runners.ts';
+import { type ReplicationEndpointSpec, tryParseReplicationRequest } from './replication-request.ts';
+import {
+  isReplicatorDbClusterWide,
+  pinnedNodeField,
+  type ReplicatorDocumentBody,
+  replicatorDatabaseName,
+} from './runners.ts';
 
-const asidePrefix = 'replicator-local-';
+const renamedPrefix = 'replicator-local-';
 /** Marks a renamed database that stays after its move. */
-const movedId = '_local/moved';
+const movedMarkerId = '_local/moved';
 const retryMs = 500;
 
-export interface StoredReplicationsContext {
+export interface ReplicatorMigrationContext {
   readonly self: string;
   readonly databases: Databases;
   readonly cluster: Pick<ClusterServices, 'hasDocuments' | 'onLeaderChange' | 'readBarrier'>;
   /** Edits the cluster's `_replicator` at its leader. */
   readonly edit: (edit: DocumentEdit) => Promise<EditOutcome[]>;
   readonly peers: () => readonly { readonly url: string }[];
-  readonly digest: Digest;
+  readonly digest: DigestFunction;
   readonly clock: Clock;
-  readonly log: Log;
+  readonly log: Logger;
   readonly onDefect: (error: unknown) => void;
 }
 
-export class StoredReplications extends BackgroundTask {
-  readonly #context: StoredReplicationsContext;
+export class ReplicatorDatabaseMigration extends BackgroundTask {
+  readonly #context: ReplicatorMigrationContext;
   readonly #waiting = new Set<string>();
   #stops: readonly (() => void)[] = [];
 
-  constructor(context: StoredReplicationsContext) {
+  constructor(context: ReplicatorMigrationContext) {
     const { clock, onDefect } = context;
-    const log = sparingLog(context.log, clock);
+    const log = createThrottledLogger(context.log, clock);
     super({
       clock,
       run: () => this.#moveAll(),
@@ -69,11 +74,11 @@ export class StoredReplications extends BackgroundTask {
 
   override start(): void {
     const { cluster, databases } = this.#context;
-    const note = (name: string) => {
-      if (name.startsWith(asidePrefix)) this.#waiting.add(name);
-      if (name.startsWith(asidePrefix) || name === replicatorName) this.wake();
+    const onDatabaseChange = (name: string) => {
+      if (name.startsWith(renamedPrefix)) this.#waiting.add(name);
+      if (name.startsWith(renamedPrefix) || name === replicatorDatabaseName) this.wake();
     };
-    this.#stops = [databases.follow(note), cluster.onLeaderChange(() => this.wake())];
+    this.#stops = [databases.follow(onDatabaseChange), cluster.onLeaderChange(() => this.wake())];
   }
 
   override close(): Promise<void> {
@@ -86,9 +91,9 @@ export class StoredReplications extends BackgroundTask {
     // The catalog may be in the middle of the change that has woken the task.
     await Promise.resolve();
     // A witness gets no database of the cluster. Without one of its own, it passes requests on to the leader.
-    if (!cluster.hasDocuments()) await databases.deleteUnused(replicatorName);
+    if (!cluster.hasDocuments()) await databases.deleteUnused(replicatorDatabaseName);
     for (const name of this.#waiting) {
-      if (this.isClosed || !isShared(databases)) return;
+      if (this.isClosed || !isReplicatorDbClusterWide(databases)) return;
       if (this.#isOwn(name)) await this.#move(databases.get(name));
       this.#waiting.delete(name);
     }
@@ -96,9 +101,9 @@ export class StoredReplications extends BackgroundTask {
 
   async #move(own: Database): Promise<void> {
     const { cluster, databases, log } = this.#context;
-    if (own.readLocal(movedId) !== undefined) return;
+    if (own.readLocal(movedMarkerId) !== undefined) return;
     await cluster.readBarrier();
-    let isWhole = true;
+    let isFullyMoved = true;
     for await (const { rows } of own.changes({
       since: '0',
       style: 'main_only',
@@ -108,12 +113,12 @@ export class StoredReplications extends BackgroundTask {
       for (const { deleted, document } of rows) {
         if (this.isClosed) return;
         if (deleted || document === undefined) continue;
-        const isTaken = await this.#bring(document);
-        isWhole &&= isTaken && document.attachments.length === 0 && document.conflicts === undefined;
+        const isTaken = await this.#copyDocument(document);
+        isFullyMoved &&= isTaken && document.attachments.length === 0 && document.conflicts === undefined;
       }
     }
-    if (isWhole) return databases.delete(own.name);
-    await own.writeLocal(movedId, undefined, Buffer.from('{}'));
+    if (isFullyMoved) return databases.delete(own.name);
+    await own.writeLocal(movedMarkerId, undefined, Buffer.from('{}'));
     log.warn(
       { keptAs: own.name },
       'this node keeps attachments, conflicts or refused documents of its former _replicator',
@@ -121,13 +126,13 @@ export class StoredReplications extends BackgroundTask {
   }
 
   /** False: the cluster's `_replicator` refuses the document. @throws TercetError when a later try may succeed */
-  async #bring(document: DocumentRevision): Promise<boolean> {
+  async #copyDocument(document: DocumentRevision): Promise<boolean> {
     const { databases, digest, edit } = this.#context;
-    const shared = databases.get(replicatorName);
-    const body = this.#tiedIfNeeded(document.body);
-    const first = deriveRevision({ parents: [], deleted: false, body, attachmentDigests: [] }, digest);
+    const shared = databases.get(replicatorDatabaseName);
+    const body = this.#pinToNodeIfNeeded(document.body);
+    const first = deriveRevisionId({ parents: [], deleted: false, body, attachmentDigests: [] }, digest);
     const has = (id: string) => shared.revisionsDifference(new Map([[id, [first]]])).size === 0;
-    const ids = [document.id, `${document.id}-${digestOf(first).slice(0, 8)}`];
+    const ids = [document.id, `${document.id}-${revisionDigestOf(first).slice(0, 8)}`];
     if (ids.some(has)) return true;
     const id = ids.find((each) => shared.countRevisions(each) === 0);
     if (id === undefined) return false;
@@ -139,15 +144,17 @@ export class StoredReplications extends BackgroundTask {
   }
 
   /** A replication stays on this node if one of its ends would be missing, or another one, at the other nodes. */
-  #tiedIfNeeded(stored: Uint8Array): Uint8Array {
+  #pinToNodeIfNeeded(stored: Uint8Array): Uint8Array {
     const { peers, self } = this.#context;
-    const body = readJsonText(stored) as Body;
-    const request = tryParseRequest(body);
-    const isOnThisMachine = ({ url }: { readonly url: string }) => isLoopback(new URL(url).hostname);
-    const isOnlyHere = (end: EndSpec) =>
-      end.kind === 'local' ? this.#isOwn(end.name) : isOnThisMachine(end) && !peers().every(isOnThisMachine);
+    const body = parseLosslessJson(stored) as ReplicatorDocumentBody;
+    const request = tryParseReplicationRequest(body);
+    const isOnThisMachine = ({ url }: { readonly url: string }) => isLoopbackHost(new URL(url).hostname);
+    const isOnlyHere = (endpoint: ReplicationEndpointSpec) =>
+      endpoint.kind === 'local'
+        ? this.#isOwn(endpoint.name)
+        : isOnThisMachine(endpoint) && !peers().every(isOnThisMachine);
     if (request === undefined || ![request.source, request.target].some(isOnlyHere)) return stored;
-    return Buffer.from(canonicalJson({ [nodeMember]: self, ...body }, limits.jsonDepthMax));
+    return Buffer.from(canonicalJson({ [pinnedNodeField]: self, ...body }, limits.jsonDepthMax));
   }
 
   #isOwn(name: string): boolean {

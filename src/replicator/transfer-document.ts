@@ -10,11 +10,11 @@ import { generationOf, type Revision } from '../document/graph/revision.ts';
 import { isJsonObject } from '../document/json/json-values.ts';
 import { failure, TercetError } from '../errors/errors.ts';
 import {
-  badReply,
-  type FetchedChunk,
-  type Refusal,
-  type TransferAttachment,
-  type TransferDocument,
+  type AttachmentInTransit,
+  type FetchedRevisionsChunk,
+  malformedResponseError,
+  type RevisionInTransit,
+  type SkippedRevision,
 } from './endpoint.ts';
 
 const documentLimits = {
@@ -25,10 +25,10 @@ const documentLimits = {
 };
 
 /** The number of characters that messages show of another system's name. */
-const shownCharactersMax = 200;
+const quotedCharactersMax = 200;
 
 /** Opens the content of one attachment of a revision at the source, or the compressed bytes that the source stores. */
-export type OpenAttachment = (
+export type OpenSourceAttachmentStream = (
   of: {
     readonly id: string;
     readonly revision: string;
@@ -39,18 +39,18 @@ export type OpenAttachment = (
 ) => AsyncIterable<Uint8Array>;
 
 /** Gives the JSON of an attachment in its document. */
-export type AttachmentForm = (attachment: TransferAttachment) => Readonly<Record<string, unknown>>;
+export type AttachmentJsonFormatter = (attachment: AttachmentInTransit) => Readonly<Record<string, unknown>>;
 
 /**
  * Reads a document from a reply to `_bulk_get?revs=true`.
  * @throws TercetError when it breaks a rule for documents
- * @throws EndpointFault when it lacks members that replication needs
+ * @throws ReplicationEndpointError when it lacks members that replication needs
  */
-function readTransferDocument(value: unknown, openAttachment: OpenAttachment): TransferDocument {
+function parseRevisionInTransit(value: unknown, openAttachment: OpenSourceAttachmentStream): RevisionInTransit {
   const parsed = parseDocument(value, documentLimits);
   const { id, revision, path } = parsed;
   if (id === undefined || revision === undefined || path === undefined)
-    throw badReply('the source sent a document without _id, _rev or _revisions');
+    throw malformedResponseError('the source sent a document without _id, _rev or _revisions');
   if (id.startsWith('_local/')) throw failure('illegal_docid', 'Local documents are not replicated.');
   return {
     id,
@@ -67,8 +67,8 @@ function readStubs(
   value: unknown,
   id: string,
   revision: Revision,
-  openAttachment: OpenAttachment,
-): readonly TransferAttachment[] {
+  openAttachment: OpenSourceAttachmentStream,
+): readonly AttachmentInTransit[] {
   const stubs = (value as { readonly _attachments?: unknown })._attachments;
   if (stubs === undefined) return [];
   if (!isJsonObject(stubs)) throw failure('doc_validation', '_attachments is not an object');
@@ -101,16 +101,21 @@ function wasSentCompressed(stub: Readonly<Record<string, unknown>>): boolean {
 }
 
 /** The JSON of a document with `_revisions`. Its body is copied without being parsed. */
-export function writeTransferDocument(document: TransferDocument, form: AttachmentForm): Buffer {
-  const members = [`"_id":${JSON.stringify(document.id)},"_rev":"${document.revision}"`];
-  members.push(`"_revisions":{"start":${document.path.start},"ids":${JSON.stringify(document.path.ids)}}`);
-  if (document.deleted) members.push('"_deleted":true');
+export function serializeRevisionInTransit(
+  document: RevisionInTransit,
+  formatAttachment: AttachmentJsonFormatter,
+): Buffer {
+  const fields = [`"_id":${JSON.stringify(document.id)},"_rev":"${document.revision}"`];
+  fields.push(`"_revisions":{"start":${document.path.start},"ids":${JSON.stringify(document.path.ids)}}`);
+  if (document.deleted) fields.push('"_deleted":true');
   if (document.attachments.length > 0) {
-    const forms = document.attachments.map((one) => `${JSON.stringify(one.name)}:${JSON.stringify(form(one))}`);
-    members.push(`"_attachments":{${forms.join(',')}}`);
+    const forms = document.attachments.map(
+      (one) => `${JSON.stringify(one.name)}:${JSON.stringify(formatAttachment(one))}`,
+    );
+    fields.push(`"_attachments":{${forms.join(',')}}`);
   }
   const isEmpty = document.body.byteLength <= 2;
-  const head = Buffer.from(`{${members.join(',')}${isEmpty ? '}' : ','}`);
+  const head = Buffer.from(`{${fields.join(',')}${isEmpty ? '}' : ','}`);
   return isEmpty ? head : Buffer.concat([head, document.body.subarray(1)]);
 }
 
@@ -118,12 +123,15 @@ export function writeTransferDocument(document: TransferDocument, form: Attachme
  * Reads the documents of a reply. Each revision is given once, because with `latest` two requested revisions may have
  * become the same leaf. A document that breaks a rule is refused, and does not stop the others.
  */
-export function readTransferDocuments(values: readonly unknown[], openAttachment: OpenAttachment): FetchedChunk {
-  const documents = new Map<string, TransferDocument>();
-  const refused: Refusal[] = [];
+export function parseFetchedRevisions(
+  values: readonly unknown[],
+  openAttachment: OpenSourceAttachmentStream,
+): FetchedRevisionsChunk {
+  const documents = new Map<string, RevisionInTransit>();
+  const refused: SkippedRevision[] = [];
   for (const value of values) {
     try {
-      const document = readTransferDocument(value, openAttachment);
+      const document = parseRevisionInTransit(value, openAttachment);
       documents.set(`${document.revision}/${document.id}`, document);
     } catch (error) {
       if (!(error instanceof TercetError)) throw error;
@@ -137,7 +145,7 @@ export function readTransferDocuments(values: readonly unknown[], openAttachment
 function namesIn(value: unknown): { readonly id: string; readonly revision: string } {
   const { _id, _rev } = isJsonObject(value) ? value : {};
   return {
-    id: String(_id).slice(0, shownCharactersMax),
-    revision: String(_rev).slice(0, shownCharactersMax),
+    id: String(_id).slice(0, quotedCharactersMax),
+    revision: String(_rev).slice(0, quotedCharactersMax),
   };
 }

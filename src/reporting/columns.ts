@@ -1,12 +1,12 @@
 /** Lays out the tables that the commands print. */
 
 /** The rows as lines, in which each column is as wide as its longest cell. */
-export function alignedLines(rows: readonly (readonly string[])[]): string[] {
+export function alignTableColumns(rows: readonly (readonly string[])[]): string[] {
   const widths = rows[0]!.map((_, column) => Math.max(...rows.map((row) => row[column]?.length ?? 0)));
   const padded = rows.map((row) => row.map((cell, column) => cell.padEnd(widths[column] ?? 0)));
   return padded.map((row) => row.join('  ').trimEnd());
 }
 
-export function tableText(rows: readonly (readonly string[])[]): string {
-  return `${alignedLines(rows).join('\n')}\n`;
+export function formatTextTable(rows: readonly (readonly string[])[]): string {
+  return `${alignTableColumns(rows).join('\n')}\n`;
 }

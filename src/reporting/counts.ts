@@ -4,6 +4,6 @@ export function formatCount(count: number): string {
   return count.toLocaleString('en');
 }
 
-export function counted(count: number, noun: string): string {
+export function formatCountWithNoun(count: number, noun: string): string {
   return `${formatCount(count)} ${noun}${count === 1 ? '' : 's'}`;
 }

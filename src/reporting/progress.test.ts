@@ -1,11 +1,15 @@
 import { expect, test } from 'vitest';
-import { progressOn } from './progress.ts';
+import { createCliProgressReporter } from './progress.ts';
 
 const record = (isTTY: boolean) => {
   let text = '';
   let now = 0;
   const output = { isTTY, write: (more: string) => (text += more) };
-  return { progress: progressOn(output, () => now), text: () => text, wait: (ms: number) => (now += ms) };
+  return {
+    progress: createCliProgressReporter(output, () => now),
+    text: () => text,
+    wait: (ms: number) => (now += ms),
+  };
 };
 
 test('rewrites one line at a terminal, and clears what it leaves', () => {

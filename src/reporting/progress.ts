@@ -1,6 +1,6 @@
 /** One line of progress. A terminal shows it in place; other outputs get a new line, at most every two seconds. */
 
-export interface Progress {
+export interface CliProgressReporter {
   /** Shows the present state in place of the last one. */
   show(text: string): void;
   /** Prints a line that stays. */
@@ -16,7 +16,7 @@ interface Output {
 
 const plainEveryMs = 2_000;
 
-export function progressOn(output: Output, now: () => number): Progress {
+export function createCliProgressReporter(output: Output, now: () => number): CliProgressReporter {
   let width = 0;
   let shownAt = Number.NEGATIVE_INFINITY;
   const rewrite = (text: string) => {

@@ -1,8 +1,8 @@
-import { setImmediate as nextTurn } from 'node:timers/promises';
+import { setImmediate as nextTick } from 'node:timers/promises';
 import fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { TestClock } from '../../test/support/test-clock.ts';
-import { BackgroundTask, type Backoff, type NextRun } from './background-task.ts';
+import { BackgroundTask, type NextTaskRun, type RetryBackoff } from './background-task.ts';
 
 /** Times are multiples of ten, so no beat comes so soon that beat.ts leaves it out. */
 const time = fc.integer({ min: 1, max: 8 }).map((tens) => 10 * tens);
@@ -30,8 +30,8 @@ type Step = typeof steps extends fc.Arbitrary<infer Value> ? Value : never;
 const pauseMs = 30;
 
 interface Settings {
-  readonly pace: NextRun | undefined;
-  readonly backoff: Backoff | undefined;
+  readonly pace: NextTaskRun | undefined;
+  readonly backoff: RetryBackoff | undefined;
 }
 
 /** The rules of the task, without promises and timers. */
@@ -75,7 +75,7 @@ class Model {
     return this.#retryMs !== undefined && this.#settings.backoff?.holdsWakes === true;
   }
 
-  #wake(next: NextRun): void {
+  #wake(next: NextTaskRun): void {
     if (this.seen.running > 0) this.#isWoken = true;
     else if (!this.#isHeld) this.#plan(next);
   }
@@ -89,14 +89,14 @@ class Model {
     this.#end({ afterMs }, afterMs);
   }
 
-  #end(next: NextRun | undefined, retryMs: number | undefined): void {
+  #end(next: NextTaskRun | undefined, retryMs: number | undefined): void {
     this.seen.running = 0;
     this.#retryMs = retryMs;
     this.#plan(this.#isWoken && !this.#isHeld ? 'at_once' : (next ?? this.#settings.pace));
     this.#isWoken = false;
   }
 
-  #plan(next: NextRun | undefined): void {
+  #plan(next: NextTaskRun | undefined): void {
     this.#dueMs = undefined;
     if (next === undefined || this.seen.isTold) return;
     if (next === 'at_once') Object.assign(this.seen, { running: 1, runs: this.seen.runs + 1 });
@@ -114,13 +114,13 @@ function driven({ backoff, pace }: Settings) {
     timers.add(cancel);
     return () => timers.delete(cancel) && cancel();
   };
-  const running: { resolve: (next: NextRun | undefined) => void; reject: (error: Error) => void }[] = [];
+  const running: { resolve: (next: NextTaskRun | undefined) => void; reject: (error: Error) => void }[] = [];
   const counts = { runs: 0, failures: 0, waiting: 0 };
   const task = new BackgroundTask({
     clock: { now: clock.now, monotonic: clock.monotonic, after },
     run: () => {
       counts.runs += 1;
-      return new Promise<NextRun | undefined>((resolve, reject) => running.push({ resolve, reject }));
+      return new Promise<NextTaskRun | undefined>((resolve, reject) => running.push({ resolve, reject }));
     },
     onFailure: () => counts.failures++,
     ...(pace && { pace }),
@@ -153,7 +153,7 @@ test('runs, waits, retries and closes as its rules say, in any order of events',
     for (const step of story) {
       model.take(step);
       real.take(step);
-      await nextTurn();
+      await nextTick();
       expect(real.seen()).toEqual(model.seen);
     }
   });

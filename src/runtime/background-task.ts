@@ -10,14 +10,14 @@
  * 6. After `close()` no run begins and no timer is left. The signal tells the present run, and `close()` waits for its end.
  */
 
-import { atNextBeat } from './beat.ts';
+import { scheduleAlignedTimer } from './beat.ts';
 import type { Clock } from './ports.ts';
-import { Timers } from './timers.ts';
+import { TimerGroup } from './timers.ts';
 
 /** `beatMs`: at the next multiple of this period, together with the node's other work (beat.ts). */
-export type NextRun = 'at_once' | { readonly afterMs: number } | { readonly beatMs: number };
+export type NextTaskRun = 'at_once' | { readonly afterMs: number } | { readonly beatMs: number };
 
-export interface Backoff {
+export interface RetryBackoff {
   readonly firstMs: number;
   /** By default `firstMs`, so all retries wait equally long. */
   readonly maxMs?: number;
@@ -27,16 +27,16 @@ export interface Backoff {
 
 interface BackgroundTaskOptions {
   readonly clock: Clock;
-  readonly run: () => Promise<NextRun | undefined> | Promise<void> | NextRun | void;
+  readonly run: () => Promise<NextTaskRun | undefined> | Promise<void> | NextTaskRun | void;
   readonly onFailure: (error: unknown) => void;
-  readonly pace?: NextRun | (() => NextRun);
-  readonly backoff?: Backoff;
+  readonly pace?: NextTaskRun | (() => NextTaskRun);
+  readonly backoff?: RetryBackoff;
 }
 
 export class BackgroundTask {
   readonly #options: BackgroundTaskOptions;
   readonly #closing = new AbortController();
-  readonly #pauses = new Timers();
+  readonly #pauses = new TimerGroup();
   readonly #idleWaiters: (() => void)[] = [];
   #cancelTimer: (() => void) | undefined;
   #isRunning = false;
@@ -87,7 +87,7 @@ export class BackgroundTask {
     return this.idle();
   }
 
-  #pace(): NextRun | undefined {
+  #pace(): NextTaskRun | undefined {
     const { pace } = this.#options;
     return typeof pace === 'function' ? pace() : pace;
   }
@@ -96,37 +96,37 @@ export class BackgroundTask {
     return this.#failuresInRow > 0 && this.#options.backoff?.holdsWakes === true;
   }
 
-  #wakeFor(next: NextRun): void {
+  #wakeFor(next: NextTaskRun): void {
     if (this.#isRunning) this.#isWoken = true;
     else if (!this.#holdsWakes) this.#schedule(next);
   }
 
-  #schedule(next: NextRun | undefined): void {
+  #schedule(next: NextTaskRun | undefined): void {
     this.#cancelTimer?.();
     this.#cancelTimer = undefined;
     if (next === undefined || this.isClosed) return;
     const { clock } = this.#options;
     const begin = () => this.#schedule('at_once');
     if (next === 'at_once') void this.#run();
-    else if ('beatMs' in next) this.#cancelTimer = atNextBeat(clock, next.beatMs, begin);
+    else if ('beatMs' in next) this.#cancelTimer = scheduleAlignedTimer(clock, next.beatMs, begin);
     else this.#cancelTimer = clock.after(next.afterMs, begin);
   }
 
   async #run(): Promise<void> {
     this.#isRunning = true;
     this.#isWoken = false;
-    const asked = await this.#attempt();
+    const requestedNext = await this.#attempt();
     this.#isRunning = false;
-    this.#schedule(this.#isWoken && !this.#holdsWakes ? 'at_once' : (asked ?? this.#pace()));
+    this.#schedule(this.#isWoken && !this.#holdsWakes ? 'at_once' : (requestedNext ?? this.#pace()));
     if (!this.#isRunning) for (const resolve of this.#idleWaiters.splice(0)) resolve();
   }
 
-  async #attempt(): Promise<NextRun | undefined> {
+  async #attempt(): Promise<NextTaskRun | undefined> {
     const { backoff, onFailure, run } = this.#options;
     try {
-      const asked = await run();
+      const requestedNext = await run();
       this.#failuresInRow = 0;
-      return asked ?? undefined;
+      return requestedNext ?? undefined;
     } catch (error) {
       onFailure(error);
       if (backoff === undefined) return undefined;

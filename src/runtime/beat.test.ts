@@ -1,6 +1,6 @@
 import { expect, it } from 'vitest';
 import { TestClock } from '../../test/support/test-clock.ts';
-import { atNextBeat } from './beat.ts';
+import { scheduleAlignedTimer } from './beat.ts';
 
 it.each([
   [130, 250],
@@ -10,7 +10,7 @@ it.each([
   const clock = new TestClock();
   const calls: number[] = [];
   clock.pass(setAt);
-  atNextBeat(clock, 250, () => calls.push(clock.monotonic()));
+  scheduleAlignedTimer(clock, 250, () => calls.push(clock.monotonic()));
   clock.pass(1_000);
   expect(calls).toEqual([dueAt]);
 });

@@ -9,7 +9,7 @@ import type { Clock } from './ports.ts';
 const earlyMsMax = 2;
 
 /** Calls back once, at the next multiple of `periodMs`. Returns a function that cancels it. */
-export function atNextBeat(clock: Clock, periodMs: number, callback: () => void): () => void {
+export function scheduleAlignedTimer(clock: Clock, periodMs: number, callback: () => void): () => void {
   const leftMs = periodMs - (clock.monotonic() % periodMs);
   return clock.after(Math.ceil(leftMs > earlyMsMax ? leftMs : leftMs + periodMs), callback);
 }

@@ -3,7 +3,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, afterEach, beforeAll, describe, expect, test } from 'vitest';
 import { type Authority, createAuthority, type IssuedFiles } from '../../test/certificates.ts';
-import { type CertificateFiles, Certificates } from './certificates.ts';
+import { type TlsCertificateFiles, TlsCertificates } from './certificates.ts';
 
 const dayMs = 24 * 60 * 60 * 1_000;
 let directory: string;
@@ -19,7 +19,7 @@ beforeAll(() => {
 });
 afterAll(() => rmSync(directory, { recursive: true, force: true }));
 
-const opened: Certificates[] = [];
+const opened: TlsCertificates[] = [];
 afterEach(() => {
   for (const each of opened.splice(0)) each.close();
 });
@@ -42,8 +42,8 @@ function world() {
         looked = resolve;
         look();
       }),
-    open: async (files: Partial<CertificateFiles>) => {
-      const certificates = await Certificates.open(
+    open: async (files: Partial<TlsCertificateFiles>) => {
+      const certificates = await TlsCertificates.open(
         { cert: undefined, key: undefined, ca: undefined, ...files },
         {
           clock: {
@@ -109,15 +109,15 @@ describe('while the node runs', () => {
     const own = copied(first);
     const { lookAgain, open, warnings } = world();
     const certificates = await open(own);
-    const told: unknown[] = [];
-    certificates.onRenewed((renewed) => told.push(renewed));
-    const before = certificates.shown;
+    const renewals: unknown[] = [];
+    certificates.onRenewed((renewed) => renewals.push(renewed));
+    const before = certificates.serverCertificate;
     await lookAgain();
-    expect(certificates.shown).toBe(before);
+    expect(certificates.serverCertificate).toBe(before);
     copied(second);
     await lookAgain();
-    expect(certificates.shown).not.toBe(before);
-    expect(told).toEqual([certificates.shown]);
+    expect(certificates.serverCertificate).not.toBe(before);
+    expect(renewals).toEqual([certificates.serverCertificate]);
     expect(warnings).toEqual([]);
   });
 
@@ -125,14 +125,14 @@ describe('while the node runs', () => {
     const own = copied(first);
     const { open, warnings } = world();
     const certificates = await open(own);
-    const { shown } = certificates;
+    const { serverCertificate } = certificates;
     copyFileSync(second.cert, own.cert);
     await certificates.renew();
-    expect(certificates.shown).toBe(shown);
+    expect(certificates.serverCertificate).toBe(serverCertificate);
     expect(warnings[0]).toMatch(/the last ones go on .*does not belong/);
     copyFileSync(second.key, own.key);
     await certificates.renew();
-    expect(certificates.shown).not.toBe(shown);
+    expect(certificates.serverCertificate).not.toBe(serverCertificate);
   });
 
   test('a look of its own complains only of what stays wrong, and once', async () => {
@@ -168,5 +168,5 @@ test('files that PowerShell wrote in UTF-16 are read', async () => {
     writeFileSync(`${path}.wide`, `\ufeff${readFileSync(path, 'utf8').replaceAll('\n', '\r\n')}`, 'utf16le');
     return `${path}.wide`;
   });
-  await expect(world().open({ cert, key, ca: cert })).resolves.toBeInstanceOf(Certificates);
+  await expect(world().open({ cert, key, ca: cert })).resolves.toBeInstanceOf(TlsCertificates);
 });

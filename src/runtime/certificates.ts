@@ -13,18 +13,18 @@ import { readFile } from 'node:fs/promises';
 import type { Agent } from 'node:http';
 import * as tls from 'node:tls';
 import { OptionsError } from '../config/config.ts';
-import { markedEncoding } from '../document/text/text-encoding.ts';
+import { detectUtf16ByBom } from '../document/text/text-encoding.ts';
 import { BackgroundTask } from './background-task.ts';
-import type { Log } from './log.ts';
+import type { Logger } from './log.ts';
 import type { Clock } from './ports.ts';
 
-const lookMs = 10_000;
+const reloadIntervalMs = 10_000;
 const dayMs = 24 * 60 * 60 * 1_000;
 /** A certificate should be renewed when this time is left, or a quarter of its whole time if that is less. */
 const renewalMsMax = 21 * dayMs;
 
 /** Gives the present options for a connection to another server. They are empty for the authorities and sockets of the system. */
-export type ConnectOptionsSource = () => {
+export type TlsConnectOptionsSource = () => {
   readonly secureContext?: tls.SecureContext;
   /** The file from which the context was made, for other threads. */
   readonly authorities?: Buffer;
@@ -32,15 +32,15 @@ export type ConnectOptionsSource = () => {
   readonly agent?: Agent;
 };
 
-export const systemConnectOptions: ConnectOptionsSource = () => ({});
+export const defaultTlsConnectOptions: TlsConnectOptionsSource = () => ({});
 
-export interface CertificateFiles {
+export interface TlsCertificateFiles {
   readonly cert: string | undefined;
   readonly key: string | undefined;
   readonly ca: string | undefined;
 }
 
-export interface ShownCertificate {
+export interface ServerCertificate {
   /** The certificate, followed by those of the intermediate authorities. */
   readonly cert: Buffer;
   readonly key: Buffer;
@@ -51,110 +51,115 @@ export interface ShownCertificate {
 }
 
 interface Material {
-  readonly shown: ShownCertificate | undefined;
-  readonly trusted: ReturnType<ConnectOptionsSource> | undefined;
+  readonly serverCertificate: ServerCertificate | undefined;
+  readonly trusted: ReturnType<TlsConnectOptionsSource> | undefined;
 }
 
-interface Means {
+interface CertificatesContext {
   readonly clock: Clock;
-  readonly log: Log;
+  readonly log: Logger;
 }
 
-export class Certificates {
-  readonly #files: CertificateFiles;
-  readonly #means: Means;
-  readonly #listeners: ((shown: ShownCertificate) => void)[] = [];
+export class TlsCertificates {
+  readonly #files: TlsCertificateFiles;
+  readonly #context: CertificatesContext;
+  readonly #listeners: ((serverCertificate: ServerCertificate) => void)[] = [];
   readonly #task: BackgroundTask;
   #contents: readonly (Buffer | undefined)[];
   #material: Material;
   /** Why the node could not use the files when it last read them, and whether the log has it. */
-  #wrong: { readonly reason: string; readonly isTold: boolean } | undefined;
-  #toldOfEndMs = Number.NEGATIVE_INFINITY;
+  #lastFailure: { readonly reason: string; readonly isLogged: boolean } | undefined;
+  #expiryWarnedAtMs = Number.NEGATIVE_INFINITY;
 
   /** @throws OptionsError that names the file and says what is wrong with it */
-  static async open(files: CertificateFiles, means: Means): Promise<Certificates> {
-    return new Certificates(files, means, await read(files));
+  static async open(files: TlsCertificateFiles, context: CertificatesContext): Promise<TlsCertificates> {
+    return new TlsCertificates(files, context, await readCertificateFiles(files));
   }
 
-  private constructor(files: CertificateFiles, means: Means, contents: readonly (Buffer | undefined)[]) {
+  private constructor(
+    files: TlsCertificateFiles,
+    context: CertificatesContext,
+    contents: readonly (Buffer | undefined)[],
+  ) {
     this.#files = files;
-    this.#means = means;
+    this.#context = context;
     this.#contents = contents;
-    this.#material = check(files, contents, means.clock.now());
+    this.#material = parseCertificateFiles(files, contents, context.clock.now());
     this.#task = new BackgroundTask({
-      clock: means.clock,
-      run: () => this.#look('when_it_stays'),
-      onFailure: (err) => means.log.error({ err }, 'a defect in reading the certificates'),
-      pace: { afterMs: lookMs },
+      clock: context.clock,
+      run: () => this.#reload('when_it_stays'),
+      onFailure: (err) => context.log.error({ err }, 'a defect in reading the certificates'),
+      pace: { afterMs: reloadIntervalMs },
     });
     if (contents.every((content) => content === undefined)) return;
-    this.#tellOfEnd();
+    this.#warnOfExpiry();
     this.#task.start();
   }
 
-  readonly trust: ConnectOptionsSource = () => this.#material.trusted ?? {};
+  readonly trust: TlsConnectOptionsSource = () => this.#material.trusted ?? {};
 
   /** Undefined when this node speaks HTTP. */
-  get shown(): ShownCertificate | undefined {
-    return this.#material.shown;
+  get serverCertificate(): ServerCertificate | undefined {
+    return this.#material.serverCertificate;
   }
 
   /** Calls back with every new certificate. */
-  onRenewed(listener: (shown: ShownCertificate) => void): void {
+  onRenewed(listener: (serverCertificate: ServerCertificate) => void): void {
     this.#listeners.push(listener);
   }
 
   /** Reads the files again now, and warns of wrong ones at once. */
   async renew(): Promise<void> {
-    await this.#look('at_once');
+    await this.#reload('at_once');
   }
 
   close(): void {
     void this.#task.close();
   }
 
-  async #look(complain: 'at_once' | 'when_it_stays'): Promise<void> {
-    const { clock, log } = this.#means;
+  async #reload(warnWhen: 'at_once' | 'when_it_stays'): Promise<void> {
+    const { clock, log } = this.#context;
     try {
-      const contents = await read(this.#files);
+      const contents = await readCertificateFiles(this.#files);
       if (!areEqual(contents, this.#contents)) {
-        this.#material = check(this.#files, contents, clock.now());
+        this.#material = parseCertificateFiles(this.#files, contents, clock.now());
         this.#contents = contents;
-        const { shown } = this.#material;
-        if (shown !== undefined) for (const listener of this.#listeners) listener(shown);
-        log.info({ ...this.#files, ...endOf(shown) }, 'the certificates were read again');
-        this.#toldOfEndMs = Number.NEGATIVE_INFINITY;
+        const { serverCertificate } = this.#material;
+        if (serverCertificate !== undefined) for (const listener of this.#listeners) listener(serverCertificate);
+        log.info({ ...this.#files, ...expiryLogFields(serverCertificate) }, 'the certificates were read again');
+        this.#expiryWarnedAtMs = Number.NEGATIVE_INFINITY;
       }
-      this.#wrong = undefined;
+      this.#lastFailure = undefined;
     } catch (error) {
       if (!(error instanceof OptionsError)) throw error;
       const { message: reason } = error;
-      const isKnown = this.#wrong?.reason === reason;
-      const isTold = isKnown && this.#wrong?.isTold === true;
-      const mustTell = complain === 'at_once' || (isKnown && !isTold);
-      if (mustTell) log.warn({ reason }, 'the new certificates cannot be used, and the last ones go on');
-      this.#wrong = { reason, isTold: isTold || mustTell };
+      const isKnown = this.#lastFailure?.reason === reason;
+      const isTold = isKnown && this.#lastFailure?.isLogged === true;
+      const mustLog = warnWhen === 'at_once' || (isKnown && !isTold);
+      if (mustLog) log.warn({ reason }, 'the new certificates cannot be used, and the last ones go on');
+      this.#lastFailure = { reason, isLogged: isTold || mustLog };
     }
-    this.#tellOfEnd();
+    this.#warnOfExpiry();
   }
 
   /** Warns when the certificate ends soon or has expired, once a day. */
-  #tellOfEnd(): void {
-    const { clock, log } = this.#means;
-    const { shown } = this.#material;
+  #warnOfExpiry(): void {
+    const { clock, log } = this.#context;
+    const { serverCertificate } = this.#material;
     const now = clock.now();
-    if (shown === undefined || now < shown.renewFromMs || now < this.#toldOfEndMs + dayMs) return;
-    this.#toldOfEndMs = now;
-    const text = now < shown.validUntilMs ? 'the certificate ends soon' : 'the certificate has expired';
-    log.warn({ file: this.#files.cert, ...endOf(shown) }, `${text}: put a new one in its place`);
+    if (serverCertificate === undefined || now < serverCertificate.renewFromMs || now < this.#expiryWarnedAtMs + dayMs)
+      return;
+    this.#expiryWarnedAtMs = now;
+    const text = now < serverCertificate.validUntilMs ? 'the certificate ends soon' : 'the certificate has expired';
+    log.warn({ file: this.#files.cert, ...expiryLogFields(serverCertificate) }, `${text}: put a new one in its place`);
   }
 }
 
-function endOf(shown: ShownCertificate | undefined): object {
-  return shown === undefined ? {} : { validUntil: new Date(shown.validUntilMs).toISOString() };
+function expiryLogFields(serverCertificate: ServerCertificate | undefined): object {
+  return serverCertificate === undefined ? {} : { validUntil: new Date(serverCertificate.validUntilMs).toISOString() };
 }
 
-function read({ ca, cert, key }: CertificateFiles): Promise<readonly (Buffer | undefined)[]> {
+function readCertificateFiles({ ca, cert, key }: TlsCertificateFiles): Promise<readonly (Buffer | undefined)[]> {
   return Promise.all([readNamed(cert, '--tls-cert'), readNamed(key, '--tls-key'), readNamed(ca, '--tls-ca')]);
 }
 
@@ -170,24 +175,29 @@ function areEqual(left: readonly (Buffer | undefined)[], right: readonly (Buffer
 }
 
 /** @throws OptionsError */
-function check(files: CertificateFiles, [cert, key, ca]: readonly (Buffer | undefined)[], nowMs: number): Material {
+function parseCertificateFiles(
+  files: TlsCertificateFiles,
+  [cert, key, ca]: readonly (Buffer | undefined)[],
+  nowMs: number,
+): Material {
   return {
-    shown: cert && key && checkShown(files, { cert: plainPem(cert), key: plainPem(key) }, nowMs),
-    trusted: ca && { secureContext: trusting(`${files.ca} (--tls-ca)`, ca), authorities: ca },
+    serverCertificate:
+      cert && key && checkServerCertificate(files, { cert: plainPem(cert), key: plainPem(key) }, nowMs),
+    trusted: ca && { secureContext: createTlsContextWithCa(`${files.ca} (--tls-ca)`, ca), authorities: ca },
   };
 }
 
 /** PowerShell writes files in UTF-16, which OpenSSL does not read. */
 function plainPem(bytes: Buffer): Buffer {
-  const encoding = markedEncoding(bytes);
+  const encoding = detectUtf16ByBom(bytes);
   return encoding === undefined ? bytes : Buffer.from(new TextDecoder(encoding).decode(bytes));
 }
 
-function checkShown(
-  files: CertificateFiles,
-  { cert, key }: Pick<ShownCertificate, 'cert' | 'key'>,
+function checkServerCertificate(
+  files: TlsCertificateFiles,
+  { cert, key }: Pick<ServerCertificate, 'cert' | 'key'>,
   nowMs: number,
-): ShownCertificate {
+): ServerCertificate {
   const certFile = `${files.cert} (--tls-cert)`;
   const keyFile = `${files.key} (--tls-key)`;
   const certificate = attempt(`${certFile} holds no certificate in PEM form`, () => new X509Certificate(cert));
@@ -213,7 +223,7 @@ function checkShown(
 }
 
 /** @param name how errors name the file @throws OptionsError */
-export function trusting(name: string, ca: Buffer): tls.SecureContext {
+export function createTlsContextWithCa(name: string, ca: Buffer): tls.SecureContext {
   const own =
     plainPem(ca)
       .toString('latin1')

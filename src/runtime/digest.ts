@@ -1,11 +1,11 @@
 /** The digest that a node hands to the pure code for revision ids. */
 
 import { createHash, hash } from 'node:crypto';
-import type { Digest } from '../document/graph/revision.ts';
+import type { DigestFunction } from '../document/graph/revision.ts';
 
 /** SHA-256 cut to 128 bits, as 32 lowercase hex digits. Revision digests have this form. */
-export const digest128: Digest = (bytes, behind) => {
+export const sha256Digest128: DigestFunction = (bytes, suffix) => {
   // `hash` makes no Hash object, which is about twice as fast on short inputs.
-  if (behind === undefined) return hash('sha256', bytes, 'hex').slice(0, 32);
-  return createHash('sha256').update(bytes).update(behind).digest('hex').slice(0, 32);
+  if (suffix === undefined) return hash('sha256', bytes, 'hex').slice(0, 32);
+  return createHash('sha256').update(bytes).update(suffix).digest('hex').slice(0, 32);
 };

@@ -1,12 +1,12 @@
 /** Repeats a step that fetches news from elsewhere: at once while there are more, otherwise after a pause. */
 
-import { BackgroundTask, type NextRun } from './background-task.ts';
+import { BackgroundTask, type NextTaskRun } from './background-task.ts';
 import type { Clock } from './ports.ts';
 
 const idleMs = 100;
 const retryMs = 500;
 
-export interface FollowerContext {
+export interface PollerOptions {
   readonly clock: Clock;
   /** `all`: the step has fetched everything that existed when it began. The signal aborts at `stop`. */
   readonly step: (signal: AbortSignal) => Promise<'all' | 'more'>;
@@ -14,7 +14,7 @@ export interface FollowerContext {
   readonly reasonOf: (error: unknown) => string;
 }
 
-export class Follower {
+export class Poller {
   /** Why the last step failed. Undefined: it did not. */
   failure: string | undefined;
   readonly #task: BackgroundTask;
@@ -23,10 +23,10 @@ export class Follower {
   /** Callers from before the present step. */
   readonly #served: ((hasAll: boolean) => void)[] = [];
 
-  constructor({ clock, reasonOf, step }: FollowerContext) {
+  constructor({ clock, reasonOf, step }: PollerOptions) {
     this.#task = new BackgroundTask({
       clock,
-      run: () => this.#follow(step),
+      run: () => this.#poll(step),
       onFailure: (error) => {
         this.failure = reasonOf(error);
         for (const resolve of this.#served.splice(0)) resolve(false);
@@ -52,7 +52,7 @@ export class Follower {
     for (const resolve of [...this.#served, ...this.#waiting]) resolve(false);
   }
 
-  async #follow(step: FollowerContext['step']): Promise<NextRun> {
+  async #poll(step: PollerOptions['step']): Promise<NextTaskRun> {
     this.#served.push(...this.#waiting.splice(0));
     const outcome = await step(this.#task.signal);
     this.failure = undefined;

@@ -3,7 +3,7 @@
 import { createServer } from 'node:net';
 import { OptionsError } from '../config/config.ts';
 
-export interface PortChoice {
+export interface FreePortSearchResult {
   readonly ports: readonly number[];
   /** Ports that were wanted but are in use. */
   readonly taken: readonly number[];
@@ -14,7 +14,7 @@ const portMax = 65_535;
 const triesMax = 200;
 
 /** The first `count` free ports, searched from `first` on; any free ports when `first` is 0. @throws OptionsError */
-export async function choosePorts(first: number, count: number): Promise<PortChoice> {
+export async function findFreePorts(first: number, count: number): Promise<FreePortSearchResult> {
   const ports: number[] = [];
   const taken: number[] = [];
   for (let tries = 0; ports.length < count; tries += 1) {

@@ -8,7 +8,7 @@ import { createGunzip } from 'node:zlib';
 import { failure } from '../errors/errors.ts';
 
 /** Decompresses while streaming. The consumer must limit the bytes that it takes. */
-export async function* inflated(source: AsyncIterable<Uint8Array>): AsyncGenerator<Uint8Array> {
+export async function* gunzipStream(source: AsyncIterable<Uint8Array>): AsyncGenerator<Uint8Array> {
   const decoder = createGunzip();
   let sourceError: unknown;
   const pump = async (): Promise<void> => {
@@ -33,7 +33,7 @@ export async function* inflated(source: AsyncIterable<Uint8Array>): AsyncGenerat
 }
 
 /** Passes bytes on. Their number and digest are known once all have passed. */
-export class MeasuredContent implements AsyncIterable<Uint8Array> {
+export class Md5AndLengthStream implements AsyncIterable<Uint8Array> {
   length = 0;
   readonly #content: AsyncIterable<Uint8Array>;
   readonly #md5 = createHash('md5');

@@ -3,26 +3,26 @@
  * longer than an election timeout, and the other nodes would replace a leader that copies it in one turn.
  */
 
-import { setImmediate as nextTurn } from 'node:timers/promises';
+import { setImmediate as nextTick } from 'node:timers/promises';
 
 /** The bytes that are copied in one turn. */
-const turnBytesMax = 2_000_000;
+const tickBytesMax = 2_000_000;
 
-export async function joinInTurns(pieces: readonly Uint8Array[]): Promise<Buffer> {
+export async function concatBuffersYielding(pieces: readonly Uint8Array[]): Promise<Buffer> {
   const length = pieces.reduce((sum, piece) => sum + piece.length, 0);
-  if (length <= turnBytesMax) return Buffer.concat(pieces, length);
+  if (length <= tickBytesMax) return Buffer.concat(pieces, length);
   const joined = Buffer.allocUnsafeSlow(length);
   let at = 0;
-  let turnEnd = turnBytesMax;
+  let tickEnd = tickBytesMax;
   for (const piece of pieces) {
     for (let from = 0; from < piece.length; ) {
-      const part = piece.subarray(from, from + turnEnd - at);
+      const part = piece.subarray(from, from + tickEnd - at);
       joined.set(part, at);
       at += part.length;
       from += part.length;
-      if (at < turnEnd) continue;
-      await nextTurn();
-      turnEnd += turnBytesMax;
+      if (at < tickEnd) continue;
+      await nextTick();
+      tickEnd += tickBytesMax;
     }
   }
   return joined;

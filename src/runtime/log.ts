@@ -1,6 +1,6 @@
 /** The log of a node. It must never get a password, a secret or a document's content. */
 
-export interface Log {
+export interface Logger {
   info(fields: object, message: string): void;
   warn(fields: object, message: string): void;
   error(fields: object, message: string): void;

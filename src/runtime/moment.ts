@@ -7,9 +7,9 @@
  * No item waits longer than this moment, so an item that comes alone loses no time.
  */
 
-import { atTurnEnd } from './turn-end.ts';
+import { runAtEndOfTick } from './turn-end.ts';
 
-export interface MomentOptions<Common, Item> {
+export interface BatcherOptions<Common, Item> {
   /** A group with so many items, or so many bytes, is closed, and the next item begins a new one. */
   readonly itemsMax: number;
   readonly bytesMax: number;
@@ -17,36 +17,36 @@ export interface MomentOptions<Common, Item> {
   readonly send: (common: Common, items: readonly Item[]) => void;
 }
 
-interface Group<Item> {
+interface Batch<Item> {
   readonly items: Item[];
   bytes: number;
 }
 
-export class Moment<Common, Item> {
-  readonly #options: MomentOptions<Common, Item>;
+export class Batcher<Common, Item> {
+  readonly #options: BatcherOptions<Common, Item>;
   /** The groups that still take items, by name. */
-  readonly #open = new Map<string, Group<Item>>();
+  readonly #open = new Map<string, Batch<Item>>();
 
-  constructor(options: MomentOptions<Common, Item>) {
+  constructor(options: BatcherOptions<Common, Item>) {
     this.#options = options;
   }
 
   /** @param name the items of a group have the same name; every name has one `common` */
   add(name: string, common: Common, item: Item, bytes: number): void {
     const { bytesMax, itemsMax } = this.#options;
-    const group = this.#open.get(name) ?? this.#begin(name, common);
-    group.items.push(item);
-    group.bytes += bytes;
-    if (group.items.length >= itemsMax || group.bytes >= bytesMax) this.#open.delete(name);
+    const batch = this.#open.get(name) ?? this.#begin(name, common);
+    batch.items.push(item);
+    batch.bytes += bytes;
+    if (batch.items.length >= itemsMax || batch.bytes >= bytesMax) this.#open.delete(name);
   }
 
-  #begin(name: string, common: Common): Group<Item> {
-    const group: Group<Item> = { items: [], bytes: 0 };
-    this.#open.set(name, group);
-    atTurnEnd(() => {
-      if (this.#open.get(name) === group) this.#open.delete(name);
-      this.#options.send(common, group.items);
+  #begin(name: string, common: Common): Batch<Item> {
+    const batch: Batch<Item> = { items: [], bytes: 0 };
+    this.#open.set(name, batch);
+    runAtEndOfTick(() => {
+      if (this.#open.get(name) === batch) this.#open.delete(name);
+      this.#options.send(common, batch.items);
     });
-    return group;
+    return batch;
   }
 }

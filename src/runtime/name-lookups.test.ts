@@ -1,8 +1,8 @@
-import { setImmediate as nextTurn } from 'node:timers/promises';
+import { setImmediate as nextTick } from 'node:timers/promises';
 import fc from 'fast-check';
 import { expect, it } from 'vitest';
 import { TestClock } from '../../test/support/test-clock.ts';
-import { sharedResolver, slowLookupMs } from './name-lookups.ts';
+import { createSharedDnsResolver, slowDnsLookupMs } from './name-lookups.ts';
 
 const deadMs = 20_000;
 
@@ -12,7 +12,7 @@ function openDns(addresses: Map<string, string>) {
   const asked: string[] = [];
   const waiting: (() => void)[] = [];
   let running = 0;
-  const resolve = sharedResolver(async (name) => {
+  const resolve = createSharedDnsResolver(async (name) => {
     asked.push(name);
     if (running === 2) await new Promise<void>((begin) => waiting.push(begin));
     else running += 1;
@@ -37,9 +37,9 @@ function openDns(addresses: Map<string, string>) {
       return result;
     },
     async pass(ms: number): Promise<void> {
-      await nextTurn();
+      await nextTick();
       clock.jump(ms);
-      await nextTurn();
+      await nextTick();
     },
   };
 }
@@ -62,7 +62,7 @@ it('a peer that was reached before is found within a moment, whichever others di
         for (const name of dialled) dns.connect(name);
         const living = dns.connect('n1');
         expect(dns.asked).toEqual([...new Set(dns.asked)]);
-        await dns.pass(slowLookupMs);
+        await dns.pass(slowDnsLookupMs);
         expect(living).toEqual(['address of n1']);
         await dns.pass(ms);
       }
@@ -99,7 +99,7 @@ it('a name that has moved gets its new address at once, and one that is gone los
   addresses.set('n2', '10.0.0.7');
   expect(await answerWithin(0)).toEqual(['10.0.0.7']);
   addresses.delete('n2');
-  expect(await answerWithin(slowLookupMs)).toEqual(['10.0.0.7']);
+  expect(await answerWithin(slowDnsLookupMs)).toEqual(['10.0.0.7']);
   await dns.pass(deadMs);
   expect(await answerWithin(deadMs)).toEqual(['no answer for n2']);
 });

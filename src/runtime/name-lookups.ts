@@ -14,25 +14,25 @@ import dns, { type LookupAddress, type LookupOptions } from 'node:dns';
 import type { LookupFunction } from 'node:net';
 import type { Clock } from './ports.ts';
 import { systemClock } from './system-clock.ts';
-import { within } from './within.ts';
+import { awaitWithTimeout } from './within.ts';
 
 /** Well below the time for which a node waits for a connection to a peer. */
-export const slowLookupMs = 250;
+export const slowDnsLookupMs = 250;
 /** Replications may name any number of servers. */
 const namesMax = 1_000;
 
 type Addresses = readonly LookupAddress[];
 /** Gives at least one address, or rejects. */
-export type Resolver = (name: string, options: LookupOptions) => Promise<Addresses>;
+export type DnsResolver = (name: string, options: LookupOptions) => Promise<Addresses>;
 
 type LastLookup = { readonly kind: 'found'; readonly addresses: Addresses } | { readonly kind: 'failed_slowly' };
 
 /** Puts the three rules above in front of a resolver. */
-export function sharedResolver(resolve: Resolver, clock: Clock): Resolver {
+export function createSharedDnsResolver(resolve: DnsResolver, clock: Clock): DnsResolver {
   const running = new Map<string, Promise<Addresses>>();
   /** The oldest one first. A lookup that failed at once leaves no entry. */
   const lastLookups = new Map<string, LastLookup>();
-  let slowTurn: Promise<unknown> = Promise.resolve();
+  let slowLookupQueue: Promise<unknown> = Promise.resolve();
 
   async function lookUp(name: string, options: LookupOptions): Promise<Addresses> {
     const begunMs = clock.monotonic();
@@ -43,32 +43,32 @@ export function sharedResolver(resolve: Resolver, clock: Clock): Resolver {
       lastLookups.set(name, { kind: 'found', addresses });
       return addresses;
     } catch (error) {
-      if (clock.monotonic() - begunMs >= slowLookupMs) lastLookups.set(name, { kind: 'failed_slowly' });
+      if (clock.monotonic() - begunMs >= slowDnsLookupMs) lastLookups.set(name, { kind: 'failed_slowly' });
       throw error;
     }
   }
 
   function begin(name: string, options: LookupOptions): Promise<Addresses> {
     const last = lastLookups.get(name);
-    const isInTurn = last?.kind === 'failed_slowly';
-    const lookup = isInTurn ? slowTurn.then(() => lookUp(name, options)) : lookUp(name, options);
+    const isQueued = last?.kind === 'failed_slowly';
+    const lookup = isQueued ? slowLookupQueue.then(() => lookUp(name, options)) : lookUp(name, options);
     const forget = () => running.delete(name);
     // The connections get the error.
     const ended = lookup.then(forget, forget);
-    if (isInTurn) slowTurn = ended;
+    if (isQueued) slowLookupQueue = ended;
     if (last?.kind !== 'found') return lookup;
-    return within(clock, slowLookupMs, lookup).then((addresses) => addresses ?? last.addresses);
+    return awaitWithTimeout(clock, slowDnsLookupMs, lookup).then((addresses) => addresses ?? last.addresses);
   }
 
   return (name, options) => {
-    const answer = running.get(name) ?? begin(name, options);
-    running.set(name, answer);
-    return answer;
+    const lookup = running.get(name) ?? begin(name, options);
+    running.set(name, lookup);
+    return lookup;
   };
 }
 
-/** The option `lookup` of a connection. */
-export function lookupBy(resolve: Resolver): LookupFunction {
+/** The option `sharedDnsLookup` of a connection. */
+export function toDnsLookupFunction(resolve: DnsResolver): LookupFunction {
   return (name, options, callback) => {
     resolve(name, options).then(
       (addresses) => {
@@ -80,10 +80,10 @@ export function lookupBy(resolve: Resolver): LookupFunction {
   };
 }
 
-const systemResolver: Resolver = (name, options) =>
+const systemResolver: DnsResolver = (name, options) =>
   new Promise((resolve, reject) => {
     dns.lookup(name, { ...options, all: true }, (error, addresses) => (error ? reject(error) : resolve(addresses)));
   });
 
 /** For every connection to a peer or to the other end of a replication. All nodes of a process share it, as they share the pool. */
-export const lookup = lookupBy(sharedResolver(systemResolver, systemClock));
+export const sharedDnsLookup = toDnsLookupFunction(createSharedDnsResolver(systemResolver, systemClock));

@@ -1,9 +1,9 @@
 import { expect, it } from 'vitest';
-import { Parts } from './parts.ts';
+import { NodeLifecycle } from './parts.ts';
 
 it('starts parts in order and closes all of them backwards, once, although one fails', async () => {
   const steps: string[] = [];
-  const parts = new Parts();
+  const parts = new NodeLifecycle();
   for (const name of ['store', 'log', 'http']) {
     const step = (what: string) => async () => {
       steps.push(`${what} ${name}`);

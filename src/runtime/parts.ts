@@ -1,7 +1,7 @@
 /** The life that all parts of a node have, and the runner that leads them through it. */
 
 /** A part gets everything that it needs when it is made. It leaves out the steps in which it has nothing to do. */
-export interface Part {
+export interface LifecycleComponent {
   /** Begins work of its own: timers, links, repairs. All parts exist by then, and those before it have started. */
   start?(): void | Promise<void>;
   /** Gives leadership to other nodes. The node still answers requests. */
@@ -10,11 +10,11 @@ export interface Part {
   close?(): void | Promise<void>;
 }
 
-export class Parts {
-  readonly #parts: Part[] = [];
+export class NodeLifecycle {
+  readonly #parts: LifecycleComponent[] = [];
   #closing: Promise<void> | undefined;
 
-  add<Added extends Part>(part: Added): Added {
+  add<Added extends LifecycleComponent>(part: Added): Added {
     this.#parts.push(part);
     return part;
   }

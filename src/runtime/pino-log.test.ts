@@ -2,14 +2,14 @@ import { closeSync, mkdtempSync, openSync, readFileSync, rmSync, writeFileSync }
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect, it } from 'vitest';
-import { createLog } from './pino-log.ts';
+import { createLogger } from './pino-log.ts';
 
 it('throws nothing where nothing can be written', () => {
   const directory = mkdtempSync(join(tmpdir(), 'tercet-log-'));
   const path = join(directory, 'log');
   writeFileSync(path, '');
   const readOnly = openSync(path, 'r');
-  const log = createLog('info', 'n1', readOnly);
+  const log = createLogger('info', 'n1', readOnly);
   for (const message of ['one', 'two']) expect(() => log.warn({}, message)).not.toThrow();
   expect(readFileSync(path, 'utf8')).toBe('');
   closeSync(readOnly);

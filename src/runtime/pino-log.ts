@@ -1,7 +1,7 @@
 import { type DestinationStream, pino } from 'pino';
 import type { LogLevel } from '../config/config.ts';
 import { TercetError } from '../errors/errors.ts';
-import type { Log } from './log.ts';
+import type { Logger } from './log.ts';
 
 /** The bytes that may wait while the log's reader takes nothing; further lines are lost. */
 const waitingBytesMax = 1_000_000;
@@ -11,25 +11,25 @@ const waitingBytesMax = 1_000_000;
  * buffered, because the last line before a crash matters most. Logging never blocks or throws: lines that a full disk or
  * a slow reader does not take are written again with the next line.
  */
-export function createLog(level: LogLevel, node: string, fileDescriptor = 2): Log {
+export function createLogger(level: LogLevel, node: string, fileDescriptor = 2): Logger {
   const stream = process.stderr.isTTY
-    ? { write: (line: string) => process.stderr.write(plainLine(line)) }
+    ? { write: (line: string) => process.stderr.write(formatLogLineForTerminal(line)) }
     : linesTo(fileDescriptor);
-  const lines = pino({ level, base: { node }, serializers: { err: shownError } }, stream);
-  const at = (wanted: keyof Log) => (fields: object, message: string) =>
-    lines[followsFromDisk(fields) ? 'debug' : wanted](fields, message);
+  const lines = pino({ level, base: { node }, serializers: { err: serializeError } }, stream);
+  const at = (wanted: keyof Logger) => (fields: object, message: string) =>
+    lines[isCausedByDisk(fields) ? 'debug' : wanted](fields, message);
   return { info: at('info'), warn: at('warn'), error: at('error') };
 }
 
 /** The store reports the beginning and the end of trouble with its disk. Each piece of work that fails in between adds nothing. */
-function followsFromDisk({ err }: { readonly err?: unknown }): boolean {
+function isCausedByDisk({ err }: { readonly err?: unknown }): boolean {
   return err instanceof TercetError && (err.code === 'insufficient_storage' || err.code === 'disk_failure');
 }
 
 /** A stack helps with a defect. An operating error says everything in its message. */
-function shownError(error: Error): object {
-  const shown = pino.stdSerializers.err(error);
-  return error instanceof TercetError ? { ...shown, stack: undefined } : shown;
+function serializeError(error: Error): object {
+  const serialized = pino.stdSerializers.err(error);
+  return error instanceof TercetError ? { ...serialized, stack: undefined } : serialized;
 }
 
 function linesTo(fileDescriptor: number): DestinationStream {
@@ -53,13 +53,13 @@ interface LogLine {
 }
 
 /** One line of pino in a form for people: `12:30:00 n1 warn: message (field: value)`. */
-export function plainLine(line: string): string {
+export function formatLogLineForTerminal(line: string): string {
   const { level, time, node, msg, err, ...fields } = JSON.parse(line) as LogLine;
   const clock = new Date(time).toTimeString().slice(0, 8);
-  const shown = Object.entries(fields).map(
+  const fieldTexts = Object.entries(fields).map(
     ([name, value]) => `${name}: ${typeof value === 'string' ? value : JSON.stringify(value)}`,
   );
-  const details = shown.length === 0 ? '' : ` (${shown.join(', ')})`;
+  const details = fieldTexts.length === 0 ? '' : ` (${fieldTexts.join(', ')})`;
   const { stack, message } = (err ?? {}) as Partial<Error>;
   const cause = err === undefined ? '' : `\n  ${stack ?? message ?? JSON.stringify(err)}`;
   return `${clock} ${node} ${pino.levels.labels[level]}: ${msg ?? ''}${details}${cause}\n`;

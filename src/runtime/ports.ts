@@ -12,7 +12,7 @@ export interface Clock {
   after(delayMs: number, callback: () => void): () => void;
 }
 
-export interface Random {
+export interface RandomSource {
   /** A uniform number in [0, 1). */
   next(): number;
   /** `bytes` random bytes as lowercase hex. */

@@ -1,13 +1,13 @@
 import { expect, it } from 'vitest';
-import { Room } from './room.ts';
+import { Semaphore } from './room.ts';
 
 it('lets in as much as fits, in the order in which it came, and anything where nothing is', async () => {
-  const room = new Room(10);
+  const semaphore = new Semaphore(10);
   const inside: string[] = [];
   const enter = async (name: string, bytes: number) => {
-    const leave = await room.enter(bytes);
+    const release = await semaphore.acquire(bytes);
     inside.push(name);
-    return leave;
+    return release;
   };
   const large = enter('large', 50);
   const [small, other, last] = [enter('small', 4), enter('other', 6), enter('last', 1)];

@@ -1,13 +1,13 @@
 /** Limits how many bytes are under way at once, for all senders together. The senders are served in the order of their calls. */
 
-interface Waiting {
+interface Waiter {
   readonly bytes: number;
-  readonly resolve: (leave: () => void) => void;
+  readonly resolve: (release: () => void) => void;
 }
 
-export class Room {
+export class Semaphore {
   readonly #bytesMax: number;
-  readonly #waiting: Waiting[] = [];
+  readonly #waiting: Waiter[] = [];
   #bytes = 0;
 
   constructor(bytesMax: number) {
@@ -18,14 +18,14 @@ export class Room {
    * Resolves once there is room for the bytes. When nothing else is under way, there is always room. The returned
    * function frees the room again.
    */
-  enter(bytes: number): Promise<() => void> {
+  acquire(bytes: number): Promise<() => void> {
     return new Promise((resolve) => {
       this.#waiting.push({ bytes, resolve });
       this.#admit();
     });
   }
 
-  #leave(bytes: number): void {
+  #release(bytes: number): void {
     this.#bytes -= bytes;
     this.#admit();
   }
@@ -36,7 +36,7 @@ export class Room {
       this.#waiting.shift();
       const { bytes, resolve } = next;
       this.#bytes += bytes;
-      resolve(() => this.#leave(bytes));
+      resolve(() => this.#release(bytes));
     }
   }
 }

@@ -2,34 +2,34 @@
  * Where a thread with a native addon may be ended. `terminate()` makes the addon's calls of Node fail halfway, and LevelDB's addon
  * then ends the whole process: it leaves an iterator open, or reads memory that was never written.
  *
- * So such a thread is terminated only inside {@link interruptible} work. Elsewhere it exits by itself at its next safepoint: between
+ * So such a thread is terminated only inside {@link runInterruptibly} work. Elsewhere it exits by itself at its next safepoint: between
  * two events, or where such work begins. One number in shared memory settles the race between the two sides.
  */
 
-export type ThreadState = Int32Array;
+export type ThreadSafepointState = Int32Array;
 
 const states = { interruptible: 0, guarded: 1, ending: 2 } as const;
 
 /** The state of the calling thread, if it has an addon. */
-let own: ThreadState | undefined;
+let own: ThreadSafepointState | undefined;
 
-export function newThreadState(): ThreadState {
+export function createSafepointState(): ThreadSafepointState {
   return new Int32Array(new SharedArrayBuffer(Int32Array.BYTES_PER_ELEMENT));
 }
 
 /** Called from outside. After `terminate`, the thread makes no further call of its addon. */
-export function announceEnd(state: ThreadState): 'terminate' | 'ask' {
+export function announceThreadStop(state: ThreadSafepointState): 'terminate' | 'ask' {
   return Atomics.exchange(state, 0, states.ending) === states.guarded ? 'ask' : 'terminate';
 }
 
 /** A thread calls this before it uses its addon. */
-export function endOnlyAtSafepoints(state: ThreadState): void {
+export function enableThreadSafepoints(state: ThreadSafepointState): void {
   own = state;
   enter(state, states.guarded);
 }
 
 /** Runs synchronous work that may never return, such as a user's function. The work must call no addon. */
-export function interruptible<Result>(work: () => Result): Result {
+export function runInterruptibly<Result>(work: () => Result): Result {
   if (own === undefined) return work();
   const outer = enter(own, states.interruptible);
   try {
@@ -39,7 +39,7 @@ export function interruptible<Result>(work: () => Result): Result {
   }
 }
 
-function enter(state: ThreadState, next: number): number {
+function enter(state: ThreadSafepointState, next: number): number {
   const former = Atomics.exchange(state, 0, next);
   // In a thread, `exit` ends only that thread.
   if (former === states.ending) process.exit();

@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest';
-import { eachSideBySide, SideBySide } from './side-by-side.ts';
+import { BoundedTaskGroup, forEachConcurrently } from './side-by-side.ts';
 
 /** Pieces of work that end when the test says so. */
 function works() {
@@ -9,7 +9,7 @@ function works() {
 }
 
 it('begins as many works as there is room for, and further ones when others have ended', async () => {
-  const side = new SideBySide(100);
+  const side = new BoundedTaskGroup(100);
   const { ends, work } = works();
   for (let n = 0; n < 4; n += 1) await side.begin(25, work);
   const fifth = side.begin(25, work);
@@ -23,7 +23,7 @@ it('begins as many works as there is room for, and further ones when others have
 });
 
 it('has room for one work of any size', async () => {
-  const side = new SideBySide(100);
+  const side = new BoundedTaskGroup(100);
   const { ends, work } = works();
   await side.begin(1_000, work);
   ends[0]?.();
@@ -31,7 +31,7 @@ it('has room for one work of any size', async () => {
 });
 
 it('begins nothing after a failure, and tells of the first one when all have ended', async () => {
-  const side = new SideBySide(100);
+  const side = new BoundedTaskGroup(100);
   const { ends, work } = works();
   expect(side.begin(1, work)).toBeUndefined();
   expect(side.begin(1, () => Promise.reject(new Error('first')))).toBeUndefined();
@@ -45,8 +45,8 @@ it('begins nothing after a failure, and tells of the first one when all have end
 
 it('work for many items lets the event loop take turns, even if it never waits', async () => {
   let done = 0;
-  const doneAtNextTurn = new Promise<number>((resolve) => setImmediate(() => resolve(done)));
-  await eachSideBySide(Array(5_000).keys(), 64, async () => done++);
-  expect(await doneAtNextTurn).toBeLessThan(500);
+  const doneAtNextTick = new Promise<number>((resolve) => setImmediate(() => resolve(done)));
+  await forEachConcurrently(Array(5_000).keys(), 64, async () => done++);
+  expect(await doneAtNextTick).toBeLessThan(500);
   expect(done).toBe(5_000);
 });

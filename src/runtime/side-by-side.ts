@@ -3,7 +3,7 @@
  * share the round trips to disks and other nodes, which each would otherwise need for itself. The memory that they hold
  * is limited.
  *
- *   const storing = new SideBySide(8_000_000);
+ *   const storing = new BoundedTaskGroup(8_000_000);
  *   for (const one of contents) {
  *     const full = storing.begin(one.length, () => store(one));
  *     if (full !== undefined) await full;
@@ -11,12 +11,12 @@
  *   await storing.allDone();
  */
 
-import { setImmediate as nextTurn } from 'node:timers/promises';
+import { setImmediate as nextTick } from 'node:timers/promises';
 
 /** Work that never waits for a disk or a peer would otherwise keep the node from answering until all items are done. */
-const itemsPerTurn = 256;
+const itemsPerTick = 256;
 
-export class SideBySide {
+export class BoundedTaskGroup {
   readonly #bytesMax: number;
   readonly #running = new Set<Promise<void>>();
   #bytes = 0;
@@ -33,7 +33,7 @@ export class SideBySide {
    */
   begin(bytes: number, work: () => Promise<void>): Promise<void> | undefined {
     if (this.#failure !== undefined) throw this.#failure.cause;
-    if (!this.#hasRoom(bytes)) return this.#beginLater(bytes, work);
+    if (!this.#hasCapacity(bytes)) return this.#beginLater(bytes, work);
     this.#bytes += bytes;
     const running = work()
       .catch((cause: unknown) => {
@@ -48,11 +48,11 @@ export class SideBySide {
   }
 
   async #beginLater(bytes: number, work: () => Promise<void>): Promise<void> {
-    while (!this.#hasRoom(bytes)) await Promise.race(this.#running);
+    while (!this.#hasCapacity(bytes)) await Promise.race(this.#running);
     await this.begin(bytes, work);
   }
 
-  #hasRoom(bytes: number): boolean {
+  #hasCapacity(bytes: number): boolean {
     return this.#running.size === 0 || this.#bytes + bytes <= this.#bytesMax;
   }
 
@@ -64,12 +64,12 @@ export class SideBySide {
 }
 
 /**
- * Does the work for each item, for at most `atOnce` items at a time.
+ * Does the work for each item, for at most `concurrency` items at a time.
  * @throws the first error, once the work that had begun has ended; no further item is taken after an error
  */
-export async function eachSideBySide<Item>(
+export async function forEachConcurrently<Item>(
   items: Iterable<Item>,
-  atOnce: number,
+  concurrency: number,
   work: (item: Item) => Promise<unknown>,
 ): Promise<void> {
   const all = [...items];
@@ -79,12 +79,12 @@ export async function eachSideBySide<Item>(
   const takeItems = async () => {
     while (next < all.length && failures.length === 0) {
       const at = next++;
-      if (at > 0 && at % itemsPerTurn === 0) pause = nextTurn();
+      if (at > 0 && at % itemsPerTick === 0) pause = nextTick();
       if (pause !== undefined) await pause;
       await work(all[at]!);
     }
   };
-  const length = Math.min(atOnce, all.length);
+  const length = Math.min(concurrency, all.length);
   await Promise.all(Array.from({ length }, () => takeItems().catch((cause) => failures.push(cause))));
   if (failures.length > 0) throw failures[0];
 }

@@ -1,7 +1,7 @@
 import { randomBytes } from 'node:crypto';
-import type { Random } from './ports.ts';
+import type { RandomSource } from './ports.ts';
 
-export const systemRandom: Random = {
+export const systemRandom: RandomSource = {
   next: () => Math.random(),
   hex: (bytes) => randomBytes(bytes).toString('hex'),
 };

@@ -1,33 +1,33 @@
-/** The inner side of a {@link Thread}: answers its questions one after the other. */
+/** The inner side of a {@link WorkerThread}: answers its questions one after the other. */
 
 import { parentPort } from 'node:worker_threads';
 import { assert } from '../errors/errors.ts';
-import { outOfMemoryStatus, type ThreadOrder } from './thread.ts';
+import { outOfMemoryExitCode, type WorkerThreadMessage } from './thread.ts';
 
 /** Ends the calling thread as a full heap does, for memory that lies outside of its heap. */
-export function exitOutOfMemory(): never {
-  process.exit(outOfMemoryStatus);
+export function exitThreadOutOfMemory(): never {
+  process.exit(outOfMemoryExitCode);
 }
 
-/** @param told turns an error into the plain data that the asking side gets */
-export function answerQuestions<Question>(
-  answer: (question: Question, giveSign: (sign: unknown) => void) => Promise<unknown> | unknown,
-  told: (error: unknown) => unknown,
+/** @param serializeError turns an error into the plain data that the asking side gets */
+export function serveThreadRequests<ThreadRequest>(
+  handle: (request: ThreadRequest, reportProgress: (sign: unknown) => void) => Promise<unknown> | unknown,
+  serializeError: (error: unknown) => unknown,
 ): void {
   const port = parentPort;
   assert(port !== null, 'this module runs in a thread');
   let work: Promise<void> = Promise.resolve();
-  port.on('message', (order: ThreadOrder<Question>) => {
-    if (order === 'end') process.exit();
-    const { number, question } = order;
+  port.on('message', (message: WorkerThreadMessage<ThreadRequest>) => {
+    if (message === 'end') process.exit();
+    const { number, request } = message;
     work = work.then(async () => {
       try {
         port.postMessage({
           number,
-          answer: await answer(question, (sign) => port.postMessage({ number, sign })),
+          answer: await handle(request, (sign) => port.postMessage({ number, sign })),
         });
       } catch (error) {
-        port.postMessage({ number, error: told(error) });
+        port.postMessage({ number, error: serializeError(error) });
       }
     });
   });

@@ -22,45 +22,45 @@ const slowFactor = 10;
 const idleMs = 50;
 const shortOnesMax = 16;
 /** Each waiting question counts as this much at least. */
-const questionBytes = 4_000;
+const requestBytes = 4_000;
 
-interface Wish {
+interface ThreadRequestOptions {
   /** The question runs no code and no selector of a user. */
   readonly isShort?: boolean;
   /** The memory that the question holds while it waits. */
   readonly bytes?: number;
   /** The user who has caused the question, if the tenant is not a user. */
-  readonly asker?: string | undefined;
+  readonly requester?: string | undefined;
 }
 
-interface Question {
+interface QueuedRequest {
   readonly tenant: string;
   readonly isShort: boolean;
-  readonly asker: string | undefined;
+  readonly requester: string | undefined;
   readonly start: (isSlow: boolean) => void;
 }
 
-export class ThreadQueue {
+export class FairThreadQueue {
   readonly #atOnceMax: number;
   readonly #memory = new MemoryLedger();
   /** By tenant: the number of its questions in the thread. */
   readonly #running = new Map<string, number>();
   /** The askers who have a question in the thread. */
-  readonly #asking = new Set<string | undefined>();
+  readonly #activeRequesters = new Set<string | undefined>();
   /** By tenant or asker: the time until which it is slow. */
   readonly #slowUntil = new Map<string, number>();
   /** Tenants that wait for their own questions in the thread. A waiting tenant is here or in one of the two lines. */
-  readonly #held = new FairQueue<Question>();
+  readonly #held = new FairQueue<QueuedRequest>();
   /** Tenants that wait because the thread is full or their asker is in it. */
-  readonly #line = new FairQueue<Question>();
+  readonly #ready = new FairQueue<QueuedRequest>();
   /** Slow tenants that are ready for their turn. */
-  readonly #slowLine = new FairQueue<Question>();
+  readonly #slowReady = new FairQueue<QueuedRequest>();
   #isSlowRunning = false;
   #othersRunning = 0;
-  #othersAnsweredAt = Number.NEGATIVE_INFINITY;
+  #othersRespondedAt = Number.NEGATIVE_INFINITY;
   /** The end of the time that invariant 3 gives the others. */
   #othersUntil = 0;
-  #answeredAt = 0;
+  #respondedAt = 0;
   #timer: NodeJS.Timeout | undefined;
 
   /** @param atOnceMax the questions of all tenants that may be in the thread together */
@@ -76,79 +76,79 @@ export class ThreadQueue {
     return this.#othersRunning + Number(this.#isSlowRunning) >= this.#atOnceMax;
   }
 
-  /** Calls `ask` in the tenant's turn. @throws TercetError `too_many_requests` */
-  async run<Answer>(tenant: string, ask: () => Promise<Answer>, wish: Wish = {}): Promise<Answer> {
-    const { isShort = false } = wish;
-    const asker = isShort ? undefined : wish.asker;
+  /** Calls `send` in the tenant's turn. @throws TercetError `too_many_requests` */
+  async run<Result>(tenant: string, send: () => Promise<Result>, options: ThreadRequestOptions = {}): Promise<Result> {
+    const { isShort = false } = options;
+    const requester = isShort ? undefined : options.requester;
     if (this.#memory.bytesOf(tenant) >= limits.threadQueueBytesMax) {
       const reason = `More than ${limits.threadQueueBytesMax} bytes of work wait for a thread (threadQueueBytesMax).`;
       throw failure('too_many_requests', reason, { limit: 'threadQueueBytesMax' });
     }
     const reservation = { tenant, bytes: 0 };
-    this.#memory.reserve(reservation, Math.max(wish.bytes ?? 0, questionBytes));
+    this.#memory.reserve(reservation, Math.max(options.bytes ?? 0, requestBytes));
     const isSlow = await new Promise<boolean>((start) => {
       const queue = this.#queueOf(tenant);
-      queue.add(tenant, { tenant, isShort, asker, start });
-      if (queue !== this.#slowLine) this.#advance(tenant, queue);
-      this.#advanceSlowLine();
+      queue.add(tenant, { tenant, isShort, requester, start });
+      if (queue !== this.#slowReady) this.#advance(tenant, queue);
+      this.#advanceSlowTenants();
     });
     const sentAt = performance.now();
     try {
-      return await ask();
+      return await send();
     } finally {
       this.#memory.release(reservation);
-      this.#answered({ tenant, asker, isShort }, isSlow, sentAt);
+      this.#onResponse({ tenant, requester, isShort }, isSlow, sentAt);
     }
   }
 
-  #queueOf(tenant: string): FairQueue<Question> {
-    if (this.#line.has(tenant)) return this.#line;
-    return this.#slowLine.has(tenant) ? this.#slowLine : this.#held;
+  #queueOf(tenant: string): FairQueue<QueuedRequest> {
+    if (this.#ready.has(tenant)) return this.#ready;
+    return this.#slowReady.has(tenant) ? this.#slowReady : this.#held;
   }
 
-  #answered({ tenant, asker, isShort }: Omit<Question, 'start'>, isSlow: boolean, sentAt: number): void {
+  #onResponse({ tenant, requester, isShort }: Omit<QueuedRequest, 'start'>, isSlow: boolean, sentAt: number): void {
     const now = performance.now();
     // The thread began this question when it had answered the previous one.
-    const tookMs = now - Math.max(sentAt, this.#answeredAt);
-    this.#answeredAt = now;
+    const tookMs = now - Math.max(sentAt, this.#respondedAt);
+    this.#respondedAt = now;
     this.#countRunning(tenant, -1);
     if (isSlow) this.#isSlowRunning = false;
     else {
       this.#othersRunning -= 1;
-      this.#asking.delete(asker);
+      this.#activeRequesters.delete(requester);
     }
     if (!isShort && tookMs > longMs) {
       for (const [name, until] of this.#slowUntil) if (until < now) this.#slowUntil.delete(name);
-      for (const name of [tenant, asker ?? tenant]) this.#slowUntil.set(name, now + tookMs * slowFactor);
+      for (const name of [tenant, requester ?? tenant]) this.#slowUntil.set(name, now + tookMs * slowFactor);
       this.#othersUntil = now + tookMs;
-    } else if (!isSlow) this.#othersAnsweredAt = now;
-    this.#queueOf(tenant).moveTenant(tenant, this.#line);
+    } else if (!isSlow) this.#othersRespondedAt = now;
+    this.#queueOf(tenant).moveTenant(tenant, this.#ready);
     // The slow tenants must get their turn also while others keep the thread full.
-    this.#advanceSlowLine();
-    for (const next of this.#line.tenants()) {
+    this.#advanceSlowTenants();
+    for (const next of this.#ready.tenants()) {
       if (this.#isFull) break;
-      this.#advance(next, this.#line);
+      this.#advance(next, this.#ready);
     }
-    this.#advanceSlowLine();
+    this.#advanceSlowTenants();
   }
 
   /** Starts the questions of a tenant that may start, and moves the tenant to the queue in which the next one waits. */
-  #advance(tenant: string, queue: FairQueue<Question>): void {
+  #advance(tenant: string, queue: FairQueue<QueuedRequest>): void {
     let waitsIn = this.#held;
-    for (const question of queue.itemsOf(tenant)) {
-      const { asker, isShort } = question;
+    for (const request of queue.itemsOf(tenant)) {
+      const { requester, isShort } = request;
       if ((this.#running.get(tenant) ?? 0) >= (isShort ? shortOnesMax : 1)) break;
-      if (!isShort && (this.#isSlow(tenant) || this.#isSlow(asker))) waitsIn = this.#slowLine;
-      else if (this.#isFull || this.#asking.has(asker)) waitsIn = this.#line;
+      if (!isShort && (this.#isSlow(tenant) || this.#isSlow(requester))) waitsIn = this.#slowReady;
+      else if (this.#isFull || this.#activeRequesters.has(requester)) waitsIn = this.#ready;
       if (waitsIn !== this.#held) break;
-      if (asker !== undefined) this.#asking.add(asker);
+      if (requester !== undefined) this.#activeRequesters.add(requester);
       this.#othersRunning += 1;
       this.#countRunning(tenant, 1);
-      queue.delete(tenant, question);
-      question.start(false);
+      queue.delete(tenant, request);
+      request.start(false);
     }
     // A tenant that goes on waiting in the line keeps its position there.
-    if (queue !== this.#line || waitsIn !== this.#line) queue.moveTenant(tenant, waitsIn);
+    if (queue !== this.#ready || waitsIn !== this.#ready) queue.moveTenant(tenant, waitsIn);
   }
 
   #countRunning(tenant: string, more: 1 | -1): void {
@@ -161,19 +161,19 @@ export class ThreadQueue {
     return name !== undefined && (this.#slowUntil.get(name) ?? 0) > performance.now();
   }
 
-  #advanceSlowLine(): void {
+  #advanceSlowTenants(): void {
     clearTimeout(this.#timer);
-    if (this.#slowLine.size === 0 || this.#isSlowRunning || this.#isFull) return;
-    const areOthersBusy = this.#othersRunning + this.#line.size > 0;
-    const idleAt = areOthersBusy ? Number.POSITIVE_INFINITY : this.#othersAnsweredAt + idleMs;
+    if (this.#slowReady.size === 0 || this.#isSlowRunning || this.#isFull) return;
+    const areOthersBusy = this.#othersRunning + this.#ready.size > 0;
+    const idleAt = areOthersBusy ? Number.POSITIVE_INFINITY : this.#othersRespondedAt + idleMs;
     const waitMs = Math.min(idleAt, this.#othersUntil) - performance.now();
     if (waitMs > 0) {
-      this.#timer = setTimeout(() => this.#advanceSlowLine(), waitMs);
+      this.#timer = setTimeout(() => this.#advanceSlowTenants(), waitMs);
       return;
     }
-    const question = this.#slowLine.shift(this.#held)!;
+    const request = this.#slowReady.shift(this.#held)!;
     this.#isSlowRunning = true;
-    this.#countRunning(question.tenant, 1);
-    question.start(true);
+    this.#countRunning(request.tenant, 1);
+    request.start(true);
   }
 }

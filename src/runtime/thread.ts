@@ -4,7 +4,7 @@
  */
 
 import { Worker } from 'node:worker_threads';
-import { announceEnd, newThreadState, type ThreadState } from './safepoints.ts';
+import { announceThreadStop, createSafepointState, type ThreadSafepointState } from './safepoints.ts';
 
 /**
  * The thread ended before it answered. The work for the question may have been done or not. Only the question that the thread was
@@ -24,11 +24,11 @@ export class ThreadEnded extends Error {
 }
 
 /** Whether the thread ended because of this question, which took too long or all memory. */
-export function isToBlame(error: unknown): error is ThreadEnded {
+export function isThreadEndedByRequest(error: unknown): error is ThreadEnded {
   return error instanceof ThreadEnded && (error.isTooSlow || error.cause !== undefined);
 }
 
-export interface ThreadOptions {
+export interface WorkerThreadOptions {
   /** The URL of the thread's module without its file ending, made from `import.meta.url`. */
   readonly module: URL;
   readonly data: unknown;
@@ -36,30 +36,30 @@ export interface ThreadOptions {
 }
 
 /** The `workerData` of a thread. */
-export interface ThreadData<Data> {
+export interface WorkerThreadData<Data> {
   readonly data: Data;
-  readonly state: ThreadState;
+  readonly state: ThreadSafepointState;
 }
 
-export type ThreadOrder<Question> = { readonly number: number; readonly question: Question } | 'end';
+export type WorkerThreadMessage<ThreadRequest> = { readonly number: number; readonly request: ThreadRequest } | 'end';
 
 /** An exit status that Node itself does not use. */
-export const outOfMemoryStatus = 100;
+export const outOfMemoryExitCode = 100;
 
-interface Started {
+interface RunningWorker {
   readonly worker: Worker;
-  readonly state: ThreadState;
+  readonly state: ThreadSafepointState;
   readonly exited: Promise<void>;
 }
 
-interface Asked {
+interface PendingRequest {
   readonly resolve: (answer: unknown) => void;
   readonly reject: (error: unknown) => void;
   readonly timeMsMax: number;
   lastSign: unknown;
 }
 
-interface Answer {
+interface ThreadResponse {
   readonly number: number;
   /** A sign of life. The answer is still to come. */
   readonly sign?: unknown;
@@ -67,17 +67,17 @@ interface Answer {
   readonly error?: unknown;
 }
 
-export class Thread<Question> {
-  readonly #options: ThreadOptions;
-  readonly #asked = new Map<number, Asked>();
-  #started: Started | undefined;
+export class WorkerThread<ThreadRequest> {
+  readonly #options: WorkerThreadOptions;
+  readonly #pending = new Map<number, PendingRequest>();
+  #started: RunningWorker | undefined;
   #number = 0;
   #timer: NodeJS.Timeout | undefined;
   /** The end of the last worker. A worker keeps its files open until it has ended, so the next one waits for this. */
-  #leaving: Promise<void> | undefined;
+  #stopping: Promise<void> | undefined;
   #isClosed = false;
 
-  constructor(options: ThreadOptions) {
+  constructor(options: WorkerThreadOptions) {
     this.#options = options;
   }
 
@@ -85,21 +85,21 @@ export class Thread<Question> {
    * Questions are answered in order. The time of a question counts from its turn, or from the last sign of life.
    * @throws ThreadEnded; or the error of the thread's side, as plain data
    */
-  async ask<Given>(question: Question, timeMsMax = Number.POSITIVE_INFINITY): Promise<Given> {
-    while (this.#leaving !== undefined) await this.#leaving;
+  async ask<Result>(request: ThreadRequest, timeMsMax = Number.POSITIVE_INFINITY): Promise<Result> {
+    while (this.#stopping !== undefined) await this.#stopping;
     if (this.#isClosed) throw new ThreadEnded(false, {});
-    const worker = this.#running();
+    const worker = this.#ensureWorker();
     this.#number += 1;
     const number = this.#number;
-    return new Promise<Given>((resolve, reject) => {
-      this.#asked.set(number, {
-        resolve: resolve as Asked['resolve'],
+    return new Promise<Result>((resolve, reject) => {
+      this.#pending.set(number, {
+        resolve: resolve as PendingRequest['resolve'],
         reject,
         timeMsMax,
         lastSign: undefined,
       });
-      worker.postMessage({ number, question });
-      if (this.#asked.size === 1) this.#watch();
+      worker.postMessage({ number, request });
+      if (this.#pending.size === 1) this.#restartTimeout();
     });
   }
 
@@ -111,44 +111,44 @@ export class Thread<Question> {
   async close(): Promise<void> {
     this.#isClosed = true;
     this.#end(false);
-    await this.#leaving;
+    await this.#stopping;
   }
 
-  #running(): Worker {
+  #ensureWorker(): Worker {
     if (this.#started !== undefined) return this.#started.worker;
     const { data, heapMegabytesMax, module } = this.#options;
-    const state = newThreadState();
+    const state = createSafepointState();
     const worker = new Worker(entryOf(module), {
-      workerData: { data, state } satisfies ThreadData<unknown>,
+      workerData: { data, state } satisfies WorkerThreadData<unknown>,
       resourceLimits: { maxOldGenerationSizeMb: heapMegabytesMax },
     });
     this.#started = { worker, state, exited: new Promise((resolve) => worker.once('exit', () => resolve())) };
-    worker.on('message', (answer: Answer) => this.#answered(answer));
+    worker.on('message', (response: ThreadResponse) => this.#onResponse(response));
     const ended = (cause?: unknown) => {
       if (this.#started?.worker === worker) this.#end(false, cause);
     };
     worker.on('error', ended);
-    worker.on('exit', (status) => ended(status === outOfMemoryStatus ? new Error('out of memory') : undefined));
+    worker.on('exit', (status) => ended(status === outOfMemoryExitCode ? new Error('out of memory') : undefined));
     return worker;
   }
 
-  #answered({ answer, error, number, sign }: Answer): void {
-    const asked = this.#asked.get(number);
+  #onResponse({ answer, error, number, sign }: ThreadResponse): void {
+    const pending = this.#pending.get(number);
     if (sign !== undefined) {
-      if (asked !== undefined) asked.lastSign = sign;
-      this.#watch();
+      if (pending !== undefined) pending.lastSign = sign;
+      this.#restartTimeout();
       return;
     }
-    this.#asked.delete(number);
-    this.#watch();
-    if (error === undefined) asked?.resolve(answer);
-    else asked?.reject(error);
+    this.#pending.delete(number);
+    this.#restartTimeout();
+    if (error === undefined) pending?.resolve(answer);
+    else pending?.reject(error);
   }
 
   /** Starts the timer of the question whose turn it is. Without questions, the thread does not keep the process alive. */
-  #watch(): void {
+  #restartTimeout(): void {
     clearTimeout(this.#timer);
-    const [next] = this.#asked.values();
+    const [next] = this.#pending.values();
     if (next === undefined) {
       this.#started?.worker.unref();
       return;
@@ -165,21 +165,21 @@ export class Thread<Question> {
     const started = this.#started;
     this.#started = undefined;
     if (started !== undefined) {
-      const left = stop(started).then(() => {
-        if (this.#leaving === left) this.#leaving = undefined;
+      const stopping = stop(started).then(() => {
+        if (this.#stopping === stopping) this.#stopping = undefined;
       });
-      this.#leaving = left;
+      this.#stopping = stopping;
     }
-    const asked = [...this.#asked.values()];
-    this.#asked.clear();
-    for (const [place, { lastSign, reject }] of asked.entries())
-      reject(new ThreadEnded(isTooSlow && place === 0, { lastSign, ...(place === 0 && { cause }) }));
+    const pending = [...this.#pending.values()];
+    this.#pending.clear();
+    for (const [index, { lastSign, reject }] of pending.entries())
+      reject(new ThreadEnded(isTooSlow && index === 0, { lastSign, ...(index === 0 && { cause }) }));
   }
 }
 
-async function stop({ exited, state, worker }: Started): Promise<void> {
+async function stop({ exited, state, worker }: RunningWorker): Promise<void> {
   worker.ref();
-  if (announceEnd(state) === 'ask') worker.postMessage('end');
+  if (announceThreadStop(state) === 'ask') worker.postMessage('end');
   else await worker.terminate();
   await exited;
 }

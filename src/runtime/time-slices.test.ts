@@ -2,7 +2,7 @@ import { performance } from 'node:perf_hooks';
 import { setImmediate as nextLook } from 'node:timers/promises';
 import fc from 'fast-check';
 import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest';
-import { expectConnections, runInSlices, type Tenant, yieldIfDue } from './time-slices.ts';
+import { prioritizeNewConnections, runInTimeSlices, type Tenant, yieldIfTimeSliceOver } from './time-slices.ts';
 
 /** The clock moves only by the steps of the work, so that the tests count work and not time. */
 let nowMs = 0;
@@ -38,7 +38,7 @@ async function whileBusy(
     }
   }
   const running = crowd.flatMap(({ jobs, stepMs }, place) =>
-    Array.from({ length: jobs }, () => runInSlices(`user:${place}`, steps(place, stepMs))),
+    Array.from({ length: jobs }, () => runInTimeSlices(`user:${place}`, steps(place, stepMs))),
   );
   await watch(usedMs);
   isOver = true;
@@ -49,7 +49,7 @@ async function whileBusy(
 
 describe('time slices', () => {
   it('let work go on at once while the thread has time', () => {
-    expect(yieldIfDue('user:anna')).toBeUndefined();
+    expect(yieldIfTimeSliceOver('user:anna')).toBeUndefined();
   });
 
   it('let the event loop look for events after 30 ms at most, however much work waits', async () => {
@@ -89,7 +89,7 @@ describe('time slices', () => {
     const [usedMs] = await whileBusy([{ jobs: 50, stepMs: 1 }], async () => {
       for (let connections = 0; connections < 400; connections += 1) {
         nowMs += 0.25;
-        expectConnections();
+        prioritizeNewConnections();
         await nextLook();
       }
     });
@@ -105,7 +105,7 @@ describe('time slices', () => {
         await whileBusy(crowd, async () => {
           for (const _tenant of crowd) await nextLook();
           const before = nowMs;
-          await yieldIfDue('user:newcomer');
+          await yieldIfTimeSliceOver('user:newcomer');
           waitedMs = nowMs - before;
         });
         expect(waitedMs).toBe(0);
@@ -116,7 +116,7 @@ describe('time slices', () => {
   it('do not let a stream of newcomers starve a busy tenant', async () => {
     const newcomers: Promise<void>[] = [];
     const visit = async (tenant: Tenant) => {
-      await yieldIfDue(tenant);
+      await yieldIfTimeSliceOver(tenant);
       nowMs += 5;
     };
     const [usedMs] = await whileBusy([{ jobs: 1, stepMs: 1 }], async () => {
@@ -136,7 +136,7 @@ describe('time slices', () => {
       if (isFailing) throw new Error('a step failed');
       return 'done';
     }
-    expect(await runInSlices('user:anna', steps(false))).toBe('done');
-    await expect(runInSlices('user:anna', steps(true))).rejects.toThrow('a step failed');
+    expect(await runInTimeSlices('user:anna', steps(false))).toBe('done');
+    await expect(runInTimeSlices('user:anna', steps(true))).rejects.toThrow('a step failed');
   });
 });

@@ -4,7 +4,7 @@
  *
  *     for (const row of rows) {
  *       handle(row);
- *       const pause = yieldIfDue(tenant);
+ *       const pause = yieldIfTimeSliceOver(tenant);
  *       if (pause !== undefined) await pause;
  *     }
  *
@@ -37,17 +37,17 @@ let servedUntil = 0;
 let emptyRounds = 0;
 
 /** Undefined: the work may go on at once. Otherwise it has to await the result first. */
-export function yieldIfDue(tenant: Tenant): Promise<void> | undefined {
+export function yieldIfTimeSliceOver(tenant: Tenant): Promise<void> | undefined {
   const now = performance.now();
   if (now < endOfSlice(now)) return undefined;
-  return new Promise((goOn) => inNextSlice(tenant, goOn));
+  return new Promise((resume) => queueForNextTimeSlice(tenant, resume));
 }
 
 /**
  * Whether events have kept the event loop from its next round for several slices, as thousands of requests do that arrive together.
  * The first call in a round begins its slice.
  */
-export function isOverdue(): boolean {
+export function isEventLoopOverdue(): boolean {
   const now = performance.now();
   return now > endOfSlice(now) + 4 * sliceMs;
 }
@@ -56,7 +56,7 @@ export function isOverdue(): boolean {
  * Queues short work, which must not throw. This is for an event that concerns thousands, such as a commit that wakes feeds: it
  * costs far less than to wake each of them only to let it wait for its slice.
  */
-export function inNextSlice(tenant: Tenant, work: () => void): void {
+export function queueForNextTimeSlice(tenant: Tenant, work: () => void): void {
   endOfSlice(performance.now());
   (busy.has(tenant) ? busy : sparse).add(tenant, work);
 }
@@ -71,9 +71,9 @@ function endOfSlice(now: number): number {
 }
 
 /** Runs pure code to its end. The code is a generator that yields wherever it may be interrupted. */
-export async function runInSlices<Result>(tenant: Tenant, steps: Iterator<unknown, Result>): Promise<Result> {
+export async function runInTimeSlices<Result>(tenant: Tenant, steps: Iterator<unknown, Result>): Promise<Result> {
   for (;;) {
-    const pause = yieldIfDue(tenant);
+    const pause = yieldIfTimeSliceOver(tenant);
     if (pause !== undefined) await pause;
     const step = steps.next();
     if (step.done === true) return step.value;
@@ -84,7 +84,7 @@ export async function runInSlices<Result>(tenant: Tenant, steps: Iterator<unknow
  * To be called for each new connection. The event loop accepts only one in each round, so the last of 200 would wait for 200
  * rounds of slices. While connections keep coming, they get a slice of their own, which is filled with empty rounds.
  */
-export function expectConnections(): void {
+export function prioritizeNewConnections(): void {
   isConnectionExpected = true;
 }
 
@@ -117,16 +117,16 @@ async function serve(queue: FairQueue<() => void, Tenant>): Promise<void> {
     queue.moveTenant(tenant, busy);
     if (!busy.has(tenant)) continue;
     sliceEndsAt = now + sliceMs;
-    for (const goOn of busy.itemsOf(tenant)) {
-      busy.delete(tenant, goOn);
-      goOn();
-      await promisesSettled();
+    for (const resume of busy.itemsOf(tenant)) {
+      busy.delete(tenant, resume);
+      resume();
+      await drainMicrotasks();
       if (performance.now() >= sliceEndsAt) break;
     }
   }
 }
 
 /** Resolves when the work that was let go has come to its next real wait: a tick asked for by a microtask follows all microtasks. */
-export function promisesSettled(): Promise<void> {
+export function drainMicrotasks(): Promise<void> {
   return new Promise((resolve) => queueMicrotask(() => process.nextTick(resolve)));
 }

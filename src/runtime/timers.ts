@@ -1,7 +1,7 @@
 import type { Clock } from './ports.ts';
 
 /** The pending timers of one part, so that it can end all of them at once. */
-export class Timers {
+export class TimerGroup {
   /** The work of each timer, by the function that cancels it. */
   readonly #pending = new Map<() => void, () => void>();
 

@@ -10,7 +10,7 @@ const unknownAuthority: ReadonlySet<string> = new Set([
 ]);
 
 /** Undefined for an error that has another cause. */
-export function tlsReason(error: unknown): string | undefined {
+export function explainTlsError(error: unknown): string | undefined {
   const { code = '', message, reason } = (error ?? {}) as NodeJS.ErrnoException & { readonly reason?: string };
   if (unknownAuthority.has(code)) {
     return `its certificate comes from an authority that is not trusted here (${message}): name the authority with --tls-ca FILE`;

@@ -7,12 +7,12 @@ import { Agent, request as httpsRequest } from 'node:https';
 import { Readable } from 'node:stream';
 import { pipeline } from 'node:stream/promises';
 import type { ReadableStream } from 'node:stream/web';
-import type { ConnectOptionsSource } from './certificates.ts';
+import type { TlsConnectOptionsSource } from './certificates.ts';
 
 /** `Response` throws when it gets a body with one of these status codes. */
 const withoutBody: ReadonlySet<number> = new Set([204, 205, 304]);
 
-export function trustingFetch(trust: ConnectOptionsSource): typeof fetch {
+export function createFetchWithCustomCa(trust: TlsConnectOptionsSource): typeof fetch {
   const agent = new Agent({ keepAlive: true });
   return (input, init = {}) => {
     const url = new URL(input instanceof Request ? input.url : input);
@@ -32,12 +32,12 @@ function send(url: URL, { body, headers, method = 'GET', signal }: RequestInit, 
       ...(signal && { signal }),
     });
     request.on('error', fail);
-    request.once('response', (answer) => {
-      const { rawHeaders, statusCode: status = 0 } = answer;
+    request.once('response', (response) => {
+      const { rawHeaders, statusCode: status = 0 } = response;
       const names = new Headers();
       for (let at = 0; at < rawHeaders.length; at += 2) names.append(rawHeaders[at] ?? '', rawHeaders[at + 1] ?? '');
-      const content = withoutBody.has(status) || method === 'HEAD' ? null : Readable.toWeb(answer);
-      if (content === null) answer.resume();
+      const content = withoutBody.has(status) || method === 'HEAD' ? null : Readable.toWeb(response);
+      if (content === null) response.resume();
       resolve(new Response(content as ConstructorParameters<typeof Response>[0], { status, headers: names }));
     });
     if (body instanceof globalThis.ReadableStream) {

@@ -1,43 +1,43 @@
-import { setImmediate as nextTurn } from 'node:timers/promises';
+import { setImmediate as nextTick } from 'node:timers/promises';
 import { expect, it } from 'vitest';
-import { uncaughtDuring } from '../../test/support/uncaught-errors.ts';
-import { atTurnEnd } from './turn-end.ts';
+import { uncaughtErrorsDuring } from '../../test/support/uncaught-errors.ts';
+import { runAtEndOfTick } from './turn-end.ts';
 
 it('What work makes, and what its promises lead to, is done at the same end of a turn, in order', async () => {
   const done: string[] = [];
-  atTurnEnd(() => {
+  runAtEndOfTick(() => {
     done.push('edits gathered');
     setImmediate(() => done.push('the next turn'));
     void Promise.resolve()
       .then(() => Promise.resolve())
-      .then(() => atTurnEnd(() => done.push('answered')));
-    atTurnEnd(() => done.push('proposed'));
+      .then(() => runAtEndOfTick(() => done.push('answered')));
+    runAtEndOfTick(() => done.push('proposed'));
   });
-  atTurnEnd(() => done.push('reads gathered'));
+  runAtEndOfTick(() => done.push('reads gathered'));
   expect(done).toEqual([]);
-  await nextTurn();
-  await nextTurn();
+  await nextTick();
+  await nextTick();
   expect(done).toEqual(['edits gathered', 'reads gathered', 'proposed', 'answered', 'the next turn']);
 });
 
 it('Work that throws keeps no other from being done', async () => {
   const done: string[] = [];
-  const uncaught = await uncaughtDuring(async () => {
-    atTurnEnd(() => {
-      atTurnEnd(() => done.push('made by it'));
+  const uncaught = await uncaughtErrorsDuring(async () => {
+    runAtEndOfTick(() => {
+      runAtEndOfTick(() => done.push('made by it'));
       throw new Error('a defect');
     });
-    atTurnEnd(() => done.push('beside it'));
-    atTurnEnd(() => {
+    runAtEndOfTick(() => done.push('beside it'));
+    runAtEndOfTick(() => {
       throw new Error('another one');
     });
-    await nextTurn();
-    await nextTurn();
+    await nextTick();
+    await nextTick();
   });
   expect(uncaught).toEqual([new Error('a defect'), new Error('another one')]);
   expect(done).toEqual(['beside it', 'made by it']);
-  atTurnEnd(() => done.push('later'));
-  await nextTurn();
+  runAtEndOfTick(() => done.push('later'));
+  await nextTick();
   expect(done).toContain('later');
 });
 
@@ -46,11 +46,11 @@ it('Work without end lets the events of the next turn come', async () => {
   let isOver = false;
   const step = () => {
     steps += 1;
-    if (!isOver && steps < 1_000) atTurnEnd(step);
+    if (!isOver && steps < 1_000) runAtEndOfTick(step);
   };
-  atTurnEnd(step);
-  await nextTurn();
-  await nextTurn();
+  runAtEndOfTick(step);
+  await nextTick();
+  await nextTick();
   isOver = true;
   expect(steps).toBeGreaterThan(1);
   expect(steps).toBeLessThan(1_000);

@@ -22,7 +22,7 @@ let isDue = false;
  * Runs `work` at the end of this turn, never before this call returns. An error of `work` becomes an uncaught exception,
  * and the other work is still done.
  */
-export function atTurnEnd(work: () => void): void {
+export function runAtEndOfTick(work: () => void): void {
   waiting.push(work);
   if (isDue) return;
   isDue = true;
@@ -33,9 +33,9 @@ function runRound(): void {
   const works = waiting;
   waiting = [];
   rounds += 1;
-  // `goOn` must run after everything that the work's promises lead to. A microtask comes after their reactions, and the
+  // `continueOrFinish` must run after everything that the work's promises lead to. A microtask comes after their reactions, and the
   // tick that it asks for comes after the microtasks that these add.
-  queueMicrotask(() => process.nextTick(goOn));
+  queueMicrotask(() => process.nextTick(continueOrFinish));
   for (const work of works) {
     try {
       work();
@@ -48,7 +48,7 @@ function runRound(): void {
   }
 }
 
-function goOn(): void {
+function continueOrFinish(): void {
   if (waiting.length > 0 && rounds < roundsMax) return runRound();
   rounds = 0;
   isDue = waiting.length > 0;

@@ -10,13 +10,13 @@ const manifest = createRequire(import.meta.url)('tercet/package.json') as {
 export const packageDirectory = dirname(createRequire(import.meta.url).resolve('tercet/package.json'));
 
 /** The version of this package. */
-export const version = manifest.version;
+export const packageVersion = manifest.version;
 
 /**
  * For programs that embed a node. For users of the command, scripts/tercet.mjs checks this before it loads any newer code.
  * @throws OptionsError for a version of Node on which a node would start, and then fail at the first write
  */
-export function checkNodeVersion(running: string): void {
+export function checkNodeJsVersion(running: string): void {
   const [major = 0, minor = 0] = numbersOf(running);
   const needed = manifest.engines.node.replace('>=', '');
   const [majorMin = 0, minorMin = 0] = numbersOf(needed);

@@ -1,7 +1,11 @@
 import type { Clock } from './ports.ts';
 
 /** The result of the work, or undefined once the time is over. The work goes on. No timer stays behind to keep the process alive. */
-export function within<Result>(clock: Clock, waitMs: number, work: Promise<Result>): Promise<Result | undefined> {
+export function awaitWithTimeout<Result>(
+  clock: Clock,
+  waitMs: number,
+  work: Promise<Result>,
+): Promise<Result | undefined> {
   return new Promise((resolve, reject) => {
     const cancel = clock.after(waitMs, () => resolve(undefined));
     void work.then(resolve, reject).finally(cancel);
@@ -12,7 +16,10 @@ export function within<Result>(clock: Clock, waitMs: number, work: Promise<Resul
  * The result of the work, or undefined once the signal aborts. Work that has begun goes on. A part that closes uses this for a
  * request whose response may take longer than a node has for stopping.
  */
-export function unlessAborted<Result>(signal: AbortSignal, work: () => Promise<Result>): Promise<Result | undefined> {
+export function awaitUnlessAborted<Result>(
+  signal: AbortSignal,
+  work: () => Promise<Result>,
+): Promise<Result | undefined> {
   return new Promise((resolve, reject) => {
     if (signal.aborted) return resolve(undefined);
     const giveUp = () => resolve(undefined);
@@ -23,7 +30,7 @@ export function unlessAborted<Result>(signal: AbortSignal, work: () => Promise<R
 }
 
 /** Gives the work a signal that aborts once the time is over, as that of `AbortSignal.timeout` does. No timer stays behind. */
-export async function withTimeout<Result>(
+export async function withTimeoutSignal<Result>(
   clock: Clock,
   timeoutMs: number,
   work: (signal: AbortSignal) => Promise<Result>,

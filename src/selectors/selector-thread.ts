@@ -2,25 +2,30 @@
 
 import { limits } from '../config/config.ts';
 import { TercetError } from '../errors/errors.ts';
-import { isWithinSize } from '../query/selector.ts';
-import { answerQuestions } from '../runtime/thread-port.ts';
-import { perform, type SelectorAnswer, type SelectorQuestion, SelectorWork } from './selector-work.ts';
+import { isJsonWithinSize } from '../query/selector.ts';
+import { serveThreadRequests } from '../runtime/thread-port.ts';
+import {
+  runSelectorTask,
+  SelectorEvaluator,
+  type SelectorThreadRequest,
+  type SelectorThreadResponse,
+} from './selector-work.ts';
 
-const keptMax = 16;
+const cachedMax = 16;
 /** Ordered by last use, the most recent last. */
-const kept = new Map<number, SelectorWork>();
+const cache = new Map<number, SelectorEvaluator>();
 
-answerQuestions<SelectorQuestion>(
-  ({ input, number, selector, task }): SelectorAnswer => {
-    const work = selector === undefined ? kept.get(number) : new SelectorWork(selector);
-    if (work === undefined) return { kind: 'unknown_selector' };
-    kept.delete(number);
-    kept.set(number, work);
-    if (kept.size > keptMax) kept.delete(kept.keys().next().value!);
-    const result = perform(work, task, input);
+serveThreadRequests<SelectorThreadRequest>(
+  ({ input, number, selector, task }): SelectorThreadResponse => {
+    const evaluator = selector === undefined ? cache.get(number) : new SelectorEvaluator(selector);
+    if (evaluator === undefined) return { kind: 'unknown_selector' };
+    cache.delete(number);
+    cache.set(number, evaluator);
+    if (cache.size > cachedMax) cache.delete(cache.keys().next().value!);
+    const result = runSelectorTask(evaluator, task, input);
     // The normal form of a selector has a few more values than the selector itself.
     const sizeMax = limits.selectorSizeMax + 3 * limits.selectorConditionsMax;
-    const isSmall = task === 'shown' || isWithinSize(result, sizeMax);
+    const isSmall = task === 'shown' || isJsonWithinSize(result, sizeMax);
     return isSmall ? { kind: 'done', result } : { kind: 'too_large' };
   },
   (error) => (error instanceof TercetError ? { code: error.code, reason: error.reason } : error),

@@ -1,53 +1,53 @@
 /** Everything that a node does with a client's selector. Inputs and results are plain data, so any thread can do the work. */
 
-import { withFields } from '../document/json/field-paths.ts';
-import { readJsonText, writeJsonText } from '../document/json/json-text.ts';
+import { projectDocumentFields } from '../document/json/field-paths.ts';
+import { parseLosslessJson, stringifyLosslessJson } from '../document/json/json-text.ts';
 import type { JsonObject } from '../document/json/json-values.ts';
-import { type Covering, coveringOf } from '../query/mango/covering.ts';
-import { fieldsOf, normalSelector } from '../query/mango/normal-selector.ts';
+import { type CoveringIndexFields, findCoveringIndexFields } from '../query/mango/covering.ts';
+import { fieldsReadBySelector, normalizeSelector } from '../query/mango/normal-selector.ts';
 import {
-  type FieldIndex,
+  findMissingIndexFields,
+  type IndexUnusableReason,
   indexableFields,
-  inOrderOfChoice,
-  missingIndexes,
-  type Plan,
+  indexUnusableReasonOf,
+  type MangoIndex,
   planQuery,
-  type Unfit,
-  unfitness,
-  type Wanted,
+  type QueryPlan,
+  type QueryPlannerInput,
+  rankCandidateIndexes,
 } from '../query/mango/planner.ts';
-import { type CompiledSelector, compileMeasured } from '../query/selector.ts';
+import { type CompiledSelector, compileCheckedSelector } from '../query/selector.ts';
 
 /** The parts of a query beside its selector that decide on the plan. */
-export type Order = Omit<Wanted, 'selector'>;
+export type QueryPlanOptions = Omit<QueryPlannerInput, 'selector'>;
 
-export type FieldPaths = readonly (readonly string[])[];
+export type ProjectedFieldPaths = readonly (readonly string[])[];
 
-interface Planning {
-  readonly order: Order;
-  readonly indexes: readonly FieldIndex[];
+interface PlanningInput {
+  readonly order: QueryPlanOptions;
+  readonly indexes: readonly MangoIndex[];
 }
 
 /** The facts for `_explain`. An index is named by its place in the list. */
-export interface Analysis {
+export interface QueryExplainAnalysis {
   readonly indexable: readonly string[];
   readonly unindexable: readonly string[];
-  readonly unfit: readonly (Unfit | undefined)[];
+  readonly unfit: readonly (IndexUnusableReason | undefined)[];
   /** The indexes that fit, the best first. */
   readonly ranked: readonly { readonly place: number; readonly used: number; readonly bounded: number }[];
 }
 
 const decoder = new TextDecoder();
 
-export class SelectorWork {
+export class SelectorEvaluator {
   readonly #selector: JsonObject;
   readonly #compiled: CompiledSelector;
   #normal: JsonObject | undefined;
 
-  /** @param selector one that measureSelector accepts, with plain numbers */
+  /** @param selector one that estimateSelectorCost accepts, with plain numbers */
   constructor(selector: JsonObject) {
     this.#selector = selector;
-    this.#compiled = compileMeasured(selector);
+    this.#compiled = compileCheckedSelector(selector);
   }
 
   patternSteps(): number {
@@ -58,40 +58,40 @@ export class SelectorWork {
     return this.#compiled.matches(JSON.parse(typeof json === 'string' ? json : decoder.decode(json)));
   }
 
-  shown({ json, paths }: { readonly json: Uint8Array; readonly paths: FieldPaths }): string {
-    return writeJsonText(withFields(readJsonText(json) as JsonObject, paths));
+  shown({ json, paths }: { readonly json: Uint8Array; readonly paths: ProjectedFieldPaths }): string {
+    return stringifyLosslessJson(projectDocumentFields(parseLosslessJson(json) as JsonObject, paths));
   }
 
   normal(): JsonObject {
-    this.#normal ??= normalSelector(this.#selector);
+    this.#normal ??= normalizeSelector(this.#selector);
     return this.#normal;
   }
 
-  plan({ indexes, order }: Planning): Plan | undefined {
+  plan({ indexes, order }: PlanningInput): QueryPlan | undefined {
     return planQuery({ ...order, selector: this.normal() }, indexes);
   }
 
   missingIndexes(sort: readonly string[]): readonly (readonly string[])[] {
-    return missingIndexes({ selector: this.normal(), sort });
+    return findMissingIndexFields({ selector: this.normal(), sort });
   }
 
-  covering(fields: readonly string[]): Covering | undefined {
-    return coveringOf(fields, this.normal());
+  covering(fields: readonly string[]): CoveringIndexFields | undefined {
+    return findCoveringIndexFields(fields, this.normal());
   }
 
-  analysis({ indexes, order }: Planning): Analysis {
+  analysis({ indexes, order }: PlanningInput): QueryExplainAnalysis {
     const selector = this.normal();
     const indexable = new Set(indexableFields(selector));
-    const unfit = indexes.map((index) => unfitness({ ...order, selector }, index));
+    const unfit = indexes.map((index) => indexUnusableReasonOf({ ...order, selector }, index));
     const fit = indexes.filter((_, place) => unfit[place] === undefined);
     const places = new Map(indexes.map((index, place) => [index, place]));
     return {
       indexable: [...indexable].sort(),
-      unindexable: fieldsOf(selector)
+      unindexable: fieldsReadBySelector(selector)
         .filter((field) => !indexable.has(field))
         .sort(),
       unfit,
-      ranked: inOrderOfChoice(selector, fit).map(({ bounded, index, used }) => ({
+      ranked: rankCandidateIndexes(selector, fit).map(({ bounded, index, used }) => ({
         place: places.get(index)!,
         used,
         bounded,
@@ -100,23 +100,23 @@ export class SelectorWork {
   }
 }
 
-export type Task = keyof SelectorWork;
+export type SelectorTaskName = keyof SelectorEvaluator;
 
-export interface SelectorQuestion {
+export interface SelectorThreadRequest {
   /** Names the selector. */
   readonly number: number;
   /** Only sent when the thread does not have it. */
   readonly selector?: JsonObject;
-  readonly task: Task;
+  readonly task: SelectorTaskName;
   readonly input: unknown;
 }
 
-export type SelectorAnswer =
+export type SelectorThreadResponse =
   | { readonly kind: 'done'; readonly result: unknown }
   | { readonly kind: 'unknown_selector' }
   /** The main thread would take too long to receive the result. */
   | { readonly kind: 'too_large' };
 
-export function perform(work: SelectorWork, task: Task, input: unknown): unknown {
-  return work[task](input as never);
+export function runSelectorTask(evaluator: SelectorEvaluator, task: SelectorTaskName, input: unknown): unknown {
+  return evaluator[task](input as never);
 }

@@ -8,142 +8,142 @@
  */
 
 import { limits } from '../config/config.ts';
-import { withPlainNumbers } from '../document/json/exact-number.ts';
+import { exactNumbersToDoubles } from '../document/json/exact-number.ts';
 import type { JsonObject } from '../document/json/json-values.ts';
 import { failure, isErrorCode } from '../errors/errors.ts';
-import type { Covering } from '../query/mango/covering.ts';
-import { type FieldIndex, type IndexScan, isNamed, type Plan } from '../query/mango/planner.ts';
-import { measureSelector, type SelectorMeasures } from '../query/selector.ts';
-import { Thread, ThreadEnded } from '../runtime/thread.ts';
-import { ThreadQueue } from '../runtime/thread-queue.ts';
-import { type Tenant, yieldIfDue } from '../runtime/time-slices.ts';
+import type { CoveringIndexFields } from '../query/mango/covering.ts';
+import { type IndexScan, type MangoIndex, matchesIndexName, type QueryPlan } from '../query/mango/planner.ts';
+import { estimateSelectorCost, type SelectorCostEstimate } from '../query/selector.ts';
+import { ThreadEnded, WorkerThread } from '../runtime/thread.ts';
+import { FairThreadQueue } from '../runtime/thread-queue.ts';
+import { type Tenant, yieldIfTimeSliceOver } from '../runtime/time-slices.ts';
 import {
-  type Analysis,
-  type FieldPaths,
-  type Order,
-  perform,
-  type SelectorAnswer,
-  type SelectorQuestion,
-  SelectorWork,
-  type Task,
+  type ProjectedFieldPaths,
+  type QueryExplainAnalysis,
+  type QueryPlanOptions,
+  runSelectorTask,
+  SelectorEvaluator,
+  type SelectorTaskName,
+  type SelectorThreadRequest,
+  type SelectorThreadResponse,
 } from './selector-work.ts';
 
 /** The most steps of one piece on the main thread. A step takes about 25 ns at worst. */
-const stepsHereMax = 1_000_000;
+const mainThreadStepsMax = 1_000_000;
 /** A list is sorted when it is first searched, so compiling costs many steps for each value. */
 const stepsOfValue = 80;
 const stepsOfPattern = 20_000;
 /** Planning may go through the whole selector for each condition and each field of an index. */
 const stepsOfPlanning = 50;
 /** For each byte of a document: reading it, and for each shown field a copy of the objects above that field. */
-const stepsOfShowing = { document: 8, field: 2 };
+const stepsOfProjection = { document: 8, field: 2 };
 const heapMegabytesMax = 512;
 
-const thread = new Thread<SelectorQuestion>({
+const thread = new WorkerThread<SelectorThreadRequest>({
   module: new URL('./selector-thread', import.meta.url),
   data: undefined,
   heapMegabytesMax,
 });
-const queue = new ThreadQueue();
+const queue = new FairThreadQueue();
 let lastNumber = 0;
 
 /** All methods may throw the refusals of `selectorTimeMsMax`, `selectorSizeMax` and `threadQueueBytesMax`. */
-export class SharedSelector {
+export class TimeLimitedSelector {
   readonly #number = ++lastNumber;
   readonly #tenant: Tenant;
   readonly #selector: JsonObject;
-  readonly #measures: SelectorMeasures;
+  readonly #measures: SelectorCostEstimate;
   /** Undefined: compiling alone is too much for the main thread. */
-  readonly #here: SelectorWork | undefined;
+  readonly #localEvaluator: SelectorEvaluator | undefined;
 
   private constructor(tenant: Tenant, selector: unknown) {
     this.#tenant = tenant;
-    this.#measures = measureSelector(selector);
+    this.#measures = estimateSelectorCost(selector);
     // Documents are parsed by JavaScript, which rounds long numbers, so the selector's numbers are rounded too.
-    this.#selector = withPlainNumbers(selector) as JsonObject;
+    this.#selector = exactNumbersToDoubles(selector) as JsonObject;
     const { patterns, size } = this.#measures;
-    const isSmall = size * stepsOfValue + patterns * stepsOfPattern <= stepsHereMax;
-    this.#here = isSmall ? new SelectorWork(this.#selector) : undefined;
+    const isSmall = size * stepsOfValue + patterns * stepsOfPattern <= mainThreadStepsMax;
+    this.#localEvaluator = isSmall ? new SelectorEvaluator(this.#selector) : undefined;
   }
 
   /** @throws TercetError `bad_request`, `invalid_operator`, `bad_arg` */
-  static async compile(tenant: Tenant, selector: unknown): Promise<SharedSelector> {
-    await yieldIfDue(tenant);
-    const shared = new SharedSelector(tenant, selector);
-    const patternSteps = await shared.#do('patternSteps', undefined, { steps: 0 });
-    shared.#measures.steps += patternSteps;
-    return shared;
+  static async compile(tenant: Tenant, selector: unknown): Promise<TimeLimitedSelector> {
+    await yieldIfTimeSliceOver(tenant);
+    const compiled = new TimeLimitedSelector(tenant, selector);
+    const patternSteps = await compiled.#run('patternSteps', undefined, { steps: 0 });
+    compiled.#measures.steps += patternSteps;
+    return compiled;
   }
 
   /** @param json the document in the form that clients see */
   matches(json: string | Uint8Array): Promise<boolean> {
-    return this.#do('matches', json, { steps: this.#measures.steps * json.length, bytes: json.length });
+    return this.#run('matches', json, { steps: this.#measures.steps * json.length, bytes: json.length });
   }
 
   /** The text of a document with only the fields that a query asks for beside its selector. */
-  shown(json: Uint8Array, paths: FieldPaths): Promise<string> {
-    const steps = (stepsOfShowing.document + stepsOfShowing.field * paths.length) * json.length;
-    return this.#do('shown', { json, paths }, { steps, bytes: json.length });
+  project(json: Uint8Array, paths: ProjectedFieldPaths): Promise<string> {
+    const steps = (stepsOfProjection.document + stepsOfProjection.field * paths.length) * json.length;
+    return this.#run('shown', { json, paths }, { steps, bytes: json.length });
   }
 
   /** @throws TercetError `invalid_selector` */
   normal(): Promise<JsonObject> {
-    return this.#do('normal', undefined, { steps: 0 });
+    return this.#run('normal', undefined, { steps: 0 });
   }
 
   /** Undefined: no index has the requested order. @throws TercetError `invalid_selector` */
-  async plan(order: Order, indexes: readonly FieldIndex[]): Promise<Plan | undefined> {
-    const cost = this.#planning(order.sort, indexes);
-    const plan = await this.#do('plan', { order, indexes: indexes.map(outlineOf) }, cost);
-    const whole = <Scan extends IndexScan>(scan: Scan): Scan => ({
+  async plan(order: QueryPlanOptions, indexes: readonly MangoIndex[]): Promise<QueryPlan | undefined> {
+    const cost = this.#planningCost(order.sort, indexes);
+    const plan = await this.#run('plan', { order, indexes: indexes.map(outlineOf) }, cost);
+    const withFullIndex = <Scan extends IndexScan>(scan: Scan): Scan => ({
       ...scan,
-      index: indexes.find((index) => isNamed(index, scan.index)),
+      index: indexes.find((index) => matchesIndexName(index, scan.index)),
     });
-    if (plan?.kind === 'union') return { ...plan, scans: plan.scans.map(whole) };
-    return plan?.kind === 'index' ? whole(plan) : plan;
+    if (plan?.kind === 'union') return { ...plan, scans: plan.scans.map(withFullIndex) };
+    return plan?.kind === 'index' ? withFullIndex(plan) : plan;
   }
 
-  analysis(order: Order, indexes: readonly FieldIndex[]): Promise<Analysis> {
-    return this.#do('analysis', { order, indexes: indexes.map(outlineOf) }, this.#planning(order.sort, indexes));
+  analysis(order: QueryPlanOptions, indexes: readonly MangoIndex[]): Promise<QueryExplainAnalysis> {
+    return this.#run('analysis', { order, indexes: indexes.map(outlineOf) }, this.#planningCost(order.sort, indexes));
   }
 
   missingIndexes(sort: readonly string[]): Promise<readonly (readonly string[])[]> {
-    return this.#do('missingIndexes', sort, this.#planning(sort, []));
+    return this.#run('missingIndexes', sort, this.#planningCost(sort, []));
   }
 
-  covering(fields: readonly string[]): Promise<Covering | undefined> {
-    return this.#do('covering', fields, this.#planning(fields, []));
+  covering(fields: readonly string[]): Promise<CoveringIndexFields | undefined> {
+    return this.#run('covering', fields, this.#planningCost(fields, []));
   }
 
-  #planning(fields: readonly string[], indexes: readonly FieldIndex[]): Cost {
+  #planningCost(fields: readonly string[], indexes: readonly MangoIndex[]): Cost {
     const { conditions, size } = this.#measures;
     const count = indexes.reduce((sum, index) => sum + index.fields.length, 1 + fields.length);
     return { steps: stepsOfPlanning * size * conditions * count };
   }
 
-  async #do<Name extends Task>(
+  async #run<Name extends SelectorTaskName>(
     task: Name,
-    input: Parameters<SelectorWork[Name]>[0],
+    input: Parameters<SelectorEvaluator[Name]>[0],
     { bytes = 0, steps }: Cost,
-  ): Promise<ReturnType<SelectorWork[Name]>> {
-    type Result = ReturnType<SelectorWork[Name]>;
-    if (this.#here === undefined || steps > stepsHereMax)
-      return (await queue.run(this.#tenant, () => this.#ask(task, input), { bytes })) as Result;
-    const pause = yieldIfDue(this.#tenant);
+  ): Promise<ReturnType<SelectorEvaluator[Name]>> {
+    type Result = ReturnType<SelectorEvaluator[Name]>;
+    if (this.#localEvaluator === undefined || steps > mainThreadStepsMax)
+      return (await queue.run(this.#tenant, () => this.#runInThread(task, input), { bytes })) as Result;
+    const pause = yieldIfTimeSliceOver(this.#tenant);
     if (pause !== undefined) await pause;
-    return perform(this.#here, task, input) as Result;
+    return runSelectorTask(this.#localEvaluator, task, input) as Result;
   }
 
-  async #ask(task: Task, input: unknown): Promise<unknown> {
+  async #runInThread(task: SelectorTaskName, input: unknown): Promise<unknown> {
     const number = this.#number;
     for (let isKnown = true; ; isKnown = false) {
       // Loading the thread may take long on a slow machine, so a question without work waits for that.
       const timeMsMax = isKnown && !thread.isRunning ? undefined : limits.selectorTimeMsMax;
-      if (!isKnown) await yieldIfDue(this.#tenant);
-      const question = { number, task, input, ...(!isKnown && { selector: this.#selector }) };
-      const answer = await thread.ask<SelectorAnswer>(question, timeMsMax).catch(answerOfError);
-      if (answer.kind === 'done') return answer.result;
-      if (answer.kind === 'too_large') {
+      if (!isKnown) await yieldIfTimeSliceOver(this.#tenant);
+      const request = { number, task, input, ...(!isKnown && { selector: this.#selector }) };
+      const response = await thread.ask<SelectorThreadResponse>(request, timeMsMax).catch(responseOfError);
+      if (response.kind === 'done') return response.result;
+      if (response.kind === 'too_large') {
         const reason = `Selector error: its plan is larger than ${limits.selectorSizeMax} values (selectorSizeMax)`;
         throw failure('bad_request', reason, { limit: 'selectorSizeMax' });
       }
@@ -152,7 +152,7 @@ export class SharedSelector {
 }
 
 /** A filter may be large, and the planner only asks whether there is one. */
-function outlineOf({ design, fields, filter, name }: FieldIndex): FieldIndex {
+function outlineOf({ design, fields, filter, name }: MangoIndex): MangoIndex {
   return { design, name, fields, filter: filter && {} };
 }
 
@@ -162,7 +162,7 @@ interface Cost {
   readonly bytes?: number;
 }
 
-function answerOfError(error: unknown): SelectorAnswer {
+function responseOfError(error: unknown): SelectorThreadResponse {
   if (!(error instanceof ThreadEnded)) {
     const { code, reason } = error as { readonly code?: string; readonly reason?: string };
     throw code !== undefined && isErrorCode(code) ? failure(code, reason) : error;

@@ -28,17 +28,17 @@ export type IndexDefinition =
     };
 
 /** An end of a range of rows. The id distinguishes rows with the same key. */
-export interface RowBound {
+export interface IndexRowBound {
   readonly key: unknown;
   readonly id?: string | undefined;
   /** Whether the key is an array that stands for all keys that begin with it. */
   readonly isPrefix?: boolean;
 }
 
-export interface RowQuery {
+export interface IndexRowQuery {
   /** Where reading begins; in a descending query, at the greatest key. Undefined: at the first row, or at the last one. */
-  readonly start?: RowBound | undefined;
-  readonly end?: RowBound | undefined;
+  readonly start?: IndexRowBound | undefined;
+  readonly end?: IndexRowBound | undefined;
   readonly inclusiveEnd: boolean;
   readonly descending: boolean;
   /** The number of rows to leave out at the beginning. */
@@ -55,63 +55,72 @@ export interface RowQuery {
 }
 
 /** When an index takes in earlier writes: `true` before the query, `lazy` after it, `false` not at all. */
-export type IndexUpdate = 'true' | 'false' | 'lazy';
+export type IndexUpdateMode = 'true' | 'false' | 'lazy';
 
 /** An index as it was at one moment. */
-export interface OpenIndex {
+export interface IndexSnapshot {
   /** The number of rows in the whole index. */
   readonly rowCount: number;
   /** The last change that the index contains, for `update_seq`. */
   readonly sequence: string;
   /** Rows as JSON texts in the form for clients: `{"id":"a","key":2001,"value":null}`. */
-  rows(query: RowQuery): AsyncIterable<readonly string[]>;
+  rows(query: IndexRowQuery): AsyncIterable<readonly string[]>;
   /** The number of rows before the first row of a query. */
-  offset(query: RowQuery): Promise<number>;
+  offset(query: IndexRowQuery): Promise<number>;
   /**
    * @param level how many members of an array key form a group; 0: all rows are one group; undefined: each key is a
    * group
    * @throws TercetError when a reduce function fails
    */
-  groups(query: RowQuery, reduce: IndexReduce, level: number | undefined): AsyncIterable<readonly ReducedGroup[]>;
+  groups(
+    query: IndexRowQuery,
+    reduce: ReduceFunctionSource,
+    level: number | undefined,
+  ): AsyncIterable<readonly ReducedViewRow[]>;
 }
 
 /** A group of rows in the form for clients. */
-export type ReducedGroup =
+export type ReducedViewRow =
   | { readonly key: unknown; readonly value: unknown }
   /** A long value. */
   | { readonly key: unknown; readonly valueJson: string }
   | { readonly key: null; readonly error: string; readonly reason: string };
 
 /** The indexes of one design document of one database. Queries pass the same list for as long as the document stays the same. */
-export type DesignIndexes = readonly IndexDefinition[];
+export type DesignDocumentIndexes = readonly IndexDefinition[];
 
-export interface IndexUse {
+export interface OpenIndexOptions {
   /** The function that queries of this index use, which is then ready for the next of them after a long update. */
-  readonly reduce?: IndexReduce | undefined;
+  readonly reduce?: ReduceFunctionSource | undefined;
   /** The design document through which the index is read. Its other indexes are updated, too. */
-  readonly design?: DesignIndexes | undefined;
+  readonly design?: DesignDocumentIndexes | undefined;
   /** The user who asks, unless he is a server admin. His databases have one turn at the thread together. */
-  readonly asker?: string | undefined;
+  readonly requester?: string | undefined;
 }
 
-export interface IndexReduce {
+export interface ReduceFunctionSource {
   /** The name of a built-in function, such as `_sum`, or JavaScript. */
   readonly source: string;
   readonly library: unknown;
 }
 
-export interface Indexes {
+export interface IndexService {
   /** @throws TercetError `compilation_error`, or the reason why the index cannot be built */
-  open(database: Database, definition: IndexDefinition, update: IndexUpdate, use?: IndexUse): Promise<OpenIndex>;
+  open(
+    database: Database,
+    definition: IndexDefinition,
+    update: IndexUpdateMode,
+    options?: OpenIndexOptions,
+  ): Promise<IndexSnapshot>;
   /** Deletes the indexes of a database that none of these definitions describes. */
   cleanUp(database: Database, used: readonly IndexDefinition[]): Promise<void>;
   /** The state of each of these indexes; undefined when no query has used it yet. */
-  describe(database: Database, definitions: readonly IndexDefinition[]): Promise<readonly (IndexFigures | undefined)[]>;
+  describe(database: Database, definitions: readonly IndexDefinition[]): Promise<readonly (IndexStats | undefined)[]>;
   /** The indexes that are being built, for `_active_tasks`. */
   activeTasks(): readonly IndexerTask[];
 }
 
-export interface IndexFigures {
+export interface IndexStats {
   /** The sequence of the last change of the database that the index contains. */
   readonly place: number;
   /** The approximate size on disk. */

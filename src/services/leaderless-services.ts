@@ -1,23 +1,23 @@
 /** Leaderless databases, as HTTP uses them; src/leaderless implements them. */
 
 import type { DocumentReader } from '../database/reading/joined-reads.ts';
-import type { QuorumWish } from '../database/writing/writes.ts';
+import type { RequestedQuorum } from '../database/writing/writes.ts';
 import type { LeaderlessSettings } from '../leaderless/core/leaderless-settings.ts';
-import type { ActiveTask, OwnerReplacement } from './services.ts';
+import type { ActiveTask, ReplicaOwnerReplacement } from './services.ts';
 
 /** The nodes of a leaderless database, and how it reads and writes. */
-export interface LeaderlessPlace {
+export interface LeaderlessPlacement {
   readonly settings: LeaderlessSettings;
   /** The nodes that hold the database. When they do not answer, stand-ins take their writes. */
   readonly owners: readonly string[];
-  readonly standIns: readonly string[];
+  readonly fallbackNodes: readonly string[];
   /** Whether this node is an owner. */
   readonly isOwner: boolean;
   /** False while the replica is being filled again after its disk was lost. It does not count for reads then. */
-  readonly isWhole: boolean;
+  readonly isCaughtUp: boolean;
 }
 
-export interface QuorumReadAnswer {
+export interface QuorumReadResult {
   /** Reads the document as the replicas know it together; undefined when this node's own replica knows the same. */
   readonly reader: DocumentReader | undefined;
   /** The nodes that answered. */
@@ -31,37 +31,37 @@ export interface QuorumReadAnswer {
 /** The leaderless databases of a node. A node without peers has none. */
 export interface LeaderlessServices {
   /** Undefined when there is no such database, or it has another strategy. */
-  place(database: string): LeaderlessPlace | undefined;
+  placementOf(database: string): LeaderlessPlacement | undefined;
   /** Other owners that probably answer. They should be asked before the rest. */
   reachableOwners(database: string): readonly string[];
   /**
    * Runs on an owner: reads a document with R replicas.
    * @throws TercetError `bad_request` for impossible counts, `consistency_unavailable` when too few replicas answer
    */
-  read(database: string, id: string, wish: QuorumWish): Promise<QuorumReadAnswer>;
+  read(database: string, id: string, options: RequestedQuorum): Promise<QuorumReadResult>;
   /** The state of the database's replicas as this node sees them, for `GET /{db}/_replication`. */
-  replicasOf(database: string): readonly ReplicaStatus[];
+  replicasOf(database: string): readonly LeaderlessReplicaStatus[];
   /** The state that each owner reports about itself, for those that answer within a second, this node included. */
-  standingsOf(database: string): Promise<ReadonlyMap<string, ReplicaStanding>>;
+  readinessOfOwners(database: string): Promise<ReadonlyMap<string, ReplicaReadiness>>;
   /**
    * Resolves when an owner that is gone can be replaced. The other owners that are members must know that it was removed
    * from the cluster, so that they no longer speak with it, and everything that they took before must be durable. The
    * new node must know that it is not an owner yet.
    * @throws TercetError `service_unavailable` when one of them does not answer, or has not heard of the removal
    */
-  confirmRemoved(database: string, replacement: OwnerReplacement): Promise<void>;
+  confirmRemoved(database: string, replacement: ReplicaOwnerReplacement): Promise<void>;
   /** Takes over the graves that other replicas have of a document. False when no replica has one. @throws TercetError */
-  hearGraves(database: string, id: string): Promise<boolean>;
+  fetchGraves(database: string, id: string): Promise<boolean>;
   /** Compares this node's replica with all others. @throws TercetError */
-  compareNow(database: string): Promise<readonly ComparedReplica[]>;
+  compareNow(database: string): Promise<readonly AntiEntropyResult[]>;
   /** Does the same as {@link compareNow} for many databases, with few messages for those that are equal. */
-  compareAll(databases: readonly string[]): Promise<ReadonlyMap<string, readonly ComparedReplica[]>>;
+  compareAll(databases: readonly string[]): Promise<ReadonlyMap<string, readonly AntiEntropyResult[]>>;
   activeTasks(): readonly ActiveTask[];
-  figures(): LeaderlessFigures;
+  metrics(): LeaderlessMetrics;
 }
 
 /** The result of one round of anti-entropy with a peer. */
-export interface ComparedReplica {
+export interface AntiEntropyResult {
   readonly peer: string;
   readonly outcome: 'equal' | 'repaired' | 'failed';
   /** Whether the peer refused some revisions for good. */
@@ -77,7 +77,7 @@ export interface ComparedReplica {
   readonly comparedBytes: number;
 }
 
-export interface ReplicaStatus {
+export interface LeaderlessReplicaStatus {
   readonly node: string;
   readonly kind: 'owner' | 'stand-in';
   readonly health: 'here' | 'alive' | 'slow' | 'suspected' | 'no_link';
@@ -87,18 +87,18 @@ export interface ReplicaStatus {
   /** The number of hints that are kept for the node, for all databases together. */
   readonly hints: number;
   readonly hintBytes: number;
-  readonly compared: ComparedReplica | undefined;
+  readonly compared: AntiEntropyResult | undefined;
 }
 
 /** Whether a replica has everything that it ever acknowledged, as it reports itself. */
-export interface ReplicaStanding {
+export interface ReplicaReadiness {
   readonly isWhole: boolean;
   /** The progress of filling the replica, when it does not have everything. */
-  readonly fill?: FillProgress | undefined;
+  readonly fill?: ReplicaBootstrapProgress | undefined;
 }
 
 /** The progress of a replica that takes back from the others the data of its lost disk. */
-export interface FillProgress {
+export interface ReplicaBootstrapProgress {
   /** Wall-clock milliseconds at which this process began to fill the replica. After a restart, filling begins anew. */
   readonly startedAtMs: number;
   /** The node from which it takes data now. */
@@ -118,17 +118,17 @@ export interface FillProgress {
 }
 
 /** Metrics of all leaderless databases together. */
-export interface LeaderlessFigures {
+export interface LeaderlessMetrics {
   readonly hintsPending: ReadonlyMap<string, { readonly hints: number; readonly bytes: number }>;
   /** Counted since the node started: stored, refused, delivered, expired, discarded. */
   readonly hints: Readonly<Record<string, number>>;
   readonly readRepairs: number;
-  readonly rounds: Readonly<Record<ComparedReplica['outcome'], number>>;
+  readonly rounds: Readonly<Record<AntiEntropyResult['outcome'], number>>;
   readonly phi: ReadonlyMap<string, number>;
 }
 
 /** A replica of this node that is being filled. */
-export interface UnfilledReplica {
+export interface BootstrappingReplica {
   readonly name: string;
   readonly isDiskLost: boolean;
   /** An owner that has left the cluster, and whose place no node has taken. */

@@ -4,22 +4,22 @@ import type { IncomingMessage } from 'node:http';
 import type { Duplex } from 'node:stream';
 import type { Database } from '../database/database.ts';
 import type { Databases } from '../database/databases.ts';
-import type { AckSettings, ReplicationChoice } from '../database/model.ts';
+import type { AckSettings, ReplicationStrategyChoice } from '../database/model.ts';
 import type { TercetError } from '../errors/errors.ts';
-import type { Clock, Random } from '../runtime/ports.ts';
+import type { Clock, RandomSource } from '../runtime/ports.ts';
 import type { StoreHealth } from '../store/store.ts';
-import type { Collaboration, EditorTokens } from './collaboration.ts';
-import type { DesignFunctions } from './functions.ts';
-import type { Indexes } from './indexes.ts';
+import type { EditorTokenService, LiveEditingService } from './collaboration.ts';
+import type { DesignFunctionService } from './functions.ts';
+import type { IndexService } from './indexes.ts';
 import type { LeaderlessServices } from './leaderless-services.ts';
-import type { Sessions } from './sessions.ts';
-import type { SharingServices } from './sharing.ts';
-import type { Strategies } from './strategy.ts';
-import type { SwitchServices } from './switching.ts';
+import type { SessionConsistencyService } from './sessions.ts';
+import type { DatabaseSharingServices } from './sharing.ts';
+import type { ReplicationStrategies } from './strategy.ts';
+import type { StrategySwitchServices } from './switching.ts';
 import type { TlsServices } from './tls-services.ts';
-import type { UserDatabaseServices } from './user-databases.ts';
-import type { Traces, Watching } from './watching.ts';
-import type { Wholeness } from './wholeness.ts';
+import type { PerUserDatabaseServices } from './user-databases.ts';
+import type { ClusterMonitoringService, WriteTraceService } from './watching.ts';
+import type { ReadinessService } from './wholeness.ts';
 
 /** The sender of a request, after authentication. */
 export interface Principal {
@@ -40,15 +40,15 @@ export interface Principal {
 }
 
 /** What a node has of an identity provider. */
-export interface ProviderState {
+export interface IdentityProviderState {
   readonly label: string;
   /** Whether the node can check its tokens. */
   readonly hasKeys: boolean;
   /** Why the last fetch of its keys failed. */
-  readonly trouble: string | undefined;
+  readonly lastFailure: string | undefined;
 }
 
-export interface Credentials {
+export interface RequestCredentials {
   readonly authorization: string | undefined;
   readonly cookie: string | undefined;
   /** The `Tercet-Peer` header, which also proves the method and target of the request. */
@@ -61,39 +61,39 @@ export interface Credentials {
   readonly remoteAddress: string;
 }
 
-export interface Access {
+export interface AccessControl {
   /**
    * Finds out who sends a request. A malformed Authorization header counts as anonymous. Every request passes here, so
    * the answer comes without a promise when nothing has to be computed, as in the admin party or for a remembered login.
    * @throws TercetError `unauthorized` for wrong credentials, `too_many_requests` while locked out, `service_unavailable` for a
    * token that this node cannot check
    */
-  authenticate(credentials: Credentials): Promise<Principal> | Principal;
+  authenticate(credentials: RequestCredentials): Promise<Principal> | Principal;
   /**
    * The user with the roles that he has now. Checks no password. A principal that no account of this node gave stays as it is.
    * @throws TercetError `unauthorized` when the account is gone or has a new password
    */
-  readonly present: (principal: Principal) => Principal;
+  readonly refreshPrincipal: (principal: Principal) => Principal;
   /** Checks a name and password for POST /_session, and returns the Set-Cookie value. */
   openSession(
     name: string,
     password: string,
     remoteAddress: string,
   ): Promise<{ principal: Principal; setCookie: string }>;
-  readonly editorTokens: EditorTokens;
+  readonly editorTokens: EditorTokenService;
   /** Absent on a node without identity providers. */
-  readonly providers?: (() => readonly ProviderState[]) | undefined;
+  readonly providers?: (() => readonly IdentityProviderState[]) | undefined;
   /**
    * Checks the document of a person who signs up, and returns the document to store.
    * @throws TercetError `forbidden`, `bad_request`, `conflict`, `too_many_requests`
    */
-  signUp(document: JsonObject, remoteAddress: string): Promise<JsonObject>;
+  signUp(document: ClientJsonDocument, remoteAddress: string): Promise<ClientJsonDocument>;
   /** Whether the node's options open or close the sign-up. Undefined: the settings decide. */
   readonly signUpByOption?: boolean | undefined;
   /** The Set-Cookie value that ends a session. */
   closedSessionCookie(): string;
   /** The Set-Cookie value that renews a session whose cookie is some time old; undefined when none is needed. */
-  renewedSessionCookie?(credentials: Credentials): string | undefined;
+  renewedSessionCookie?(credentials: RequestCredentials): string | undefined;
   /** Server admins, for the endpoints of CouchDB's configuration. */
   readonly admins?: {
     /** The password hash of each admin, in CouchDB's form. */
@@ -105,16 +105,16 @@ export interface Access {
    * Rules for the documents of one database: `_users` has some (password hashes, users see their own document only),
    * others have none.
    */
-  documentHooks?(databaseName: string): DocumentHooks | undefined;
+  documentHooks?(databaseName: string): DocumentAccessHooks | undefined;
 }
 
 /** Names and values by section, as in a configuration file of CouchDB. */
-export type SettingSections = ReadonlyMap<string, ReadonlyMap<string, string>>;
+export type ConfigSections = ReadonlyMap<string, ReadonlyMap<string, string>>;
 
 /** Settings that admins write over HTTP, the same on every node. */
-export interface AdminSettings {
+export interface ClusterConfigService {
   /** Returns the same object until something changes. */
-  sections(): SettingSections;
+  sections(): ConfigSections;
   /**
    * Runs on the leader only. Without a value the name is removed. @throws TercetError `not_leader`,
    * `service_unavailable`, ...
@@ -129,26 +129,26 @@ export interface AdminSettings {
 }
 
 /** Takes over a connection on which a peer opens a stream between nodes. */
-export type AcceptPeer = (request: IncomingMessage, socket: Duplex, head: Buffer) => void;
+export type PeerConnectionHandler = (request: IncomingMessage, socket: Duplex, head: Buffer) => void;
 
 /** A document in the form that clients write and read, with its underscore members. */
-export type JsonObject = { readonly [member: string]: unknown };
+export type ClientJsonDocument = { readonly [field: string]: unknown };
 
 /**
  * Functions that see every document of a database when it is written or read. In a database with hooks, they decide who
  * may use a single document, in place of the check of members. Its lists (`_all_docs`, `_changes`, `_local_docs`,
  * `_purge` ...) are for admins.
  */
-export interface DocumentHooks {
+export interface DocumentAccessHooks {
   /**
    * Called for PUT, POST, DELETE, COPY, attachment writes and each row of `_bulk_docs`, also with `new_edits: false`.
    * `edit` has `_id`, `_rev` if the client gave one, and `_deleted: true` for a deletion.
    * @returns the document to store instead, with the same `_id`, `_rev` and `_deleted`
    * @throws TercetError `forbidden`, `unauthorized`, ...: nothing is written; in `_bulk_docs` an error of that row
    */
-  beforeEdit(edit: JsonObject, principal: Principal): Promise<JsonObject>;
+  beforeEdit(edit: ClientJsonDocument, principal: Principal): Promise<ClientJsonDocument>;
   /** Takes the place of `beforeEdit` for a document of a backup. @throws TercetError */
-  beforeRestore?(document: JsonObject): void;
+  beforeRestore?(document: ClientJsonDocument): void;
   /**
    * Called before the document of a request is looked up, so that a refusal does not show whether the document exists.
    * @throws TercetError when this user may not know about the document
@@ -159,42 +159,42 @@ export interface DocumentHooks {
    * @returns the document to show instead, for example without password hashes
    * @throws TercetError when this user may not see the document
    */
-  afterRead(document: JsonObject, principal: Principal): JsonObject;
+  afterRead(document: ClientJsonDocument, principal: Principal): ClientJsonDocument;
 }
 
 export interface ActiveTask {
   readonly type: 'replication' | 'database_compaction' | 'indexer' | 'anti_entropy' | 'replica_fill' | 'switch';
-  readonly [member: string]: unknown;
+  readonly [field: string]: unknown;
 }
 
 type Listed<Row> = readonly Row[] | Promise<readonly Row[]>;
 
 /** The replications of this node, and the lasting ones of the cluster. Requests and answers have the JSON form of CouchDB. */
-export interface Replications {
+export interface ReplicatorService {
   /**
    * Handles POST /_replicate, with the parsed JSON as `request`. A one-shot replication resolves at its end; a
    * continuous one and a cancellation resolve at once.
    */
   replicate(request: unknown, principal: Principal): Promise<{ readonly status: 200 | 202; readonly body: object }>;
   /** Opens both ends at the node that would run this document of `_replicator`. @throws TercetError `bad_request`, `service_unavailable` */
-  trial?(document: JsonObject): Promise<object>;
+  trial?(document: ClientJsonDocument): Promise<object>;
   jobs(): Listed<object>;
   documents(): Listed<object>;
   activeTasks(): Listed<ActiveTask>;
   /** Counts only the replications that this node runs. */
-  figures?(): ReplicationFigures;
+  metrics?(): ReplicationMetrics;
 }
 
 /** Metrics of replications. */
-export interface ReplicationFigures {
+export interface ReplicationMetrics {
   /** The number of replications in each state. Links between nodes do not count. */
   readonly states: Readonly<Record<'pending' | 'running' | 'crashing', number>>;
   /** The links between nodes: those whose peer cannot be asked, then those with most to copy. */
-  readonly links: readonly LinkFigures[];
+  readonly links: readonly ReplicationLinkMetrics[];
 }
 
 /** The progress of copying one database from another node or region. */
-export interface LinkFigures {
+export interface ReplicationLinkMetrics {
   readonly database: string;
   readonly peer: string;
   /** The changes of the peer that are not here yet; undefined while the peer cannot be asked. */
@@ -206,12 +206,12 @@ export interface LinkFigures {
 }
 
 /** A position in the group's order of writes. */
-export interface GroupPosition {
+export interface GroupLogPosition {
   readonly term: number;
   readonly index: number;
 }
 
-export type LeaderPlace =
+export type LeaderLocation =
   /** This node leads, and has applied all writes that earlier leaders committed. */
   | { readonly kind: 'here' }
   | { readonly kind: 'there'; readonly name: string; readonly url: string }
@@ -236,7 +236,7 @@ export interface ClusterMember {
 }
 
 /** The group of single-leader databases as this node sees it. */
-export interface ClusterStatus {
+export interface RaftGroupStatus {
   readonly role: string;
   readonly term: number;
   /** The name of the leader, if this node knows it. */
@@ -271,13 +271,13 @@ export interface ClusterStatus {
   readonly leftBehind?: readonly string[];
 }
 
-export interface NewNode {
+export interface AddNodeRequest {
   readonly name: string;
   readonly url: string;
   readonly kind: 'learner' | 'witness';
 }
 
-export interface AdmittedNode {
+export interface AddedClusterMember {
   readonly name: string;
   readonly id: string;
   readonly kind: ClusterMember['kind'];
@@ -290,38 +290,38 @@ export interface AdmittedNode {
  * Changes the members of the group. Changes run on the leader only.
  * @throws TercetError `not_found`, `conflict`, `precondition_failed`, `service_unavailable`, ... with what to do next
  */
-export interface ClusterNodes {
+export interface ClusterMembershipService {
   /** Resolves once the node is a member. It may still be catching up. @param partner as for `promote`, beside a witness */
-  add(node: NewNode, partner?: string): Promise<AdmittedNode>;
+  add(node: AddNodeRequest, partner?: string): Promise<AddedClusterMember>;
   /**
    * Makes a learner that has caught up a voter. If the member that it replaces does not answer, that one loses its vote first.
    * @param partner another learner, which becomes a voter in the same change
    */
-  promote(name: string, replaced?: string, partner?: string): Promise<AdmittedNode>;
+  promote(name: string, replaced?: string, partner?: string): Promise<AddedClusterMember>;
   remove(name: string): Promise<void>;
   /** Changes nothing, and runs on any node. */
-  planRemoval(name: string): Promise<RemovalPlan>;
+  planRemoval(name: string): Promise<NodeRemovalPlan>;
 }
 
 /** The group after a removal: its voters, the majority of them, and how many of them answer. */
-export interface RemovalPlan {
+export interface NodeRemovalPlan {
   readonly voters: number;
   readonly needed: number;
   readonly inTouch: number;
   /** Whether the node leads, so that another one has to take over first. */
   readonly handsOver: boolean;
   /** Why the group would refuse. */
-  readonly obstacle: TercetError | undefined;
+  readonly blocker: TercetError | undefined;
 }
 
 /** Replaces an owner of a leaderless database that is gone for good (`node`) by another node (`by`). */
-export interface OwnerReplacement {
+export interface ReplicaOwnerReplacement {
   readonly node: string;
   readonly by: string;
 }
 
 /** Copies the data that only one node has to the others, before that node is removed. */
-export interface Departures {
+export interface NodeRemovalService {
   /** Whether this node refuses writes to databases that others copy from it, because it is about to be removed. */
   isLeaving(): boolean;
   /**
@@ -331,15 +331,15 @@ export interface Departures {
    */
   remove(node: string, change: () => Promise<void>): Promise<'copied' | 'silent'>;
   /** Makes the first checks of {@link remove} on any node, and returns its refusal. The node goes on taking writes. */
-  foresee(node: string): Promise<'copied' | 'silent' | TercetError>;
+  precheck(node: string): Promise<'copied' | 'silent' | TercetError>;
 }
 
 export interface CopyProgressService {
   /** The databases of which this node lacks many changes that other nodes have. */
-  filling(): readonly FillingDatabase[];
+  laggingDatabases(): readonly LaggingDatabase[];
 }
 
-export interface OwnersService {
+export interface ReplicaOwnersService {
   /** How many owners each leaderless database gets when the cluster has enough voters, by its name. */
   wanted(): ReadonlyMap<string, number>;
   /**
@@ -349,7 +349,7 @@ export interface OwnersService {
   add(database: string, node: string): Promise<void>;
 }
 
-export interface FillingDatabase {
+export interface LaggingDatabase {
   readonly database: string;
   /** The node from which the database is copied. */
   readonly from: string;
@@ -358,13 +358,13 @@ export interface FillingDatabase {
 }
 
 /** The leader of a log that carries databases, as this node sees it. */
-export interface LeaderServices {
+export interface LeadershipServices {
   /** Whether a follower forwards writes to the leader, or answers with the leader's address. */
   readonly followerWrites: 'forward' | 'refuse';
   /** Whether databases forward the edits of clients to the leader by themselves when this node does not lead. */
   readonly forwardsEdits: boolean;
   /** The present leader; waits up to `waitMs` for one. Never rejects. */
-  leader(waitMs: number): Promise<LeaderPlace>;
+  leader(waitMs: number): Promise<LeaderLocation>;
   /** Calls back when the leader changes or becomes ready. The returned function stops the calls. */
   onLeaderChange(listener: () => void): () => void;
   /**
@@ -377,18 +377,18 @@ export interface LeaderServices {
   /**
    * All data that can be read here comes from entries up to this position. Some of these entries may not be applied yet.
    */
-  visiblePosition(): GroupPosition;
+  visiblePosition(): GroupLogPosition;
   /**
    * Resolves once the position is applied here. When the entry at the position's index has another term, the position
    * was never committed, and never will be.
    * @throws TercetError `service_unavailable` when that takes longer than `timeoutMs`
    */
-  waitForPosition(position: GroupPosition, timeoutMs: number): Promise<void>;
+  waitForPosition(position: GroupLogPosition, timeoutMs: number): Promise<void>;
 }
 
 /** The region of a node, whose log carries the content of multi-leader databases there. */
 export interface RegionServices {
-  readonly leadership: LeaderServices;
+  readonly leadership: LeadershipServices;
   /** Whether no other node has this one's writes until another region has copied them. */
   readonly isAlone: boolean;
   /** The region of a node, as that node says; undefined: it has said none. */
@@ -396,11 +396,11 @@ export interface RegionServices {
   /** For how long another node has not answered this one; 0 while it answers. */
   silentMs(node: string): number;
   /** The group that leads the region's databases; undefined for a node that is a region of its own. */
-  status(): ClusterStatus | undefined;
+  status(): RaftGroupStatus | undefined;
   /** See `--topology`. `detour`: why this node copies from all other regions nevertheless; undefined: it does not. */
   topology(): { readonly name: string; readonly detour: string | undefined };
   /** The region as this node sees it. */
-  standing(): {
+  regionStatus(): {
     readonly region: string | undefined;
     readonly group: string | undefined;
     readonly members: readonly string[];
@@ -409,9 +409,9 @@ export interface RegionServices {
 }
 
 /** Single-leader databases. A node without them has no cluster services. */
-export interface ClusterServices extends LeaderServices {
-  status(): ClusterStatus;
-  readonly nodes: ClusterNodes;
+export interface ClusterServices extends LeadershipServices {
+  status(): RaftGroupStatus;
+  readonly nodes: ClusterMembershipService;
   readonly leaderChoice: 'elected' | 'appointed';
   /** Whether a leader may answer linearizable reads by lease. */
   readonly readLease: boolean;
@@ -433,21 +433,21 @@ export interface ClusterServices extends LeaderServices {
    */
   isInCatalog(database: string): boolean;
   /** Runs on the leader only. Resolves once applied here. @throws TercetError `file_exists`, `illegal_database_name` */
-  createDatabase(name: string, replication: ReplicationChoice): Promise<void>;
+  createDatabase(name: string, replication: ReplicationStrategyChoice): Promise<void>;
   /** Runs on the leader only. @throws TercetError `not_found` */
   deleteDatabase(name: string): Promise<void>;
   /**
    * Runs on the leader only. The strategy must be the one that the database has.
    * @throws TercetError `not_found`; `conflict` if another change comes between this call and its entry in the log
    */
-  setReplication(name: string, replication: ReplicationChoice): Promise<void>;
+  setReplication(name: string, replication: ReplicationStrategyChoice): Promise<void>;
   /**
    * Runs on the leader only. Gives the place of an owner of a leaderless database that is gone for good to another node.
    * When all other conditions hold, it calls `confirmRemoved`, which resolves when no other owner speaks with the old
    * one any more.
    * @throws TercetError `not_found`, `bad_request`, `precondition_failed` while the old owner is a member of the cluster
    */
-  replaceOwner(name: string, replacement: OwnerReplacement, confirmRemoved: () => Promise<void>): Promise<void>;
+  replaceOwner(name: string, replacement: ReplicaOwnerReplacement, confirmRemoved: () => Promise<void>): Promise<void>;
   /**
    * Makes this node the leader; HTTP sends the request to the node that it names. The result tells the operator what was
    * done, what may be lost, and which nodes are fenced. With `dryRun` nothing is done, and the result says what would
@@ -471,7 +471,7 @@ export interface ClusterServices extends LeaderServices {
  * Lets a client whose requests reach different nodes see one database, even when each replica counts its changes and
  * keeps its local documents by itself.
  */
-export interface RoamingClients {
+export interface RoamingClientService {
   /**
    * Fetches the named revisions that other nodes have and this one does not, as far as that is possible in a short time.
    */
@@ -479,35 +479,35 @@ export interface RoamingClients {
   /** Fetches the latest version of a local document from other nodes, before a client reads or replaces it. */
   catchUp(database: Database, id: string): Promise<void>;
   /** Sends the other nodes a local document that a client wrote here. @param replaced the revision that a deletion removed */
-  tell(database: Database, id: string, replaced?: string): Promise<void>;
+  broadcastLocal(database: Database, id: string, replaced?: string): Promise<void>;
 }
 
-export interface Services {
+export interface NodeServices {
   readonly clock: Clock;
-  readonly random: Random;
+  readonly random: RandomSource;
   readonly databases: Databases;
-  readonly access: Access;
-  readonly replications: Replications;
-  readonly functions: DesignFunctions;
+  readonly access: AccessControl;
+  readonly replications: ReplicatorService;
+  readonly functions: DesignFunctionService;
   readonly cluster?: ClusterServices;
   readonly leaderless?: LeaderlessServices;
-  readonly sessions?: Sessions;
-  readonly switches?: SwitchServices;
-  readonly strategies?: Strategies;
+  readonly sessions?: SessionConsistencyService;
+  readonly switches?: StrategySwitchServices;
+  readonly strategies?: ReplicationStrategies;
   /** Absent in a node without peers. */
-  readonly roamingClients?: RoamingClients;
+  readonly roamingClients?: RoamingClientService;
   /** The indexes of views and Mango queries. */
-  readonly indexes?: Indexes;
-  readonly collaboration?: Collaboration;
-  readonly userDatabases?: UserDatabaseServices;
-  readonly sharing?: SharingServices;
-  readonly departures?: Departures;
+  readonly indexes?: IndexService;
+  readonly collaboration?: LiveEditingService;
+  readonly userDatabases?: PerUserDatabaseServices;
+  readonly sharing?: DatabaseSharingServices;
+  readonly departures?: NodeRemovalService;
   readonly copyProgress?: CopyProgressService;
-  readonly owners?: OwnersService;
+  readonly owners?: ReplicaOwnersService;
   readonly region?: RegionServices;
-  readonly wholeness?: Wholeness;
-  readonly traces?: Traces;
-  readonly watching?: Watching;
+  readonly readiness?: ReadinessService;
+  readonly traces?: WriteTraceService;
+  readonly watching?: ClusterMonitoringService;
   readonly node: {
     readonly name: string;
     readonly region: string | undefined;
@@ -524,24 +524,24 @@ export interface Services {
     /** Peers that answer but refuse this node, or are refused by it, and what to do. */
     readonly peerRefusals?: () => readonly { readonly peer: string; readonly reason: string }[];
     /** The room on the disk of the data directory; undefined when the system does not tell. */
-    readonly diskRoom?: () => Promise<{ readonly freeBytes: number; readonly sizeBytes: number } | undefined>;
+    readonly diskSpace?: () => Promise<{ readonly freeBytes: number; readonly sizeBytes: number } | undefined>;
     /** The number of values that the disk changed and that are lost here, and of bytes that were corrected. */
-    readonly storeDamage?: () => { readonly lost: number; readonly mendedBytes: number };
+    readonly storeDamage?: () => { readonly lost: number; readonly repairedBytes: number };
   };
   readonly http: HttpSettings;
   /** Certificates. Absent: the node speaks HTTP and trusts the authorities of the system. */
   readonly tls?: TlsServices;
   /** Settings that admins write as CouchDB's configuration; absent when they cannot write any. */
-  readonly settings?: AdminSettings;
+  readonly settings?: ClusterConfigService;
   /** Absent in a node without peers. */
-  readonly acceptPeer?: AcceptPeer;
+  readonly acceptPeer?: PeerConnectionHandler;
   /** Called with errors that clients see only as status 500. They are defects of Tercet. */
   readonly reportDefect?: (error: unknown, request: string) => void;
   /**
    * Called with the reason why a browser refuses a web page its requests, and the setting that would allow them. The
    * page itself does not learn the reason.
    */
-  readonly reportPage?: (text: string) => void;
+  readonly reportBlockedWebPage?: (text: string) => void;
   /** Logs a warning for the operator. */
   readonly warn?: (fields: object, message: string) => void;
 }

@@ -2,10 +2,10 @@
 
 import type { Database } from '../database/database.ts';
 import type { DocumentEdit } from '../database/model.ts';
-import type { Mark } from '../replication/session-marks.ts';
-import type { Whereabouts } from '../replication/visits.ts';
+import type { SessionPosition } from '../replication/session-marks.ts';
+import type { SessionDataLocation } from '../replication/visits.ts';
 
-export interface Sessions {
+export interface SessionConsistencyService {
   /** A number that is greater than every earlier one. */
   readonly stamp: () => number;
   /**
@@ -13,14 +13,21 @@ export interface Sessions {
    * @param wait `for_holders`: also while no node in touch has the data
    * @returns marks that stand for the same data from now on; undefined: the data is not here
    */
-  reach(database: Database, mark: Mark, wait: 'for_holders' | 'briefly'): Promise<readonly Mark[] | undefined>;
+  reach(
+    database: Database,
+    position: SessionPosition,
+    wait: 'for_holders' | 'briefly',
+  ): Promise<readonly SessionPosition[] | undefined>;
   /** Waits briefly, like `reach`, and tells where the data of the mark is then. */
-  locate(database: Database, mark: Mark): Promise<Whereabouts>;
+  locate(database: Database, position: SessionPosition): Promise<SessionDataLocation>;
   /** Compares a leaderless replica with the others soon if marks name its feed, so that their session can go on without it. */
-  spread(database: Database, marks: readonly Mark[]): void;
+  spread(database: Database, positions: readonly SessionPosition[]): void;
   /**
    * Waits a bounded time for the revisions that other nodes have of these documents.
    * @returns the ids of edits that another node may have made without this one knowing
    */
-  hearOf(database: Database, edits: readonly Pick<DocumentEdit, 'id' | 'base'>[]): Promise<ReadonlySet<string>>;
+  fetchRevisionsOf(
+    database: Database,
+    edits: readonly Pick<DocumentEdit, 'id' | 'base'>[],
+  ): Promise<ReadonlySet<string>>;
 }

@@ -2,66 +2,66 @@
 
 import type { Database } from '../database/database.ts';
 import type { SecurityObject } from '../database/model.ts';
-import type { DocumentHooks, Principal } from './services.ts';
+import type { DocumentAccessHooks, Principal } from './services.ts';
 
 /** In ascending order: each right includes those before it. */
-export const rights = ['none', 'read', 'write', 'manage', 'admin'] as const;
-export type Right = (typeof rights)[number];
+export const databaseRights = ['none', 'read', 'write', 'manage', 'admin'] as const;
+export type DatabaseRight = (typeof databaseRights)[number];
 
 /** The rights that an invitation or a manager can give. */
-export const givenRights = ['read', 'write', 'manage'] as const;
-export type GivenRight = (typeof givenRights)[number];
+export const grantableRights = ['read', 'write', 'manage'] as const;
+export type GrantableRight = (typeof grantableRights)[number];
 
-export type Person = Pick<Principal, 'isAdmin' | 'name' | 'roles'>;
-export type NameAndRoles = Pick<Person, 'name' | 'roles'>;
+export type SharingPrincipal = Pick<Principal, 'isAdmin' | 'name' | 'roles'>;
+export type UserNameAndRoles = Pick<SharingPrincipal, 'name' | 'roles'>;
 
-export interface Invitation {
+export interface SharingInvitation {
   /** The SHA-256 of the secret, in hex digits. */
   readonly id: string;
-  readonly right: GivenRight;
+  readonly right: GrantableRight;
   /** The number of people who can still join by it. */
   readonly uses: number;
   /** In the form of ISO 8601. */
   readonly expires: string;
 }
 
-export interface ListedDatabase {
+export interface SharedDatabaseEntry {
   readonly name: string;
   readonly template: string;
-  readonly right: Right;
+  readonly right: DatabaseRight;
 }
 
 /**
  * Changes of rights. They run on the cluster's leader only, and check the rights of `by` themselves.
  * @throws TercetError `not_leader`, `forbidden`, `not_found`, `conflict`, `too_many_requests`, ...
  */
-export interface RightChanges {
+export interface SharingCommands {
   /** Creates a database from the template that its name begins with. */
-  create(database: string, by: Person): Promise<void>;
-  delete(database: string, by: Person): Promise<void>;
+  create(database: string, by: SharingPrincipal): Promise<void>;
+  delete(database: string, by: SharingPrincipal): Promise<void>;
   invite(
     database: string,
-    by: Person,
-    wish: Omit<Invitation, 'expires'> & { readonly days: number },
-  ): Promise<Invitation>;
-  withdraw(database: string, by: Person, id: string): Promise<void>;
+    by: SharingPrincipal,
+    request: Omit<SharingInvitation, 'expires'> & { readonly days: number },
+  ): Promise<SharingInvitation>;
+  withdraw(database: string, by: SharingPrincipal, id: string): Promise<void>;
   /** Returns the right that the person has afterwards. */
-  join(database: string, by: Person, secret: string): Promise<Right>;
+  join(database: string, by: SharingPrincipal, secret: string): Promise<DatabaseRight>;
   setRight(
     database: string,
-    by: Person,
-    change: { readonly name: string; readonly right: GivenRight | 'none' },
+    by: SharingPrincipal,
+    change: { readonly name: string; readonly right: GrantableRight | 'none' },
   ): Promise<void>;
   /** Takes a name out of all shared databases. */
-  leaveAll(name: string, by: Person): Promise<void>;
+  leaveAll(name: string, by: SharingPrincipal): Promise<void>;
   /** Replaces the `_security` of any database, between its other changes. `next` checks the right, and gives undefined for no change. */
   changeSecurity(database: Database, next: (latest: SecurityObject) => SecurityObject | undefined): Promise<void>;
 }
 
-export interface SharingServices {
-  readonly changes: RightChanges;
+export interface DatabaseSharingServices {
+  readonly changes: SharingCommands;
   /** The rules for the documents of `_templates`. */
-  readonly templateHooks: DocumentHooks;
+  readonly templateHooks: DocumentAccessHooks;
   /** The templates from which people can create databases. @throws TercetError while this node cannot read them */
   templateNames(): Promise<readonly string[]>;
   /** Undefined for a database that is not shared. */
@@ -73,13 +73,13 @@ export interface SharingServices {
   /** Whether the database is shared, or its name has that form and a template that exists. */
   mayBeShared(database: string): boolean;
   /** Whether the name is that of a database which this person would create from a template. */
-  isMadeBy(database: string, person: Person): boolean;
+  isMadeBy(database: string, person: SharingPrincipal): boolean;
   /** The shared databases that name the person or one of the person's roles. Reads no other database. */
-  databasesOf(person: NameAndRoles): readonly ListedDatabase[];
+  databasesOf(person: UserNameAndRoles): readonly SharedDatabaseEntry[];
   /** False while this node cannot read the rights of some database, so that lists may lack it. */
   readonly knowsAll: boolean;
   /** Calls back when the person's databases or the templates have changed. The returned function stops that. */
-  watch(person: Person, listener: () => void): () => void;
+  watch(person: SharingPrincipal, listener: () => void): () => void;
   /** The invitations that can be used now. */
-  invitationsOf(database: Database): readonly Invitation[];
+  invitationsOf(database: Database): readonly SharingInvitation[];
 }

@@ -3,18 +3,18 @@
  * them.
  */
 
-import type { StrategyName } from '../config/strategies.ts';
+import type { ReplicationStrategyName } from '../config/strategies.ts';
 import type { Database } from '../database/database.ts';
-import type { RouteWrites } from '../database/databases.ts';
-import type { CopySource } from '../database/repair/mending.ts';
-import type { Writes } from '../database/writing/writes.ts';
+import type { WritePathFactory } from '../database/databases.ts';
+import type { RepairCopyFetcher } from '../database/repair/mending.ts';
+import type { DatabaseWritePath } from '../database/writing/writes.ts';
 
-export interface Strategy {
+export interface ReplicationStrategy {
   /**
    * Gets documents that this node's disk damaged from other replicas. Undefined: the strategy restores the whole
    * database.
    */
-  readonly copies: CopySource | undefined;
+  readonly copies: RepairCopyFetcher | undefined;
   /**
    * Fetches the named revisions that other nodes have and this one does not, as far as that is possible in a short time.
    */
@@ -24,6 +24,8 @@ export interface Strategy {
 }
 
 /** Where the writes of each strategy's databases go. Undefined: directly into the store. */
-export type WriteRoutes = Readonly<Record<StrategyName, (...opened: Parameters<RouteWrites>) => Writes | undefined>>;
+export type WriteRoutesByStrategy = Readonly<
+  Record<ReplicationStrategyName, (...opened: Parameters<WritePathFactory>) => DatabaseWritePath | undefined>
+>;
 
-export type Strategies = Readonly<Record<StrategyName, Strategy>>;
+export type ReplicationStrategies = Readonly<Record<ReplicationStrategyName, ReplicationStrategy>>;

@@ -1,36 +1,36 @@
 /** Switching the strategy of a live database, as HTTP and the parts of a switch see it. */
 
-import type { Switching } from '../database/model.ts';
-import type { Position } from '../replication/position.ts';
+import type { ActiveStrategySwitch } from '../database/model.ts';
+import type { FeedPosition } from '../replication/position.ts';
 
-export interface SwitchServices {
+export interface StrategySwitchServices {
   /** The names of the databases that are being switched. */
   underWay(): readonly string[];
   /**
    * Asks all nodes how they stand.
-   * @param wished default: the switch that is under way
+   * @param target default: the switch that is under way
    * @throws TercetError `bad_request`, `not_found`
    */
-  survey(database: string, wished?: Switching['to']): Promise<SwitchSurvey>;
+  survey(database: string, target?: ActiveStrategySwitch['to']): Promise<StrategySwitchSurvey>;
   /**
    * On the leader: resolves with the id of the switch once it has begun.
    * @throws TercetError `bad_request`, `conflict`, `precondition_failed`, `insufficient_storage`, `not_leader`
    */
-  begin(database: string, wish: SwitchWish): Promise<string>;
+  begin(database: string, request: StrategySwitchRequest): Promise<string>;
   /** On the leader. @throws TercetError `not_found` without a switch, `conflict` when it has succeeded first, `not_leader` */
   cancel(database: string): Promise<void>;
 }
 
-export type SwitchWish = Pick<Switching, 'resolver' | 'to'>;
+export type StrategySwitchRequest = Pick<ActiveStrategySwitch, 'resolver' | 'to'>;
 
-export interface SwitchSurvey {
+export interface StrategySwitchSurvey {
   /** With the owners of a leaderless database. */
-  readonly to: Switching['to'];
+  readonly to: ActiveStrategySwitch['to'];
   /** The incarnation of the base. Undefined: no node that could be the base answers. */
   readonly base: string | undefined;
   /** Writes wait no longer than this, while the cluster's leader lives. */
   readonly pauseMsMax: number;
-  readonly hindrances: readonly { readonly kind: string; readonly node: string; readonly reason: string }[];
+  readonly blockers: readonly { readonly kind: string; readonly node: string; readonly reason: string }[];
   readonly nodes: readonly {
     readonly node: string;
     readonly role: 'base' | 'keeps' | 'copies' | 'drops' | 'silent';
@@ -46,19 +46,19 @@ export interface SwitchSurvey {
 }
 
 /** A feed, and a node that has it. */
-export interface FeedSource {
+export interface ChangesFeedSource {
   readonly node: string;
   readonly incarnation: string;
 }
 
 /** Brings the base what the other feeds of its database have. */
-export interface Gathering {
+export interface StrategySwitchGatherer {
   /** Gathers these feeds, besides those that were named before. A feed is read from the node that was named last. */
-  follow(sources: readonly FeedSource[]): void;
+  follow(sources: readonly ChangesFeedSource[]): void;
   /** How far the base is behind the feeds that were named last, and why it does not get on. */
-  standing(): { changesToGather: number; hindrance: string | undefined; isStuck: boolean };
+  progress(): { changesToGather: number; hindrance: string | undefined; isStuck: boolean };
   /** Gathers up to these ends, and no other feed any more. False: a node has failed, or its feed does not have that end. */
-  through(ends: readonly (FeedSource & Position)[]): Promise<boolean>;
+  through(ends: readonly (ChangesFeedSource & FeedPosition)[]): Promise<boolean>;
   /** Work that has begun ends at its next step. */
   stop(): void;
 }

@@ -1,12 +1,12 @@
 /** The private database of each user; src/per-user keeps them. */
 
-import type { PerUserSection } from '../config/per-user-settings.ts';
+import type { PerUserConfigSection } from '../config/per-user-settings.ts';
 import type { Principal } from './services.ts';
 
-export interface UserDatabaseServices {
+export interface PerUserDatabaseServices {
   /** The values of `couch_peruser` that options of this node fix. */
   readonly byOption: ReadonlyMap<string, string>;
-  section(): PerUserSection;
+  section(): PerUserConfigSection;
   /** Whether users get databases, and these have a size. */
   haveSize(): boolean;
   /** The user whose private database has this name. Undefined for other names, and while users get no databases. */
@@ -19,5 +19,5 @@ export interface UserDatabaseServices {
    * Undefined: there is nothing to wait for.
    * @throws TercetError `service_unavailable`, or the reason why the database cannot be created
    */
-  whenReady(database: string, asker: Pick<Principal, 'by' | 'isAdmin' | 'name'>): Promise<void> | undefined;
+  whenReady(database: string, requester: Pick<Principal, 'by' | 'isAdmin' | 'name'>): Promise<void> | undefined;
 }

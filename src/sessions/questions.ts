@@ -2,47 +2,47 @@
 
 import type { Database } from '../database/database.ts';
 import type { Databases } from '../database/databases.ts';
-import type { Inbox } from '../peers/inbox.ts';
-import { type JsonShape, json, type ValueOf } from '../peers/json-shapes.ts';
+import type { PeerInbox } from '../peers/inbox.ts';
+import { type DecodedValueOf, type JsonShape, json } from '../peers/json-shapes.ts';
 import { PeerRefusal } from '../peers/peer-acceptor.ts';
 import type { PeerTransport } from '../peers/peer-transport.ts';
-import { declareRequest, type TypedMessage, tryRequestPeer } from '../peers/typed-requests.ts';
-import type { Mark } from '../replication/session-marks.ts';
-import { markOf } from '../replication/visits.ts';
+import { declarePeerRequest, type TypedPeerRequest, tryRequestPeer } from '../peers/typed-requests.ts';
+import type { SessionPosition } from '../replication/session-marks.ts';
+import { sessionPositionOfVisit } from '../replication/visits.ts';
 import type { LeaderlessServices } from '../services/leaderless-services.ts';
 
-export interface QuestionsContext {
+export interface SessionPeerRequestsContext {
   readonly self: string;
   readonly databases: Databases;
-  readonly leaderless: Pick<LeaderlessServices, 'place'>;
-  readonly inbox: Pick<Inbox, 'answer'>;
+  readonly leaderless: Pick<LeaderlessServices, 'placementOf'>;
+  readonly inbox: Pick<PeerInbox, 'handleRequest'>;
   readonly transport: Pick<PeerTransport, 'request' | 'reportMalformed' | 'linkState'>;
 }
 
-export type Holding = ValueOf<typeof sessionMarksMessage.response>;
+export type SessionDataAvailability = DecodedValueOf<typeof sessionPositionsMessage.response>;
 
-interface Asked<Question> {
+interface RequestEnvelope<Payload> {
   readonly name: string;
   readonly identity: string | undefined;
-  readonly question: Question;
+  readonly question: Payload;
 }
 
-function declarationOf<Question, Answer>(question: JsonShape<Question>, response: JsonShape<Answer>) {
-  const request = json.objectOf<Asked<Question>>({
+function declarationOf<Payload, Result>(payload: JsonShape<Payload>, response: JsonShape<Result>) {
+  const request = json.objectOf<RequestEnvelope<Payload>>({
     name: json.string,
     identity: json.string.optional(),
-    question,
+    question: payload,
   });
   return { request, response, timeoutMs: 1_000, isRepeatable: true } as const;
 }
 
 const inFeed = { feed: json.string, through: json.number, chapter: json.string.optional() };
-const mark = json.unionOf<Mark, 'kind'>('kind', {
+const position = json.unionOf<SessionPosition, 'kind'>('kind', {
   place: inFeed,
   entry: inFeed,
   holders: { nodes: json.strings },
 });
-const holding = json.union('kind', {
+const availability = json.union('kind', {
   /** The replica has the data within this part of its own feed. */
   holds: { within: json.object({ kind: json.oneOf('place', 'entry'), ...inFeed }) },
   /** The mark names the replica, which is being filled again. */
@@ -52,16 +52,22 @@ const holding = json.union('kind', {
 const idsWithLeaves = json.array(json.tuple(json.string, json.strings));
 
 /** The marks all stand for the same data. */
-export const sessionMarksMessage = declareRequest('sessionMarks', declarationOf(json.array(mark), holding));
-export const sessionLeavesMessage = declareRequest('sessionLeaves', declarationOf(json.strings, idsWithLeaves));
+export const sessionPositionsMessage = declarePeerRequest(
+  'sessionPositions',
+  declarationOf(json.array(position), availability),
+);
+export const sessionLeafRevisionsMessage = declarePeerRequest(
+  'leafRevisionsRequest',
+  declarationOf(json.strings, idsWithLeaves),
+);
 
-export class Questions {
-  readonly #context: QuestionsContext;
+export class SessionPeerRequests {
+  readonly #context: SessionPeerRequestsContext;
 
-  constructor(context: QuestionsContext) {
+  constructor(context: SessionPeerRequestsContext) {
     this.#context = context;
-    this.#answer(sessionMarksMessage, { kind: 'lacks' }, (...asked) => this.holdingHere(...asked));
-    this.#answer(sessionLeavesMessage, [], leavesOf);
+    this.#registerHandler(sessionPositionsMessage, { kind: 'lacks' }, (...args) => this.localAvailability(...args));
+    this.#registerHandler(sessionLeafRevisionsMessage, [], leavesOf);
   }
 
   isInTouch(peer: string): boolean {
@@ -69,26 +75,26 @@ export class Questions {
   }
 
   /** Undefined: the peer does not answer in time. */
-  async ask<Question, Answer>(
+  async request<Payload, Result>(
     peer: string,
-    message: TypedMessage<Asked<Question>, Answer>,
+    message: TypedPeerRequest<RequestEnvelope<Payload>, Result>,
     { name }: Database,
-    question: NoInfer<Question>,
-  ): Promise<Answer | undefined> {
+    payload: NoInfer<Payload>,
+  ): Promise<Result | undefined> {
     if (!this.isInTouch(peer)) return undefined;
-    const asked = { name, identity: this.#identityOf(name), question };
-    return tryRequestPeer(this.#context.transport, peer, message, asked);
+    const envelope = { name, identity: this.#identityOf(name), question: payload };
+    return tryRequestPeer(this.#context.transport, peer, message, envelope);
   }
 
-  /** @param marks all stand for the same data @throws TercetError when the region has no leader */
-  async holdingHere(database: Database, marks: readonly Mark[]): Promise<Holding> {
+  /** @param positions all stand for the same data @throws TercetError when the region has no leader */
+  async localAvailability(database: Database, positions: readonly SessionPosition[]): Promise<SessionDataAvailability> {
     const { databases, leaderless, self } = this.#context;
-    const own = marks.find((mark) =>
-      mark.kind === 'holders' ? mark.nodes.includes(self) : mark.feed === database.incarnation,
+    const own = positions.find((position) =>
+      position.kind === 'holders' ? position.nodes.includes(self) : position.feed === database.incarnation,
     );
-    const place = leaderless.place(database.name);
-    if (place?.isOwner === false) return { kind: 'lacks' };
-    if (place?.isWhole === false) return { kind: own === undefined ? 'lacks' : 'filling' };
+    const placement = leaderless.placementOf(database.name);
+    if (placement?.isOwner === false) return { kind: 'lacks' };
+    if (placement?.isCaughtUp === false) return { kind: own === undefined ? 'lacks' : 'filling' };
     if (own !== undefined) {
       // A write may be acknowledged before it is applied here, and by stand-ins alone before it is on this disk.
       const isApplied = own.kind === 'holders' ? own.nodes.length > 1 : database.feed.hasReached(own);
@@ -96,29 +102,29 @@ export class Questions {
       // The directory was put back, and the feed has given that place to another change.
       if (own.kind !== 'holders' && own.chapter !== undefined && !database.feed.hasReached(own))
         return { kind: 'lacks' };
-    } else if (!marks.some((mark) => mark.kind !== 'holders' && database.feed.hasReached(mark)))
+    } else if (!positions.some((position) => position.kind !== 'holders' && database.feed.hasReached(position)))
       return { kind: 'lacks' };
     // The leader of a region notes a copy once it is committed, and applies it later.
     else if (databases.replication(database.name).region !== undefined) await database.ensureFullCommit();
-    const namesChapter = marks.some((mark) => mark.kind !== 'holders' && mark.chapter !== undefined);
+    const namesChapter = positions.some((position) => position.kind !== 'holders' && position.chapter !== undefined);
     return {
       kind: 'holds',
-      within: namesChapter ? markOf(database.feed.visit()) : database.feed.visibleMark(),
+      within: namesChapter ? sessionPositionOfVisit(database.feed.visit()) : database.feed.visiblePosition(),
     };
   }
 
-  #answer<Question, Answer>(
-    message: TypedMessage<Asked<Question>, Answer>,
-    withoutReplica: NoInfer<Answer>,
-    work: (database: Database, question: Question) => Promise<NoInfer<Answer>>,
+  #registerHandler<Payload, Result>(
+    message: TypedPeerRequest<RequestEnvelope<Payload>, Result>,
+    withoutReplica: NoInfer<Result>,
+    work: (database: Database, payload: Payload) => Promise<NoInfer<Result>>,
   ): void {
     const { databases, inbox } = this.#context;
-    inbox.answer(message, (_from, { identity, name, question }) => {
+    inbox.handleRequest(message, (_from, { identity, name, question: payload }) => {
       // The data is in the successor now, and the other node must not take it for lost.
       if (databases.replication(name).past?.some((former) => former.identity === identity))
         throw new PeerRefusal('the database has been switched');
       const isHere = databases.has(name) && this.#identityOf(name) === identity;
-      return isHere ? work(databases.get(name), question) : withoutReplica;
+      return isHere ? work(databases.get(name), payload) : withoutReplica;
     });
   }
 
@@ -128,9 +134,9 @@ export class Questions {
   }
 }
 
-async function leavesOf(database: Database, ids: readonly string[]): Promise<ValueOf<typeof idsWithLeaves>> {
+async function leavesOf(database: Database, ids: readonly string[]): Promise<DecodedValueOf<typeof idsWithLeaves>> {
   // The earlier attempt of a write may still be on its way to the disk.
   await database.ensureFullCommit();
-  const leaves = (id: string) => database.preview((turn) => turn.head(id)?.graph.leaves ?? []);
+  const leaves = (id: string) => database.preview((batch) => batch.head(id)?.graph.leaves ?? []);
   return ids.map((id) => [id, leaves(id).map(({ revision }) => revision)]);
 }

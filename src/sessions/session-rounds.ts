@@ -2,23 +2,23 @@
 
 import type { Database } from '../database/database.ts';
 import { TercetError } from '../errors/errors.ts';
-import { pause } from '../runtime/pause.ts';
+import { sleepOnClock } from '../runtime/pause.ts';
 import type { Clock } from '../runtime/ports.ts';
-import type { ComparedReplica, LeaderlessServices } from '../services/leaderless-services.ts';
+import type { AntiEntropyResult, LeaderlessServices } from '../services/leaderless-services.ts';
 
 /** A replica that changes all the time is spread this often. */
 const spreadMs = 1_000;
 
-export interface SessionRoundsContext {
+export interface SessionAntiEntropyContext {
   readonly leaderless: Pick<LeaderlessServices, 'reachableOwners'> & {
-    compareWith(database: string, peer: string): Promise<ComparedReplica>;
+    compareWith(database: string, peer: string): Promise<AntiEntropyResult>;
   };
   readonly clock: Clock;
   readonly onDefect: (error: unknown) => void;
 }
 
-export class SessionRounds {
-  readonly #context: SessionRoundsContext;
+export class SessionAntiEntropyRounds {
+  readonly #context: SessionAntiEntropyContext;
   /** By peer and database. A round that has begun may miss data that a client saw since, so requests share only the next one. */
   readonly #running = new Map<string, Promise<boolean>>();
   readonly #next = new Map<string, Promise<boolean>>();
@@ -27,7 +27,7 @@ export class SessionRounds {
   readonly #spreading = new Set<Database>();
   #isClosed = false;
 
-  constructor(context: SessionRoundsContext) {
+  constructor(context: SessionAntiEntropyContext) {
     this.#context = context;
   }
 
@@ -49,9 +49,9 @@ export class SessionRounds {
     return next;
   }
 
-  spread(database: Database, place: number): void {
-    if (place <= (this.#seen.get(database) ?? 0)) return;
-    this.#seen.set(database, place);
+  spread(database: Database, sequence: number): void {
+    if (sequence <= (this.#seen.get(database) ?? 0)) return;
+    this.#seen.set(database, sequence);
     if (!this.#spreading.has(database)) this.#spread(database).catch(this.#context.onDefect);
   }
 
@@ -62,7 +62,7 @@ export class SessionRounds {
       for (let spread: number | undefined; spread !== this.#seen.get(database) && !this.#isClosed; ) {
         spread = this.#seen.get(database);
         await Promise.all(leaderless.reachableOwners(database.name).map((peer) => this.compare(database, peer)));
-        await pause(clock, spreadMs);
+        await sleepOnClock(clock, spreadMs);
       }
     } finally {
       this.#spreading.delete(database);

@@ -7,40 +7,40 @@
  *    afterwards stays.
  */
 
-import { readUserChanges, type UserChangesContext, UserChangesTask } from '../access/user-changes-task.ts';
-import { userIdPrefix } from '../access/user-documents.ts';
+import { readUserChanges, UserChangesTask, type UserChangesTaskContext } from '../access/user-changes-task.ts';
+import { userDocumentIdPrefix } from '../access/user-documents.ts';
 import type { Database } from '../database/database.ts';
-import { templatesDatabase } from '../database/databases.ts';
-import type { LeaderChanges } from './leader-changes.ts';
-import type { SharedIndex } from './shared-index.ts';
+import { templatesDatabaseName } from '../database/databases.ts';
+import type { LeaderSharingCommands } from './leader-changes.ts';
+import type { SharedDatabaseIndex } from './shared-index.ts';
 
 const recordPrefix = '_local/tercet-sharing:';
 const retryMs = 5_000;
 
-export interface DeletedAccountsContext extends UserChangesContext {
-  readonly index: SharedIndex;
-  readonly changes: LeaderChanges;
+export interface DeletedAccountCleanupContext extends UserChangesTaskContext {
+  readonly index: SharedDatabaseIndex;
+  readonly changes: LeaderSharingCommands;
   /** Whether somebody can sign in under this name without a document in `_users`. */
   readonly signsInOtherwise: (name: string) => boolean;
 }
 
-export class DeletedAccounts extends UserChangesTask<DeletedAccountsContext> {
+export class DeletedAccountCleanup extends UserChangesTask<DeletedAccountCleanupContext> {
   #since = '0';
 
-  constructor(context: DeletedAccountsContext) {
+  constructor(context: DeletedAccountCleanupContext) {
     super(context, { firstMs: retryMs }, 'a deleted account cannot leave its shared databases yet');
   }
 
   /** The creation of an account waits for this, so that it gets no right of a deleted account with the same name. */
-  async settle(name: string): Promise<void> {
+  async cleanUpAccount(name: string): Promise<void> {
     const { changes, databases, index } = this.context;
-    const deletion = deletionOf(name, this.context);
-    const isUnused = !databases.has(templatesDatabase) && index.naming(name).length === 0;
+    const deletion = accountDeletionRevisionOf(name, this.context);
+    const isUnused = !databases.has(templatesDatabaseName) && index.databasesNaming(name).length === 0;
     if (deletion === undefined || isUnused) return;
     const users = databases.get('_users');
     const [id, body] = [`${recordPrefix}${name}`, Buffer.from(JSON.stringify({ deletion }))];
     if (body.equals(users.readLocal(id)?.body ?? Buffer.alloc(0))) return;
-    await changes.leaveAllIf(name, () => deletionOf(name, this.context) === deletion);
+    await changes.leaveAllIf(name, () => accountDeletionRevisionOf(name, this.context) === deletion);
     await users.replaceLocal({ id, named: undefined, body });
   }
 
@@ -48,7 +48,7 @@ export class DeletedAccounts extends UserChangesTask<DeletedAccountsContext> {
     for await (const { changed, sequence } of readUserChanges(users, this.#since)) {
       for (const { deleted, name } of changed) {
         if (!this.mayWork()) return;
-        if (deleted) await this.settle(name);
+        if (deleted) await this.cleanUpAccount(name);
       }
       this.#since = sequence;
     }
@@ -56,15 +56,17 @@ export class DeletedAccounts extends UserChangesTask<DeletedAccountsContext> {
 
   /** A cluster without templates reads nothing. */
   protected override mayWork(): boolean {
-    return super.mayWork() && this.context.databases.has(templatesDatabase);
+    return super.mayWork() && this.context.databases.has(templatesDatabaseName);
   }
 }
 
 /** The revision that deleted the account. Undefined if there is none, or if somebody can still sign in under its name. */
-export function deletionOf(
+export function accountDeletionRevisionOf(
   name: string,
-  { databases, signsInOtherwise }: Pick<DeletedAccountsContext, 'databases' | 'signsInOtherwise'>,
+  { databases, signsInOtherwise }: Pick<DeletedAccountCleanupContext, 'databases' | 'signsInOtherwise'>,
 ): string | undefined {
-  const [account] = databases.has('_users') ? databases.get('_users').allDocumentsByIds([userIdPrefix + name]) : [];
+  const [account] = databases.has('_users')
+    ? databases.get('_users').allDocumentsByIds([userDocumentIdPrefix + name])
+    : [];
   return account?.deleted === true && !signsInOtherwise(name) ? account.revision : undefined;
 }

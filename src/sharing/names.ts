@@ -11,27 +11,27 @@ const templateName = new RegExp(`^${template}$`);
 const databaseName = new RegExp(`^(${template})-([0-9a-f]{32})-[a-z0-9_-]{1,64}$`);
 
 /** The template that applies to the databases of users. Nobody creates databases from it. */
-export const userTemplate = 'userdb';
+export const perUserTemplateName = 'userdb';
 
-export interface SharedName {
+export interface SharedDatabaseNameParts {
   readonly template: string;
-  readonly maker: string;
+  readonly creatorHash: string;
 }
 
-export function isTemplateName(name: string): boolean {
+export function isDatabaseTemplateName(name: string): boolean {
   return templateName.test(name);
 }
 
-export function parseSharedName(database: string): SharedName | undefined {
-  const [, template, maker] = databaseName.exec(database) ?? [];
-  if (template === undefined || maker === undefined || template === userTemplate) return undefined;
-  return { template, maker };
+export function splitSharedDatabaseName(database: string): SharedDatabaseNameParts | undefined {
+  const [, template, creatorHash] = databaseName.exec(database) ?? [];
+  if (template === undefined || creatorHash === undefined || template === perUserTemplateName) return undefined;
+  return { template, creatorHash };
 }
 
-export function makerOf(person: string): string {
-  return sha256(person).slice(0, 32);
+export function creatorNameHashOf(person: string): string {
+  return sha256HexOfText(person).slice(0, 32);
 }
 
-export function sha256(text: string): string {
+export function sha256HexOfText(text: string): string {
   return createHash('sha256').update(text).digest('hex');
 }

@@ -6,20 +6,25 @@
  *     { "_id": "_local/tercet-replacing", "databases": { "list-5d1f…e2-groceries": { "members": … } } }
  */
 
-import { groupIn } from '../access/database-security.ts';
-import { type Databases, templatesDatabase } from '../database/databases.ts';
+import { toSecurityGroup } from '../access/database-security.ts';
+import { type Databases, templatesDatabaseName } from '../database/databases.ts';
 import type { SecurityObject } from '../database/model.ts';
 
-export const replacementsId = '_local/tercet-replacing';
+export const restoreReplacementsDocumentId = '_local/tercet-replacing';
 
 /** The rights of each database that is being replaced. An admin may have written anything here, so other forms name nobody. */
-export function replacementsIn(databases: Databases): ReadonlyMap<string, SecurityObject> {
-  const noted = databases.has(templatesDatabase) && databases.get(templatesDatabase).readLocal(replacementsId);
-  const replaced: object = noted ? Object(JSON.parse(Buffer.from(noted.body).toString()).databases) : {};
+export function readDatabasesBeingReplaced(databases: Databases): ReadonlyMap<string, SecurityObject> {
+  const record =
+    databases.has(templatesDatabaseName) &&
+    databases.get(templatesDatabaseName).readLocal(restoreReplacementsDocumentId);
+  const replaced: object = record ? Object(JSON.parse(Buffer.from(record.body).toString()).databases) : {};
   return new Map(
     Object.entries(replaced).map(([name, value]) => {
       const security = Object(value);
-      return [name, { ...security, admins: groupIn(security.admins), members: groupIn(security.members) }];
+      return [
+        name,
+        { ...security, admins: toSecurityGroup(security.admins), members: toSecurityGroup(security.members) },
+      ];
     }),
   );
 }

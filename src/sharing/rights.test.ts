@@ -2,18 +2,27 @@
 
 import fc from 'fast-check';
 import { expect, test } from 'vitest';
-import { isPublic, rightOf, rightsIn } from '../access/database-security.ts';
+import { effectiveDatabaseRight, isPublicDatabase, listGrantedRights } from '../access/database-security.ts';
 import { limits } from '../config/config.ts';
 import type { SecurityObject } from '../database/model.ts';
-import { decodeSettings, defaultSettings, encodeSettings } from '../database/settings.ts';
+import { decodeDatabaseSettings, defaultDatabaseSettings, encodeDatabaseSettings } from '../database/settings.ts';
 import { TercetError } from '../errors/errors.ts';
-import { type GivenRight, givenRights, type Person } from '../services/sharing.ts';
-import { changed, departed, invited, joined, knownInvitations, madeBy, openInvitations, withdrawn } from './rights.ts';
+import { type GrantableRight, grantableRights, type SharingPrincipal } from '../services/sharing.ts';
+import {
+  addSharingInvitation,
+  changeMemberRight,
+  initialSecurityForCreator,
+  listAllInvitations,
+  listOpenInvitations,
+  redeemSharingInvitation,
+  removeDepartedMember,
+  withdrawSharingInvitation,
+} from './rights.ts';
 
 const people = ['anna', 'ben', 'auth:7f3a|x', '__proto__'];
-const personOf = (name: string): Person => ({ name, roles: [], isAdmin: name === 'root' });
+const personOf = (name: string): SharingPrincipal => ({ name, roles: [], isAdmin: name === 'root' });
 const rank = { none: 0, read: 1, write: 2, manage: 3 };
-const invitationOf = (id: string, right: GivenRight, uses: number, endMs: number) => ({
+const invitationOf = (id: string, right: GrantableRight, uses: number, endMs: number) => ({
   id,
   right,
   uses,
@@ -21,7 +30,7 @@ const invitationOf = (id: string, right: GivenRight, uses: number, endMs: number
 });
 
 const [by, name] = [fc.constantFrom(...people, 'anna', 'root'), fc.constantFrom(...people)];
-const [id, right] = [fc.constantFrom('a', 'b', 'c'), fc.constantFrom(...givenRights)];
+const [id, right] = [fc.constantFrom('a', 'b', 'c'), fc.constantFrom(...grantableRights)];
 const kind = <Kind extends string>(word: Kind) => fc.constant(word);
 const anyStep = fc.oneof(
   {
@@ -42,7 +51,7 @@ const anyStep = fc.oneof(
       kind: kind('set'),
       by,
       name,
-      right: fc.constantFrom(...givenRights, 'none' as const),
+      right: fc.constantFrom(...grantableRights, 'none' as const),
     }),
   },
   { weight: 1, arbitrary: fc.record({ kind: kind('withdraw'), by, id }) },
@@ -52,8 +61,8 @@ type Step = typeof anyStep extends fc.Arbitrary<infer Value> ? Value : never;
 type Outcome = 'done' | 'deleted' | number;
 
 class Model {
-  readonly rights = new Map<string, GivenRight>([['anna', 'manage']]);
-  readonly invitations = new Map<string, { right: GivenRight; uses: number; endMs: number }>();
+  readonly rights = new Map<string, GrantableRight>([['anna', 'manage']]);
+  readonly invitations = new Map<string, { right: GrantableRight; uses: number; endMs: number }>();
   /** The ids of all invitations, also of ended ones. */
   readonly #issued = new Set<string>();
   /** Those who may write, the earliest first. */
@@ -112,7 +121,7 @@ class Model {
     return [...this.rights.values()].filter((right) => right === 'manage').length;
   }
 
-  #set(name: string, right: GivenRight | 'none'): void {
+  #set(name: string, right: GrantableRight | 'none'): void {
     if (right === 'none') this.rights.delete(name);
     else this.rights.set(name, right);
     if (rank[right] >= rank.write) this.#writers.add(name);
@@ -123,30 +132,31 @@ class Model {
 function next(security: SecurityObject, step: Step, nowMs: number): SecurityObject | undefined {
   switch (step.kind) {
     case 'invite':
-      return invited(
+      return addSharingInvitation(
         security,
         personOf(step.by),
         invitationOf(step.id, step.right, step.uses, nowMs + step.lifeMs),
         nowMs,
       );
     case 'withdraw':
-      return withdrawn(security, personOf(step.by), step.id);
+      return withdrawSharingInvitation(security, personOf(step.by), step.id);
     case 'join':
-      return joined(security, personOf(step.by), step.id, nowMs);
+      return redeemSharingInvitation(security, personOf(step.by), step.id, nowMs);
     case 'set':
-      return changed(security, personOf(step.by), step);
+      return changeMemberRight(security, personOf(step.by), step);
     case 'depart':
-      return departed(security, step.name);
+      return removeDepartedMember(security, step.name);
   }
 }
 
-const stored = (security: SecurityObject) => decodeSettings(encodeSettings({ ...defaultSettings, security })).security;
+const stored = (security: SecurityObject) =>
+  decodeDatabaseSettings(encodeDatabaseSettings({ ...defaultDatabaseSettings, security })).security;
 
 test('any requests give the answers, rights and invitations of the model, and never a public database', () => {
   const seen = new Set<string>();
   const property = fc.property(fc.array(anyStep, { maxLength: 40, size: 'max' }), (steps) => {
     const model = new Model();
-    let security = madeBy('anna');
+    let security = initialSecurityForCreator('anna');
     for (const [nowMs, step] of steps.entries()) {
       let outcome: Outcome = 'done';
       try {
@@ -161,10 +171,10 @@ test('any requests give the answers, rights and invitations of the model, and ne
       seen.add(`${step.kind} ${outcome}`);
       if (outcome === 'deleted') return;
       expect({
-        isPublic: isPublic(security),
-        listed: rightsIn(security, 'names'),
-        atTheGate: people.map((each) => rightOf(personOf(each), security)),
-        invitations: openInvitations(security, nowMs),
+        isPublic: isPublicDatabase(security),
+        listed: listGrantedRights(security, 'names'),
+        atTheGate: people.map((each) => effectiveDatabaseRight(personOf(each), security)),
+        invitations: listOpenInvitations(security, nowMs),
       }).toEqual({
         isPublic: false,
         listed: model.rights,
@@ -182,55 +192,64 @@ test('any requests give the answers, rights and invitations of the model, and ne
 const [anna, root] = [personOf('anna'), personOf('root')];
 
 test('takes people and invitations up to their limits, and names the limit beyond', () => {
-  let security = madeBy('anna');
+  let security = initialSecurityForCreator('anna');
   for (let count = 0; count < limits.sharedInvitationsMax; count++)
-    security = invited(security, anna, invitationOf(`${count}`, 'write', limits.sharedPeopleMax, 1), 0);
+    security = addSharingInvitation(security, anna, invitationOf(`${count}`, 'write', limits.sharedPeopleMax, 1), 0);
   const further = invitationOf('further', 'read', 1, 2);
-  expect(() => invited(security, anna, further, 0)).toThrow('sharedInvitationsMax');
-  expect(openInvitations(invited(security, anna, further, 1), 1)).toEqual([further]);
-  expect(() => joined(security, personOf('é'.repeat(129)), '0', 0)).toThrow('sharedNameBytesMax');
-  expect(() => joined(security, personOf('..'), '0', 0)).toThrow('under the name');
+  expect(() => addSharingInvitation(security, anna, further, 0)).toThrow('sharedInvitationsMax');
+  expect(listOpenInvitations(addSharingInvitation(security, anna, further, 1), 1)).toEqual([further]);
+  expect(() => redeemSharingInvitation(security, personOf('é'.repeat(129)), '0', 0)).toThrow('sharedNameBytesMax');
+  expect(() => redeemSharingInvitation(security, personOf('..'), '0', 0)).toThrow('under the name');
   for (let count = 1; count < limits.sharedPeopleMax; count++)
-    security = joined(security, personOf(`${count}`), '0', 0);
-  expect(() => joined(security, personOf('late'), '0', 0)).toThrow('sharedPeopleMax');
-  expect(() => changed(security, root, { name: 'late', right: 'read' })).toThrow('sharedPeopleMax');
-  expect(rightOf(personOf('1'), changed(security, anna, { name: '1', right: 'read' }))).toBe('read');
+    security = redeemSharingInvitation(security, personOf(`${count}`), '0', 0);
+  expect(() => redeemSharingInvitation(security, personOf('late'), '0', 0)).toThrow('sharedPeopleMax');
+  expect(() => changeMemberRight(security, root, { name: 'late', right: 'read' })).toThrow('sharedPeopleMax');
+  expect(effectiveDatabaseRight(personOf('1'), changeMemberRight(security, anna, { name: '1', right: 'read' }))).toBe(
+    'read',
+  );
 });
 
 test('remembers the invitations that ended last, and they take no place of open ones', () => {
   const numbered = (count: number) => invitationOf(`${count}`, 'read', 1, count + 1);
   const early = invitationOf('early', 'read', 1, 1_000);
-  let security = invited(madeBy('anna'), anna, early, 0);
-  for (let count = 0; count < 100; count++) security = invited(security, anna, numbered(count), count);
-  security = withdrawn(security, anna, 'early');
-  expect(knownInvitations(security)).toHaveLength(41);
-  for (const late of [early, numbered(60)]) expect(invited(security, anna, late, 100)).toBe(security);
+  let security = addSharingInvitation(initialSecurityForCreator('anna'), anna, early, 0);
+  for (let count = 0; count < 100; count++) security = addSharingInvitation(security, anna, numbered(count), count);
+  security = withdrawSharingInvitation(security, anna, 'early');
+  expect(listAllInvitations(security)).toHaveLength(41);
+  for (const late of [early, numbered(60)]) expect(addSharingInvitation(security, anna, late, 100)).toBe(security);
 });
 
 test('a role that manages lets the last named manager go, and keeps the database of a deleted account', () => {
   const security = {
-    ...madeBy('anna'),
+    ...initialSecurityForCreator('anna'),
     members: { names: ['anna'], roles: ['staff'] },
     tercet_managers: { names: ['anna'], roles: ['staff'] },
   };
-  for (const after of [changed(security, anna, { name: 'anna', right: 'none' }), departed(security, 'anna')!])
-    expect([rightOf(anna, after), rightOf({ ...anna, roles: ['staff'] }, after)]).toEqual(['none', 'manage']);
+  for (const after of [
+    changeMemberRight(security, anna, { name: 'anna', right: 'none' }),
+    removeDepartedMember(security, 'anna')!,
+  ])
+    expect([effectiveDatabaseRight(anna, after), effectiveDatabaseRight({ ...anna, roles: ['staff'] }, after)]).toEqual(
+      ['none', 'manage'],
+    );
 });
 
 test('a manager whom an admin has taken out of `members` has no right', () => {
-  expect(rightOf(anna, { ...madeBy('anna'), members: { names: [], roles: ['_admin'] } })).toBe('none');
+  expect(
+    effectiveDatabaseRight(anna, { ...initialSecurityForCreator('anna'), members: { names: [], roles: ['_admin'] } }),
+  ).toBe('none');
 });
 
 test('whatever JSON an earlier release has stored under the new names gives no right', () => {
   fc.assert(
     fc.property(fc.jsonValue(), (value) => {
       const security = {
-        ...defaultSettings.security,
+        ...defaultDatabaseSettings.security,
         tercet_readers: value,
         tercet_managers: value,
         tercet_invitations: value,
       };
-      expect([rightOf(anna, security), openInvitations(security, 0)]).toEqual(['none', []]);
+      expect([effectiveDatabaseRight(anna, security), listOpenInvitations(security, 0)]).toEqual(['none', []]);
     }),
   );
 });

@@ -15,75 +15,101 @@
  * 5. A request that comes late or twice does not revive an invitation. So the last ones that have ended stay, with no use left.
  */
 
-import { groupIn, includes, isPublic, rightOf, rightsIn } from '../access/database-security.ts';
+import {
+  effectiveDatabaseRight,
+  includesAccessRight,
+  isPublicDatabase,
+  listGrantedRights,
+  toSecurityGroup,
+} from '../access/database-security.ts';
 import { limits } from '../config/config.ts';
 import type { SecurityGroup, SecurityObject } from '../database/model.ts';
-import { adminsOnly } from '../database/settings.ts';
+import { adminsOnlySecurity } from '../database/settings.ts';
 import { failure, type TercetError } from '../errors/errors.ts';
-import { type GivenRight, givenRights, type Invitation, type Person, type Right } from '../services/sharing.ts';
+import {
+  type DatabaseRight,
+  type GrantableRight,
+  grantableRights,
+  type SharingInvitation,
+  type SharingPrincipal,
+} from '../services/sharing.ts';
 
 /** Invariant 5. One removal can end all open invitations, and must not push out all that ended before. */
 const endedMax = 2 * limits.sharedInvitationsMax;
 
-export function hasManagers(security: SecurityObject): boolean {
+export function hasDatabaseManagers(security: SecurityObject): boolean {
   return security.tercet_managers !== undefined;
 }
 
-export function madeBy(maker: string): SecurityObject {
-  requireFitName(maker);
-  return withRight(adminsOnly, maker, 'manage');
+export function initialSecurityForCreator(creator: string): SecurityObject {
+  requireValidName(creator);
+  return withRight(adminsOnlySecurity, creator, 'manage');
 }
 
-export function requireManager(security: SecurityObject, by: Person): void {
-  if (!includes(rightOf(by, security), 'manage')) throw failure('forbidden', 'You do not manage this database.');
+export function requireDatabaseManager(security: SecurityObject, by: SharingPrincipal): void {
+  if (!includesAccessRight(effectiveDatabaseRight(by, security), 'manage'))
+    throw failure('forbidden', 'You do not manage this database.');
 }
 
 // --- invitations
 
 /** Open and ended ones. An admin may have written anything into `_security`, so entries of another form are left out. */
-export function knownInvitations({ tercet_invitations: all }: SecurityObject): readonly Invitation[] {
+export function listAllInvitations({ tercet_invitations: all }: SecurityObject): readonly SharingInvitation[] {
   if (!Array.isArray(all)) return [];
-  return all.filter((each): each is Invitation => {
+  return all.filter((each): each is SharingInvitation => {
     const { expires, id, right, uses } = Object(each);
-    return typeof id === 'string' && givenRights.includes(right) && uses >= 0 && Date.parse(expires) >= 0;
+    return typeof id === 'string' && grantableRights.includes(right) && uses >= 0 && Date.parse(expires) >= 0;
   });
 }
 
-export function openInvitations(security: SecurityObject, nowMs: number): readonly Invitation[] {
-  return knownInvitations(security).filter(({ expires, uses }) => uses > 0 && Date.parse(expires) > nowMs);
+export function listOpenInvitations(security: SecurityObject, nowMs: number): readonly SharingInvitation[] {
+  return listAllInvitations(security).filter(({ expires, uses }) => uses > 0 && Date.parse(expires) > nowMs);
 }
 
-export function invited(security: SecurityObject, by: Person, invitation: Invitation, nowMs: number): SecurityObject {
-  requireManager(security, by);
-  if (knownInvitations(security).some(({ id }) => id === invitation.id)) return security;
-  const open = openInvitations(security, nowMs);
+export function addSharingInvitation(
+  security: SecurityObject,
+  by: SharingPrincipal,
+  invitation: SharingInvitation,
+  nowMs: number,
+): SecurityObject {
+  requireDatabaseManager(security, by);
+  if (listAllInvitations(security).some(({ id }) => id === invitation.id)) return security;
+  const open = listOpenInvitations(security, nowMs);
   if (open.length >= limits.sharedInvitationsMax)
-    throw beyond('sharedInvitationsMax', 'open invitations. Withdraw one');
-  const before = ending(security, (each) => !open.includes(each));
-  return { ...security, tercet_invitations: [...knownInvitations(before), invitation] };
+    throw limitError('sharedInvitationsMax', 'open invitations. Withdraw one');
+  const before = endInvitations(security, (each) => !open.includes(each));
+  return { ...security, tercet_invitations: [...listAllInvitations(before), invitation] };
 }
 
-export function withdrawn(security: SecurityObject, by: Person, id: string): SecurityObject {
-  requireManager(security, by);
-  return ending(security, (invitation) => invitation.id === id);
+export function withdrawSharingInvitation(security: SecurityObject, by: SharingPrincipal, id: string): SecurityObject {
+  requireDatabaseManager(security, by);
+  return endInvitations(security, (invitation) => invitation.id === id);
 }
 
 /** A person whose answer got lost may find the invitation used up by himself. So nobody who takes part is refused. */
-export function joined(security: SecurityObject, by: Person, id: string, nowMs: number): SecurityObject {
-  const used = openInvitations(security, nowMs).find((invitation) => invitation.id === id);
-  if (includes(rightOf(by, security), used?.right ?? 'read')) return security;
+export function redeemSharingInvitation(
+  security: SecurityObject,
+  by: SharingPrincipal,
+  id: string,
+  nowMs: number,
+): SecurityObject {
+  const used = listOpenInvitations(security, nowMs).find((invitation) => invitation.id === id);
+  if (includesAccessRight(effectiveDatabaseRight(by, security), used?.right ?? 'read')) return security;
   if (used === undefined || by.name === undefined)
     throw failure('forbidden', 'The invitation is wrong, has ended or is used up.');
-  requireRoomFor(security, by.name);
+  requireCapacityFor(security, by.name);
   const after = withRight(security, by.name, used.right);
-  if (used.uses <= 1) return ending(after, (each) => each === used);
-  const left = knownInvitations(after).map((each) => (each === used ? { ...each, uses: each.uses - 1 } : each));
+  if (used.uses <= 1) return endInvitations(after, (each) => each === used);
+  const left = listAllInvitations(after).map((each) => (each === used ? { ...each, uses: each.uses - 1 } : each));
   return { ...after, tercet_invitations: left };
 }
 
 /** Ends the chosen invitations. The list has the ended ones first, in the order of their ends. */
-function ending(security: SecurityObject, isChosen: (invitation: Invitation) => boolean): SecurityObject {
-  const all = knownInvitations(security);
+function endInvitations(
+  security: SecurityObject,
+  isChosen: (invitation: SharingInvitation) => boolean,
+): SecurityObject {
+  const all = listAllInvitations(security);
   const chosen = all.filter((each) => each.uses > 0 && isChosen(each));
   if (chosen.length === 0) return security;
   const ended = [...all.filter(({ uses }) => uses === 0), ...chosen.map((each) => ({ ...each, uses: 0 }))];
@@ -93,26 +119,26 @@ function ending(security: SecurityObject, isChosen: (invitation: Invitation) => 
 
 // --- people
 
-export function changed(
+export function changeMemberRight(
   security: SecurityObject,
-  by: Person,
-  { name, right }: { readonly name: string; readonly right: GivenRight | 'none' },
+  by: SharingPrincipal,
+  { name, right }: { readonly name: string; readonly right: GrantableRight | 'none' },
 ): SecurityObject {
-  const before = rightsIn(security, 'names').get(name) ?? 'none';
-  const isByChoice = by.name === name && includes(before, right);
-  if (!isByChoice) requireManager(security, by);
+  const before = listGrantedRights(security, 'names').get(name) ?? 'none';
+  const isByChoice = by.name === name && includesAccessRight(before, right);
+  if (!isByChoice) requireDatabaseManager(security, by);
   if (before === right) return isByChoice ? security : withoutInvitationsAbove(security, right);
-  if (isPublic(security))
+  if (isPublicDatabase(security))
     throw failure('conflict', 'The database is open to everybody. Give its _security members first.');
   if (!by.isAdmin && before === 'admin')
     throw failure('forbidden', 'Only a server admin can change the right of a database admin.');
   if (!by.isAdmin && before === 'none')
     throw failure('not_found', 'This person has not joined the database. Send an invitation.');
-  if (hasManagers(security)) requireRoomFor(security, name);
+  if (hasDatabaseManagers(security)) requireCapacityFor(security, name);
   const after = withRight(security, name, right);
   if (!by.isAdmin && before === 'manage' && !isManaged(after))
     throw failure('conflict', 'The last manager cannot leave. Make somebody else a manager, or delete the database.');
-  const endsInvitations = includes(before, right) && (!isByChoice || includes(before, 'manage'));
+  const endsInvitations = includesAccessRight(before, right) && (!isByChoice || includesAccessRight(before, 'manage'));
   return endsInvitations ? withoutInvitations(after) : after;
 }
 
@@ -120,31 +146,31 @@ export function changed(
  * Takes out a person whose account is gone. Nobody can be asked for a successor, so the earliest writer follows the last manager.
  * A reader was not trusted to write, and does not follow. Undefined: nobody is left.
  */
-export function departed(security: SecurityObject, name: string): SecurityObject | undefined {
-  const before = rightsIn(security, 'names').get(name);
+export function removeDepartedMember(security: SecurityObject, name: string): SecurityObject | undefined {
+  const before = listGrantedRights(security, 'names').get(name);
   if (before === undefined) return security;
   const after = withRight(security, name, 'none');
-  const others = rightsIn(after, 'names');
-  if (others.size === 0 && rightsIn(after, 'roles').size === 0) return undefined;
-  if (!includes(before, 'manage')) return after;
+  const others = listGrantedRights(after, 'names');
+  if (others.size === 0 && listGrantedRights(after, 'roles').size === 0) return undefined;
+  if (!includesAccessRight(before, 'manage')) return after;
   const successor = isManaged(after) ? undefined : after.members.names[0];
   return withoutInvitations(successor === undefined ? after : withRight(after, successor, 'manage'));
 }
 
 function isManaged(security: SecurityObject): boolean {
-  const all = [...rightsIn(security, 'names').values(), ...rightsIn(security, 'roles').values()];
-  return all.some((right) => includes(right, 'manage'));
+  const all = [...listGrantedRights(security, 'names').values(), ...listGrantedRights(security, 'roles').values()];
+  return all.some((right) => includesAccessRight(right, 'manage'));
 }
 
 /** Gives a name exactly this right. A name that stays in a group keeps its place there. */
-function withRight(security: SecurityObject, name: string, right: Exclude<Right, 'admin'>): SecurityObject {
+function withRight(security: SecurityObject, name: string, right: Exclude<DatabaseRight, 'admin'>): SecurityObject {
   const set = (group: SecurityGroup, isIn: boolean): SecurityGroup => ({
     ...group,
     names: isIn ? [...new Set([...group.names, name])] : group.names.filter((each) => each !== name),
   });
   const optional = (key: 'tercet_managers' | 'tercet_readers', isIn: boolean) =>
-    isIn || security[key] !== undefined ? { [key]: set(groupIn(security[key]), isIn) } : {};
-  const members = set(security.members, includes(right, 'write'));
+    isIn || security[key] !== undefined ? { [key]: set(toSecurityGroup(security[key]), isIn) } : {};
+  const members = set(security.members, includesAccessRight(right, 'write'));
   return {
     ...security,
     admins: set(security.admins, false),
@@ -156,29 +182,30 @@ function withRight(security: SecurityObject, name: string, right: Exclude<Right,
 }
 
 function withoutInvitations(security: SecurityObject): SecurityObject {
-  return ending(security, () => true);
+  return endInvitations(security, () => true);
 }
 
 /** A person may have given up a right just before a manager takes it, in order to come back by an invitation. */
-function withoutInvitationsAbove(security: SecurityObject, right: Right): SecurityObject {
-  return ending(security, (invitation) => !includes(right, invitation.right));
+function withoutInvitationsAbove(security: SecurityObject, right: DatabaseRight): SecurityObject {
+  return endInvitations(security, (invitation) => !includesAccessRight(right, invitation.right));
 }
 
-function requireRoomFor(security: SecurityObject, name: string): void {
-  const people = rightsIn(security, 'names');
+function requireCapacityFor(security: SecurityObject, name: string): void {
+  const people = listGrantedRights(security, 'names');
   if (people.has(name)) return;
-  requireFitName(name);
-  if (people.size >= limits.sharedPeopleMax) throw beyond('sharedPeopleMax', 'people. Use a role for a larger group');
+  requireValidName(name);
+  if (people.size >= limits.sharedPeopleMax)
+    throw limitError('sharedPeopleMax', 'people. Use a role for a larger group');
 }
 
 /** Clients take `.` and `..` out of a path, so no manager could remove a person with such a name. */
-function requireFitName(name: string): void {
+function requireValidName(name: string): void {
   if (name === '.' || name === '..') throw failure('forbidden', `Nobody can take part under the name "${name}".`);
   if (Buffer.byteLength(name) > limits.sharedNameBytesMax)
-    throw beyond('sharedNameBytesMax', "bytes in a person's name");
+    throw limitError('sharedNameBytesMax', "bytes in a person's name");
 }
 
-function beyond(limit: keyof typeof limits, what: string): TercetError {
+function limitError(limit: keyof typeof limits, what: string): TercetError {
   return failure('forbidden', `A shared database has at most ${limits[limit]} ${what} (${limit}).`, {
     limit,
   });

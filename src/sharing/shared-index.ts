@@ -3,35 +3,35 @@
  * at the start and is not stored.
  */
 
-import { highest, rightsIn } from '../access/database-security.ts';
+import { higherAccessRight, listGrantedRights } from '../access/database-security.ts';
 import type { Databases } from '../database/databases.ts';
 import type { SecurityObject } from '../database/model.ts';
 import { TercetError } from '../errors/errors.ts';
-import type { ListedDatabase, NameAndRoles, Right } from '../services/sharing.ts';
-import { parseSharedName, type SharedName } from './names.ts';
-import { hasManagers } from './rights.ts';
+import type { DatabaseRight, SharedDatabaseEntry, UserNameAndRoles } from '../services/sharing.ts';
+import { type SharedDatabaseNameParts, splitSharedDatabaseName } from './names.ts';
+import { hasDatabaseManagers } from './rights.ts';
 
 type Key = `${'name' | 'role'}:${string}`;
 
 /** A database whose name has the form of a shared one. */
-interface Entry extends SharedName {
+interface Entry extends SharedDatabaseNameParts {
   /** Undefined while the database is not shared. */
   security: SecurityObject | undefined;
 }
 
-export class SharedIndex {
+export class SharedDatabaseIndex {
   readonly #databases: Databases;
   readonly #entries = new Map<string, Entry>();
-  readonly #rights = new Map<Key, Map<string, Right>>();
+  readonly #rights = new Map<Key, Map<string, DatabaseRight>>();
   /** The number of entries for each template and maker. */
-  readonly #made = new Map<string, number>();
+  readonly #createdCounts = new Map<string, number>();
   readonly #unreadable = new Set<string>();
   readonly #watchers = new Map<Key, Set<() => void>>();
 
   constructor(databases: Databases) {
     this.#databases = databases;
-    databases.follow((name) => this.#note(name));
-    databases.onCommit((name) => this.#entries.has(name) && this.#note(name));
+    databases.follow((name) => this.#refresh(name));
+    databases.onCommit((name) => this.#entries.has(name) && this.#refresh(name));
   }
 
   get knowsAll(): boolean {
@@ -44,25 +44,26 @@ export class SharedIndex {
     return entry?.security && entry.template;
   }
 
-  databasesOf(person: NameAndRoles): readonly ListedDatabase[] {
-    const found = new Map<string, Right>();
+  databasesOf(person: UserNameAndRoles): readonly SharedDatabaseEntry[] {
+    const found = new Map<string, DatabaseRight>();
     for (const key of keysOf(person))
-      for (const [name, right] of this.#rights.get(key) ?? []) found.set(name, highest(right, found.get(name)));
+      for (const [name, right] of this.#rights.get(key) ?? [])
+        found.set(name, higherAccessRight(right, found.get(name)));
     return [...found.keys()]
       .sort()
       .map((name) => ({ name, template: this.templateOf(name)!, right: found.get(name)! }));
   }
 
   /** The shared databases that have this name in their `_security`. */
-  naming(name: string): readonly string[] {
+  databasesNaming(name: string): readonly string[] {
     return [...(this.#rights.get(`name:${name}`)?.keys() ?? [])];
   }
 
-  countMade(name: SharedName): number {
-    return this.#made.get(madeKey(name)) ?? 0;
+  countCreated(name: SharedDatabaseNameParts): number {
+    return this.#createdCounts.get(creatorKey(name)) ?? 0;
   }
 
-  watch(person: NameAndRoles, watcher: () => void): () => void {
+  watch(person: UserNameAndRoles, watcher: () => void): () => void {
     const keys = keysOf(person);
     for (const key of keys) this.#watchers.set(key, (this.#watchers.get(key) ?? new Set()).add(watcher));
     return () => {
@@ -70,8 +71,8 @@ export class SharedIndex {
     };
   }
 
-  #note(name: string): void {
-    const entry = this.#entries.get(name) ?? this.#enter(name);
+  #refresh(name: string): void {
+    const entry = this.#entries.get(name) ?? this.#addEntry(name);
     if (entry === undefined) return;
     // A node may keep the remains of a deleted database for an admin, under a longer name of the same form.
     const isOfCluster = this.#databases.replication(name).reference !== undefined;
@@ -83,26 +84,26 @@ export class SharedIndex {
     this.#count(entry, -1);
   }
 
-  #enter(name: string): Entry | undefined {
-    const parsed = parseSharedName(name);
+  #addEntry(name: string): Entry | undefined {
+    const parsed = splitSharedDatabaseName(name);
     if (parsed === undefined) return undefined;
-    const entry = { template: parsed.template, maker: parsed.maker, security: undefined };
+    const entry = { template: parsed.template, creatorHash: parsed.creatorHash, security: undefined };
     this.#entries.set(name, entry);
     this.#count(entry, 1);
     return entry;
   }
 
-  #count(name: SharedName, step: 1 | -1): void {
-    const count = this.countMade(name) + step;
-    if (count === 0) this.#made.delete(madeKey(name));
-    else this.#made.set(madeKey(name), count);
+  #count(name: SharedDatabaseNameParts, step: 1 | -1): void {
+    const count = this.countCreated(name) + step;
+    if (count === 0) this.#createdCounts.delete(creatorKey(name));
+    else this.#createdCounts.set(creatorKey(name), count);
   }
 
   /** A database that the disk has damaged, or that is being replaced, keeps the rights that were last read. */
   #securityOf(name: string, entry: Entry): SecurityObject | undefined {
     try {
       const security = this.#databases.get(name).security();
-      return hasManagers(security) ? security : undefined;
+      return hasDatabaseManagers(security) ? security : undefined;
     } catch (cause) {
       if (!(cause instanceof TercetError)) throw cause;
       this.#unreadable.add(name);
@@ -123,20 +124,20 @@ export class SharedIndex {
   }
 }
 
-function keysOf({ name, roles }: NameAndRoles): readonly Key[] {
+function keysOf({ name, roles }: UserNameAndRoles): readonly Key[] {
   return [...(name === undefined ? [] : [`name:${name}` as const]), ...roles.map((role) => `role:${role}` as const)];
 }
 
-function keyedRights(security: SecurityObject | undefined): ReadonlyMap<Key, Right> {
-  const keyed = new Map<Key, Right>();
+function keyedRights(security: SecurityObject | undefined): ReadonlyMap<Key, DatabaseRight> {
+  const keyed = new Map<Key, DatabaseRight>();
   if (security === undefined) return keyed;
-  for (const [name, right] of rightsIn(security, 'names')) keyed.set(`name:${name}`, right);
-  for (const [role, right] of rightsIn(security, 'roles')) keyed.set(`role:${role}`, right);
+  for (const [name, right] of listGrantedRights(security, 'names')) keyed.set(`name:${name}`, right);
+  for (const [role, right] of listGrantedRights(security, 'roles')) keyed.set(`role:${role}`, right);
   return keyed;
 }
 
-function madeKey({ maker, template }: SharedName): string {
-  return `${template}-${maker}`;
+function creatorKey({ creatorHash, template }: SharedDatabaseNameParts): string {
+  return `${template}-${creatorHash}`;
 }
 
 function remove<Item>(

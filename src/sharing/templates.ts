@@ -1,39 +1,41 @@
 /** The design documents of `_templates`: which ones an admin may write, and what they say now. */
 
-import { requireAdmin } from '../access/database-security.ts';
+import { requireServerAdmin } from '../access/database-security.ts';
 import type { Database } from '../database/database.ts';
-import { type Databases, templatesDatabase } from '../database/databases.ts';
-import type { DesignText } from '../database/model.ts';
+import { type Databases, templatesDatabaseName } from '../database/databases.ts';
+import type { DesignDocumentText } from '../database/model.ts';
 import { renderDocument } from '../document/document.ts';
 import { isJsonObject } from '../document/json/json-values.ts';
 import { failure } from '../errors/errors.ts';
-import { unknownNameText } from '../errors/nearest-name.ts';
-import { digest128 } from '../runtime/digest.ts';
-import type { DocumentHooks, JsonObject } from '../services/services.ts';
-import { isTemplateName, userTemplate } from './names.ts';
+import { formatUnknownNameMessage } from '../errors/nearest-name.ts';
+import { sha256Digest128 } from '../runtime/digest.ts';
+import type { ClientJsonDocument, DocumentAccessHooks } from '../services/services.ts';
+import { isDatabaseTemplateName, perUserTemplateName } from './names.ts';
 
-export const templateDefaults = { bytesMax: 50_000_000, databasesMax: 20 };
+export const databaseTemplateDefaults = { bytesMax: 50_000_000, databasesMax: 20 };
 
 const prefix = '_design/';
-const ofEveryTemplate = ['bytes_max', 'validate_doc_update', 'language', 'lib'];
-const ofCreation = ['replication', 'databases_max', 'creators'];
+const commonFields = ['bytes_max', 'validate_doc_update', 'language', 'lib'];
+const creationFields = ['replication', 'databases_max', 'creators'];
 
-export interface Template {
-  readonly replication: JsonObject;
+export interface DatabaseTemplate {
+  readonly replication: ClientJsonDocument;
   /** 0: any size. Undefined: the template does not say. */
   readonly bytesMax: number | undefined;
   readonly databasesMax: number;
   /** Roles. Undefined: everybody may create databases. */
   readonly creators: readonly string[] | undefined;
   /** Undefined for a template without a function. */
-  readonly design: DesignText | undefined;
+  readonly design: DesignDocumentText | undefined;
 }
 
 /** @param checkReplication throws for settings with which no database can be created */
-export function templateHooks(checkReplication: (replication: JsonObject) => unknown): DocumentHooks {
+export function createTemplateDocumentHooks(
+  checkReplication: (replication: ClientJsonDocument) => unknown,
+): DocumentAccessHooks {
   return {
     async beforeEdit(edit, principal) {
-      requireAdmin(principal);
+      requireServerAdmin(principal);
       if (edit._deleted !== true) checkReplication(parseTemplate(edit).replication);
       return edit;
     },
@@ -41,44 +43,45 @@ export function templateHooks(checkReplication: (replication: JsonObject) => unk
     beforeRestore(document) {
       if (document._deleted !== true) parseTemplate(document);
     },
-    beforeRead: (_, principal) => requireAdmin(principal),
+    beforeRead: (_, principal) => requireServerAdmin(principal),
     afterRead(document, principal) {
-      requireAdmin(principal);
+      requireServerAdmin(principal);
       return document;
     },
   };
 }
 
 /** @throws TercetError `bad_request` */
-function parseTemplate(document: JsonObject): Omit<Template, 'design'> {
+function parseTemplate(document: ClientJsonDocument): Omit<DatabaseTemplate, 'design'> {
   const id = String(document._id);
   const name = id.slice(prefix.length);
-  if (!id.startsWith(prefix) || !isTemplateName(name))
+  if (!id.startsWith(prefix) || !isDatabaseTemplateName(name))
     throw failure(
       'bad_request',
       'The id of a template is _design/ and up to 32 of a-z, 0-9, _ and -, with a letter first.',
     );
-  const known = name === userTemplate ? ofEveryTemplate : [...ofEveryTemplate, ...ofCreation];
-  const unknown = Object.keys(document).find((member) => !member.startsWith('_') && !known.includes(member));
-  if (unknown !== undefined) throw failure('bad_request', unknownNameText('field of this template', unknown, known));
+  const known = name === perUserTemplateName ? commonFields : [...commonFields, ...creationFields];
+  const unknown = Object.keys(document).find((field) => !field.startsWith('_') && !known.includes(field));
+  if (unknown !== undefined)
+    throw failure('bad_request', formatUnknownNameMessage('field of this template', unknown, known));
   const { creators, replication = {} } = document;
   if (!isJsonObject(replication)) throw failure('bad_request', '`replication` must be a JSON object.');
   if (creators !== undefined && !(Array.isArray(creators) && creators.every((role) => typeof role === 'string')))
     throw failure('bad_request', '`creators` must be a list of roles.');
-  const databasesMax = countIn(document, 'databases_max') ?? templateDefaults.databasesMax;
+  const databasesMax = countIn(document, 'databases_max') ?? databaseTemplateDefaults.databasesMax;
   return { replication, bytesMax: countIn(document, 'bytes_max'), databasesMax, creators };
 }
 
-function countIn(document: JsonObject, name: string): number | undefined {
+function countIn(document: ClientJsonDocument, name: string): number | undefined {
   const value = document[name];
   if (value === undefined || (typeof value === 'number' && Number.isSafeInteger(value) && value >= 0)) return value;
   throw failure('bad_request', `\`${name}\` must be a whole number, 0 or more.`);
 }
 
 /** The templates on this node. Every write of a shared database asks here, so they stay in memory until `_templates` changes. */
-export class Templates {
+export class DatabaseTemplateCache {
   readonly #databases: Databases;
-  readonly #known = new Map<string, Template>();
+  readonly #cached = new Map<string, DatabaseTemplate>();
   #source: { readonly database: Database; readonly changes: number } | undefined;
 
   constructor(databases: Databases) {
@@ -86,15 +89,15 @@ export class Templates {
   }
 
   /** @throws TercetError while `_templates` is being replaced, or if the disk has damaged the template */
-  get(name: string): Template | undefined {
+  get(name: string): DatabaseTemplate | undefined {
     const database = this.#database();
     if (database === undefined) return undefined;
     if (this.#source?.database !== database || this.#source.changes !== database.designChanges) {
       this.#source = { database, changes: database.designChanges };
-      this.#known.clear();
+      this.#cached.clear();
     }
-    const template = this.#known.get(name) ?? readTemplate(database, name);
-    if (template !== undefined) this.#known.set(name, template);
+    const template = this.#cached.get(name) ?? readTemplate(database, name);
+    if (template !== undefined) this.#cached.set(name, template);
     return template;
   }
 
@@ -104,21 +107,21 @@ export class Templates {
     const query = { startKey: prefix, endKey: '_design0', inclusiveEnd: false };
     for await (const rows of this.#database()?.allDocuments(query) ?? [])
       names.push(...rows.map(({ id }) => id.slice(prefix.length)));
-    return names.filter((name) => name !== userTemplate);
+    return names.filter((name) => name !== perUserTemplateName);
   }
 
   #database(): Database | undefined {
-    return this.#databases.has(templatesDatabase) ? this.#databases.get(templatesDatabase) : undefined;
+    return this.#databases.has(templatesDatabaseName) ? this.#databases.get(templatesDatabaseName) : undefined;
   }
 }
 
-function readTemplate(database: Database, name: string): Template | undefined {
+function readTemplate(database: Database, name: string): DatabaseTemplate | undefined {
   const id = prefix + name;
   const outcome = database.read(id);
   if (outcome.kind !== 'found') return undefined;
   const bytes = renderDocument(outcome.document);
   const text = Buffer.from(bytes).toString();
-  const document: JsonObject = JSON.parse(text);
-  const design = document.validate_doc_update === undefined ? undefined : { id, digest: digest128(bytes), text };
+  const document: ClientJsonDocument = JSON.parse(text);
+  const design = document.validate_doc_update === undefined ? undefined : { id, digest: sha256Digest128(bytes), text };
   return { ...parseTemplate(document), design };
 }

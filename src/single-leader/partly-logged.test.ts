@@ -1,13 +1,13 @@
 import { describe, expect, it } from 'vitest';
-import { edit, write } from '../../test/support/memory-database.ts';
-import { TestLog } from '../../test/support/scripted-log.ts';
+import { documentEdit, writeDocument } from '../../test/support/memory-database.ts';
+import { ScriptedRaftLog } from '../../test/support/scripted-log.ts';
 import type { AckSettings } from '../database/model.ts';
 
 const ack: AckSettings = { policy: 'semi-sync', followers: 'majority', onTimeout: 'block', timeoutMs: 1_000 };
 const unknown = { code: 'write_outcome_unknown', writeOutcome: 'unknown' };
 
 async function opened() {
-  const log = new TestLog();
+  const log = new ScriptedRaftLog();
   const { cluster, databases } = await log.openLeader();
   await cluster.createDatabase('ledger', { strategy: 'single-leader', ack });
   return { cluster, log, ledger: databases.get('ledger') };
@@ -22,17 +22,19 @@ describe('A request of which something is logged', () => {
       return answer(entry, rule);
     };
     // A full entry lies between the two writes of `x`, so the second one is checked once the first one is applied.
-    const others = Array.from({ length: 256 }, (_, n) => edit(`doc-${n}`, {}));
-    await expect(ledger.edit([edit('x', { n: 1 }), ...others, edit('x', { n: 2 })])).rejects.toMatchObject(unknown);
+    const others = Array.from({ length: 256 }, (_, n) => documentEdit(`doc-${n}`, {}));
+    await expect(
+      ledger.edit([documentEdit('x', { n: 1 }), ...others, documentEdit('x', { n: 2 })]),
+    ).rejects.toMatchObject(unknown);
   });
 
   it('is unknown, too, where nobody confirms what is refused of it', async () => {
     const { ledger, log } = await opened();
-    await write(ledger, 'x', {});
-    await log.settled();
+    await writeDocument(ledger, 'x', {});
+    await log.whenApplied();
     log.confirms = false;
-    await expect(ledger.edit([edit('y', {}), edit('x', {})])).rejects.toMatchObject(unknown);
-    await expect(ledger.edit([edit('x', {}), edit('x', {})])).rejects.toMatchObject({
+    await expect(ledger.edit([documentEdit('y', {}), documentEdit('x', {})])).rejects.toMatchObject(unknown);
+    await expect(ledger.edit([documentEdit('x', {}), documentEdit('x', {})])).rejects.toMatchObject({
       writeOutcome: 'did_not_happen',
     });
   });
@@ -47,26 +49,26 @@ describe('A request of which something is logged', () => {
 });
 
 describe('A long request', () => {
-  const many = Array.from({ length: 1_500 }, (_, n) => edit(`doc-${n}`, {}));
+  const many = Array.from({ length: 1_500 }, (_, n) => documentEdit(`doc-${n}`, {}));
 
   it('is checked and logged a part at a time, and others have their turn in between', async () => {
     const { ledger, log } = await opened();
     const { answer } = log;
-    const turns = new Set<number>();
-    let turn = 0;
+    const ticks = new Set<number>();
+    let tick = 0;
     let isOver = false;
-    const countTurns = () => {
-      turn += 1;
-      if (!isOver) setImmediate(countTurns);
+    const countTicks = () => {
+      tick += 1;
+      if (!isOver) setImmediate(countTicks);
     };
-    countTurns();
+    countTicks();
     log.answer = (entry, rule) => {
-      turns.add(turn);
+      ticks.add(tick);
       return answer(entry, rule);
     };
-    const outcomes = await ledger.edit([...many, edit('doc-0', {})]);
+    const outcomes = await ledger.edit([...many, documentEdit('doc-0', {})]);
     isOver = true;
-    expect(turns.size).toBeGreaterThanOrEqual(6);
+    expect(ticks.size).toBeGreaterThanOrEqual(6);
     expect(outcomes.map((outcome) => `${outcome.id} ${outcome.kind}`)).toEqual([
       ...many.map(({ id }) => `${id} written`),
       'doc-0 failed',
@@ -85,7 +87,7 @@ describe('A long request', () => {
     };
     await expect(ledger.edit(many)).rejects.toMatchObject(unknown);
     log.answer = answer;
-    expect(await ledger.edit([edit('doc-0', {}), edit('doc-1499', {})])).toMatchObject([
+    expect(await ledger.edit([documentEdit('doc-0', {}), documentEdit('doc-1499', {})])).toMatchObject([
       { kind: 'failed' },
       { kind: 'written' },
     ]);
@@ -98,10 +100,10 @@ describe('A revision that is known already', () => {
     const ids = ['b'.repeat(32)];
     const arrival = { id: 'x', revision: `1-${ids[0]}` as never, path: { start: 1, ids } };
     const insert = async (policy?: 'sync') => {
-      const wish = { policy, followers: undefined, onTimeout: undefined, timeoutMs: undefined };
+      const requestedAck = { policy, followers: undefined, onTimeout: undefined, timeoutMs: undefined };
       const content = { deleted: false, body: Buffer.from('{}'), attachments: [] };
-      await ledger.insert([{ ...arrival, ...content }], { ack: wish });
-      await log.settled();
+      await ledger.insert([{ ...arrival, ...content }], { ack: requestedAck });
+      await log.whenApplied();
     };
     await insert();
     const before = log.entries.length;

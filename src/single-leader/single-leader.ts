@@ -4,49 +4,56 @@
  */
 
 import type { Cluster } from '../cluster/cluster.ts';
-import type { OpenClusterOptions } from '../cluster/open-cluster.ts';
-import { leaderWaitMs } from '../config/config.ts';
-import { isLogged } from '../config/strategies.ts';
-import { isSystemDatabase, type RouteWrites } from '../database/databases.ts';
+import type { OpenClusterLogOptions } from '../cluster/open-cluster.ts';
+import { leaderWaitTimeoutMs } from '../config/config.ts';
+import { isLogReplicated } from '../config/strategies.ts';
+import { isSystemDatabase, type WritePathFactory } from '../database/databases.ts';
 import type { DocumentEdit } from '../database/model.ts';
-import { type CopySource, noCopies } from '../database/repair/mending.ts';
-import type { WriteOptions, Writes } from '../database/writing/writes.ts';
+import { emptyRepairCopyFetcher, type RepairCopyFetcher } from '../database/repair/mending.ts';
+import type { DatabaseWriteOptions, DatabaseWritePath } from '../database/writing/writes.ts';
 import { failure, TercetError } from '../errors/errors.ts';
-import type { LogContext, UsedLog } from '../log/replicated-log.ts';
-import { LoggedWrites } from '../log/writes/logged-writes.ts';
+import type { ReplicatedLogContext, ReplicatedLogHandle } from '../log/replicated-log.ts';
+import { RaftLogWritePath } from '../log/writes/logged-writes.ts';
 import { requestPeer } from '../peers/typed-requests.ts';
-import type { Strategy } from '../services/strategy.ts';
-import { bringBack } from './recovery/bringing-back.ts';
-import { RecoveredArrivals } from './recovery/recovered-arrivals.ts';
-import { type Late, type LateAnswer, lateWritesMessage } from './recovery/recovery-codec.ts';
+import type { ReplicationStrategy } from '../services/strategy.ts';
+import { recoverDeposedLeaderWrites } from './recovery/bringing-back.ts';
+import { RecoveredWriteReceiver } from './recovery/recovered-arrivals.ts';
+import {
+  type DeposedLeaderWrite,
+  type DeposedLeaderWriteResponse,
+  deposedLeaderWritesMessage,
+} from './recovery/recovery-codec.ts';
 
-export interface SingleLeaderContext extends Pick<LogContext, 'databases' | 'store' | 'log' | 'transport' | 'inbox'> {
+export interface SingleLeaderStrategyContext
+  extends Pick<ReplicatedLogContext, 'databases' | 'store' | 'log' | 'transport' | 'inbox'> {
   readonly cluster: Cluster;
-  readonly replicated: UsedLog;
+  readonly replicated: ReplicatedLogHandle;
 }
 
-export class SingleLeader implements Strategy {
-  readonly #context: SingleLeaderContext;
+export class SingleLeaderStrategy implements ReplicationStrategy {
+  readonly #context: SingleLeaderStrategyContext;
 
-  constructor(context: SingleLeaderContext) {
+  constructor(context: SingleLeaderStrategyContext) {
     this.#context = context;
   }
 
   /** Routes the writes of a single-leader database; undefined for any other. */
-  readonly routeWrites = (...[database, replication, local]: Parameters<RouteWrites>): Writes | undefined => {
-    if (!isLogged(replication)) return undefined;
+  readonly routeWrites = (
+    ...[database, replication, local]: Parameters<WritePathFactory>
+  ): DatabaseWritePath | undefined => {
+    if (!isLogReplicated(replication)) return undefined;
     const { reference } = replication;
     const { cluster, replicated } = this.#context;
     const ack = () => cluster.ackSettings(database.name);
-    const forward = async (edits: readonly DocumentEdit[], options: WriteOptions) =>
+    const forward = async (edits: readonly DocumentEdit[], options: DatabaseWriteOptions) =>
       replicated.forward({ name: database.name, reference, settings: ack(), edits }, options);
-    const tellsApplied = isSystemDatabase(database.name);
-    return new LoggedWrites({ database, reference, ack, log: cluster.log, forward, local, tellsApplied });
+    const acksAfterApply = isSystemDatabase(database.name);
+    return new RaftLogWritePath({ database, reference, ack, log: cluster.log, forward, local, acksAfterApply });
   };
 
   /** A node alone has no copies. Otherwise the leader sends the whole database again: see log/damage-repair.ts. */
-  get copies(): CopySource | undefined {
-    return this.#context.cluster.status().members.length === 1 ? noCopies : undefined;
+  get copies(): RepairCopyFetcher | undefined {
+    return this.#context.cluster.status().members.length === 1 ? emptyRepairCopyFetcher : undefined;
   }
 
   /** Has nothing to do: the log brings every revision here, in order. */
@@ -62,18 +69,18 @@ export class SingleLeader implements Strategy {
     }
   }
 
-  readonly openRecovery: OpenClusterOptions['openRecovery'] = (catalog) => {
+  readonly openRecovery: OpenClusterLogOptions['openRecovery'] = (catalog) => {
     const { cluster, databases, inbox, log, replicated, store, transport } = this.#context;
-    const arrivals = new RecoveredArrivals({ catalog, databases, log: cluster.log });
-    async function ask(late: Late): Promise<LateAnswer> {
-      const place = await cluster.leader(leaderWaitMs);
-      if (place.kind === 'none' || place.kind === 'removed') throw failure('no_leader');
-      if (place.kind === 'here') return arrivals.take(late);
-      return requestPeer(transport, place.name, lateWritesMessage, late);
+    const receiver = new RecoveredWriteReceiver({ catalog, databases, log: cluster.log });
+    async function sendToLeader(write: DeposedLeaderWrite): Promise<DeposedLeaderWriteResponse> {
+      const leader = await cluster.leader(leaderWaitTimeoutMs);
+      if (leader.kind === 'none' || leader.kind === 'removed') throw failure('no_leader');
+      if (leader.kind === 'here') return receiver.take(write);
+      return requestPeer(transport, leader.name, deposedLeaderWritesMessage, write);
     }
-    inbox.answer(lateWritesMessage, (_, late) => arrivals.take(late));
+    inbox.handleRequest(deposedLeaderWritesMessage, (_, write) => receiver.take(write));
     return async (entries, epoch) =>
-      bringBack({ catalog, databases, store, log, ask }, entries, {
+      recoverDeposedLeaderWrites({ catalog, databases, store, log, sendToLeader }, entries, {
         epoch,
         lineage: replicated.group.status().lineage,
       });

@@ -1,12 +1,12 @@
 /** The error for a value that the disk changed, and a description in words of the value that belongs to a key. */
 
 import { failure, TercetError } from '../errors/errors.ts';
-import { bodyKeyParts, keyKinds, kindOf, numberOf, textOf } from './keys.ts';
+import { databaseKeyKindOf, databaseKeyKinds, documentIdOfKey, parseRevisionKey, trailingNumberOfKey } from './keys.ts';
 
-const database = 0x44;
+const databaseKeyByte = 0x44;
 const prefixBytes = 6;
 
-const ofNode: Readonly<Record<string, string>> = {
+const nodeKeyDescriptions: Readonly<Record<string, string>> = {
   C: 'the list of databases',
   N: 'the list of databases',
   X: 'the list of databases',
@@ -20,30 +20,33 @@ const ofNode: Readonly<Record<string, string>> = {
   H: 'a hint for another replica',
 };
 
-export function changedOnDisk(key: Uint8Array): TercetError {
-  return failure('damaged_data', `The value that the disk returns for ${whatIsAt(key)} is not what was written.`);
+export function damagedValueError(key: Uint8Array): TercetError {
+  return failure(
+    'damaged_data',
+    `The value that the disk returns for ${describeStoreKey(key)} is not what was written.`,
+  );
 }
 
 /** Describes a value for operators, for example `the document "a"`. */
-export function whatIsAt(key: Uint8Array): string {
-  if (key[0] !== database || key.length < prefixBytes) {
-    return ofNode[String.fromCharCode(key[0] ?? 0)] ?? 'an unknown key';
+export function describeStoreKey(key: Uint8Array): string {
+  if (key[0] !== databaseKeyByte || key.length < prefixBytes) {
+    return nodeKeyDescriptions[String.fromCharCode(key[0] ?? 0)] ?? 'an unknown key';
   }
-  switch (kindOf(key)) {
-    case keyKinds.head:
-      return `the document ${JSON.stringify(textOf(key))}`;
-    case keyKinds.body: {
-      const { id, revision } = bodyKeyParts(key);
+  switch (databaseKeyKindOf(key)) {
+    case databaseKeyKinds.head:
+      return `the document ${JSON.stringify(documentIdOfKey(key))}`;
+    case databaseKeyKinds.body: {
+      const { id, revision } = parseRevisionKey(key);
       return `revision ${revision} of the document ${JSON.stringify(id)}`;
     }
-    case keyKinds.local:
-      return `the local document ${JSON.stringify(textOf(key))}`;
-    case keyKinds.sequence:
-      return `change ${numberOf(key)}`;
-    case keyKinds.blob:
-    case keyKinds.chunk:
+    case databaseKeyKinds.local:
+      return `the local document ${JSON.stringify(documentIdOfKey(key))}`;
+    case databaseKeyKinds.sequence:
+      return `change ${trailingNumberOfKey(key)}`;
+    case databaseKeyKinds.blob:
+    case databaseKeyKinds.chunk:
       return 'the content of an attachment';
-    case keyKinds.settings:
+    case databaseKeyKinds.settings:
       return 'the settings of a database';
     default:
       return "a database's own notes";
@@ -51,15 +54,15 @@ export function whatIsAt(key: Uint8Array): string {
 }
 
 /** The result of `read`; undefined when the disk lost the value. */
-export function unlessLost<Value>(read: () => Value): Value | undefined {
+export function readUnlessDamaged<Value>(read: () => Value): Value | undefined {
   try {
     return read();
   } catch (error) {
-    if (isLost(error)) return undefined;
+    if (isDamagedDataError(error)) return undefined;
     throw error;
   }
 }
 
-export function isLost(error: unknown): boolean {
+export function isDamagedDataError(error: unknown): boolean {
   return error instanceof TercetError && error.code === 'damaged_data';
 }

@@ -7,10 +7,10 @@
  *   number (8)                                                format 1: no value has one
  */
 
-import { sealed, unsealed } from './seals.ts';
+import { appendChecksum, verifyAndStripChecksum } from './seals.ts';
 
 /** The empty key. Callers cannot use it, because their keys have at least one byte. */
-export const commitKey = new Uint8Array(0);
+export const commitRecordKey = new Uint8Array(0);
 
 const numberBytes = 8;
 /** The smallest key that callers can use. */
@@ -19,14 +19,14 @@ const firstKey = Uint8Array.of(0);
 export interface CommitRecord {
   readonly number: bigint;
   /** Values of this key and of later ones have no seal yet; undefined when all values have one. */
-  readonly unsealedFrom: Uint8Array | undefined;
+  readonly noChecksumFrom: Uint8Array | undefined;
 }
 
-export function encodeCommitRecord({ number, unsealedFrom }: CommitRecord): Uint8Array {
-  const bytes = Buffer.alloc(numberBytes + (unsealedFrom?.length ?? 0));
+export function encodeCommitRecord({ number, noChecksumFrom }: CommitRecord): Uint8Array {
+  const bytes = Buffer.alloc(numberBytes + (noChecksumFrom?.length ?? 0));
   bytes.writeBigUInt64BE(number);
-  if (unsealedFrom !== undefined) bytes.set(unsealedFrom, numberBytes);
-  return sealed(commitKey, bytes);
+  if (noChecksumFrom !== undefined) bytes.set(noChecksumFrom, numberBytes);
+  return appendChecksum(commitRecordKey, bytes);
 }
 
 /**
@@ -35,12 +35,12 @@ export function encodeCommitRecord({ number, unsealedFrom }: CommitRecord): Uint
  */
 export function decodeCommitRecord(stored: Uint8Array, mayBeFormat1: boolean): CommitRecord | undefined {
   if (stored.length === numberBytes && mayBeFormat1) {
-    return { number: commitNumberOf(stored), unsealedFrom: firstKey };
+    return { number: commitNumberOf(stored), noChecksumFrom: firstKey };
   }
-  const bytes = unsealed(commitKey, stored);
+  const bytes = verifyAndStripChecksum(commitRecordKey, stored);
   if (bytes === undefined || bytes.length < numberBytes) return undefined;
-  const unsealedFrom = bytes.length === numberBytes ? undefined : bytes.slice(numberBytes);
-  return { number: commitNumberOf(bytes), unsealedFrom };
+  const noChecksumFrom = bytes.length === numberBytes ? undefined : bytes.slice(numberBytes);
+  return { number: commitNumberOf(bytes), noChecksumFrom };
 }
 
 /** The commit number of a record of either format. */

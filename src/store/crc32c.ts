@@ -9,7 +9,7 @@
  */
 
 /** Eight tables, so that the loop takes eight bytes at a time. */
-const tables = crcTables(0x82f63b78);
+const tables = buildCrcTables(0x82f63b78);
 const [table] = tables;
 /** Finds the entry of the first table by its highest byte, which is different in every entry. */
 const indexOfHighByte = new Uint8Array(256);
@@ -17,29 +17,32 @@ table.forEach((crc, index) => {
   indexOfHighByte[crc >>> 24] = index;
 });
 
-export interface ChangedByte {
+export interface ByteCorrection {
   readonly at: number;
   /** The original byte is the present one XOR this number. */
   readonly change: number;
 }
 
 /** A stretch of bytes, and the offset of its checksum. */
-export interface Checked {
+export interface ChecksummedRange {
   readonly from: number;
   readonly to: number;
   readonly crcAt: number;
 }
 
-export function hasRightChecksum(bytes: Uint8Array, { crcAt, from, to }: Checked): boolean {
-  return masked(crc32c(bytes, from, to)) === readU32(bytes, crcAt);
+export function hasValidCrc32c(bytes: Uint8Array, { crcAt, from, to }: ChecksummedRange): boolean {
+  return masked(crc32c(bytes, from, to)) === readInt32LE(bytes, crcAt);
 }
 
 /**
  * The one changed byte of the stretch or of its checksum. Undefined when more than one byte changed. For a block of 4
  * KiB, such damage looks like a single changed byte once in 4,000 times, so callers must check the result.
  */
-export function findChangedByte(bytes: Uint8Array, { crcAt, from, to }: Checked): ChangedByte | undefined {
-  const stored = readU32(bytes, crcAt);
+export function findCrcByteCorrection(
+  bytes: Uint8Array,
+  { crcAt, from, to }: ChecksummedRange,
+): ByteCorrection | undefined {
+  const stored = readInt32LE(bytes, crcAt);
   let difference = (crc32c(bytes, from, to) ^ unmasked(stored)) >>> 0;
   const inChecksum = onlyByteOf(stored ^ masked(crc32c(bytes, from, to)));
   if (inChecksum !== undefined) return { at: crcAt + inChecksum.at, change: inChecksum.change };
@@ -52,13 +55,13 @@ export function findChangedByte(bytes: Uint8Array, { crcAt, from, to }: Checked)
 }
 
 /** The only byte of a number that is not 0; undefined when there are more or none. */
-function onlyByteOf(word: number): ChangedByte | undefined {
+function onlyByteOf(word: number): ByteCorrection | undefined {
   const at = [0, 1, 2, 3].filter((index) => ((word >>> (8 * index)) & 0xff) !== 0);
   return at.length === 1 ? { at: at[0]!, change: (word >>> (8 * at[0]!)) & 0xff } : undefined;
 }
 
 /** A little-endian number, signed. */
-export function readU32(bytes: Uint8Array, at: number): number {
+export function readInt32LE(bytes: Uint8Array, at: number): number {
   return bytes[at]! | (bytes[at + 1]! << 8) | (bytes[at + 2]! << 16) | (bytes[at + 3]! << 24);
 }
 
@@ -98,7 +101,7 @@ type Tables = readonly [
 ];
 
 /** Tables for a loop that takes up to eight bytes at a time. The polynomial has its bits reversed. */
-export function crcTables(polynomial: number): Tables {
+export function buildCrcTables(polynomial: number): Tables {
   const first = Int32Array.from({ length: 256 }, (_, byte) => {
     let crc = byte;
     for (let bit = 0; bit < 8; bit += 1) crc = crc & 1 ? (crc >>> 1) ^ polynomial : crc >>> 1;

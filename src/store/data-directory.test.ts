@@ -5,7 +5,7 @@ import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { afterEach, beforeEach, expect, test } from 'vitest';
 import { openDataDirectory } from './data-directory.ts';
-import { openLevelStore } from './level-store.ts';
+import { openLevelDbStore } from './level-store.ts';
 
 const options = { createdBy: '1.2.3' } as const;
 
@@ -50,13 +50,13 @@ test('processes that come first at once agree on one identity', async () => {
 });
 
 test('a directory in use is said to be, by this process and by another, while its store goes on', async () => {
-  const store = await openLevelStore(directory, options);
+  const store = await openLevelDbStore(directory, options);
   const inUse = { kind: 'in_use', message: expect.stringContaining('Stop that node first') };
-  await expect(openLevelStore(directory, options)).rejects.toMatchObject(inUse);
+  await expect(openLevelDbStore(directory, options)).rejects.toMatchObject(inUse);
   expect(await openingElsewhere()).toContain('in_use');
   await store.commit([{ kind: 'put', key: Uint8Array.of(1), value: Uint8Array.of(2) }]);
   await store.close();
-  const reopened = await openLevelStore(directory, options);
+  const reopened = await openLevelDbStore(directory, options);
   expect(reopened.identity).toBe(store.identity);
   expect([...reopened.get(Uint8Array.of(1))!]).toEqual([2]);
   await reopened.close();
@@ -64,16 +64,16 @@ test('a directory in use is said to be, by this process and by another, while it
 
 async function openingElsewhere(): Promise<string> {
   const script = `
-    import { openLevelStore } from ${JSON.stringify(join(import.meta.dirname, 'level-store.ts'))};
-    openLevelStore(${JSON.stringify(directory)}, { createdBy: '1.2.3' }).catch((error) => console.log(error.kind));`;
+    import { openLevelDbStore } from ${JSON.stringify(join(import.meta.dirname, 'level-store.ts'))};
+    openLevelDbStore(${JSON.stringify(directory)}, { createdBy: '1.2.3' }).catch((error) => console.log(error.kind));`;
   const args = ['--import', 'tsx', '--input-type=module', '--eval', script];
   return (await promisify(execFile)(process.execPath, args)).stdout;
 }
 
 test('a file in the place of the directory is said to be none', async () => {
   await writeFile(join(parent, 'deep'), '');
-  await expect(openLevelStore(directory, options)).rejects.toMatchObject({ kind: 'not_a_directory' });
-  await expect(openLevelStore(join(parent, 'deep'), options)).rejects.toMatchObject({
+  await expect(openLevelDbStore(directory, options)).rejects.toMatchObject({ kind: 'not_a_directory' });
+  await expect(openLevelDbStore(join(parent, 'deep'), options)).rejects.toMatchObject({
     kind: 'not_a_directory',
   });
 });
@@ -82,15 +82,15 @@ test('a directory that may not be read is said to be so', async (context) => {
   if (process.getuid?.() === 0) return context.skip('root may read everything');
   await openDataDirectory(directory, options);
   await chmod(directory, 0o000);
-  await expect(openLevelStore(directory, options)).rejects.toMatchObject({ kind: 'not_permitted' });
+  await expect(openLevelDbStore(directory, options)).rejects.toMatchObject({ kind: 'not_permitted' });
   await chmod(directory, 0o700);
 });
 
 test('a directory of a newer version is refused, naming that version', async () => {
-  const store = await openLevelStore(directory, options);
+  const store = await openLevelDbStore(directory, options);
   await store.close();
   await writeFile(join(directory, 'FORMAT'), '{"format":3,"created_by":"7.0.0"}');
-  await expect(openLevelStore(directory, options)).rejects.toMatchObject({
+  await expect(openLevelDbStore(directory, options)).rejects.toMatchObject({
     kind: 'newer_version',
     message: expect.stringContaining('7.0.0'),
   });
@@ -107,15 +107,15 @@ test.each([
 ])('a FORMAT that reads %j is said to be damaged', async (text) => {
   await openDataDirectory(directory, options);
   await writeFile(join(directory, 'FORMAT'), text);
-  await expect(openLevelStore(directory, options)).rejects.toMatchObject({ kind: 'damaged' });
+  await expect(openLevelDbStore(directory, options)).rejects.toMatchObject({ kind: 'damaged' });
   expect(await readFile(join(directory, 'FORMAT'), 'utf8')).toBe(text);
 });
 
 test('data without a FORMAT is said to be damaged', async () => {
-  const store = await openLevelStore(directory, options);
+  const store = await openLevelDbStore(directory, options);
   await store.close();
   await unlink(join(directory, 'FORMAT'));
-  await expect(openLevelStore(directory, options)).rejects.toMatchObject({
+  await expect(openLevelDbStore(directory, options)).rejects.toMatchObject({
     kind: 'damaged',
     message: expect.stringContaining('FORMAT file is missing'),
   });

@@ -44,9 +44,9 @@ export interface DataDirectory {
   readonly storePath: string;
   /** A uuid that was made when the directory was first opened. It identifies the node even after it is renamed or moved. */
   readonly identity: string;
-  readonly state: DirectoryState;
+  readonly state: DataDirectoryState;
   /** Changes the state. The change is durable when the promise resolves. */
-  readonly enter: (state: 'ready' | 'upgrading') => Promise<void>;
+  readonly setState: (state: 'ready' | 'upgrading') => Promise<void>;
 }
 
 /**
@@ -55,10 +55,10 @@ export interface DataDirectory {
  * - `upgrading`: the earlier version refuses it from now on, but some values may have no seals yet.
  * - `ready`: all values have seals.
  */
-export type DirectoryState = 'new' | 'format_1' | 'upgrading' | 'ready';
+export type DataDirectoryState = 'new' | 'format_1' | 'upgrading' | 'ready';
 
 /** Whether the store may have values of format 1. */
-export function mayLackSeals(state: DirectoryState): boolean {
+export function mayLackValueChecksums(state: DataDirectoryState): boolean {
   return state === 'format_1' || state === 'upgrading';
 }
 
@@ -75,7 +75,7 @@ export async function openDataDirectory(
   try {
     await createDurably(path);
     const text = await readIfPresent(join(path, 'FORMAT'));
-    if (text !== undefined) return directoryOf(path, formatIn(text, path), options);
+    if (text !== undefined) return directoryOf(path, parseFormatOrThrow(text, path), options);
     if (await exists(storePath)) {
       throw new DataDirectoryError(
         'damaged',
@@ -142,15 +142,15 @@ const claimed = new Set<string>();
  * same database would even release the lock, because closing any descriptor of a file does that.
  * @throws DataDirectoryError in_use
  */
-export async function claimDirectory(path: string): Promise<() => void> {
+export async function claimDataDirectory(path: string): Promise<() => void> {
   const { dev, ino } = await stat(path, { bigint: true });
   const file = `${dev}:${ino}`;
-  if (claimed.has(file)) throw inUseError(path);
+  if (claimed.has(file)) throw dataDirectoryInUseError(path);
   claimed.add(file);
   return () => claimed.delete(file);
 }
 
-export function inUseError(path: string): DataDirectoryError {
+export function dataDirectoryInUseError(path: string): DataDirectoryError {
   return new DataDirectoryError(
     'in_use',
     `The data directory ${path} is in use by another node. ` +
@@ -163,11 +163,11 @@ function directoryOf(
   { identity, state }: Format,
   { createdBy }: { readonly createdBy: string },
 ): DataDirectory {
-  const enter = (next: DirectoryState) => replaceFormat(path, { createdBy, identity, state: next });
-  return { path, storePath: join(path, 'level'), identity, state, enter };
+  const setState = (next: DataDirectoryState) => replaceFormat(path, { createdBy, identity, state: next });
+  return { path, storePath: join(path, 'level'), identity, state, setState };
 }
 
-function formatIn(text: string, path: string): Format {
+function parseFormatOrThrow(text: string, path: string): Format {
   const parsed = parseFormat(text);
   if (parsed === undefined) {
     throw new DataDirectoryError(
@@ -190,7 +190,7 @@ interface Format {
   readonly format: number;
   readonly createdBy: string;
   readonly identity: string;
-  readonly state: DirectoryState;
+  readonly state: DataDirectoryState;
 }
 
 function parseFormat(text: string): Format | undefined {
@@ -225,17 +225,17 @@ async function writeFirstFormat(path: string, createdBy: string): Promise<Format
     await link(temporary, target);
     await unlink(temporary);
   } catch (error) {
-    if (codeOf(error) === 'EEXIST') await unlink(temporary);
+    if (systemErrorCodeOf(error) === 'EEXIST') await unlink(temporary);
     // Some file systems have no hard links. There, only the store's own lock decides between two first starts.
     else await rename(temporary, target);
   }
-  await syncDirectory(path);
-  return formatIn(await readFile(target, 'utf8'), path);
+  await fsyncDirectory(path);
+  return parseFormatOrThrow(await readFile(target, 'utf8'), path);
 }
 
 async function replaceFormat(path: string, content: FormatContent): Promise<void> {
   await rename(await writeTemporary(path, content), join(path, 'FORMAT'));
-  await syncDirectory(path);
+  await fsyncDirectory(path);
 }
 
 type FormatContent = Omit<Format, 'format'>;
@@ -260,11 +260,11 @@ async function writeTemporary(path: string, { createdBy, identity, state }: Form
  * permissions.
  */
 async function createDurably(path: string): Promise<void> {
-  for (const made of makeDirectory(path, 0o700)) await syncDirectory(dirname(made));
+  for (const made of makeDirectory(path, 0o700)) await fsyncDirectory(dirname(made));
 }
 
 /** Makes the names in a directory durable. Windows has no such call, and keeps names in its journal. */
-export async function syncDirectory(path: string): Promise<void> {
+export async function fsyncDirectory(path: string): Promise<void> {
   if (process.platform === 'win32') return;
   const directory = await open(path, 'r');
   try {
@@ -278,7 +278,7 @@ async function readIfPresent(path: string): Promise<string | undefined> {
   try {
     return await readFile(path, 'utf8');
   } catch (error) {
-    if (codeOf(error) === 'ENOENT') return undefined;
+    if (systemErrorCodeOf(error) === 'ENOENT') return undefined;
     throw error;
   }
 }
@@ -288,12 +288,12 @@ async function exists(path: string): Promise<boolean> {
     await stat(path);
     return true;
   } catch (error) {
-    if (codeOf(error) === 'ENOENT') return false;
+    if (systemErrorCodeOf(error) === 'ENOENT') return false;
     throw error;
   }
 }
 
 /** The operating system's code for an error, such as `ENOENT`. */
-export function codeOf(error: unknown): string | undefined {
+export function systemErrorCodeOf(error: unknown): string | undefined {
   return error instanceof Error && 'code' in error && typeof error.code === 'string' ? error.code : undefined;
 }

@@ -12,7 +12,7 @@ const chunkBytes = 1_048_576;
  * free space first, so that it does not fill an almost full disk at every try.
  * @throws errors of the file system: ENOSPC, EIO …
  */
-export async function probeRoom(directory: string, bytes: number): Promise<void> {
+export async function probeDiskSpace(directory: string, bytes: number): Promise<void> {
   const { bavail, bsize } = await statfs(directory);
   if (bavail * bsize < bytes) {
     throw Object.assign(new Error(`no space left: ${bavail * bsize} bytes are free, ${bytes} are needed`), {
@@ -31,12 +31,12 @@ export async function probeRoom(directory: string, bytes: number): Promise<void>
       await file.close();
     }
   } finally {
-    await removeProbe(directory);
+    await removeDiskProbeFile(directory);
   }
 }
 
 /** Free and total bytes of the disk that a path is on; undefined when the system does not tell. */
-export async function diskRoom(
+export async function readDiskSpace(
   path: string,
 ): Promise<{ readonly freeBytes: number; readonly sizeBytes: number } | undefined> {
   try {
@@ -48,6 +48,6 @@ export async function diskRoom(
 }
 
 /** Removes the probe file of a process that was killed. */
-export async function removeProbe(directory: string): Promise<void> {
+export async function removeDiskProbeFile(directory: string): Promise<void> {
   await rm(join(directory, probeName), { force: true });
 }

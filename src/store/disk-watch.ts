@@ -5,12 +5,12 @@
  * have been waiting all along. Such a pause counts as one beat at most.
  */
 
-const beatMs = 250;
+const checkIntervalMs = 250;
 
 /** Longer than a busy disk takes to sync a large batch. After this silence a leader should hand over. */
-export const diskSilentMsMax = 2_500;
+export const diskStallMsMax = 2_500;
 
-export class DiskWatch {
+export class DiskStallMonitor {
   readonly #report: (what: string) => void;
   #silentMs = 0;
 
@@ -24,26 +24,26 @@ export class DiskWatch {
     return this.#silentMs;
   }
 
-  /** The result of `work`, or `silent` after the disk has not answered for `patienceMs`. The work continues in both cases. */
-  answerTo<Result>(work: Promise<Result>, patienceMs: number): Promise<Result | 'silent'> {
+  /** The result of `work`, or `silent` after the disk has not answered for `timeoutMs`. The work continues in both cases. */
+  waitForDisk<Result>(work: Promise<Result>, timeoutMs: number): Promise<Result | 'silent'> {
     return new Promise((resolve, reject) => {
       const timer = setInterval(() => {
-        this.#silentMs += beatMs;
-        if (this.#silentMs === diskSilentMsMax) this.#report(`the disk has not answered ${forLong(diskSilentMsMax)}`);
-        if (this.#silentMs >= patienceMs) resolve('silent');
-      }, beatMs);
-      const answered = (): void => {
+        this.#silentMs += checkIntervalMs;
+        if (this.#silentMs === diskStallMsMax)
+          this.#report(`the disk has not answered ${formatStallDuration(diskStallMsMax)}`);
+        if (this.#silentMs >= timeoutMs) resolve('silent');
+      }, checkIntervalMs);
+      const onDiskResponse = (): void => {
         clearInterval(timer);
-        if (this.#silentMs >= diskSilentMsMax)
-          this.#report(`the disk answers again, after ${this.#silentMs / 1_000} s`);
+        if (this.#silentMs >= diskStallMsMax) this.#report(`the disk answers again, after ${this.#silentMs / 1_000} s`);
         this.#silentMs = 0;
       };
-      work.then(answered, answered);
+      work.then(onDiskResponse, onDiskResponse);
       work.then(resolve, reject);
     });
   }
 }
 
-export function forLong(silentMs: number): string {
+export function formatStallDuration(silentMs: number): string {
   return `for ${silentMs / 1_000} s`;
 }

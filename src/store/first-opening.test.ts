@@ -5,7 +5,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, test } from 'vitest';
 import { openDataDirectory } from './data-directory.ts';
-import { openLevelStore } from './level-store.ts';
+import { openLevelDbStore } from './level-store.ts';
 
 const options = { createdBy: '0.0.0' } as const;
 const entry = { key: Uint8Array.of(1), value: Uint8Array.of(2) };
@@ -41,11 +41,11 @@ describe.each(Object.entries(leftovers))('with %s left', (_, files) => {
     else await writeFile(join(directory, 'FORMAT'), '{"format":1,"created_by":"0.1.0","identity":"one"}\n');
     await mkdir(join(directory, 'level'));
     for (const [name, text] of Object.entries(files)) await writeFile(inLevel(name), text);
-    const store = await openLevelStore(directory, options);
+    const store = await openLevelDbStore(directory, options);
     expect(store.get(entry.key)).toBeUndefined();
     await store.commit([{ kind: 'put', ...entry }]);
     await store.close();
-    const again = await openLevelStore(directory, options);
+    const again = await openLevelDbStore(directory, options);
     expect([...again.get(entry.key)!]).toEqual([2]);
     await again.close();
   });
@@ -53,7 +53,7 @@ describe.each(Object.entries(leftovers))('with %s left', (_, files) => {
 
 describe('a store that was opened', () => {
   beforeEach(async () => {
-    const store = await openLevelStore(directory, options);
+    const store = await openLevelDbStore(directory, options);
     await store.commit([{ kind: 'put', ...entry }]);
     await store.close();
   });
@@ -67,18 +67,18 @@ describe('a store that was opened', () => {
   test.each(['format 2', 'format 1'])('is never taken for a new one: %s', async (format) => {
     if (format === 'format 1') await asFormat1();
     await writeFile(inLevel('CURRENT'), 'MANIFEST-000001\n');
-    await expect(openLevelStore(directory, options)).rejects.toMatchObject({ kind: 'damaged' });
+    await expect(openLevelDbStore(directory, options)).rejects.toMatchObject({ kind: 'damaged' });
     await unlink(inLevel('CURRENT'));
-    await expect(openLevelStore(directory, options)).rejects.toMatchObject({ kind: 'damaged' });
+    await expect(openLevelDbStore(directory, options)).rejects.toMatchObject({ kind: 'damaged' });
   });
 
   test('is missed when all of its files are gone', async () => {
     for (const name of await readdir(join(directory, 'level'))) await unlink(inLevel(name));
-    await expect(openLevelStore(directory, options)).rejects.toMatchObject({
+    await expect(openLevelDbStore(directory, options)).rejects.toMatchObject({
       kind: 'damaged',
       message: expect.stringContaining('all files are missing'),
     });
     await rm(join(directory, 'level'), { recursive: true });
-    await expect(openLevelStore(directory, options)).rejects.toMatchObject({ kind: 'damaged' });
+    await expect(openLevelDbStore(directory, options)).rejects.toMatchObject({ kind: 'damaged' });
   });
 });

@@ -1,9 +1,9 @@
 import { expect, test } from 'vitest';
 import { TestClock } from '../../test/support/test-clock.ts';
 import { GroupCommit } from './group-commit.ts';
-import type { Operation } from './store.ts';
+import type { StoreOperation } from './store.ts';
 
-const put = (key: number, bytes = 1): Operation => ({
+const put = (key: number, bytes = 1): StoreOperation => ({
   kind: 'put',
   key: Uint8Array.of(key),
   value: new Uint8Array(bytes),
@@ -13,26 +13,26 @@ const put = (key: number, bytes = 1): Operation => ({
 function heldWrite() {
   const groups: number[][] = [];
   const ends: { readonly succeed: () => void; readonly fail: (reason: Error) => void }[] = [];
-  const write = (operations: readonly Operation[]): Promise<void> => {
+  const write = (operations: readonly StoreOperation[]): Promise<void> => {
     groups.push(operations.map(({ key }) => key[0]!));
     return new Promise((succeed, fail) => ends.push({ succeed, fail }));
   };
   return { groups, ends, write };
 }
 
-const turn = (): Promise<void> => new Promise((resolve) => setImmediate(resolve));
+const tick = (): Promise<void> => new Promise((resolve) => setImmediate(resolve));
 
 test('what arrives while a write is on its way shares the next one', async () => {
   const { groups, ends, write } = heldWrite();
   const group = new GroupCommit({ groupBytesMax: 1_000, write });
   const first = group.commit([put(1)]);
-  await turn();
+  await tick();
   const later = [group.commit([put(2), put(3)]), group.commit([]), group.commit([put(4)])];
-  await turn();
+  await tick();
   expect(groups).toEqual([[1]]);
   ends[0]!.succeed();
   await first;
-  await turn();
+  await tick();
   expect(groups).toEqual([[1], [2, 3, 4]]);
   ends[1]!.succeed();
   await Promise.all(later);
@@ -42,7 +42,7 @@ test('calls of one turn share the first write', async () => {
   const { groups, ends, write } = heldWrite();
   const group = new GroupCommit({ groupBytesMax: 1_000, write });
   const all = [group.commit([put(1)]), group.commit([put(2)])];
-  await turn();
+  await tick();
   ends[0]!.succeed();
   await Promise.all(all);
   expect(groups).toEqual([[1, 2]]);
@@ -55,7 +55,7 @@ test('a group is closed before it grows over its bytes; a batch is never split',
     group.commit(one),
   );
   for (let index = 0; index < 4; index += 1) {
-    await turn();
+    await tick();
     ends[index]!.succeed();
   }
   await Promise.all(all);
@@ -66,11 +66,11 @@ test('a failed write is told to every caller of its group and to no other', asyn
   const { ends, write } = heldWrite();
   const group = new GroupCommit({ groupBytesMax: 1_000, write });
   const failed = [group.commit([put(1)]), group.commit([put(2)])];
-  await turn();
+  await tick();
   const later = group.commit([put(3)]);
   ends[0]!.fail(new Error('disk'));
   expect((await Promise.allSettled(failed)).map(({ status }) => status)).toEqual(['rejected', 'rejected']);
-  await turn();
+  await tick();
   ends[1]!.succeed();
   await later;
 });
@@ -82,7 +82,7 @@ test('idle waits for all that was called', async () => {
   const commits = [group.commit([put(1)]), group.commit([put(2)])].map((one) => one.then(() => ended.push('commit')));
   const idle = group.idle().then(() => ended.push('idle'));
   for (const index of [0, 1]) {
-    await turn();
+    await tick();
     ends[index]!.succeed();
   }
   await Promise.all([...commits, idle]);
@@ -92,19 +92,19 @@ test('idle waits for all that was called', async () => {
 test('a patient commit begins no write, and keeps its place in the next one', async () => {
   const { groups, ends, write } = heldWrite();
   const group = new GroupCommit({ groupBytesMax: 1_000, write });
-  const patient = group.commit([put(1)], { patienceMs: 600_000 });
-  await turn();
+  const delayed = group.commit([put(1)], { delayMsMax: 600_000 });
+  await tick();
   expect(groups).toEqual([]);
   const other = group.commit([put(2)]);
-  await turn();
+  await tick();
   expect(groups).toEqual([[1, 2]]);
-  const later = group.commit([put(3)], { patienceMs: 600_000 });
+  const later = group.commit([put(3)], { delayMsMax: 600_000 });
   ends[0]!.succeed();
-  await Promise.all([patient, other]);
-  await turn();
+  await Promise.all([delayed, other]);
+  await tick();
   expect(groups).toEqual([[1, 2]]);
   group.hurry();
-  await turn();
+  await tick();
   ends[1]!.succeed();
   await later;
   expect(groups).toEqual([[1, 2], [3]]);
@@ -118,14 +118,14 @@ test('a patient commit that nobody joins is written when its time is over, and b
     groupBytesMax: 1_000,
     write: async (operations) => void groups.push(operations.length),
   });
-  const first = group.commit([put(1)], { patienceMs: 600_000 });
+  const first = group.commit([put(1)], { delayMsMax: 600_000 });
   clock.jump(599_999);
-  await turn();
+  await tick();
   expect(groups).toEqual([]);
   clock.jump(1);
   await first;
   expect(groups).toEqual([1]);
-  const last = group.commit([put(2)], { patienceMs: 600_000 });
+  const last = group.commit([put(2)], { delayMsMax: 600_000 });
   await group.idle();
   await last;
   expect(groups).toEqual([1, 1]);

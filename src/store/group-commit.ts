@@ -14,13 +14,13 @@
 
 import type { Clock } from '../runtime/ports.ts';
 import { systemClock } from '../runtime/system-clock.ts';
-import { lengthOf } from './long-values.ts';
-import type { CommitOptions, Operation } from './store.ts';
+import { putValueLength } from './long-values.ts';
+import type { StoreCommitOptions, StoreOperation } from './store.ts';
 
-interface Waiting {
+interface PendingCommit {
   /** In monotonic milliseconds. For a commit without patience it is already over. */
   deadline: number;
-  readonly operations: readonly Operation[];
+  readonly operations: readonly StoreOperation[];
   readonly bytes: number;
   readonly resolve: () => void;
   readonly reject: (reason: unknown) => void;
@@ -32,13 +32,13 @@ export interface GroupCommitOptions {
   /** A group of this many bytes of keys and values is closed, and the next one begins. */
   readonly groupBytesMax: number;
   /** Makes one group durable and visible, or rejects with the error for every caller of the group. */
-  readonly write: (operations: readonly Operation[]) => Promise<void>;
+  readonly write: (operations: readonly StoreOperation[]) => Promise<void>;
 }
 
 export class GroupCommit {
   readonly #options: GroupCommitOptions;
   readonly #clock: Clock;
-  #waiting: Waiting[] = [];
+  #waiting: PendingCommit[] = [];
   #running: Promise<void> | undefined;
   #cancelTimer: (() => void) | undefined;
 
@@ -48,9 +48,9 @@ export class GroupCommit {
   }
 
   /** Settles with the outcome of the group that carries these operations. They must not be changed until then. */
-  commit(operations: readonly Operation[], { patienceMs = 0 }: CommitOptions = {}): Promise<void> {
+  commit(operations: readonly StoreOperation[], { delayMsMax = 0 }: StoreCommitOptions = {}): Promise<void> {
     const bytes = bytesOf(operations);
-    const deadline = patienceMs > 0 ? this.#clock.monotonic() + patienceMs : Number.NEGATIVE_INFINITY;
+    const deadline = delayMsMax > 0 ? this.#clock.monotonic() + delayMsMax : Number.NEGATIVE_INFINITY;
     const outcome = new Promise<void>((resolve, reject) => {
       this.#waiting.push({ deadline, operations, bytes, resolve, reject });
     });
@@ -89,7 +89,7 @@ export class GroupCommit {
     this.#begin();
   }
 
-  #takeGroup(): Waiting[] {
+  #takeGroup(): PendingCommit[] {
     let bytes = 0;
     let count = 0;
     for (const { bytes: own } of this.#waiting) {
@@ -100,7 +100,7 @@ export class GroupCommit {
     return this.#waiting.splice(0, count);
   }
 
-  async #writeGroup(group: readonly Waiting[]): Promise<void> {
+  async #writeGroup(group: readonly PendingCommit[]): Promise<void> {
     const [first] = group;
     const operations = group.length === 1 && first !== undefined ? first.operations : allOf(group);
     try {
@@ -113,16 +113,16 @@ export class GroupCommit {
   }
 }
 
-function allOf(group: readonly Waiting[]): readonly Operation[] {
-  const all: Operation[] = [];
+function allOf(group: readonly PendingCommit[]): readonly StoreOperation[] {
+  const all: StoreOperation[] = [];
   for (const { operations } of group) for (const operation of operations) all.push(operation);
   return all;
 }
 
-function bytesOf(operations: readonly Operation[]): number {
+function bytesOf(operations: readonly StoreOperation[]): number {
   let bytes = 0;
   for (const operation of operations) {
-    bytes += operation.key.byteLength + (operation.kind === 'put' ? lengthOf(operation) : 0);
+    bytes += operation.key.byteLength + (operation.kind === 'put' ? putValueLength(operation) : 0);
   }
   return bytes;
 }

@@ -49,7 +49,7 @@
  * and terminated, because a revision follows it; everywhere else the id ends the key and stands as it is.
  */
 
-import type { KeyRange } from './store.ts';
+import type { StoreKeyRange } from './store.ts';
 
 const encoder = new TextEncoder();
 const decoder = new TextDecoder();
@@ -69,15 +69,15 @@ const UNCONFIRMED = 0x55;
 const REACHED_COPY = 0x59;
 
 /** Bytes before the part that depends on the kind: 'D', u32 database number, kind. */
-export const PREFIX_BYTES = 6;
+export const databaseKeyPrefixBytes = 6;
 const NO_UTF8 = 0xff;
 
-export const keyKinds = {
+export const databaseKeyKinds = {
   counters: 0x63,
   settings: 0x73,
   head: 0x68,
   body: 0x62,
-  marks: 0x72,
+  fieldVersions: 0x72,
   sequence: 0x71,
   bucket: 0x6b,
   local: 0x6c,
@@ -91,20 +91,20 @@ export const keyKinds = {
   contested: 0x78,
   vanished: 0x76,
   formerFeeds: 0x79,
-  hashPart: 0x74,
-  hashDelta: 0x6a,
-  earlierHashDelta: 0x64,
+  merklePart: 0x74,
+  merkleDelta: 0x6a,
+  legacyMerkleDelta: 0x64,
   bucketIds: 0x69,
   grave: 0x67,
   quarantine: 0x66,
-  whole: 0x77,
-  lacking: 0x6e,
+  caughtUp: 0x77,
+  needsBootstrap: 0x6e,
   lostData: 0x6d,
 } as const;
 
-type KeyKind = (typeof keyKinds)[keyof typeof keyKinds];
+type KeyKind = (typeof databaseKeyKinds)[keyof typeof databaseKeyKinds];
 
-export const nextNumberKey: Uint8Array = Uint8Array.of(NEXT_NUMBER);
+export const nextDatabaseNumberKey: Uint8Array = Uint8Array.of(NEXT_NUMBER);
 
 /** The cluster's group. Its keys do not name it, because it was once the only group. */
 const CLUSTER_GROUP = 1;
@@ -113,12 +113,12 @@ const CLUSTER_GROUP = 1;
  * The key for how far the log of a group is applied. It is written in the same batch as the changes of the applied
  * entries.
  */
-export function appliedKeyOf(group: number): Uint8Array {
+export function appliedLogPositionKey(group: number): Uint8Array {
   return ofGroup(APPLIED, group);
 }
 
 /** The key of a node's record about a group that it belongs to. */
-export function groupKey(group: number): Uint8Array {
+export function raftGroupRecordKey(group: number): Uint8Array {
   return ofGroup(GROUP, group);
 }
 
@@ -126,87 +126,87 @@ function ofGroup(kind: number, group: number): Uint8Array {
   return group === CLUSTER_GROUP ? Uint8Array.of(kind) : prefixed(kind, u32(group));
 }
 
-export const formerLogsKey: Uint8Array = Uint8Array.of(FORMER_LOGS);
+export const formerRaftLogsKey: Uint8Array = Uint8Array.of(FORMER_LOGS);
 
-export const regionKey: Uint8Array = Uint8Array.of(REGION);
+export const regionRecordKey: Uint8Array = Uint8Array.of(REGION);
 
-export const stageKey: Uint8Array = Uint8Array.of(STAGE);
+export const bootstrapStageKey: Uint8Array = Uint8Array.of(STAGE);
 
-export function unconfirmedKey(identity: string): Uint8Array {
+export function unconfirmedWritesKey(identity: string): Uint8Array {
   return prefixed(UNCONFIRMED, encoder.encode(identity));
 }
 
-export const unconfirmedRange: KeyRange = {
+export const unconfirmedWritesKeyRange: StoreKeyRange = {
   from: Uint8Array.of(UNCONFIRMED),
   to: Uint8Array.of(UNCONFIRMED + 1),
 };
 
-export function unconfirmedIdentityOf(key: Uint8Array): string {
+export function parseUnconfirmedWritesKey(key: Uint8Array): string {
   return decoder.decode(key.subarray(1));
 }
 
-export function reachedCopyKey(prepared: number): Uint8Array {
+export function switchCopyKey(prepared: number): Uint8Array {
   const key = prefixed(REACHED_COPY, new Uint8Array(6));
-  writeU48(key, 1, prepared);
+  writeUint48BE(key, 1, prepared);
   return key;
 }
 
-export const reachedCopiesRange: KeyRange = {
+export const switchCopyKeyRange: StoreKeyRange = {
   from: Uint8Array.of(REACHED_COPY),
   to: Uint8Array.of(REACHED_COPY + 1),
 };
 
-export const writtenSettingsKey: Uint8Array = Uint8Array.of(WRITTEN_SETTINGS);
+export const dynamicSettingsKey: Uint8Array = Uint8Array.of(WRITTEN_SETTINGS);
 
-export function catalogKey(name: string): Uint8Array {
+export function catalogEntryKey(name: string): Uint8Array {
   return prefixed(CATALOG, encoder.encode(name));
 }
 
-export const catalogRange: KeyRange = { from: Uint8Array.of(CATALOG), to: Uint8Array.of(CATALOG + 1) };
+export const catalogKeyRange: StoreKeyRange = { from: Uint8Array.of(CATALOG), to: Uint8Array.of(CATALOG + 1) };
 
-export function catalogNameOf(key: Uint8Array): string {
+export function databaseNameOfCatalogKey(key: Uint8Array): string {
   return decoder.decode(key.subarray(1));
 }
 
-export function droppedKey(number: number): Uint8Array {
+export function droppedDatabaseKey(number: number): Uint8Array {
   return prefixed(DROPPED, u32(number));
 }
 
-export const droppedRange: KeyRange = { from: Uint8Array.of(DROPPED), to: Uint8Array.of(DROPPED + 1) };
+export const droppedDatabaseKeyRange: StoreKeyRange = { from: Uint8Array.of(DROPPED), to: Uint8Array.of(DROPPED + 1) };
 
-export function droppedNumberOf(key: Uint8Array): number {
+export function parseDroppedDatabaseKey(key: Uint8Array): number {
   return new DataView(key.buffer, key.byteOffset).getUint32(1);
 }
 
-export function hintKey(owner: string, number: number): Uint8Array {
-  const owned = prefixed(HINT, escaped(encoder.encode(owner)));
+export function handoffHintKey(owner: string, number: number): Uint8Array {
+  const owned = prefixed(HINT, escapeId(encoder.encode(owner)));
   const key = new Uint8Array(owned.length + 6);
   key.set(owned);
-  writeU48(key, owned.length, number);
+  writeUint48BE(key, owned.length, number);
   return key;
 }
 
-export const hintsRange: KeyRange = { from: Uint8Array.of(HINT), to: Uint8Array.of(HINT + 1) };
+export const handoffHintKeyRange: StoreKeyRange = { from: Uint8Array.of(HINT), to: Uint8Array.of(HINT + 1) };
 
 /** All hints for one owner, from `number` on. */
-export function hintsOf(owner: string): KeyRange {
-  const end = prefixed(HINT, escaped(encoder.encode(owner)));
+export function hintKeyRangeOfOwner(owner: string): StoreKeyRange {
+  const end = prefixed(HINT, escapeId(encoder.encode(owner)));
   end[end.length - 1] = 1;
-  return { from: hintKey(owner, 0), to: end };
+  return { from: handoffHintKey(owner, 0), to: end };
 }
 
-export function hintKeyParts(key: Uint8Array): { readonly owner: string; readonly number: number } {
-  const { text, end } = unescaped(key, 1);
-  return { owner: text, number: readU48(key, end) };
+export function parseHandoffHintKey(key: Uint8Array): { readonly owner: string; readonly number: number } {
+  const { text, end } = unescapeId(key, 1);
+  return { owner: text, number: readUint48BE(key, end) };
 }
 
 /** All keys of a database. */
-export function databaseRange(number: number): KeyRange {
+export function databaseKeyRange(number: number): StoreKeyRange {
   return { from: prefixed(DATABASE, u32(number)), to: prefixed(DATABASE, u32(number + 1)) };
 }
 
 /** Builds and reads the keys of one database. */
-export class DatabaseKeys {
+export class DatabaseKeyBuilder {
   readonly number: number;
   readonly #prefix: Uint8Array;
 
@@ -222,7 +222,7 @@ export class DatabaseKeys {
     for (let index = 0; index < text.length; index++) {
       const unit = text.charCodeAt(index);
       if (unit > 0x7f) return this.#withTail(kind, encoder.encode(text));
-      key[PREFIX_BYTES + index] = unit;
+      key[databaseKeyPrefixBytes + index] = unit;
     }
     return key;
   }
@@ -230,7 +230,7 @@ export class DatabaseKeys {
   /** A key whose last part is a number below 2^48: sequence, conflict, bucket, purge, and those of the hash tree. */
   ofNumber(kind: KeyKind, value: number): Uint8Array {
     const key = this.#blank(kind, 6);
-    writeU48(key, PREFIX_BYTES, value);
+    writeUint48BE(key, databaseKeyPrefixBytes, value);
     return key;
   }
 
@@ -240,15 +240,15 @@ export class DatabaseKeys {
   }
 
   body(id: string, revision: string): Uint8Array {
-    return this.#ofRevision(keyKinds.body, id, revision);
+    return this.#ofRevision(databaseKeyKinds.body, id, revision);
   }
 
-  marks(id: string, revision: string): Uint8Array {
-    return this.#ofRevision(keyKinds.marks, id, revision);
+  fieldVersions(id: string, revision: string): Uint8Array {
+    return this.#ofRevision(databaseKeyKinds.fieldVersions, id, revision);
   }
 
   quarantined(id: string, revision: string): Uint8Array {
-    return this.#ofRevision(keyKinds.quarantine, id, revision);
+    return this.#ofRevision(databaseKeyKinds.quarantine, id, revision);
   }
 
   /**
@@ -256,148 +256,148 @@ export class DatabaseKeys {
    * id's text in this place.
    */
   bucketIds(firstBucket: number, number: number): Uint8Array {
-    const key = this.#blank(keyKinds.bucketIds, 9);
-    key[PREFIX_BYTES] = firstBucket >>> 8;
-    key[PREFIX_BYTES + 1] = firstBucket;
-    key[PREFIX_BYTES + 2] = NO_UTF8;
-    writeU48(key, PREFIX_BYTES + 3, number);
+    const key = this.#blank(databaseKeyKinds.bucketIds, 9);
+    key[databaseKeyPrefixBytes] = firstBucket >>> 8;
+    key[databaseKeyPrefixBytes + 1] = firstBucket;
+    key[databaseKeyPrefixBytes + 2] = NO_UTF8;
+    writeUint48BE(key, databaseKeyPrefixBytes + 3, number);
     return key;
   }
 
   /** The keys that name the documents of these buckets. */
-  bucketIdsOf(firstBucket: number, buckets: number): KeyRange {
-    return this.#bucketRange(keyKinds.bucketIds, firstBucket, buckets);
+  bucketIdsOf(firstBucket: number, buckets: number): StoreKeyRange {
+    return this.#bucketRange(databaseKeyKinds.bucketIds, firstBucket, buckets);
   }
 
   /** @param idDigest 32 hex digits */
   grave(idDigest: string): Uint8Array {
-    return this.#withTail(keyKinds.grave, fromHex(idDigest));
+    return this.#withTail(databaseKeyKinds.grave, fromHex(idDigest));
   }
 
-  gravesOf(bucket: number): KeyRange {
-    return this.#bucketRange(keyKinds.grave, bucket, 1);
+  gravesOf(bucket: number): StoreKeyRange {
+    return this.#bucketRange(databaseKeyKinds.grave, bucket, 1);
   }
 
   /** All bodies of one document. */
-  bodiesOf(id: string): KeyRange {
-    const stem = escaped(encoder.encode(id));
+  bodiesOf(id: string): StoreKeyRange {
+    const stem = escapeId(encoder.encode(id));
     const end = stem.slice();
     end[end.length - 1] = 1;
-    return { from: this.#withTail(keyKinds.body, stem), to: this.#withTail(keyKinds.body, end) };
+    return { from: this.#withTail(databaseKeyKinds.body, stem), to: this.#withTail(databaseKeyKinds.body, end) };
   }
 
   blob(sha256Hex: string): Uint8Array {
-    return this.#withTail(keyKinds.blob, fromHex(sha256Hex));
+    return this.#withTail(databaseKeyKinds.blob, fromHex(sha256Hex));
   }
 
   chunk(chunkSetHex: string, index: number): Uint8Array {
-    return this.#withTail(keyKinds.chunk, concat(fromHex(chunkSetHex), u32(index)));
+    return this.#withTail(databaseKeyKinds.chunk, concat(fromHex(chunkSetHex), u32(index)));
   }
 
-  /** The key in this database that has the given suffix; see {@link suffixOf}. */
+  /** The key in this database that has the given suffix; see {@link stripDatabaseKeyPrefix}. */
   ofSuffix(suffix: Uint8Array): Uint8Array {
-    const key = Buffer.allocUnsafe(PREFIX_BYTES - 1 + suffix.length);
+    const key = Buffer.allocUnsafe(databaseKeyPrefixBytes - 1 + suffix.length);
     key.set(this.#prefix);
-    key.set(suffix, PREFIX_BYTES - 1);
+    key.set(suffix, databaseKeyPrefixBytes - 1);
     return key;
   }
 
   /** All keys of a kind, or those between `from` and `to`. */
-  range(kind: KeyKind, from?: Uint8Array, to?: Uint8Array): KeyRange {
+  range(kind: KeyKind, from?: Uint8Array, to?: Uint8Array): StoreKeyRange {
     return { from: from ?? this.#blank(kind, 0), to: to ?? this.#blank((kind + 1) as KeyKind, 0) };
   }
 
   #ofRevision(kind: KeyKind, id: string, revision: string): Uint8Array {
-    return this.#withTail(kind, concat(escaped(encoder.encode(id)), encoder.encode(revision)));
+    return this.#withTail(kind, concat(escapeId(encoder.encode(id)), encoder.encode(revision)));
   }
 
-  #bucketRange(kind: KeyKind, bucket: number, buckets: number): KeyRange {
+  #bucketRange(kind: KeyKind, bucket: number, buckets: number): StoreKeyRange {
     const next = bucket + buckets;
     const to = next > 0xffff ? this.#blank(kind + 1, 0) : this.#withTail(kind, u16(next));
     return { from: this.#withTail(kind, u16(bucket)), to };
   }
 
   #blank(kind: number, tailBytes: number): Uint8Array {
-    const key = Buffer.allocUnsafe(PREFIX_BYTES + tailBytes);
+    const key = Buffer.allocUnsafe(databaseKeyPrefixBytes + tailBytes);
     key.set(this.#prefix);
-    key[PREFIX_BYTES - 1] = kind;
+    key[databaseKeyPrefixBytes - 1] = kind;
     return key;
   }
 
   #withTail(kind: number, tail: Uint8Array): Uint8Array {
     const key = this.#blank(kind, tail.length);
-    key.set(tail, PREFIX_BYTES);
+    key.set(tail, databaseKeyPrefixBytes);
     return key;
   }
 }
 
 /** A key without its database: the kind, and the part that depends on the kind. */
-export function suffixOf(key: Uint8Array): Uint8Array {
-  return key.subarray(PREFIX_BYTES - 1);
+export function stripDatabaseKeyPrefix(key: Uint8Array): Uint8Array {
+  return key.subarray(databaseKeyPrefixBytes - 1);
 }
 
 /** The number of the database that has this key; undefined for a key of the node itself. */
-export function databaseNumberOf(key: Uint8Array): number | undefined {
-  if (key[0] !== DATABASE || key.length < PREFIX_BYTES) return undefined;
+export function databaseNumberOfKey(key: Uint8Array): number | undefined {
+  if (key[0] !== DATABASE || key.length < databaseKeyPrefixBytes) return undefined;
   return new DataView(key.buffer, key.byteOffset).getUint32(1);
 }
 
 /** The kind of a database's key. */
-export function kindOf(key: Uint8Array): number | undefined {
-  return key[PREFIX_BYTES - 1];
+export function databaseKeyKindOf(key: Uint8Array): number | undefined {
+  return key[databaseKeyPrefixBytes - 1];
 }
 
 /** The text that ends a key of kind head or local. */
-export function textOf(key: Uint8Array): string {
-  return decoder.decode(key.subarray(PREFIX_BYTES));
+export function documentIdOfKey(key: Uint8Array): string {
+  return decoder.decode(key.subarray(databaseKeyPrefixBytes));
 }
 
 /** The number that ends a key of kind sequence, conflict, bucket or purge. */
-export function numberOf(key: Uint8Array): number {
-  return readU48(key, PREFIX_BYTES);
+export function trailingNumberOfKey(key: Uint8Array): number {
+  return readUint48BE(key, databaseKeyPrefixBytes);
 }
 
 /** Bucket and id of a key that an earlier build wrote under the kind bucketIds; undefined for a present one. */
-export function earlierBucketId(key: Uint8Array): { readonly bucket: number; readonly id: string } | undefined {
-  if (key[PREFIX_BYTES + 2] === NO_UTF8) return undefined;
-  const bucket = (key[PREFIX_BYTES]! << 8) | key[PREFIX_BYTES + 1]!;
-  return { bucket, id: decoder.decode(key.subarray(PREFIX_BYTES + 2)) };
+export function parseLegacyBucketIdKey(key: Uint8Array): { readonly bucket: number; readonly id: string } | undefined {
+  if (key[databaseKeyPrefixBytes + 2] === NO_UTF8) return undefined;
+  const bucket = (key[databaseKeyPrefixBytes]! << 8) | key[databaseKeyPrefixBytes + 1]!;
+  return { bucket, id: decoder.decode(key.subarray(databaseKeyPrefixBytes + 2)) };
 }
 
 /** The number that ends a key of kind bucketIds; undefined for a key of an earlier build. */
-export function bucketIdsNumberOf(key: Uint8Array): number | undefined {
-  return key[PREFIX_BYTES + 2] === NO_UTF8 ? readU48(key, PREFIX_BYTES + 3) : undefined;
+export function numberOfBucketIdsKey(key: Uint8Array): number | undefined {
+  return key[databaseKeyPrefixBytes + 2] === NO_UTF8 ? readUint48BE(key, databaseKeyPrefixBytes + 3) : undefined;
 }
 
-export function graveIdDigestOf(key: Uint8Array): string {
-  return toHex(key.subarray(PREFIX_BYTES));
+export function idDigestOfGraveKey(key: Uint8Array): string {
+  return toHex(key.subarray(databaseKeyPrefixBytes));
 }
 
 /** Id and revision of the key of a body, of marks, or of a revision in quarantine. */
-export function bodyKeyParts(key: Uint8Array): { readonly id: string; readonly revision: string } {
-  const { text, end } = unescaped(key, PREFIX_BYTES);
+export function parseRevisionKey(key: Uint8Array): { readonly id: string; readonly revision: string } {
+  const { text, end } = unescapeId(key, databaseKeyPrefixBytes);
   return { id: text, revision: decoder.decode(key.subarray(end)) };
 }
 
-export function blobOf(key: Uint8Array): string {
-  return toHex(key.subarray(PREFIX_BYTES));
+export function blobDigestOfKey(key: Uint8Array): string {
+  return toHex(key.subarray(databaseKeyPrefixBytes));
 }
 
-export function chunkSetOf(key: Uint8Array): string {
-  return toHex(key.subarray(PREFIX_BYTES, key.length - 4));
+export function chunkSetIdOfKey(key: Uint8Array): string {
+  return toHex(key.subarray(databaseKeyPrefixBytes, key.length - 4));
 }
 
 /** The place of a chunk in its chunk set. */
-export function chunkIndexOf(key: Uint8Array): number {
+export function chunkIndexOfKey(key: Uint8Array): number {
   return new DataView(key.buffer, key.byteOffset).getUint32(key.length - 4);
 }
 
 /** The smallest key greater than `key`. */
-export function after(key: Uint8Array): Uint8Array {
+export function successorKey(key: Uint8Array): Uint8Array {
   return concat(key, Uint8Array.of(0));
 }
 
-export function writeU48(bytes: Uint8Array, at: number, value: number): void {
+export function writeUint48BE(bytes: Uint8Array, at: number, value: number): void {
   const high = Math.floor(value / 0x1_0000_0000);
   bytes[at] = (high >>> 8) & 0xff;
   bytes[at + 1] = high & 0xff;
@@ -407,7 +407,7 @@ export function writeU48(bytes: Uint8Array, at: number, value: number): void {
   bytes[at + 5] = value & 0xff;
 }
 
-export function readU48(bytes: Uint8Array, at: number): number {
+export function readUint48BE(bytes: Uint8Array, at: number): number {
   const high = (bytes[at]! << 8) | bytes[at + 1]!;
   const low = ((bytes[at + 2]! << 24) | (bytes[at + 3]! << 16) | (bytes[at + 4]! << 8) | bytes[at + 5]!) >>> 0;
   // V8 stores a product with such a factor as a float, and treats objects with floats as another shape than objects
@@ -416,7 +416,7 @@ export function readU48(bytes: Uint8Array, at: number): number {
 }
 
 /** 0x00 becomes 0x00 0xff, and the end is 0x00 0x00. So ids keep their order, and no id is a prefix of another one. */
-function escaped(bytes: Uint8Array): Uint8Array {
+function escapeId(bytes: Uint8Array): Uint8Array {
   const out: number[] = [];
   for (const byte of bytes) {
     out.push(byte);
@@ -426,8 +426,8 @@ function escaped(bytes: Uint8Array): Uint8Array {
   return Uint8Array.from(out);
 }
 
-/** Reads back the text that {@link escaped} wrote at `start`, and gives the offset behind it. */
-function unescaped(key: Uint8Array, start: number): { readonly text: string; readonly end: number } {
+/** Reads back the text that {@link escapeId} wrote at `start`, and gives the offset behind it. */
+function unescapeId(key: Uint8Array, start: number): { readonly text: string; readonly end: number } {
   const bytes: number[] = [];
   let at = start;
   while (!(key[at] === 0 && key[at + 1] === 0)) {
@@ -442,7 +442,7 @@ function prefixed(first: number, rest: Uint8Array): Uint8Array {
 }
 
 /** A string that is the same for equal bytes. Maps and sets need it, because they compare arrays by identity. */
-export function keyName(key: Uint8Array): string {
+export function storeKeyToString(key: Uint8Array): string {
   return Buffer.from(key.buffer, key.byteOffset, key.byteLength).toString('latin1');
 }
 

@@ -1,18 +1,19 @@
 /** The law: a key that the store has is never said to be missing. */
 
-import { setImmediate as nextTurn } from 'node:timers/promises';
+import { setImmediate as nextTick } from 'node:timers/promises';
 import fc from 'fast-check';
 import { expect, test } from 'vitest';
-import { DatabaseKeys, databaseRange, keyKinds } from './keys.ts';
-import { KnownKeys } from './known-keys.ts';
+import { DatabaseKeyBuilder, databaseKeyKinds, databaseKeyRange } from './keys.ts';
+import { KeyExistenceFilter } from './known-keys.ts';
 import { createMemoryStore } from './memory-store.ts';
-import type { KeyRange, Operation } from './store.ts';
+import type { StoreKeyRange, StoreOperation } from './store.ts';
 
-const headKey = (database: number, id: number) => new DatabaseKeys(database).ofText(keyKinds.head, `${id}`);
-const heads = (database: number) => new DatabaseKeys(database).range(keyKinds.head);
+const headKey = (database: number, id: number) =>
+  new DatabaseKeyBuilder(database).ofText(databaseKeyKinds.head, `${id}`);
+const heads = (database: number) => new DatabaseKeyBuilder(database).range(databaseKeyKinds.head);
 const ids = (from: number, count: number) => Array.from({ length: count }, (_, at) => from + at);
 const puts = (database: number, some: readonly number[]) =>
-  some.map((id): Operation => ({ kind: 'put', key: headKey(database, id), value: Uint8Array.of(1) }));
+  some.map((id): StoreOperation => ({ kind: 'put', key: headKey(database, id), value: Uint8Array.of(1) }));
 
 function watchedStore(bytesMax?: number) {
   const store = createMemoryStore();
@@ -20,21 +21,21 @@ function watchedStore(bytesMax?: number) {
   async function* slowly<Chunk>(chunks: AsyncIterable<Chunk>) {
     scans += 1;
     try {
-      for await (const chunk of chunks) yield await nextTurn(chunk);
+      for await (const chunk of chunks) yield await nextTick(chunk);
     } finally {
       scans -= 1;
     }
   }
-  const scan = (range: KeyRange) => slowly(store.scan(range, { chunkBytes: 200 }));
-  const known = new KnownKeys({ scan, ...(bytesMax && { bytesMax }) });
-  const write = (operations: readonly Operation[]) => {
+  const scan = (range: StoreKeyRange) => slowly(store.scan(range, { chunkBytes: 200 }));
+  const known = new KeyExistenceFilter({ scan, ...(bytesMax && { bytesMax }) });
+  const write = (operations: readonly StoreOperation[]) => {
     known.beforeWrite(operations);
     return store.commit(operations);
   };
   const learn = async (database: number, count: number) => {
     known.learn(heads(database), count);
     await write([]);
-    do await nextTurn();
+    do await nextTick();
     while (scans > 0);
   };
   return { store, known, write, learn };
@@ -53,14 +54,14 @@ test('never misses a key, whatever is written, deleted, learned or forgotten mea
     for (const { database, kind, some } of steps) {
       const present = model[database]!;
       if (kind === 'learn') known.learn(heads(database), present.size);
-      if (kind === 'forget') known.forget(databaseRange(database));
-      if (kind === 'wait') for (const _ of some.slice(0, 8)) await nextTurn();
+      if (kind === 'forget') known.forget(databaseKeyRange(database));
+      if (kind === 'wait') for (const _ of some.slice(0, 8)) await nextTick();
       if (kind === 'put') await write(puts(database, some));
       if (kind === 'delete') await write(some.map((id) => ({ kind, key: headKey(database, id) })));
       if (kind === 'put') for (const id of some) present.add(id);
       if (kind === 'delete') for (const id of some) present.delete(id);
-      expect([...present].filter((id) => known.lacks(headKey(database, id)))).toEqual([]);
-      if (known.lacks(headKey(database, 999))) answered += 1;
+      expect([...present].filter((id) => known.isCertainlyAbsent(headKey(database, id)))).toEqual([]);
+      if (known.isCertainlyAbsent(headKey(database, 999))) answered += 1;
     }
     await known.close();
   });
@@ -71,14 +72,14 @@ test('never misses a key, whatever is written, deleted, learned or forgotten mea
 test('trusts no scan that finds fewer keys than were counted, or a damaged one', async () => {
   const { known, learn, store, write } = watchedStore();
   for (const database of [0, 1, 2]) await write(puts(database, ids(0, 20)));
-  store.spoil(headKey(2, 7));
+  store.corrupt(headKey(2, 7));
   for (const [database, count] of [20, 21, 20].entries()) await learn(database, count);
-  expect([0, 1, 2].map((database) => known.lacks(headKey(database, 99)))).toEqual([true, false, false]);
+  expect([0, 1, 2].map((database) => known.isCertainlyAbsent(headKey(database, 99)))).toEqual([true, false, false]);
 });
 
 test('the range that was learned first makes room', async () => {
   const { known, learn, write } = watchedStore(1_024);
-  const areKnown = () => [0, 1].map((database) => known.lacks(headKey(database, 999)));
+  const areKnown = () => [0, 1].map((database) => known.isCertainlyAbsent(headKey(database, 999)));
   for (const database of [0, 1]) await learn(database, 0);
   expect(areKnown()).toEqual([true, true]);
   await write(puts(1, ids(0, 150)));

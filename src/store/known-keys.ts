@@ -13,66 +13,67 @@
 
 import { randomInt } from 'node:crypto';
 import { TercetError } from '../errors/errors.ts';
-import { PREFIX_BYTES, readU48 } from './keys.ts';
-import { compareKeys } from './sorted-entries.ts';
-import type { Entry, KeyRange, Operation } from './store.ts';
+import { databaseKeyPrefixBytes, readUint48BE } from './keys.ts';
+import { compareStoreKeys } from './sorted-entries.ts';
+import type { StoreEntry, StoreKeyRange, StoreOperation } from './store.ts';
 
 /** Room for twelve million keys. */
 const bytesMaxDefault = 67_108_864;
 
-export interface KnownKeysOptions {
+export interface KeyExistenceFilterOptions {
   /** Scans the state of the moment of the call. */
-  readonly scan: (range: KeyRange) => AsyncIterable<readonly Entry[]>;
+  readonly scan: (range: StoreKeyRange) => AsyncIterable<readonly StoreEntry[]>;
   /** For the hashes of all ranges together. The ranges that were learned first make room. */
   readonly bytesMax?: number;
 }
 
-interface Known {
-  readonly range: KeyRange;
+interface RangeFilter {
+  readonly range: StoreKeyRange;
   readonly count: number;
-  readonly hashes: Hashes;
+  readonly hashes: HashSet;
   isComplete: boolean;
 }
 
-export class KnownKeys {
-  readonly #scan: KnownKeysOptions['scan'];
+export class KeyExistenceFilter {
+  readonly #scan: KeyExistenceFilterOptions['scan'];
   readonly #bytesMax: number;
   /** By the prefix that all keys of a range share. */
-  readonly #known = new Map<number, Known>();
+  readonly #filters = new Map<number, RangeFilter>();
   readonly #scanning = new Set<Promise<void>>();
-  #wanted: Pick<Known, 'count' | 'range'>[] = [];
+  #wanted: Pick<RangeFilter, 'count' | 'range'>[] = [];
   #isClosed = false;
 
-  constructor({ bytesMax = bytesMaxDefault, scan }: KnownKeysOptions) {
+  constructor({ bytesMax = bytesMaxDefault, scan }: KeyExistenceFilterOptions) {
     this.#scan = scan;
     this.#bytesMax = bytesMax;
   }
 
   /** True only for a key that is certainly not in the store. */
-  lacks(key: Uint8Array): boolean {
-    const known = this.#rangeOf(key);
-    return known?.isComplete === true && !known.hashes.has(hashOf(key));
+  isCertainlyAbsent(key: Uint8Array): boolean {
+    const filter = this.#filterOf(key);
+    return filter?.isComplete === true && !filter.hashes.has(hashOf(key));
   }
 
   /** See Store.expectNewKeys. The range is learned from the next write on. */
-  learn(range: KeyRange, count: number): void {
+  learn(range: StoreKeyRange, count: number): void {
     if (!this.#isClosed && bytesFor(count) <= this.#bytesMax) this.#wanted.push({ range, count });
   }
 
   /** To be called before each write, when the one before it has ended. */
-  beforeWrite(operations: readonly Operation[]): void {
+  beforeWrite(operations: readonly StoreOperation[]): void {
     if (this.#wanted.length > 0) for (const wanted of this.#wanted.splice(0)) this.#begin(wanted);
-    if (this.#known.size === 0) return;
+    if (this.#filters.size === 0) return;
     for (const { key, kind } of operations) {
-      const known = kind === 'put' ? this.#rangeOf(key) : undefined;
-      if (known !== undefined) this.#add(known, key);
+      const filter = kind === 'put' ? this.#filterOf(key) : undefined;
+      if (filter !== undefined) this.#add(filter, key);
     }
   }
 
   /** Frees the hashes of the ranges that overlap this one. */
-  forget({ from, to }: KeyRange): void {
-    for (const known of this.#known.values()) {
-      if (compareKeys(known.range.from, to) < 0 && compareKeys(from, known.range.to) < 0) this.#drop(known);
+  forget({ from, to }: StoreKeyRange): void {
+    for (const filter of this.#filters.values()) {
+      if (compareStoreKeys(filter.range.from, to) < 0 && compareStoreKeys(from, filter.range.to) < 0)
+        this.#drop(filter);
     }
   }
 
@@ -80,61 +81,63 @@ export class KnownKeys {
   async close(): Promise<void> {
     this.#isClosed = true;
     this.#wanted = [];
-    this.#known.clear();
+    this.#filters.clear();
     await Promise.all(this.#scanning);
   }
 
-  #rangeOf(key: Uint8Array): Known | undefined {
-    return this.#known.size === 0 || key.length < PREFIX_BYTES ? undefined : this.#known.get(readU48(key, 0));
+  #filterOf(key: Uint8Array): RangeFilter | undefined {
+    return this.#filters.size === 0 || key.length < databaseKeyPrefixBytes
+      ? undefined
+      : this.#filters.get(readUint48BE(key, 0));
   }
 
-  #begin({ count, range }: Pick<Known, 'count' | 'range'>): void {
-    if (this.#rangeOf(range.from) !== undefined) return;
-    const known = { range, count, hashes: new Hashes(bytesFor(count)), isComplete: false };
-    this.#known.set(readU48(range.from, 0), known);
-    this.#makeRoom();
-    const scanning = this.#fill(known).finally(() => this.#scanning.delete(scanning));
+  #begin({ count, range }: Pick<RangeFilter, 'count' | 'range'>): void {
+    if (this.#filterOf(range.from) !== undefined) return;
+    const filter = { range, count, hashes: new HashSet(bytesFor(count)), isComplete: false };
+    this.#filters.set(readUint48BE(range.from, 0), filter);
+    this.#evictOverLimit();
+    const scanning = this.#scanIntoFilter(filter).finally(() => this.#scanning.delete(scanning));
     this.#scanning.add(scanning);
   }
 
-  async #fill(known: Known): Promise<void> {
+  async #scanIntoFilter(filter: RangeFilter): Promise<void> {
     let found = 0;
     try {
-      for await (const entries of this.#scan(known.range)) {
-        if (!this.#isKept(known)) return;
-        for (const { key } of entries) this.#add(known, key);
+      for await (const entries of this.#scan(filter.range)) {
+        if (!this.#isKept(filter)) return;
+        for (const { key } of entries) this.#add(filter, key);
         found += entries.length;
       }
-      known.isComplete = found === known.count;
+      filter.isComplete = found === filter.count;
     } catch (error) {
       // The store reports damage and a failing disk by itself. Reads of the range just go on asking LevelDB.
       if (!(error instanceof TercetError)) throw error;
     }
-    if (!known.isComplete) this.#drop(known);
+    if (!filter.isComplete) this.#drop(filter);
   }
 
-  #add({ hashes }: Known, key: Uint8Array): void {
+  #add({ hashes }: RangeFilter, key: Uint8Array): void {
     if (hashes.isFull) {
       hashes.double();
-      this.#makeRoom();
+      this.#evictOverLimit();
     }
     hashes.add(hashOf(key));
   }
 
-  #makeRoom(): void {
+  #evictOverLimit(): void {
     let bytes = 0;
-    for (const known of [...this.#known.values()].reverse()) {
-      if (bytes + known.hashes.bytes <= this.#bytesMax) bytes += known.hashes.bytes;
-      else this.#drop(known);
+    for (const filter of [...this.#filters.values()].reverse()) {
+      if (bytes + filter.hashes.bytes <= this.#bytesMax) bytes += filter.hashes.bytes;
+      else this.#drop(filter);
     }
   }
 
-  #drop(known: Known): void {
-    if (this.#isKept(known)) this.#known.delete(readU48(known.range.from, 0));
+  #drop(filter: RangeFilter): void {
+    if (this.#isKept(filter)) this.#filters.delete(readUint48BE(filter.range.from, 0));
   }
 
-  #isKept(known: Known): boolean {
-    return this.#rangeOf(known.range.from) === known;
+  #isKept(filter: RangeFilter): boolean {
+    return this.#filterOf(filter.range.from) === filter;
   }
 }
 
@@ -146,7 +149,7 @@ function bytesFor(count: number): number {
 }
 
 /** A set of 32-bit numbers other than 0, with open addressing. The highest bits choose the slot, so doubling writes in order. */
-class Hashes {
+class HashSet {
   #slots: Uint32Array;
   #count = 0;
 
@@ -193,7 +196,7 @@ const seed = randomInt(2 ** 31);
 
 function hashOf(key: Uint8Array): number {
   let hash = seed;
-  for (let at = PREFIX_BYTES; at < key.length; at += 1) {
+  for (let at = databaseKeyPrefixBytes; at < key.length; at += 1) {
     hash = Math.imul(hash ^ key[at]!, 0x5bd1e995);
     hash ^= hash >>> 15;
   }

@@ -22,32 +22,37 @@
 
 import { open, readdir, readFile, rm, stat } from 'node:fs/promises';
 import { join } from 'node:path';
-import { commitKey, commitNumberOf } from './commit-record.ts';
-import { type ChangedByte, readU32 } from './crc32c.ts';
-import { codeOf, DataDirectoryError, type DirectoryState, mayLackSeals } from './data-directory.ts';
-import { type LogRecord, mendLog, readLog } from './level-log.ts';
-import { type Manifest, readManifest } from './level-manifest.ts';
-import { damagedError } from './level-open.ts';
-import { tableDamage } from './level-table.ts';
-import { unsealed } from './seals.ts';
-import { varintAt } from './varint.ts';
+import { commitNumberOf, commitRecordKey } from './commit-record.ts';
+import { type ByteCorrection, readInt32LE } from './crc32c.ts';
+import {
+  DataDirectoryError,
+  type DataDirectoryState,
+  mayLackValueChecksums,
+  systemErrorCodeOf,
+} from './data-directory.ts';
+import { type LevelDbLogRecord, parseLevelDbLog, repairLevelDbLog } from './level-log.ts';
+import { type LevelDbManifest, parseLevelDbManifest } from './level-manifest.ts';
+import { damagedDataDirectoryError } from './level-open.ts';
+import { findSsTableDamage } from './level-table.ts';
+import { verifyAndStripChecksum } from './seals.ts';
+import { readVarint } from './varint.ts';
 
 /** A batch of LevelDB is `sequence (8) count (4)`, then operations. Reference: leveldb/db/write_batch.cc. */
 const batchHeaderBytes = 12;
 const put = 1;
 
 /** Changed bytes of a file whose original values are known. */
-export interface Mending {
+export interface LevelDbFileRepair {
   readonly name: string;
-  readonly changed: readonly ChangedByte[];
+  readonly changed: readonly ByteCorrection[];
 }
 
-export interface Inspection {
-  /** The corrections that {@link mend} will write. */
-  readonly mendings: readonly Mending[];
+export interface LevelDbInspection {
+  /** The corrections that {@link repairLevelDbFiles} will write. */
+  readonly repairs: readonly LevelDbFileRepair[];
   /** True when the store was never used, and the files of its unfinished first opening cannot be opened. */
-  readonly isStillborn: boolean;
-  readonly needsMending: boolean;
+  readonly isCreationUnfinished: boolean;
+  readonly needsRepair: boolean;
   /** The keys of damaged values in tables. Such a value is lost, unless a later write has replaced it. */
   readonly damagedKeys: readonly Uint8Array[];
 }
@@ -56,9 +61,9 @@ export interface Inspection {
  * Changes nothing. The file's header lists the checks.
  * @throws DataDirectoryError `damaged`, naming the file; errors of the file system
  */
-export async function inspectLevel(storePath: string, state: DirectoryState): Promise<Inspection> {
+export async function inspectLevelDbFiles(storePath: string, state: DataDirectoryState): Promise<LevelDbInspection> {
   const names = await namesIn(storePath);
-  const inspector = new Inspector(storePath, names, !mayLackSeals(state));
+  const inspector = new Inspector(storePath, names, !mayLackValueChecksums(state));
   try {
     const manifest = await inspector.currentManifest(state);
     if (manifest !== undefined) {
@@ -69,7 +74,7 @@ export async function inspectLevel(storePath: string, state: DirectoryState): Pr
     const isDamaged = error instanceof DataDirectoryError && error.kind === 'damaged';
     const isNew = state === 'new' || (state === 'format_1' && (await wasNeverOpened(storePath, names)));
     if (!isDamaged || !isNew) throw error;
-    inspector.isStillborn = true;
+    inspector.isCreationUnfinished = true;
   }
   return inspector;
 }
@@ -86,10 +91,13 @@ async function wasNeverOpened(storePath: string, names: readonly string[]): Prom
 }
 
 /** Corrects the damage that an inspection found. No process may have the database open. */
-export async function mend(storePath: string, { isStillborn, mendings }: Inspection): Promise<void> {
+export async function repairLevelDbFiles(
+  storePath: string,
+  { isCreationUnfinished, repairs }: LevelDbInspection,
+): Promise<void> {
   // Without CURRENT, LevelDB makes a new database.
-  if (isStillborn) await rm(join(storePath, 'CURRENT'), { force: true });
-  for (const { changed, name } of mendings) {
+  if (isCreationUnfinished) await rm(join(storePath, 'CURRENT'), { force: true });
+  for (const { changed, name } of repairs) {
     const file = await open(join(storePath, name), 'r+');
     try {
       for (const { at, change } of changed) {
@@ -108,12 +116,12 @@ export async function mend(storePath: string, { isStillborn, mendings }: Inspect
  * Cuts the newest log behind commit `lastCommit` and makes that durable, so that no later commit can return at the
  * next start. The database must not write meanwhile.
  */
-export async function cutLog(storePath: string, lastCommit: bigint): Promise<void> {
+export async function truncateLevelDbLog(storePath: string, lastCommit: bigint): Promise<void> {
   const newest = logsIn(await namesIn(storePath)).at(-1);
   if (newest === undefined) return;
   const path = join(storePath, newest.name);
   const bytes = await readFile(path);
-  const kept = readLog(bytes).filter((record) => (commitNumberIn(record) ?? lastCommit + 1n) <= lastCommit);
+  const kept = parseLevelDbLog(bytes).filter((record) => (commitNumberIn(record) ?? lastCommit + 1n) <= lastCommit);
   const file = await open(path, 'r+');
   try {
     await file.truncate(kept.at(-1)?.end ?? 0);
@@ -123,73 +131,75 @@ export async function cutLog(storePath: string, lastCommit: bigint): Promise<voi
   }
 }
 
-class Inspector implements Inspection {
-  readonly mendings: Mending[] = [];
+class Inspector implements LevelDbInspection {
+  readonly repairs: LevelDbFileRepair[] = [];
   readonly damagedKeys: Uint8Array[] = [];
-  isStillborn = false;
+  isCreationUnfinished = false;
   readonly #storePath: string;
   readonly #names: readonly string[];
-  readonly #hasSeals: boolean;
+  readonly #hasChecksums: boolean;
 
-  constructor(storePath: string, names: readonly string[], hasSeals: boolean) {
+  constructor(storePath: string, names: readonly string[], hasChecksums: boolean) {
     this.#storePath = storePath;
     this.#names = names;
-    this.#hasSeals = hasSeals;
+    this.#hasChecksums = hasChecksums;
   }
 
-  get needsMending(): boolean {
-    return this.isStillborn || this.mendings.length > 0;
+  get needsRepair(): boolean {
+    return this.isCreationUnfinished || this.repairs.length > 0;
   }
 
-  async currentManifest(state: DirectoryState): Promise<Manifest | undefined> {
+  async currentManifest(state: DataDirectoryState): Promise<LevelDbManifest | undefined> {
     const storePath = this.#storePath;
     if (!this.#names.includes('CURRENT')) {
       for (const name of this.#names.filter((one) => /\.(ldb|sst|log)$/.test(one))) {
         if ((await stat(join(storePath, name))).size === 0) continue;
-        throw damagedError(storePath, `the file CURRENT is missing beside ${name}`);
+        throw damagedDataDirectoryError(storePath, `the file CURRENT is missing beside ${name}`);
       }
-      if (state === 'ready' || state === 'upgrading') throw damagedError(storePath, 'all files are missing');
+      if (state === 'ready' || state === 'upgrading')
+        throw damagedDataDirectoryError(storePath, 'all files are missing');
       return undefined;
     }
     const name = (await readFile(join(storePath, 'CURRENT'), 'latin1')).trimEnd();
-    if (!/^MANIFEST-\d+$/.test(name)) throw damagedError(storePath, 'the file CURRENT does not name a MANIFEST');
-    if (!this.#names.includes(name)) throw damagedError(storePath, `the file ${name} is missing`);
+    if (!/^MANIFEST-\d+$/.test(name))
+      throw damagedDataDirectoryError(storePath, 'the file CURRENT does not name a MANIFEST');
+    if (!this.#names.includes(name)) throw damagedDataDirectoryError(storePath, `the file ${name} is missing`);
     const bytes = await readFile(join(storePath, name));
-    this.#note(name, mendLog(bytes));
-    const manifest = readManifest(bytes);
-    if (manifest === undefined) throw damagedError(storePath, `the file ${name} cannot be read`);
+    this.#recordRepair(name, repairLevelDbLog(bytes));
+    const manifest = parseLevelDbManifest(bytes);
+    if (manifest === undefined) throw damagedDataDirectoryError(storePath, `the file ${name} cannot be read`);
     return manifest;
   }
 
-  async checkTables(manifest: Manifest): Promise<void> {
+  async checkTables(manifest: LevelDbManifest): Promise<void> {
     const storePath = this.#storePath;
     const known = new Set(this.#names);
     for (const [number, expected] of manifest.tables) {
       const padded = String(number).padStart(6, '0');
       const name = [`${padded}.ldb`, `${padded}.sst`].find((one) => known.has(one));
-      if (name === undefined) throw damagedError(storePath, `the file ${padded}.ldb is missing`);
+      if (name === undefined) throw damagedDataDirectoryError(storePath, `the file ${padded}.ldb is missing`);
       // LevelDB maps files into memory. With a disk that cannot read a page, that would end the process, so this
       // reads the file.
       const bytes = await readFile(join(storePath, name));
       if (bytes.length !== expected) {
-        throw damagedError(storePath, `the file ${name} has ${bytes.length} bytes instead of ${expected}`);
+        throw damagedDataDirectoryError(storePath, `the file ${name} has ${bytes.length} bytes instead of ${expected}`);
       }
-      const damage = tableDamage(bytes, this.#hasSeals);
+      const damage = findSsTableDamage(bytes, this.#hasChecksums);
       if (damage === undefined) continue;
       if (damage.fatal !== undefined) {
-        throw damagedError(storePath, `the file ${name} is damaged at byte ${damage.fatal}`);
+        throw damagedDataDirectoryError(storePath, `the file ${name} is damaged at byte ${damage.fatal}`);
       }
-      this.#note(name, damage.changed);
+      this.#recordRepair(name, damage.changed);
       this.damagedKeys.push(...damage.damagedKeys);
     }
   }
 
-  async checkLogs(manifest: Manifest): Promise<void> {
+  async checkLogs(manifest: LevelDbManifest): Promise<void> {
     const storePath = this.#storePath;
     const logs = logsIn(this.#names).filter(({ number }) => number >= manifest.firstLogNumber);
     if (manifest.firstLogNumber > 0 && logs[0]?.number !== manifest.firstLogNumber) {
       const padded = String(manifest.firstLogNumber).padStart(6, '0');
-      throw damagedError(storePath, `the file ${padded}.log is missing`);
+      throw damagedDataDirectoryError(storePath, `the file ${padded}.log is missing`);
     }
     let previous: bigint | undefined;
     let previousName = '';
@@ -198,11 +208,14 @@ class Inspector implements Inspection {
         const number = commitNumberIn(record);
         if (record.brokenBefore !== undefined || number === undefined) {
           const at = record.brokenBefore ?? record.start;
-          throw damagedError(storePath, `the file ${name} is damaged at byte ${at}`);
+          throw damagedDataDirectoryError(storePath, `the file ${name} is damaged at byte ${at}`);
         }
         if (previous !== undefined && number !== previous + 1n) {
           const gap = `commits ${previous + 1n} to ${number - 1n}`;
-          throw damagedError(storePath, `${gap} are missing from the end of ${previousName} or the start of ${name}`);
+          throw damagedDataDirectoryError(
+            storePath,
+            `${gap} are missing from the end of ${previousName} or the start of ${name}`,
+          );
         }
         previous = number;
         previousName = name;
@@ -211,25 +224,25 @@ class Inspector implements Inspection {
   }
 
   /** Reads the records of a log. Changed bytes are corrected when that gives complete commits. */
-  async #recordsOf(name: string): Promise<readonly LogRecord[]> {
+  async #recordsOf(name: string): Promise<readonly LevelDbLogRecord[]> {
     const bytes = await readFile(join(this.#storePath, name));
-    const changed = mendLog(bytes);
-    const records = readLog(bytes);
+    const changed = repairLevelDbLog(bytes);
+    const records = parseLevelDbLog(bytes);
     if (changed.length === 0) return records;
-    const isIn = ({ at }: ChangedByte, { end, start }: LogRecord) => at >= start && at < end;
-    const isRight = (one: ChangedByte) => {
+    const isIn = ({ at }: ByteCorrection, { end, start }: LevelDbLogRecord) => at >= start && at < end;
+    const isRight = (one: ByteCorrection) => {
       const record = records.find((candidate) => isIn(one, candidate));
-      return record !== undefined && isWholeBatch(record.data, this.#hasSeals);
+      return record !== undefined && isIntactBatch(record.data, this.#hasChecksums);
     };
     const right = changed.filter(isRight);
-    this.#note(name, right);
+    this.#recordRepair(name, right);
     if (right.length === changed.length) return records;
     for (const { at, change } of changed.filter((one) => !right.includes(one))) bytes[at]! ^= change;
-    return readLog(bytes);
+    return parseLevelDbLog(bytes);
   }
 
-  #note(name: string, changed: readonly ChangedByte[]): void {
-    if (changed.length > 0) this.mendings.push({ name, changed });
+  #recordRepair(name: string, changed: readonly ByteCorrection[]): void {
+    if (changed.length > 0) this.repairs.push({ name, changed });
   }
 }
 
@@ -237,7 +250,7 @@ class Inspector implements Inspection {
  * The number of the commit in a record of the log: the first operation of every batch puts it under the empty key.
  * The operation is `put (1) key length (0) value length (1 or 2) commit record`.
  */
-function commitNumberIn({ data }: LogRecord): bigint | undefined {
+function commitNumberIn({ data }: LevelDbLogRecord): bigint | undefined {
   if (data.length < 23 || data[12] !== 1 || data[13] !== 0) return undefined;
   const isShort = data[14]! < 0x80;
   if (isShort && data[14]! < 8) return undefined;
@@ -246,27 +259,31 @@ function commitNumberIn({ data }: LogRecord): bigint | undefined {
 
 /**
  * Whether a record of the log is a batch with all its operations, and with right seals where values have seals.
- * @param hasSeals whether every value of the store has a seal
+ * @param hasChecksums whether every value of the store has a seal
  */
-function isWholeBatch(data: Uint8Array, hasSeals: boolean): boolean {
-  let left = data.length < batchHeaderBytes ? -1 : readU32(data, 8);
+function isIntactBatch(data: Uint8Array, hasChecksums: boolean): boolean {
+  let left = data.length < batchHeaderBytes ? -1 : readInt32LE(data, 8);
   let at = batchHeaderBytes;
   for (; left > 0 && at < data.length; left -= 1) {
-    const key = textAt(data, at + 1);
-    const value = data[at] === put && key !== undefined ? textAt(data, key.end) : undefined;
+    const key = lengthPrefixedAt(data, at + 1);
+    const value = data[at] === put && key !== undefined ? lengthPrefixedAt(data, key.end) : undefined;
     if (key === undefined || data[at]! > put || (data[at] === put && value === undefined)) return false;
     // In a store that is being upgraded, the commit record always has a seal, although other values may have none. In
     // format 1 it has none.
-    const isSealed = hasSeals || (key.bytes.length === commitKey.length && value?.bytes.length !== 8);
-    if (value !== undefined && isSealed && unsealed(key.bytes, value.bytes) === undefined) return false;
+    const hasChecksum = hasChecksums || (key.bytes.length === commitRecordKey.length && value?.bytes.length !== 8);
+    if (value !== undefined && hasChecksum && verifyAndStripChecksum(key.bytes, value.bytes) === undefined)
+      return false;
     at = value?.end ?? key.end;
   }
   return left === 0 && at === data.length;
 }
 
 /** Reads a length and that many bytes. */
-function textAt(data: Uint8Array, start: number): { readonly bytes: Uint8Array; readonly end: number } | undefined {
-  const length = varintAt(data, start);
+function lengthPrefixedAt(
+  data: Uint8Array,
+  start: number,
+): { readonly bytes: Uint8Array; readonly end: number } | undefined {
+  const length = readVarint(data, start);
   const end = length && length.end + length.value;
   if (length === undefined || end === undefined || end > data.length) return undefined;
   return { bytes: data.subarray(length.end, end), end };
@@ -283,7 +300,7 @@ async function namesIn(storePath: string): Promise<string[]> {
   try {
     return await readdir(storePath);
   } catch (error) {
-    if (codeOf(error) === 'ENOENT') return [];
+    if (systemErrorCodeOf(error) === 'ENOENT') return [];
     throw error;
   }
 }

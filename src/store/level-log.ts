@@ -14,14 +14,14 @@
  * Reference: leveldb/doc/log_format.md, db/log_reader.cc.
  */
 
-import { type ChangedByte, findChangedByte, hasRightChecksum } from './crc32c.ts';
+import { type ByteCorrection, findCrcByteCorrection, hasValidCrc32c } from './crc32c.ts';
 
 const blockBytes = 32_768;
 const headerBytes = 7;
 
 const fragmentType = { full: 1, first: 2, middle: 3, last: 4 } as const;
 
-export interface LogRecord {
+export interface LevelDbLogRecord {
   /** Offset of the record's first header. */
   readonly start: number;
   /** Offset behind the record's last byte. */
@@ -38,8 +38,8 @@ interface Fragment {
   readonly data: Uint8Array;
 }
 
-export function readLog(bytes: Uint8Array): readonly LogRecord[] {
-  const records: LogRecord[] = [];
+export function parseLevelDbLog(bytes: Uint8Array): readonly LevelDbLogRecord[] {
+  const records: LevelDbLogRecord[] = [];
   let parts: Fragment[] = [];
   let broken: number | undefined;
   const breakAt = (offset: number): void => {
@@ -56,7 +56,7 @@ export function readLog(bytes: Uint8Array): readonly LogRecord[] {
     if (!opens && parts.length === 0) continue;
     parts.push(fragment);
     if (fragment.type === fragmentType.first || fragment.type === fragmentType.middle) continue;
-    records.push({ start: parts[0]!.start, end: fragment.end, data: joined(parts), brokenBefore: broken });
+    records.push({ start: parts[0]!.start, end: fragment.end, data: concatFragments(parts), brokenBefore: broken });
     parts = [];
     broken = undefined;
   }
@@ -67,13 +67,13 @@ export function readLog(bytes: Uint8Array): readonly LogRecord[] {
  * Corrects single changed bytes in `bytes`, and returns them. A write that a power cut tore looks like a single
  * changed byte once in some hundred times, so the caller must check the records.
  */
-export function mendLog(bytes: Uint8Array): readonly ChangedByte[] {
-  const changed: ChangedByte[] = [];
+export function repairLevelDbLog(bytes: Uint8Array): readonly ByteCorrection[] {
+  const changed: ByteCorrection[] = [];
   for (let block = 0; block < bytes.length; block += blockBytes) {
     const blockEnd = Math.min(block + blockBytes, bytes.length);
     for (let start = block; blockEnd - start >= headerBytes; ) {
       let fragment = fragmentAt(bytes, start, blockEnd);
-      const found = fragment === undefined ? changedByteAt(bytes, start, blockEnd) : undefined;
+      const found = fragment === undefined ? correctionAt(bytes, start, blockEnd) : undefined;
       if (found !== undefined) {
         bytes[found.at]! ^= found.change;
         changed.push(found);
@@ -86,9 +86,9 @@ export function mendLog(bytes: Uint8Array): readonly ChangedByte[] {
   return changed;
 }
 
-function changedByteAt(bytes: Uint8Array, start: number, blockEnd: number): ChangedByte | undefined {
+function correctionAt(bytes: Uint8Array, start: number, blockEnd: number): ByteCorrection | undefined {
   const end = start + headerBytes + (bytes[start + 4]! | (bytes[start + 5]! << 8));
-  const found = end <= blockEnd ? findChangedByte(bytes, { from: start + 6, to: end, crcAt: start }) : undefined;
+  const found = end <= blockEnd ? findCrcByteCorrection(bytes, { from: start + 6, to: end, crcAt: start }) : undefined;
   if (found !== undefined) return found;
   // No checksum covers the length. But only with the right length do the bytes match their checksum.
   for (const at of [start + 4, start + 5]) {
@@ -122,11 +122,11 @@ function fragmentAt(bytes: Uint8Array, start: number, blockEnd: number): Fragmen
   const type = bytes[start + 6]!;
   const end = start + headerBytes + length;
   if (type < fragmentType.full || type > fragmentType.last || end > blockEnd) return undefined;
-  if (!hasRightChecksum(bytes, { from: start + 6, to: end, crcAt: start })) return undefined;
+  if (!hasValidCrc32c(bytes, { from: start + 6, to: end, crcAt: start })) return undefined;
   return { type, start, end, data: bytes.subarray(start + headerBytes, end) };
 }
 
-function joined(parts: readonly Fragment[]): Uint8Array {
+function concatFragments(parts: readonly Fragment[]): Uint8Array {
   const [only] = parts;
   if (parts.length === 1 && only !== undefined) return only.data;
   return Buffer.concat(parts.map(({ data }) => data));

@@ -5,10 +5,10 @@
  * Reference: leveldb/db/version_edit.cc.
  */
 
-import { readLog } from './level-log.ts';
-import { varintAt } from './varint.ts';
+import { parseLevelDbLog } from './level-log.ts';
+import { readVarint } from './varint.ts';
 
-export interface Manifest {
+export interface LevelDbManifest {
   /** Logs below this number are in tables already. */
   readonly firstLogNumber: number;
   /** The size of each table in bytes, by its number. */
@@ -16,8 +16,8 @@ export interface Manifest {
 }
 
 /** Undefined when the bytes are no manifest. */
-export function readManifest(bytes: Uint8Array): Manifest | undefined {
-  const records = readLog(bytes);
+export function parseLevelDbManifest(bytes: Uint8Array): LevelDbManifest | undefined {
+  const records = parseLevelDbLog(bytes);
   if (records.length === 0 || records.some(({ brokenBefore }) => brokenBefore !== undefined)) return undefined;
   const tables = new Map<number, number>();
   let firstLogNumber = 0;
@@ -81,7 +81,7 @@ class FieldReader {
 
   /** The result is exact, because sequence numbers stay far below 2^53. */
   varint(): number {
-    const { end, value } = varintAt(this.#bytes, this.#at) ?? { end: this.#bytes.length + 1, value: 0 };
+    const { end, value } = readVarint(this.#bytes, this.#at) ?? { end: this.#bytes.length + 1, value: 0 };
     this.#at = end;
     return value;
   }

@@ -6,19 +6,23 @@
 
 import { dirname } from 'node:path';
 import { ClassicLevel, type Iterator } from 'classic-level';
-import { systemCodeInWords } from '../errors/error-messages.ts';
-import { asDataDirectoryError, DataDirectoryError, inUseError } from './data-directory.ts';
+import { errnoFromMessage } from '../errors/error-messages.ts';
+import { asDataDirectoryError, DataDirectoryError, dataDirectoryInUseError } from './data-directory.ts';
 
-export type Level = ClassicLevel<Uint8Array, Uint8Array>;
+export type LevelDb = ClassicLevel<Uint8Array, Uint8Array>;
 /** With `keysOnly`, the second of a pair is undefined, which classic-level's types leave out. */
-export type LevelIterator = Iterator<Level, Uint8Array, Uint8Array | undefined>;
+export type LevelDbIterator = Iterator<LevelDb, Uint8Array, Uint8Array | undefined>;
 
 /** The database as it was at one moment. */
-export interface View {
-  readonly snapshot: ReturnType<Level['snapshot']>;
+export interface LevelDbReadView {
+  readonly snapshot: ReturnType<LevelDb['snapshot']>;
 }
 
-export function storedIn(level: Level, key: Uint8Array, view: View | undefined): Uint8Array | undefined {
+export function readRawLevelDbValue(
+  level: LevelDb,
+  key: Uint8Array,
+  view: LevelDbReadView | undefined,
+): Uint8Array | undefined {
   return view === undefined ? level.getSync(key) : level.getSync(key, view);
 }
 
@@ -27,7 +31,7 @@ export function storedIn(level: Level, key: Uint8Array, view: View | undefined):
  * Resident memory was 215 to 270 MB while loading, scanning everything and reading 100,000 at random; 85 MB of it are
  * Node and its loader.
  */
-export const levelTuning = {
+export const levelDbTuning = {
   /**
    * The size of LevelDB's memtable, and so of its log. Two memtables may exist at once, and opening checks and
    * replays up to two logs of this size. Half the size makes twice as many level-0 tables to merge in a bulk load.
@@ -53,17 +57,17 @@ export const levelTuning = {
  * Opens the database, and creates it when the directory is empty.
  * @throws DataDirectoryError
  */
-export async function openLevel(storePath: string, options: { readonly writeBufferBytes: number }): Promise<Level> {
-  const level: Level = new ClassicLevel<Uint8Array, Uint8Array>(storePath, {
+export async function openLevelDb(storePath: string, options: { readonly writeBufferBytes: number }): Promise<LevelDb> {
+  const level: LevelDb = new ClassicLevel<Uint8Array, Uint8Array>(storePath, {
     keyEncoding: 'view',
     valueEncoding: 'view',
   });
   try {
     await level.open({
       writeBufferSize: options.writeBufferBytes,
-      cacheSize: levelTuning.blockCacheBytes,
-      maxOpenFiles: levelTuning.openFilesMax,
-      maxFileSize: levelTuning.tableBytesMax,
+      cacheSize: levelDbTuning.blockCacheBytes,
+      maxOpenFiles: levelDbTuning.openFilesMax,
+      maxFileSize: levelDbTuning.tableBytesMax,
     });
   } catch (error) {
     throw openingError(error, storePath);
@@ -72,7 +76,7 @@ export async function openLevel(storePath: string, options: { readonly writeBuff
 }
 
 /** Whether another process has the database open. Changes nothing but LevelDB's LOG file. */
-export async function isInUse(storePath: string): Promise<boolean> {
+export async function isLevelDbLocked(storePath: string): Promise<boolean> {
   const level = new ClassicLevel(storePath);
   try {
     // LevelDB takes its lock before it reports that the database exists.
@@ -90,11 +94,11 @@ function openingError(error: unknown, storePath: string): unknown {
   if (!(cause instanceof Error)) return error;
   const { message } = cause;
   const code = 'code' in cause ? cause.code : undefined;
-  if (code === 'LEVEL_LOCKED') return inUseError(dirname(storePath));
-  if (code === 'LEVEL_CORRUPTION') return damagedError(storePath, message, cause);
-  const told = systemCodeInWords(message);
-  if (told === 'EACCES' || told === 'ENOSPC') {
-    return asDataDirectoryError(Object.assign(new Error(message), { code: told }), storePath);
+  if (code === 'LEVEL_LOCKED') return dataDirectoryInUseError(dirname(storePath));
+  if (code === 'LEVEL_CORRUPTION') return damagedDataDirectoryError(storePath, message, cause);
+  const errno = errnoFromMessage(message);
+  if (errno === 'EACCES' || errno === 'ENOSPC') {
+    return asDataDirectoryError(Object.assign(new Error(message), { code: errno }), storePath);
   }
   if (code === 'LEVEL_IO_ERROR') {
     return asDataDirectoryError(Object.assign(new Error(message), { code: 'EIO' }), storePath);
@@ -102,7 +106,7 @@ function openingError(error: unknown, storePath: string): unknown {
   return asDataDirectoryError(cause, storePath);
 }
 
-export function damagedError(storePath: string, what: string, cause?: unknown): DataDirectoryError {
+export function damagedDataDirectoryError(storePath: string, what: string, cause?: unknown): DataDirectoryError {
   return new DataDirectoryError(
     'damaged',
     `The data in ${storePath} is damaged: ${what}. Nothing was changed. ` +

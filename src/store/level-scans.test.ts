@@ -5,17 +5,17 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { ClassicLevel } from 'classic-level';
 import { afterEach, beforeEach, expect, test, vi } from 'vitest';
-import { type LevelStore, openLevelStore } from './level-store.ts';
-import type { ScanOptions } from './store.ts';
+import { type LevelDbStore, openLevelDbStore } from './level-store.ts';
+import type { StoreScanOptions } from './store.ts';
 
 const range = { from: Buffer.from('k'), to: Buffer.from('l') };
 const keys = Array.from({ length: 12 }, (_, n) => `k${String.fromCharCode(97 + n)}`);
 let directory: string;
-let store: LevelStore;
+let store: LevelDbStore;
 
 beforeEach(async () => {
   directory = await mkdtemp(join(tmpdir(), 'tercet-scans-'));
-  store = await openLevelStore(directory, { createdBy: '0.0.0' });
+  store = await openLevelDbStore(directory, { createdBy: '0.0.0' });
 });
 
 afterEach(async () => {
@@ -31,7 +31,7 @@ async function fill(bytes: number): Promise<void> {
 }
 
 /** The keys that a scan gives while every entry is deleted and new ones are written. */
-async function keysOf(options: ScanOptions, betweenChunks: () => Promise<void>): Promise<string[]> {
+async function keysOf(options: StoreScanOptions, betweenChunks: () => Promise<void>): Promise<string[]> {
   const seen: string[] = [];
   for await (const entries of store.scan(range, { chunkBytes: 1, ...options })) {
     for (const { key, value } of entries) {

@@ -8,22 +8,22 @@
  * closed, and the next chunk gets a new one on the same snapshot:
  *
  *   read a chunk → the reader asks for more soon      → the same iterator goes on
- *                → `restMsMin` passed without a word  → iterator closed; the snapshot and the last key are kept
+ *                → `idleMsMin` passed without a word  → iterator closed; the snapshot and the last key are kept
  *
  * All scans together read only a few chunks at once. More reads would take every thread of the pool from writes, and
  * fill the memory with chunks that wait for the event loop.
  */
 
-import { commitKey } from './commit-record.ts';
-import type { Level, LevelIterator, View } from './level-open.ts';
-import type { KeyRange } from './store.ts';
+import { commitRecordKey } from './commit-record.ts';
+import type { LevelDb, LevelDbIterator, LevelDbReadView } from './level-open.ts';
+import type { StoreKeyRange } from './store.ts';
 
 /** One less than the threads of Node's pool, so that one thread is left for writes. */
 const readingMax = 3;
 /** After this many reads, one new scan may begin, even when others are waiting to continue. */
 const readsPerBeginning = 4;
 /** A reader that is this slow does not notice the cost of a new iterator. */
-const restMsMin = 50;
+const idleMsMin = 50;
 /** Copies of fewer bytes may stay until V8 collects them with their iterator. */
 const heldBytesMin = 16_384;
 /** Copies of at least this many bytes are freed at once: they cost more than a new iterator. */
@@ -31,10 +31,10 @@ const heavyBytesMin = 262_144;
 const chunkEntriesMax = 1_000;
 
 /** A key and its stored value. The value is undefined when only keys are wanted. */
-export type Pair = readonly [Uint8Array, Uint8Array | undefined];
+export type LevelDbScanEntry = readonly [Uint8Array, Uint8Array | undefined];
 
-export interface Stretch {
-  readonly range: KeyRange;
+export interface LevelDbScanOptions {
+  readonly range: StoreKeyRange;
   readonly reverse: boolean;
   readonly keysOnly: boolean;
   /** The limit for all chunks together. */
@@ -42,43 +42,43 @@ export interface Stretch {
   readonly chunkBytes: number;
 }
 
-export class LevelScans {
+export class LevelDbScanScheduler {
   #reading = 0;
   #reads = 0;
   /** Scans that continue read before those that begin, because their readers still hold the last chunk. */
-  readonly #toGoOn: (() => void)[] = [];
+  readonly #toContinue: (() => void)[] = [];
   readonly #toBegin: (() => void)[] = [];
   /** Scans with an iterator whose reader is busy with a chunk, each with the time at which it got the chunk. */
-  readonly #waiting = new Map<LevelScan, number>();
+  readonly #waiting = new Map<LevelDbScan, number>();
   #timer: NodeJS.Timeout | undefined;
 
   /** @param view is closed at the end of the scan, unless it `isShared` */
   async *read(
-    level: Level,
-    { isShared, ...view }: View & { readonly isShared: boolean },
-    stretch: Stretch,
-  ): AsyncGenerator<readonly Pair[]> {
-    const scan = new LevelScan(level, view, stretch);
+    level: LevelDb,
+    { isShared, ...view }: LevelDbReadView & { readonly isShared: boolean },
+    options: LevelDbScanOptions,
+  ): AsyncGenerator<readonly LevelDbScanEntry[]> {
+    const scan = new LevelDbScan(level, view, options);
     try {
       for (;;) {
         const pairs = await this.#next(scan);
         if (pairs.length === 0) return;
         this.#waiting.set(scan, performance.now());
-        this.#timer ??= setInterval(() => void this.#look(), restMsMin).unref();
+        this.#timer ??= setInterval(() => void this.#closeIdleIterators(), idleMsMin).unref();
         yield pairs;
         this.#waiting.delete(scan);
       }
     } finally {
       this.#waiting.delete(scan);
-      await scan.rest();
+      await scan.closeIterator();
       if (!isShared) await view.snapshot.close();
     }
   }
 
-  async #next(scan: LevelScan): Promise<readonly Pair[]> {
+  async #next(scan: LevelDbScan): Promise<readonly LevelDbScanEntry[]> {
     if (this.#reading < readingMax) this.#reading += 1;
     else {
-      const queue = scan.hasBegun ? this.#toGoOn : this.#toBegin;
+      const queue = scan.hasBegun ? this.#toContinue : this.#toBegin;
       await new Promise<void>((resolve) => queue.push(resolve));
     }
     try {
@@ -86,43 +86,43 @@ export class LevelScans {
     } finally {
       this.#reads += 1;
       const mayBegin = this.#reads % readsPerBeginning === 0 ? this.#toBegin.shift() : undefined;
-      const next = mayBegin ?? this.#toGoOn.shift() ?? this.#toBegin.shift();
+      const next = mayBegin ?? this.#toContinue.shift() ?? this.#toBegin.shift();
       // The next scan takes over the place, so `#reading` stays as it is.
       if (next === undefined) this.#reading -= 1;
       else next();
     }
   }
 
-  async #look(): Promise<void> {
+  async #closeIdleIterators(): Promise<void> {
     if (this.#waiting.size === 0) {
       clearInterval(this.#timer);
       this.#timer = undefined;
     }
-    const before = performance.now() - restMsMin;
+    const before = performance.now() - idleMsMin;
     for (const [scan, since] of this.#waiting) {
       if (since > before) return;
       this.#waiting.delete(scan);
-      await scan.rest();
+      await scan.closeIterator();
     }
   }
 }
 
-class LevelScan {
-  readonly #level: Level;
-  readonly #view: View;
-  readonly #stretch: Stretch;
-  #iterator: LevelIterator | undefined;
+class LevelDbScan {
+  readonly #level: LevelDb;
+  readonly #view: LevelDbReadView;
+  readonly #options: LevelDbScanOptions;
+  #iterator: LevelDbIterator | undefined;
   /** Bytes of values that the iterator holds copies of. */
   #heldBytes = 0;
   #lastKey: Uint8Array | undefined;
   #left: number;
-  #resting: Promise<void> = Promise.resolve();
+  #closingIterator: Promise<void> = Promise.resolve();
 
-  constructor(level: Level, view: View, stretch: Stretch) {
+  constructor(level: LevelDb, view: LevelDbReadView, options: LevelDbScanOptions) {
     this.#level = level;
     this.#view = view;
-    this.#stretch = stretch;
-    this.#left = stretch.limit;
+    this.#options = options;
+    this.#left = options.limit;
   }
 
   get hasBegun(): boolean {
@@ -130,7 +130,7 @@ class LevelScan {
   }
 
   /** The next chunk; empty at the end. */
-  async next(): Promise<readonly Pair[]> {
+  async next(): Promise<readonly LevelDbScanEntry[]> {
     if (this.#left === 0) return [];
     this.#iterator ??= this.#open();
     const pairs = await this.#iterator.nextv(Math.min(this.#left, chunkEntriesMax));
@@ -138,26 +138,26 @@ class LevelScan {
     this.#lastKey = pairs.at(-1)?.[0] ?? this.#lastKey;
     this.#heldBytes = 0;
     for (const [, value] of pairs) this.#heldBytes += value?.length ?? 0;
-    if (this.#heldBytes >= heavyBytesMin) void this.rest();
+    if (this.#heldBytes >= heavyBytesMin) void this.closeIterator();
     return pairs;
   }
 
   /** Closes the iterator and frees its copies. Never rejects. */
-  rest(): Promise<void> {
+  closeIterator(): Promise<void> {
     const iterator = this.#iterator;
     this.#iterator = undefined;
-    if (iterator !== undefined) this.#resting = this.#discard(iterator);
-    return this.#resting;
+    if (iterator !== undefined) this.#closingIterator = this.#discard(iterator);
+    return this.#closingIterator;
   }
 
   /**
    * An iterator frees the copies of its last read at its next read, or when V8 collects the iterator, which can take
    * long. So this reads once more, at a place without entries.
    */
-  async #discard(iterator: LevelIterator): Promise<void> {
+  async #discard(iterator: LevelDbIterator): Promise<void> {
     try {
       if (this.#heldBytes >= heldBytesMin) {
-        iterator.seek(this.#stretch.range.to);
+        iterator.seek(this.#options.range.to);
         await iterator.nextv(1);
       }
     } catch {
@@ -166,13 +166,13 @@ class LevelScan {
     await iterator.close();
   }
 
-  #open(): LevelIterator {
-    const { chunkBytes, keysOnly, range, reverse } = this.#stretch;
+  #open(): LevelDbIterator {
+    const { chunkBytes, keysOnly, range, reverse } = this.#options;
     const last = this.#lastKey;
     const from = last !== undefined && !reverse ? last : undefined;
-    const isWhole = range.from.byteLength === 0;
+    const isFromStart = range.from.byteLength === 0;
     return this.#level.iterator({
-      ...(from !== undefined ? { gt: from } : isWhole ? { gt: commitKey } : { gte: range.from }),
+      ...(from !== undefined ? { gt: from } : isFromStart ? { gt: commitRecordKey } : { gte: range.from }),
       lt: last !== undefined && reverse ? last : range.to,
       reverse,
       values: !keysOnly,

@@ -6,18 +6,18 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import fc from 'fast-check';
 import { afterEach, beforeEach, describe, expect, test } from 'vitest';
-import { type Damage, type LevelStore, openLevelStore } from './level-store.ts';
-import type { Operation, Store } from './store.ts';
+import { type DiskDamageEvent, type LevelDbStore, openLevelDbStore } from './level-store.ts';
+import type { KeyValueStore, StoreOperation } from './store.ts';
 
 const options = { createdBy: '0.0.0' } as const;
 const pageBytes = 4_096;
 
 let directory: string;
-let store: LevelStore;
+let store: LevelDbStore;
 
 beforeEach(async () => {
   directory = await mkdtemp(join(tmpdir(), 'tercet-damage-'));
-  store = await openLevelStore(join(directory, 'data'), options);
+  store = await openLevelDbStore(join(directory, 'data'), options);
 });
 
 afterEach(async () => {
@@ -26,7 +26,7 @@ afterEach(async () => {
 });
 
 /** Two entries for each batch, which in most cases cover more than one block of the log. */
-function batchOf(number: number): Operation[] {
+function batchOf(number: number): StoreOperation[] {
   const bytes = (number * 9_973) % 90_000;
   return ['a', 'b'].map((part) => ({
     kind: 'put',
@@ -39,7 +39,7 @@ function keyOf(number: number, part: string): Uint8Array {
   return new TextEncoder().encode(`${number} ${part}`);
 }
 
-function partsFound(found: Store, number: number): number {
+function partsFound(found: KeyValueStore, number: number): number {
   return ['a', 'b'].filter((part) => found.get(keyOf(number, part)) !== undefined).length;
 }
 
@@ -81,12 +81,12 @@ describe('a power cut', () => {
         await cp(join(directory, 'data'), copy, { recursive: true });
         await writeFile(await fileNamed(/\.log$/, copy), torn);
 
-        const recovered = await openLevelStore(copy, options);
+        const recovered = await openLevelDbStore(copy, options);
         for (let number = 1; number <= acknowledged; number += 1) expect(partsFound(recovered, number)).toBe(2);
         expect(partsFound(recovered, acknowledged + 1)).not.toBe(1);
         await recovered.commit(batchOf(20));
         await recovered.close();
-        const again = await openLevelStore(copy, options);
+        const again = await openLevelDbStore(copy, options);
         expect(partsFound(again, 20)).toBe(2);
         expect(partsFound(again, acknowledged)).toBe(2);
         await again.close();
@@ -108,13 +108,13 @@ describe('damage', () => {
 
   async function expectDamaged(message: RegExp): Promise<void> {
     const before = await contents();
-    await expect(openLevelStore(join(directory, 'data'), options)).rejects.toMatchObject({
+    await expect(openLevelDbStore(join(directory, 'data'), options)).rejects.toMatchObject({
       kind: 'damaged',
       message,
     });
     expect(await contents()).toEqual(before);
     // The second try gives the same error, because the first one changed nothing.
-    await expect(openLevelStore(join(directory, 'data'), options)).rejects.toMatchObject({
+    await expect(openLevelDbStore(join(directory, 'data'), options)).rejects.toMatchObject({
       kind: 'damaged',
       message,
     });
@@ -157,14 +157,14 @@ describe('damage', () => {
           bytes[Math.floor(bytes.length * share)]! ^= by;
           return bytes;
         });
-        const told: Damage[] = [];
-        const found = await openLevelStore(join(directory, 'data'), {
+        const reported: DiskDamageEvent[] = [];
+        const found = await openLevelDbStore(join(directory, 'data'), {
           ...options,
-          onDamage: (each) => told.push(each),
+          onDamage: (each) => reported.push(each),
         });
         for (let number = 1; number <= 8; number += 1) expect(partsFound(found, number)).toBe(2);
         // A few bytes of a table have no meaning, so changing them may go unnoticed.
-        if (told.length > 0) expect(told).toEqual([{ kind: 'mended', file: name, bytes: 1 }]);
+        if (reported.length > 0) expect(reported).toEqual([{ kind: 'mended', file: name, bytes: 1 }]);
         await found.close();
         const extra = (await readdir(join(directory, 'data', 'level'))).filter((file) => !files.has(file));
         for (const file of extra) await unlink(join(directory, 'data', 'level', file));
@@ -176,11 +176,11 @@ describe('damage', () => {
   test('of a value costs that value alone, also after compactions', async () => {
     const everything = { from: Uint8Array.of(0), to: Uint8Array.of(0xff) };
     const random = randomBytes(30_000).toString('hex');
-    const put = (at: number): Operation => {
+    const put = (at: number): StoreOperation => {
       const value = Buffer.from(random.slice(at * 500, at * 500 + 500));
       return { kind: 'put', key: Buffer.from(`random ${at}`), value };
     };
-    const before = await openLevelStore(join(directory, 'data'), options);
+    const before = await openLevelDbStore(join(directory, 'data'), options);
     await before.commit(Array.from({ length: 60 }, (_, at) => put(at)));
     await before.reclaim(everything);
     await before.close();
@@ -190,10 +190,10 @@ describe('damage', () => {
       bytes.write('0000000000', at);
       return bytes;
     });
-    const told: Damage[] = [];
-    const onDamage = (damage: Damage) => told.push(damage);
-    const found = await openLevelStore(join(directory, 'data'), { ...options, onDamage });
-    expect(told).toHaveLength(1);
+    const reported: DiskDamageEvent[] = [];
+    const onDamage = (damage: DiskDamageEvent) => reported.push(damage);
+    const found = await openLevelDbStore(join(directory, 'data'), { ...options, onDamage });
+    expect(reported).toHaveLength(1);
     expect(found.damage().keys.map((key) => Buffer.from(key).toString())).toEqual(['random 7']);
     for (let round = 0; round < 2; round += 1) {
       expect(() => found.get(Buffer.from('random 7'))).toThrow(/not what was written/);
@@ -207,7 +207,7 @@ describe('damage', () => {
     await found.commit([put(7)]);
     expect(found.get(Buffer.from('random 7'))).toHaveLength(500);
     expect(found.damage().keys).toEqual([]);
-    expect(told).toHaveLength(1);
+    expect(reported).toHaveLength(1);
     await found.close();
   });
 

@@ -30,52 +30,65 @@
  * values that the write replaced.
  */
 
-import { setImmediate as nextTurn, setTimeout as sleep } from 'node:timers/promises';
-import { systemCodeInWords } from '../errors/error-messages.ts';
+import { setImmediate as nextTick, setTimeout as sleep } from 'node:timers/promises';
+import { errnoFromMessage } from '../errors/error-messages.ts';
 import { assert, failure, TercetError } from '../errors/errors.ts';
-import { changedOnDisk, whatIsAt } from './changed-on-disk.ts';
-import { type CommitRecord, commitKey, decodeCommitRecord, encodeCommitRecord } from './commit-record.ts';
+import { damagedValueError, describeStoreKey } from './changed-on-disk.ts';
+import { type CommitRecord, commitRecordKey, decodeCommitRecord, encodeCommitRecord } from './commit-record.ts';
 import {
   asDataDirectoryError,
-  claimDirectory,
-  codeOf,
+  claimDataDirectory,
   type DataDirectory,
-  inUseError,
-  mayLackSeals,
+  dataDirectoryInUseError,
+  fsyncDirectory,
+  mayLackValueChecksums,
   openDataDirectory,
-  syncDirectory,
+  systemErrorCodeOf,
 } from './data-directory.ts';
-import { probeRoom, removeProbe } from './disk-room.ts';
-import { DiskWatch, forLong } from './disk-watch.ts';
+import { probeDiskSpace, removeDiskProbeFile } from './disk-room.ts';
+import { DiskStallMonitor, formatStallDuration } from './disk-watch.ts';
 import { GroupCommit } from './group-commit.ts';
-import { keyName } from './keys.ts';
-import { KnownKeys } from './known-keys.ts';
-import { cutLog, type Inspection, inspectLevel, mend } from './level-inspection.ts';
-import { damagedError, isInUse, type Level, levelTuning, openLevel, storedIn, type View } from './level-open.ts';
-import { LevelScans, type Pair } from './level-scans.ts';
-import { isLong, type Put } from './long-values.ts';
+import { storeKeyToString } from './keys.ts';
+import { KeyExistenceFilter } from './known-keys.ts';
 import {
-  type Border,
-  borderIn,
-  nextStretch,
-  readAtBorder,
-  restoredValue,
-  type Stretch,
-  storedLongValue,
-  storedValue,
+  inspectLevelDbFiles,
+  type LevelDbInspection,
+  repairLevelDbFiles,
+  truncateLevelDbLog,
+} from './level-inspection.ts';
+import {
+  damagedDataDirectoryError,
+  isLevelDbLocked,
+  type LevelDb,
+  type LevelDbReadView,
+  levelDbTuning,
+  openLevelDb,
+  readRawLevelDbValue,
+} from './level-open.ts';
+import { type LevelDbScanEntry, LevelDbScanScheduler } from './level-scans.ts';
+import { isLargeStoreValue, type StorePutOperation } from './long-values.ts';
+import {
+  type ChecksumBackfillBatch,
+  type ChecksumBackfillBoundary,
+  decodeStoredValue,
+  encodeLargeStoredValue,
+  encodeStoredValue,
+  nextChecksumBackfillBatch,
+  readChecksumBoundary,
+  readWithChecksumBoundary,
 } from './partly-sealed.ts';
 import type {
-  CommitOptions,
-  Entry,
-  KeyRange,
-  Operation,
-  ScanOptions,
-  Store,
+  KeyValueStore,
+  StoreCommitOptions,
   StoreDamage,
+  StoreEntry,
   StoreHealth,
+  StoreKeyRange,
+  StoreOperation,
+  StoreScanOptions,
 } from './store.ts';
 
-export interface LevelStoreOptions {
+export interface LevelDbStoreOptions {
   /** The version of Tercet that makes a new directory; its FORMAT file records it. */
   readonly createdBy: string;
   /** Bytes of LevelDB's memtable and log; tests with small disks use less. */
@@ -83,7 +96,7 @@ export interface LevelStoreOptions {
   /** The longest wait between two tries to become writable again. */
   readonly retryMsMax?: number;
   /** Called once for each lost value, and for each file in which changed bytes were corrected. */
-  readonly onDamage?: (damage: Damage) => void;
+  readonly onDamage?: (damage: DiskDamageEvent) => void;
   /** The longest time that a write waits for the disk's answer. */
   readonly silenceMsMax?: number;
   /** Called once when the disk fails or falls silent, and once when it takes writes again. */
@@ -92,11 +105,11 @@ export interface LevelStoreOptions {
   readonly interruptsReaders?: boolean;
 }
 
-export type Damage =
+export type DiskDamageEvent =
   | { readonly kind: 'mended'; readonly file: string; readonly bytes: number }
   | { readonly kind: 'lost'; readonly what: string };
 
-export interface LevelStore extends Store {
+export interface LevelDbStore extends KeyValueStore {
   /** The uuid of the data directory. */
   readonly identity: string;
   /** The number of commit groups since the opening; each took one fsync. */
@@ -123,16 +136,16 @@ const closedCodes: ReadonlySet<string> = new Set([
  * Opens the store of a data directory, and creates both when they are missing.
  * @throws DataDirectoryError
  */
-export async function openLevelStore(directory: string, options: LevelStoreOptions): Promise<LevelStore> {
+export async function openLevelDbStore(directory: string, options: LevelDbStoreOptions): Promise<LevelDbStore> {
   const opened = await openDataDirectory(directory, { createdBy: options.createdBy });
   const { path, storePath, identity } = opened;
-  const release = await claimDirectory(path);
+  const release = await claimDataDirectory(path);
   const settings: Settings = {
     storePath,
     directory: opened,
-    writeBufferBytes: options.writeBufferBytes ?? levelTuning.writeBufferBytes,
+    writeBufferBytes: options.writeBufferBytes ?? levelDbTuning.writeBufferBytes,
     retryMsMax: options.retryMsMax ?? retryMsMaxDefault,
-    onDamage: options.onDamage ?? nothing,
+    onDamage: options.onDamage ?? noop,
     silenceMsMax: options.silenceMsMax ?? silenceMsMaxDefault,
     report: options.report ?? (() => {}),
     interruptsReaders: options.interruptsReaders ?? false,
@@ -143,11 +156,11 @@ export async function openLevelStore(directory: string, options: LevelStoreOptio
     const lastCommit = lastCommitIn(level, settings);
     if (lastCommit === undefined) {
       await level.close();
-      throw damagedError(storePath, 'the record of the last commit has changed');
+      throw damagedDataDirectoryError(storePath, 'the record of the last commit has changed');
     }
-    if (opened.state === 'new') await opened.enter('ready');
-    if (opened.state === 'format_1') await opened.enter('upgrading');
-    return new LevelStoreOn(level, { identity, inspection, lastCommit, settings });
+    if (opened.state === 'new') await opened.setState('ready');
+    if (opened.state === 'format_1') await opened.setState('upgrading');
+    return new LevelDbBackedStore(level, { identity, inspection, lastCommit, settings });
   } catch (error) {
     release();
     throw error;
@@ -157,20 +170,20 @@ export async function openLevelStore(directory: string, options: LevelStoreOptio
 async function openInspected(
   path: string,
   { directory, storePath, writeBufferBytes }: Settings,
-): Promise<{ readonly level: Level; readonly inspection: Inspection }> {
-  let inspection: Inspection;
+): Promise<{ readonly level: LevelDb; readonly inspection: LevelDbInspection }> {
+  let inspection: LevelDbInspection;
   try {
-    inspection = await inspectLevel(storePath, directory.state);
-    if (inspection.needsMending && (await isInUse(storePath))) throw inUseError(path);
-    await mend(storePath, inspection);
+    inspection = await inspectLevelDbFiles(storePath, directory.state);
+    if (inspection.needsRepair && (await isLevelDbLocked(storePath))) throw dataDirectoryInUseError(path);
+    await repairLevelDbFiles(storePath, inspection);
   } catch (error) {
     // The error may come from a running node, whose files change during the inspection.
-    throw (await isInUse(storePath)) ? inUseError(path) : asDataDirectoryError(error, path);
+    throw (await isLevelDbLocked(storePath)) ? dataDirectoryInUseError(path) : asDataDirectoryError(error, path);
   }
-  const level = await openLevel(storePath, { writeBufferBytes });
+  const level = await openLevelDb(storePath, { writeBufferBytes });
   try {
-    await syncDirectory(storePath);
-    await removeProbe(storePath);
+    await fsyncDirectory(storePath);
+    await removeDiskProbeFile(storePath);
   } catch (error) {
     await level.close();
     throw asDataDirectoryError(error, path);
@@ -180,7 +193,7 @@ async function openInspected(
 
 interface Opened {
   readonly identity: string;
-  readonly inspection: Inspection;
+  readonly inspection: LevelDbInspection;
   readonly lastCommit: CommitRecord;
   readonly settings: Settings;
 }
@@ -190,7 +203,7 @@ interface Settings {
   readonly directory: DataDirectory;
   readonly writeBufferBytes: number;
   readonly retryMsMax: number;
-  readonly onDamage: (damage: Damage) => void;
+  readonly onDamage: (damage: DiskDamageEvent) => void;
   readonly silenceMsMax: number;
   readonly report: (what: string) => void;
   readonly interruptsReaders: boolean;
@@ -198,77 +211,77 @@ interface Settings {
   readonly release: () => void;
 }
 
-class LevelStoreOn implements LevelStore {
+class LevelDbBackedStore implements LevelDbStore {
   readonly identity: string;
   readonly #settings: Settings;
   readonly #group: GroupCommit;
-  readonly #watch: DiskWatch;
+  readonly #stallMonitor: DiskStallMonitor;
   readonly #stop = new AbortController();
   /** Undefined while the database is being reopened. */
-  #level: Level | undefined;
+  #level: LevelDb | undefined;
   /**
    * The snapshot that readers see while an unanswered write, which will be cut off, may still become visible.
    * Undefined: readers see the newest state.
    */
-  #view: View | undefined;
+  #view: LevelDbReadView | undefined;
   /** The last acknowledged commit. */
   #lastCommit: CommitRecord;
   /** The values that an unanswered write replaced. They are restored if the log cannot be cut before it. */
   #replaced: readonly Stored[] | undefined;
   /** Whether the next batch should also add seals to values of format 1. */
-  #isSealingDue = false;
+  #isBackfillDue = false;
   /** Whether a batch that adds seals is being written, so that the border may move at any moment. */
-  #isSealing = false;
+  #isBackfilling = false;
   #upgrading: Promise<void> = Promise.resolve();
   #health: StoreHealth = { kind: 'writable' };
   #recovery: Promise<void> = Promise.resolve();
   #closing: Promise<void> | undefined;
-  readonly #scans = new LevelScans();
-  readonly #known = new KnownKeys({ scan: (range) => this.scan(range) });
+  readonly #scans = new LevelDbScanScheduler();
+  readonly #keyFilter = new KeyExistenceFilter({ scan: (range) => this.scan(range) });
   #scansRunning = 0;
   #syncs = 0;
   /** The keys of lost values, by their names. */
   readonly #damaged = new Map<string, Uint8Array>();
-  #mendedBytes = 0;
+  #repairedBytes = 0;
   /** Each failure of reading is reported once, however many reads meet it. */
   readonly #readFailures = new Set<string>();
 
-  constructor(level: Level, { identity, inspection, lastCommit, settings }: Opened) {
+  constructor(level: LevelDb, { identity, inspection, lastCommit, settings }: Opened) {
     this.identity = identity;
     this.#settings = settings;
-    this.#watch = new DiskWatch(settings.report);
+    this.#stallMonitor = new DiskStallMonitor(settings.report);
     this.#level = level;
     this.#lastCommit = lastCommit;
     this.#group = new GroupCommit({ groupBytesMax, write: (operations) => this.#write(operations) });
-    this.#note(inspection);
-    if (mayLackSeals(settings.directory.state)) this.#upgrading = this.#upgrade();
+    this.#reportInspection(inspection);
+    if (mayLackValueChecksums(settings.directory.state)) this.#upgrading = this.#upgrade();
   }
 
   get(key: Uint8Array): Uint8Array | undefined {
     const level = this.#openLevel();
-    if (this.#known.lacks(key)) return undefined;
-    const { result: stored, border } = this.#read(level, () => storedIn(level, key, this.#view), nothing);
+    if (this.#keyFilter.isCertainlyAbsent(key)) return undefined;
+    const { result: stored, boundary } = this.#read(level, () => readRawLevelDbValue(level, key, this.#view), noop);
     if (stored === undefined) return undefined;
-    const value = restoredValue(key, stored, border);
-    if (value === undefined) throw this.#changedOnDisk(key);
+    const value = decodeStoredValue(key, stored, boundary);
+    if (value === undefined) throw this.#recordDamagedValue(key);
     return value;
   }
 
-  scan(range: KeyRange, options: ScanOptions = {}): AsyncIterable<readonly Entry[]> {
+  scan(range: StoreKeyRange, options: StoreScanOptions = {}): AsyncIterable<readonly StoreEntry[]> {
     const { limit = Number.POSITIVE_INFINITY, keysOnly = false, chunkBytes = chunkBytesDefault } = options;
     const level = this.#openLevel();
     const isShared = this.#view !== undefined;
-    const look = (): View => this.#view ?? { snapshot: level.snapshot() };
-    const { result: view, border } = this.#read(level, look, ({ snapshot }) => void snapshot.close());
+    const takeView = (): LevelDbReadView => this.#view ?? { snapshot: level.snapshot() };
+    const { result: view, boundary } = this.#read(level, takeView, ({ snapshot }) => void snapshot.close());
     this.#scansRunning += 1;
     const entriesOf = keysOnly
-      ? (pairs: readonly Pair[]) => pairs.map(keyAlone)
-      : (pairs: readonly Pair[]) => this.#entries(pairs, border, options.onLost);
-    const stretch = { range, limit, keysOnly, chunkBytes, reverse: options.reverse ?? false };
-    return this.#chunks(this.#scans.read(level, { ...view, isShared }, stretch), entriesOf);
+      ? (pairs: readonly LevelDbScanEntry[]) => pairs.map(keyOnlyEntry)
+      : (pairs: readonly LevelDbScanEntry[]) => this.#entries(pairs, boundary, options.onLost);
+    const backfill = { range, limit, keysOnly, chunkBytes, reverse: options.reverse ?? false };
+    return this.#chunks(this.#scans.read(level, { ...view, isShared }, backfill), entriesOf);
   }
 
-  commit(operations: readonly Operation[], options?: CommitOptions): Promise<void> {
+  commit(operations: readonly StoreOperation[], options?: StoreCommitOptions): Promise<void> {
     this.#assertOpen();
     for (const { key } of operations) assert(key.byteLength > 0, 'a key has at least one byte');
     return this.#group.commit(operations, options);
@@ -278,29 +291,29 @@ class LevelStoreOn implements LevelStore {
     this.#group.hurry();
   }
 
-  expectNewKeys(range: KeyRange, count: number): void {
-    this.#known.learn(range, count);
+  expectNewKeys(range: StoreKeyRange, count: number): void {
+    this.#keyFilter.learn(range, count);
   }
 
   health(): StoreHealth {
     this.#assertOpen();
-    const { silentMs } = this.#watch;
+    const { silentMs } = this.#stallMonitor;
     return this.#health.kind === 'writable' && silentMs > 0 ? { kind: 'writable', silentMs } : this.#health;
   }
 
   damage(): StoreDamage {
-    return { keys: [...this.#damaged.values()], mendedBytes: this.#mendedBytes };
+    return { keys: [...this.#damaged.values()], repairedBytes: this.#repairedBytes };
   }
 
-  async approximateBytes(range: KeyRange): Promise<number> {
+  async approximateBytes(range: StoreKeyRange): Promise<number> {
     return this.#openLevel().approximateSize(range.from, range.to);
   }
 
-  async reclaim(range: KeyRange): Promise<void> {
+  async reclaim(range: StoreKeyRange): Promise<void> {
     const level = this.#openLevel();
     // LevelDB writes the kept entries anew before it drops the old tables. On a full disk that can only fail.
-    if (this.#health.kind === 'read_only') throw didNotHappen(this.#health);
-    this.#known.forget(range);
+    if (this.#health.kind === 'read_only') throw writeRefusedError(this.#health);
+    this.#keyFilter.forget(range);
     await level.compactRange(range.from, range.to);
   }
 
@@ -315,7 +328,7 @@ class LevelStoreOn implements LevelStore {
 
   async #close(): Promise<void> {
     this.#stop.abort();
-    await this.#known.close();
+    await this.#keyFilter.close();
     await this.#upgrading;
     await this.#group.idle();
     await this.#recovery;
@@ -323,57 +336,57 @@ class LevelStoreOn implements LevelStore {
     this.#settings.release();
   }
 
-  async #write(operations: readonly Operation[]): Promise<void> {
-    if (this.#health.kind === 'read_only') throw didNotHappen(this.#health);
+  async #write(operations: readonly StoreOperation[]): Promise<void> {
+    if (this.#health.kind === 'read_only') throw writeRefusedError(this.#health);
     assert(this.#level !== undefined, 'a writable store has its database open');
-    this.#known.beforeWrite(operations);
-    const { number, unsealedFrom } = this.#lastCommit;
-    const stretch = this.#isSealingDue ? await stretchFrom(this.#level, unsealedFrom) : undefined;
-    this.#isSealingDue = false;
-    this.#isSealing = stretch !== undefined;
-    const border = stretch === undefined ? unsealedFrom : stretch.border;
-    const commit = { number: number + 1n, unsealedFrom: border };
+    this.#keyFilter.beforeWrite(operations);
+    const { number, noChecksumFrom } = this.#lastCommit;
+    const backfill = this.#isBackfillDue ? await backfillFrom(this.#level, noChecksumFrom) : undefined;
+    this.#isBackfillDue = false;
+    this.#isBackfilling = backfill !== undefined;
+    const boundary = backfill === undefined ? noChecksumFrom : backfill.boundary;
+    const commit = { number: number + 1n, noChecksumFrom: boundary };
     // A chained batch, because the array form clones every operation and takes ten times as long on the main thread.
     const batch = this.#level.batch();
-    batch.put(commitKey, encodeCommitRecord(commit));
-    if (stretch !== undefined) await putAll(batch, stretch.operations, border);
-    const putting = putAll(batch, operations, border);
+    batch.put(commitRecordKey, encodeCommitRecord(commit));
+    if (backfill !== undefined) await putAll(batch, backfill.operations, boundary);
+    const putting = putAll(batch, operations, boundary);
     if (putting !== undefined) await putting;
     const writing = batch.write({ sync: true });
-    const answer = await this.#watch.answerTo(writing, this.#settings.silenceMsMax).catch(async (error) => {
+    const outcome = await this.#stallMonitor.waitForDisk(writing, this.#settings.silenceMsMax).catch(async (error) => {
       throw await this.#refuseWritesAfter(error);
     });
-    if (answer === 'silent') {
-      const replacing = [...(stretch?.operations ?? []), ...operations];
+    if (outcome === 'silent') {
+      const replacing = [...(backfill?.operations ?? []), ...operations];
       throw this.#refuseWritesDuring(writing, replacing);
     }
     this.#lastCommit = commit;
-    this.#isSealing = false;
+    this.#isBackfilling = false;
     this.#syncs += 1;
-    if (this.#damaged.size > 0) for (const { key } of operations) this.#damaged.delete(keyName(key));
+    if (this.#damaged.size > 0) for (const { key } of operations) this.#damaged.delete(storeKeyToString(key));
   }
 
   /** Adds seals to values of format 1, a stretch with each commit. Never rejects: the next start continues. */
   async #upgrade(): Promise<void> {
     const { signal } = this.#stop;
     for (;;) {
-      const before = this.#lastCommit.unsealedFrom;
+      const before = this.#lastCommit.noChecksumFrom;
       if (before === undefined || signal.aborted) break;
-      this.#isSealingDue = true;
+      this.#isBackfillDue = true;
       // The write itself decides what a failing disk means for the store.
-      await this.#group.commit([]).catch(nothing);
-      if (this.#lastCommit.unsealedFrom !== before) continue;
-      await sleep(this.#settings.retryMsMax, undefined, { signal, ref: false }).catch(nothing);
+      await this.#group.commit([]).catch(noop);
+      if (this.#lastCommit.noChecksumFrom !== before) continue;
+      await sleep(this.#settings.retryMsMax, undefined, { signal, ref: false }).catch(noop);
     }
-    if (!signal.aborted) await this.#settings.directory.enter('ready').catch(nothing);
+    if (!signal.aborted) await this.#settings.directory.setState('ready').catch(noop);
   }
 
   /** Reads, and gives the border as of the same moment: keys before it have values with seals. */
-  #read<Result>(level: Level, read: () => Result, discard: (result: Result) => void) {
+  #read<Result>(level: LevelDb, read: () => Result, discard: (result: Result) => void) {
     try {
-      if (this.#isSealing && this.#view === undefined) return readAtBorder(level, read, discard);
-      if (this.#isSealing) return { result: read(), border: borderIn(level, this.#view) };
-      return { result: read(), border: this.#lastCommit.unsealedFrom };
+      if (this.#isBackfilling && this.#view === undefined) return readWithChecksumBoundary(level, read, discard);
+      if (this.#isBackfilling) return { result: read(), boundary: readChecksumBoundary(level, this.#view) };
+      return { result: read(), boundary: this.#lastCommit.noChecksumFrom };
     } catch (error) {
       throw this.#readFailure(error);
     }
@@ -381,8 +394,8 @@ class LevelStoreOn implements LevelStore {
 
   #readFailure(error: unknown): TercetError {
     if (error instanceof TercetError) return error;
-    const code = codeOf(error);
-    if (code !== undefined && closedCodes.has(code)) return reopening();
+    const code = systemErrorCodeOf(error);
+    if (code !== undefined && closedCodes.has(code)) return reopeningError();
     const detail = messageOf(error);
     if (!this.#readFailures.has(detail)) this.#settings.report(`the disk failed while reading (${detail})`);
     this.#readFailures.add(detail);
@@ -395,8 +408,8 @@ class LevelStoreOn implements LevelStore {
     this.#health = health;
     this.#settings.report(`writes are refused: ${health.cause} (${health.detail})`);
     try {
-      await cutLog(this.#settings.storePath, this.#lastCommit.number);
-      return didNotHappen(health);
+      await truncateLevelDbLog(this.#settings.storePath, this.#lastCommit.number);
+      return writeRefusedError(health);
     } catch (cutError) {
       this.#settings.report(`the failed write could not be cut off the log (${messageOf(cutError)})`);
       const advice = health.cause === 'too_many_open_files' ? `: ${outOfFilesAdvice}` : '';
@@ -413,17 +426,17 @@ class LevelStoreOn implements LevelStore {
    * The write may still happen when the disk answers again, or after a crash. If this process is still running when
    * the disk answers, it cuts the write off.
    */
-  #refuseWritesDuring(writing: Promise<void>, operations: readonly Operation[]): TercetError {
-    const detail = `it has not answered ${forLong(this.#settings.silenceMsMax)}`;
+  #refuseWritesDuring(writing: Promise<void>, operations: readonly StoreOperation[]): TercetError {
+    const detail = `it has not answered ${formatStallDuration(this.#settings.silenceMsMax)}`;
     this.#health = { kind: 'read_only', cause: 'disk_silent', detail };
     const level = this.#level!;
     const view = { snapshot: level.snapshot() };
     this.#view = view;
     const answered = writing
       .then(() => {
-        this.#replaced = operations.map(({ key }) => ({ key, stored: storedIn(level, key, view) }));
+        this.#replaced = operations.map(({ key }) => ({ key, stored: readRawLevelDbValue(level, key, view) }));
       })
-      .catch(nothing);
+      .catch(noop);
     const { signal } = this.#stop;
     const stopped = new Promise<void>((resolve) => signal.addEventListener('abort', () => resolve()));
     this.#recovery = Promise.race([answered, stopped]).then(() => this.#recover());
@@ -451,16 +464,16 @@ class LevelStoreOn implements LevelStore {
     const { storePath, writeBufferBytes } = this.#settings;
     // Opening writes the contents of up to two logs into tables, and a MANIFEST. The database stays open until there
     // is room for that, because reads would fail without it.
-    await probeRoom(storePath, 2 * writeBufferBytes + 2_097_152);
+    await probeDiskSpace(storePath, 2 * writeBufferBytes + 2_097_152);
     await this.#scansEnded();
     await this.#level?.close();
     this.#level = undefined;
     this.#view = undefined;
     // While closing, LevelDB may write bytes of the failed write that it still held in memory.
-    await cutLog(storePath, this.#lastCommit.number);
-    const level = await openLevel(storePath, { writeBufferBytes });
+    await truncateLevelDbLog(storePath, this.#lastCommit.number);
+    const level = await openLevelDb(storePath, { writeBufferBytes });
     try {
-      await this.#putBack(level);
+      await this.#undoUncutWrite(level);
     } catch (error) {
       await level.close();
       throw error;
@@ -470,16 +483,16 @@ class LevelStoreOn implements LevelStore {
   }
 
   /** Undoes a write that was not cut off, by restoring the values that it replaced. */
-  async #putBack(level: Level): Promise<void> {
+  async #undoUncutWrite(level: LevelDb): Promise<void> {
     const found = lastCommitIn(level, this.#settings)?.number;
-    const { number, unsealedFrom } = this.#lastCommit;
+    const { number, noChecksumFrom } = this.#lastCommit;
     if (found === number) return;
     if (found !== number + 1n || this.#replaced === undefined) {
       throw new Error(`the store came back with commit ${found} instead of ${number}`);
     }
-    const commit = { number: found + 1n, unsealedFrom };
+    const commit = { number: found + 1n, noChecksumFrom };
     const batch = level.batch();
-    batch.put(commitKey, encodeCommitRecord(commit));
+    batch.put(commitRecordKey, encodeCommitRecord(commit));
     for (const { key, stored } of this.#replaced) {
       if (stored === undefined) batch.del(key);
       else batch.put(key, stored);
@@ -494,9 +507,9 @@ class LevelStoreOn implements LevelStore {
   }
 
   async *#chunks(
-    chunks: AsyncIterable<readonly Pair[]>,
-    entriesOf: (pairs: readonly Pair[]) => readonly Entry[],
-  ): AsyncGenerator<readonly Entry[]> {
+    chunks: AsyncIterable<readonly LevelDbScanEntry[]>,
+    entriesOf: (pairs: readonly LevelDbScanEntry[]) => readonly StoreEntry[],
+  ): AsyncGenerator<readonly StoreEntry[]> {
     try {
       for await (const pairs of chunks) yield entriesOf(pairs);
     } catch (error) {
@@ -506,37 +519,41 @@ class LevelStoreOn implements LevelStore {
     }
   }
 
-  #entries(pairs: readonly Pair[], border: Border, onLost: ScanOptions['onLost']): readonly Entry[] {
-    const entries: Entry[] = [];
+  #entries(
+    pairs: readonly LevelDbScanEntry[],
+    boundary: ChecksumBackfillBoundary,
+    onLost: StoreScanOptions['onLost'],
+  ): readonly StoreEntry[] {
+    const entries: StoreEntry[] = [];
     for (const [key, stored = noBytes] of pairs) {
-      const value = restoredValue(key, stored, border);
+      const value = decodeStoredValue(key, stored, boundary);
       if (value !== undefined) {
         entries.push({ key, value });
         continue;
       }
-      const error = this.#changedOnDisk(key);
+      const error = this.#recordDamagedValue(key);
       if (onLost === undefined) throw error;
       onLost({ key, value: stored });
     }
     return entries;
   }
 
-  #changedOnDisk(key: Uint8Array): TercetError {
-    const name = keyName(key);
+  #recordDamagedValue(key: Uint8Array): TercetError {
+    const name = storeKeyToString(key);
     if (!this.#damaged.has(name)) {
       this.#damaged.set(name, key);
-      this.#settings.onDamage({ kind: 'lost', what: whatIsAt(key) });
+      this.#settings.onDamage({ kind: 'lost', what: describeStoreKey(key) });
     }
-    return changedOnDisk(key);
+    return damagedValueError(key);
   }
 
   /**
    * Reports the damage that was found before the database was opened. A lost value is reported only if no later write
    * has replaced it, so it is read.
    */
-  #note({ damagedKeys, mendings }: Inspection): void {
-    for (const { changed, name } of mendings) {
-      this.#mendedBytes += changed.length;
+  #reportInspection({ damagedKeys, repairs }: LevelDbInspection): void {
+    for (const { changed, name } of repairs) {
+      this.#repairedBytes += changed.length;
       this.#settings.onDamage({ kind: 'mended', file: name, bytes: changed.length });
     }
     for (const key of damagedKeys) {
@@ -548,11 +565,11 @@ class LevelStoreOn implements LevelStore {
     }
   }
 
-  #openLevel(): Level {
+  #openLevel(): LevelDb {
     if (this.#closing !== undefined && this.#settings.interruptsReaders)
       throw failure('service_unavailable', 'This node is being stopped; ask another one.');
     this.#assertOpen();
-    if (this.#level === undefined) throw reopening();
+    if (this.#level === undefined) throw reopeningError();
     return this.#level;
   }
 
@@ -565,7 +582,7 @@ type ReadOnly = Extract<StoreHealth, { kind: 'read_only' }>;
 
 function readOnlyBecause(error: unknown): ReadOnly {
   const detail = messageOf(error);
-  const code = systemCodeInWords(detail) ?? codeOf(error);
+  const code = errnoFromMessage(detail) ?? systemErrorCodeOf(error);
   if (code === 'ENOSPC' || code === 'EDQUOT') {
     return { kind: 'read_only', cause: 'disk_full', detail };
   }
@@ -576,7 +593,7 @@ function readOnlyBecause(error: unknown): ReadOnly {
 }
 
 /** The system's own words name files of the server, so only the log has them. */
-function didNotHappen({ cause, detail }: ReadOnly): TercetError {
+function writeRefusedError({ cause, detail }: ReadOnly): TercetError {
   switch (cause) {
     case 'disk_full':
       return failure('insufficient_storage');
@@ -589,7 +606,7 @@ function didNotHappen({ cause, detail }: ReadOnly): TercetError {
   }
 }
 
-function reopening(): TercetError {
+function reopeningError(): TercetError {
   return failure('service_unavailable', 'The store is being reopened after a disk failure; try again in a moment.');
 }
 
@@ -597,40 +614,48 @@ function messageOf(error: unknown): string {
   return error instanceof Error ? error.message : String(error);
 }
 
-function lastCommitIn(level: Level, { directory }: Settings): CommitRecord | undefined {
-  const stored = level.getSync(commitKey);
-  if (stored === undefined) return { number: 0n, unsealedFrom: undefined };
-  return decodeCommitRecord(stored, mayLackSeals(directory.state));
+function lastCommitIn(level: LevelDb, { directory }: Settings): CommitRecord | undefined {
+  const stored = level.getSync(commitRecordKey);
+  if (stored === undefined) return { number: 0n, noChecksumFrom: undefined };
+  return decodeCommitRecord(stored, mayLackValueChecksums(directory.state));
 }
 
 /** Undefined also when the disk cannot read these values: the writes in the same batch do not depend on them. */
-function stretchFrom(level: Level, border: Border): Promise<Stretch | undefined> | undefined {
-  return border && nextStretch(level, border).catch(() => undefined);
+function backfillFrom(
+  level: LevelDb,
+  boundary: ChecksumBackfillBoundary,
+): Promise<ChecksumBackfillBatch | undefined> | undefined {
+  return boundary && nextChecksumBackfillBatch(level, boundary).catch(() => undefined);
 }
 
-type Batch = ReturnType<Level['batch']>;
+type Batch = ReturnType<LevelDb['batch']>;
 
 /** Returns a promise only for batches with long values. */
-function putAll(batch: Batch, operations: readonly Operation[], border: Border, from = 0): Promise<void> | undefined {
+function putAll(
+  batch: Batch,
+  operations: readonly StoreOperation[],
+  boundary: ChecksumBackfillBoundary,
+  from = 0,
+): Promise<void> | undefined {
   for (let at = from; at < operations.length; at += 1) {
     const operation = operations[at]!;
     const { key } = operation;
     if (operation.kind === 'delete') batch.del(key);
-    else if (operation.tail !== undefined || isLong(operation.value))
-      return putLong(batch, operation, border).then(() => putAll(batch, operations, border, at + 1));
-    else batch.put(key, storedValue(key, operation.value, border));
+    else if (operation.tail !== undefined || isLargeStoreValue(operation.value))
+      return putLong(batch, operation, boundary).then(() => putAll(batch, operations, boundary, at + 1));
+    else batch.put(key, encodeStoredValue(key, operation.value, boundary));
   }
   return undefined;
 }
 
 /** LevelDB copies the whole value in one turn of the event loop. The seal is made in turns before it. */
-async function putLong(batch: Batch, operation: Put, border: Border): Promise<void> {
-  const stored = await storedLongValue(operation, border);
+async function putLong(batch: Batch, operation: StorePutOperation, boundary: ChecksumBackfillBoundary): Promise<void> {
+  const stored = await encodeLargeStoredValue(operation, boundary);
   batch.put(operation.key, stored);
-  await nextTurn();
+  await nextTick();
 }
 
-function keyAlone([key]: Pair): Entry {
+function keyOnlyEntry([key]: LevelDbScanEntry): StoreEntry {
   return { key, value: noBytes };
 }
 
@@ -640,4 +665,4 @@ interface Stored {
   readonly stored: Uint8Array | undefined;
 }
 
-function nothing(): void {}
+function noop(): void {}

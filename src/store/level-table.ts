@@ -12,15 +12,21 @@
  * Reference: leveldb/doc/table_format.md, table/format.cc, util/bloom.cc.
  */
 
-import { type ChangedByte, type Checked, findChangedByte, hasRightChecksum, readU32 } from './crc32c.ts';
-import { unsealed } from './seals.ts';
-import { uncompressed } from './snappy.ts';
-import { compareKeys } from './sorted-entries.ts';
-import { varintAt } from './varint.ts';
+import {
+  type ByteCorrection,
+  type ChecksummedRange,
+  findCrcByteCorrection,
+  hasValidCrc32c,
+  readInt32LE,
+} from './crc32c.ts';
+import { verifyAndStripChecksum } from './seals.ts';
+import { decompressSnappy } from './snappy.ts';
+import { compareStoreKeys } from './sorted-entries.ts';
+import { readVarint } from './varint.ts';
 
-export interface TableDamage {
+export interface SsTableDamage {
   /** In the order in which they were found; no two are at the same place. */
-  readonly changed: readonly ChangedByte[];
+  readonly changed: readonly ByteCorrection[];
   /** The keys whose values changed. */
   readonly damagedKeys: readonly Uint8Array[];
   /** The offset of the first part that cannot be read. */
@@ -46,46 +52,46 @@ const magic = [0x57, 0xfb, 0x80, 0x8b, 0x24, 0x75, 0x47, 0xdb];
 
 /**
  * Undefined for a table without damage. Corrects changed bytes in `bytes`.
- * @param hasSeals whether every value of the store has a seal
+ * @param hasChecksums whether every value of the store has a seal
  */
-export function tableDamage(bytes: Uint8Array, hasSeals: boolean): TableDamage | undefined {
-  const table = new Table(bytes, hasSeals);
+export function findSsTableDamage(bytes: Uint8Array, hasChecksums: boolean): SsTableDamage | undefined {
+  const table = new Table(bytes, hasChecksums);
   table.inspect();
   const { changed, damagedKeys, fatal } = table;
-  const isWhole = changed.length + damagedKeys.length === 0 && fatal === undefined;
-  return isWhole ? undefined : { changed, damagedKeys, fatal };
+  const isIntact = changed.length + damagedKeys.length === 0 && fatal === undefined;
+  return isIntact ? undefined : { changed, damagedKeys, fatal };
 }
 
 class Table {
-  readonly changed: ChangedByte[] = [];
+  readonly changed: ByteCorrection[] = [];
   readonly damagedKeys: Uint8Array[] = [];
   fatal: number | undefined;
   readonly #bytes: Uint8Array;
-  readonly #hasSeals: boolean;
+  readonly #hasChecksums: boolean;
 
-  constructor(bytes: Uint8Array, hasSeals: boolean) {
+  constructor(bytes: Uint8Array, hasChecksums: boolean) {
     this.#bytes = bytes;
-    this.#hasSeals = hasSeals;
+    this.#hasChecksums = hasChecksums;
   }
 
   inspect(): void {
     const footer = this.#footer();
     if (footer === undefined) return this.#fail(this.#bytes.length - footerBytes);
-    const index = this.#described(footer.index);
-    const metadata = this.#described(footer.metadata);
+    const index = this.#readIndexBlock(footer.index);
+    const metadata = this.#readIndexBlock(footer.metadata);
     if (index === undefined || metadata === undefined) return;
     const [filterHandle] = metadata.map(({ content }) => handleIn(content, 0)?.handle);
-    if (filterHandle !== undefined && !this.#isWhole(filterHandle, () => true)) {
+    if (filterHandle !== undefined && !this.#isIntact(filterHandle, () => true)) {
       return this.#fail(filterHandle.offset);
     }
     const filter = filterHandle && contentOf(this.#bytes, filterHandle);
     for (const { content } of index) {
       const handle = handleIn(content, 0)?.handle;
       if (handle === undefined) return this.#fail(footer.index.offset);
-      if (this.#isWhole(handle, () => this.#hasRightSeals(handle))) continue;
+      if (this.#isIntact(handle, () => this.#hasRightChecksums(handle))) continue;
       if (!this.#hasRightKeys(handle, filter)) return this.#fail(handle.offset);
       for (const { key, value } of entriesIn(this.#bytes, handle) ?? []) {
-        if (value !== undefined && unsealed(key, value) === undefined) this.damagedKeys.push(key);
+        if (value !== undefined && verifyAndStripChecksum(key, value) === undefined) this.damagedKeys.push(key);
       }
     }
   }
@@ -95,8 +101,8 @@ class Table {
   }
 
   /** The entries of a block that describes other blocks. */
-  #described(handle: Handle): readonly { readonly content: Uint8Array }[] | undefined {
-    const entries = this.#isWhole(handle, () => true) ? pairsIn(this.#bytes, handle) : undefined;
+  #readIndexBlock(handle: Handle): readonly { readonly content: Uint8Array }[] | undefined {
+    const entries = this.#isIntact(handle, () => true) ? pairsIn(this.#bytes, handle) : undefined;
     if (entries === undefined) this.#fail(handle.offset);
     return entries?.map(({ value }) => ({ content: value }));
   }
@@ -112,7 +118,7 @@ class Table {
       for (let change = 1; change < 256; change += 1) {
         this.#bytes[at] = written ^ change;
         const corrected = footerIn(this.#bytes);
-        if (corrected === undefined || !hasRightChecksum(this.#bytes, checkedPart(corrected.index))) continue;
+        if (corrected === undefined || !hasValidCrc32c(this.#bytes, checksummedRange(corrected.index))) continue;
         this.changed.push({ at, change });
         return corrected;
       }
@@ -122,12 +128,12 @@ class Table {
   }
 
   /** Whether a block is as it was written, possibly after one of its bytes was corrected. */
-  #isWhole(handle: Handle, isPlausible: () => boolean): boolean {
+  #isIntact(handle: Handle, isPlausible: () => boolean): boolean {
     const bytes = this.#bytes;
-    const block = checkedPart(handle);
+    const block = checksummedRange(handle);
     if (block.crcAt + 4 > bytes.length) return false;
-    if (hasRightChecksum(bytes, block)) return true;
-    const changed = findChangedByte(bytes, block);
+    if (hasValidCrc32c(bytes, block)) return true;
+    const changed = findCrcByteCorrection(bytes, block);
     if (changed === undefined) return false;
     bytes[changed.at]! ^= changed.change;
     if (isPlausible()) {
@@ -138,11 +144,11 @@ class Table {
     return false;
   }
 
-  #hasRightSeals(handle: Handle): boolean {
+  #hasRightChecksums(handle: Handle): boolean {
     const entries = entriesIn(this.#bytes, handle);
     if (entries === undefined) return false;
-    if (!this.#hasSeals) return true;
-    return entries.every(({ key, value }) => value === undefined || unsealed(key, value) !== undefined);
+    if (!this.#hasChecksums) return true;
+    return entries.every(({ key, value }) => value === undefined || verifyAndStripChecksum(key, value) !== undefined);
   }
 
   /**
@@ -150,7 +156,7 @@ class Table {
    * later.
    */
   #hasRightKeys(handle: Handle, filter: Uint8Array | undefined): boolean {
-    const entries = this.#hasSeals && filter !== undefined ? entriesIn(this.#bytes, handle) : undefined;
+    const entries = this.#hasChecksums && filter !== undefined ? entriesIn(this.#bytes, handle) : undefined;
     if (entries === undefined || filter === undefined) return false;
     return entries.every(({ full, key }, at) => {
       const before = entries[at - 1];
@@ -162,7 +168,7 @@ class Table {
 
 /** Entries of the same key have the latest first. */
 function isBefore(left: Pick<BlockEntry, 'key' | 'full'>, right: Pick<BlockEntry, 'key' | 'full'>): boolean {
-  const order = compareKeys(left.key, right.key);
+  const order = compareStoreKeys(left.key, right.key);
   return order < 0 || (order === 0 && sequenceOf(left.full) > sequenceOf(right.full));
 }
 
@@ -182,7 +188,7 @@ function footerIn(bytes: Uint8Array): { readonly metadata: Handle; readonly inde
 }
 
 /** The part of a block that its checksum covers: the content and the type. */
-function checkedPart({ offset, size }: Handle): Checked {
+function checksummedRange({ offset, size }: Handle): ChecksummedRange {
   const crcAt = offset + size + 1;
   return { from: offset, to: crcAt, crcAt };
 }
@@ -194,7 +200,7 @@ function contentOf(bytes: Uint8Array, { offset, size }: Handle): Uint8Array | un
     case 0:
       return content;
     case 1:
-      return uncompressed(content);
+      return decompressSnappy(content);
     default:
       return undefined;
   }
@@ -220,14 +226,14 @@ function pairsIn(
 ): readonly { readonly key: Uint8Array; readonly value: Uint8Array }[] | undefined {
   const content = contentOf(bytes, handle);
   if (content === undefined || content.length < 4) return undefined;
-  const end = content.length - 4 - 4 * (readU32(content, content.length - 4) >>> 0);
+  const end = content.length - 4 - 4 * (readInt32LE(content, content.length - 4) >>> 0);
   if (end < 0) return undefined;
   const pairs: { key: Uint8Array; value: Uint8Array }[] = [];
   let key = new Uint8Array(0);
   for (let at = 0; at < end; ) {
-    const shared = varintAt(content, at);
-    const own = shared && varintAt(content, shared.end);
-    const length = own && varintAt(content, own.end);
+    const shared = readVarint(content, at);
+    const own = shared && readVarint(content, shared.end);
+    const length = own && readVarint(content, own.end);
     if (shared === undefined || own === undefined || length === undefined) return undefined;
     const valueAt = length.end + own.value;
     at = valueAt + length.value;
@@ -242,8 +248,8 @@ function pairsIn(
 }
 
 function handleIn(bytes: Uint8Array, at: number): { readonly handle: Handle; readonly end: number } | undefined {
-  const offset = varintAt(bytes, at);
-  const size = offset && varintAt(bytes, offset.end);
+  const offset = readVarint(bytes, at);
+  const size = offset && readVarint(bytes, offset.end);
   return offset && size && { handle: { offset: offset.value, size: size.value }, end: size.end };
 }
 
@@ -252,10 +258,10 @@ function handleIn(bytes: Uint8Array, at: number): { readonly handle: Handle; rea
  * once in a hundred times.
  */
 function mayHold(filter: Uint8Array, offset: number, key: Uint8Array): boolean {
-  const listAt = readU32(filter, filter.length - 5);
+  const listAt = readInt32LE(filter, filter.length - 5);
   const index = offset >>> filter[filter.length - 1]!;
-  const start = readU32(filter, listAt + 4 * index);
-  const end = readU32(filter, listAt + 4 * index + 4) - 1;
+  const start = readInt32LE(filter, listAt + 4 * index);
+  const end = readInt32LE(filter, listAt + 4 * index + 4) - 1;
   const bits = (end - start) * 8;
   let hash = filterHash(key);
   const step = (hash >>> 17) | (hash << 15);
@@ -272,7 +278,7 @@ function filterHash(key: Uint8Array): number {
   let hash = 0xbc9f1d34 ^ Math.imul(key.length, factor);
   let at = 0;
   for (; at + 4 <= key.length; at += 4) {
-    hash = Math.imul((hash + readU32(key, at)) | 0, factor);
+    hash = Math.imul((hash + readInt32LE(key, at)) | 0, factor);
     hash ^= hash >>> 16;
   }
   if (at === key.length) return hash;

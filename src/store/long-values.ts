@@ -5,22 +5,22 @@
  *     { kind: 'put', key, value: the bytes before the tail, tail: 50 MB }
  */
 
-import type { Operation } from './store.ts';
+import type { StoreOperation } from './store.ts';
 
-export type Put = Extract<Operation, { kind: 'put' }>;
+export type StorePutOperation = Extract<StoreOperation, { kind: 'put' }>;
 
 /** Longer bytes become a tail. */
-const longBytesMin = 1_000_000;
+const largeBytesMin = 1_000_000;
 
-export function isLong({ length }: Uint8Array): boolean {
-  return length > longBytesMin;
+export function isLargeStoreValue({ length }: Uint8Array): boolean {
+  return length > largeBytesMin;
 }
 
-export function lengthOf({ tail, value }: Put): number {
+export function putValueLength({ tail, value }: StorePutOperation): number {
   return value.length + (tail?.length ?? 0);
 }
 
 /** The value with its tail. The tail is copied. */
-export function wholeValue({ tail, value }: Put): Uint8Array {
+export function fullValueOfPut({ tail, value }: StorePutOperation): Uint8Array {
   return tail === undefined ? value : Buffer.concat([value, tail]);
 }

@@ -1,10 +1,10 @@
 import { expect, test } from 'vitest';
 import { failure } from '../errors/errors.ts';
 import { createMemoryStore } from './memory-store.ts';
-import type { Operation } from './store.ts';
+import type { StoreOperation } from './store.ts';
 
 const key = (number: number): Uint8Array => Uint8Array.of(1, number);
-const put = (number: number): Operation => ({ kind: 'put', key: key(number), value: key(number) });
+const put = (number: number): StoreOperation => ({ kind: 'put', key: key(number), value: key(number) });
 
 test('a crash drops what was not durable, and its callers hear nothing', async () => {
   const syncs: (() => void)[] = [];

@@ -13,21 +13,21 @@
 
 import { assert, TercetError } from '../errors/errors.ts';
 import type { Clock } from '../runtime/ports.ts';
-import { changedOnDisk } from './changed-on-disk.ts';
-import { DiskWatch } from './disk-watch.ts';
+import { damagedValueError } from './changed-on-disk.ts';
+import { DiskStallMonitor } from './disk-watch.ts';
 import { GroupCommit } from './group-commit.ts';
-import { keyName } from './keys.ts';
-import { type Put, wholeValue } from './long-values.ts';
-import { SortedEntries } from './sorted-entries.ts';
+import { storeKeyToString } from './keys.ts';
+import { fullValueOfPut, type StorePutOperation } from './long-values.ts';
+import { SortedKeyValueMap } from './sorted-entries.ts';
 import type {
-  CommitOptions,
-  Entry,
-  KeyRange,
-  Operation,
-  ScanOptions,
-  Store,
+  KeyValueStore,
+  StoreCommitOptions,
   StoreDamage,
+  StoreEntry,
   StoreHealth,
+  StoreKeyRange,
+  StoreOperation,
+  StoreScanOptions,
 } from './store.ts';
 
 export interface MemoryStoreOptions {
@@ -37,13 +37,13 @@ export interface MemoryStoreOptions {
   readonly sync?: () => Promise<void>;
 }
 
-export interface MemoryStore extends Store {
+export interface MemoryStore extends KeyValueStore {
   /**
    * Ends this store as a power cut does, and returns a store with the durable data. Unfinished commits never settle.
    */
   crash(): MemoryStore;
   /** Changes a value as a broken disk does. Reading it is an error until it is written again. */
-  spoil(key: Uint8Array): void;
+  corrupt(key: Uint8Array): void;
   /** The number of commit groups that were made durable. */
   syncCount(): number;
 }
@@ -54,21 +54,21 @@ const noBytes = new Uint8Array(0);
 
 /** A new, empty store. */
 export function createMemoryStore(options: MemoryStoreOptions = {}): MemoryStore {
-  return new MemoryStoreOn(new SortedEntries(), options);
+  return new InMemoryStore(new SortedKeyValueMap(), options);
 }
 
-class MemoryStoreOn implements MemoryStore {
-  readonly #entries: SortedEntries;
+class InMemoryStore implements MemoryStore {
+  readonly #entries: SortedKeyValueMap;
   readonly #sync: () => Promise<void>;
   readonly #options: MemoryStoreOptions;
   readonly #group: GroupCommit;
-  readonly #watch = new DiskWatch();
+  readonly #stallMonitor = new DiskStallMonitor();
   #state: 'open' | 'closed' | 'crashed' = 'open';
   #health: StoreHealth = { kind: 'writable' };
   #syncs = 0;
   readonly #damaged = new Map<string, Uint8Array>();
 
-  constructor(entries: SortedEntries, options: MemoryStoreOptions) {
+  constructor(entries: SortedKeyValueMap, options: MemoryStoreOptions) {
     this.#entries = entries;
     this.#options = options;
     this.#sync = options.sync ?? (async () => {});
@@ -81,17 +81,17 @@ class MemoryStoreOn implements MemoryStore {
 
   get(key: Uint8Array): Uint8Array | undefined {
     this.#assertOpen();
-    this.#assertWhole(key);
+    this.#assertIntact(key);
     return this.#entries.get(key);
   }
 
-  scan(range: KeyRange, options: ScanOptions = {}): AsyncIterable<readonly Entry[]> {
+  scan(range: StoreKeyRange, options: StoreScanOptions = {}): AsyncIterable<readonly StoreEntry[]> {
     this.#assertOpen();
     const snapshot = this.#entries.snapshot();
     return this.#chunks(snapshot, range, options);
   }
 
-  commit(operations: readonly Operation[], options?: CommitOptions): Promise<void> {
+  commit(operations: readonly StoreOperation[], options?: StoreCommitOptions): Promise<void> {
     this.#assertOpen();
     for (const { key } of operations) assert(key.byteLength > 0, 'a key has at least one byte');
     return this.#group.commit(operations, options);
@@ -103,19 +103,19 @@ class MemoryStoreOn implements MemoryStore {
 
   health(): StoreHealth {
     this.#assertOpen();
-    const { silentMs } = this.#watch;
+    const { silentMs } = this.#stallMonitor;
     return this.#health.kind === 'writable' && silentMs > 0 ? { kind: 'writable', silentMs } : this.#health;
   }
 
   damage(): StoreDamage {
-    return { keys: [...this.#damaged.values()], mendedBytes: 0 };
+    return { keys: [...this.#damaged.values()], repairedBytes: 0 };
   }
 
-  spoil(key: Uint8Array): void {
-    this.#damaged.set(keyName(key), key);
+  corrupt(key: Uint8Array): void {
+    this.#damaged.set(storeKeyToString(key), key);
   }
 
-  async approximateBytes(range: KeyRange): Promise<number> {
+  async approximateBytes(range: StoreKeyRange): Promise<number> {
     this.#assertOpen();
     let bytes = 0;
     for (const { key, value } of this.#entries.range(range.from, range.to, false)) {
@@ -135,16 +135,16 @@ class MemoryStoreOn implements MemoryStore {
 
   crash(): MemoryStore {
     this.#state = 'crashed';
-    return new MemoryStoreOn(this.#entries.snapshot(), this.#options);
+    return new InMemoryStore(this.#entries.snapshot(), this.#options);
   }
 
   syncCount(): number {
     return this.#syncs;
   }
 
-  async #write(operations: readonly Operation[]): Promise<void> {
+  async #write(operations: readonly StoreOperation[]): Promise<void> {
     try {
-      await this.#watch.answerTo(this.#sync(), Number.POSITIVE_INFINITY);
+      await this.#stallMonitor.waitForDisk(this.#sync(), Number.POSITIVE_INFINITY);
     } catch (error) {
       if (error instanceof TercetError) this.#health = readOnlyBecause(error);
       throw error;
@@ -154,15 +154,19 @@ class MemoryStoreOn implements MemoryStore {
     this.#health = { kind: 'writable' };
     this.#syncs += 1;
     for (const operation of operations) {
-      this.#damaged.delete(keyName(operation.key));
+      this.#damaged.delete(storeKeyToString(operation.key));
       if (operation.kind === 'put') this.#entries.put(ownEntry(operation));
       else this.#entries.delete(operation.key);
     }
   }
 
-  async *#chunks(snapshot: SortedEntries, range: KeyRange, options: ScanOptions): AsyncGenerator<readonly Entry[]> {
+  async *#chunks(
+    snapshot: SortedKeyValueMap,
+    range: StoreKeyRange,
+    options: StoreScanOptions,
+  ): AsyncGenerator<readonly StoreEntry[]> {
     const { limit = Number.POSITIVE_INFINITY, chunkBytes = chunkBytesDefault, keysOnly = false } = options;
-    let chunk: Entry[] = [];
+    let chunk: StoreEntry[] = [];
     let bytes = 0;
     let count = 0;
     for (const { key, value } of snapshot.range(range.from, range.to, options.reverse ?? false)) {
@@ -181,15 +185,15 @@ class MemoryStoreOn implements MemoryStore {
     if (chunk.length > 0) yield chunk;
   }
 
-  #isLost(entry: Entry, { onLost }: ScanOptions): boolean {
-    if (onLost === undefined) this.#assertWhole(entry.key);
-    const isLost = this.#damaged.has(keyName(entry.key));
+  #isLost(entry: StoreEntry, { onLost }: StoreScanOptions): boolean {
+    if (onLost === undefined) this.#assertIntact(entry.key);
+    const isLost = this.#damaged.has(storeKeyToString(entry.key));
     if (isLost) onLost?.(entry);
     return isLost;
   }
 
-  #assertWhole(key: Uint8Array): void {
-    if (this.#damaged.size > 0 && this.#damaged.has(keyName(key))) throw changedOnDisk(key);
+  #assertIntact(key: Uint8Array): void {
+    if (this.#damaged.size > 0 && this.#damaged.has(storeKeyToString(key))) throw damagedValueError(key);
   }
 
   #assertOpen(): void {
@@ -203,6 +207,6 @@ function readOnlyBecause(error: TercetError): StoreHealth {
 }
 
 /** Callers may reuse their buffers once a commit has resolved, so the store keeps copies. */
-function ownEntry(put: Put): Entry {
-  return { key: put.key.slice(), value: wholeValue(put).slice() };
+function ownEntry(put: StorePutOperation): StoreEntry {
+  return { key: put.key.slice(), value: fullValueOfPut(put).slice() };
 }

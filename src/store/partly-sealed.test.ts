@@ -5,12 +5,12 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import fc from 'fast-check';
 import { afterEach, beforeEach, expect, test } from 'vitest';
-import { writeFormat1 } from '../../test/support/format-1-directories.ts';
-import { openLevelStore } from './level-store.ts';
-import type { Entry, KeyRange, Store } from './store.ts';
+import { writeFormat1DataDirectory } from '../../test/support/format-1-directories.ts';
+import { openLevelDbStore } from './level-store.ts';
+import type { KeyValueStore, StoreEntry, StoreKeyRange } from './store.ts';
 
 const options = { createdBy: '0.2.0' } as const;
-const everything: KeyRange = { from: Uint8Array.of(0), to: Uint8Array.of(0xff) };
+const everything: StoreKeyRange = { from: Uint8Array.of(0), to: Uint8Array.of(0xff) };
 
 let directory: string;
 
@@ -24,14 +24,14 @@ afterEach(async () => {
 
 const keyOf = (number: number) => Buffer.from(`key ${String(number).padStart(6, '0')}`);
 
-function stored(count: number): Entry[] {
+function stored(count: number): StoreEntry[] {
   return Array.from({ length: count }, (_, number) => ({
     key: keyOf(number),
     value: Buffer.from(`old ${number}`),
   }));
 }
 
-async function contents(store: Store): Promise<Map<string, string>> {
+async function contents(store: KeyValueStore): Promise<Map<string, string>> {
   const found = new Map<string, string>();
   for await (const entries of store.scan(everything)) {
     for (const { key, value } of entries) found.set(Buffer.from(key).toString(), Buffer.from(value).toString());
@@ -49,11 +49,11 @@ async function upgraded(): Promise<void> {
 
 test('reads, scans and writes are right at every moment of the upgrade, and after it was stopped anywhere', async () => {
   const count = 9_000;
-  await writeFormat1(directory, stored(count));
+  await writeFormat1DataDirectory(directory, stored(count));
   const expected = new Map(stored(count).map(({ key, value }) => [key.toString(), Buffer.from(value).toString()]));
   let isDone = false;
   for (let round = 0; !isDone; round += 1) {
-    const store = await openLevelStore(directory, options);
+    const store = await openLevelDbStore(directory, options);
     expect(JSON.parse(await formatFile())).toMatchObject({ format: 2, identity: 'one' });
     // Few of these batches have room for a complete stretch, so some rounds end in the middle of one.
     for (let write = 0; write < 3; write += 1) {
@@ -73,7 +73,7 @@ test('reads, scans and writes are right at every moment of the upgrade, and afte
     isDone = !(await formatFile()).includes('upgrading');
     await store.close();
   }
-  const store = await openLevelStore(directory, options);
+  const store = await openLevelDbStore(directory, options);
   expect(await contents(store)).toEqual(new Map([...expected].sort()));
   await store.close();
 });
@@ -91,8 +91,8 @@ test('keys and values of any bytes come through', async () => {
     fc.asyncProperty(entries, async (pairs) => {
       run += 1;
       directory = join(parent, String(run));
-      await writeFormat1(directory, pairs);
-      const store = await openLevelStore(directory, options);
+      await writeFormat1DataDirectory(directory, pairs);
+      const store = await openLevelDbStore(directory, options);
       for (const { key, value } of pairs) expect([...store.get(key)!]).toEqual([...value]);
       await upgraded();
       for (const { key, value } of pairs) expect([...store.get(key)!]).toEqual([...value]);

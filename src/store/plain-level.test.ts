@@ -2,7 +2,7 @@ import { mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'n
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, expect, it } from 'vitest';
-import { openPlainLevel, type PlainLevel } from './plain-level.ts';
+import { type IndexLevelDb, openIndexLevelDb } from './plain-level.ts';
 
 const closers: (() => Promise<void> | void)[] = [];
 afterEach(async () => {
@@ -15,8 +15,8 @@ function temporaryDirectory(): string {
   return directory;
 }
 
-async function opened(directory: string): Promise<PlainLevel> {
-  const level = await openPlainLevel(directory);
+async function opened(directory: string): Promise<IndexLevelDb> {
+  const level = await openIndexLevelDb(directory);
   closers.push(() => level.close());
   return level;
 }
@@ -25,7 +25,7 @@ it('leaves a directory alone that is open already', async () => {
   const directory = temporaryDirectory();
   const level = await opened(directory);
   await level.put(Buffer.of(1), Buffer.of(1));
-  await expect(openPlainLevel(directory)).rejects.toThrow('Another process has the indexes open.');
+  await expect(openIndexLevelDb(directory)).rejects.toThrow('Another process has the indexes open.');
   await level.close();
   expect(await (await opened(directory)).get(Buffer.of(1))).toEqual(Buffer.of(1));
 });

@@ -9,29 +9,29 @@
 import { readdir, readFile, rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { ClassicLevel } from 'classic-level';
-import { systemCodeInWords } from '../errors/error-messages.ts';
+import { errnoFromMessage } from '../errors/error-messages.ts';
 import { failure, type TercetError } from '../errors/errors.ts';
-import { readLog } from './level-log.ts';
+import { parseLevelDbLog } from './level-log.ts';
 
-export type PlainLevel = ClassicLevel<Buffer, Buffer>;
+export type IndexLevelDb = ClassicLevel<Buffer, Buffer>;
 /** The database as it was at one moment. */
-export type PlainSnapshot = ReturnType<PlainLevel['snapshot']>;
+export type IndexLevelDbSnapshot = ReturnType<IndexLevelDb['snapshot']>;
 
 /** @throws TercetError, and others, for failures that emptying the directory cannot repair */
-export async function openPlainLevel(directory: string | undefined): Promise<PlainLevel> {
-  if (directory === undefined) return openedInMemory();
-  if (await hasGap(directory)) await discardPlainLevel(directory);
+export async function openIndexLevelDb(directory: string | undefined): Promise<IndexLevelDb> {
+  if (directory === undefined) return openInMemory();
+  if (await hasGap(directory)) await deleteIndexLevelDb(directory);
   try {
-    return await openedAt(directory);
+    return await openOnDisk(directory);
   } catch (error) {
-    const failed = failureOfLevel(error);
+    const failed = classifyLevelDbError(error);
     if (failed?.kind !== 'damaged') throw failed?.error ?? error;
-    await discardPlainLevel(directory);
-    return openedAt(directory);
+    await deleteIndexLevelDb(directory);
+    return openOnDisk(directory);
   }
 }
 
-export function discardPlainLevel(directory: string): Promise<void> {
+export function deleteIndexLevelDb(directory: string): Promise<void> {
   return rm(directory, { recursive: true, force: true });
 }
 
@@ -40,16 +40,16 @@ const failureCodes: ReadonlySet<unknown> = new Set(['LEVEL_CORRUPTION', 'LEVEL_I
 type LevelFailure = { readonly kind: 'damaged' } | { readonly kind: 'refused'; readonly error: TercetError };
 
 /** The meaning of an error of LevelDB; undefined for other errors. */
-export function failureOfLevel(error: unknown): LevelFailure | undefined {
+export function classifyLevelDbError(error: unknown): LevelFailure | undefined {
   const cause = error instanceof Error && error.cause instanceof Error ? error.cause : error;
   if (!(cause instanceof Error && 'code' in cause) || !failureCodes.has(cause.code)) return undefined;
-  const told = systemCodeInWords(cause.message);
+  const errno = errnoFromMessage(cause.message);
   const refused = (reason: string) => ({ kind: 'refused', error: failure('service_unavailable', reason) }) as const;
-  if (told === 'ENOSPC') return refused('The disk has no room for the index.');
+  if (errno === 'ENOSPC') return refused('The disk has no room for the index.');
   if (cause.code === 'LEVEL_LOCKED') return refused('Another process has the indexes open.');
   // The message names files of the server, which clients should not read.
-  if (told === 'EMFILE') return refused('The node may open no more files for the index (ulimit -n).');
-  if (told === 'EACCES')
+  if (errno === 'EMFILE') return refused('The node may open no more files for the index (ulimit -n).');
+  if (errno === 'EACCES')
     return refused(
       'The system does not let the node open files of the index: check the permissions in its data directory.',
     );
@@ -60,23 +60,23 @@ export function failureOfLevel(error: unknown): LevelFailure | undefined {
 async function hasGap(directory: string): Promise<boolean> {
   const names = await readdir(directory).catch(() => []);
   for (const name of names.filter((one) => one.endsWith('.log'))) {
-    const records = readLog(await readFile(join(directory, name)));
+    const records = parseLevelDbLog(await readFile(join(directory, name)));
     if (records.some(({ brokenBefore }) => brokenBefore !== undefined)) return true;
   }
   return false;
 }
 
-async function openedInMemory(): Promise<PlainLevel> {
+async function openInMemory(): Promise<IndexLevelDb> {
   const { MemoryLevel } = await import('memory-level');
   const level = new MemoryLevel<Buffer, Buffer>({ keyEncoding: 'buffer', valueEncoding: 'buffer' });
   await level.open();
   // Both have the interface of abstract-level. LevelDB adds the size of its files, and there are none here.
   const withoutFiles = { approximateSize: async () => 0, compactRange: async () => {} };
-  return Object.assign(level, withoutFiles) as unknown as PlainLevel;
+  return Object.assign(level, withoutFiles) as unknown as IndexLevelDb;
 }
 
-async function openedAt(directory: string): Promise<PlainLevel> {
-  const level: PlainLevel = new ClassicLevel<Buffer, Buffer>(directory, {
+async function openOnDisk(directory: string): Promise<IndexLevelDb> {
+  const level: IndexLevelDb = new ClassicLevel<Buffer, Buffer>(directory, {
     keyEncoding: 'buffer',
     valueEncoding: 'buffer',
   });

@@ -6,19 +6,19 @@
  *   put(key, value)   →   key: value · crc32(key · value), little endian
  */
 
-import { setImmediate as nextTurn } from 'node:timers/promises';
+import { setImmediate as nextTick } from 'node:timers/promises';
 import { crc32 } from 'node:zlib';
-import { crcTables } from './crc32c.ts';
+import { buildCrcTables } from './crc32c.ts';
 
-const sealBytes = 4;
+const checksumBytes = 4;
 /** For values of at least this size, calling zlib costs less than the loop. */
 const nativeBytesMin = 256;
 
-/** @param room holds the result, if that fits */
-export function sealed(key: Uint8Array, value: Uint8Array, room?: ArrayBuffer): Uint8Array {
+/** @param scratch holds the result, if that fits */
+export function appendChecksum(key: Uint8Array, value: Uint8Array, scratch?: ArrayBuffer): Uint8Array {
   const { length } = value;
-  const fits = room !== undefined && length + sealBytes <= room.byteLength;
-  const stored = fits ? new Uint8Array(room, 0, length + sealBytes) : Buffer.allocUnsafe(length + sealBytes);
+  const fits = scratch !== undefined && length + checksumBytes <= scratch.byteLength;
+  const stored = fits ? new Uint8Array(scratch, 0, length + checksumBytes) : Buffer.allocUnsafe(length + checksumBytes);
   stored.set(value);
   const crc = crcOf(key, value, length);
   stored[length] = crc;
@@ -28,22 +28,22 @@ export function sealed(key: Uint8Array, value: Uint8Array, room?: ArrayBuffer): 
   return stored;
 }
 
-/** The function {@link sealedInTurns} copies so many bytes in one turn of the event loop. */
-const turnBytesMax = 2_000_000;
+/** The function {@link appendChecksumYielding} copies so many bytes in one turn of the event loop. */
+const tickBytesMax = 2_000_000;
 
-/** Does the same as {@link sealed}, for all pieces together, in several turns of the event loop. Other work runs in between. */
-export async function sealedInTurns(key: Uint8Array, pieces: readonly Uint8Array[]): Promise<Uint8Array> {
+/** Does the same as {@link appendChecksum}, for all pieces together, in several turns of the event loop. Other work runs in between. */
+export async function appendChecksumYielding(key: Uint8Array, pieces: readonly Uint8Array[]): Promise<Uint8Array> {
   const length = pieces.reduce((sum, piece) => sum + piece.length, 0);
-  const stored = Buffer.allocUnsafe(length + sealBytes);
-  let crc = ~continued(-1, key, key.length) >>> 0;
+  const stored = Buffer.allocUnsafe(length + checksumBytes);
+  let crc = ~updateCrc(-1, key, key.length) >>> 0;
   let at = 0;
   for (const piece of pieces) {
-    for (let from = 0; from < piece.length; from += turnBytesMax) {
-      const part = piece.subarray(from, from + turnBytesMax);
+    for (let from = 0; from < piece.length; from += tickBytesMax) {
+      const part = piece.subarray(from, from + tickBytesMax);
       stored.set(part, at);
       crc = crc32(part, crc);
       at += part.length;
-      if (part.length === turnBytesMax) await nextTurn();
+      if (part.length === tickBytesMax) await nextTick();
     }
   }
   stored.writeUInt32LE(crc, length);
@@ -51,24 +51,25 @@ export async function sealedInTurns(key: Uint8Array, pieces: readonly Uint8Array
 }
 
 /** The value; undefined when it is not the one that was written under this key. */
-export function unsealed(key: Uint8Array, stored: Uint8Array): Uint8Array | undefined {
-  const length = stored.length - sealBytes;
+export function verifyAndStripChecksum(key: Uint8Array, stored: Uint8Array): Uint8Array | undefined {
+  const length = stored.length - checksumBytes;
   if (length < 0) return undefined;
-  const seal = stored[length]! | (stored[length + 1]! << 8) | (stored[length + 2]! << 16) | (stored[length + 3]! << 24);
-  return crcOf(key, stored, length) === seal ? stored.subarray(0, length) : undefined;
+  const checksum =
+    stored[length]! | (stored[length + 1]! << 8) | (stored[length + 2]! << 16) | (stored[length + 3]! << 24);
+  return crcOf(key, stored, length) === checksum ? stored.subarray(0, length) : undefined;
 }
 
 /** The CRC-32 of the key and the first `length` bytes of `bytes`, as a signed number. */
 function crcOf(key: Uint8Array, bytes: Uint8Array, length: number): number {
-  const ofKey = ~continued(-1, key, key.length);
-  if (length < nativeBytesMin) return ~continued(~ofKey, bytes, length);
+  const ofKey = ~updateCrc(-1, key, key.length);
+  if (length < nativeBytesMin) return ~updateCrc(~ofKey, bytes, length);
   return crc32(length === bytes.length ? bytes : bytes.subarray(0, length), ofKey >>> 0) | 0;
 }
 
 /** Four tables, so that the loop takes four bytes at a time: see "slicing-by-4", Kounavis and Berry 2005. */
-const [table0, table1, table2, table3] = crcTables(0xedb88320);
+const [table0, table1, table2, table3] = buildCrcTables(0xedb88320);
 
-function continued(start: number, bytes: Uint8Array, length: number): number {
+function updateCrc(start: number, bytes: Uint8Array, length: number): number {
   let crc = start;
   let at = 0;
   for (const end = length - 3; at < end; at += 4) {

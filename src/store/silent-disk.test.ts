@@ -6,8 +6,8 @@ import { join } from 'node:path';
 import { setImmediate } from 'node:timers/promises';
 import { ClassicLevel } from 'classic-level';
 import { afterEach, expect, test, vi } from 'vitest';
-import { openLevelStore } from './level-store.ts';
-import type { Store } from './store.ts';
+import { openLevelDbStore } from './level-store.ts';
+import type { KeyValueStore } from './store.ts';
 
 const directories: string[] = [];
 afterEach(async () => {
@@ -19,7 +19,7 @@ afterEach(async () => {
 const key = Uint8Array.of(1);
 const put = (value: string) => [{ kind: 'put', key, value: Buffer.from(value) }] as const;
 
-async function readIn(store: Store): Promise<readonly string[]> {
+async function readIn(store: KeyValueStore): Promise<readonly string[]> {
   const scanned: string[] = [];
   for await (const entries of store.scan({ from: key, to: Uint8Array.of(2) }))
     for (const { value } of entries) scanned.push(Buffer.from(value).toString());
@@ -58,7 +58,7 @@ test.each([
   directories.push(directory);
   // The store counts a silence in beats of an interval. The real disk must not be taken for silent when it is slow.
   vi.useFakeTimers({ toFake: ['setInterval', 'clearInterval'] });
-  const store = await openLevelStore(directory, { createdBy: '0.0.0', silenceMsMax: 250 });
+  const store = await openLevelDbStore(directory, { createdBy: '0.0.0', silenceMsMax: 250 });
   await store.commit(put('old'));
   const answer = holdNextWrite(behindIt);
   const another = { kind: 'put', key: Uint8Array.of(1, 1), value: Buffer.from('added') } as const;
@@ -74,7 +74,7 @@ test.each([
   await store.commit(put('newer'));
   expect(await readIn(store)).toEqual(['newer', 'newer']);
   await store.close();
-  const reopened = await openLevelStore(directory, { createdBy: '0.0.0' });
+  const reopened = await openLevelDbStore(directory, { createdBy: '0.0.0' });
   expect(await readIn(reopened)).toEqual(['newer', 'newer']);
   await reopened.close();
 });

@@ -3,11 +3,11 @@
  * Reference: google/snappy, format_description.txt.
  */
 
-import { varintAt } from './varint.ts';
+import { readVarint } from './varint.ts';
 
 /** Undefined when Snappy did not write the bytes. */
-export function uncompressed(bytes: Uint8Array): Uint8Array | undefined {
-  const header = varintAt(bytes, 0);
+export function decompressSnappy(bytes: Uint8Array): Uint8Array | undefined {
+  const header = readVarint(bytes, 0);
   if (header === undefined) return undefined;
   const { value: length } = header;
   let at = header.end;

@@ -1,11 +1,11 @@
 import fc from 'fast-check';
 import { expect, test } from 'vitest';
-import { compareKeys, SortedEntries } from './sorted-entries.ts';
+import { compareStoreKeys, SortedKeyValueMap } from './sorted-entries.ts';
 
 const end = Uint8Array.of(0xff, 0xff, 0xff, 0xff);
 const start = new Uint8Array(0);
 
-function numbersIn(entries: SortedEntries, reverse = false): number[] {
+function numbersIn(entries: SortedKeyValueMap, reverse = false): number[] {
   return [...entries.range(start, end, reverse)].map(({ key }) => Buffer.from(key).readUInt32BE());
 }
 
@@ -17,7 +17,7 @@ function keyOf(number: number): Uint8Array {
 
 test('keys are ordered by their bytes, and a prefix comes first', () => {
   const ordered = [[0], [0, 0], [0, 255], [1], [127], [128], [255], [255, 0]].map((bytes) => Uint8Array.from(bytes));
-  expect([...ordered].reverse().sort(compareKeys)).toEqual(ordered);
+  expect([...ordered].reverse().sort(compareStoreKeys)).toEqual(ordered);
 });
 
 test('thousands of entries, put and deleted in any order, stay in order; snapshots stay as they were', () => {
@@ -29,9 +29,9 @@ test('thousands of entries, put and deleted in any order, stay in order; snapsho
   });
   fc.assert(
     fc.property(fc.array(step, { minLength: 1, maxLength: 12 }), (steps) => {
-      const entries = new SortedEntries();
+      const entries = new SortedKeyValueMap();
       const oracle = new Set<number>();
-      const snapshots: { readonly seen: SortedEntries; readonly expected: readonly number[] }[] = [];
+      const snapshots: { readonly seen: SortedKeyValueMap; readonly expected: readonly number[] }[] = [];
       for (const { first, count, stride, remove } of steps) {
         for (let index = 0; index < count; index += 1) {
           const number = first + ((index * 7_919) % count) * stride;

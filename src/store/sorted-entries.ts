@@ -11,18 +11,18 @@
  * Left out: merging small pages. A page goes only when it is empty.
  */
 
-import type { Entry } from './store.ts';
+import type { StoreEntry } from './store.ts';
 
 const pageEntriesMax = 256;
 
 interface Page {
-  entries: Entry[];
+  entries: StoreEntry[];
   /** True once a snapshot may read the page. It is then copied before it is changed. */
   shared: boolean;
 }
 
 /** Orders keys byte by byte. A prefix comes before longer keys. */
-export function compareKeys(left: Uint8Array, right: Uint8Array): number {
+export function compareStoreKeys(left: Uint8Array, right: Uint8Array): number {
   const length = Math.min(left.length, right.length);
   for (let index = 0; index < length; index += 1) {
     const difference = left[index]! - right[index]!;
@@ -31,22 +31,22 @@ export function compareKeys(left: Uint8Array, right: Uint8Array): number {
   return left.length - right.length;
 }
 
-export class SortedEntries {
+export class SortedKeyValueMap {
   #pages: Page[] = [];
 
   get(key: Uint8Array): Uint8Array | undefined {
     const entries = this.#pages[this.#pageOf(key)]?.entries ?? [];
     const index = firstAtLeast(entries, key);
     const entry = entries[index];
-    return entry !== undefined && compareKeys(entry.key, key) === 0 ? entry.value : undefined;
+    return entry !== undefined && compareStoreKeys(entry.key, key) === 0 ? entry.value : undefined;
   }
 
-  put(entry: Entry): void {
+  put(entry: StoreEntry): void {
     const at = Math.max(this.#pageOf(entry.key), 0);
     const page = this.#writable(at);
     const index = firstAtLeast(page.entries, entry.key);
     const found = page.entries[index];
-    const replaced = found !== undefined && compareKeys(found.key, entry.key) === 0;
+    const replaced = found !== undefined && compareStoreKeys(found.key, entry.key) === 0;
     page.entries.splice(index, replaced ? 1 : 0, entry);
     if (page.entries.length > pageEntriesMax) {
       this.#pages.splice(at + 1, 0, { entries: page.entries.splice(pageEntriesMax / 2), shared: false });
@@ -58,22 +58,22 @@ export class SortedEntries {
     if (at < 0) return;
     const index = firstAtLeast(this.#pages[at]!.entries, key);
     const found = this.#pages[at]!.entries[index];
-    if (found === undefined || compareKeys(found.key, key) !== 0) return;
+    if (found === undefined || compareStoreKeys(found.key, key) !== 0) return;
     const page = this.#writable(at);
     page.entries.splice(index, 1);
     if (page.entries.length === 0) this.#pages.splice(at, 1);
   }
 
   /** The entries as they are now. Later writes do not change the snapshot. */
-  snapshot(): SortedEntries {
+  snapshot(): SortedKeyValueMap {
     for (const page of this.#pages) page.shared = true;
-    const copy = new SortedEntries();
+    const copy = new SortedKeyValueMap();
     copy.#pages = [...this.#pages];
     return copy;
   }
 
   /** Entries with `from <= key < to`, in order or in reverse. They must not be written while the generator runs. */
-  *range(from: Uint8Array, to: Uint8Array, reverse: boolean): Generator<Entry> {
+  *range(from: Uint8Array, to: Uint8Array, reverse: boolean): Generator<StoreEntry> {
     const first = Math.max(this.#pageOf(from), 0);
     const last = this.#pageOf(to);
     const step = reverse ? -1 : 1;
@@ -93,7 +93,7 @@ export class SortedEntries {
     let high = this.#pages.length;
     while (low < high) {
       const middle = (low + high) >>> 1;
-      if (compareKeys(this.#pages[middle]!.entries[0]!.key, key) <= 0) low = middle + 1;
+      if (compareStoreKeys(this.#pages[middle]!.entries[0]!.key, key) <= 0) low = middle + 1;
       else high = middle;
     }
     return low - 1;
@@ -108,12 +108,12 @@ export class SortedEntries {
   }
 }
 
-function firstAtLeast(entries: readonly Entry[], key: Uint8Array): number {
+function firstAtLeast(entries: readonly StoreEntry[], key: Uint8Array): number {
   let low = 0;
   let high = entries.length;
   while (low < high) {
     const middle = (low + high) >>> 1;
-    if (compareKeys(entries[middle]!.key, key) < 0) low = middle + 1;
+    if (compareStoreKeys(entries[middle]!.key, key) < 0) low = middle + 1;
     else high = middle;
   }
   return low;

@@ -13,14 +13,14 @@
  *    its place in the order: a later commit is durable later, or together with it.
  */
 
-export interface KeyRange {
+export interface StoreKeyRange {
   /** First key of the range, included. */
   readonly from: Uint8Array;
   /** End of the range, excluded. */
   readonly to: Uint8Array;
 }
 
-export interface ScanOptions {
+export interface StoreScanOptions {
   readonly reverse?: boolean;
   /** At most this many entries in total. */
   readonly limit?: number;
@@ -29,15 +29,15 @@ export interface ScanOptions {
   /** The approximate bytes of entries in one chunk; the default suits sequential reading. */
   readonly chunkBytes?: number;
   /** Called with each entry whose value the disk changed, as the disk gives it. The scan then leaves the entry out. */
-  readonly onLost?: (entry: Entry) => void;
+  readonly onLost?: (entry: StoreEntry) => void;
 }
 
-export interface Entry {
+export interface StoreEntry {
   readonly key: Uint8Array;
   readonly value: Uint8Array;
 }
 
-export type Operation =
+export type StoreOperation =
   /** The stored value is `value` and then `tail`: see long-values.ts. */
   | {
       readonly kind: 'put';
@@ -47,9 +47,9 @@ export type Operation =
     }
   | { readonly kind: 'delete'; readonly key: Uint8Array };
 
-export interface CommitOptions {
+export interface StoreCommitOptions {
   /** The milliseconds that a commit may wait for another one, to share its fsync. Default 0: it does not wait. */
-  readonly patienceMs?: number;
+  readonly delayMsMax?: number;
 }
 
 export type StoreHealth =
@@ -70,10 +70,10 @@ export interface StoreDamage {
   /** The keys whose values are lost and were not written since. Reading one is an error, `damaged_data`. */
   readonly keys: readonly Uint8Array[];
   /** The number of bytes that were corrected since the start, because a checksum showed the original. */
-  readonly mendedBytes: number;
+  readonly repairedBytes: number;
 }
 
-export interface Store {
+export interface KeyValueStore {
   /**
    * Keys have at least one byte, in all methods.
    * @throws TercetError `damaged_data` when the disk changed the value
@@ -83,13 +83,13 @@ export interface Store {
    * Chunks of entries in key order, from a snapshot that is taken at the call. The scan ends early when the consumer
    * stops, and with `damaged_data` at a value that the disk changed.
    */
-  scan(range: KeyRange, options?: ScanOptions): AsyncIterable<readonly Entry[]>;
+  scan(range: StoreKeyRange, options?: StoreScanOptions): AsyncIterable<readonly StoreEntry[]>;
   /**
    * Makes a batch durable, then visible. Its bytes must not be changed before the promise settles.
    * @throws TercetError `insufficient_storage` or `disk_failure` when the write did not happen,
    * `write_outcome_unknown` when it may have
    */
-  commit(operations: readonly Operation[], options?: CommitOptions): Promise<void>;
+  commit(operations: readonly StoreOperation[], options?: StoreCommitOptions): Promise<void>;
   /** Sends patient commits to the disk now, because a caller waits for them. */
   hurry(): void;
   /**
@@ -97,13 +97,13 @@ export interface Store {
    * @param range all keys of one kind of one database
    * @param count how many keys the range has now
    */
-  expectNewKeys?(range: KeyRange, count: number): void;
+  expectNewKeys?(range: StoreKeyRange, count: number): void;
   health(): StoreHealth;
   damage(): StoreDamage;
   /** The approximate bytes that a range takes on disk. */
-  approximateBytes(range: KeyRange): Promise<number>;
+  approximateBytes(range: StoreKeyRange): Promise<number>;
   /** Asks the store to give the space of deleted entries in a range back to the disk. */
-  reclaim(range: KeyRange): Promise<void>;
+  reclaim(range: StoreKeyRange): Promise<void>;
   /** Waits for unfinished commits, then closes. Later calls throw, but closing again is harmless. */
   close(): Promise<void>;
 }

@@ -1,5 +1,5 @@
 /** A number as LevelDB writes it: seven bits in each byte, lowest first. Undefined when the bytes end too early. */
-export function varintAt(
+export function readVarint(
   bytes: Uint8Array,
   start: number,
 ): { readonly value: number; readonly end: number } | undefined {

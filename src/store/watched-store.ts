@@ -1,35 +1,35 @@
 /** A store that tells watchers of its commits. */
 
-import type { CommitOptions, KeyRange, Operation, ScanOptions, Store } from './store.ts';
+import type { KeyValueStore, StoreCommitOptions, StoreKeyRange, StoreOperation, StoreScanOptions } from './store.ts';
 
 /** Called in the order of the commits, before their callers go on. Undefined: a commit failed, and may be on disk or not. */
-export type CommitWatcher = (operations: readonly Operation[] | undefined) => void;
+export type StoreCommitListener = (operations: readonly StoreOperation[] | undefined) => void;
 
-export class WatchedStore implements Required<Store> {
-  readonly #store: Store;
-  readonly #watchers = new Set<CommitWatcher>();
+export class CommitNotifyingStore implements Required<KeyValueStore> {
+  readonly #store: KeyValueStore;
+  readonly #watchers = new Set<StoreCommitListener>();
 
-  constructor(store: Store) {
+  constructor(store: KeyValueStore) {
     this.#store = store;
   }
 
   /** Tells of every commit that is called from now on. The returned function stops that. */
-  watch(watcher: CommitWatcher): () => void {
+  watch(watcher: StoreCommitListener): () => void {
     this.#watchers.add(watcher);
     return () => this.#watchers.delete(watcher);
   }
 
-  commit(operations: readonly Operation[], options?: CommitOptions): Promise<void> {
+  commit(operations: readonly StoreOperation[], options?: StoreCommitOptions): Promise<void> {
     const committed = this.#store.commit(operations, options);
     if (this.#watchers.size === 0) return committed;
     committed.then(
-      () => this.#tell(operations),
-      () => this.#tell(undefined),
+      () => this.#notify(operations),
+      () => this.#notify(undefined),
     );
     return committed;
   }
 
-  #tell(operations: readonly Operation[] | undefined): void {
+  #notify(operations: readonly StoreOperation[] | undefined): void {
     for (const watcher of this.#watchers) watcher(operations);
   }
 
@@ -37,7 +37,7 @@ export class WatchedStore implements Required<Store> {
     return this.#store.get(key);
   }
 
-  scan(range: KeyRange, options?: ScanOptions) {
+  scan(range: StoreKeyRange, options?: StoreScanOptions) {
     return this.#store.scan(range, options);
   }
 
@@ -45,7 +45,7 @@ export class WatchedStore implements Required<Store> {
     this.#store.hurry();
   }
 
-  expectNewKeys(range: KeyRange, count: number) {
+  expectNewKeys(range: StoreKeyRange, count: number) {
     this.#store.expectNewKeys?.(range, count);
   }
 
@@ -57,11 +57,11 @@ export class WatchedStore implements Required<Store> {
     return this.#store.damage();
   }
 
-  approximateBytes(range: KeyRange) {
+  approximateBytes(range: StoreKeyRange) {
     return this.#store.approximateBytes(range);
   }
 
-  reclaim(range: KeyRange) {
+  reclaim(range: StoreKeyRange) {
     return this.#store.reclaim(range);
   }
 

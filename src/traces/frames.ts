@@ -2,27 +2,27 @@
 
 import type { DocumentEdit } from '../database/model.ts';
 import { TercetError } from '../errors/errors.ts';
-import { decodeVerdicts } from '../leaderless/messages/answer-codec.ts';
-import { decodeInserts } from '../leaderless/messages/revision-codec.ts';
-import { type DatabaseRef, decodeCommand } from '../log/catalog/commands.ts';
-import { decodeLetter } from '../log/group/codec.ts';
-import { addressed } from '../log/group/node-groups.ts';
-import type { Entry } from '../log/group/raft/entry.ts';
-import { decodeAnswers, decodeEdits } from '../log/writes/edit-codec.ts';
-import { decodeLeaves, type Rows, streamMessages } from '../multi-leader/stream/codec.ts';
-import { messages } from '../peers/messages.ts';
-import { joined } from '../peers/peer-frames.ts';
-import type { TappedFrame } from '../peers/wiretap.ts';
-import { digest128 } from '../runtime/digest.ts';
-import { type MessageKind, unnamedEdit } from './core/trace.ts';
+import { decodeReplicaInsertResults } from '../leaderless/messages/answer-codec.ts';
+import { decodeReplicaInserts } from '../leaderless/messages/revision-codec.ts';
+import { type DatabaseRef, decodeRaftCommand } from '../log/catalog/commands.ts';
+import { decodeRaftEnvelope } from '../log/group/codec.ts';
+import { unwrapRaftGroupFrame } from '../log/group/node-groups.ts';
+import type { RaftLogEntry } from '../log/group/raft/entry.ts';
+import { decodeForwardedEditResponses, decodeForwardedEdits } from '../log/writes/edit-codec.ts';
+import { decodeLeafRevisions, type EncodedChangeRows, leaderStreamMessages } from '../multi-leader/stream/codec.ts';
+import { peerMessages } from '../peers/messages.ts';
+import { concatMessageBuffers } from '../peers/peer-frames.ts';
+import type { TappedPeerFrame } from '../peers/wiretap.ts';
+import { sha256Digest128 } from '../runtime/digest.ts';
+import { type TracedMessageKind, tracedEditIdPrefix } from './core/trace.ts';
 
-export interface LogPlace {
+export interface TracedLogPosition {
   readonly group: number;
   readonly index: number;
   readonly term: number;
 }
 
-export interface Write {
+export interface TracedWrite {
   /** A log names a database by its reference, and the others by its identity. */
   readonly database: DatabaseRef | string;
   readonly id: string;
@@ -30,39 +30,49 @@ export interface Write {
   readonly write: string;
   /** The name of the edit that has made this revision. */
   readonly madeBy?: string;
-  readonly place?: LogPlace;
+  readonly place?: TracedLogPosition;
 }
 
-export type Carried = Write & { readonly kind: MessageKind };
+export type TracedWriteInFrame = TracedWrite & { readonly kind: TracedMessageKind };
 
-export interface Contents {
-  readonly writes: readonly Carried[];
+export interface TracedFrameContents {
+  readonly writes: readonly TracedWriteInFrame[];
   /** The frame confirms or commits all entries through this place. */
-  readonly progress?: LogPlace & { readonly kind: 'accepted' | 'commit' };
+  readonly progress?: TracedLogPosition & { readonly kind: 'accepted' | 'commit' };
 }
 
-const nothing: Contents = { writes: [] };
+const nothing: TracedFrameContents = { writes: [] };
 
-/** @throws GarbageError */
-export function contentsOf({ bytes, kind, peer, question }: TappedFrame): Contents {
+/** @throws MalformedMessageError */
+export function decodeTracedFrame({ bytes, kind, peer, requestBytes }: TappedPeerFrame): TracedFrameContents {
   switch (kind) {
-    case messages.groupLetter.kind:
-    case messages.numberedNotice.kind:
-      return question === undefined ? inLetter(kind, joined(bytes), peer) : nothing;
-    case messages.clusterEdits.kind:
-    case messages.regionEdits.kind:
-      return { writes: inEdits(joined(question ?? bytes), question && joined(bytes)) };
-    case messages.replicaInsert.kind:
-      return { writes: inInserts(joined(question ?? bytes), question && joined(bytes)) };
-    case messages.streamNews.kind:
-      return question === undefined ? nothing : { writes: inNews(joined(bytes)) };
-    case messages.streamBatch.kind:
-    case messages.streamRevisions.kind: {
-      if (question === undefined) return nothing;
-      const { request, response } =
-        streamMessages[kind === messages.streamBatch.kind ? 'streamBatch' : 'streamRevisions'];
+    case peerMessages.raftMessage.kind:
+    case peerMessages.numberedGroupNotice.kind:
+      return requestBytes === undefined ? contentsOfGroupMessage(kind, concatMessageBuffers(bytes), peer) : nothing;
+    case peerMessages.clusterEdits.kind:
+    case peerMessages.regionEdits.kind:
       return {
-        writes: inRows(request.decode(joined(question)).database, response.decode(joined(bytes)).parts),
+        writes: writesInEdits(concatMessageBuffers(requestBytes ?? bytes), requestBytes && concatMessageBuffers(bytes)),
+      };
+    case peerMessages.replicaInsert.kind:
+      return {
+        writes: writesInInserts(
+          concatMessageBuffers(requestBytes ?? bytes),
+          requestBytes && concatMessageBuffers(bytes),
+        ),
+      };
+    case peerMessages.streamUpdates.kind:
+      return requestBytes === undefined ? nothing : { writes: writesInStreamUpdates(concatMessageBuffers(bytes)) };
+    case peerMessages.streamBatch.kind:
+    case peerMessages.streamRevisions.kind: {
+      if (requestBytes === undefined) return nothing;
+      const { request, response } =
+        leaderStreamMessages[kind === peerMessages.streamBatch.kind ? 'streamBatch' : 'streamRevisions'];
+      return {
+        writes: writesInRows(
+          request.decode(concatMessageBuffers(requestBytes)).database,
+          response.decode(concatMessageBuffers(bytes)).parts,
+        ),
       };
     }
     default:
@@ -70,9 +80,9 @@ export function contentsOf({ bytes, kind, peer, question }: TappedFrame): Conten
   }
 }
 
-export function inEntries(group: number, entries: readonly Entry[]): readonly Write[] {
+export function writesInLogEntries(group: number, entries: readonly RaftLogEntry[]): readonly TracedWrite[] {
   return entries.flatMap(({ body, index, term }) => {
-    const command = body.kind === 'data' ? decodeCommand(body.data) : undefined;
+    const command = body.kind === 'data' ? decodeRaftCommand(body.data) : undefined;
     if (command?.kind !== 'write') return [];
     const { database, revisions } = command;
     return revisions.map(({ id, revision }) => ({
@@ -84,45 +94,51 @@ export function inEntries(group: number, entries: readonly Entry[]): readonly Wr
   });
 }
 
-function inLetter(outerKind: number, bytes: Uint8Array, peer: string): Contents {
-  const { group, kind, said } = addressed(outerKind, bytes);
-  if (kind !== messages.groupLetter.kind) return nothing;
-  const { message } = decodeLetter(said, { fromName: peer, toName: peer });
+function contentsOfGroupMessage(outerKind: number, bytes: Uint8Array, peer: string): TracedFrameContents {
+  const { group, kind, body } = unwrapRaftGroupFrame(outerKind, bytes);
+  if (kind !== peerMessages.raftMessage.kind) return nothing;
+  const { message } = decodeRaftEnvelope(body, { fromName: peer, toName: peer });
   const { term } = message;
   if (message.kind === 'append_accepted')
     return { writes: [], progress: { kind: 'accepted', group, index: message.match, term } };
   if (!('commit' in message)) return nothing;
-  const writes = inEntries(group, 'entries' in message ? message.entries : []);
+  const writes = writesInLogEntries(group, 'entries' in message ? message.entries : []);
   return {
     writes: writes.map((write) => ({ ...write, kind: 'append' })),
     progress: { kind: 'commit', group, index: message.commit, term },
   };
 }
 
-function inEdits(question: Uint8Array, answer: Uint8Array | undefined): readonly Carried[] {
-  const { edits, reference: database } = decodeEdits(question);
-  const answers = answer && answersIn(answer, edits);
+function writesInEdits(requestBytes: Uint8Array, responseBytes: Uint8Array | undefined): readonly TracedWriteInFrame[] {
+  const { edits, reference: database } = decodeForwardedEdits(requestBytes);
+  const responses = responseBytes && decodeEditResponses(responseBytes, edits);
   return edits.map(({ base = '', body, id }, at) => {
-    const edit = `${unnamedEdit}${base} ${digest128(body)}`;
-    const told = answers?.[at];
-    const made = told?.kind === 'done' && told.outcome.kind === 'written' ? told.outcome.revision : edit;
-    return { kind: answers ? 'reply' : 'forward', database, id, write: made, madeBy: edit };
+    const edit = `${tracedEditIdPrefix}${base} ${sha256Digest128(body)}`;
+    const editResponse = responses?.[at];
+    const made =
+      editResponse?.kind === 'done' && editResponse.outcome.kind === 'written' ? editResponse.outcome.revision : edit;
+    return { kind: responses ? 'reply' : 'forward', database, id, write: made, madeBy: edit };
   });
 }
 
 /** Empty when the leader refused the whole frame. */
-function answersIn(bytes: Uint8Array, edits: readonly DocumentEdit[]) {
+function decodeEditResponses(bytes: Uint8Array, edits: readonly DocumentEdit[]) {
   try {
-    return decodeAnswers(bytes, edits);
+    return decodeForwardedEditResponses(bytes, edits);
   } catch (error) {
     if (error instanceof TercetError) return [];
     throw error;
   }
 }
 
-function inInserts(question: Uint8Array, answer: Uint8Array | undefined): readonly Carried[] {
-  const kinds = answer && decodeVerdicts(answer).map(({ kind }) => (kind === 'kept' ? 'stored' : 'refused'));
-  return decodeInserts(question).map(({ identity, revision: { id, revision } }, at) => ({
+function writesInInserts(
+  requestBytes: Uint8Array,
+  responseBytes: Uint8Array | undefined,
+): readonly TracedWriteInFrame[] {
+  const kinds =
+    responseBytes &&
+    decodeReplicaInsertResults(responseBytes).map(({ kind }) => (kind === 'kept' ? 'stored' : 'refused'));
+  return decodeReplicaInserts(requestBytes).map(({ identity, revision: { id, revision } }, at) => ({
     kind: kinds?.[at] ?? 'insert',
     database: identity,
     id,
@@ -130,17 +146,17 @@ function inInserts(question: Uint8Array, answer: Uint8Array | undefined): readon
   }));
 }
 
-function inNews(bytes: Uint8Array): readonly Carried[] {
-  const { json, parts } = streamMessages.streamNews.response.decode(bytes);
+function writesInStreamUpdates(bytes: Uint8Array): readonly TracedWriteInFrame[] {
+  const { json, parts } = leaderStreamMessages.streamUpdates.response.decode(bytes);
   const left = [...parts];
-  return json.databases.flatMap(({ batch, database }) => inRows(database, left.splice(0, batch?.rows ?? 0)));
+  return json.databases.flatMap(({ batch, database }) => writesInRows(database, left.splice(0, batch?.rows ?? 0)));
 }
 
-function inRows(database: string, rows: Rows): readonly Carried[] {
-  return rows.map(decodeLeaves).flatMap(({ all, carried }) => {
+function writesInRows(database: string, rows: EncodedChangeRows): readonly TracedWriteInFrame[] {
+  return rows.map(decodeLeafRevisions).flatMap(({ all, carried }) => {
     const withBody = new Set(carried.map(({ id }) => id));
     return [...all].flatMap(([id, leaves]) =>
-      leaves.map((write): Carried => ({ kind: withBody.has(id) ? 'copy' : 'news', database, id, write })),
+      leaves.map((write): TracedWriteInFrame => ({ kind: withBody.has(id) ? 'copy' : 'news', database, id, write })),
     );
   });
 }

@@ -1,34 +1,34 @@
 /** Keeps the recordings of this node. While one of them listens, it shows them the node's frames, its logs and its commits. */
 
 import type { Databases } from '../database/databases.ts';
-import type { WatchPersist } from '../log/group/replica.ts';
-import { bytesIn } from '../peers/peer-frames.ts';
-import type { TappedFrame, Wiretap } from '../peers/wiretap.ts';
-import type { Log } from '../runtime/log.ts';
+import type { LogPersistObserver } from '../log/group/replica.ts';
+import { messageByteLength } from '../peers/peer-frames.ts';
+import type { PeerWiretap, TappedPeerFrame } from '../peers/wiretap.ts';
+import type { Logger } from '../runtime/log.ts';
 import type { Clock } from '../runtime/ports.ts';
-import type { Subject } from './core/trace.ts';
-import { contentsOf, inEntries } from './frames.ts';
-import { Recording } from './recording.ts';
+import type { TracedDocument } from './core/trace.ts';
+import { decodeTracedFrame, writesInLogEntries } from './frames.ts';
+import { WriteTraceRecording } from './recording.ts';
 
 const recordingsMax = 100;
 /** Covers the usual time limit of an acknowledgement. The node reads each frame twice meanwhile. */
 const listeningMs = 12_000;
 const keptMs = 60_000;
 
-export interface RecorderContext {
+export interface TraceRecorderContext {
   readonly databases: Databases;
-  readonly wiretap: Wiretap;
+  readonly wiretap: PeerWiretap;
   readonly clock: Clock;
-  readonly log: Log;
+  readonly log: Logger;
 }
 
-export class Recorder {
-  readonly #context: RecorderContext;
-  readonly #kept = new Map<string, { readonly recording: Recording; readonly forget: () => void }>();
-  readonly #listening = new Set<Recording>();
+export class WriteTraceRecorder {
+  readonly #context: TraceRecorderContext;
+  readonly #kept = new Map<string, { readonly recording: WriteTraceRecording; readonly forget: () => void }>();
+  readonly #listening = new Set<WriteTraceRecording>();
   #stopCommits = () => {};
 
-  constructor(context: RecorderContext) {
+  constructor(context: TraceRecorderContext) {
     this.#context = context;
   }
 
@@ -37,13 +37,13 @@ export class Recorder {
     return Math.round(this.#context.clock.monotonic() * 1_000);
   }
 
-  find(id: string): Recording | undefined {
+  find(id: string): WriteTraceRecording | undefined {
     return this.#kept.get(id)?.recording;
   }
 
-  begin(id: string, subject: Subject): Recording {
+  begin(id: string, subject: TracedDocument): WriteTraceRecording {
     const { clock, databases, wiretap } = this.#context;
-    const recording = new Recording(subject, databases);
+    const recording = new WriteTraceRecording(subject, databases);
     const forget = () => {
       for (const cancel of timers) cancel();
       this.#end(recording, 'ended');
@@ -54,7 +54,7 @@ export class Recorder {
     this.#kept.set(id, { recording, forget });
     if (this.#listening.add(recording).size === 1) {
       wiretap.listener = this.#onFrame;
-      this.#stopCommits = databases.onCommit((name) => this.#show((each, at) => each.seeCommit(at, name)));
+      this.#stopCommits = databases.onCommit((name) => this.#notifyRecordings((each, at) => each.onCommit(at, name)));
     }
     return recording;
   }
@@ -63,27 +63,31 @@ export class Recorder {
     for (const { forget } of this.#kept.values()) forget();
   }
 
-  readonly watchPersist: WatchPersist = (group, batch, settled) => {
-    if (this.#listening.size === 0) return settled;
+  readonly watchPersist: LogPersistObserver = (group, batch, onPersisted) => {
+    if (this.#listening.size === 0) return onPersisted;
     return (error) => {
-      const writes = once(() => batch.flatMap((each) => ('entries' in each ? inEntries(group, each.entries) : [])));
-      if (error === undefined) this.#show((recording, at) => recording.seePersistedLog(at, writes()));
-      settled(error);
+      const writes = once(() =>
+        batch.flatMap((each) => ('entries' in each ? writesInLogEntries(group, each.entries) : [])),
+      );
+      if (error === undefined) this.#notifyRecordings((recording, at) => recording.onLogPersisted(at, writes()));
+      onPersisted(error);
     };
   };
 
-  readonly #onFrame = (frame: TappedFrame): void => {
-    const { peer, way } = frame;
-    const contents = once(() => contentsOf(frame));
-    this.#show((recording, at) => recording.seeFrame({ at, peer, way, bytes: bytesIn(frame.bytes) }, contents()));
+  readonly #onFrame = (frame: TappedPeerFrame): void => {
+    const { peer, direction } = frame;
+    const contents = once(() => decodeTracedFrame(frame));
+    this.#notifyRecordings((recording, at) =>
+      recording.onFrame({ at, peer, way: direction, bytes: messageByteLength(frame.bytes) }, contents()),
+    );
   };
 
   /** This runs in the path of every write, so an error ends only the recording. */
-  #show(see: (recording: Recording, at: number) => void): void {
+  #notifyRecordings(notify: (recording: WriteTraceRecording, at: number) => void): void {
     const at = this.now();
     for (const recording of this.#listening) {
       try {
-        see(recording, at);
+        notify(recording, at);
       } catch (error) {
         this.#context.log.warn({ err: error }, 'a trace ends early');
         recording.state = 'cut';
@@ -92,7 +96,7 @@ export class Recorder {
     }
   }
 
-  #end(recording: Recording, state: 'ended' | 'cut'): void {
+  #end(recording: WriteTraceRecording, state: 'ended' | 'cut'): void {
     if (!this.#listening.delete(recording)) return;
     recording.state = state;
     if (this.#listening.size > 0) return;

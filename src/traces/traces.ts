@@ -3,79 +3,86 @@
  * its own. The write then takes its ordinary way, in frames that carry no mark.
  */
 
-import type { Inbox } from '../peers/inbox.ts';
-import { json, type ValueOf } from '../peers/json-shapes.ts';
-import { declareRequest, type PeerRequester, tryRequestPeer } from '../peers/typed-requests.ts';
-import type { Random } from '../runtime/ports.ts';
-import type { Traces } from '../services/watching.ts';
-import { traceOf } from './core/assembly.ts';
-import type { ClockOffset, NodeRecord, Sighting, Step, Subject, Trace } from './core/trace.ts';
-import { Recorder, type RecorderContext } from './recorder.ts';
+import type { PeerInbox } from '../peers/inbox.ts';
+import { type DecodedValueOf, json } from '../peers/json-shapes.ts';
+import { declarePeerRequest, type PeerRequester, tryRequestPeer } from '../peers/typed-requests.ts';
+import type { RandomSource } from '../runtime/ports.ts';
+import type { WriteTraceService } from '../services/watching.ts';
+import { assembleWriteTrace } from './core/assembly.ts';
+import type {
+  ClockOffset,
+  NodeTraceRecord,
+  TimedTraceStep,
+  TracedDocument,
+  WriteTrace,
+  WriteTraceStep,
+} from './core/trace.ts';
+import { type TraceRecorderContext, WriteTraceRecorder } from './recorder.ts';
 
 /** The shortest of several round trips counts. The write waits for them, so a far node gets only one. */
 const roundTripsMax = 4;
 const comparingUsMax = 50_000;
 
-interface TracesContext extends RecorderContext {
+interface WriteTracerContext extends TraceRecorderContext {
   readonly self: string;
   readonly members: () => readonly { readonly name: string }[];
-  readonly inbox: Inbox;
+  readonly inbox: PeerInbox;
   readonly transport: PeerRequester;
-  readonly random: Random;
+  readonly random: RandomSource;
 }
 
-type Question = ValueOf<typeof traceMessage.request>;
-type Answer = ValueOf<typeof traceMessage.response>;
+type TraceRequest = DecodedValueOf<typeof traceMessage.request>;
+type TraceResponse = DecodedValueOf<typeof traceMessage.response>;
 
 const subjectFields = { database: json.string, document: json.string };
 const clockOffset = json.object({ ahead: json.number, uncertainty: json.number });
-const nodeRecord = json.objectOf<NodeRecord>({
+const nodeRecord = json.objectOf<NodeTraceRecord>({
   ...subjectFields,
   node: json.string,
   // A later release may record other kinds of steps.
-  sightings: json.array(json.partOf<Sighting>({ at: json.number, write: json.string.optional() })),
+  sightings: json.array(json.partOf<TimedTraceStep>({ at: json.number, write: json.string.optional() })),
   state: json.oneOf('listening', 'ended', 'cut'),
   clocks: json.array(json.tuple(json.string, clockOffset.nullable())).optional(),
 });
 
 /** With `begin` the node records, and tells its time. Without it the node gives its record. */
-const traceMessage = declareRequest('trace', {
+const traceMessage = declarePeerRequest('trace', {
   request: json.object({ id: json.string, begin: json.object(subjectFields).optional() }),
   response: json.object({ now: json.number.optional(), record: nodeRecord.optional() }),
   timeoutMs: 1_000,
   isRepeatable: true,
 });
 
-export class NodeTraces implements Traces {
-  readonly watchPersist: Recorder['watchPersist'];
-  readonly #context: TracesContext;
-  readonly #recorder: Recorder;
+export class WriteTracer implements WriteTraceService {
+  readonly watchPersist: WriteTraceRecorder['watchPersist'];
+  readonly #context: WriteTracerContext;
+  readonly #recorder: WriteTraceRecorder;
 
-  constructor(context: TracesContext) {
+  constructor(context: WriteTracerContext) {
     this.#context = context;
-    this.#recorder = new Recorder(context);
+    this.#recorder = new WriteTraceRecorder(context);
     this.watchPersist = this.#recorder.watchPersist;
-    context.inbox.answer(traceMessage, (_, question) => this.#answer(question));
+    context.inbox.handleRequest(traceMessage, (_, request) => this.#respond(request));
   }
 
-  async begin(subject: Subject): Promise<string> {
+  async begin(subject: TracedDocument): Promise<string> {
     const { random, self } = this.#context;
     const id = random.hex(8);
     const recording = this.#recorder.begin(id, subject);
     const others = this.#others().map(
-      async (peer) => [peer, await this.#invite(peer, { id, begin: subject })] as const,
+      async (peer) => [peer, await this.#beginAtPeer(peer, { id, begin: subject })] as const,
     );
     recording.clocks = [[self, { ahead: 0, uncertainty: 0 }], ...(await Promise.all(others))];
     return id;
   }
 
-  note(id: string, step: Step): void {
-    this.#recorder.find(id)?.note(this.#recorder.now(), step);
+  addStep(id: string, step: WriteTraceStep): void {
+    this.#recorder.find(id)?.addStep(this.#recorder.now(), step);
   }
 
-  async read(id: string): Promise<Trace | undefined> {
-    const answers = await Promise.all(this.#others().map((peer) => this.#ask(peer, { id })));
-    return traceOf([this.#answer({ id }), ...answers].flatMap(({ record }) => record ?? []));
+  async read(id: string): Promise<WriteTrace | undefined> {
+    const responses = await Promise.all(this.#others().map((peer) => this.#request(peer, { id })));
+    return assembleWriteTrace([this.#respond({ id }), ...responses].flatMap(({ record }) => record ?? []));
   }
 
   close(): void {
@@ -88,21 +95,21 @@ export class NodeTraces implements Traces {
   }
 
   /** The peer has read its clock somewhere within the round trip, so the middle is wrong by at most half of it. */
-  async #invite(peer: string, question: Question): Promise<ClockOffset | null> {
+  async #beginAtPeer(peer: string, request: TraceRequest): Promise<ClockOffset | null> {
     const deadline = this.#recorder.now() + comparingUsMax;
     let best: ClockOffset | null = null;
     for (let round = 0; round < roundTripsMax; round += 1) {
-      const askedAt = this.#recorder.now();
-      const { now } = await this.#ask(peer, question);
+      const sentAt = this.#recorder.now();
+      const { now } = await this.#request(peer, request);
       if (now === undefined) break;
-      const uncertainty = Math.ceil((this.#recorder.now() - askedAt) / 2);
-      if (best === null || uncertainty < best.uncertainty) best = { ahead: now - askedAt - uncertainty, uncertainty };
+      const uncertainty = Math.ceil((this.#recorder.now() - sentAt) / 2);
+      if (best === null || uncertainty < best.uncertainty) best = { ahead: now - sentAt - uncertainty, uncertainty };
       if (this.#recorder.now() > deadline) break;
     }
     return best;
   }
 
-  #answer({ begin, id }: Question): Answer {
+  #respond({ begin, id }: TraceRequest): TraceResponse {
     const recording = this.#recorder.find(id);
     if (begin === undefined) return { record: recording?.record(this.#context.self) };
     if (recording === undefined) this.#recorder.begin(id, begin);
@@ -110,7 +117,7 @@ export class NodeTraces implements Traces {
   }
 
   /** Empty: the peer is silent. */
-  async #ask(peer: string, question: Question): Promise<Answer> {
-    return (await tryRequestPeer(this.#context.transport, peer, traceMessage, question)) ?? {};
+  async #request(peer: string, request: TraceRequest): Promise<TraceResponse> {
+    return (await tryRequestPeer(this.#context.transport, peer, traceMessage, request)) ?? {};
   }
 }

@@ -1,62 +1,64 @@
 /** Connects admins, users and sessions to the databases and the cluster that keep them. */
 
 import { createHmac } from 'node:crypto';
-import { createAccess } from '../access/access.ts';
+import { createAccessControl } from '../access/access.ts';
 import { isDatabaseAdmin, isDatabaseMember, requireDatabaseMember } from '../access/database-security.ts';
-import { parseOnBehalfOf } from '../access/on-behalf-of.ts';
-import type { ProviderKeysContext } from '../access/provider-keys.ts';
-import { checkedProviders } from '../access/provider-options.ts';
-import { ProviderTokens } from '../access/provider-tokens.ts';
-import type { WrittenSettings } from '../access/written-settings.ts';
+import { parseOnBehalfOfHeader } from '../access/on-behalf-of.ts';
+import type { JwksCacheContext } from '../access/provider-keys.ts';
+import { parseIdentityProviders } from '../access/provider-options.ts';
+import { JwtVerifier } from '../access/provider-tokens.ts';
+import type { DynamicSettings } from '../access/written-settings.ts';
 import type { Cluster } from '../cluster/cluster.ts';
 import type { NodeIdentity } from '../cluster/identity.ts';
-import type { NodeStage } from '../cluster/wholeness/stage.ts';
+import type { ReadinessStageTracker } from '../cluster/wholeness/stage.ts';
 import type { NodeSettings } from '../config/config.ts';
 import type { Databases } from '../database/databases.ts';
 import type { DocumentRevision } from '../database/model.ts';
-import { adminsOnly } from '../database/settings.ts';
+import { adminsOnlySecurity } from '../database/settings.ts';
 import { failure } from '../errors/errors.ts';
-import type { ForwardedEditsContext } from '../log/writes/forwarded-edits.ts';
-import { isNamedAfter } from '../per-user/ownership.ts';
-import { UserDatabases, type UserDatabasesContext } from '../per-user/user-databases.ts';
-import type { ConnectOptionsSource } from '../runtime/certificates.ts';
-import type { Log } from '../runtime/log.ts';
+import type { DocumentEditForwarderContext } from '../log/writes/forwarded-edits.ts';
+import { isDatabaseNamedAfterUser } from '../per-user/ownership.ts';
+import { PerUserDatabases, type PerUserDatabasesContext } from '../per-user/user-databases.ts';
+import type { TlsConnectOptionsSource } from '../runtime/certificates.ts';
+import type { Logger } from '../runtime/log.ts';
 import type { Clock } from '../runtime/ports.ts';
-import { trustingFetch } from '../runtime/trusting-fetch.ts';
-import type { Access } from '../services/services.ts';
-import { parseSharedName } from '../sharing/names.ts';
-import type { Sharing } from '../sharing/sharing.ts';
-import { parseReplication } from './sharing.ts';
+import { createFetchWithCustomCa } from '../runtime/trusting-fetch.ts';
+import type { AccessControl } from '../services/services.ts';
+import { splitSharedDatabaseName } from '../sharing/names.ts';
+import type { DatabaseSharing } from '../sharing/sharing.ts';
+import { parseReplicationForCluster } from './sharing.ts';
 
 interface AccessContext {
   readonly clock: Clock;
   readonly cluster: Cluster;
   readonly databases: Databases;
   readonly identity: NodeIdentity;
-  readonly log: Log;
+  readonly log: Logger;
   readonly peerSecret: string | undefined;
   readonly tooOldPeers: ReadonlyMap<string, string>;
-  readonly sharing: Sharing;
-  readonly stage: NodeStage;
-  readonly tokens: ProviderTokens | undefined;
-  readonly written: WrittenSettings;
-  readonly userDatabases: UserDatabases;
+  readonly sharing: DatabaseSharing;
+  readonly stage: ReadinessStageTracker;
+  readonly tokens: JwtVerifier | undefined;
+  readonly written: DynamicSettings;
+  readonly userDatabases: PerUserDatabases;
 }
 
 /** Undefined on a node without identity providers. @throws OptionsError */
-export function createProviderTokens(
+export function createJwtVerifier(
   { admins, providers, signUpByOption }: NodeSettings,
-  { clock, log }: Omit<ProviderKeysContext, 'fetch'>,
-  trust: ConnectOptionsSource,
-): ProviderTokens | undefined {
-  const checked = checkedProviders(providers, {
+  { clock, log }: Omit<JwksCacheContext, 'fetch'>,
+  trust: TlsConnectOptionsSource,
+): JwtVerifier | undefined {
+  const checked = parseIdentityProviders(providers, {
     hasAdmin: admins.size > 0,
     hasSignUp: signUpByOption === true,
   });
-  return checked.length === 0 ? undefined : new ProviderTokens(checked, { clock, log, fetch: trustingFetch(trust) });
+  return checked.length === 0
+    ? undefined
+    : new JwtVerifier(checked, { clock, log, fetch: createFetchWithCustomCa(trust) });
 }
 
-export function createNodeAccess(
+export function createNodeAccessControl(
   { admins, hashIterations, needsOldPassword, secret, sessionMs, signUpByOption }: NodeSettings,
   {
     clock,
@@ -72,8 +74,8 @@ export function createNodeAccess(
     userDatabases,
     written,
   }: AccessContext,
-): Promise<Access> {
-  return createAccess({
+): Promise<AccessControl> {
+  return createAccessControl({
     admins,
     hashIterations,
     sessionMs,
@@ -85,42 +87,42 @@ export function createNodeAccess(
     clock,
     settings: written,
     beforeCreation: async (name, how) => {
-      await userDatabases.upkeep.beforeCreation(name, how);
-      await sharing.deletedAccounts.settle(name);
+      await userDatabases.provisioner.beforeCreation(name, how);
+      await sharing.deletedAccountCleanup.cleanUpAccount(name);
     },
-    beforeChange: (name) => userDatabases.upkeep.beforeChange(name),
+    beforeChange: (name) => userDatabases.provisioner.beforeChange(name),
     isNamedAdmin: (principal) => isDatabaseAdmin(principal, databases.get('_users').security()),
-    tell: (text) => log.warn({}, text),
+    notifyOperator: (text) => log.warn({}, text),
     readUser: (id) => readUser({ cluster, databases, stage }, id),
     // Without a quorum, the users and settings that are here have to be enough.
     catchUp: () =>
       cluster
         .readBarrier()
-        .then(nothing, nothing)
+        .then(ignore, ignore)
         .then(() => written.refresh()),
     cookieSecret: Buffer.from(cookieSecretOf(secret) ?? identity.cookieSecret),
   });
 }
 
-export function createUserDatabases(
+export function createPerUserDatabases(
   { perUser, providers, signUpByOption }: NodeSettings,
-  context: Omit<UserDatabasesContext, 'byOption' | 'changes' | 'replicationOf'> &
+  context: Omit<PerUserDatabasesContext, 'byOption' | 'changes' | 'replicationOf'> &
     Pick<AccessContext, 'sharing' | 'written'>,
-): UserDatabases {
+): PerUserDatabases {
   const { cluster, databases, sharing, written } = context;
   // The commit that changes a setting also starts the upkeep, which has to see the new value.
   databases.onCommit((name) => name === '_users' && written.refresh());
-  const userDatabases = new UserDatabases({
+  const userDatabases = new PerUserDatabases({
     ...context,
     byOption: perUser,
     hasProviders: Object.keys(providers).length > 0,
     signUpByOption,
     changes: sharing.changes,
     templateBytesMax: () => sharing.userBytesMax(),
-    replicationOf: (strategy) => parseReplication({ strategy }, cluster).choice,
+    replicationOf: (strategy) => parseReplicationForCluster({ strategy }, cluster).choice,
   });
-  userDatabases.warnOfOpenDoors();
-  databases.onCommit((name) => name === '_users' && userDatabases.warnOfOpenDoors());
+  userDatabases.warnOfUnsafeSettings();
+  databases.onCommit((name) => name === '_users' && userDatabases.warnOfUnsafeSettings());
   return userDatabases;
 }
 
@@ -139,7 +141,7 @@ function readUser(
     );
   }
   // A node that replays the log has the passwords and roles of long ago.
-  if (stage.now === 'replaying')
+  if (stage.current === 'replaying')
     throw failure(
       'service_unavailable',
       'This node is bootstrapping, and does not know the present users yet. Ask another node.',
@@ -148,7 +150,7 @@ function readUser(
   return outcome.kind === 'found' ? outcome.document : undefined;
 }
 
-function nothing(): void {}
+function ignore(): void {}
 
 /** Derives the key that signs cookies. The secret itself is not used, so that the key is of no use for anything else. */
 function cookieSecretOf(secret: string | undefined): string | undefined {
@@ -156,14 +158,15 @@ function cookieSecretOf(secret: string | undefined): string | undefined {
 }
 
 /** Finds out on the leader whether the author of a forwarded edit may write. */
-export const requireWriter: ForwardedEditsContext['requireWriter'] = (onBehalfOf, database) => {
-  const principal = parseOnBehalfOf(onBehalfOf);
+export const authorizeForwardedWrite: DocumentEditForwarderContext['requireWriter'] = (onBehalfOf, database) => {
+  const principal = parseOnBehalfOfHeader(onBehalfOf);
   if (principal === undefined) throw failure('unauthorized');
   if (principal.isAdmin || isDatabaseMember(principal, database.security())) return principal;
   // The leader of a region may hear of the rights of a new user or a new guest later than its follower. The follower then sends the
   // whole request, which waits for them.
-  const isNewUser = database.security() === adminsOnly && isNamedAfter(database.name, principal.name);
-  if (isNewUser || parseSharedName(database.name) !== undefined) throw failure('not_leader');
+  const isNewUser =
+    database.security() === adminsOnlySecurity && isDatabaseNamedAfterUser(database.name, principal.name);
+  if (isNewUser || splitSharedDatabaseName(database.name) !== undefined) throw failure('not_leader');
   requireDatabaseMember(principal, database.security());
   return principal;
 };

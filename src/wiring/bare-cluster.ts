@@ -1,16 +1,16 @@
 /** The cluster's log and its single-leader databases without the rest of a node: no HTTP, no region, no quorums. */
 
 import { Cluster } from '../cluster/cluster.ts';
-import type { OpenClusterOptions } from '../cluster/open-cluster.ts';
-import { openCluster } from '../cluster/open-cluster.ts';
-import { NodeGroups } from '../log/group/node-groups.ts';
+import type { OpenClusterLogOptions } from '../cluster/open-cluster.ts';
+import { openClusterLog } from '../cluster/open-cluster.ts';
+import { RaftGroupRouter } from '../log/group/node-groups.ts';
 import { ReplicatedLog } from '../log/replicated-log.ts';
-import { Parts } from '../runtime/parts.ts';
-import { SingleLeader } from '../single-leader/single-leader.ts';
+import { NodeLifecycle } from '../runtime/parts.ts';
+import { SingleLeaderStrategy } from '../single-leader/single-leader.ts';
 
-type BareOptions = Omit<OpenClusterOptions, keyof typeof fixed | 'groups' | 'openRecovery'>;
+type MinimalClusterOptions = Omit<OpenClusterLogOptions, keyof typeof fixedOptions | 'groups' | 'openRecovery'>;
 
-const fixed = {
+const fixedOptions = {
   followerWrites: 'forward',
   leaderChoice: 'elected',
   readLease: false,
@@ -18,9 +18,11 @@ const fixed = {
 } as const;
 
 /** Opens the databases, too. The caller closes them. */
-export async function openBareCluster(options: BareOptions): Promise<{ cluster: Cluster; close: () => Promise<void> }> {
-  const context = { ...fixed, ...options, groups: new NodeGroups(options.transport, options.inbox) };
-  const parts = new Parts();
+export async function openMinimalCluster(
+  options: MinimalClusterOptions,
+): Promise<{ cluster: Cluster; close: () => Promise<void> }> {
+  const context = { ...fixedOptions, ...options, groups: new RaftGroupRouter(options.transport, options.inbox) };
+  const parts = new NodeLifecycle();
   const replicated = parts.add(new ReplicatedLog('cluster', context));
   const cluster = new Cluster(replicated, {
     ...context,
@@ -28,8 +30,8 @@ export async function openBareCluster(options: BareOptions): Promise<{ cluster: 
     peerHeaders: () => ({}),
     placeOwners: ({ n, nodes }) => nodes.slice(0, n),
   });
-  const { openRecovery, routeWrites } = new SingleLeader({ ...context, cluster, replicated });
+  const { openRecovery, routeWrites } = new SingleLeaderStrategy({ ...context, cluster, replicated });
   await options.databases.open((...opened) => routeWrites(...opened) ?? cluster.routeWrites(...opened));
-  parts.add(await openCluster(cluster, replicated, { ...context, openRecovery }));
+  parts.add(await openClusterLog(cluster, replicated, { ...context, openRecovery }));
   return { cluster, close: () => parts.close() };
 }

@@ -1,19 +1,23 @@
 /** Turns the options of a node into those of its cluster. */
 
-import { formatOnBehalfOf, onBehalfOfHeader } from '../access/on-behalf-of.ts';
+import { formatOnBehalfOfHeader, onBehalfOfHeader } from '../access/on-behalf-of.ts';
 import type { ClusterContext } from '../cluster/cluster.ts';
-import type { OpenClusterOptions } from '../cluster/open-cluster.ts';
-import { type Asker, askForLeader, askForMembership } from '../cluster/peer-questions.ts';
+import type { OpenClusterLogOptions } from '../cluster/open-cluster.ts';
+import {
+  fetchCommittedMembership,
+  fetchLeaderKnownToPeer,
+  type PeerHttpRequestContext,
+} from '../cluster/peer-questions.ts';
 import type { NodeSettings } from '../config/config.ts';
 import type { Databases } from '../database/databases.ts';
 import type { DocumentEdit } from '../database/model.ts';
-import { placementOf } from '../leaderless/core/placement.ts';
-import { digest128 } from '../runtime/digest.ts';
-import { clusterQuestion, type Network } from './network.ts';
+import { computeReplicaPlacement } from '../leaderless/core/placement.ts';
+import { sha256Digest128 } from '../runtime/digest.ts';
+import { clusterStatusRequest, type PeerNetwork } from './network.ts';
 
-export function clusterRules(
+export function buildClusterOptions(
   settings: NodeSettings,
-  { addresses, clock, peerHeaders, transport, trust }: Network & Asker,
+  { addresses, clock, peerHeaders, transport, trust }: PeerNetwork & PeerHttpRequestContext,
 ) {
   const { join, leaderChoice, peers, readLease, secret } = settings;
   return {
@@ -29,16 +33,17 @@ export function clusterRules(
       const link = transport.linkState(node);
       return link.kind === 'up' && link.isOldest !== true;
     },
-    askLeader: (url) => askForLeader(url, peerHeaders(clusterQuestion), { clock, trust }),
-    askMembership: (url) => askForMembership(url, peerHeaders(clusterQuestion), { clock, trust }),
-    placeOwners: ({ identity, n, nodes }) => placementOf({ database: identity, nodes, n }, digest128).owners,
+    askLeader: (url) => fetchLeaderKnownToPeer(url, peerHeaders(clusterStatusRequest), { clock, trust }),
+    askMembership: (url) => fetchCommittedMembership(url, peerHeaders(clusterStatusRequest), { clock, trust }),
+    placeOwners: ({ identity, n, nodes }) =>
+      computeReplicaPlacement({ database: identity, nodes, n }, sha256Digest128).owners,
     peerHeaders: (request) => ({ ...peerHeaders(request), [onBehalfOfHeader]: request.onBehalfOf }),
-  } satisfies Partial<ClusterContext & OpenClusterOptions>;
+  } satisfies Partial<ClusterContext & OpenClusterLogOptions>;
 }
 
 /** Lets this node edit `_replicator` as an admin. A follower takes the edit to the leader. */
-export function editReplicator(databases: Databases) {
-  const onBehalfOf = formatOnBehalfOf({
+export function createReplicatorDocumentWriter(databases: Databases) {
+  const onBehalfOf = formatOnBehalfOfHeader({
     name: undefined,
     roles: ['_admin'],
     isAdmin: true,

@@ -2,7 +2,7 @@ import { mkdir, mkdtemp, rm, symlink } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect, onTestFinished, test } from 'vitest';
-import { edit } from '../../test/support/memory-database.ts';
+import { documentEdit } from '../../test/support/memory-database.ts';
 import { openNode } from '../node.ts';
 
 test('a reader that is still at work when its node has stopped gets an operating error', async () => {
@@ -10,7 +10,7 @@ test('a reader that is still at work when its node has stopped gets an operating
   onTestFinished(() => rm(dataDirectory, { recursive: true }));
   const node = await openNode({ dataDirectory, listen: '0' });
   const database = await node.databases.create('notes');
-  await database.edit([edit('a', {}), edit('b', {})]);
+  await database.edit([documentEdit('a', {}), documentEdit('b', {})]);
   const reader = database.snapshot(await database.holdCompaction()).documents[Symbol.asyncIterator]();
   await reader.next();
   await node.close();
@@ -27,7 +27,7 @@ test('a client reads no path of the server when the files of indexes cannot be r
   await mkdir(join(dataDirectory, 'indexes'), { recursive: true });
   await symlink('nowhere', join(dataDirectory, 'indexes', '000001.log'));
   const database = await node.databases.create('notes');
-  await database.edit([edit('_design/app', { views: { all: { map: 'function () {}' } } })]);
+  await database.edit([documentEdit('_design/app', { views: { all: { map: 'function () {}' } } })]);
   const answer = await fetch(`${node.url}/notes/_design/app/_view/all`);
   expect(await answer.json()).toEqual({
     error: 'internal_server_error',

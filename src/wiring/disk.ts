@@ -1,65 +1,72 @@
-import { followAdminMarker } from '../access/admin-marker.ts';
-import type { Addresses } from '../cluster/addresses.ts';
+import { enforceAdminMarkerFile } from '../access/admin-marker.ts';
+import type { NodeAddressBook } from '../cluster/addresses.ts';
 import {
+  createInMemoryNodeIdentity,
   type NodeIdentity,
-  openIdentity,
-  passingIdentity,
-  rememberPlace,
-  rememberSeparated,
+  openNodeIdentity,
+  saveDataDirectoryLocation,
+  saveNewClusterIdentity,
 } from '../cluster/identity.ts';
-import { askPeerUuid } from '../cluster/peer-questions.ts';
+import { fetchClusterUuid } from '../cluster/peer-questions.ts';
 import type { NodeSettings } from '../config/config.ts';
 import { Databases } from '../database/databases.ts';
 import { TercetError } from '../errors/errors.ts';
-import type { NodeFunctions } from '../functions/node-functions.ts';
-import type { ConnectOptionsSource } from '../runtime/certificates.ts';
-import { digest128 } from '../runtime/digest.ts';
-import type { Log } from '../runtime/log.ts';
-import type { Clock, Random } from '../runtime/ports.ts';
-import type { WriteRoutes } from '../services/strategy.ts';
-import type { NodeStore } from './machine.ts';
-import { separate } from './separating.ts';
+import type { DesignFunctionDispatcher } from '../functions/node-functions.ts';
+import type { TlsConnectOptionsSource } from '../runtime/certificates.ts';
+import { sha256Digest128 } from '../runtime/digest.ts';
+import type { Logger } from '../runtime/log.ts';
+import type { Clock, RandomSource } from '../runtime/ports.ts';
+import type { WriteRoutesByStrategy } from '../services/strategy.ts';
+import type { NodeKeyValueStore } from './machine.ts';
+import { forceNewCluster } from './separating.ts';
 
-interface Disk {
+interface DiskContext {
   readonly self: string;
-  readonly store: NodeStore;
-  readonly log: Log;
+  readonly store: NodeKeyValueStore;
+  readonly log: Logger;
   readonly clock: Clock;
-  readonly random: Random;
+  readonly random: RandomSource;
 }
 
 /** Finds out to which cluster the directory belongs. A copy becomes a cluster of its own here, if the options ask for that. */
-export async function identify(settings: NodeSettings, disk: Disk, trust: ConnectOptionsSource): Promise<NodeIdentity> {
-  if (!settings.isInMemory) await followAdminMarker(settings);
+export async function establishNodeIdentity(
+  settings: NodeSettings,
+  disk: DiskContext,
+  trust: TlsConnectOptionsSource,
+): Promise<NodeIdentity> {
+  if (!settings.isInMemory) await enforceAdminMarkerFile(settings);
   const diskUuid = disk.store.identity;
-  const askPeer = (url: string) => askPeerUuid(url, { clock: disk.clock, trust });
-  const open = settings.isInMemory ? passingIdentity : openIdentity;
+  const askPeer = (url: string) => fetchClusterUuid(url, { clock: disk.clock, trust });
+  const open = settings.isInMemory ? createInMemoryNodeIdentity : openNodeIdentity;
   const identity = await open({ settings, directoryUuid: diskUuid, askPeer });
   if (identity.mustSeparate === true) {
-    await separate({ ...disk, diskUuid, databases: createDatabases(disk) });
-    await rememberSeparated(settings, identity);
+    await forceNewCluster({ ...disk, diskUuid, databases: createLocalDatabases(disk) });
+    await saveNewClusterIdentity(settings, identity);
     disk.log.info({ cluster: identity.clusterUuid }, 'the copied data directory is a cluster of its own now');
   }
   return identity;
 }
 
-export function createDatabases({ clock, log, random, self, store }: Disk, functions?: NodeFunctions): Databases {
+export function createLocalDatabases(
+  { clock, log, random, self, store }: DiskContext,
+  functions?: DesignFunctionDispatcher,
+): Databases {
   return new Databases({
     store,
     node: self,
-    digest: digest128,
+    digest: sha256Digest128,
     clock,
     random,
-    ...(functions && { judge: functions.judge }),
+    ...(functions && { runValidation: functions.judge }),
     onBackgroundFailure: (work, err) => {
       // A change of the leader, or a switch, interrupts such work in a healthy cluster.
-      const isPassing = err instanceof TercetError && err.status === 503;
-      log[isPassing ? 'warn' : 'error']({ err }, `${work} failed`);
+      const isTransient = err instanceof TercetError && err.status === 503;
+      log[isTransient ? 'warn' : 'error']({ err }, `${work} failed`);
     },
   });
 }
 
-export async function loadDatabases(databases: Databases, routes: WriteRoutes): Promise<void> {
+export async function openStoredDatabases(databases: Databases, routes: WriteRoutesByStrategy): Promise<void> {
   await databases.open(
     (database, replication, local) => routes[replication.strategy](database, replication, local) ?? local,
   );
@@ -67,12 +74,16 @@ export async function loadDatabases(databases: Databases, routes: WriteRoutes): 
 }
 
 /** Notes where the data directory is, as soon as there are peers: a copy of it is dangerous only to them. */
-export function followPlace({ dataDirectory }: NodeSettings, addresses: Addresses, onDefect: (error: unknown) => void) {
-  const note = () => {
+export function recordDataDirectoryLocation(
+  { dataDirectory }: NodeSettings,
+  addresses: NodeAddressBook,
+  onDefect: (error: unknown) => void,
+) {
+  const record = () => {
     if (addresses.peers().length === 0) return;
     stop();
-    rememberPlace(dataDirectory).catch(onDefect);
+    saveDataDirectoryLocation(dataDirectory).catch(onDefect);
   };
-  const stop = addresses.onChange(note);
-  note();
+  const stop = addresses.onChange(record);
+  record();
 }

@@ -1,31 +1,31 @@
 /** Stands between an embedding program and the engine, which trusts its callers. The types are in embedded.ts. */
 
-import type { NodeWholeness } from '../cluster/wholeness/wholeness.ts';
-import { settableDepthMax } from '../config/config.ts';
+import type { NodeReadinessGate } from '../cluster/wholeness/wholeness.ts';
+import { jsonDepthHardMax } from '../config/config.ts';
 import type { Database } from '../database/database.ts';
 import type { Databases } from '../database/databases.ts';
 import type { DocumentEdit } from '../database/model.ts';
-import { bodyNames } from '../document/document.ts';
+import { bodyFieldNamesOf } from '../document/document.ts';
 import { canonicalJson } from '../document/json/canonical-json.ts';
-import { JsonFault } from '../document/json/json-reader.ts';
-import { readJsonText } from '../document/json/json-text.ts';
+import { JsonParseError } from '../document/json/json-reader.ts';
+import { parseLosslessJson } from '../document/json/json-text.ts';
 import { isJsonObject } from '../document/json/json-values.ts';
-import { isNestedDeeper } from '../document/json/nesting.ts';
-import { EncodingFault } from '../document/text/text-encoding.ts';
+import { exceedsJsonDepth } from '../document/json/nesting.ts';
+import { CharsetDecodingError } from '../document/text/text-encoding.ts';
 import { failure } from '../errors/errors.ts';
 import type { Databases as EmbeddedDatabases } from './embedded.ts';
 
 /** The databases as a program sees them that embeds the node: it gets none of which the node has only a part. */
-export function embeddedDatabases(
+export function createEmbeddedDatabasesApi(
   databases: Databases,
-  wholeness: NodeWholeness,
+  readiness: NodeReadinessGate,
   onListenerError: (error: unknown) => void,
 ): Databases & EmbeddedDatabases {
-  return withMembers(databases, {
+  return withOverrides(databases, {
     create: async (...all) => guarded(await databases.create(...all)),
     load: async (...all) => guarded(await databases.load(...all)),
     get(name) {
-      wholeness.requireReadable(name);
+      readiness.requireReadable(name);
       return guarded(databases.get(name));
     },
     // Listeners run within a commit, so an error of theirs would make a stored write look failed.
@@ -50,9 +50,15 @@ function guarded(database: Database) {
 
 function guard(database: Database) {
   const { feed } = database;
-  return withMembers(database, {
-    edit: async (edits, options?) => database.edit(edits.map(withCleanBody), options),
-    // Released programs find these members of the feed on the database.
+  return withOverrides(database, {
+    edit: async (edits, options?) => database.edit(edits.map(withCanonicalBody), options),
+    // Released programs know these members of the database and of its feed by these names.
+    inTurn: database.batchContext,
+    get mending() {
+      return database.repairer;
+    },
+    settleConflicts: database.resolveConflicts.bind(database),
+    conflictsSettled: database.whenConflictsResolved.bind(database),
     changesAfter: feed.changesAfter.bind(feed),
     hasAll: feed.hasAll.bind(feed),
     hasCaughtUpWith: feed.hasCaughtUpWith.bind(feed),
@@ -61,33 +67,36 @@ function guard(database: Database) {
     indexedNow: feed.indexedNow.bind(feed),
     mayHaveChangedSince: feed.mayHaveChangedSince.bind(feed),
     readThrough: feed.readThrough.bind(feed),
-    visibleMark: feed.visibleMark.bind(feed),
+    visibleMark: feed.visiblePosition.bind(feed),
   });
 }
 
 /** Answers are made of the stored bytes without a look at them, so even a line end in a body would break an answer. */
-function withCleanBody(edit: DocumentEdit): DocumentEdit {
+function withCanonicalBody(edit: DocumentEdit): DocumentEdit {
   const refusal = (fault: string) => failure('bad_request', `The body of ${JSON.stringify(edit.id)} ${fault}`);
   if (!(edit.body instanceof Uint8Array)) throw refusal('must be a Uint8Array.');
-  if (isNestedDeeper(edit.body, settableDepthMax)) throw refusal('is nested too deeply.');
+  if (exceedsJsonDepth(edit.body, jsonDepthHardMax)) throw refusal('is nested too deeply.');
   try {
     // A deletion needs no body.
-    const value = edit.deleted && edit.body.length === 0 ? {} : readJsonText(edit.body);
+    const value = edit.deleted && edit.body.length === 0 ? {} : parseLosslessJson(edit.body);
     if (!isJsonObject(value)) throw refusal('must be a JSON object.');
-    const { _id, _rev, ...members } = value;
-    if (bodyNames(members).length < Object.keys(members).length)
+    const { _id, _rev, ...fields } = value;
+    if (bodyFieldNamesOf(fields).length < Object.keys(fields).length)
       throw refusal('has a name that begins with an underscore.');
-    return { ...edit, body: Buffer.from(canonicalJson(members, settableDepthMax)) };
+    return { ...edit, body: Buffer.from(canonicalJson(fields, jsonDepthHardMax)) };
   } catch (error) {
-    const isOfBody = error instanceof JsonFault || error instanceof EncodingFault;
+    const isOfBody = error instanceof JsonParseError || error instanceof CharsetDecodingError;
     throw isOfBody ? refusal(`is not JSON: ${error.message}`) : error;
   }
 }
 
-function withMembers<Engine extends object, Own extends Partial<Engine>>(engine: Engine, own: Own): Own & Engine {
+function withOverrides<Engine extends object, Own extends Partial<Engine>>(
+  engine: Engine,
+  overrides: Own,
+): Own & Engine {
   return new Proxy(engine, {
     get(_, key) {
-      const member: unknown = Reflect.get(Object.hasOwn(own, key) ? own : engine, key);
+      const member: unknown = Reflect.get(Object.hasOwn(overrides, key) ? overrides : engine, key);
       // Methods reach private fields, which a proxy does not have.
       return typeof member === 'function' ? member.bind(engine) : member;
     },

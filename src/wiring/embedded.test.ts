@@ -37,11 +37,11 @@ it.each([
   ['{}\n', ''],
   ['{"_id":"b","n":1,"_rev":"9-a"}', ',"n":1'],
   ['\uFEFF{\r\n  "n": 12345678901234567890\r\n}', ',"n":12345678901234567890'],
-])('stores the body %j like a clean one', async (body, members) => {
+])('stores the body %j like a clean one', async (body, fields) => {
   const { databases, fetch } = await openAlone();
   await (await databases.create('notes')).edit([{ ...edit, body: Buffer.from(body) }]);
-  const answer = await fetch('/notes/a');
-  expect((await answer.text()).trim()).toBe(`{"_id":"a","_rev":${answer.headers.get('etag')}${members}}`);
+  const response = await fetch('/notes/a');
+  expect((await response.text()).trim()).toBe(`{"_id":"a","_rev":${response.headers.get('etag')}${fields}}`);
 });
 
 it.each(['[]', '{"n":', '{"_deleted":true}', `{"n":${'['.repeat(5_000)}${']'.repeat(5_000)}}`, '{"n":"\xff"}'])(
@@ -73,7 +73,7 @@ it('the deprecated members work', async () => {
   const { databases } = await openAlone();
   const notes = await databases.create('notes');
   await notes.edit([{ ...edit, user: 'anna' }], {});
-  expect(await notes.submit((turn) => turn.lastSequence)).toBe(notes.place);
+  expect(await notes.submit((batch) => batch.lastSequence)).toBe(notes.place);
   await databases.setAside('notes', 'old');
   expect(databases.get('old').documentCount()).toBe(1);
   expect(databases.count).toBe(databases.names().length);

@@ -5,17 +5,17 @@
 
 import type { Database as EngineDatabase } from '../database/database.ts';
 import type { Databases as EngineDatabases } from '../database/databases.ts';
-import type { ReplicaFeed as EngineFeed } from '../database/feed/replica-feed.ts';
+import type { ReplicaChangesFeed as EngineFeed } from '../database/feed/replica-feed.ts';
 import type {
   AllDocumentsQuery,
   AllDocumentsRow,
   ChangesBatch,
   ChangesQuery,
   DatabaseInfo,
+  DocumentReadOptions,
+  DocumentReadOutcome,
   EditOutcome,
   KeptAttachment,
-  ReadOptions,
-  ReadOutcome,
 } from '../database/model.ts';
 import type { Revision } from '../document/graph/revision.ts';
 
@@ -42,7 +42,7 @@ export interface Database extends DeprecatedOfDatabase {
   /** The counts and sizes of this replica. */
   info(): Promise<DatabaseInfo>;
   /** Gives the document at once, or says that it is `missing` or `deleted`. The bytes of its body belong to the node: do not change them. */
-  read(id: string, options?: ReadOptions): ReadOutcome;
+  read(id: string, options?: DocumentReadOptions): DocumentReadOutcome;
   /** Rows in the order of their ids, in chunks, from one snapshot. */
   allDocuments(query: AllDocumentsQuery): AsyncIterable<readonly AllDocumentsRow[]>;
   /** The changes feed, in batches. @throws `bad_request` for a `since` that is no token */
@@ -100,7 +100,7 @@ interface DeprecatedOfDatabase {
   /** @deprecated */ compact: EngineDatabase['compact'];
   /** @deprecated */ compactAll: EngineDatabase['compactAll'];
   /** @deprecated */ conflicts: EngineDatabase['conflicts'];
-  /** @deprecated */ conflictsSettled: EngineDatabase['conflictsSettled'];
+  /** @deprecated */ conflictsSettled: EngineDatabase['whenConflictsResolved'];
   /** @deprecated */ countRevisions: EngineDatabase['countRevisions'];
   /** @deprecated */ currentSequence: EngineDatabase['currentSequence'];
   /** @deprecated */ deleteLocal: EngineDatabase['deleteLocal'];
@@ -115,7 +115,7 @@ interface DeprecatedOfDatabase {
   /** @deprecated */ readonly hasValidation: EngineDatabase['hasValidation'];
   /** @deprecated */ history: EngineDatabase['history'];
   /** @deprecated */ holdCompaction: EngineDatabase['holdCompaction'];
-  /** @deprecated */ readonly inTurn: EngineDatabase['inTurn'];
+  /** @deprecated */ readonly inTurn: EngineDatabase['batchContext'];
   /** @deprecated */ readonly incarnation: EngineDatabase['incarnation'];
   /** @deprecated */ indexFeed: EngineFeed['indexFeed'];
   /** @deprecated */ indexedNow: EngineFeed['indexedNow'];
@@ -124,7 +124,7 @@ interface DeprecatedOfDatabase {
   /** @deprecated */ readonly leaderless: EngineDatabase['leaderless'];
   /** @deprecated */ localDocuments: EngineDatabase['localDocuments'];
   /** @deprecated */ mayHaveChangedSince: EngineFeed['mayHaveChangedSince'];
-  /** @deprecated */ readonly mending: EngineDatabase['mending'];
+  /** @deprecated */ readonly mending: EngineDatabase['repairer'];
   /** @deprecated */ openConflicts: EngineDatabase['openConflicts'];
   /** @deprecated */ openRevisions: EngineDatabase['openRevisions'];
   /** @deprecated */ readonly place: EngineDatabase['place'];
@@ -149,13 +149,13 @@ interface DeprecatedOfDatabase {
   /** @deprecated */ setResolver: EngineDatabase['setResolver'];
   /** @deprecated */ setRevisionsLimit: EngineDatabase['setRevisionsLimit'];
   /** @deprecated */ setSecurity: EngineDatabase['setSecurity'];
-  /** @deprecated */ settleConflicts: EngineDatabase['settleConflicts'];
+  /** @deprecated */ settleConflicts: EngineDatabase['resolveConflicts'];
   /** @deprecated */ showConflict: EngineDatabase['showConflict'];
   /** @deprecated */ snapshot: EngineDatabase['snapshot'];
   /** @deprecated */ storeBlob: EngineDatabase['storeBlob'];
   /** @deprecated */ submit: EngineDatabase['submit'];
   /** @deprecated */ tombstoneCount: EngineDatabase['tombstoneCount'];
   /** @deprecated */ transact: EngineDatabase['transact'];
-  /** @deprecated */ visibleMark: EngineFeed['visibleMark'];
+  /** @deprecated */ visibleMark: EngineFeed['visiblePosition'];
   /** @deprecated */ writeLocal: EngineDatabase['writeLocal'];
 }

@@ -1,38 +1,41 @@
 /** Gives HTTP the parts of a node, and the facts that it tells about the node. */
 
 import { join } from 'node:path';
-import type { WrittenSettings } from '../access/written-settings.ts';
+import type { DynamicSettings } from '../access/written-settings.ts';
 import type { NodeSettings } from '../config/config.ts';
-import { type App, createApp } from '../http/app.ts';
-import { corsSettings } from '../http/exchange/cors.ts';
-import { writtenCorsSettings } from '../http/exchange/written-cors.ts';
-import type { Certificates } from '../runtime/certificates.ts';
-import type { Log } from '../runtime/log.ts';
-import type { Clock, Random } from '../runtime/ports.ts';
-import { packageDirectory, version } from '../runtime/version.ts';
-import { diskRoom } from '../store/disk-room.ts';
-import type { Store } from '../store/store.ts';
-import type { Network } from './network.ts';
-import { type WatchedServices, watch } from './watching.ts';
+import { createHttpApp, type HttpApp } from '../http/app.ts';
+import { corsSettingsForOrigins } from '../http/exchange/cors.ts';
+import { readStoredCorsSettings } from '../http/exchange/written-cors.ts';
+import type { TlsCertificates } from '../runtime/certificates.ts';
+import type { Logger } from '../runtime/log.ts';
+import type { Clock, RandomSource } from '../runtime/ports.ts';
+import { packageDirectory, packageVersion } from '../runtime/version.ts';
+import { readDiskSpace } from '../store/disk-room.ts';
+import type { KeyValueStore } from '../store/store.ts';
+import type { PeerNetwork } from './network.ts';
+import { createClusterMonitoring, type MonitoredNodeServices } from './watching.ts';
 
-interface AppContext extends Network {
-  readonly certificates: Certificates;
+interface AppContext extends PeerNetwork {
+  readonly certificates: TlsCertificates;
   readonly clock: Clock;
-  readonly random: Random;
+  readonly random: RandomSource;
   readonly clusterUuid: string;
-  readonly store: Store;
-  readonly written: WrittenSettings;
-  readonly log: Log;
+  readonly store: KeyValueStore;
+  readonly written: DynamicSettings;
+  readonly log: Logger;
 }
 
-export function createNodeApp(
+export function createNodeHttpApp(
   settings: NodeSettings,
   context: AppContext,
-  parts: Omit<WatchedServices, 'clock' | 'random' | 'node' | 'http' | 'settings' | 'reportDefect' | 'reportPage'>,
-): App {
+  parts: Omit<
+    MonitoredNodeServices,
+    'clock' | 'random' | 'node' | 'http' | 'settings' | 'reportDefect' | 'reportBlockedWebPage'
+  >,
+): HttpApp {
   const { addresses, certificates, clusterUuid, log, refusals, store, transport, written } = context;
-  const cors = corsSettings(settings.corsOrigins);
-  const services: WatchedServices = {
+  const cors = corsSettingsForOrigins(settings.corsOrigins);
+  const services: MonitoredNodeServices = {
     ...parts,
     clock: context.clock,
     random: context.random,
@@ -40,7 +43,7 @@ export function createNodeApp(
       name: settings.name,
       region: settings.region,
       clusterUuid,
-      version,
+      version: packageVersion,
       get url() {
         return addresses.urlOf(settings.name);
       },
@@ -50,15 +53,15 @@ export function createNodeApp(
       isOpen: settings.admins.size === 0,
       storeHealth: () => store.health(),
       peerRefusals: () => [...refusals].map(([peer, reason]) => ({ peer, reason })),
-      diskRoom: async () => (settings.isInMemory ? undefined : diskRoom(settings.dataDirectory)),
+      diskSpace: async () => (settings.isInMemory ? undefined : readDiskSpace(settings.dataDirectory)),
       storeDamage: () => {
-        const { keys, mendedBytes } = store.damage();
-        return { lost: keys.length, mendedBytes };
+        const { keys, repairedBytes } = store.damage();
+        return { lost: keys.length, repairedBytes };
       },
     },
     http: {
       get cors() {
-        return cors ?? writtenCorsSettings(written);
+        return cors ?? readStoredCorsSettings(written);
       },
       isCorsByOption: cors !== undefined,
       consoleDirectory: settings.hasConsole ? join(packageDirectory, 'dist', 'console') : undefined,
@@ -66,17 +69,17 @@ export function createNodeApp(
     },
     settings: written,
     tls: {
-      get shown() {
-        return certificates.shown;
+      get serverCertificate() {
+        return certificates.serverCertificate;
       },
       isOptional: settings.tls.isOptional,
       trust: context.trust,
       onRenewed: (listener) => certificates.onRenewed(listener),
     },
     ...(transport.takesPeers && { acceptPeer: transport.accept }),
-    reportPage: (text) => log.warn({}, text),
+    reportBlockedWebPage: (text) => log.warn({}, text),
     reportDefect: (error, request) => log.error({ err: error, request }, 'answered 500, which is a defect'),
     warn: (fields, message) => log.warn(fields, message),
   };
-  return createApp({ ...services, watching: watch(services, context) });
+  return createHttpApp({ ...services, watching: createClusterMonitoring(services, context) });
 }

@@ -1,35 +1,35 @@
 /** Lets a node copy multi-leader databases from the peers that its region chooses, and lets them copy from it. */
 
-import type { Addresses } from '../cluster/addresses.ts';
+import type { NodeAddressBook } from '../cluster/addresses.ts';
 import type { Databases } from '../database/databases.ts';
-import { PeerLinks, type PeerLinksContext } from '../multi-leader/links/peer-links.ts';
-import type { Region } from '../multi-leader/regions/region.ts';
-import { CopiedDatabases } from '../multi-leader/stream/copied-databases.ts';
-import { StreamSource, type StreamSourceContext } from '../multi-leader/stream/source.ts';
-import type { NodeReplications } from '../replicator/replications.ts';
+import { ReplicationLinks, type ReplicationLinksContext } from '../multi-leader/links/peer-links.ts';
+import type { RegionManager } from '../multi-leader/regions/region.ts';
+import { MultiLeaderReplicaRegistry } from '../multi-leader/stream/copied-databases.ts';
+import { LeaderStreamServer, type LeaderStreamServerContext } from '../multi-leader/stream/source.ts';
+import type { NodeReplicator } from '../replicator/replications.ts';
 
 interface LinksContext
-  extends Omit<PeerLinksContext, 'copied' | 'others' | 'scheduler'>,
-    Pick<StreamSourceContext, 'inbox' | 'random'> {
-  readonly addresses: Addresses;
+  extends Omit<ReplicationLinksContext, 'copied' | 'others' | 'scheduler'>,
+    Pick<LeaderStreamServerContext, 'inbox' | 'random'> {
+  readonly addresses: NodeAddressBook;
   readonly databases: Databases;
-  readonly region: Region;
-  readonly replications: NodeReplications;
+  readonly region: RegionManager;
+  readonly replications: NodeReplicator;
 }
 
 /** Returns a part, which also answers how far this node has copied another one. */
-export function linkToPeers(context: LinksContext) {
+export function createMultiLeaderLinks(context: LinksContext) {
   const { addresses, databases, region, replications } = context;
   const { scheduler } = replications;
-  const copied = new CopiedDatabases(databases);
-  const source = new StreamSource({ ...context, copied, isCurrent: () => region.isCurrent });
-  const links = new PeerLinks({ ...context, copied, scheduler, others: () => region.others() });
-  replications.showStreams(() => links.streamed());
+  const copied = new MultiLeaderReplicaRegistry(databases);
+  const source = new LeaderStreamServer({ ...context, copied, isCurrent: () => region.isCurrent });
+  const links = new ReplicationLinks({ ...context, copied, scheduler, others: () => region.others() });
+  replications.showStreams(() => links.streamedDatabases());
   const follow = () => links.follow(region.sources());
   return {
     copied,
     copiedFrom: (peer: string) => links.pulledFrom(region.sourceOf(peer)),
-    lookAgain: (peer: string, database: string) => links.lookAgain(region.sourceOf(peer), database),
+    recheckSkipped: (peer: string, database: string) => links.recheckSkipped(region.sourceOf(peer), database),
     start: () => {
       follow();
       addresses.onChange(follow);

@@ -1,38 +1,47 @@
 /** How a node reaches the other nodes and proves itself to them. */
 
-import { type ProvenRequest, peerProofHeader, peerProofs, provePeer } from '../access/peer-proof.ts';
-import { Addresses } from '../cluster/addresses.ts';
-import { type NodeIdentity, rememberLearned } from '../cluster/identity.ts';
-import { type Asker, askAgain, askForNodes } from '../cluster/peer-questions.ts';
+import {
+  createPeerProofVerifier,
+  peerProofHeader,
+  type SignedPeerRequest,
+  signPeerRequest,
+} from '../access/peer-proof.ts';
+import { NodeAddressBook } from '../cluster/addresses.ts';
+import { type NodeIdentity, saveLearnedPeerAddresses } from '../cluster/identity.ts';
+import {
+  fetchClusterNodeUrls,
+  type PeerHttpRequestContext,
+  retryUntilPeerResponds,
+} from '../cluster/peer-questions.ts';
 import {
   limits as defaultLimits,
   type NodeSettings,
-  nodeUrl,
+  normalizeNodeUrl,
   OptionsError,
-  type Peer,
-  peersInTheOpen,
+  type PeerNode,
+  unencryptedRemotePeers,
 } from '../config/config.ts';
-import { isWildcard, schemeOf, shownHost } from '../http/listening.ts';
-import { Inbox } from '../peers/inbox.ts';
-import { createPeerTransport, noPeers, type PeerTransport } from '../peers/peer-transport.ts';
-import { tapHandlers, tapTransport, type Wiretap } from '../peers/wiretap.ts';
-import type { ConnectOptionsSource } from '../runtime/certificates.ts';
-import type { Log } from '../runtime/log.ts';
-import type { Clock, Random } from '../runtime/ports.ts';
+import { formatUrlHost, isWildcardHost, urlSchemeOf } from '../http/listening.ts';
+import { PeerInbox } from '../peers/inbox.ts';
+import { createPeerTransport, noopPeerTransport, type PeerTransport } from '../peers/peer-transport.ts';
+import { type PeerWiretap, tapPeerHandlers, tapPeerTransport } from '../peers/wiretap.ts';
+import type { TlsConnectOptionsSource } from '../runtime/certificates.ts';
+import type { Logger } from '../runtime/log.ts';
+import type { Clock, RandomSource } from '../runtime/ports.ts';
 
 /** Room for the method, path and headers of a forwarded request, which `headerBytesMax` limits to much less. */
 const forwardedHeadBytesMax = 1_000_000;
 
-export interface Network {
-  readonly addresses: Addresses;
+export interface PeerNetwork {
+  readonly addresses: NodeAddressBook;
   readonly transport: PeerTransport;
-  readonly inbox: Inbox;
-  readonly wiretap: Wiretap;
-  readonly trust: ConnectOptionsSource;
+  readonly inbox: PeerInbox;
+  readonly wiretap: PeerWiretap;
+  readonly trust: TlsConnectOptionsSource;
   /** Undefined: this node takes no peers. */
   readonly peerSecret: string | undefined;
   /** Headers that prove this node to another one, for one request. */
-  readonly peerHeaders: (request: ProvenRequest) => Record<string, string>;
+  readonly peerHeaders: (request: SignedPeerRequest) => Record<string, string>;
   /** For each peer, why the two nodes do not speak with each other. This changes with every link. */
   readonly refusals: Map<string, string>;
   /** The refusals whose cause is the peer's release. Such a peer must not copy or forward over HTTP either. */
@@ -41,43 +50,45 @@ export interface Network {
 
 interface Ports {
   readonly clock: Clock;
-  readonly random: Random;
-  readonly log: Log;
+  readonly random: RandomSource;
+  readonly log: Logger;
 }
 
 /** The request by which a node asks another one about the cluster. */
-export const clusterQuestion: ProvenRequest = { method: 'GET', target: '/_cluster' };
+export const clusterStatusRequest: SignedPeerRequest = { method: 'GET', target: '/_cluster' };
 
 /** The transport dials nobody until it is started. */
-export async function openNetwork(
+export async function openPeerNetwork(
   settings: NodeSettings,
   identity: NodeIdentity,
-  trust: ConnectOptionsSource,
+  trust: TlsConnectOptionsSource,
   ports: Ports,
-): Promise<Network> {
-  const { name, secret: peerSecret = openSecret(settings) } = settings;
-  const peerHeaders: Network['peerHeaders'] = (request) =>
-    peerSecret === undefined ? {} : { [peerProofHeader]: provePeer(peerSecret, name, request, ports.clock.now()) };
+): Promise<PeerNetwork> {
+  const { name, secret: peerSecret = loopbackSecret(settings) } = settings;
+  const peerHeaders: PeerNetwork['peerHeaders'] = (request) =>
+    peerSecret === undefined
+      ? {}
+      : { [peerProofHeader]: signPeerRequest(peerSecret, name, request, ports.clock.now()) };
   const addresses = await openAddresses(settings, identity, { clock: ports.clock, peerHeaders, trust });
   const wiretap = { listener: undefined };
-  const means = {
+  const network = {
     addresses,
     wiretap,
     trust,
     peerSecret,
     peerHeaders,
-    inbox: new Inbox(name),
+    inbox: new PeerInbox(name),
     refusals: new Map(),
     tooOldPeers: new Map(),
   };
-  return { ...means, transport: tapTransport(wiretap, createTransport(settings, identity, means, ports)) };
+  return { ...network, transport: tapPeerTransport(wiretap, createTransport(settings, identity, network, ports)) };
 }
 
-export function tellOfOpenPeers(peers: readonly Peer[], log: Log): void {
-  const open = peersInTheOpen(peers);
-  if (open.length === 0) return;
+export function warnOfUnencryptedPeers(peers: readonly PeerNode[], log: Logger): void {
+  const unencrypted = unencryptedRemotePeers(peers);
+  if (unencrypted.length === 0) return;
   log.warn(
-    { peers: open.map(({ name }) => name) },
+    { peers: unencrypted.map(({ name }) => name) },
     'messages between this node and these peers leave the machine without TLS: see --tls-cert, or use a network that nobody else reaches',
   );
 }
@@ -86,7 +97,7 @@ export function tellOfOpenPeers(peers: readonly Peer[], log: Log): void {
  * Nodes without admins and secret are all on one machine, where everybody is an admin. This text protects nothing, but it lets
  * them recognise each other.
  */
-function openSecret({ admins }: NodeSettings): string | undefined {
+function loopbackSecret({ admins }: NodeSettings): string | undefined {
   return admins.size > 0 ? undefined : 'tercet on loopback';
 }
 
@@ -94,22 +105,25 @@ function openSecret({ admins }: NodeSettings): string | undefined {
 async function openAddresses(
   settings: NodeSettings,
   identity: NodeIdentity,
-  { peerHeaders, ...asker }: Pick<Network, 'peerHeaders'> & Asker,
-): Promise<Addresses> {
+  { peerHeaders, ...requester }: Pick<PeerNetwork, 'peerHeaders'> & PeerHttpRequestContext,
+): Promise<NodeAddressBook> {
   const { name, advertise, join, listen: address, peers } = settings;
-  const asked =
-    join === undefined ? undefined : await askAgain(() => askForNodes(join, peerHeaders(clusterQuestion), asker));
-  if (asked !== undefined && !settings.isInMemory) await rememberLearned(settings, identity, asked);
-  const learned = asked ?? identity.learned ?? [];
+  const fetched =
+    join === undefined
+      ? undefined
+      : await retryUntilPeerResponds(() => fetchClusterNodeUrls(join, peerHeaders(clusterStatusRequest), requester));
+  if (fetched !== undefined && !settings.isInMemory) await saveLearnedPeerAddresses(settings, identity, fetched);
+  const learned = fetched ?? identity.learned ?? [];
   if (join !== undefined && learned.length === 0) {
     throw new OptionsError(
       `The node at ${join} (--join) does not show its cluster to this one: give both the same secret.`,
     );
   }
-  const isKnown = address.port !== 0 && !isWildcard(address.host);
+  const isKnown = address.port !== 0 && !isWildcardHost(address.host);
   const url =
-    advertise ?? (isKnown ? `${schemeOf(settings.tls)}://${shownHost(address.host)}:${address.port}` : undefined);
-  return new Addresses({ self: name, url, fixed: peers, learned });
+    advertise ??
+    (isKnown ? `${urlSchemeOf(settings.tls)}://${formatUrlHost(address.host)}:${address.port}` : undefined);
+  return new NodeAddressBook({ self: name, url, fixed: peers, learned });
 }
 
 /**
@@ -123,11 +137,11 @@ function frameBytesMaxOf({ requestBodyBytesMax }: NodeSettings['limits']): numbe
 function createTransport(
   { name, limits }: NodeSettings,
   { clusterUuid: cluster }: NodeIdentity,
-  { addresses, inbox, peerSecret: secret, refusals, tooOldPeers, trust, wiretap }: Omit<Network, 'transport'>,
+  { addresses, inbox, peerSecret: secret, refusals, tooOldPeers, trust, wiretap }: Omit<PeerNetwork, 'transport'>,
   { clock, log, random }: Ports,
 ): PeerTransport {
-  if (secret === undefined) return noPeers;
-  const { check } = peerProofs(secret, clock);
+  if (secret === undefined) return noopPeerTransport;
+  const { check } = createPeerProofVerifier(secret, clock);
   return createPeerTransport({
     self: name,
     cluster,
@@ -143,23 +157,23 @@ function createTransport(
         { peer: peer.name, url: peer.url, before },
         'a peer is at another address now: correct --peers where it is named there',
       );
-      addresses.found(peer);
+      addresses.recordMovedPeer(peer);
     },
-    onStranger: (stranger) => {
-      const url = nodeUrl(stranger.url);
-      if (url !== undefined) addresses.dialledBy({ name: stranger.name, url });
+    onUnknownPeer: (unknownPeer) => {
+      const url = normalizeNodeUrl(unknownPeer.url);
+      if (url !== undefined) addresses.recordInboundPeer({ name: unknownPeer.name, url });
     },
-    prover: { prove: (request) => provePeer(secret, name, request, clock.now()), check },
+    prover: { prove: (request) => signPeerRequest(secret, name, request, clock.now()), check },
     onState: (peer, state) => {
       if (state.kind === 'down' && state.isRefused) refusals.set(peer, state.reason.replace(/^\d{3}: /, ''));
       else if (state.kind !== 'connecting') refusals.delete(peer);
       if (state.kind === 'down' && state.isTooOld === true) tooOldPeers.set(peer, state.reason);
       else if (state.kind !== 'connecting') tooOldPeers.delete(peer);
-      if (state.kind === 'down' && state.isGone === true) inbox.tellGone(peer);
+      if (state.kind === 'down' && state.isGone === true) inbox.notifyPeerGone(peer);
     },
-    onPulseStopped: (peer) => inbox.tellGone(peer),
+    onHeartbeatStopped: (peer) => inbox.notifyPeerGone(peer),
     limits: { frameBytesMax: frameBytesMaxOf(limits) },
-    ...tapHandlers(wiretap, inbox),
+    ...tapPeerHandlers(wiretap, inbox),
     onDefect: (error) => log.error({ err: error }, 'a defect in a message to or from a peer'),
   });
 }

@@ -1,38 +1,41 @@
 import { afterEach, expect, test } from 'vitest';
-import { testDatabases } from '../../test/support/memory-database.ts';
+import { createTestDatabases } from '../../test/support/memory-database.ts';
 import {
   closeClusterNodes,
-  createDirectory,
-  leaderAmong,
+  createTestDataDirectory,
   startClusterNode,
+  waitForLeaderAmong,
 } from '../../test/support/single-leader-nodes.ts';
-import { readGroup, writeRecord } from '../log/group/founding.ts';
-import { clusterGroup } from '../log/group/kinds.ts';
-import { diskOf } from '../log/group/node-id.ts';
+import { readStoredRaftGroup, writeRaftGroupRecord } from '../log/group/founding.ts';
+import { clusterRaftGroupNumber } from '../log/group/kinds.ts';
+import { diskIdOf } from '../log/group/node-id.ts';
 import { systemClock } from '../runtime/system-clock.ts';
 import { systemRandom } from '../runtime/system-random.ts';
-import { separate } from './separating.ts';
+import { forceNewCluster } from './separating.ts';
 
 afterEach(closeClusterNodes);
 
 test('a node that was taken in anew, as its disk had lost something, leads the cluster that its copy becomes', async () => {
-  const directory = createDirectory();
+  const directory = createTestDataDirectory();
   const before = await startClusterNode('n1', ['n1'], directory);
-  await leaderAmong([before]);
+  await waitForLeaderAmong([before]);
   await before.close();
   const { store } = directory;
-  const { founders } = (await readGroup({ store, group: clusterGroup }))!.record;
-  const copy = { store, uuid: createDirectory().uuid };
-  await writeRecord({ store, group: clusterGroup }, { founders, isJoining: false, disk: diskOf(founders[0]!) });
-  await separate({
+  const { founders } = (await readStoredRaftGroup({ store, group: clusterRaftGroupNumber }))!.record;
+  const copy = { store, uuid: createTestDataDirectory().uuid };
+  await writeRaftGroupRecord(
+    { store, group: clusterRaftGroupNumber },
+    { founders, isJoining: false, disk: diskIdOf(founders[0]!) },
+  );
+  await forceNewCluster({
     clock: systemClock,
     random: systemRandom,
     store,
     diskUuid: copy.uuid,
     self: 'n1',
     log: { info: () => {}, warn: () => {}, error: () => {} },
-    databases: testDatabases(store),
+    databases: createTestDatabases(store),
   });
   const after = await startClusterNode('n1', ['n1'], copy);
-  expect(await leaderAmong([after])).toBe(after);
+  expect(await waitForLeaderAmong([after])).toBe(after);
 });

@@ -2,33 +2,37 @@
 
 import type { Cluster } from '../cluster/cluster.ts';
 import type { NodeSettings } from '../config/config.ts';
-import { objectParameters } from '../http/input/parameters.ts';
-import { conflictResolver, mustBeKnown, replicationChoice } from '../http/input/replication-parameters.ts';
-import type { JsonObject } from '../services/services.ts';
-import { Sharing, type SharingContext } from '../sharing/sharing.ts';
+import { parameterSourceOfJson } from '../http/input/parameters.ts';
+import {
+  parseConflictResolver,
+  parseReplicationSettings,
+  rejectUnknownSettings,
+} from '../http/input/replication-parameters.ts';
+import type { ClientJsonDocument } from '../services/services.ts';
+import { DatabaseSharing, type DatabaseSharingContext } from '../sharing/sharing.ts';
 
-interface Context extends Pick<SharingContext, 'clock' | 'databases' | 'isOfUser' | 'log'> {
+interface Context extends Pick<DatabaseSharingContext, 'clock' | 'databases' | 'isOfUser' | 'log'> {
   readonly cluster: Cluster;
   readonly isAdmin: (name: string) => boolean;
 }
 
-export function createSharing({ providers }: NodeSettings, context: Context): Sharing {
+export function createDatabaseSharing({ providers }: NodeSettings, context: Context): DatabaseSharing {
   // The people of such a provider keep their names when an admin deletes their accounts with passwords.
   const hasPlainNames = Object.values(providers).some(({ plain_names }) => plain_names === true);
-  return new Sharing({
+  return new DatabaseSharing({
     ...context,
     signsInOtherwise: (name) => hasPlainNames || context.isAdmin(name),
-    replicationOf: (replication) => parseReplication(replication, context.cluster),
+    replicationOf: (replication) => parseReplicationForCluster(replication, context.cluster),
   });
 }
 
 /** The settings that a `replication` object gives with the present members. @throws TercetError `bad_request` */
-export function parseReplication(replication: JsonObject, cluster: Cluster) {
-  const parameters = objectParameters(replication);
-  const choice = replicationChoice(parameters, {
+export function parseReplicationForCluster(replication: ClientJsonDocument, cluster: Cluster) {
+  const parameters = parameterSourceOfJson(replication);
+  const choice = parseReplicationSettings(parameters, {
     nodes: cluster.ownersMax() ?? 1,
-    standard: 'single-leader',
+    defaultStrategy: 'single-leader',
   });
-  mustBeKnown(replication, choice);
-  return { choice, resolver: conflictResolver(parameters, choice) };
+  rejectUnknownSettings(replication, choice);
+  return { choice, resolver: parseConflictResolver(parameters, choice) };
 }

@@ -1,33 +1,33 @@
 import { expect, onTestFinished, test } from 'vitest';
-import { closeReplicaNodes, startReplica } from '../../test/support/leaderless-nodes.ts';
-import { openTestDatabases, write } from '../../test/support/memory-database.ts';
-import { NodeStage, openStage } from '../cluster/wholeness/stage.ts';
-import { NodeWholeness } from '../cluster/wholeness/wholeness.ts';
-import { settingsFrom } from '../leaderless/core/presets.ts';
-import { clusterGroup } from '../log/group/kinds.ts';
-import { MovingReplicas } from '../multi-leader/regions/moving-replicas.ts';
+import { closeLeaderlessNodes, startLeaderlessNode } from '../../test/support/leaderless-nodes.ts';
+import { openTestDatabases, writeDocument } from '../../test/support/memory-database.ts';
+import { openReadinessStageTracker, ReadinessStageTracker } from '../cluster/wholeness/stage.ts';
+import { NodeReadinessGate } from '../cluster/wholeness/wholeness.ts';
+import { buildLeaderlessSettings } from '../leaderless/core/presets.ts';
+import { clusterRaftGroupNumber } from '../log/group/kinds.ts';
+import { ReplacedReplicaTracker } from '../multi-leader/regions/moving-replicas.ts';
 import { systemClock } from '../runtime/system-clock.ts';
-import { appliedKeyOf } from '../store/keys.ts';
+import { appliedLogPositionKey } from '../store/keys.ts';
 import { createMemoryStore } from '../store/memory-store.ts';
-import { embeddedDatabases } from './embedded-guards.ts';
+import { createEmbeddedDatabasesApi } from './embedded-guards.ts';
 
 test('the replica of a region answers only when the documents of the own one were brought into it', async () => {
   const store = createMemoryStore();
   const databases = await openTestDatabases(store);
-  const moving = new MovingReplicas(databases);
-  const wholeness = new NodeWholeness({
+  const moving = new ReplacedReplicaTracker(databases);
+  const readiness = new NodeReadinessGate({
     databases,
     moving,
-    stage: new NodeStage(store, 'whole'),
+    stage: new ReadinessStageTracker(store, 'whole'),
     cluster: { hasDocuments: () => true, isFounding: () => false },
     region: { place: 'inside' },
-    leaderless: { place: () => undefined, unfilled: () => [] },
-    drops: { isDue: () => false },
+    leaderless: { placementOf: () => undefined, bootstrappingReplicas: () => [] },
+    drops: { isDropPending: () => false },
     clock: systemClock,
   });
-  const embedded = embeddedDatabases(databases, wholeness, (error) => expect.unreachable(String(error)));
+  const embedded = createEmbeddedDatabasesApi(databases, readiness, (error) => expect.unreachable(String(error)));
   const strategy = 'multi-leader';
-  await write(await embedded.create('notes'), 'own', {});
+  await writeDocument(await embedded.create('notes'), 'own', {});
   await databases.setAside('notes', 'notes-local-1', {
     strategy,
     movesInto: 'notes',
@@ -38,52 +38,54 @@ test('the replica of a region answers only when the documents of the own one wer
 
   const reason = 'is bringing the documents of notes-local-1 into its region';
   expect(() => embedded.get('notes')).toThrow(reason);
-  expect(wholeness.lack()).toEqual({ reason: `this node ${reason}`, isReady: false });
-  expect([wholeness.holdsUp('notes', 'read'), wholeness.holdsUp('notes', 'copy')]).toEqual([true, false]);
-  const waiting = wholeness.admit('notes', 'write');
-  moving.offered('notes-local-1');
+  expect(readiness.problem()).toEqual({ reason: `this node ${reason}`, isReady: false });
+  expect([readiness.wouldWait('notes', 'read'), readiness.wouldWait('notes', 'copy')]).toEqual([true, false]);
+  const waiting = readiness.admit('notes', 'write');
+  moving.recordOffered('notes-local-1');
   await waiting;
-  expect([wholeness.lack(), embedded.get('notes').name]).toEqual([undefined, 'notes']);
+  expect([readiness.problem(), embedded.get('notes').name]).toEqual([undefined, 'notes']);
 });
 
 test('a node that crashes while it is being filled goes on in the same stage', async () => {
   let store = createMemoryStore();
   const restart = () => {
     store = store.crash();
-    return openStage(store, { hasPeers: true });
+    return openReadinessStageTracker(store, { hasPeers: true });
   };
   await restart();
-  await store.commit([{ kind: 'put', key: appliedKeyOf(clusterGroup), value: Buffer.from('{"index":7}') }]);
+  await store.commit([
+    { kind: 'put', key: appliedLogPositionKey(clusterRaftGroupNumber), value: Buffer.from('{"index":7}') },
+  ]);
   const replaying = await restart();
-  expect(replaying.now).toBe('replaying');
+  expect(replaying.current).toBe('replaying');
   await replaying.enter('copying');
   const copying = await restart();
-  expect(copying.now).toBe('copying');
+  expect(copying.current).toBe('copying');
   await copying.enter('whole');
-  expect((await restart()).now).toBe('returning');
+  expect((await restart()).current).toBe('returning');
 });
 
 test('an emptied node is ready although a leaderless replica waits for an owner that was removed', async () => {
-  onTestFinished(closeReplicaNodes);
+  onTestFinished(closeLeaderlessNodes);
   const names = ['n1', 'n2', 'n3'];
   let members = names;
-  const { databases, replicas, store } = await startReplica('n1', {
+  const { databases, replicas, store } = await startLeaderlessNode('n1', {
     names,
     members: () => members,
-    settings: settingsFrom({}, 3),
+    settings: buildLeaderlessSettings({}, 3),
     disk: '11111111',
   });
-  const wholeness = new NodeWholeness({
+  const readiness = new NodeReadinessGate({
     databases,
-    moving: new MovingReplicas(databases),
-    stage: new NodeStage(store, 'whole'),
+    moving: new ReplacedReplicaTracker(databases),
+    stage: new ReadinessStageTracker(store, 'whole'),
     cluster: { hasDocuments: () => true, isFounding: () => false },
     region: { place: 'alone' },
     leaderless: replicas,
-    drops: { isDue: () => false },
+    drops: { isDropPending: () => false },
     clock: systemClock,
   });
-  expect(wholeness.lack()?.isReady).toBe(false);
+  expect(readiness.problem()?.isReady).toBe(false);
   members = ['n1', 'n2'];
-  expect(wholeness.lack()).toEqual({ isReady: true, reason: expect.stringContaining('the place of n3') });
+  expect(readiness.problem()).toEqual({ isReady: true, reason: expect.stringContaining('the place of n3') });
 });

@@ -1,38 +1,38 @@
 /** Connects the parts that keep a node from answering or merging with a part of its data, and a drop from deleting later writes. */
 
 import type { Cluster } from '../cluster/cluster.ts';
-import { type DropsContext, openDrops } from '../cluster/wholeness/drops.ts';
-import { NodeWholeness, type WholenessContext } from '../cluster/wholeness/wholeness.ts';
+import { type DatabaseDropGuardContext, openDatabaseDropGuard } from '../cluster/wholeness/drops.ts';
+import { NodeReadinessGate, type NodeReadinessGateContext } from '../cluster/wholeness/wholeness.ts';
 import type { Databases } from '../database/databases.ts';
-import type { CatalogContext } from '../log/catalog/catalog.ts';
-import { identityOf } from '../log/catalog/replication-choice.ts';
-import { MovingReplicas } from '../multi-leader/regions/moving-replicas.ts';
-import { applyRestTo } from '../multi-leader/regions/region-replicas.ts';
-import { isFilling } from '../replication/wholeness.ts';
+import type { CatalogStateMachineContext } from '../log/catalog/catalog.ts';
+import { clusterWideDatabaseIdentityOf } from '../log/catalog/replication-choice.ts';
+import { ReplacedReplicaTracker } from '../multi-leader/regions/moving-replicas.ts';
+import { applyRegionLogTailToDatabase } from '../multi-leader/regions/region-replicas.ts';
+import { isBootstrapStage } from '../replication/wholeness.ts';
 
-type GuardsContext = Omit<DropsContext, 'isCutOff' | 'readBarrier'> &
-  Omit<WholenessContext, 'drops' | 'moving'> & { readonly cluster: Cluster; readonly databases: Databases };
+type ReadinessGuardsContext = Omit<DatabaseDropGuardContext, 'isCutOff' | 'readBarrier'> &
+  Omit<NodeReadinessGateContext, 'drops' | 'moving'> & { readonly cluster: Cluster; readonly databases: Databases };
 
-export async function openGuards(context: GuardsContext) {
+export async function openReadinessGuards(context: ReadinessGuardsContext) {
   const { cluster, databases, leaderless, stage, store } = context;
   databases.holdMergesWhile((name) =>
     databases.replication(name).settings === undefined
-      ? isFilling(stage.now)
-      : leaderless.place(name)?.isWhole !== true,
+      ? isBootstrapStage(stage.current)
+      : leaderless.placementOf(name)?.isCaughtUp !== true,
   );
-  stage.onChange(() => databases.settleConflicts());
-  const drops = await openDrops({
+  stage.onChange(() => databases.resolveConflicts());
+  const drops = await openDatabaseDropGuard({
     ...context,
     readBarrier: () => cluster.readBarrier(),
-    isCutOff: () => stage.now === 'whole' && !cluster.knowsLeader(),
+    isCutOff: () => stage.current === 'whole' && !cluster.knowsLeader(),
   });
   cluster.beforeDrop((identity) => drops.announce(identity));
-  const keepsDropped: CatalogContext['keepsDropped'] = async (name) => {
+  const keepsDropped: CatalogStateMachineContext['keepsDropped'] = async (name) => {
     // The leader drops a `_replicator` that its log does not carry, to make room for one that it does. The documents then move there.
-    if (name !== '_replicator' && !drops.mustKeep(identityOf(databases, name))) return false;
-    await applyRestTo({ store, databases }, name);
+    if (name !== '_replicator' && !drops.mustKeep(clusterWideDatabaseIdentityOf(databases, name))) return false;
+    await applyRegionLogTailToDatabase({ store, databases }, name);
     return true;
   };
-  const moving = new MovingReplicas(databases);
-  return { drops, keepsDropped, moving, wholeness: new NodeWholeness({ ...context, drops, moving }) };
+  const moving = new ReplacedReplicaTracker(databases);
+  return { drops, keepsDropped, moving, readiness: new NodeReadinessGate({ ...context, drops, moving }) };
 }

@@ -44,7 +44,7 @@ test('memos of `notes` and of the own database stay in sight, and the next perso
   await signOut();
   await signInAs('anna');
   await page.getByRole('link', { name: 'Gift for Ben: a kite' }).click();
-  page.once('dialog', (question) => question.accept());
+  page.once('dialog', (dialog) => dialog.accept());
   await page.getByRole('article').getByLabel('Place').selectOption('notes');
   await expect.poll(() => everythingIn('notes')).toContain('Gift for Ben: a kite');
   await expect.poll(() => everythingIn('userdb-616e6e61')).not.toContain('Gift');
@@ -64,8 +64,8 @@ test('a reader sees who wrote each side of a conflict, and the app settles nothi
       [first, base],
       [one, a, base],
       [other, b, base],
-    ].map(([members, ...ids]) => ({
-      ...(members as object),
+    ].map(([fields, ...ids]) => ({
+      ...(fields as object),
       _id,
       _rev: `${ids.length}-${ids[0]}`,
       _revisions: { start: ids.length, ids },
@@ -123,7 +123,7 @@ test.each([
     await stage.request('PUT', `/${database}/_security`, { members: { names: ['anna'] } });
     await page.reload();
     await page.getByText('The account ben has no access here.').waitFor();
-    page.once('dialog', (question) => question.accept());
+    page.once('dialog', (dialog) => dialog.accept());
     await Promise.all([page.waitForEvent('load'), press(page, 'Remove from this device')]);
     await page.getByText('Synced', { exact: true }).waitFor();
     expect(await page.getByText('Bed at eight').count()).toBe(0);

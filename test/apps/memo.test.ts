@@ -127,7 +127,7 @@ test('a checklist is ticked in another tab offline, and comes back from an earli
     .toMatchObject({ text: '장보기\n- [x] 우유\n- [ ] 달걀 한 판\n- [ ] 두부\n#집안일' });
 
   await press(page, '삭제');
-  page.once('dialog', (question) => question.accept());
+  page.once('dialog', (dialog) => dialog.accept());
   await press(page, '휴지통 비우기');
   await expect.poll(() => stored(id)).toBeUndefined();
 }, 60_000);

@@ -6,9 +6,9 @@ import { createServer } from 'node:http';
 import { createRequire } from 'node:module';
 import { join } from 'node:path';
 import { expect, onTestFinished, test } from 'vitest';
-import { serveApps } from '../../src/dev/apps.ts';
-import { prepareSharing } from '../../src/dev/samples.ts';
-import { shareApps } from '../../src/dev/sharing.ts';
+import { serveExampleApps } from '../../src/dev/apps.ts';
+import { setUpExampleAppSharing } from '../../src/dev/samples.ts';
+import { startDevLanProxy } from '../../src/dev/sharing.ts';
 import { skipUnlessLong } from '../cases.ts';
 import { root } from '../end-to-end/build.ts';
 import { freePorts } from '../ports.ts';
@@ -56,11 +56,11 @@ test('the start page invites a phone, which signs up and writes in all apps with
   skipUnlessLong(context);
   const [port, second] = (await freePorts(2)) as [number, number];
   const served = { directory: join(root, 'dist', 'examples'), nodes: await nodeList() };
-  const invitation = await shareApps({ ...served, port: second, address: '127.0.0.1', key: 'c0de' });
-  await serveApps({ ...served, port, invitation });
+  const invitation = await startDevLanProxy({ ...served, port: second, address: '127.0.0.1', key: 'c0de' });
+  await serveExampleApps({ ...served, port, invitation });
   for (const name of ['calendar', 'notes', 'wiki'])
     await stage.admin.createDatabase(name, { strategy: 'multi-leader', ifAbsent: true });
-  await prepareSharing(stage.nodeUrl);
+  await setUpExampleAppSharing(stage.nodeUrl);
   const page = await stage.open({ viewport: phone, isInCommon: true });
   await page.goto(`http://127.0.0.1:${port}`);
   const link = await page.getByRole('code').innerText();

@@ -17,9 +17,9 @@ import { occurrencesWithin } from '../../examples/calendar/events/occurrences.ts
 import { daysOf } from '../../examples/calendar/events/rules.ts';
 import { daysBetween } from '../../examples/calendar/events/schedules.ts';
 import { type Changes, change, remove, type Scope, scopesOf } from '../../examples/calendar/events/series.ts';
-import { stretchesOf } from '../../examples/calendar/events/stretches.ts';
+import { segmentsOf } from '../../examples/calendar/events/stretches.ts';
 import { addDays, addMinutes, dayOf, movedTo } from '../../examples/calendar/events/times.ts';
-import { Replica } from '../support/merging-replicas.ts';
+import { MergingTestReplica } from '../support/merging-replicas.ts';
 
 const start = '2026-12-08';
 const count = 6;
@@ -114,18 +114,20 @@ function play({ repeat, reach }: (typeof kinds)[number], steps: readonly Step[])
     return distances.indexOf(Math.min(...distances));
   };
   const shownIn = (side: object) =>
-    stretchesOf(side as CalendarEvent).flatMap(({ event, keyOf }) =>
+    segmentsOf(side as CalendarEvent).flatMap(({ event, keyOf }) =>
       within(event).map((each) => ({ ...each, key: keyOf(each.day), at: placeOf(dayOf(each.when)) })),
     );
-  const first = new Replica().change({ kind: 'event', title: 'Choir', place: 'Church', when, repeat });
-  const devices = [first, new Replica().pull(first), new Replica().pull(first)].map((replica) => ({
-    replica,
-    known: new Set<Deed>(),
-  }));
+  const first = new MergingTestReplica().change({ kind: 'event', title: 'Choir', place: 'Church', when, repeat });
+  const devices = [first, new MergingTestReplica().pull(first), new MergingTestReplica().pull(first)].map(
+    (replica) => ({
+      replica,
+      known: new Set<Deed>(),
+    }),
+  );
   type Device = (typeof devices)[number];
 
-  function act({ replica, known }: Device, number: number, wish: Exclude<Step, { from: number }>): void {
-    const { at, scope, thing, pick } = wish;
+  function act({ replica, known }: Device, number: number, action: Exclude<Step, { from: number }>): void {
+    const { at, scope, thing, pick } = action;
     const event = replica.sides[0] as unknown as CalendarEvent;
     const opened = shownIn(event).find((each) => each.at === at);
     if (opened === undefined) return;
@@ -189,7 +191,7 @@ function play({ repeat, reach }: (typeof kinds)[number], steps: readonly Step[])
     const own = devices[next.device]!;
     if (!('from' in next)) act(own, number, next);
     else {
-      own.replica.pull(devices[next.from]!.replica).settle();
+      own.replica.pull(devices[next.from]!.replica).resolveConflicts();
       for (const deed of devices[next.from]!.known) own.known.add(deed);
       check(own);
       if (own.replica.sides.length > 1) return 'asked';
@@ -277,15 +279,15 @@ test.each<[string, readonly Act[], readonly Act[], string]>([
   ],
 ])('%s make one series', (_, annas, bens, expected) => {
   const when = '2026-12-01T20:00/2026-12-01T21:00';
-  const anna = new Replica().change({
+  const anna = new MergingTestReplica().change({
     kind: 'event',
     title: 'Choir',
     place: 'Church',
     when,
     repeat: 'FREQ=WEEKLY',
   });
-  const ben = new Replica().pull(anna);
-  const perform = (replica: Replica, [day, scope, changes]: Act) => {
+  const ben = new MergingTestReplica().pull(anna);
+  const perform = (replica: MergingTestReplica, [day, scope, changes]: Act) => {
     const edit = { event: replica.sides[0] as unknown as CalendarEvent, day };
     replica.change(
       (changes === 'cancel'
@@ -297,8 +299,8 @@ test.each<[string, readonly Act[], readonly Act[], string]>([
   for (const act of bens) perform(ben, act);
   const shown = anna
     .pull(ben)
-    .settle()
-    .sides.flatMap((side) => stretchesOf(side as unknown as CalendarEvent))
+    .resolveConflicts()
+    .sides.flatMap((side) => segmentsOf(side as unknown as CalendarEvent))
     .flatMap(({ event }) => occurrencesWithin(['2026-12-07', '2026-12-31'], 'UTC')(event));
   expect(shown.map(({ when, place }) => `${when.slice(8, 13)} ${place}`).join(', ')).toBe(expected);
 });

@@ -2,7 +2,7 @@
 
 import type { Page } from 'playwright-core';
 import { beforeAll, expect, test } from 'vitest';
-import { prepareSharing } from '../../src/dev/samples.ts';
+import { setUpExampleAppSharing } from '../../src/dev/samples.ts';
 import { finish, inNewYork, listed } from './calendar-page.ts';
 import { inspect } from './inspect.ts';
 import { koreanPhone, openStage, setOffline, signUp } from './stage.ts';
@@ -12,7 +12,7 @@ const stage = openStage();
 
 beforeAll(async () => {
   for (const name of ['calendar', 'notes', 'wiki']) await stage.request('PUT', `/${name}?strategy=multi-leader`);
-  await prepareSharing(stage.nodeUrl);
+  await setUpExampleAppSharing(stage.nodeUrl);
 });
 
 /** The documents of all databases that a person takes part in. */
@@ -35,7 +35,7 @@ async function share(page: Page, label: string, right: string): Promise<string> 
 
 test('memo: a memo from before the sign-in is private, a link lets a newcomer read, and a removed person keeps the unsent words', async () => {
   const anna = await stage.visit('memo');
-  anna.on('dialog', (question) => question.accept());
+  anna.on('dialog', (dialog) => dialog.accept());
   for (const text of ['Gift for Mina', 'Shopping']) {
     await press(anna, 'New memo');
     await editorOf(anna).getByText('Title').waitFor();
@@ -157,7 +157,7 @@ test('a family shares a calendar beside the private ones and the holidays, and w
   await dana.getByRole('listitem', { name: 'carl' }).waitFor();
   expect(await inspect(dana, 'wiki/shared')).toEqual([]);
   expect(await stage.everythingIn('wiki')).not.toContain('club');
-  dana.once('dialog', (question) => question.accept());
+  dana.once('dialog', (dialog) => dialog.accept());
   await press(dana, 'Sharing');
   await press(dana, 'Leave');
   await dana.getByText('For everybody').waitFor();

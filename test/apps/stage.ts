@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import type { Browser, BrowserContext, BrowserContextOptions, Page } from 'playwright-core';
 import { afterAll, afterEach, beforeAll, expect } from 'vitest';
 import { connect } from '../../src/client/client.ts';
-import { serveApps } from '../../src/dev/apps.ts';
+import { serveExampleApps } from '../../src/dev/apps.ts';
 import { openTestCluster, type TestCluster } from '../../src/testing.ts';
 import { root } from '../end-to-end/build.ts';
 import { launchChromium } from '../end-to-end/chromium.ts';
@@ -20,7 +20,7 @@ export const koreanPhone = { locale: 'ko-KR', viewport: phone, hasTouch: true, c
 /** A service worker takes processor time, so only the tests that need one allow it. */
 const usual = { locale: 'en-US', viewport: desktop, serviceWorkers: 'block' } as const;
 const password = 'secret';
-const patienceMs = Number(process.env.APPS_PATIENCE_MS ?? 20_000);
+const timeoutMs = Number(process.env.APPS_PATIENCE_MS ?? 20_000);
 
 interface StageOptions {
   readonly nodes?: number;
@@ -82,7 +82,7 @@ export function openStage({ nodes = 1, users }: StageOptions = {}) {
   /** Gives an empty tab. */
   async function open({ name, time, isInCommon, context, ...options }: Person = {}): Promise<Page> {
     const profile = context ?? (await browser.newContext({ ...usual, ...options }));
-    profile.setDefaultTimeout(patienceMs);
+    profile.setDefaultTimeout(timeoutMs);
     if (time !== undefined) await profile.clock.setSystemTime(time);
     if (name !== undefined)
       await profile.addInitScript(
@@ -120,7 +120,7 @@ export function openStage({ nodes = 1, users }: StageOptions = {}) {
     if (users !== undefined) await addUsers(users);
     const [port] = (await freePorts(1)) as [number];
     const named = cluster.nodes.map(({ name }, at) => ({ name, url: cluster.urls[at]! }));
-    await serveApps({ directory: join(root, 'dist', 'examples'), port, nodes: named });
+    await serveExampleApps({ directory: join(root, 'dist', 'examples'), port, nodes: named });
     url = `http://127.0.0.1:${port}`;
   }, 120_000);
 

@@ -48,7 +48,7 @@ test('links follow a renamed page, and so do the words and the image that anothe
   await mina.getByRole('heading', { name: 'Jeju $&' }).waitFor();
   expect(await inspect(mina, 'wiki/page')).toEqual([]);
 
-  anna.once('dialog', (question) => question.accept());
+  anna.once('dialog', (dialog) => dialog.accept());
   await press(anna, 'Delete');
   await linkIn(anna, 'Home').click();
   await expect.poll(() => anna.locator('a.missing').count()).toBe(2);

@@ -1,10 +1,15 @@
 /** Random histories of one document, and what replicas may know of them. */
 
 import fc from 'fast-check';
-import { compareRevisions, generationOf, normalizedParents, revisionOf } from '../../src/document/graph/revision.ts';
+import {
+  compareRevisions,
+  formatRevisionId,
+  generationOf,
+  normalizeRevisionParents,
+} from '../../src/document/graph/revision.ts';
 import {
   addRevision,
-  emptyGraph,
+  emptyRevisionGraph,
   type RevisionGraph,
   type RevisionNode,
 } from '../../src/document/graph/revision-graph.ts';
@@ -36,9 +41,9 @@ export function histories(shape: HistoryShape): fc.Arbitrary<readonly RevisionNo
         const picked = nodes.length === 0 ? [] : draft.parents.map((index) => nodes[index % nodes.length]!.revision);
         const generation = picked.reduce((highest, parent) => Math.max(highest, generationOf(parent)), 0) + 1;
         const sorted = picked.toSorted((a, b) => compareRevisions(b, a));
-        const parents = normalizedParents(sorted);
+        const parents = normalizeRevisionParents(sorted);
         nodes.push({
-          revision: revisionOf(generation, draft.digest),
+          revision: formatRevisionId(generation, draft.digest),
           parents,
           deleted: draft.deleted,
           stored: true,
@@ -49,7 +54,7 @@ export function histories(shape: HistoryShape): fc.Arbitrary<readonly RevisionNo
 }
 
 export function graphOfAll(nodes: Iterable<RevisionNode>): RevisionGraph {
-  let graph = emptyGraph;
+  let graph = emptyRevisionGraph;
   for (const node of nodes) graph = addRevision(graph, node).graph;
   return graph;
 }

@@ -1,7 +1,7 @@
 /** A server reads the token from its present request. The law: each call ends as it would if its caller were alone. */
 
 import { AsyncLocalStorage } from 'node:async_hooks';
-import { setImmediate as nextTurn } from 'node:timers/promises';
+import { setImmediate as nextTick } from 'node:timers/promises';
 import fc from 'fast-check';
 import { afterAll, beforeAll, expect, it, onTestFinished } from 'vitest';
 import { connect, type Database, type TokenSource } from '../../src/client/client.ts';
@@ -14,7 +14,7 @@ interface Caller {
   kept: string | undefined;
   readonly fresh: string | undefined;
   /** The turns of the event loop that the provider needs. */
-  readonly turns?: number;
+  readonly ticks?: number;
 }
 
 const { providers, tokenFor } = testProvider();
@@ -26,7 +26,7 @@ const requests = new AsyncLocalStorage<Caller>();
 
 const token: TokenSource = async ({ fresh }) => {
   const caller = requests.getStore()!;
-  for (const _ of upTo(caller.turns ?? 0)) await nextTurn();
+  for (const _ of upTo(caller.ticks ?? 0)) await nextTick();
   if (fresh) caller.kept = caller.fresh;
   return caller.kept;
 };
@@ -89,7 +89,7 @@ const steps = fc.record({
   name: fc.constantFrom(...names),
   kept: fc.constantFrom('good', 'ended', 'none'),
   renews: fc.boolean(),
-  turns: fc.constantFrom(0, 0, 1, 3),
+  ticks: fc.constantFrom(0, 0, 1, 3),
   client: fc.constantFrom(0, 0, 1),
   call: fc.oneof(fc.constantFrom('get', 'put'), fc.constantFrom(...writes, 'all', 'feed', 'live')),
 });
@@ -102,12 +102,12 @@ it('gives each of many concurrent callers the outcome and the authorship that it
   const property = fc.asyncProperty(crowds, fc.nat(2), async (crowd, failures) => {
     const run = runs++;
     clients[0]!.line.failures = failures;
-    const outcomes = crowd.map(async ({ call, client, kept, name, renews, turns }, at) => {
+    const outcomes = crowd.map(async ({ call, client, kept, name, renews, ticks }, at) => {
       const id = `${run} ${at}`;
       // Equal tokens share a renewal, so a token that cannot be renewed is one of its own.
       const old = renews ? ended[name] : tokenFor(name, [], { exp: 2 });
       const fresh = renews ? good[name] : undefined;
-      const caller = { name, turns, fresh, kept: { good: good[name], ended: old, none: undefined }[kept] };
+      const caller = { name, ticks, fresh, kept: { good: good[name], ended: old, none: undefined }[kept] };
       const status = await requests
         .run(caller, (): Promise<unknown> => calls[call](clients[client]!.notes, name, id))
         .then(
@@ -128,7 +128,7 @@ it('gives each of many concurrent callers the outcome and the authorship that it
 
 it('batches the calls of each token, also when the provider takes its time', async () => {
   const { line, notes } = await opened((await created('anna', 'cleo')).name);
-  const crowd = upTo(20).map((at) => ({ ...signedIn(names[at % 2]!), turns: 2 }));
+  const crowd = upTo(20).map((at) => ({ ...signedIn(names[at % 2]!), ticks: 2 }));
   // A call goes alone if its token takes a hundredth of the deadline.
   const call = { deadlineMs: 3_600_000 };
   await Promise.all(crowd.map((caller) => requests.run(caller, () => notes.add({ by: caller.name }, call))));
@@ -149,7 +149,7 @@ it('repeats a write with its first token, although the function has gone on to a
   const caller = signedIn('anna');
   line.losses = 1;
   const writing = requests.run(caller, () => notes.put({ _id: 'once', by: 'anna' }));
-  while (line.asked.length === 0) await nextTurn();
+  while (line.asked.length === 0) await nextTick();
   caller.kept = good.cleo;
   expect(await writing).toMatchObject({ id: 'once' });
 });

@@ -3,7 +3,7 @@
 import fc from 'fast-check';
 import { describe, expect, it, vi } from 'vitest';
 import { connect, NoAnswerError, RequestError, TercetError } from '../../src/client/client.ts';
-import { type Standing, stepAfter } from '../../src/client/failover.ts';
+import { decideRetry, type RetryState } from '../../src/client/failover.ts';
 import { type Device, memoryStorage, openDevice } from '../../src/device/device.ts';
 import { upTo } from './scene.ts';
 
@@ -12,9 +12,9 @@ const refusals = (statuses: readonly number[]) =>
   fc
     .constantFrom(...statuses)
     .map((status) => new RequestError(status, status === 404 ? 'not_found' : 'error', '', 'unknown'));
-const troubles = fc.oneof(refusals(passing), fc.constantFrom(undefined, new TypeError(), new SyntaxError()));
-const failures = fc.oneof(troubles, refusals([400, 401, 404, 409, 500, 507]));
-const standings: fc.Arbitrary<Standing> = fc.record(
+const transientFailures = fc.oneof(refusals(passing), fc.constantFrom(undefined, new TypeError(), new SyntaxError()));
+const failures = fc.oneof(transientFailures, refusals([400, 401, 404, 409, 500, 507]));
+const retryStates: fc.Arbitrary<RetryState> = fc.record(
   {
     write: fc.constantFrom('keyed', 'idempotent', 'once'),
     mayHaveArrived: fc.boolean(),
@@ -29,35 +29,36 @@ const standings: fc.Arbitrary<Standing> = fc.record(
 );
 
 describe('the step after a failure', () => {
-  const holds = (law: (failure: unknown, standing: Standing) => boolean, kinds: fc.Arbitrary<unknown> = failures) =>
-    fc.assert(fc.property(kinds, standings, law), { numRuns: 2_000 });
+  const holds = (law: (failure: unknown, retryState: RetryState) => boolean, kinds: fc.Arbitrary<unknown> = failures) =>
+    fc.assert(fc.property(kinds, retryStates, law), { numRuns: 2_000 });
 
   it('never repeats a write that may have arrived, unless the repeat counts once', () =>
-    holds((failure, standing) => {
-      const countsOnce = standing.write === 'idempotent' || (standing.write === 'keyed' && standing.knowsKeys);
-      return countsOnce || stepAfter(failure, { ...standing, mayHaveArrived: true }) === 'give_up';
+    holds((failure, retryState) => {
+      const countsOnce = retryState.write === 'idempotent' || (retryState.write === 'keyed' && retryState.knowsKeys);
+      return countsOnce || decideRetry(failure, { ...retryState, mayHaveArrived: true }) === 'give_up';
     }));
 
   it('never repeats a request that is itself at fault', () =>
-    holds((failure, standing) => stepAfter(failure, standing) === 'give_up', refusals([400, 401, 404, 409])));
+    holds((failure, retryState) => decideRetry(failure, retryState) === 'give_up', refusals([400, 401, 404, 409])));
 
   it('goes without a pause only in the first round, and pauses only within the deadline', () =>
-    holds((failure, standing) => {
-      const { leftMs = 0, pauseMs, rounds } = standing;
-      return { next_node: rounds < 1, retry: pauseMs < leftMs, give_up: true }[stepAfter(failure, standing)];
+    holds((failure, retryState) => {
+      const { leftMs = 0, pauseMs, rounds } = retryState;
+      return { next_node: rounds < 1, retry: pauseMs < leftMs, give_up: true }[decideRetry(failure, retryState)];
     }));
 
   it('asks every node once, however long one of them wants the client to wait', () =>
     holds(
-      (failure, standing) =>
-        stepAfter(failure, { ...standing, write: 'idempotent', rounds: 1 / 2, hasBegun: false }) !== 'give_up',
-      troubles,
+      (failure, retryState) =>
+        decideRetry(failure, { ...retryState, write: 'idempotent', rounds: 1 / 2, hasBegun: false }) !== 'give_up',
+      transientFailures,
     ));
 
   it('does not give up on passing trouble while a repeat is safe and there is time', () =>
     holds(
-      (failure, standing) => stepAfter(failure, { ...standing, write: 'idempotent', leftMs: 5_000 }) !== 'give_up',
-      troubles,
+      (failure, retryState) =>
+        decideRetry(failure, { ...retryState, write: 'idempotent', leftMs: 5_000 }) !== 'give_up',
+      transientFailures,
     ));
 });
 

@@ -1,6 +1,6 @@
 import { getEventListeners } from 'node:events';
 import { afterAll, beforeAll, expect, it, vi } from 'vitest';
-import { linesOf } from '../../src/client/failover.ts';
+import { readResponseLines } from '../../src/client/failover.ts';
 import { openNode, type TercetNode } from '../../src/node.ts';
 import { admin, collect, Scene, upTo } from './scene.ts';
 
@@ -26,7 +26,7 @@ it('names each database once, then only those that the user may read, and ends w
   await open.items.setAccess({ members: {} });
   const names = [closed.name, open.name, 'missing', '_users', ''];
   const answer = await anonymousNews(names);
-  const lines = linesOf(answer.body!) as AsyncGenerator<string>;
+  const lines = readResponseLines(answer.body!) as AsyncGenerator<string>;
   const line = JSON.stringify({ db_name: open.name });
   for (const db_name of names) expect(JSON.parse((await lines.next()).value)).toEqual({ db_name });
   for (const { items } of [closed, open]) await items.add({ n: 1 });

@@ -67,12 +67,12 @@ export function same(actual: unknown, expected: unknown): void {
 export async function fails(
   call: Promise<unknown>,
   kind: abstract new (...parameters: never) => Error,
-  members = {},
+  properties = {},
 ): Promise<void> {
   const [outcome] = await Promise.allSettled([call]);
   if (outcome.status === 'fulfilled') throw new Error(`expected a failure, got ${JSON.stringify(outcome.value)}`);
   if (!(outcome.reason instanceof kind)) throw outcome.reason;
-  same(Object.fromEntries(Object.keys(members).map((name) => [name, outcome.reason[name]])), members);
+  same(Object.fromEntries(Object.keys(properties).map((name) => [name, outcome.reason[name]])), properties);
 }
 
 export async function collect<Value>(values: AsyncIterable<Value>): Promise<Value[]> {

@@ -100,7 +100,7 @@ it('fails only the bad document, also after a lost answer', async () => {
 it('stores documents under their ids although their JSON has none', async () => {
   const { notes } = await opened({});
   class Note {
-    [member: string]: unknown;
+    [field: string]: unknown;
     get _id() {
       return 'a';
     }
@@ -140,7 +140,7 @@ it.each([
 const randomCall = fc.record({
   id: fc.constantFrom('new-1', 'new-2', 'new-3', 'old-1', 'old-2', 'old-3'),
   rev: fc.constantFrom('none', 'none', 'present', 'present', 'stale'),
-  member: fc.constantFrom('n', 'n', 'n', 'n', '_bad', '_deleted', 'large'),
+  field: fc.constantFrom('n', 'n', 'n', 'n', '_bad', '_deleted', 'large'),
   option: fc.constantFrom('none', 'none', 'none', 'signal', 'aborted', 'deadline', 'no time', 'key'),
 });
 
@@ -181,7 +181,7 @@ async function played(
   await notes.get('old-1');
   line.fault = together ? fault : undefined;
   const [kept, aborted] = [new AbortController(), new AbortController()];
-  const writes = calls.map(({ id, member, option, rev }, n) => {
+  const writes = calls.map(({ id, field, option, rev }, n) => {
     const options: Record<typeof option, WriteOptions> = {
       none: {},
       signal: { signal: kept.signal },
@@ -190,7 +190,7 @@ async function played(
       'no time': { deadlineMs: 0 },
       key: { idempotencyKey: `k${n}` },
     };
-    const own = { n, [member]: member === 'large' ? 'x'.repeat(20_000) : true };
+    const own = { n, [field]: field === 'large' ? 'x'.repeat(20_000) : true };
     return notes.put({ _id: id, _rev: revs.get(`${id} ${rev}`), ...own } as never, options[option]);
   });
   aborted.abort();
@@ -223,9 +223,9 @@ it('ends random calls of one moment as single requests in their order end', asyn
   );
   const faults = fc.constantFrom(undefined, undefined, 'lost' as const, 'busy' as const, 'old node' as const);
   const calls = fc.array(randomCall, { minLength: 4, maxLength: 12 });
-  const property = fc.asyncProperty(calls, strategies, faults, async (all, settings, wished) => {
+  const property = fc.asyncProperty(calls, strategies, faults, async (all, settings, requestedFault) => {
     // Only a single leader tells a conflict from a lost answer. A retry lets later writes of an id pass, with single requests too.
-    const fault = settings.strategy === 'single-leader' ? wished : undefined;
+    const fault = settings.strategy === 'single-leader' ? requestedFault : undefined;
     const made = all.filter(({ id }, at) => !fault || all.findIndex((call) => call.id === id) === at);
     const sharing = await played(made, { settings, together: true, fault });
     expect(sharing.shown).toEqual((await played(made, { settings, together: false, fault })).shown);

@@ -2,7 +2,7 @@
 
 import { afterAll, beforeAll, expect, onTestFinished, test, vi } from 'vitest';
 import { connect, type TokenSource } from '../../src/client/client.ts';
-import { withToken } from '../../src/client/tokens.ts';
+import { sendWithBearerToken } from '../../src/client/tokens.ts';
 import { openNode, type TercetNode } from '../../src/node.ts';
 import { testProvider } from '../../src/testing.ts';
 import { ask } from '../conformance/node-requests.ts';
@@ -81,7 +81,7 @@ test.each([
 test('a source that is silent for 15 seconds has failed', async () => {
   vi.useFakeTimers();
   onTestFinished(() => void vi.useRealTimers());
-  const failure = withToken(() => new Promise(() => {}), vi.fn()).catch((error: unknown) => error);
+  const failure = sendWithBearerToken(() => new Promise(() => {}), vi.fn()).catch((error: unknown) => error);
   await vi.advanceTimersByTimeAsync(15_000);
   expect(await failure).toMatchObject({ status: 503, error: 'no_token' });
 });

@@ -2,7 +2,7 @@
 
 import { afterAll, beforeAll, describe, expect, it, onTestFinished, vi } from 'vitest';
 import { connect, type Database, type Transaction } from '../../src/client/client.ts';
-import { withCredentials } from '../../src/client/options.ts';
+import { extractUrlCredentials } from '../../src/client/options.ts';
 import { memoryStorage, openDevice } from '../../src/device/device.ts';
 import { openNode, type TercetNode } from '../../src/node.ts';
 import { FaultyLine } from './faulty-line.ts';
@@ -194,7 +194,7 @@ describe('an address', () => {
     ['http://host:5984/@db', 'http://host:5984/@db'],
     ['http://[::1]:5984/@db', 'http://[::1]:5984/@db'],
   ])('%s is %s', (url, bare, name?: string, password?: string) =>
-    expect(withCredentials([url], {})).toEqual([[bare], name ? { credentials: { name, password } } : {}]),
+    expect(extractUrlCredentials([url], {})).toEqual([[bare], name ? { credentials: { name, password } } : {}]),
   );
 
   it('cannot be a list of open nodes for a device', () => {

@@ -24,9 +24,9 @@ test('a session alone sets no new password where the operator asks for the old o
   await signUp('anna');
   const { headers } = await ask(node, 'POST /_session', { name: 'anna', password: 'first' });
   const session = { cookie: headers.get('set-cookie')!.split(';')[0]! };
-  const change = async (members: object) => {
+  const change = async (fields: object) => {
     const { json } = await admin(`GET ${accountOf('anna')}`);
-    return ask(node, `PUT ${accountOf('anna')}`, { ...json, ...members }, session);
+    return ask(node, `PUT ${accountOf('anna')}`, { ...json, ...fields }, session);
   };
 
   expect((await change({ city: 'Graz' })).status).toBe(201);

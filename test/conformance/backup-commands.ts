@@ -4,7 +4,7 @@ import { once } from 'node:events';
 import type { ServerResponse } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { onTestFinished, vi } from 'vitest';
-import type { restore } from '../../src/cli/restore.ts';
+import type { runRestoreCommand } from '../../src/cli/restore.ts';
 import type { TercetNode } from '../../src/node.ts';
 import { createProxyServer } from '../proxy-server.ts';
 
@@ -35,7 +35,7 @@ export async function wayTo(
 
 export async function runOn(
   file: string,
-  command: typeof restore,
+  command: typeof runRestoreCommand,
   { url }: { readonly url: string },
   ...words: readonly string[]
 ) {

@@ -2,12 +2,12 @@
 
 import { execFile } from 'node:child_process';
 import { afterAll, beforeAll, expect, it } from 'vitest';
-import { shownCluster } from '../../src/http/endpoints/cluster.ts';
-import type { ShownCluster } from '../../src/overview/core/status-answers.ts';
-import { EventLog } from '../../src/overview/event-log.ts';
-import { Reports } from '../../src/overview/reports.ts';
-import { Inbox } from '../../src/peers/inbox.ts';
-import { noPeers } from '../../src/peers/peer-transport.ts';
+import { clusterStatusToJson } from '../../src/http/endpoints/cluster.ts';
+import type { ClusterStatusResponse } from '../../src/overview/core/status-answers.ts';
+import { ClusterEventLog } from '../../src/overview/event-log.ts';
+import { ClusterOverviewCollector } from '../../src/overview/reports.ts';
+import { PeerInbox } from '../../src/peers/inbox.ts';
+import { noopPeerTransport } from '../../src/peers/peer-transport.ts';
 import { systemClock as clock } from '../../src/runtime/system-clock.ts';
 import { systemRandom as random } from '../../src/runtime/system-random.ts';
 import { builtMain } from '../end-to-end/build.ts';
@@ -22,18 +22,18 @@ function startNode(name: string, options: TestAppOptions = {}): Promise<FakeNode
   return startFakeNode(name, {
     ...options,
     watching: (services) => {
-      const { overview } = new Reports({
-        ...{ clock, node: services.node, inbox: new Inbox(name) },
-        transport: noPeers,
+      const { overview } = new ClusterOverviewCollector({
+        ...{ clock, node: services.node, inbox: new PeerInbox(name) },
+        transport: noopPeerTransport,
         own: async ({ limit }) => ({
-          cluster: shownCluster(services, services.cluster!, limit) as ShownCluster,
+          cluster: clusterStatusToJson(services, services.cluster!, limit) as ClusterStatusResponse,
         }),
       });
       return {
         overview,
         shortfalls: async () => undefined,
-        events: new EventLog({ self: name, clock, random }),
-        look: () => {},
+        events: new ClusterEventLog({ self: name, clock, random }),
+        poll: () => {},
       };
     },
   });

@@ -1,7 +1,7 @@
 /** `tercet node` against nodes that answer what the test says; without a process, of which it needs nothing. */
 
 import { afterAll, beforeAll, expect, it, onTestFinished, vi } from 'vitest';
-import { node } from '../../src/cli/node.ts';
+import { runClusterMembershipCommand } from '../../src/cli/node.ts';
 import { serve } from '../client/faulty-line.ts';
 import { closedUrl } from '../ports.ts';
 import { type FakeNode, startFakeNode } from './fake-cluster.ts';
@@ -28,7 +28,7 @@ afterAll(async () => {
 async function said(stream: 'stdout' | 'stderr', words: readonly string[], user = 'root:secret') {
   const write = vi.spyOn(process[stream], 'write').mockReturnValue(true);
   try {
-    const code = await node([...words, '--url', follower.app.url, '--user', user]);
+    const code = await runClusterMembershipCommand([...words, '--url', follower.app.url, '--user', user]);
     return { code, text: write.mock.calls.map(([text]) => text).join('') };
   } finally {
     write.mockRestore();
@@ -110,7 +110,7 @@ async function replaceAt(nextList: () => object, waitedMs = 0) {
     vi.spyOn(performance, 'now').mockReturnValueOnce(beganAt),
   ];
   try {
-    return { code: await node(['replace', 'n1', `n4=${url}`, '--url', url]), changes };
+    return { code: await runClusterMembershipCommand(['replace', 'n1', `n4=${url}`, '--url', url]), changes };
   } finally {
     for (const spy of spies) spy.mockRestore();
     close();

@@ -105,8 +105,8 @@ test('a phone with PouchDB sees the merged document and no conflict, and goes on
   await phone.put({ _id: 'plan', _rev: rev, title: 'Plan', phone: 1 });
   await ok(url, 'PUT', `/${name}/plan`, { _rev: rev, title: 'Plan', node: 1 });
   await phone.replicate.to(remote);
-  const isSettled = async () => (await ok(url, 'GET', `/${name}/_conflicts`)).total === 0;
-  await eventually(isSettled, 'the node has merged both edits');
+  const isResolved = async () => (await ok(url, 'GET', `/${name}/_conflicts`)).total === 0;
+  await eventually(isResolved, 'the node has merged both edits');
   await phone.replicate.from(remote);
   const merged = await phone.get('plan', { conflicts: true });
   expect(merged).toEqual({ _id: 'plan', _rev: merged._rev, title: 'Plan', phone: 1, node: 1 });

@@ -5,7 +5,7 @@ import { ok, openWorld, type World } from './replication-world.ts';
 
 const big = '12345678901234567890';
 const fine = '0.1234567890123456789012';
-const members = `"big":${big},"constructor":1,"deep":{"__proto__":{"n":[${big}]}},"fine":${fine},"nul":"\\u0000"`;
+const fields = `"big":${big},"constructor":1,"deep":{"__proto__":{"n":[${big}]}},"fine":${fine},"nul":"\\u0000"`;
 
 let world: World;
 let here: string;
@@ -45,21 +45,21 @@ describe.each(['single-leader', 'multi-leader', 'leaderless'])('a %s database', 
       '--b',
       'Content-Type: application/json',
       '',
-      `{${members},"_attachments":{"a":{"follows":true,"content_type":"text/plain","length":1}}}`,
+      `{${fields},"_attachments":{"a":{"follows":true,"content_type":"text/plain","length":1}}}`,
       '--b',
       '',
       'x',
       '--b--',
     ].join('\r\n');
-    await written(`${base}/put`, 'PUT', `{${members}}`);
-    await written(base, 'POST', `{"_id":"post",${members}}`);
-    await written(`${base}/_bulk_docs`, 'POST', `{"docs":[{"_id":"bulk",${members}}]}`);
-    await written(`${base}/_bulk_docs`, 'POST', `{"new_edits":false,"docs":[{"_id":"told",${history},${members}}]}`);
+    await written(`${base}/put`, 'PUT', `{${fields}}`);
+    await written(base, 'POST', `{"_id":"post",${fields}}`);
+    await written(`${base}/_bulk_docs`, 'POST', `{"docs":[{"_id":"bulk",${fields}}]}`);
+    await written(`${base}/_bulk_docs`, 'POST', `{"new_edits":false,"docs":[{"_id":"told",${history},${fields}}]}`);
     await written(`${base}/related`, 'PUT', related, 'multipart/related; boundary=b');
     const ids = ['put', 'post', 'bulk', 'told', 'related'];
     for (const id of ids) {
-      expect((await ask(`${base}/${id}`)).text).toContain(members);
-      expect((await ask(`${base}/${id}?open_revs=all`)).text).toContain(members);
+      expect((await ask(`${base}/${id}`)).text).toContain(fields);
+      expect((await ask(`${base}/${id}?open_revs=all`)).text).toContain(fields);
     }
     const docs = JSON.stringify({ docs: ids.map((id) => ({ id })) });
     const lists = [
@@ -67,13 +67,13 @@ describe.each(['single-leader', 'multi-leader', 'leaderless'])('a %s database', 
       await ask(`${base}/_changes?include_docs=true`),
       await ask(`${base}/_bulk_get`, 'POST', docs),
     ];
-    for (const { text } of lists) expect(text.split(members)).toHaveLength(ids.length + 1);
+    for (const { text } of lists) expect(text.split(fields)).toHaveLength(ids.length + 1);
   });
 
   test('keeps them in local documents and in its security object', async () => {
     const base = `${here}/${name}`;
-    await written(`${base}/_local/x`, 'PUT', `{${members}}`);
-    expect((await ask(`${base}/_local/x`)).text).toContain(members);
+    await written(`${base}/_local/x`, 'PUT', `{${fields}}`);
+    expect((await ask(`${base}/_local/x`)).text).toContain(fields);
     await written(`${base}/_security`, 'PUT', `{"plan":{"seats":${big}}}`);
     expect((await ask(`${base}/_security`)).text).toContain(`"plan":{"seats":${big}}`);
     await written(`${base}/_revs_limit`, 'PUT', '900');
@@ -93,10 +93,10 @@ describe.each(['single-leader', 'multi-leader', 'leaderless'])('a %s database', 
 
 test('a copy, and documents with rules of their own, keep such numbers', async () => {
   await ok(here, 'PUT', '/copies');
-  await written(`${here}/copies/a`, 'PUT', `{${members}}`);
+  await written(`${here}/copies/a`, 'PUT', `{${fields}}`);
   for (const target of ['b', '_local/b']) {
     await fetch(`${here}/copies/a`, { method: 'COPY', headers: { destination: target } });
-    expect((await ask(`${here}/copies/${target}`)).text).toContain(members);
+    expect((await ask(`${here}/copies/${target}`)).text).toContain(fields);
   }
   const user = `{"big":${big},"name":"anna","roles":[],"type":"user"}`;
   await written(`${here}/_users/org.couchdb.user:anna`, 'PUT', user);
@@ -110,10 +110,10 @@ test.each([
   const name = `way-${way}`;
   const [from, to] = way === 'pushed' ? [here, there] : [there, here];
   await ok(from, 'PUT', `/${name}`);
-  await written(`${from}/${name}/a`, 'PUT', `{${members}}`);
+  await written(`${from}/${name}/a`, 'PUT', `{${fields}}`);
   await ok(here, 'POST', '/_replicate', request(name));
   expect((await ask(`${to}/${name}/a`)).text).toBe((await ask(`${from}/${name}/a`)).text);
-  expect((await ask(`${to}/${name}/a`)).text).toContain(members);
+  expect((await ask(`${to}/${name}/a`)).text).toContain(fields);
 });
 
 test('a _replicator document keeps such a number when its end is written into it', async () => {

@@ -1,14 +1,19 @@
 /** Cluster services that do as a test says, and databases whose writes tell of the acknowledgement that it says. */
 
 import { onBehalfOfHeader } from '../../src/access/on-behalf-of.ts';
-import { peerProofHeader, provePeer } from '../../src/access/peer-proof.ts';
-import type { Databases, RouteWrites } from '../../src/database/databases.ts';
+import { peerProofHeader, signPeerRequest } from '../../src/access/peer-proof.ts';
+import type { Databases, WritePathFactory } from '../../src/database/databases.ts';
 import type { AckSettings } from '../../src/database/model.ts';
-import type { AckWish, WriteOptions, WriteReceipt } from '../../src/database/writing/writes.ts';
+import type { DatabaseWriteOptions, RequestedAck, WriteAckReceipt } from '../../src/database/writing/writes.ts';
 import { failure, type TercetError } from '../../src/errors/errors.ts';
-import { replicationOf } from '../../src/log/catalog/replication-choice.ts';
+import { buildDatabaseReplicationConfig } from '../../src/log/catalog/replication-choice.ts';
 import { systemClock } from '../../src/runtime/system-clock.ts';
-import type { ClusterServices, ClusterStatus, GroupPosition, LeaderPlace } from '../../src/services/services.ts';
+import type {
+  ClusterServices,
+  GroupLogPosition,
+  LeaderLocation,
+  RaftGroupStatus,
+} from '../../src/services/services.ts';
 import { startTestApp, type TestApp, type TestAppOptions } from './http-app.ts';
 
 const secret = 'the secret of the test cluster';
@@ -16,28 +21,28 @@ const inLog = { reference: 1, identity: 'abcd' };
 
 /** What a test may change at any time. */
 export interface FakeGroup {
-  place: LeaderPlace;
+  place: LeaderLocation;
   followerWrites: 'forward' | 'refuse';
   /** Undefined: no leader confirms. */
   confirmedBy: 'quorum' | 'lease' | undefined;
   stalenessMs: number | undefined;
-  applied: GroupPosition;
+  applied: GroupLogPosition;
   /** What the next writes are told. */
-  receipt: Partial<WriteReceipt>;
+  receipt: Partial<WriteAckReceipt>;
   /** What edits fail with. */
   refusal: TercetError | undefined;
-  status: Partial<ClusterStatus>;
+  status: Partial<RaftGroupStatus>;
   policies: ReadonlyMap<string, AckSettings>;
   isWitness: boolean;
   /** True says so only: there is nobody to take an edit to. */
   forwardsEdits: boolean;
-  readonly acksWished: (AckWish | undefined)[];
+  readonly requestedAcks: (RequestedAck | undefined)[];
   readonly barriers: { count: number };
   readonly promotions: object[];
   readonly transfers: (string | undefined)[];
   readonly nodeChanges: string[];
   /** Changes who leads and tells it. */
-  lead(place: LeaderPlace): void;
+  lead(place: LeaderLocation): void;
   /** How many wait to hear of a change. */
   listening(): number;
 }
@@ -81,7 +86,7 @@ function fakeGroup(listeners: ReadonlySet<() => void>): FakeGroup {
     policies: new Map(),
     isWitness: false,
     forwardsEdits: false,
-    ...{ acksWished: [], barriers: { count: 0 }, promotions: [], transfers: [], nodeChanges: [] },
+    ...{ requestedAcks: [], barriers: { count: 0 }, promotions: [], transfers: [], nodeChanges: [] },
     lead: (place) => {
       group.place = place;
       for (const listener of [...listeners]) listener();
@@ -91,9 +96,9 @@ function fakeGroup(listeners: ReadonlySet<() => void>): FakeGroup {
   return group;
 }
 
-function routeWrites(group: FakeGroup): RouteWrites {
-  const tell = ({ ack, onReceipt }: WriteOptions): void => {
-    group.acksWished.push(ack);
+function routeWrites(group: FakeGroup): WritePathFactory {
+  const tell = ({ ack, onReceipt }: DatabaseWriteOptions): void => {
+    group.requestedAcks.push(ack);
     const { term, index } = group.applied;
     const usual = { met: true, policy: 'semi-sync', durableOn: ['n1', 'n2'], elapsedMs: 1.23456 };
     onReceipt?.({ ...usual, term, index: index + 1, ...group.receipt });
@@ -118,7 +123,7 @@ function routeWrites(group: FakeGroup): RouteWrites {
     },
     changeSettings: (change) => local.changeSettings(change),
     storeBlob: (content, bytesMax, options) => {
-      group.acksWished.push(options.ack);
+      group.requestedAcks.push(options.ack);
       return local.storeBlob(content, bytesMax, options);
     },
     flush: () => local.flush(),
@@ -182,20 +187,23 @@ function fakeCluster({ name, group, databases, listeners, time }: Fake): Cluster
     },
     isInCatalog: (database) => databases.replication(database).reference !== undefined,
     createDatabase: async (database, choice) => {
-      await databases.create(database, { incarnation: 'abcd', replication: replicationOf(choice, inLog) });
+      await databases.create(database, {
+        incarnation: 'abcd',
+        replication: buildDatabaseReplicationConfig(choice, inLog),
+      });
     },
     deleteDatabase: (database) => databases.drop(database, []),
-    setReplication: (database, choice) => databases.configure(database, replicationOf(choice, inLog)),
+    setReplication: (database, choice) => databases.configure(database, buildDatabaseReplicationConfig(choice, inLog)),
     replaceOwner: async () => undefined,
     ...leadership(group),
     peerHeaders: (request) => ({
-      [peerProofHeader]: provePeer(secret, name, request, Date.now()),
+      [peerProofHeader]: signPeerRequest(secret, name, request, Date.now()),
       [onBehalfOfHeader]: request.onBehalfOf,
     }),
   };
 }
 
-function statusOf(name: string, { applied, place, status }: FakeGroup): ClusterStatus {
+function statusOf(name: string, { applied, place, status }: FakeGroup): RaftGroupStatus {
   const leader = place.kind === 'here' ? name : place.kind === 'there' ? place.name : undefined;
   return {
     ...{ role: place.kind === 'here' ? 'leader' : 'follower', term: applied.term, leader },
@@ -222,7 +230,7 @@ function waitForLeader(
   group: FakeGroup,
   onLeaderChange: (listener: () => void) => () => void,
   waitMs: number,
-): Promise<LeaderPlace> {
+): Promise<LeaderLocation> {
   if (group.place.kind !== 'none' || waitMs === 0) return Promise.resolve(group.place);
   return new Promise((resolve) => {
     const end = (): void => {

@@ -8,7 +8,13 @@ import fc from 'fast-check';
 import { toBase64 } from 'lib0/buffer';
 import { afterEach, expect, it, vi } from 'vitest';
 import { encodeStateAsUpdate, mergeUpdates, type Text } from 'yjs';
-import { copyOf, emptyText, hasAllOf, openState, storedText } from '../../src/document/text/live-text.ts';
+import {
+  cloneYjsDoc,
+  createEmptyYjsDoc,
+  decodeStoredYjsState,
+  yjsDocIncludes,
+  yjsDocToBodyFields,
+} from '../../src/document/text/live-text.ts';
 import type { LiveEditor } from '../end-to-end/live-editors.ts';
 import { closeAll, open, openTwo, type World } from './live-world.ts';
 
@@ -61,14 +67,14 @@ function lettersOf(text: Text | undefined): string {
 }
 
 async function storedLetters({ app }: World, id: string): Promise<string> {
-  return lettersOf(openState((await app.request('GET', `/pages/${id}`)).json)?.getText('text'));
+  return lettersOf(decodeStoredYjsState((await app.request('GET', `/pages/${id}`)).json)?.getText('text'));
 }
 
 /** A node reads the messages of an editor in order, so the presence arrives behind all earlier edits. */
 async function heard({ doc, provider }: LiveEditor, by: LiveEditor): Promise<void> {
-  const mark = randomUUID();
-  provider.awareness.setLocalState({ mark });
-  await expect.poll(() => by.provider.awareness.getStates().get(doc.clientID)?.mark, soon).toBe(mark);
+  const marker = randomUUID();
+  provider.awareness.setLocalState({ mark: marker });
+  await expect.poll(() => by.provider.awareness.getStates().get(doc.clientID)?.mark, soon).toBe(marker);
 }
 
 it.each(['the same', 'another'])(
@@ -86,7 +92,7 @@ it.each(['the same', 'another'])(
         const wanted = lettersOf(writer.text);
         await expect.poll(() => lettersOf(watcher.text), soon).toBe(wanted);
         await expect.poll(() => storedLetters(here, id), soon).toBe(wanted);
-        await expect.poll(() => hasAllOf(writer.doc, watcher.doc), soon).toBe(true);
+        await expect.poll(() => yjsDocIncludes(writer.doc, watcher.doc), soon).toBe(true);
         expect(lettersOf(writer.text)).toBe(wanted);
       }
       for (const editor of [writer, watcher]) editor.close();
@@ -101,9 +107,9 @@ it.each(['the same', 'another'])(
 
 /** A stored text that two people have both made bold, so that it has each mark twice. */
 async function boldTwice({ app }: World): Promise<string> {
-  const doc = emptyText();
+  const doc = createEmptyYjsDoc();
   doc.getText('text').insert(0, 'tea\r\ntoast');
-  const copies = [copyOf(doc), copyOf(doc)];
+  const copies = [cloneYjsDoc(doc), cloneYjsDoc(doc)];
   for (const copy of copies) copy.getText('text').format(0, 3, { bold: true });
   const yjs = toBase64(mergeUpdates(copies.map((copy) => encodeStateAsUpdate(copy))));
   return (await app.request('PUT', '/pages/list', { text: 'tea\r\ntoast', yjs })).json.rev;
@@ -115,7 +121,7 @@ it('an editor that removes needless marks causes no revision', async () => {
   const [one, other] = [world.edit('list'), world.edit('list')];
   await expect.poll(one.read, soon).toBe('tea\ntoast');
   await heard(one, other);
-  await world.pages.close();
+  await world.liveDocuments.close();
   expect(await world.stored('list')).toMatchObject({ _rev, text: 'tea\r\ntoast' });
 });
 
@@ -151,7 +157,7 @@ it('a write over HTTP keeps the formats, and a new word gets that of the one tha
     fate: fc.constantFrom('kept', 'replaced', 'deleted'),
   });
   const story = fc.asyncProperty(fc.array(word, { minLength: 1, maxLength: 12 }), async (all) => {
-    const [id, before, after] = [randomUUID(), emptyText(), emptyText()];
+    const [id, before, after] = [randomUUID(), createEmptyYjsDoc(), createEmptyYjsDoc()];
     for (const [at, { attributes, fate, isShort }] of all.entries()) {
       const old = isShort ? String.fromCharCode(97 + at) : `old${at}`;
       const add = (text: Text, insert: string) =>
@@ -163,8 +169,8 @@ it('a write over HTTP keeps the formats, and a new word gets that of the one tha
       add(before.getText('text'), old);
       add(after.getText('text'), { kept: old, replaced: `new${at}`, deleted: '' }[fate]);
     }
-    const { json } = await world.app.request('PUT', `/pages/${id}`, storedText(before));
-    await world.app.request('PUT', `/pages/${id}`, { _rev: json.rev, text: storedText(after).text });
+    const { json } = await world.app.request('PUT', `/pages/${id}`, yjsDocToBodyFields(before));
+    await world.app.request('PUT', `/pages/${id}`, { _rev: json.rev, text: yjsDocToBodyFields(after).text });
     expect(await storedLetters(world, id)).toBe(lettersOf(after.getText('text')));
   });
   await fc.assert(story, { numRuns: numRuns * 5 });

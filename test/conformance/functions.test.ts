@@ -1,7 +1,7 @@
 /** Functions of design documents that decide on writes and on rows of feeds, whatever the strategy of the database is. */
 
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
-import { strategyNames } from '../../src/config/strategies.ts';
+import { replicationStrategyNames } from '../../src/config/strategies.ts';
 import { freePorts } from '../ports.ts';
 import { call, eventually, ok, openWorld } from './replication-world.ts';
 
@@ -40,7 +40,7 @@ async function everywhere(path: string): Promise<void> {
     await eventually(async () => (await call(url, 'GET', path)).status === 200, `${url} has ${path}`);
 }
 
-describe.each(strategyNames)('in a %s database a validation', (strategy) => {
+describe.each(replicationStrategyNames)('in a %s database a validation', (strategy) => {
   const name = `validated-${strategy}`;
   beforeAll(async () => {
     await create(name, strategy);
@@ -115,7 +115,7 @@ describe.each(strategyNames)('in a %s database a validation', (strategy) => {
   });
 });
 
-describe.each(strategyNames)('in a %s database a filter', (strategy) => {
+describe.each(replicationStrategyNames)('in a %s database a filter', (strategy) => {
   const name = `filtered-${strategy}`;
   const filters = {
     of: 'function (doc, req) { return doc.kind === req.query.kind; }',

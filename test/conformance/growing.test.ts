@@ -3,13 +3,13 @@
 import { createHash } from 'node:crypto';
 import { join } from 'node:path';
 import { expect, type TestContext, test } from 'vitest';
-import { replaceNode } from '../../src/admin/members.ts';
-import { nodeAt } from '../../src/admin/running-node.ts';
-import { backup } from '../../src/cli/backup.ts';
-import { restore } from '../../src/cli/restore.ts';
-import { basic } from '../../src/client/wire.ts';
+import { replaceClusterNode } from '../../src/admin/members.ts';
+import { createRunningNodeClient } from '../../src/admin/running-node.ts';
+import { runBackupCommand } from '../../src/cli/backup.ts';
+import { runRestoreCommand } from '../../src/cli/restore.ts';
+import { basicAuthorization } from '../../src/client/wire.ts';
 import type { TercetNode } from '../../src/node.ts';
-import { progressOn } from '../../src/reporting/progress.ts';
+import { createCliProgressReporter } from '../../src/reporting/progress.ts';
 import { freePorts } from '../ports.ts';
 import { call, eventually, ok, openWorld } from './replication-world.ts';
 
@@ -102,8 +102,8 @@ test.concurrent.for(Object.keys(ways))('a database outlives its first node after
 test.concurrent('a single node is replaced with its databases', async (context) => {
   const { n1, start } = await startAlone(context);
   const n2 = await start('n2');
-  const progress = progressOn({ write: () => true }, Date.now);
-  await replaceNode(nodeAt(n1.url), { name: 'n1', by: 'n2', url: n2.url }, progress);
+  const progress = createCliProgressReporter({ write: () => true }, Date.now);
+  await replaceClusterNode(createRunningNodeClient(n1.url), { name: 'n1', by: 'n2', url: n2.url }, progress);
   await n1.close();
   await untilOwners(n2, 'carts', 1);
   context.expect(await ok(n2.url, 'GET', '/carts/anna')).toMatchObject({ items: ['bread'] });
@@ -141,7 +141,7 @@ test.concurrent('the databases of users and of templates grow too', async (conte
   const account = { name: 'cara', type: 'user', roles: [], password: 'secret of cara' };
   await ok(n1.url, 'PUT', '/_users/org.couchdb.user:cara', account);
   const list = `list-${createHash('sha256').update('cara').digest('hex').slice(0, 32)}-main`;
-  const headers = { authorization: basic(account.name, account.password) };
+  const headers = { authorization: basicAuthorization(account.name, account.password) };
   context.expect((await fetch(`${n1.url}/${list}`, { method: 'PUT', headers })).status).toBe(201);
   const names = [list, `userdb-${Buffer.from('cara').toString('hex')}`];
   for (const name of names) await untilOwners(n1, name, 1);
@@ -161,13 +161,13 @@ test.concurrent('a restore into more nodes adds the owners, and keeps a chosen n
   await ok(url, 'PUT', '/chosen?strategy=leaderless&n=2&r=1');
   const backUp = async (from: string, name: string) => {
     const file = join(await small.world.directory(), 'backup');
-    await eventually(async () => (await backup([file, '--database', name, '--url', from])) === 0, 'a backup');
+    await eventually(async () => (await runBackupCommand([file, '--database', name, '--url', from])) === 0, 'a backup');
     return file;
   };
   const files = [await backUp(small.n1.url, 'baskets'), await backUp(url, 'chosen')];
   await ok(url, 'DELETE', '/chosen');
 
-  for (const file of files) context.expect(await restore([file, '--url', url])).toBe(0);
+  for (const file of files) context.expect(await runRestoreCommand([file, '--url', url])).toBe(0);
   const settingsOf = (name: string) => ok(url, 'GET', `/${name}/_replication`);
   context.expect(await settingsOf('baskets')).toMatchObject({ n: 3, r: 2, w: 2, resolver: 'merge' });
   context.expect(await settingsOf('chosen')).toMatchObject({ n: 2, r: 1, w: 2 });

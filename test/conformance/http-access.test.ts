@@ -287,9 +287,9 @@ test('wrong credentials are 401, and a malformed header is nobody', async () => 
 
 test('who guesses too often is told when to ask again', async () => {
   let reply = await app.request('GET', '/', undefined, basic('chief', 'guess'));
-  for (let guess = 0; guess < 10 && reply.status === 401; guess += 1) {
+  for (let attempt = 0; attempt < 10 && reply.status === 401; attempt += 1) {
     expect(reply.headers.get('retry-after')).toBeNull();
-    reply = await app.request('GET', '/', undefined, basic('chief', `guess ${guess}`));
+    reply = await app.request('GET', '/', undefined, basic('chief', `guess ${attempt}`));
   }
   expect(reply.status).toBe(429);
   expect(reply.headers.get('retry-after')).toMatch(/^[1-9]\d*$/);

@@ -6,30 +6,30 @@ import type { Server } from 'node:http';
 import { createConnection } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { createAccess } from '../../src/access/access.ts';
-import { WrittenSettings } from '../../src/access/written-settings.ts';
+import { createAccessControl } from '../../src/access/access.ts';
+import { DynamicSettings } from '../../src/access/written-settings.ts';
 import { limits } from '../../src/config/config.ts';
-import { type Databases, openDatabases, type RouteWrites } from '../../src/database/databases.ts';
-import { NodeFunctions } from '../../src/functions/node-functions.ts';
-import { createApp } from '../../src/http/app.ts';
-import { writtenCorsSettings } from '../../src/http/exchange/written-cors.ts';
-import { NodeIndexes } from '../../src/indexes/indexes.ts';
-import { digest128 } from '../../src/runtime/digest.ts';
+import { type Databases, openDatabases, type WritePathFactory } from '../../src/database/databases.ts';
+import { DesignFunctionDispatcher } from '../../src/functions/node-functions.ts';
+import { createHttpApp } from '../../src/http/app.ts';
+import { readStoredCorsSettings } from '../../src/http/exchange/written-cors.ts';
+import { IndexManager } from '../../src/indexes/indexes.ts';
+import { sha256Digest128 } from '../../src/runtime/digest.ts';
 import type { Clock } from '../../src/runtime/ports.ts';
 import { systemClock } from '../../src/runtime/system-clock.ts';
 import { systemRandom } from '../../src/runtime/system-random.ts';
-import type { Collaboration } from '../../src/services/collaboration.ts';
+import type { LiveEditingService } from '../../src/services/collaboration.ts';
 import type {
   ClusterServices,
   CorsSettings,
   HttpLimits,
-  Replications,
-  RoamingClients,
-  Services,
+  NodeServices,
+  ReplicatorService,
+  RoamingClientService,
 } from '../../src/services/services.ts';
-import type { Watching } from '../../src/services/watching.ts';
+import type { ClusterMonitoringService } from '../../src/services/watching.ts';
 import { createMemoryStore } from '../../src/store/memory-store.ts';
-import type { Store, StoreHealth } from '../../src/store/store.ts';
+import type { KeyValueStore, StoreHealth } from '../../src/store/store.ts';
 
 export interface TestAppOptions {
   /** What the node says of its disk; by itself the store of a test does not break. */
@@ -37,7 +37,7 @@ export interface TestAppOptions {
   readonly admins?: Readonly<Record<string, string>>;
   readonly cors?: CorsSettings | undefined;
   readonly limits?: Partial<HttpLimits>;
-  readonly replications?: Partial<Replications>;
+  readonly replications?: Partial<ReplicatorService>;
   /** Default `n1`. */
   readonly name?: string;
   readonly peers?: readonly { readonly name: string; readonly url: string }[];
@@ -45,12 +45,12 @@ export interface TestAppOptions {
   /** By which peers prove themselves. */
   readonly secret?: string;
   readonly cluster?: (databases: Databases) => ClusterServices;
-  readonly watching?: (services: Services) => Watching;
-  readonly routeWrites?: RouteWrites;
+  readonly watching?: (services: NodeServices) => ClusterMonitoringService;
+  readonly routeWrites?: WritePathFactory;
   /** As a node with peers has them. */
-  readonly roamingClients?: RoamingClients;
+  readonly roamingClients?: RoamingClientService;
   /** Live editing. */
-  readonly collaboration?: (databases: Databases) => Collaboration;
+  readonly collaboration?: (databases: Databases) => LiveEditingService;
   /** Whether it answers views and Mango queries, which takes a thread. */
   readonly hasIndexes?: boolean;
 }
@@ -91,7 +91,7 @@ export interface TestApp {
   close(): Promise<void>;
 }
 
-const noReplications: Replications = {
+const noReplications: ReplicatorService = {
   replicate: () => Promise.resolve({ status: 200, body: { ok: true } }),
   jobs: () => [],
   documents: () => [],
@@ -104,17 +104,17 @@ export async function startTestApp(options: TestAppOptions = {}): Promise<TestAp
   const defects: unknown[] = [];
   const toldOfPages: string[] = [];
   const warnings: TestApp['warnings'] = [];
-  const functions = new NodeFunctions();
+  const functions = new DesignFunctionDispatcher();
   const databases = await openDatabases({
-    judge: functions.judge,
-    ...{ store, digest: digest128, clock, random: systemRandom, node: 'n1' },
+    runValidation: functions.judge,
+    ...{ store, digest: sha256Digest128, clock, random: systemRandom, node: 'n1' },
     ...(options.routeWrites && { routeWrites: options.routeWrites }),
     onBackgroundFailure: (_work, cause) => defects.push(cause),
   });
   await databases.create('_users');
   await databases.create('_replicator');
-  const settings = new WrittenSettings({ users: () => databases.get('_users'), clock });
-  const access = await createAccess({
+  const settings = new DynamicSettings({ users: () => databases.get('_users'), clock });
+  const access = await createAccessControl({
     settings,
     admins: new Map(Object.entries(options.admins ?? {})),
     readUser: (id) => {
@@ -126,8 +126,8 @@ export async function startTestApp(options: TestAppOptions = {}): Promise<TestAp
     sessionMs: 600_000,
   });
   const directory = options.hasIndexes === true ? mkdtempSync(join(tmpdir(), 'tercet-indexes-')) : undefined;
-  const indexes = directory === undefined ? undefined : new NodeIndexes({ directory, databases, clock });
-  const services: Services = {
+  const indexes = directory === undefined ? undefined : new IndexManager({ directory, databases, clock });
+  const services: NodeServices = {
     clock,
     random: systemRandom,
     ...(indexes && { indexes }),
@@ -143,21 +143,21 @@ export async function startTestApp(options: TestAppOptions = {}): Promise<TestAp
     },
     http: {
       get cors() {
-        return options.cors ?? writtenCorsSettings(settings);
+        return options.cors ?? readStoredCorsSettings(settings);
       },
       isCorsByOption: options.cors !== undefined,
       limits: { ...limits, ...options.limits },
     },
     settings,
     reportDefect: (error) => defects.push(error),
-    reportPage: (text) => toldOfPages.push(text),
+    reportBlockedWebPage: (text) => toldOfPages.push(text),
     warn: (fields, message) => warnings.push({ fields, message }),
   };
-  const app = createApp({ ...services, ...(options.watching && { watching: options.watching(services) }) });
+  const app = createHttpApp({ ...services, ...(options.watching && { watching: options.watching(services) }) });
   const { port } = await app.listen('127.0.0.1', 0);
   const url = `http://127.0.0.1:${port}`;
   return {
-    spoil: (key) => store.spoil(key),
+    spoil: (key) => store.corrupt(key),
     ...{ url, port, databases, defects, toldOfPages, warnings, server: app.server.parser },
     isListening: () => app.server.listener.listening,
     syncCount: () => store.syncCount(),
@@ -197,7 +197,7 @@ async function request(url: string, { method, body, headers }: RequestSettings):
   return { status: response.status, headers: response.headers, text, json: tryJson(text) };
 }
 
-async function entryCount(store: Store): Promise<number> {
+async function entryCount(store: KeyValueStore): Promise<number> {
   const everything = { from: Uint8Array.of(0), to: Uint8Array.of(0xff, 0xff, 0xff, 0xff) };
   let count = 0;
   for await (const entries of store.scan(everything, { keysOnly: true })) count += entries.length;

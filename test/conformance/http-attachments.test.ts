@@ -4,7 +4,7 @@ import { createHash, randomBytes } from 'node:crypto';
 import { Readable } from 'node:stream';
 import { gzipSync } from 'node:zlib';
 import { afterAll, beforeAll, beforeEach, expect, test, vi } from 'vitest';
-import { boundaryOf, readMultipart } from '../../src/http/input/multipart-reader.ts';
+import { parseMultipartBoundary, readMultipart } from '../../src/http/input/multipart-reader.ts';
 import { type Reply, startTestApp, type TestApp } from './http-app.ts';
 
 let app: TestApp;
@@ -209,7 +209,7 @@ test('a multipart body that breaks off is refused', async () => {
 
 async function partsOf(reply: Reply): Promise<{ type: string; content: Buffer }[]> {
   const parts: { type: string; content: Buffer }[] = [];
-  const boundary = boundaryOf(reply.headers.get('content-type') ?? '');
+  const boundary = parseMultipartBoundary(reply.headers.get('content-type') ?? '');
   for await (const part of readMultipart(Readable.from([Buffer.from(reply.text)]), boundary)) {
     const chunks: Uint8Array[] = [];
     for await (const chunk of part.content) chunks.push(chunk);

@@ -2,12 +2,12 @@
 
 import { type IncomingMessage, request as send } from 'node:http';
 import { afterAll, beforeAll, expect, test } from 'vitest';
-import { corsSettings } from '../../src/http/exchange/cors.ts';
+import { corsSettingsForOrigins } from '../../src/http/exchange/cors.ts';
 import { startTestApp, type TestApp } from './http-app.ts';
 
 const foreign = 'https://evil.example';
 const allowed = 'https://app.example';
-const cors = corsSettings([allowed]);
+const cors = corsSettingsForOrigins([allowed]);
 
 let party: TestApp;
 let guarded: TestApp;
@@ -119,7 +119,7 @@ test('each origin that is refused is logged once, with what lets it in', async (
 
 test('with * every page may ask as PouchDB does, but a session counts on the own host only', async () => {
   const app = await startTestApp({
-    cors: corsSettings(['*', 'https://named.example']),
+    cors: corsSettingsForOrigins(['*', 'https://named.example']),
     admins: { root: 'x' },
   });
   const signedIn = await app.request('POST', '/_session', { name: 'root', password: 'x' });
@@ -155,7 +155,7 @@ test('with * every page may ask as PouchDB does, but a session counts on the own
 });
 
 test('a page that signs in from another site is told of in the log, since its browser drops the cookie', async () => {
-  const app = await startTestApp({ cors: corsSettings(['loopback']), admins: { root: 'x' } });
+  const app = await startTestApp({ cors: corsSettingsForOrigins(['loopback']), admins: { root: 'x' } });
   const origin = 'http://localhost:3000';
   const headers = { ...json, origin, host: '127.0.0.1:5984', 'sec-fetch-site': 'cross-site' };
   expect(await request(app, 'POST', '/_session', headers, '{"name":"root","password":"x"}')).toBe(200);
@@ -170,7 +170,7 @@ test.each([
   ['http://localhost.evil.example', 403],
   ['app://localhost', 403],
 ])('where pages of this machine are let in, one of %s gets %d', async (origin, status) => {
-  const app = await startTestApp({ cors: corsSettings(['loopback']) });
+  const app = await startTestApp({ cors: corsSettingsForOrigins(['loopback']) });
   expect(await request(app, 'PUT', '/db', { origin })).toBe(status);
   await app.close();
 });

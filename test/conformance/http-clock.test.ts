@@ -2,7 +2,7 @@
 
 import { once } from 'node:events';
 import { connect } from 'node:net';
-import { setImmediate as nextTurn } from 'node:timers/promises';
+import { setImmediate as nextTick } from 'node:timers/promises';
 import { expect, it, onTestFinished } from 'vitest';
 import { TestClock } from '../support/test-clock.ts';
 import { startTestApp } from './http-app.ts';
@@ -76,7 +76,7 @@ it('a closed node has no timer and no connection, whatever its clients were doin
     .finally(() => {
       hasLeft = true;
     });
-  for (; !hasLeft; clock.jump(500)) await nextTurn();
+  for (; !hasLeft; clock.jump(500)) await nextTick();
   await left;
   await app.close();
   await Promise.all(clients.map(({ closed }) => closed));

@@ -4,8 +4,8 @@ import { createServer, type Server, type Socket } from 'node:net';
 import { performance } from 'node:perf_hooks';
 import { setImmediate } from 'node:timers/promises';
 import { afterAll, afterEach, beforeAll, expect, it, vi } from 'vitest';
-import { leaderWaitMs } from '../../src/config/config.ts';
-import type { LeaderPlace } from '../../src/services/services.ts';
+import { leaderWaitTimeoutMs } from '../../src/config/config.ts';
+import type { LeaderLocation } from '../../src/services/services.ts';
 import { closedUrl } from '../ports.ts';
 import { type FakeNode, startFakeNode } from './fake-cluster.ts';
 
@@ -139,8 +139,8 @@ it('a write waits for a leader once, whatever it tries', async () => {
   try {
     const writing = put();
     while (follower.group.listening() < 2) await setImmediate();
-    now.mockReturnValue(startedAt + leaderWaitMs);
-    await vi.advanceTimersByTimeAsync(leaderWaitMs);
+    now.mockReturnValue(startedAt + leaderWaitTimeoutMs);
+    await vi.advanceTimersByTimeAsync(leaderWaitTimeoutMs);
     expect(await writing).toEqual([503, 'no_leader', 'did_not_happen']);
   } finally {
     now.mockRestore();
@@ -199,7 +199,7 @@ it('half an answer is not passed off as a whole one', async () => {
 });
 
 /** Changes who leads, and then passes more time than a former leader has for its answer. */
-function leadAndPassTime(...places: readonly LeaderPlace[]): void {
+function leadAndPassTime(...places: readonly LeaderLocation[]): void {
   vi.useFakeTimers({ toFake: ['setTimeout', 'clearTimeout'] });
   for (const place of places) follower.group.lead(place);
   vi.advanceTimersByTime(1_200);

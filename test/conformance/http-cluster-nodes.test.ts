@@ -1,7 +1,7 @@
 /** What operators see and do: `/_cluster`, its actions, replication settings, probes and metrics. */
 
 import { afterAll, beforeAll, beforeEach, describe, expect, it } from 'vitest';
-import type { ClusterStatus } from '../../src/services/services.ts';
+import type { RaftGroupStatus } from '../../src/services/services.ts';
 import { closedUrl } from '../ports.ts';
 import { type FakeNode, startFakeNode } from './fake-cluster.ts';
 
@@ -337,7 +337,7 @@ describe('probes', () => {
 
   it('say that a node waits to be taken in, or was taken out, whatever databases it has', async () => {
     const node = await startFakeNode('n1');
-    const membership = async (status: Partial<ClusterStatus>) => {
+    const membership = async (status: Partial<RaftGroupStatus>) => {
       node.group.status = { kind: undefined, ...status };
       const answer = await node.app.request('GET', '/readyz');
       return [answer.status, answer.json.checks?.membership];

@@ -1,6 +1,6 @@
 import { gzipSync } from 'node:zlib';
 import { afterAll, beforeAll, beforeEach, describe, expect, it } from 'vitest';
-import { formatOnBehalfOf } from '../../src/access/on-behalf-of.ts';
+import { formatOnBehalfOfHeader } from '../../src/access/on-behalf-of.ts';
 import { closedUrl } from '../ports.ts';
 import { type FakeNode, startFakeNode } from './fake-cluster.ts';
 
@@ -184,7 +184,7 @@ describe('who asks', () => {
 
   it('is not for a client to say', async () => {
     const admin = { name: 'root', roles: ['_admin'], isAdmin: true, isPeer: true, by: 'peer' } as const;
-    const claimed = { 'tercet-on-behalf-of': formatOnBehalfOf(admin), 'tercet-forwarded': 'n2' };
+    const claimed = { 'tercet-on-behalf-of': formatOnBehalfOfHeader(admin), 'tercet-forwarded': 'n2' };
     for (const { app } of [leader, follower]) {
       expect((await app.request('PUT', '/made-up', undefined, claimed)).status).toBe(401);
     }

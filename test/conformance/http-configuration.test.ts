@@ -1,7 +1,7 @@
 /** `PUT /_node/…/_config/…` as Fauxton and set-up scripts send it. */
 
 import { afterAll, beforeAll, expect, test } from 'vitest';
-import { corsSettings } from '../../src/http/exchange/cors.ts';
+import { corsSettingsForOrigins } from '../../src/http/exchange/cors.ts';
 import { closedUrl } from '../ports.ts';
 import { startTestApp, type TestApp } from './http-app.ts';
 
@@ -128,7 +128,7 @@ test.each(['headers', 'methods'])(
   },
 );
 test('what options say is not overruled', async () => {
-  const strict = await startTestApp({ cors: corsSettings(['https://a.example']), admins: { root: 'first' } });
+  const strict = await startTestApp({ cors: corsSettingsForOrigins(['https://a.example']), admins: { root: 'first' } });
   const reply = await strict.request('PUT', '/_node/_local/_config/cors/origins', '"*"', root);
   expect([reply.status, reply.json.reason]).toEqual([403, expect.stringContaining('--cors-origins')]);
   await strict.close();

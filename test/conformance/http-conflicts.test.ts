@@ -95,9 +95,9 @@ test('explains a conflict: what the sides come from, who won, and what differs',
 
 test('settles by a side, for every client, and undoes it', async () => {
   await addConflict('plan');
-  const settled = await request('POST', '/_conflicts/plan', { keep: `2-${left}` });
-  const { rev } = settled.json;
-  expect([settled.status, settled.json]).toEqual([
+  const resolved = await request('POST', '/_conflicts/plan', { keep: `2-${left}` });
+  const { rev } = resolved.json;
+  expect([resolved.status, resolved.json]).toEqual([
     201,
     {
       ok: true,
@@ -113,7 +113,7 @@ test('settles by a side, for every client, and undoes it', async () => {
   expect(leaves.map(({ ok }) => ok._deleted ?? false)).toEqual([false, true]);
   expect((await request('GET', '/plan?explain_conflicts=true')).json.merged_from).toHaveLength(2);
 
-  const undone = await request('POST', '/_conflicts/plan', settled.json.undo);
+  const undone = await request('POST', '/_conflicts/plan', resolved.json.undo);
   expect(undone.status).toBe(201);
   expect((await request('GET', '/plan')).json).toEqual({ _id: 'plan', _rev: undone.json.rev, by: 'ben' });
 });

@@ -18,7 +18,7 @@ beforeEach(() => {
   group.stalenessMs = undefined;
   group.applied = { term: 4, index: 100 };
   group.receipt = {};
-  group.acksWished.length = 0;
+  group.requestedAcks.length = 0;
   group.barriers.count = 0;
 });
 afterAll(async () => {
@@ -235,14 +235,16 @@ describe('a write', () => {
     const { status, headers } = await app.request('POST', '/ledger', {});
     expect([status, headers.get('tercet-position')]).toEqual([201, '4-101']);
     expect(headers.get('tercet-receipt')).toBeNull();
-    expect(group.acksWished).toEqual([undefined]);
+    expect(group.requestedAcks).toEqual([undefined]);
   });
 
   it('may ask for an acknowledgement of its own, and a receipt', async () => {
     const query = 'ack=sync&on_timeout=degrade&ack_timeout_ms=250&receipt=true';
     const { status, headers } = await app.request('POST', `/ledger?${query}`, {});
     expect(status).toBe(201);
-    expect(group.acksWished).toEqual([{ policy: 'sync', followers: undefined, onTimeout: 'degrade', timeoutMs: 250 }]);
+    expect(group.requestedAcks).toEqual([
+      { policy: 'sync', followers: undefined, onTimeout: 'degrade', timeoutMs: 250 },
+    ]);
     expect(JSON.parse(headers.get('tercet-receipt')!)).toEqual({
       ...{
         met: true,
@@ -281,7 +283,7 @@ describe('a write', () => {
     ['ack=semi-sync&followers=majority', 'majority'],
   ])('may ask for followers of its own, which is semi-sync: %s', async (query, followers) => {
     expect((await app.request('POST', `/ledger?${query}`, {})).status).toBe(201);
-    expect(group.acksWished).toMatchObject([{ policy: 'semi-sync', followers }]);
+    expect(group.requestedAcks).toMatchObject([{ policy: 'semi-sync', followers }]);
   });
 
   it('of unknown outcome says so', async () => {
@@ -305,7 +307,7 @@ describe('a write', () => {
   ])('is refused when it asks for what there is not: %s', async (query) => {
     const { status, json } = await app.request('POST', `/ledger?${query}`, {});
     expect([status, json.error]).toEqual([400, 'query_parse_error']);
-    expect(group.acksWished).toEqual([]);
+    expect(group.requestedAcks).toEqual([]);
   });
 });
 

@@ -3,7 +3,7 @@
 import { once } from 'node:events';
 import type { Socket } from 'node:net';
 import { afterEach, expect, test, vi } from 'vitest';
-import { provePeer } from '../../src/access/peer-proof.ts';
+import { signPeerRequest } from '../../src/access/peer-proof.ts';
 import { connectTo, jsonRequest, rawRequest, type readReply, sendRaw } from '../end-to-end/raw-http.ts';
 import { startTestApp, type TestApp, type TestAppOptions } from './http-app.ts';
 
@@ -63,14 +63,14 @@ test.each([
   ['sign-ins that never end', jsonRequest('POST', '/_session', '{}').subarray(0, -1), false],
 ])('probes, peers and other users get through beside too many %s', async (_kind, request, isAnswered) => {
   await start({ connectionsMax });
-  const settled = [...(await crowd(3, get('anna', feedPath))), ...(await crowd(3, get('anna', '/db')))];
+  const established = [...(await crowd(3, get('anna', feedPath))), ...(await crowd(3, get('anna', '/db')))];
   await crowd(2 * connectionsMax, request, isAnswered);
   expect((await sendRaw(app.port, rawRequest('GET', '/livez', [], '')))?.status).toBe(200);
-  const proof = provePeer(secret, 'n2', { method: 'GET', target: '/db' }, Date.now());
+  const proof = signPeerRequest(secret, 'n2', { method: 'GET', target: '/db' }, Date.now());
   expect((await sendRaw(app.port, rawRequest('GET', '/db', [`Tercet-Peer: ${proof}`], '')))?.status).toBe(200);
   expect((await sendRaw(app.port, put('anna', '/db/note')))?.status).toBe(201);
   expect(await refusals('connectionsMax')).toBeGreaterThanOrEqual(connectionsMax);
-  expect(settled.filter(isOpen)).toHaveLength(settled.length);
+  expect(established.filter(isOpen)).toHaveLength(established.length);
   await expect.poll(() => clients.filter(isOpen).length).toBeLessThanOrEqual(connectionsMax);
 });
 

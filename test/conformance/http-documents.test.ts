@@ -262,7 +262,7 @@ test.each(['application/json', 'multipart/mixed'])(
           ]);
         },
         catchUp: async () => {},
-        tell: async () => {},
+        broadcastLocal: async () => {},
       },
     });
     await node.request('PUT', '/db');

@@ -27,20 +27,20 @@ it('a bulk write that fails behind its _local documents is not taken for one tha
 });
 
 it('what a request wants of its own write also counts for local documents, purges and attachments', async () => {
-  const { acksWished } = node.group;
-  const wishes = async (method: string, path: string, body?: unknown, headers?: Record<string, string>) => {
-    acksWished.length = 0;
+  const { requestedAcks } = node.group;
+  const acksOf = async (method: string, path: string, body?: unknown, headers?: Record<string, string>) => {
+    requestedAcks.length = 0;
     const { status } = await node.app.request(method, `/ledger/${path}ack=sync&on_timeout=degrade`, body, headers);
-    return [status, ...acksWished.map((wish) => `${wish?.policy} ${wish?.onTimeout}`)];
+    return [status, ...requestedAcks.map((ack) => `${ack?.policy} ${ack?.onTimeout}`)];
   };
-  const wished = 'sync degrade';
-  expect(await wishes('PUT', '_local/l?', {})).toEqual([201, wished]);
-  expect(await wishes('DELETE', '_local/l?rev=0-1&')).toEqual([200, wished]);
-  expect(await wishes('POST', '_bulk_docs?', { docs: [{ _id: '_local/b' }] })).toEqual([201, wished]);
-  expect(await wishes('POST', '_purge?', { x: ['1-a'] })).toEqual([201, wished]);
+  const requested = 'sync degrade';
+  expect(await acksOf('PUT', '_local/l?', {})).toEqual([201, requested]);
+  expect(await acksOf('DELETE', '_local/l?rev=0-1&')).toEqual([200, requested]);
+  expect(await acksOf('POST', '_bulk_docs?', { docs: [{ _id: '_local/b' }] })).toEqual([201, requested]);
+  expect(await acksOf('POST', '_purge?', { x: ['1-a'] })).toEqual([201, requested]);
   const inline = { _attachments: { file: { data: 'aGVsbG8=' } } };
-  expect(await wishes('PUT', 'with-inline?', inline)).toEqual([201, wished, wished]);
-  expect(await wishes('PUT', 'with-file/file?', 'hello')).toEqual([201, wished, wished]);
+  expect(await acksOf('PUT', 'with-inline?', inline)).toEqual([201, requested, requested]);
+  expect(await acksOf('PUT', 'with-file/file?', 'hello')).toEqual([201, requested, requested]);
 });
 
 it.each([

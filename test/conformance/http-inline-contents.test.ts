@@ -55,8 +55,8 @@ test.each([
   ['PUT', '/db/one', {}],
   ['POST', '/db', { _id: 'posted' }],
   ['PUT', '/db/copied?new_edits=false', { _rev: '1-aaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaa' }],
-])('%s %s takes a photo, too', async (method, path, members) => {
-  const reply = await app.request(method, path, { ...members, ...withPhoto(20) });
+])('%s %s takes a photo, too', async (method, path, fields) => {
+  const reply = await app.request(method, path, { ...fields, ...withPhoto(20) });
   expect(reply.status).toBe(201);
   await mustHave(`/db/${reply.json.id}/photo.jpg`, photo(20));
 });

@@ -42,18 +42,18 @@ test.each(['_revs_diff', '_missing_revs', '_purge'])('%s takes revisions only', 
 const callMs = 0.05;
 
 /** The largest number of calls between two turns of the event loop, where each call takes its time. */
-function callsPerTurn(target: object, method: string): { most(): number } {
-  let inTurn = 0;
+function callsPerTick(target: object, method: string): { most(): number } {
+  let inTick = 0;
   let most = 0;
   const original = Reflect.get(target, method) as (...args: unknown[]) => unknown;
   vi.spyOn(target as Record<string, () => unknown>, method).mockImplementation((...args: unknown[]) => {
-    if (inTurn === 0) {
+    if (inTick === 0) {
       setImmediate(() => {
-        inTurn = 0;
+        inTick = 0;
       });
     }
-    inTurn += 1;
-    most = Math.max(most, inTurn);
+    inTick += 1;
+    most = Math.max(most, inTick);
     const until = performance.now() + callMs;
     while (performance.now() < until);
     return original.apply(target, args);
@@ -66,7 +66,7 @@ test.each([
   ['allDocumentsByIds', '_all_docs', { keys: Object.keys(named(5_000)) }],
   ['readOpenRevisions', '_bulk_get', { docs: Object.keys(named(5_000)).map((id) => ({ id })) }],
 ])('%s for %s lets others through', async (method, path, body) => {
-  const calls = callsPerTurn(app.databases.get('db'), method);
+  const calls = callsPerTick(app.databases.get('db'), method);
   expect((await app.request('POST', `/db/${path}`, body)).status).toBe(200);
   expect(calls.most()).toBeGreaterThan(1);
   expect(calls.most()).toBeLessThanOrEqual(1_000);

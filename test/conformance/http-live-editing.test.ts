@@ -1,27 +1,27 @@
 import { afterEach, describe, expect, it, vi } from 'vitest';
 import type { WebSocket } from 'ws';
 import { Doc } from 'yjs';
-import { editMessage } from '../../src/collaborate/messages.ts';
-import type { PagesContext } from '../../src/collaborate/pages.ts';
-import { storedText } from '../../src/document/text/live-text.ts';
+import { encodeYjsUpdateMessage } from '../../src/collaborate/messages.ts';
+import type { LiveDocumentRegistryContext } from '../../src/collaborate/pages.ts';
+import { yjsDocToBodyFields } from '../../src/document/text/live-text.ts';
 import { failure } from '../../src/errors/errors.ts';
 import { systemClock } from '../../src/runtime/system-clock.ts';
 import { craftUpdate, times } from '../end-to-end/crafted-edits.ts';
 import type { LiveEditor } from '../end-to-end/live-editors.ts';
-import { closeAll, open, openPages, openTwo, type World, warnings } from './live-world.ts';
+import { closeAll, open, openLiveDocuments, openTwo, type World, warnings } from './live-world.ts';
 
 afterEach(closeAll);
 
 describe('a live document', () => {
   it('is not there twice after a restart of the node', async () => {
-    const { app, edit, pages, stored } = await open();
+    const { app, edit, liveDocuments, stored } = await open();
     const before = edit('home');
     before.text.insert(0, 'Hello');
     await expect.poll(async () => (await stored('home')).text).toBe('Hello');
     before.close();
-    await pages.close();
-    const again = openPages(app.databases);
-    vi.spyOn(pages, 'join').mockImplementation((...asked) => again.join(...asked));
+    await liveDocuments.close();
+    const again = openLiveDocuments(app.databases);
+    vi.spyOn(liveDocuments, 'join').mockImplementation((...asked) => again.join(...asked));
     const back = edit('home', { doc: before.doc });
     const other = edit('home');
     await expect.poll(() => other.provider.synced && back.provider.synced).toBe(true);
@@ -55,14 +55,14 @@ describe('a live document', () => {
   it('is loaded once for all who come meanwhile, and none of them sees an empty page', async () => {
     // Another node takes its time to say whether it has the page open.
     const request = () => new Promise<Uint8Array>(() => {});
-    const { app, edit, pages } = await open({ peers: () => ['n2'], request });
+    const { app, edit, liveDocuments } = await open({ peers: () => ['n2'], request });
     await app.request('PUT', '/pages/home', { text: 'Hello' });
     const both = [edit('home'), edit('home')];
     const seen = both.map(
       ({ provider, read }) => new Promise((resolve) => provider.once('sync', () => resolve(read()))),
     );
     expect(await Promise.all(seen)).toEqual(['Hello', 'Hello']);
-    expect(pages.figures()).toEqual({ pages: 1, failing: 0, editors: 2 });
+    expect(liveDocuments.metrics()).toEqual({ pages: 1, failing: 0, editors: 2 });
   });
 
   it('is not written when it could not be read', async () => {
@@ -83,7 +83,7 @@ describe('a live document', () => {
   });
 
   it('stays in memory until its last change is stored, and not much longer', async () => {
-    const { app, edit, pages, stored } = await open();
+    const { app, edit, liveDocuments, stored } = await open();
     const database = app.databases.get('pages');
     const refused = vi.spyOn(database, 'edit').mockRejectedValue(failure('insufficient_storage'));
     const editor = edit('home');
@@ -92,16 +92,16 @@ describe('a live document', () => {
     await expect.poll(() => warnings.length).toBeGreaterThan(0);
     editor.close();
     await expect.poll(() => refused.mock.calls.length).toBeGreaterThan(3);
-    expect(pages.figures()).toEqual({ pages: 1, failing: 1, editors: 0 });
+    expect(liveDocuments.metrics()).toEqual({ pages: 1, failing: 1, editors: 0 });
     const { text } = await app.request('GET', '/metrics');
     expect(text).toContain('tercet_live_documents_failing 1');
     refused.mockRestore();
     await expect.poll(async () => (await stored('home')).text).toBe('Hello');
-    await expect.poll(() => pages.figures().pages).toBe(0);
+    await expect.poll(() => liveDocuments.metrics().pages).toBe(0);
   });
 
   /** The node has taken a word whose editor has left, and no attempt to store it has succeeded. */
-  async function openWithUnstored(error = failure('no_leader'), limits: PagesContext['limits'] = {}) {
+  async function openWithUnstored(error = failure('no_leader'), limits: LiveDocumentRegistryContext['limits'] = {}) {
     const world = await open({ limits });
     const refused = vi.spyOn(world.app.databases.get('pages'), 'edit').mockRejectedValue(error);
     const editor = world.edit('home');
@@ -109,28 +109,28 @@ describe('a live document', () => {
     editor.text.insert(0, 'Hello');
     await expect.poll(() => refused.mock.calls.length).toBeGreaterThan(0);
     editor.close();
-    await expect.poll(() => world.pages.figures().editors).toBe(0);
+    await expect.poll(() => world.liveDocuments.metrics().editors).toBe(0);
     return { ...world, refused };
   }
 
   it('is named to a node that leaves the cluster until it is stored', async () => {
-    const { pages, refused, stored } = await openWithUnstored(undefined, { closeMsMax: 1 });
-    expect(await pages.storeAndDismiss()).toEqual(['pages']);
+    const { liveDocuments, refused, stored } = await openWithUnstored(undefined, { closeMsMax: 1 });
+    expect(await liveDocuments.storeAndDismiss()).toEqual(['pages']);
     refused.mockRestore();
-    await expect.poll(() => pages.storeAndDismiss()).toEqual([]);
+    await expect.poll(() => liveDocuments.storeAndDismiss()).toEqual([]);
     expect((await stored('home')).text).toBe('Hello');
   });
 
   it('takes no more words at a node that was removed', async () => {
     let isRemoved = false;
-    const { edit, pages, stored } = await open({ isLeaving: () => isRemoved });
+    const { edit, liveDocuments, stored } = await open({ isLeaving: () => isRemoved });
     const editor = edit('home');
     await expect.poll(() => editor.provider.synced).toBe(true);
     const closed = new Promise((resolve) => editor.provider.once('connection-close', resolve));
     isRemoved = true;
     editor.text.insert(0, 'Hello');
     expect(await closed).toMatchObject({ code: 1012 });
-    await pages.close();
+    await liveDocuments.close();
     expect((await stored('home')).text).toBeUndefined();
   });
 
@@ -151,7 +151,7 @@ describe('a live document', () => {
   it('is not stored in another database of the same name', async () => {
     const world = await openWithUnstored();
     await replaceReplica(world, '0123456789abcdef');
-    expect(world.pages.figures().pages).toBe(0);
+    expect(world.liveDocuments.metrics().pages).toBe(0);
     expect((await world.stored('home')).text).toBeUndefined();
   });
 
@@ -164,9 +164,9 @@ describe('a live document', () => {
   });
 
   it('is stored by a node that stops, although the first attempt fails', async () => {
-    const { pages, refused, stored } = await openWithUnstored();
+    const { liveDocuments, refused, stored } = await openWithUnstored();
     refused.mockReset().mockRejectedValueOnce(failure('no_leader'));
-    await pages.close();
+    await liveDocuments.close();
     expect((await stored('home')).text).toBe('Hello');
   });
 
@@ -243,7 +243,7 @@ describe('the history of a text', () => {
   });
 
   it('gets a version when its writer leaves, although it is open at another node', async () => {
-    const [here, there] = await openTwo({ limits: { turnMs: 60_000 } });
+    const [here, there] = await openTwo({ limits: { takeoverDelayMs: 60_000 } });
     const [ann, watcher] = [here.edit('home'), there.edit('home')];
     for (const words of ['Hello', 'Oh, ']) {
       ann.text.insert(0, words);
@@ -259,7 +259,7 @@ describe('the history of a text', () => {
     ['stays deleted when its last editor leaves', '', { status: 404 }],
     ['comes back with the words that are typed after its deletion', 'New', { text: 'New' }],
   ])('%s', async (_, typed, wanted) => {
-    const { app, edit, pages, stored } = await open();
+    const { app, edit, liveDocuments, stored } = await open();
     const ann = edit('home');
     for (const words of ['Hello', 'Oh, ']) {
       ann.text.insert(0, words);
@@ -269,7 +269,7 @@ describe('the history of a text', () => {
     await expect.poll(ann.read).toBe('');
     ann.text.insert(0, typed);
     ann.close();
-    await expect.poll(() => pages.figures().pages).toBe(0);
+    await expect.poll(() => liveDocuments.metrics().pages).toBe(0);
     expect(await stored('home')).toMatchObject(wanted);
   });
 });
@@ -280,7 +280,7 @@ describe('who may edit', () => {
   });
   const admins = { admins: { root: 'secret' } };
 
-  async function withUsers(changes?: Partial<PagesContext>): Promise<World> {
+  async function withUsers(changes?: Partial<LiveDocumentRegistryContext>): Promise<World> {
     const world = await open(changes, admins);
     const { request } = world.app;
     for (const name of ['ann', 'eve', 'far']) {
@@ -355,14 +355,14 @@ describe('who may edit', () => {
   });
 
   it('is not decided by one user who opens all the documents or takes all the places', async () => {
-    const { edit, pages } = await withUsers({ limits: { pagesMax: 10, editorsOfPageMax: 3 } });
+    const { edit, liveDocuments } = await withUsers({ limits: { documentsMax: 10, editorsPerDocumentMax: 3 } });
     const eve = { headers: basic('eve') };
     const own = [...'aaabcdefghi'].map((id) => edit(id, eve));
     await expect.poll(() => own.every(({ provider }) => provider.synced)).toBe(true);
     expect(await refused(edit('j', eve))).toContain('503');
     const others = ['a', 'z'].map((id) => edit(id, { headers: basic('ann') }));
     await expect.poll(() => others.every(({ provider }) => provider.synced)).toBe(true);
-    await expect.poll(() => pages.figures()).toMatchObject({ pages: 10, editors: 12 });
+    await expect.poll(() => liveDocuments.metrics()).toMatchObject({ pages: 10, editors: 12 });
   });
 
   it('is asked again while the connection is open', async () => {
@@ -402,7 +402,7 @@ describe('limits', () => {
     const editor = edit('home');
     await expect.poll(() => editor.provider.synced).toBe(true);
     const update = craftUpdate([{ client: 1, pieces: times(1_001, () => ({ content: 'a' })) }]);
-    editor.provider.ws?.send(editMessage(update));
+    editor.provider.ws?.send(encodeYjsUpdateMessage(update));
     expect(await closed(editor)).toMatchObject({ code: 4413 });
     expect((await app.request('GET', '/metrics')).text).toContain(`limit_refusals_total{limit="${limit}"} 1`);
   });
@@ -412,7 +412,7 @@ describe('limits', () => {
     const doc = new Doc();
     for (const id of ['full', 'more']) {
       for (let at = 0; at < 1_100; at++) doc.getText('text').insert(0, 'a');
-      await app.request('PUT', `/pages/${id}`, storedText(doc));
+      await app.request('PUT', `/pages/${id}`, yjsDocToBodyFields(doc));
     }
     const [full, more] = [edit('full'), edit('more')];
     const refused = await new Promise((resolve) => more.provider.once('connection-error', resolve));
@@ -424,7 +424,7 @@ describe('limits', () => {
     const { app, edit } = await open();
     const doc = new Doc();
     doc.getMap('notes').set('deep', JSON.parse(`${'['.repeat(300)}${']'.repeat(300)}`));
-    await app.request('PUT', '/pages/home', storedText(doc));
+    await app.request('PUT', '/pages/home', yjsDocToBodyFields(doc));
     const refused = await new Promise((resolve) => edit('home').provider.once('connection-error', resolve));
     expect(refused).toMatchObject({ message: expect.stringContaining('413') });
   });
@@ -437,7 +437,7 @@ describe('limits', () => {
   });
 
   it('count the presence of each person, not of the crowd that an editor sends back', async () => {
-    const { edit } = await open({ limits: { presenceBytesMax: 1_000, toldAtOnceMax: 2 } });
+    const { edit } = await open({ limits: { presenceBytesMax: 1_000, unbatchedEditorsMax: 2 } });
     const crowd: LiveEditor[] = [];
     for (const letter of 'abcdef') {
       const { provider, text } = crowd[crowd.push(edit('home')) - 1]!;
@@ -450,7 +450,7 @@ describe('limits', () => {
   });
 
   it('send a crowd the changes of a moment together', async () => {
-    const { edit } = await open({ limits: { toldAtOnceMax: 1, gatheringPerEditorMs: 20 } });
+    const { edit } = await open({ limits: { unbatchedEditorsMax: 1, batchDelayPerEditorMs: 20 } });
     const [ann, ben] = [edit('home'), edit('home')];
     await expect.poll(() => ann.provider.synced && ben.provider.synced).toBe(true);
     const heard = vi.fn();
@@ -475,14 +475,14 @@ describe('limits', () => {
     const beatTwice = async () => {
       for (const _ of [1, 2]) (await vi.waitUntil(() => beats.shift()))();
     };
-    const { app, edit, pages, stored } = await open({ clock: { ...systemClock, after }, limits: { beatMs } });
+    const { app, edit, liveDocuments, stored } = await open({ clock: { ...systemClock, after }, limits: { beatMs } });
     const database = app.databases.get('pages');
     let allow = () => {};
-    const verdict = new Promise<undefined>((resolve) => {
+    const validation = new Promise<undefined>((resolve) => {
       allow = () => resolve(undefined);
     });
     vi.spyOn(database, 'hasValidation', 'get').mockReturnValueOnce(true);
-    const asked = vi.spyOn(database, 'refusalOf').mockReturnValue(verdict);
+    const asked = vi.spyOn(database, 'refusalOf').mockReturnValue(validation);
     const editor = edit('home');
     await expect.poll(() => editor.provider.synced).toBe(true);
     const onClose = vi.fn();
@@ -496,12 +496,12 @@ describe('limits', () => {
     const socket = editor.provider.ws as unknown as WebSocket;
     socket.pause();
     await beatTwice();
-    await expect.poll(() => pages.figures().editors).toBe(0);
+    await expect.poll(() => liveDocuments.metrics().editors).toBe(0);
     socket.terminate();
   });
 
   it('keep a node from opening more than it has room for', async () => {
-    const { app, edit } = await open({ limits: { pagesMax: 1, editorsOfPageMax: 1 } });
+    const { app, edit } = await open({ limits: { documentsMax: 1, editorsPerDocumentMax: 1 } });
     const first = edit('home');
     await expect.poll(() => first.provider.synced).toBe(true);
     for (const id of ['home', 'other']) {
@@ -530,13 +530,13 @@ describe('the memory of one user', () => {
   const text = 'x'.repeat(60_000);
 
   it('has room for no further document until he leaves one', async () => {
-    const { app, edit, pages } = await open({ memoryOfUserBytesMax: 100_000, limits: { lingerMs: 600_000 } });
+    const { app, edit, liveDocuments } = await open({ memoryOfUserBytesMax: 100_000, limits: { lingerMs: 600_000 } });
     for (const id of ['a', 'b', 'c']) await app.request('PUT', `/pages/${id}`, { text });
     const [a, b] = [edit('a'), edit('b')];
     await expect.poll(() => a.read() === text && b.read() === text).toBe(true);
     const c = edit('c');
     await new Promise((resolve) => c.provider.once('connection-error', resolve));
-    expect(pages.figures().pages).toBe(2);
+    expect(liveDocuments.metrics().pages).toBe(2);
     a.close();
     await expect.poll(() => c.read() === text, { timeout: 10_000 }).toBe(true);
   });
@@ -553,7 +553,7 @@ describe('the memory of one user', () => {
   });
 
   it('counts what his editors show, until they leave', async () => {
-    const { edit, pages } = await open({ memoryOfUserBytesMax: 100_000 });
+    const { edit, liveDocuments } = await open({ memoryOfUserBytesMax: 100_000 });
     const watcher = edit('home');
     const show = () => {
       const editor = edit('home');
@@ -569,7 +569,7 @@ describe('the memory of one user', () => {
     });
     for (const editor of first) editor.close();
     await expect.poll(() => watcher.provider.awareness.getStates().size).toBe(1);
-    await expect.poll(() => pages.figures().editors).toBe(1);
+    await expect.poll(() => liveDocuments.metrics().editors).toBe(1);
     const later = show();
     await expect.poll(() => isSeen(later)).toBe(true);
   });

@@ -393,10 +393,10 @@ describe('a wrong request is refused with its cause:', () => {
     [{ index: { fields: ['a'] }, name: '' }, 400, 'bad_request'],
     [{ index: { fields: ['a'] }, type: 'text' }, 501, 'not_implemented'],
     [{ index: { fields: ['a'] }, ddoc: 'views' }, 400, 'invalid_ddoc_lang'],
-  ])('_index %j: %i %s', async (wish, expected, error) => {
+  ])('_index %j: %i %s', async (indexRequest, expected, error) => {
     const path = await library();
     await app.request('PUT', `${path}/_design/views`, { views: {} });
-    const { json, status } = await app.request('POST', `${path}/_index`, wish);
+    const { json, status } = await app.request('POST', `${path}/_index`, indexRequest);
     expect([status, json.error, json.reason]).toEqual([expected, error, expect.any(String)]);
   });
 });
@@ -460,6 +460,6 @@ test('_explain shows the outer ends of its ranges as the parameters of a view', 
 });
 
 test('a text index is refused for its type, whatever its fields look like', async () => {
-  const wish = { type: 'text', index: { fields: [{ name: 'title', type: 'string' }] } };
-  expect((await app.request('POST', `${await library()}/_index`, wish)).status).toBe(501);
+  const indexRequest = { type: 'text', index: { fields: [{ name: 'title', type: 'string' }] } };
+  expect((await app.request('POST', `${await library()}/_index`, indexRequest)).status).toBe(501);
 });

@@ -1,7 +1,7 @@
 /** A leaderless database and the dead over HTTP: who was away does not bring them back, an admin may. */
 
 import { afterAll, beforeAll, beforeEach, expect, test } from 'vitest';
-import { settingsFrom } from '../../src/leaderless/core/presets.ts';
+import { buildLeaderlessSettings } from '../../src/leaderless/core/presets.ts';
 import { startTestApp, type TestApp } from './http-app.ts';
 
 const admin = { authorization: `Basic ${btoa('root:secret')}` };
@@ -22,7 +22,7 @@ beforeAll(async () => {
 beforeEach(async () => {
   number += 1;
   db = `/carts${number}`;
-  const settings = settingsFrom({}, 3);
+  const settings = buildLeaderlessSettings({}, 3);
   const replication = {
     strategy: 'leaderless',
     reference: number,

@@ -92,17 +92,17 @@ test('who has read nothing for longest makes room for others, and the operator i
 test.each(['/db/large', '/db/_all_docs?include_docs=true', '/db/_changes?include_docs=true&feed=continuous'])(
   'a client that takes nothing of %s is cut off in the end',
   async (path) => {
-    const impatient = await startTestApp({ limits: { answerTimeMsMax: 50 } });
-    await impatient.request('PUT', '/db');
-    await impatient.request('PUT', '/db/large', { text: 'x'.repeat(largeBytes) });
-    const accepted = new Promise<Socket>((resolve) => impatient.server.once('connection', resolve));
-    silentClient(impatient, path);
+    const shortTimeoutApp = await startTestApp({ limits: { answerTimeMsMax: 50 } });
+    await shortTimeoutApp.request('PUT', '/db');
+    await shortTimeoutApp.request('PUT', '/db/large', { text: 'x'.repeat(largeBytes) });
+    const accepted = new Promise<Socket>((resolve) => shortTimeoutApp.server.once('connection', resolve));
+    silentClient(shortTimeoutApp, path);
     const socket = await accepted;
     await expect.poll(() => socket.destroyed).toBe(true);
-    await expect.poll(() => impatient.warnings).toHaveLength(1);
+    await expect.poll(() => shortTimeoutApp.warnings).toHaveLength(1);
     leave();
-    expect(impatient.defects).toEqual([]);
-    await impatient.close();
+    expect(shortTimeoutApp.defects).toEqual([]);
+    await shortTimeoutApp.close();
   },
 );
 

@@ -2,7 +2,7 @@
 
 import { once } from 'node:events';
 import { Agent, type ClientRequest, type IncomingMessage, request } from 'node:http';
-import { setImmediate as nextTurn } from 'node:timers/promises';
+import { setImmediate as nextTick } from 'node:timers/promises';
 import { afterEach, beforeEach, expect, it } from 'vitest';
 import { TestClock } from '../support/test-clock.ts';
 import { type FakeNode, startFakeNode } from './fake-cluster.ts';
@@ -87,11 +87,11 @@ it('keeps silent connections for as long as other clients still send', async () 
   const clients = Array.from({ length: 12 }, client);
   for (const ask of clients) await ask('GET', '/');
   const left = leaving.app.leave(handOver);
-  while (leaving.app.isListening()) await nextTurn();
+  while (leaving.app.isListening()) await nextTick();
   for (const ask of clients) {
     for (let looks = 0; looks < 2; looks++) {
       clock.jump(50);
-      await nextTurn();
+      await nextTick();
     }
     expect((await ask('GET', '/')).slice(0, 2)).toEqual([200, 'close']);
   }

@@ -3,9 +3,9 @@
 import { randomUUID } from 'node:crypto';
 import fc from 'fast-check';
 import { afterEach, describe, expect, it, vi } from 'vitest';
-import { emptyText, openState, storedText } from '../../src/document/text/live-text.ts';
+import { createEmptyYjsDoc, decodeStoredYjsState, yjsDocToBodyFields } from '../../src/document/text/live-text.ts';
 import type { LiveEditor } from '../end-to-end/live-editors.ts';
-import { closeAll, open, openPages, openTwo, type World } from './live-world.ts';
+import { closeAll, open, openLiveDocuments, openTwo, type World } from './live-world.ts';
 
 afterEach(closeAll);
 
@@ -88,11 +88,11 @@ function documentIn({ app, edit }: World) {
     },
     remove: ({ _rev }: Stored) => send('DELETE', `${id}?rev=${_rev}`),
     /** Brings a child of the revision, as a device does. */
-    async replicate({ _revisions: { ids, start } = { start: 0, ids: [] }, ...body }: Stored, mark = 'd') {
-      const _revisions = { start: start + 1, ids: [mark.repeat(32), ...ids] };
-      const child = { ...body, _id: id, _rev: `${start + 1}-${mark.repeat(32)}`, _revisions };
+    async replicate({ _revisions: { ids, start } = { start: 0, ids: [] }, ...body }: Stored, digit = 'd') {
+      const _revisions = { start: start + 1, ids: [digit.repeat(32), ...ids] };
+      const child = { ...body, _id: id, _rev: `${start + 1}-${digit.repeat(32)}`, _revisions };
       await send('POST', '_bulk_docs', { new_edits: false, docs: [child] });
-      await app.databases.get('pages').conflictsSettled();
+      await app.databases.get('pages').whenConflictsResolved();
       return child;
     },
     async typeBehind(text: string) {
@@ -106,10 +106,10 @@ function documentIn({ app, edit }: World) {
 }
 
 function withPictures(parts: readonly string[]): Stored {
-  const doc = emptyText();
+  const doc = createEmptyYjsDoc();
   const delta = parts.flatMap((insert) => [{ insert: picture }, { insert, attributes: { bold: true } }]);
   doc.getText('text').applyDelta(delta);
-  return storedText(doc);
+  return yjsDocToBodyFields(doc);
 }
 
 async function compact({ app }: World): Promise<void> {
@@ -174,7 +174,7 @@ describe.each(['keep', 'text'] as const)('a text in a database with the rule %s'
     timeout,
   }, async () => {
     const world = await openWith(resolver);
-    const turn = fc.record({
+    const edit = fc.record({
       by: fc.constantFrom('device', 'put', 'replicate'),
       at: fc.subarray([0, 2, 4], { minLength: 1 }),
       words,
@@ -183,9 +183,9 @@ describe.each(['keep', 'text'] as const)('a text in a database with the rule %s'
       end: fc.constantFrom('\n', '\r\n', '\r', '\n\n'),
       first: fc.constantFrom('put', 'replicate', 'pictures'),
       isOpen: fc.boolean(),
-      turns: fc.array(turn, { minLength: 2, maxLength: 6 }),
+      edits: fc.array(edit, { minLength: 2, maxLength: 6 }),
     });
-    const property = fc.asyncProperty(story, async ({ end, first, isOpen, turns }) => {
+    const property = fc.asyncProperty(story, async ({ end, first, isOpen, edits }) => {
       const document = documentIn(world);
       const lines = ['one', '둘', '三', 'vier', '🖐', 'шесть'].map((name, at) => `L${at} ${name} E${at}${end}`);
       let wanted = lines.join('');
@@ -194,12 +194,12 @@ describe.each(['keep', 'text'] as const)('a text in a database with the rule %s'
       let device = await document.get();
       // Without a rule, the other writer would go on with the side that happens to win.
       const ordered =
-        resolver === 'text' ? turns : turns.toSorted((a, b) => Number(a.by === 'device') - Number(b.by === 'device'));
-      if (turns[0]?.by === 'device') await document.put({ ...device, text: wanted });
+        resolver === 'text' ? edits : edits.toSorted((a, b) => Number(a.by === 'device') - Number(b.by === 'device'));
+      if (edits[0]?.by === 'device') await document.put({ ...device, text: wanted });
       for (const [count, { at, by, words }] of ordered.entries()) {
-        const marks = at.map((line) => `E${by === 'device' ? line : line + 1}`);
+        const anchors = at.map((line) => `E${by === 'device' ? line : line + 1}`);
         const changed = (text: string) =>
-          marks.reduce((all, mark) => all.replace(mark, `${words} w${count} ${mark}`), text);
+          anchors.reduce((all, anchor) => all.replace(anchor, `${words} w${count} ${anchor}`), text);
         const now = by === 'device' ? device : await document.get();
         const next = { ...now, text: changed(now.text) };
         if (by === 'device') device = await document.replicate(next, 'a');
@@ -269,9 +269,9 @@ describe('a text', () => {
     const before = await document.get();
     await document.put({ ...before, text: 'tea\n\neggs\n' });
     await compact(world);
-    const typed = openState({ ...before })!;
+    const typed = decodeStoredYjsState({ ...before })!;
     typed.getText('text').insert(11, 'ham\n');
-    const { text, yjs } = storedText(typed);
+    const { text, yjs } = yjsDocToBodyFields(typed);
     await document.replicate({ ...before, text, ...(hasEdits && { yjs }) }, 'f');
     await document.expectText(wanted);
     expect(await document.conflicts()).toHaveLength(conflicts);
@@ -303,12 +303,12 @@ describe('a text', () => {
     await document.replicate({ ...(await document.replicate({ text: 'milk\n' })), text: 'milk\neggs\n' });
     const editor = await document.opened();
     document.close();
-    await world.pages.close();
+    await world.liveDocuments.close();
     editor.text.insert(0, typed);
     if (event === 'a write') await document.put({ ...(await document.get()), text });
     await compact(world);
-    const again = openPages(world.app.databases);
-    vi.spyOn(world.pages, 'join').mockImplementation((...asked) => again.join(...asked));
+    const again = openLiveDocuments(world.app.databases);
+    vi.spyOn(world.liveDocuments, 'join').mockImplementation((...asked) => again.join(...asked));
     document.reconnect();
     await expect.poll(async () => (await document.get()).yjs, soon).toBeDefined();
     await document.typeBehind(typed + text);
@@ -320,11 +320,11 @@ describe('a text', () => {
     await document.put({ text: 'milk' });
     const editor = await document.opened();
     document.close();
-    await world.pages.close();
+    await world.liveDocuments.close();
     await document.replicate({ ...(await document.get()), text: 'milk, eggs', yjs: undefined });
     await compact(world);
-    const again = openPages(world.app.databases);
-    vi.spyOn(world.pages, 'join').mockImplementation((...asked) => again.join(...asked));
+    const again = openLiveDocuments(world.app.databases);
+    vi.spyOn(world.liveDocuments, 'join').mockImplementation((...asked) => again.join(...asked));
     const { provider } = document.reconnect();
     const end = await new Promise((resolve) => {
       provider.once('closed', resolve);
@@ -342,7 +342,7 @@ describe('editors that have opened different revisions of a plain text on two no
     ['dba', 'milk eggs\nrice\ngreen tea'],
     ['eba', 'milk eggs\nrice cake\ntea'],
   ].map(([path, text]) => {
-    const ids = [...path!].map((mark) => mark.repeat(32));
+    const ids = [...path!].map((digit) => digit.repeat(32));
     return { _id: 'list', _rev: `${ids.length}-${ids[0]}`, _revisions: { start: ids.length, ids }, text };
   });
   const bring = ({ app }: World, ...places: readonly number[]) =>
@@ -407,7 +407,7 @@ describe('editors that have opened different revisions of a plain text on two no
 
   it('have each word once when their nodes meet', async () => {
     let isLinked = false;
-    const worlds = await openTwo({ limits: { ...limits, turnMs: 0, askAgainMs: 5 } }, () => isLinked);
+    const worlds = await openTwo({ limits: { ...limits, takeoverDelayMs: 0, rejoinDelayMs: 5 } }, () => isLinked);
     const [ann, ben] = [await openAt(worlds[0], 1), await openAt(worlds[1], 2)];
     for (const { provider } of [ann, ben]) provider.awareness.setLocalState({ user: {} });
     isLinked = true;

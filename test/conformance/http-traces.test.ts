@@ -2,7 +2,7 @@
 
 import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest';
 import { openTestCluster, type TestCluster } from '../../src/testing.ts';
-import type { Trace, TraceEvent } from '../../src/traces/core/trace.ts';
+import type { WriteTrace, WriteTraceEvent } from '../../src/traces/core/trace.ts';
 import { ask } from '../end-to-end/single-leader-cluster.ts';
 import { waitUntil } from '../waiting.ts';
 
@@ -27,7 +27,7 @@ async function traced(url: string, { method = 'PUT', body = {}, copies = 3 } = {
   const reply = (await ask(method, url, body, tracing))!;
   const address = new URL(`/_cluster/traces/${reply.headers.get('tercet-trace')}`, url).href;
   const trace = await waitUntil(`${copies} nodes have the write`, async () => {
-    const read = (await ask('GET', address, undefined, asAdmin))!.json as unknown as Trace;
+    const read = (await ask('GET', address, undefined, asAdmin))!.json as unknown as WriteTrace;
     return read.events.filter(({ kind }) => kind === 'persisted').length === copies && read;
   });
   const answer = trace.events.find(({ kind }) => kind === 'answered')!;
@@ -35,7 +35,7 @@ async function traced(url: string, { method = 'PUT', body = {}, copies = 3 } = {
 }
 
 /** The causes of an event, such as `request@n1 append>n2 persisted@n2`. */
-function wayTo({ cause, kind, message, node }: TraceEvent, trace: Pick<Trace, 'events'>): string {
+function wayTo({ cause, kind, message, node }: WriteTraceEvent, trace: Pick<WriteTrace, 'events'>): string {
   const before = cause === undefined ? '' : wayTo(trace.events[cause]!, trace);
   if (kind === 'sent') return before;
   return `${before} ${message ? `${message.kind}>` : `${kind}@`}${node}`.trim();

@@ -2,7 +2,7 @@
 
 import { expect, type TestContext, test, vi } from 'vitest';
 import { openNode, type TercetNode } from '../../src/node.ts';
-import { hasReached } from '../../src/replicator/sequences.ts';
+import { hasSequenceReached } from '../../src/replicator/sequences.ts';
 import { alone, create, inRegions, openNodes, timeout, until } from './linked-nodes.ts';
 import { call, ok, openWorld } from './replication-world.ts';
 
@@ -40,7 +40,7 @@ async function lead(nodes: readonly TercetNode[], { name }: TercetNode): Promise
 const rowAt = ({ url }: TercetNode, id: string) => ok(url, 'GET', `/_scheduler/docs/_replicator/${id}`);
 
 /** Waits until the node runs the replication, and has saved a checkpoint of all that it has read. */
-const settledAt = (node: TercetNode, id: string, asked = node) =>
+const untilCheckpointedAt = (node: TercetNode, id: string, asked = node) =>
   soon(async () => {
     const row = await rowAt(asked, id);
     expect(row).toMatchObject({ node: node.name, state: 'running', info: { changes_pending: 0 } });
@@ -79,7 +79,7 @@ test.for([
     const ids = names.flatMap((name) => [`${name}-in`, `${name}-out`]).toSorted();
     const expectOnceAt = async (runner: TercetNode, count: number) => {
       for (const node of nodes) for (const name of names) await untilCount(node, `${name}-in`, count);
-      for (const id of ids) await settledAt(runner, id, n1);
+      for (const id of ids) await untilCheckpointedAt(runner, id, n1);
       for (const { url } of nodes) {
         await soon(async () => {
           const { jobs } = await ok(url, 'GET', '/_scheduler/jobs?limit=100');
@@ -95,7 +95,7 @@ test.for([
     };
     await expectOnceAt(n2, docs.length);
     const sequenceAt = async ({ url }: TercetNode) => (await ok(url, 'GET', '/notes-in')).update_seq;
-    await until(async () => hasReached(await sequenceAt(n3), await sequenceAt(n2)));
+    await until(async () => hasSequenceReached(await sequenceAt(n3), await sequenceAt(n2)));
 
     await lead(nodes, n3);
     for (const name of names) await ok(n1.url, 'PUT', `/${name}-out/later`, {});
@@ -104,7 +104,8 @@ test.for([
     const counted = ids.filter(
       (id) => id.endsWith('-in') || id === 'ledger-out' || (id === 'notes-out' && regions === inRegions),
     );
-    for (const id of counted) expect((await settledAt(n3, id)).revisions_checked, id).toBeLessThan(docs.length);
+    for (const id of counted)
+      expect((await untilCheckpointedAt(n3, id)).revisions_checked, id).toBeLessThan(docs.length);
 
     await lead(nodes, n1);
     for (const name of names) await ok(n3.url, 'PUT', `/${name}-out/last`, {});
@@ -131,7 +132,7 @@ test('a document may name its node, and every node tells of a replication that f
     url: `${outside.url}/copy`,
     auth: { basic: { username: 'anna', password } },
   });
-  const trial = (wish: object) => ok(n2.url, 'POST', '/_scheduler/trial', { source: 'ledger', ...wish });
+  const trial = (options: object) => ok(n2.url, 'POST', '/_scheduler/trial', { source: 'ledger', ...options });
   expect(await trial({ target: signedIn('right-word'), create_target: true })).toEqual({ ok: true });
   expect(await trial({ target: signedIn('right-word') })).toMatchObject({
     ok: false,
@@ -182,13 +183,13 @@ test("a multi-leader _replicator, as a restore made it, becomes the cluster's wi
     create_target: true,
   });
   await untilCount(first, 'b', docs.length);
-  await settledAt(first, 'copy');
+  await untilCheckpointedAt(first, 'copy');
   await first.close();
 
   const second = await world.openNode('n1', { dataDirectory });
   await ok(second.url, 'PUT', '/a/later', {});
   await untilCount(second, 'b', docs.length + 1);
-  expect(await settledAt(second, 'copy')).toMatchObject({ revisions_checked: 1 });
+  expect(await untilCheckpointedAt(second, 'copy')).toMatchObject({ revisions_checked: 1 });
   expect((await ok(second.url, 'GET', '/_replicator')).replication.strategy).toBe('single-leader');
   await soon(async () => expect(await ok(second.url, 'GET', '/_all_dbs')).toEqual(['_replicator', '_users', 'a', 'b']));
 });

@@ -1,9 +1,9 @@
-/** A node with live editing and the database `pages`, and editors for it. */
+/** A node with live editing and the database `liveDocuments`, and editors for it. */
 
 import { expect } from 'vitest';
-import { Pages, type PagesContext } from '../../src/collaborate/pages.ts';
+import { LiveDocumentRegistry, type LiveDocumentRegistryContext } from '../../src/collaborate/pages.ts';
 import type { Databases } from '../../src/database/databases.ts';
-import { Inbox } from '../../src/peers/inbox.ts';
+import { PeerInbox } from '../../src/peers/inbox.ts';
 import { PeerRequestError } from '../../src/peers/peer-link.ts';
 import { systemClock } from '../../src/runtime/system-clock.ts';
 import { type LiveEditor, type LiveEditorOptions, openEditor } from '../end-to-end/live-editors.ts';
@@ -25,9 +25,12 @@ export async function closeAll(): Promise<void> {
   warnings.length = 0;
 }
 
-export function openPages(databases: Databases, changes: Partial<PagesContext> = {}): Pages {
-  const pages = new Pages({
-    inbox: new Inbox('n1'),
+export function openLiveDocuments(
+  databases: Databases,
+  changes: Partial<LiveDocumentRegistryContext> = {},
+): LiveDocumentRegistry {
+  const liveDocuments = new LiveDocumentRegistry({
+    inbox: new PeerInbox('n1'),
     node: 'n1',
     databases,
     clock: systemClock,
@@ -42,24 +45,27 @@ export function openPages(databases: Databases, changes: Partial<PagesContext> =
     ...changes,
     limits: { ...quick, ...changes.limits },
   });
-  closers.push(() => pages.close());
-  return pages;
+  closers.push(() => liveDocuments.close());
+  return liveDocuments;
 }
 
 export interface World {
   readonly app: TestApp;
-  readonly pages: Pages;
+  readonly liveDocuments: LiveDocumentRegistry;
   edit(id: string, options?: LiveEditorOptions): LiveEditor;
   stored(id: string): Promise<{ readonly status: number; readonly text: unknown; readonly _rev: string }>;
 }
 
-export async function open(changes: Partial<PagesContext> = {}, options: TestAppOptions = {}): Promise<World> {
-  let pages: Pages | undefined;
+export async function open(
+  changes: Partial<LiveDocumentRegistryContext> = {},
+  options: TestAppOptions = {},
+): Promise<World> {
+  let liveDocuments: LiveDocumentRegistry | undefined;
   const app = await startTestApp({
     ...options,
     collaboration: (databases) => {
-      pages = openPages(databases, changes);
-      return pages;
+      liveDocuments = openLiveDocuments(databases, changes);
+      return liveDocuments;
     },
   });
   closers.unshift(async () => {
@@ -69,7 +75,7 @@ export async function open(changes: Partial<PagesContext> = {}, options: TestApp
   await app.databases.create('pages');
   return {
     app,
-    pages: pages!,
+    liveDocuments: liveDocuments!,
     edit(id, editorOptions) {
       const editor = openEditor(app.url, 'pages', id, editorOptions);
       editors.push(editor);
@@ -83,8 +89,11 @@ export async function open(changes: Partial<PagesContext> = {}, options: TestApp
 }
 
 /** Two nodes whose pages are linked. Their databases are not. */
-export async function openTwo(changes: Partial<PagesContext>, isLinked = () => true): Promise<readonly [World, World]> {
-  const inboxes = [new Inbox('n0'), new Inbox('n1')];
+export async function openTwo(
+  changes: Partial<LiveDocumentRegistryContext>,
+  isLinked = () => true,
+): Promise<readonly [World, World]> {
+  const inboxes = [new PeerInbox('n0'), new PeerInbox('n1')];
   const node = (at: number) =>
     open({
       inbox: inboxes[at]!,

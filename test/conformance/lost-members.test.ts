@@ -1,9 +1,9 @@
 /** Nodes and whole regions are lost: what an operator is told, and what the remedies do to the others. */
 
 import { afterEach, beforeEach, expect, test, vi } from 'vitest';
-import { node } from '../../src/cli/node.ts';
-import { status } from '../../src/cli/status.ts';
-import { version } from '../../src/runtime/version.ts';
+import { runClusterMembershipCommand } from '../../src/cli/node.ts';
+import { runStatusCommand } from '../../src/cli/status.ts';
+import { packageVersion } from '../../src/runtime/version.ts';
 import { freePorts } from '../ports.ts';
 import { call, eventually, ok, openWorld, type World } from './replication-world.ts';
 
@@ -54,7 +54,7 @@ const metricsAt = async (url: string) => (await fetch(`${url}/metrics`)).text();
 async function statusAt(url: string) {
   const write = vi.spyOn(process.stdout, 'write').mockReturnValue(true);
   try {
-    const code = await status(['--url', url]);
+    const code = await runStatusCommand(['--url', url]);
     return { code, text: write.mock.calls.map(([text]) => text).join('') };
   } finally {
     write.mockRestore();
@@ -67,7 +67,7 @@ test('a region loses its leader and falls silent; a forced leader leaves the oth
   await eventually(async () => votersIn((await clusterAt(o1)).region) === 'o1,o2', 'oregon is whole');
   await eventually(async () => votersIn((await clusterAt(s2)).region) === 's1,s2', 'seoul is whole');
   await eventually(async () => (await statusAt(s1)).code === 0, 'all is well');
-  expect((await statusAt(s1)).text).toContain(`${version}    oregon\n`);
+  expect((await statusAt(s1)).text).toContain(`${packageVersion}    oregon\n`);
 
   await stop('o2');
   const shortage = 'region oregon: 1 of 2 nodes answers, 2 are needed';
@@ -125,7 +125,7 @@ test('one voter becomes three in one change, and a witness beside a dead one of 
   await add({ name: 'n2', url: n2.url });
   await add({ name: 'n3', url: n3.url });
   await eventually(
-    async () => (await node(['promote', 'n2', '--with', 'n3', '--url', first.url])) === 0,
+    async () => (await runClusterMembershipCommand(['promote', 'n2', '--with', 'n3', '--url', first.url])) === 0,
     'both are promoted',
   );
   expect(votersIn(await clusterAt(first.url))).toBe('n1,n2,n3');

@@ -7,12 +7,12 @@ import { afterEach, expect, test, vi } from 'vitest';
 import type { NodeOptions } from '../../src/config/config.ts';
 import { Databases } from '../../src/database/databases.ts';
 import { openNode, type TercetNode } from '../../src/node.ts';
-import { messages } from '../../src/peers/messages.ts';
+import { peerMessages } from '../../src/peers/messages.ts';
 import { PeerLink } from '../../src/peers/peer-link.ts';
-import { eachSideBySide } from '../../src/runtime/side-by-side.ts';
+import { forEachConcurrently } from '../../src/runtime/side-by-side.ts';
 import { freePorts } from '../ports.ts';
 
-const patience = { timeout: 40_000, interval: 20 };
+const waitOptions = { timeout: 40_000, interval: 20 };
 const strategies = ['single-leader', 'multi-leader', 'leaderless'];
 const perStrategy = 20;
 const design = {
@@ -43,7 +43,7 @@ async function start(options: readonly Partial<NodeOptions>[]): Promise<void> {
       ...own,
     });
   nodes.push(...(await Promise.all(options.map(open))));
-  await vi.waitUntil(() => nodes.every(({ databases }) => databases.has('_users')), patience);
+  await vi.waitUntil(() => nodes.every(({ databases }) => databases.has('_users')), waitOptions);
 }
 
 async function ask(method: string, path: string, body?: object) {
@@ -64,8 +64,8 @@ async function idleWork() {
     vi.spyOn(Databases.prototype, method),
   );
   const { calls } = vi.spyOn(PeerLink.prototype, 'request').mock;
-  const regular = () => calls.filter(([kind]) => kind === messages.regionStanding.kind).length;
-  await vi.waitUntil(() => regular() >= 12, patience);
+  const regular = () => calls.filter(([kind]) => kind === peerMessages.regionStatus.kind).length;
+  await vi.waitUntil(() => regular() >= 12, waitOptions);
   const work = {
     looks: looks
       .flatMap(({ mock }) => mock.calls.map(([name]) => name ?? 'all'))
@@ -87,12 +87,12 @@ test.each([
     if ('region' in options[0]!)
       await vi.waitFor(
         async () => expect((await ask('GET', '_cluster')).json).toMatchObject({ region: { nodes: voters } }),
-        patience,
+        waitOptions,
       );
     const before = { timers: countOpen('Timeout'), sockets: countOpen('TCPSocketWrap') };
     const lists = vi.spyOn(Databases.prototype, 'names');
     const names = Array.from({ length: 3 * perStrategy }, (_, at) => `person-${at}`);
-    await eachSideBySide(names.entries(), 3, async ([at, name]) => {
+    await forEachConcurrently(names.entries(), 3, async ([at, name]) => {
       expect(await ask('PUT', `${name}?strategy=${strategies[at % 3]}`)).toMatchObject({ status: 201 });
       for (const [id, body] of Object.entries({ '_design/app': design, note: {}, '_local/phone': {} }))
         expect(await ask('PUT', `${name}/${id}`, body)).toMatchObject({ status: 201 });
@@ -103,7 +103,7 @@ test.each([
     lists.mockRestore();
     const hasAll = ({ databases }: TercetNode) =>
       names.every((name) => databases.has(name) && databases.get(name).documentCount() === 2);
-    await vi.waitUntil(() => nodes.every(hasAll), patience);
+    await vi.waitUntil(() => nodes.every(hasAll), waitOptions);
 
     await vi.waitFor(async () => {
       const { looks, requests } = await idleWork();
@@ -111,7 +111,7 @@ test.each([
       expect(requests).toBeLessThan(perStrategy);
       expect(countOpen('Timeout') - before.timers).toBeLessThan(perStrategy);
       expect(countOpen('TCPSocketWrap') - before.sockets).toBeLessThan(perStrategy);
-    }, patience);
+    }, waitOptions);
   },
   120_000,
 );

@@ -6,7 +6,7 @@ import { type IncomingMessage, request } from 'node:http';
 import { afterAll, afterEach, beforeAll, describe, expect, test, vi } from 'vitest';
 import { WebSocket } from 'ws';
 import { Doc, encodeStateAsUpdate } from 'yjs';
-import { Grants } from '../../src/http/exchange/grants.ts';
+import { AccessRevocationMonitor } from '../../src/http/exchange/grants.ts';
 import { openNode, type TercetNode } from '../../src/node.ts';
 import { systemClock } from '../../src/runtime/system-clock.ts';
 import { freePorts } from '../ports.ts';
@@ -14,7 +14,7 @@ import { ask } from './node-requests.ts';
 import { eventually, openWorld } from './replication-world.ts';
 
 const world = openWorld();
-const patience = { timeout: 10_000 };
+const waitOptions = { timeout: 10_000 };
 let nodes: TercetNode[];
 const closers: (() => void)[] = [];
 
@@ -35,9 +35,9 @@ const admin = (line: string, body?: unknown) => ask(nodes[0]!, line, body, as('r
 const hashOf = (password: string, salt = 'salt') => createHash('sha1').update(`${password}${salt}`).digest('hex');
 const accountOf = (name: string) => `/_users/org.couchdb.user:${name}`;
 
-async function changeUser(name: string, members: object): Promise<void> {
+async function changeUser(name: string, fields: object): Promise<void> {
   const { json } = await admin(`GET ${accountOf(name)}`);
-  expect((await admin(`PUT ${accountOf(name)}`, { ...json, ...members })).status).toBeLessThan(300);
+  expect((await admin(`PUT ${accountOf(name)}`, { ...json, ...fields })).status).toBeLessThan(300);
 }
 
 async function addUser(name: string): Promise<void> {
@@ -54,7 +54,7 @@ async function member(query = ''): Promise<string> {
   await admin(`PUT /${name}${query}`);
   await admin(`PUT /${name}/_security`, { members: { roles: ['staff'] } });
   const statusAt = async (node: TercetNode) => (await ask(node, `GET /${name}`, undefined, as(name))).status;
-  await expect.poll(() => Promise.all(nodes.map(statusAt)), patience).toEqual([200, 200, 200]);
+  await expect.poll(() => Promise.all(nodes.map(statusAt)), waitOptions).toEqual([200, 200, 200]);
   return name;
 }
 
@@ -125,7 +125,7 @@ async function compared(): Promise<void> {
   // Another hash of the same password counts as a new password.
   const salt = `salt${++made}`;
   await changeUser(probe, { salt, password_sha: hashOf('word', salt) });
-  await expect.poll(() => stillOpen(feeds), patience).toEqual([]);
+  await expect.poll(() => stillOpen(feeds), waitOptions).toEqual([]);
   await signIn(probe);
 }
 
@@ -178,7 +178,7 @@ describe.each<[string, (name: string) => Promise<unknown>]>([
     const line = `GET /${elsewhere}/_changes?feed=continuous&heartbeat=true`;
     const forwarded = await Promise.all(nodes.map((node) => follow(node, line, as(elsewhere))));
     await Promise.all([takeAway(name), takeAway(elsewhere)]);
-    await expect.poll(() => stillOpen([...all, ...forwarded]), patience).toEqual([]);
+    await expect.poll(() => stillOpen([...all, ...forwarded]), waitOptions).toEqual([]);
     expect(all.flatMap((open) => ('code' in open ? [open.code] : []))).toEqual([4403, 4403, 4403]);
     for (const { answer } of uploads) expect([401, 403, undefined]).toContain((await answer)?.statusCode);
     expect((await admin(`GET /${name}`)).json.doc_count).toBe(0);
@@ -207,7 +207,7 @@ test.each([
   const lines = ['GET /_db_updates?feed=continuous&heartbeat=true', 'GET /_cluster/events'];
   const feeds = await Promise.all(nodes.flatMap((node) => lines.map((line) => follow(node, line, as(name)))));
   await takeAway(place);
-  await expect.poll(() => stillOpen(feeds), patience).toEqual([]);
+  await expect.poll(() => stillOpen(feeds), waitOptions).toEqual([]);
 });
 
 test('an admin of a database cannot undo his removal with a request that he kept ready', async () => {
@@ -230,11 +230,11 @@ test('an editor that does not confirm the close writes nothing more', async () =
   const stored = async () => (await admin(`GET /${name}/page`)).json.text;
   deaf.socket.pause();
   await changeUser(name, { password_sha: hashOf('new') });
-  await expect.poll(() => honest.isOpen, patience).toBe(false);
+  await expect.poll(() => honest.isOpen, waitOptions).toBe(false);
   type(deaf.socket, 'late');
   await changeUser(name, { password_sha: hashOf('word') });
   type((await edit(nodes[0]!, name)).socket, 'allowed');
-  await expect.poll(stored, patience).toBe('allowed');
+  await expect.poll(stored, waitOptions).toBe('allowed');
 });
 
 describe('the honest crowd', () => {
@@ -255,9 +255,10 @@ describe('the honest crowd', () => {
       await addUser(name);
       const { json } = await ask(node, `GET ${accountOf(name)}`, undefined, as(name));
       // The comparison comes between the commit and the answer.
-      const keep = vi.spyOn(Grants.prototype, 'keep');
+      const keep = vi.spyOn(AccessRevocationMonitor.prototype, 'keep');
       const stop = node.databases.onCommit(() => {
-        for (const [at, [grant]] of keep.mock.calls.entries()) (keep.mock.contexts[at] as Grants).compare(grant);
+        for (const [at, [grant]] of keep.mock.calls.entries())
+          (keep.mock.contexts[at] as AccessRevocationMonitor).compare(grant);
       });
       const { status } = await ask(node, `PUT ${accountOf(name)}`, { ...json, password: 'new' }, as(name));
       stop();
@@ -272,11 +273,11 @@ describe('the honest crowd', () => {
     const line = `GET /${other}/_changes?feed=continuous&heartbeat=true`;
     const removed = await follow(nodes[0]!, line, as(other));
     const feed = await follow(nodes[0]!, `GET /${name}/_changes?feed=continuous&heartbeat=true`, as(name));
-    const compare = vi.spyOn(Grants.prototype, 'compare');
+    const compare = vi.spyOn(AccessRevocationMonitor.prototype, 'compare');
     await admin(`PUT /${name}/news`, {});
     await expect.poll(() => feed.text).toContain('news');
     await removeFromSecurity(other);
-    await expect.poll(() => removed.isOpen, patience).toBe(false);
+    await expect.poll(() => removed.isOpen, waitOptions).toBe(false);
     expect(compare.mock.calls.filter(([grant]) => grant.database === name)).toEqual([]);
   });
 });

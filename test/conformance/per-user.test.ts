@@ -2,7 +2,7 @@
 
 import { createHash, randomBytes } from 'node:crypto';
 import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vitest';
-import { strategyNames } from '../../src/config/strategies.ts';
+import { replicationStrategyNames } from '../../src/config/strategies.ts';
 import { openNode, type TercetNode } from '../../src/node.ts';
 import { openEditor } from '../end-to-end/live-editors.ts';
 import { freePorts } from '../ports.ts';
@@ -70,7 +70,7 @@ test('the last of many earlier users has a database at every node as soon as the
   await eventually(async () => nodes[1]!.databases.has(databaseOf('user99').slice(1)), 'users get theirs unasked');
 });
 
-test.each(strategyNames)('a new user gets a %s database, which nobody else may use', async (strategy) => {
+test.each(replicationStrategyNames)('a new user gets a %s database, which nobody else may use', async (strategy) => {
   const user = `민수 ${strategy} 😀`;
   const path = databaseOf(user);
   await set('couch_peruser/strategy', strategy);
@@ -167,7 +167,7 @@ describe('what an admin has taken from a user', () => {
   });
 });
 
-describe.each(strategyNames)('a %s database with a size', (strategy) => {
+describe.each(replicationStrategyNames)('a %s database with a size', (strategy) => {
   const text = (length: number) => randomBytes(length / 2).toString('hex');
   const file = (length: number) => ({
     a: { content_type: 'a/b', data: randomBytes(length).toString('base64') },
@@ -178,8 +178,8 @@ describe.each(strategyNames)('a %s database with a size', (strategy) => {
     await set('couch_peruser/strategy', strategy);
     await set('couch_peruser/bytes_max', '1000000');
     await add(user);
-    return (method: string, path: string, body?: unknown, asker = user) =>
-      ask(asker, 1, method, `${databaseOf(user)}/${path}`, body);
+    return (method: string, path: string, body?: unknown, requester = user) =>
+      ask(requester, 1, method, `${databaseOf(user)}/${path}`, body);
   }
 
   test('refuses every way to grow, and has room again after deletions', async () => {
@@ -258,18 +258,18 @@ test('long ids count for the size, although no counter of the database has them'
 });
 
 test('an account and a `_security` stay small, and a full database does not stop a new password', async () => {
-  const change = async (user: string, members: object) => {
+  const change = async (user: string, fields: object) => {
     const { body } = await ask(user, 1, 'GET', documentOf('otto'));
-    return (await ask(user, 1, 'PUT', documentOf('otto'), { ...body, ...members })).body;
+    return (await ask(user, 1, 'PUT', documentOf('otto'), { ...body, ...fields })).body;
   };
   const [long, avatar] = ['x'.repeat(70_000), (data: string) => ({ _attachments: { avatar: { data } } })];
   const otto = { names: ['otto'] };
-  const secure = async (members: object) =>
+  const secure = async (fields: object) =>
     (
       await ask('otto', 1, 'PUT', `${databaseOf('otto')}/_security`, {
         admins: otto,
         members: otto,
-        ...members,
+        ...fields,
       })
     ).body;
   const refused = [

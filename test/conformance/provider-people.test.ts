@@ -10,10 +10,10 @@ import { getRxStorageMemory } from 'rxdb/plugins/storage-memory';
 import { afterAll, beforeAll, beforeEach, describe, expect, onTestFinished, test, vi } from 'vitest';
 import { WebSocket } from 'ws';
 import { connect, connectReplicas, type TokenSource } from '../../src/client/client.ts';
-import { strategyNames } from '../../src/config/strategies.ts';
+import { replicationStrategyNames } from '../../src/config/strategies.ts';
 import { memoryStorage, openDevice } from '../../src/device/device.ts';
 import { openNode, type TercetNode } from '../../src/node.ts';
-import { databaseOf } from '../../src/per-user/ownership.ts';
+import { perUserDatabaseNameOf } from '../../src/per-user/ownership.ts';
 import { systemClock } from '../../src/runtime/system-clock.ts';
 import { testProvider } from '../../src/testing.ts';
 import { casesOfRun } from '../cases.ts';
@@ -107,7 +107,7 @@ describe.each(casesOfRun<[string, string[]]>([['with regions', ['east', 'east', 
       provider.close();
     });
 
-    test.each(strategyNames)('shows a %s validation the same person at every node', async (strategy) => {
+    test.each(replicationStrategyNames)('shows a %s validation the same person at every node', async (strategy) => {
       const name = await create('rules', strategy);
       const rule = 'function (doc, old, user) { throw { forbidden: JSON.stringify([user.name, user.roles]) }; }';
       await admin(`PUT /${name}/_design/rules`, { validate_doc_update: rule });
@@ -122,43 +122,48 @@ describe.each(casesOfRun<[string, string[]]>([['with regions', ['east', 'east', 
       await expect.poll(reasons).toEqual(Array(6).fill('["auth:안나",["staff"]]'));
     });
 
-    test.each(strategyNames)('gives a person a private %s database at the first request', async (strategy) => {
-      const set = (name: string, value: string) => admin(`PUT /_node/_local/_config/couch_peruser/${name}`, value);
-      await set('strategy', strategy);
-      await set('member_only', 'false');
-      const [own, other] = [await as(strategy), await as('other')];
-      const path = `/${databaseOf('userdb-', `auth:${strategy}`)}`;
-      const rights = async () => (await admin(`GET ${path}/_security`)).json;
-      expect(await everywhere(`GET ${path}`, other)).toEqual([404, 404, 404]);
-      // This name ends like the person's own, and belongs to somebody else.
-      expect(await everywhere(`GET /${databaseOf('userdb-', `xauth:${strategy}`)}`, own)).toEqual([404, 404, 404]);
-      const first = await Promise.all(nodes.map((node) => ask(node, `POST ${path}`, {}, own)));
-      expect(first.map(({ json }) => json.ok)).toEqual([true, true, true]);
-      expect((await admin(`GET ${path}`)).json.replication.strategy).toBe(strategy);
-      expect((await rights()).admins.names).toEqual([`auth:${strategy}`]);
-      expect(await everywhere(`GET ${path}`, other)).toEqual([403, 403, 403]);
-      expect((await admin('GET /_users/_all_docs')).json.rows).toEqual([]);
+    test.each(replicationStrategyNames)(
+      'gives a person a private %s database at the first request',
+      async (strategy) => {
+        const set = (name: string, value: string) => admin(`PUT /_node/_local/_config/couch_peruser/${name}`, value);
+        await set('strategy', strategy);
+        await set('member_only', 'false');
+        const [own, other] = [await as(strategy), await as('other')];
+        const path = `/${perUserDatabaseNameOf('userdb-', `auth:${strategy}`)}`;
+        const rights = async () => (await admin(`GET ${path}/_security`)).json;
+        expect(await everywhere(`GET ${path}`, other)).toEqual([404, 404, 404]);
+        // This name ends like the person's own, and belongs to somebody else.
+        expect(await everywhere(`GET /${perUserDatabaseNameOf('userdb-', `xauth:${strategy}`)}`, own)).toEqual([
+          404, 404, 404,
+        ]);
+        const first = await Promise.all(nodes.map((node) => ask(node, `POST ${path}`, {}, own)));
+        expect(first.map(({ json }) => json.ok)).toEqual([true, true, true]);
+        expect((await admin(`GET ${path}`)).json.replication.strategy).toBe(strategy);
+        expect((await rights()).admins.names).toEqual([`auth:${strategy}`]);
+        expect(await everywhere(`GET ${path}`, other)).toEqual([403, 403, 403]);
+        expect((await admin('GET /_users/_all_docs')).json.rows).toEqual([]);
 
-      await set('member_only', 'true');
-      await expect.poll(() => everywhere(`GET ${path}`, own).then(rights)).toMatchObject({ admins: { names: [] } });
-      await admin(`PUT ${path}/_security`, { admins: { roles: ['_admin'] }, members: { roles: ['_admin'] } });
-      await expect.poll(() => everywhere(`GET ${path}`, own)).toEqual([403, 403, 403]);
-      expect((await admin(`DELETE ${path}`)).status).toBe(200);
-      await expect.poll(() => everywhere(`GET ${path}`, own)).toEqual([200, 200, 200]);
-      expect((await ask(nodes[1]!, `GET ${path}`, undefined, own)).json.doc_count).toBe(0);
-    });
+        await set('member_only', 'true');
+        await expect.poll(() => everywhere(`GET ${path}`, own).then(rights)).toMatchObject({ admins: { names: [] } });
+        await admin(`PUT ${path}/_security`, { admins: { roles: ['_admin'] }, members: { roles: ['_admin'] } });
+        await expect.poll(() => everywhere(`GET ${path}`, own)).toEqual([403, 403, 403]);
+        expect((await admin(`DELETE ${path}`)).status).toBe(200);
+        await expect.poll(() => everywhere(`GET ${path}`, own)).toEqual([200, 200, 200]);
+        expect((await ask(nodes[1]!, `GET ${path}`, undefined, own)).json.doc_count).toBe(0);
+      },
+    );
 
     test("holds a person to the size of users' databases", async () => {
       await admin('PUT /_node/_local/_config/couch_peruser/strategy', 'single-leader');
       await admin('PUT /_node/_local/_config/couch_peruser/bytes_max', '100000');
-      const [path, own] = [`/${databaseOf('userdb-', 'auth:large')}`, await as('large')];
+      const [path, own] = [`/${perUserDatabaseNameOf('userdb-', 'auth:large')}`, await as('large')];
       const write = async (length: number) =>
         (await ask(nodes[2]!, `POST ${path}`, { text: 'x'.repeat(length) }, own)).status;
       expect([await write(100), await write(200_000)]).toEqual([201, 507]);
     });
 
     test('ends feeds and editors five minutes after their token, and lets an upload finish', async () => {
-      const names = await Promise.all(strategyNames.map((strategy) => create('lasting', strategy)));
+      const names = await Promise.all(replicationStrategyNames.map((strategy) => create('lasting', strategy)));
       const headers = await as('anna');
       const ends: unknown[] = [];
       const ports = names.flatMap((name) => nodes.map((node) => ({ name, node })));
@@ -236,7 +241,7 @@ describe.each(casesOfRun<[string, string[]]>([['with regions', ['east', 'east', 
           if (fresh) [kept, renewals] = [present, renewals + 1];
           return kept;
         };
-      const names = await Promise.all(strategyNames.map((strategy) => create('sync', strategy)));
+      const names = await Promise.all(replicationStrategyNames.map((strategy) => create('sync', strategy)));
       const urls = nodes.map(({ url }) => url);
       const groups = await Promise.all(
         names.map(async (name) => [

@@ -4,10 +4,10 @@ import { createHmac, generateKeyPairSync, subtle } from 'node:crypto';
 import { readFileSync } from 'node:fs';
 import fc from 'fast-check';
 import { describe, expect, onTestFinished, test, vi } from 'vitest';
-import { exportable } from '../../src/access/key-pair.ts';
-import { checkedProviders } from '../../src/access/provider-options.ts';
-import { ProviderTokens } from '../../src/access/provider-tokens.ts';
-import { readServeOptions } from '../../src/cli/input/serve-options.ts';
+import { toExportableKeyPair } from '../../src/access/key-pair.ts';
+import { parseIdentityProviders } from '../../src/access/provider-options.ts';
+import { JwtVerifier } from '../../src/access/provider-tokens.ts';
+import { readServeCommandOptions } from '../../src/cli/input/serve-options.ts';
 import { limits, type ProviderOptions } from '../../src/config/config.ts';
 import { TercetError } from '../../src/errors/errors.ts';
 import { type OpenOptions, OptionsError, openNode } from '../../src/node.ts';
@@ -29,7 +29,7 @@ class Time {
 function openTokens(providers: Record<string, ProviderOptions>, time = new Time(), send = fetch) {
   const log = { info: vi.fn(), warn: vi.fn(), error: vi.fn() };
   const { timers } = time;
-  const tokens = new ProviderTokens(checkedProviders(providers, { hasAdmin: true, hasSignUp: false }), {
+  const tokens = new JwtVerifier(parseIdentityProviders(providers, { hasAdmin: true, hasSignUp: false }), {
     clock: {
       now: () => time.trueMs() + time.aheadMs,
       monotonic: timers.now,
@@ -141,8 +141,8 @@ describe('a token', () => {
   test('with any header and a copied signature is refused, and causes no defect', async () => {
     const { provider, statusOf } = await scene();
     const [, claims, signature] = (await provider.token()).split('.');
-    const members = fc.dictionary(fc.constantFrom('alg', 'kid', 'b64', 'crit', 'typ', 'jwk'), fc.jsonValue());
-    const law = fc.asyncProperty(members, fc.nat(signature!.length), async (header, length) => {
+    const fields = fc.dictionary(fc.constantFrom('alg', 'kid', 'b64', 'crit', 'typ', 'jwk'), fc.jsonValue());
+    const law = fc.asyncProperty(fields, fc.nat(signature!.length), async (header, length) => {
       const head = encode({ kid: provider.keys[0]!.kid, alg: 'ES256', ...header });
       expect([401, 503]).toContain(await statusOf(`${head}.${claims}.${signature!.slice(0, length)}`));
     });
@@ -272,7 +272,7 @@ describe('the keys', () => {
 
   const setOf = (...keys: unknown[]) => Response.json({ keys });
   const { jwk, privateKey } = signingKey();
-  const weak = exportable(generateKeyPairSync('rsa', { modulusLength: 1_024 })).publicKey.export({
+  const weak = toExportableKeyPair(generateKeyPairSync('rsa', { modulusLength: 1_024 })).publicKey.export({
     format: 'jwk',
   });
   test.each<[string, () => Response | Promise<Response>]>([
@@ -288,11 +288,11 @@ describe('the keys', () => {
     ['providerKeysMax', () => setOf(...upTo(101).map(() => jwk))],
     ['providerKeysBytesMax', () => setOf({ ...jwk, more: 'x'.repeat(1_000_000) })],
     ['closed', () => Promise.reject(new Error())],
-  ])('last for a day of answers with "%s"', async (trouble, answer) => {
+  ])('last for a day of answers with "%s"', async (failure, answer) => {
     const { log, pass, provider, state, statusOf } = await scene();
     provider.answer = answer;
     pass(dayMs - 1);
-    await expect.poll(state).toEqual({ label: 'auth', hasKeys: true, trouble: expect.stringContaining(trouble) });
+    await expect.poll(state).toEqual({ label: 'auth', hasKeys: true, lastFailure: expect.stringContaining(failure) });
     const token = await provider.token();
     expect([await statusOf(token), await statusOf(signed(signingKey(), provider.claims()))]).toEqual([200, 503]);
     expect(log.warn).toHaveBeenCalledTimes(1);
@@ -300,7 +300,7 @@ describe('the keys', () => {
     expect([await statusOf(token), state().hasKeys]).toEqual([503, false]);
     provider.answer = undefined;
     pass(30 * secondMs);
-    await expect.poll(state).toEqual({ label: 'auth', hasKeys: true, trouble: undefined });
+    await expect.poll(state).toEqual({ label: 'auth', hasKeys: true, lastFailure: undefined });
     expect(await statusOf(token)).toBe(200);
   });
 
@@ -311,17 +311,17 @@ describe('the keys', () => {
     await expect.poll(() => provider.fetches).toBe(2);
     expect(await statusOf(provider.token())).toBe(200);
     pass(5 * secondMs);
-    expect([await waiting, state().trouble]).toEqual([503, 'no answer within 5 s']);
+    expect([await waiting, state().lastFailure]).toEqual([503, 'no answer within 5 s']);
   });
 
   test.each([
     [{ issuer: 'https://other.example', jwks_uri: 'https://login.example/keys' }, 'names the issuer'],
     [{ issuer: 'https://login.example', jwks_uri: 'http://login.example/keys' }, 'jwks_uri'],
     [{ issuer: 'https://login.example', jwks_uri: 'http://127.0.0.1/keys' }, 'jwks_uri'],
-  ])('are not fetched after the configuration %j', async (configuration, trouble) => {
+  ])('are not fetched after the configuration %j', async (configuration, failure) => {
     const send = vi.fn(async () => Response.json(configuration));
     const { state } = openTokens({ auth: { issuer: 'https://login.example', audience: 'a' } }, new Time(), send);
-    await expect.poll(() => state().trouble).toContain(trouble);
+    await expect.poll(() => state().lastFailure).toContain(failure);
     expect(send).toHaveBeenCalledTimes(1);
   });
 
@@ -506,7 +506,7 @@ describe('the options of the manual', () => {
 describe('the option', () => {
   const { jwk, privateKey } = signingKey();
   const auth = { issuer: 'urn:login', audience: ['tercet'], keys: { keys: [jwk] } };
-  const one = (members: object) => ({ providers: { auth: { ...auth, ...members } } });
+  const one = (fields: object) => ({ providers: { auth: { ...auth, ...fields } } });
 
   test.each<[object, string]>([
     [{ providers: [auth] }, 'under a label'],
@@ -539,7 +539,7 @@ describe('the option', () => {
 
   test('is an object in a config file, and JSON in a flag', () => {
     const readFile = () => Buffer.from(JSON.stringify(one({})));
-    const read = (...argv: string[]) => readServeOptions({ argv, environment: {}, readFile });
+    const read = (...argv: string[]) => readServeCommandOptions({ argv, environment: {}, readFile });
     expect(read('--config', 'node.json')).toMatchObject({ options: one({}) });
     expect(() => read('--providers', '{auth:{issuer:a}}')).toThrow('--providers is not JSON');
   });

@@ -57,10 +57,10 @@ export function startJudge(
     request.on('end', async () => {
       const body = Buffer.concat(chunks);
       const path = request.url ?? '';
-      const verdict = await judge({ path, body: body.toString('latin1') });
-      if (verdict !== undefined) {
-        response.writeHead(verdict.status, { 'content-type': 'application/json' });
-        response.end(JSON.stringify(verdict.body));
+      const decision = await judge({ path, body: body.toString('latin1') });
+      if (decision !== undefined) {
+        response.writeHead(decision.status, { 'content-type': 'application/json' });
+        response.end(JSON.stringify(decision.body));
         return;
       }
       const { method, headers } = request;

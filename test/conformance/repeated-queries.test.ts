@@ -1,7 +1,7 @@
 /** A query outlasts the replacement of its replica. */
 
 import { expect, onTestFinished, test, vi } from 'vitest';
-import { ReplicaFeed } from '../../src/database/feed/replica-feed.ts';
+import { ReplicaChangesFeed } from '../../src/database/feed/replica-feed.ts';
 import { openNode } from '../../src/node.ts';
 
 test.each([
@@ -20,7 +20,7 @@ test.each([
     await post('/books/_index', { index: { fields: ['year'] }, ddoc: 'd', name: 'v' });
     const replica = databases.get('books');
     const place = replica.indexedNow();
-    vi.spyOn(ReplicaFeed.prototype, 'indexedNow').mockImplementationOnce(() => {
+    vi.spyOn(ReplicaChangesFeed.prototype, 'indexedNow').mockImplementationOnce(() => {
       // An exchange that is not committed opens the same data as a new replica.
       void databases.exchange({ placed: [], dropped: ['books'] }, async () => false);
       return place;

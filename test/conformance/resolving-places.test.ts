@@ -2,8 +2,8 @@
 
 import fc from 'fast-check';
 import { expect, it } from 'vitest';
-import type { ReplicatedRevision, Replication } from '../../src/database/model.ts';
-import { arrival, leaderlessReplication, openTestDatabases } from '../support/memory-database.ts';
+import type { DatabaseReplicationConfig, ReplicatedRevision } from '../../src/database/model.ts';
+import { leaderlessTestConfig, openTestDatabases, replicatedRevision } from '../support/memory-database.ts';
 import { TestClock } from '../support/test-clock.ts';
 
 const root = '0'.repeat(32);
@@ -14,7 +14,11 @@ const sides = fc.array(fc.record({ fields, ms: fc.nat(3), isDeletion: fc.boolean
 });
 
 /** A replica that bootstraps merges nothing in its writes, and finds the conflict on its list afterwards. */
-async function leavesAfter(replication: Replication, revisions: readonly ReplicatedRevision[], isHeld: boolean) {
+async function leavesAfter(
+  replication: DatabaseReplicationConfig,
+  revisions: readonly ReplicatedRevision[],
+  isHeld: boolean,
+) {
   const clock = new TestClock();
   const databases = await openTestDatabases(undefined, clock);
   let isBootstrapping = isHeld;
@@ -23,26 +27,32 @@ async function leavesAfter(replication: Replication, revisions: readonly Replica
   if (replication.settings === undefined) await database.setResolver('merge');
   await database.insert(revisions);
   isBootstrapping = false;
-  databases.settleConflicts();
+  databases.resolveConflicts();
   // A leaderless replica first waits for further sides.
   clock.jump(1_000);
-  await database.conflictsSettled();
+  await database.whenConflictsResolved();
   const { history } = database.readSynced('plan');
   await databases.close();
   return history;
 }
 
-it.each<Replication>([{ strategy: 'multi-leader' }, leaderlessReplication('merge')])(
+it.each<DatabaseReplicationConfig>([{ strategy: 'multi-leader' }, leaderlessTestConfig('merge')])(
   'merges the sides of a $strategy document alike in the write and in the background',
   async (replication) => {
     await fc.assert(
       fc.asyncProperty(sides, async (drawn) => {
         const origin = { a: 0, b: 0, c: 0 };
         const revisions = drawn.map(({ fields, isDeletion, ms }, at) => ({
-          ...arrival('plan', 2, [`${at + 1}`.repeat(32), root], { ...origin, ...fields }, isDeletion && at > 1),
+          ...replicatedRevision(
+            'plan',
+            2,
+            [`${at + 1}`.repeat(32), root],
+            { ...origin, ...fields },
+            isDeletion && at > 1,
+          ),
           stamp: { ms, counter: 0, node: 'n9' },
         }));
-        const all = [arrival('plan', 1, [root], origin), ...revisions];
+        const all = [replicatedRevision('plan', 1, [root], origin), ...revisions];
         expect(await leavesAfter(replication, all, true)).toBe(await leavesAfter(replication, all, false));
       }),
       { numRuns: 40 },

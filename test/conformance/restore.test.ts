@@ -10,9 +10,9 @@ import type { AddressInfo } from 'node:net';
 import { join } from 'node:path';
 import fc from 'fast-check';
 import { afterAll, beforeAll, expect, onTestFinished, test, vi } from 'vitest';
-import { backup } from '../../src/cli/backup.ts';
-import { restore } from '../../src/cli/restore.ts';
-import { strategyNames } from '../../src/config/strategies.ts';
+import { runBackupCommand } from '../../src/cli/backup.ts';
+import { runRestoreCommand } from '../../src/cli/restore.ts';
+import { replicationStrategyNames } from '../../src/config/strategies.ts';
 import type { Database } from '../../src/database/database.ts';
 import type { Revision } from '../../src/document/graph/revision.ts';
 import type { TercetNode } from '../../src/node.ts';
@@ -23,7 +23,7 @@ import { openSharingWorld, type SharingWorld, sha256 } from './sharing-world.ts'
 
 const files = openWorld();
 const regions = ['east', 'east', 'west'];
-const patience = { timeout: 20_000 };
+const waitOptions = { timeout: 20_000 };
 const ownOnly = 'function (doc, old, user) { if (doc.by !== user.name) throw { forbidden: "not yours" }; }';
 const nothing = 'function () { throw { forbidden: "closed" }; }';
 
@@ -40,11 +40,11 @@ beforeAll(async () => {
 }, 60_000);
 afterAll(() => Promise.all([source.close(), target.close(), files.close()]));
 
-const run = (command: typeof restore, at: { readonly url: string }, ...words: readonly string[]) =>
+const run = (command: typeof runRestoreCommand, at: { readonly url: string }, ...words: readonly string[]) =>
   runOn(file, command, at, ...words);
 
 const succeeded = { code: 0, text: expect.any(String) };
-const backUp = async () => expect(await run(backup, source.nodes[0]!)).toEqual(succeeded);
+const backUp = async () => expect(await run(runBackupCommand, source.nodes[0]!)).toEqual(succeeded);
 
 interface ProxyLimit {
   readonly bytesMax: number;
@@ -90,7 +90,12 @@ async function leavesAt(world: SharingWorld, node: TercetNode, db: string, ids: 
       ({ leaf, rev }) => leaf && !/-0{16}/.test(rev),
     );
     const replica = holder.databases.get(db) as unknown as Database;
-    return { id, leaves, marks: leaves.map(({ rev }) => replica.marksOf({ id, revision: rev })), contents };
+    return {
+      id,
+      leaves,
+      fieldVersions: leaves.map(({ rev }) => replica.fieldVersionsOf({ id, revision: rev })),
+      contents,
+    };
   };
   return Promise.all(ids.map(leavesOf));
 }
@@ -168,10 +173,12 @@ test.each([
           await backUp();
           expect(await everywhere(source)).toEqual(seen);
           return seen;
-        }, patience);
+        }, waitOptions);
 
-        expect(await run(restore, await proxyTo(target.nodes[at]!, limit), '--database', db)).toEqual(succeeded);
-        await expect.poll(() => everywhere(target), patience).toEqual(before);
+        expect(await run(runRestoreCommand, await proxyTo(target.nodes[at]!, limit), '--database', db)).toEqual(
+          succeeded,
+        );
+        await expect.poll(() => everywhere(target), waitOptions).toEqual(before);
         await target.caughtUp();
         for (const who of ['anna', 'root'])
           expect((await target.as(who, `PUT /${db}/later`, { by: who })).json.reason).toBe('closed');
@@ -183,7 +190,7 @@ test.each([
   120_000,
 );
 
-test.each(strategyNames)(
+test.each(replicationStrategyNames)(
   'rules that came later refuse no document of a %s database, and guard other writes',
   async (strategy) => {
     const template = `orders_${strategy.replace('-', '_')}`;
@@ -203,7 +210,7 @@ test.each(strategyNames)(
     await ask(`PUT /${db}/_design/rule`, { validate_doc_update: nothing });
     await source.setTemplate(template, { replication: { strategy }, validate_doc_update: nothing });
     const restored = async (...words: readonly string[]) => {
-      const told = await run(restore, node, '--database', db, ...words);
+      const told = await run(runRestoreCommand, node, '--database', db, ...words);
       expect(told).toEqual(succeeded);
       return told.text;
     };
@@ -261,7 +268,14 @@ test('large attachments and long local documents pass a proxy, or are named with
   await backUp();
   await source.must('root', 'DELETE /films');
   const through = async (bytesMax: number, name: string) =>
-    run(restore, await proxyTo(target.nodes[1]!, { bytesMax, refusal: 'html' }), '--database', 'films', '--as', name);
+    run(
+      runRestoreCommand,
+      await proxyTo(target.nodes[1]!, { bytesMax, refusal: 'html' }),
+      '--database',
+      'films',
+      '--as',
+      name,
+    );
   for (const [name, bytesMax] of Object.entries({ whole: Number.POSITIVE_INFINITY, pieces: 1_048_576 })) {
     expect(await through(bytesMax, name)).toEqual(succeeded);
     const answer = await target.nodes[0]!.fetch(`/${name}/one/film`, { headers: target.loginOf('root') });
@@ -286,7 +300,9 @@ test('a deletion that a leaderless database has forgotten is undone too', async 
   const { rev: dead } = await ask(`DELETE /memos/old?w=3&rev=${rev}`);
   for (const each of source.nodes)
     await each.databases.get('memos').leaderless?.forgetTombstones(new Map([['old', [dead]]]));
-  expect((await run(restore, node, '--database', 'memos', '--document', 'old')).text).toContain('1 brought back');
+  expect((await run(runRestoreCommand, node, '--database', 'memos', '--document', 'old')).text).toContain(
+    '1 brought back',
+  );
   expect(await ask('GET /memos/old')).toMatchObject({ n: 1 });
 });
 
@@ -299,7 +315,7 @@ test('a whole backup comes back into a cluster with fewer nodes, with its people
   await backUp();
   const alone = await openSharingWorld([undefined]);
   onTestFinished(alone.close);
-  expect(await run(restore, alone.nodes[0]!)).toEqual(succeeded);
+  expect(await run(runRestoreCommand, alone.nodes[0]!)).toEqual(succeeded);
   const graph = `GET /${db}/tea?revisions=graph`;
   const [{ rev, time }] = (await source.must('anna', graph)).revisions;
   expect((await alone.must('anna', graph)).revisions).toMatchObject([{ rev, time }]);
@@ -325,17 +341,17 @@ test.each(['userdb-', 'home-'])(
       { _id: 'rum', _revisions: { start: 1, ids: ['b'] }, _deleted: true },
     ];
     await from.must('root', `POST /${db}/_bulk_docs`, { new_edits: false, docs });
-    expect(await run(backup, from.nodes[0]!)).toEqual(succeeded);
-    await expect(run(restore, to.nodes[0]!, '--database', db)).rejects.toThrow('Restore _templates first');
+    expect(await run(runBackupCommand, from.nodes[0]!)).toEqual(succeeded);
+    await expect(run(runRestoreCommand, to.nodes[0]!, '--database', db)).rejects.toThrow('Restore _templates first');
     expect(await to.status('root', `GET /${db}`)).toBe(404);
-    expect(await run(restore, to.nodes[0]!)).toEqual(succeeded);
+    expect(await run(runRestoreCommand, to.nodes[0]!)).toEqual(succeeded);
     expect(await to.must('root', `GET /${db}/tea?conflicts=true`)).toMatchObject({ _conflicts: ['2-b'] });
 
-    expect(await run(restore, to.nodes[0]!, '--database', db)).toEqual(succeeded);
+    expect(await run(runRestoreCommand, to.nodes[0]!, '--database', db)).toEqual(succeeded);
 
     // A copy outside of the template has neither its function nor its quota.
     for (const copy of ['copy', `${db}-old`]) {
-      expect(await run(restore, to.nodes[0]!, '--database', db, '--as', copy)).toEqual({
+      expect(await run(runRestoreCommand, to.nodes[0]!, '--database', db, '--as', copy)).toEqual({
         code: 0,
         text: expect.stringContaining('merges no conflicts'),
       });
@@ -345,7 +361,7 @@ test.each(['userdb-', 'home-'])(
 
     await to.must('root', 'PUT /merging?strategy=multi-leader&resolver=merge');
     const intoMerging = (...words: string[]) =>
-      run(restore, to.nodes[0]!, '--database', db, '--as', 'merging', ...words);
+      run(runRestoreCommand, to.nodes[0]!, '--database', db, '--as', 'merging', ...words);
     await expect(intoMerging()).rejects.toThrow('merging would merge the conflict of "tea"');
     expect(await to.status('root', 'GET /merging/tea')).toBe(404);
     expect(await intoMerging('--document', 'rum')).toEqual(succeeded);
@@ -355,19 +371,19 @@ test.each(['userdb-', 'home-'])(
 
     // The template holds in the database of another user, where the first one has no business.
     const ofBen = `${prefix}62656e`;
-    expect(await run(restore, to.nodes[0]!, '--database', db, '--as', ofBen)).toEqual({
+    expect(await run(runRestoreCommand, to.nodes[0]!, '--database', db, '--as', ofBen)).toEqual({
       code: 0,
       text: expect.stringContaining('is a copy that only admins may use'),
     });
     expect((await to.must('root', `GET /${ofBen}/_security`)).members.names).toEqual([]);
     expect(await to.must('root', `GET /${ofBen}/tea?conflicts=true`)).toMatchObject({ _conflicts: ['2-b'] });
     await to.addAccount('ben');
-    await expect.poll(() => to.status('ben', `GET /${ofBen}/tea`), patience).toBe(200);
+    await expect.poll(() => to.status('ben', `GET /${ofBen}/tea`), waitOptions).toBe(200);
 
     // An admin who has deleted the template wants none.
     const { _rev } = await to.must('root', 'GET /_templates/_design/userdb');
     await to.must('root', `DELETE /_templates/_design/userdb?rev=${_rev}`);
-    expect(await run(restore, to.nodes[0]!, '--database', db)).toEqual(succeeded);
+    expect(await run(runRestoreCommand, to.nodes[0]!, '--database', db)).toEqual(succeeded);
   },
   60_000,
 );
@@ -376,7 +392,7 @@ test('a node of an older release is left as it is, and the command names the rem
   await backUp();
   const unlimited: ProxyLimit = { bytesMax: Number.POSITIVE_INFINITY, refusal: 'json' };
   const older = await proxyTo(target.nodes[0]!, unlimited, true);
-  expect(await run(restore, older, '--database', '_users', '--as', 'accounts')).toEqual({
+  expect(await run(runRestoreCommand, older, '--database', '_users', '--as', 'accounts')).toEqual({
     code: 1,
     text: expect.stringContaining('Upgrade all nodes'),
   });

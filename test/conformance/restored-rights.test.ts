@@ -4,21 +4,21 @@ import { readFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { gunzipSync } from 'node:zlib';
 import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest';
-import { backup } from '../../src/cli/backup.ts';
-import { restore } from '../../src/cli/restore.ts';
+import { runBackupCommand } from '../../src/cli/backup.ts';
+import { runRestoreCommand } from '../../src/cli/restore.ts';
 import { OptionsError } from '../../src/config/config.ts';
-import { strategyNames } from '../../src/config/strategies.ts';
-import { adminsOnly } from '../../src/database/settings.ts';
+import { replicationStrategyNames } from '../../src/config/strategies.ts';
+import { adminsOnlySecurity } from '../../src/database/settings.ts';
 import { memoryStorage, openDevice } from '../../src/device/device.ts';
 import type { TercetNode } from '../../src/node.ts';
-import { shortfallsIn } from '../../src/overview/core/shortfalls.ts';
+import { replicaShortfallsInOverview } from '../../src/overview/core/shortfalls.ts';
 import { idsIn } from '../device/lone-node.ts';
 import { runOn, wayTo } from './backup-commands.ts';
 import { openWorld } from './replication-world.ts';
 import { openSharingWorld, type SharingWorld } from './sharing-world.ts';
 
 const files = openWorld();
-const patience = { timeout: 20_000 };
+const waitOptions = { timeout: 20_000 };
 let world: SharingWorld;
 let follower: TercetNode;
 let file: string;
@@ -31,17 +31,17 @@ beforeAll(async () => {
 }, 60_000);
 afterAll(() => Promise.all([world.close(), files.close()]));
 
-const backUp = async () => expect((await runOn(file, backup, follower)).code).toBe(0);
+const backUp = async () => expect((await runOn(file, runBackupCommand, follower)).code).toBe(0);
 const listOf = async (person: string) =>
   (await world.must(person, 'GET /_shared')).databases.map(({ name }: { name: string }) => name);
 
 async function restored(...words: readonly string[]): Promise<string> {
-  const { code, text } = await runOn(file, restore, follower, ...words);
+  const { code, text } = await runOn(file, runRestoreCommand, follower, ...words);
   expect(code, text).toBe(0);
   return text;
 }
 
-test.each(strategyNames)(
+test.each(replicationStrategyNames)(
   'devices keep what was written after the backup of a %s database that is replaced, online or not',
   async (strategy) => {
     const anna = world.person();
@@ -63,7 +63,7 @@ test.each(strategyNames)(
     };
     const [online, joined, offline] = [await phoneOf(ben), await phoneOf(late), await phoneOf(ben)];
     for (const { device, notes } of [online, joined, offline]) {
-      await expect.poll(() => idsIn(notes), patience).toEqual(['later', 'old']);
+      await expect.poll(() => idsIn(notes), waitOptions).toEqual(['later', 'old']);
       for await (const list of device.shared()) if (list.length > 0) break;
     }
     await offline.device.close();
@@ -75,8 +75,8 @@ test.each(strategyNames)(
       if (isDeleted) throw new Error('the network is gone');
       out.write(await answer.text());
     });
-    expect((await runOn(file, restore, breaking, '--database', name, '--replace')).code).toBe(1);
-    for (const { notes } of [online, joined]) await expect.poll(() => notes.sync.state, patience).toBe('denied');
+    expect((await runOn(file, runRestoreCommand, breaking, '--database', name, '--replace')).code).toBe(1);
+    for (const { notes } of [online, joined]) await expect.poll(() => notes.sync.state, waitOptions).toBe('denied');
     expect([await listOf(ben), await listOf(late), await listOf(removed)]).toEqual([[name], [name], []]);
     expect(await world.status(anna, `PUT /${name}`)).toBe(503);
 
@@ -85,14 +85,16 @@ test.each(strategyNames)(
     expect(await world.people(name)).toEqual({ [anna]: 'manage', [ben]: 'write', [late]: 'write' });
     for (const { notes } of [online, joined, await phoneOf(ben, offline.storage)]) {
       const kept = async () => [await idsIn(notes), notes.sync.refused.map(({ error, id }) => `${id} ${error}`)];
-      await expect.poll(kept, patience).toEqual([['old'], ['later lost']]);
+      await expect.poll(kept, waitOptions).toEqual([['old'], ['later lost']]);
     }
     expect(await world.status('root', `GET /${name}/later`)).toBe(404);
 
     await world.must('root', `PUT /${name}/last`, {});
-    await expect.poll(() => idsIn(online.notes), patience).toEqual(['last', 'old']);
+    await expect.poll(() => idsIn(online.notes), waitOptions).toEqual(['last', 'old']);
     await restored('--database', name, '--replace');
-    await expect.poll(() => online.notes.sync.refused.map(({ id }) => id).sort(), patience).toEqual(['last', 'later']);
+    await expect
+      .poll(() => online.notes.sync.refused.map(({ id }) => id).sort(), waitOptions)
+      .toEqual(['last', 'later']);
 
     // A deletion is still one.
     await world.must(anna, `DELETE /${name}`);
@@ -101,7 +103,7 @@ test.each(strategyNames)(
   90_000,
 );
 
-test.each(strategyNames)(
+test.each(replicationStrategyNames)(
   'an open device sends only its unsent edits to a shared %s database that is replaced',
   async (strategy) => {
     const anna = world.person();
@@ -130,33 +132,33 @@ test.each(strategyNames)(
     };
     const write = (id: string, text: string) => notes.update(id, (note) => ({ ...note, text }));
     for (const _id of ['changed', 'continued', 'deleted']) await notes.put({ _id, text: 'saved' });
-    await expect.poll(textsAtNode, patience).toHaveLength(3);
+    await expect.poll(textsAtNode, waitOptions).toHaveLength(3);
     await backUp();
     await notes.put({ _id: 'new', text: 'later' });
     await notes.remove((await notes.get('deleted'))!);
     for (const text of ['a', 'b', 'c', 'd', 'later']) {
       for (const id of ['changed', 'continued']) await write(id, text);
-      await expect.poll(() => notes.sync.unsent, patience).toBe(0);
+      await expect.poll(() => notes.sync.unsent, waitOptions).toBe(0);
     }
 
     phase = 'restoring';
     await write('continued', 'unsent');
     await notes.put({ _id: 'fresh', text: 'unsent' });
     await restored('--database', name, '--replace');
-    await expect.poll(() => refusedPulls, patience).toBeGreaterThan(1);
+    await expect.poll(() => refusedPulls, waitOptions).toBeGreaterThan(1);
     phase = 'restored';
     const wanted = ['changed saved', 'continued unsent', 'deleted saved', 'fresh unsent'];
-    await expect.poll(textsAtNode, patience).toEqual(wanted);
+    await expect.poll(textsAtNode, waitOptions).toEqual(wanted);
 
     phase = 'after';
     const lost = () => notes.sync.refused.map(({ error, id }) => `${id} ${error}`).sort();
-    await expect.poll(lost, patience).toEqual(['changed lost', 'deleted lost', 'new lost']);
-    await expect.poll(() => notes.sync.state, patience).toBe('synced');
+    await expect.poll(lost, waitOptions).toEqual(['changed lost', 'deleted lost', 'new lost']);
+    await expect.poll(() => notes.sync.state, waitOptions).toBe('synced');
     expect(await textsAtNode()).toEqual(wanted);
 
     for (const refused of notes.sync.refused) await notes.retry(refused);
     await expect
-      .poll(textsAtNode, patience)
+      .poll(textsAtNode, waitOptions)
       .toEqual(['changed later', 'continued unsent', 'fresh unsent', 'new later']);
   },
   90_000,
@@ -167,19 +169,21 @@ test('--replace deletes nothing unless one whole database of the backup takes it
   await backUp();
   await world.must('root', 'PUT /precious/newer', {});
   await world.must('root', 'PUT /unsaved');
-  const wishes = [
+  const flagSets = [
     '',
     '--database precious --document newer',
     '--database _users',
     '--database precious --as _users',
     '--database unsaved',
   ];
-  for (const wish of wishes)
-    await expect(restored('--replace', ...wish.split(' ').filter(Boolean))).rejects.toThrow(OptionsError);
+  for (const flags of flagSets)
+    await expect(restored('--replace', ...flags.split(' ').filter(Boolean))).rejects.toThrow(OptionsError);
   const older = await wayTo(follower, async (answer, out) =>
     out.write((await answer.text()).replace(/"version":"[^"]*"/, '"version":"0.4.0"')),
   );
-  await expect(runOn(file, restore, older, '--database', 'precious', '--replace')).rejects.toThrow('upgrade n');
+  await expect(runOn(file, runRestoreCommand, older, '--database', 'precious', '--replace')).rejects.toThrow(
+    'upgrade n',
+  );
   for (const path of ['precious/newer', 'unsaved']) await world.must('root', `GET /${path}`);
 });
 
@@ -216,8 +220,8 @@ test('an account that is brought back has a line for each database that it has l
   await backUp();
   const account = '/_users/org.couchdb.user:cleo';
   await world.must('root', `DELETE ${account}?rev=${(await world.must('root', `GET ${account}`))._rev}`);
-  await expect.poll(() => world.status('root', `GET /${hers}`), patience).toBe(404);
-  await expect.poll(() => world.people(ours), patience).toEqual({ [ben]: 'manage' });
+  await expect.poll(() => world.status('root', `GET /${hers}`), waitOptions).toBe(404);
+  await expect.poll(() => world.people(ours), waitOptions).toEqual({ [ben]: 'manage' });
 
   const lost = `${ours} keeps its _security, unlike that of the backup: "cleo" has none, and had manage; "${ben}" has manage, and had write.`;
   const text = await restored('--database', '_users', '--revive');
@@ -226,7 +230,7 @@ test('an account that is brought back has a line for each database that it has l
   for (const line of [lost, `${hers} has the rights of the backup: "cleo" (manage)`]) expect(whole).toContain(line);
 }, 60_000);
 
-test.each(strategyNames)(
+test.each(replicationStrategyNames)(
   'an admin reads the _security of a %s database that he has just written, at any node',
   async (strategy) => {
     await world.must('root', `PUT /rights-${strategy}?strategy=${strategy}`);
@@ -250,7 +254,7 @@ test('a restore opens a database although the node shows an older _security', as
     const text = await answer.text();
     out.write(text.includes('tercet_restoring') ? created : text);
   });
-  expect((await runOn(file, restore, lagging, '--database', 'lagging', '--as', 'opened')).code).toBe(0);
+  expect((await runOn(file, runRestoreCommand, lagging, '--database', 'lagging', '--as', 'opened')).code).toBe(0);
   expect(await world.must('root', 'GET /opened/_security')).toEqual(security);
 }, 60_000);
 
@@ -262,18 +266,19 @@ async function interrupted(at: number, ...words: readonly string[]): Promise<boo
     if (answers >= at) throw new Error('the network is gone');
     out.write(await answer.text());
   });
-  return (await runOn(file, restore, breaking, ...words)).code !== 0;
+  return (await runOn(file, runRestoreCommand, breaking, ...words)).code !== 0;
 }
 
-const abandon = (...words: readonly string[]) => runOn('--abandon', restore, follower, ...words);
+const abandon = (...words: readonly string[]) => runOn('--abandon', runRestoreCommand, follower, ...words);
 
 /** The databases that a backup names as half restored. The status has to name the same ones. */
 async function halfRestored(): Promise<readonly string[]> {
-  const { code, text } = await runOn(`${file}-next`, backup, follower);
+  const { code, text } = await runOn(`${file}-next`, runBackupCommand, follower);
   const names = [...text.matchAll(/(\S+), whose restore has not ended/g)].map(([, name]) => name!).sort();
   expect(code, text).toBe(names.length === 0 ? 0 : 3);
-  const shown = async () => shortfallsIn(await world.must('root', 'GET /_cluster/overview'))?.restoring.names;
-  await expect.poll(async () => (await shown())?.toSorted(), patience).toEqual(names);
+  const shown = async () =>
+    replicaShortfallsInOverview(await world.must('root', 'GET /_cluster/overview'))?.restoring.names;
+  await expect.poll(async () => (await shown())?.toSorted(), waitOptions).toEqual(names);
   return names;
 }
 
@@ -323,10 +328,10 @@ test.each([/^\/closed-since\/_restore/, /^\/closed-since$/])(
     for (const remedy of [() => abandon(), () => restored(...words)]) {
       await restored(...words);
       await world.must('root', 'PUT /closed-since/_security', { members: { names: ['dora'] } });
-      expect((await runOn(file, restore, losing, ...words)).code).toBe(1);
-      await world.must('root', 'PUT /closed-since/_security', adminsOnly);
+      expect((await runOn(file, runRestoreCommand, losing, ...words)).code).toBe(1);
+      await world.must('root', 'PUT /closed-since/_security', adminsOnlySecurity);
       await remedy();
-      expect(await world.must('root', 'GET /closed-since/_security')).toEqual(adminsOnly);
+      expect(await world.must('root', 'GET /closed-since/_security')).toEqual(adminsOnlySecurity);
     }
   },
   60_000,
@@ -343,8 +348,8 @@ test('an interrupted restore names each database that it has not completed, and 
   await world.must('root', 'DELETE /unmade');
 
   const losing = await wayTo(follower, async (answer, out) => out.write(await answer.text()), /^\/(in%2Fuse|unmade)/);
-  expect((await runOn(file, restore, losing)).code).toBe(1);
-  const named = async () => (await runOn(`${file}-next`, backup, follower)).text;
+  expect((await runOn(file, runRestoreCommand, losing)).code).toBe(1);
+  const named = async () => (await runOn(`${file}-next`, runBackupCommand, follower)).text;
   expect(await named()).toMatch(/the database unmade, whose.*the rest of in\/use, whose/s);
   expect(gunzipSync(await readFile(`${file}-next.incomplete`)).toString()).not.toContain('tercet-restoring');
   await world.must(dora, `GET ${path}/a`);
@@ -372,7 +377,8 @@ test('--abandon ends the replacements of several shared databases at once', asyn
   await backUp();
   const deletions = new RegExp(`^/(${names.join('|')})$`);
   const losing = await wayTo(follower, async (answer, out) => out.write(await answer.text()), deletions);
-  for (const name of names) expect((await runOn(file, restore, losing, '--database', name, '--replace')).code).toBe(1);
+  for (const name of names)
+    expect((await runOn(file, runRestoreCommand, losing, '--database', name, '--replace')).code).toBe(1);
   expect((await abandon()).code).toBe(0);
 
   for (const name of names) await world.must(anna, `DELETE /${name}`);

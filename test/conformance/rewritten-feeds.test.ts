@@ -2,7 +2,7 @@
 
 import { cp, rm } from 'node:fs/promises';
 import { afterAll, describe, expect, test } from 'vitest';
-import { strategyNames } from '../../src/config/strategies.ts';
+import { replicationStrategyNames } from '../../src/config/strategies.ts';
 import type { TercetNode } from '../../src/node.ts';
 import { freePorts } from '../ports.ts';
 import { call, eventually, ok, openWorld, untilInRegions } from './replication-world.ts';
@@ -27,7 +27,7 @@ class Nodes {
     this.urls = this.#running.map(({ url }) => url);
     const regions = this.#options.map((each) => each?.region);
     await untilInRegions(regions, (at) => ok(this.urls[at]!, 'GET', '/_cluster'));
-    for (const strategy of strategyNames) await this.#put(`/${strategy}?strategy=${strategy}`);
+    for (const strategy of replicationStrategyNames) await this.#put(`/${strategy}?strategy=${strategy}`);
   }
 
   /** Stops the nodes, does the work for each data directory, and starts them again. */
@@ -39,7 +39,7 @@ class Nodes {
 
   /** Writes new documents into each database, and waits until every replica has them. */
   async write(ids: readonly string[]): Promise<void> {
-    for (const name of strategyNames) {
+    for (const name of replicationStrategyNames) {
       for (const id of ids) await this.#put(`/${name}/${id}`, {});
       for (const url of this.urls) {
         const hasAll = async () => {
@@ -60,7 +60,7 @@ class Nodes {
   /** The ends of the feeds at the first node, by database. */
   async ends(): Promise<Readonly<Record<string, string>>> {
     const endOf = async (name: string) => [name, (await ok(this.urls[0]!, 'GET', `/${name}/_changes`)).last_seq];
-    return Object.fromEntries(await Promise.all(strategyNames.map(endOf)));
+    return Object.fromEntries(await Promise.all(replicationStrategyNames.map(endOf)));
   }
 }
 
@@ -107,14 +107,14 @@ describe('after data directories were put back and written again', () => {
     const { copied, lost } = await loseTwoWrites(nodes);
     const [url] = nodes.urls as [string];
     const expectFeeds = async () => {
-      for (const name of strategyNames) {
+      for (const name of replicationStrategyNames) {
         expect(await idsAfter(url, name, lost[name]!), name).toEqual([...'adef']);
         expect(await idsAfter(url, name, copied[name]!), name).toEqual([...'def']);
       }
     };
     await expectFeeds();
-    for (const [at, name] of strategyNames.entries())
-      await switchTo(nodes.urls, name, { strategy: strategyNames.at(at - 1)! });
+    for (const [at, name] of replicationStrategyNames.entries())
+      await switchTo(nodes.urls, name, { strategy: replicationStrategyNames.at(at - 1)! });
     await expectFeeds();
   }, 60_000);
 
@@ -122,7 +122,7 @@ describe('after data directories were put back and written again', () => {
     const nodes = await openNodes(2, 'west');
     const { copied, lost } = await loseTwoWrites(nodes);
     for (const url of nodes.urls) {
-      for (const name of strategyNames)
+      for (const name of replicationStrategyNames)
         expect.soft(await idsAfter(url, name, lost[name]!), name).toEqual(expect.arrayContaining([...'def']));
       // The replicas of a log count alike, so these readers repeat nothing.
       for (const name of ['single-leader', 'multi-leader'])

@@ -1,24 +1,24 @@
 /** A thread that spends nearly all of its time in calls of LevelDB's addon, and never finishes that work. */
 
 import { workerData } from 'node:worker_threads';
-import { endOnlyAtSafepoints, interruptible } from '../../src/runtime/safepoints.ts';
-import type { ThreadData } from '../../src/runtime/thread.ts';
-import { answerQuestions } from '../../src/runtime/thread-port.ts';
-import { openPlainLevel } from '../../src/store/plain-level.ts';
+import { enableThreadSafepoints, runInterruptibly } from '../../src/runtime/safepoints.ts';
+import type { WorkerThreadData } from '../../src/runtime/thread.ts';
+import { serveThreadRequests } from '../../src/runtime/thread-port.ts';
+import { openIndexLevelDb } from '../../src/store/plain-level.ts';
 
 export type Work = 'nothing' | 'reads' | 'reads between functions' | 'an endless function';
 
-const { data: directory, state } = workerData as ThreadData<string>;
-endOnlyAtSafepoints(state);
-const level = await openPlainLevel(directory);
+const { data: directory, state } = workerData as WorkerThreadData<string>;
+enableThreadSafepoints(state);
+const level = await openIndexLevelDb(directory);
 /** The addon copies a bound while it opens an iterator. A long one keeps the thread in that call. */
 const range = { gte: Buffer.alloc(1_000_000) };
 
-answerQuestions<Work>(async (work) => {
+serveThreadRequests<Work>(async (work) => {
   while (work !== 'nothing') {
     const iterators = Array.from({ length: 20 }, () => level.iterator(range));
     if (work !== 'reads')
-      interruptible(() => {
+      runInterruptibly(() => {
         while (work === 'an endless function');
       });
     await Promise.all(iterators.map((iterator) => iterator.all()));

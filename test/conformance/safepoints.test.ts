@@ -4,8 +4,8 @@ import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect, onTestFinished, test } from 'vitest';
-import { Thread } from '../../src/runtime/thread.ts';
-import { openPlainLevel } from '../../src/store/plain-level.ts';
+import { WorkerThread } from '../../src/runtime/thread.ts';
+import { openIndexLevelDb } from '../../src/store/plain-level.ts';
 import type { Work } from './safepoints-child.ts';
 
 test.each<Work>(['reads', 'reads between functions', 'an endless function'])(
@@ -13,7 +13,7 @@ test.each<Work>(['reads', 'reads between functions', 'an endless function'])(
   async (work) => {
     const directory = await mkdtemp(join(tmpdir(), 'tercet-safepoints-'));
     const module = new URL('./safepoints-child', import.meta.url);
-    const thread = new Thread<Work>({ module, data: directory, heapMegabytesMax: 128 });
+    const thread = new WorkerThread<Work>({ module, data: directory, heapMegabytesMax: 128 });
     onTestFinished(async () => {
       await thread.close();
       await rm(directory, { recursive: true });
@@ -23,6 +23,6 @@ test.each<Work>(['reads', 'reads between functions', 'an endless function'])(
       await expect(thread.ask(work, timeMsMax)).rejects.toMatchObject({ isTooSlow: true });
     }
     await thread.close();
-    await (await openPlainLevel(directory)).close();
+    await (await openIndexLevelDb(directory)).close();
   },
 );

@@ -12,7 +12,7 @@ import { freePorts } from '../ports.ts';
 
 const names = ['n1', 'n2', 'n3'];
 const yearMs = 365 * 24 * 3_600_000;
-const patience = { timeout: 20_000, interval: 50 };
+const waitOptions = { timeout: 20_000, interval: 50 };
 
 let directory: string;
 let nodes: TercetNode[] = [];
@@ -36,7 +36,7 @@ afterAll(async () => {
   await rm(directory, { recursive: true });
 });
 
-const eventually = (check: () => Promise<void>) => vi.waitFor(check, patience);
+const eventually = (check: () => Promise<void>) => vi.waitFor(check, waitOptions);
 
 interface Answer {
   readonly status: number;
@@ -60,7 +60,7 @@ async function done(...request: Parameters<typeof ask>): Promise<Answer['json']>
     const { status, json, outcome } = await ask(...request);
     if (status === 503 && outcome === 'did_not_happen') throw new Error(json.reason);
     return { status, json };
-  }, patience);
+  }, waitOptions);
   expect([request, answer]).toEqual([request, { status: expect.toSatisfy(isDone), json: expect.anything() }]);
   return answer.json;
 }

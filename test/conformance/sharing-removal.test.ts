@@ -4,7 +4,7 @@ import { once } from 'node:events';
 import { request } from 'node:http';
 import { setImmediate } from 'node:timers/promises';
 import { afterAll, beforeAll, describe, expect, onTestFinished, test, vi } from 'vitest';
-import { rightOf } from '../../src/access/database-security.ts';
+import { effectiveDatabaseRight } from '../../src/access/database-security.ts';
 import { Database } from '../../src/database/database.ts';
 import type { TercetNode } from '../../src/node.ts';
 import { casesOfRun } from '../cases.ts';
@@ -31,7 +31,7 @@ describe.each(layouts)('%s', (_, regions, strategies) => {
   /** Gives Ben a right, and acts as soon as the last replica has applied it. A node that waits for a timer is too late. */
   async function rightAfter(by: string, db: string, [ben, right]: [string, string], act: () => unknown) {
     const [replicas, person] = [await withReplica(db), { name: ben, roles: [], isAdmin: false }];
-    const has = ({ databases }: TercetNode) => rightOf(person, databases.get(db).security()) === right;
+    const has = ({ databases }: TercetNode) => effectiveDatabaseRight(person, databases.get(db).security()) === right;
     let status: number | undefined;
     const change = world.setRight(by, db, ben, right).then((answered) => (status = answered));
     while (!replicas.every(has) && (status ?? 200) === 200) await setImmediate();

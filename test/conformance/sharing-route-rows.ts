@@ -19,14 +19,14 @@ export interface Details {
 export type Row = readonly [line: string, need: Need, status: number, details?: Details];
 
 /** Every stored value has this word, so an answer without it shows none of them. */
-export const marked = 'marzipan';
+export const markerWord = 'marzipan';
 export const rev = `1-${'b'.repeat(32)}`;
 const otherRev = `1-${'a'.repeat(32)}`;
 /** The removed person has joined with the first one. The second one is open. */
 export const secrets = { ended: 'ended', open: 'open', withdrawn: 'withdrawn' };
 
-const _attachments = { file: { content_type: 'text/plain', data: btoa(marked) } };
-const views = { all: { map: `function (doc) { emit(doc._id, '${marked}'); }` } };
+const _attachments = { file: { content_type: 'text/plain', data: btoa(markerWord) } };
+const views = { all: { map: `function (doc) { emit(doc._id, '${markerWord}'); }` } };
 const index = { map: { fields: { text: 'asc' } }, reduce: '_count', options: { def: { fields: ['text'] } } };
 
 /** A body for `_bulk_docs`. Each row that changes a document has its own. */
@@ -37,7 +37,7 @@ export const stock = {
     { _id: 'torn', _rev: otherRev },
     ...['_design/app', '_design/deleted', '_design/bare'].map((_id) => ({ _id, views, _attachments })),
     ...['_design/index', '_design/indexes'].map((_id) => ({ _id, language: 'query', views: { index } })),
-  ].map((doc) => ({ _rev: rev, text: marked, ...doc })),
+  ].map((doc) => ({ _rev: rev, text: markerWord, ...doc })),
 };
 
 const body = (body: unknown): Details => ({ body });

@@ -4,12 +4,22 @@
  */
 
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
-import type { StrategyName } from '../../src/config/strategies.ts';
-import type { Methods, Routes } from '../../src/http/request/router.ts';
-import { routes } from '../../src/http/routes.ts';
+import type { ReplicationStrategyName } from '../../src/config/strategies.ts';
+import type { EndpointsByMethod, HttpRouteTable } from '../../src/http/request/router.ts';
+import { httpRoutes } from '../../src/http/routes.ts';
 import type { TercetNode } from '../../src/node.ts';
 import { casesOfRun } from '../cases.ts';
-import { marked, type Need, needs, type Row, removalOfNode, rev, rows, secrets, stock } from './sharing-route-rows.ts';
+import {
+  markerWord,
+  type Need,
+  needs,
+  type Row,
+  removalOfNode,
+  rev,
+  rows,
+  secrets,
+  stock,
+} from './sharing-route-rows.ts';
 import { databaseName, openSharingWorld, type SharingWorld, sha256 } from './sharing-world.ts';
 
 const kinds = {
@@ -35,20 +45,20 @@ const layouts = [
 ] as const;
 
 test('every method of every route has a row', () => {
-  const at = (path: string, methods: Methods<unknown>) =>
+  const at = (path: string, methods: EndpointsByMethod<unknown>) =>
     [...methods.keys()].map((method) => `^${method} ${path}(\\?|$)`);
-  const below = (start: string, table: ReadonlyMap<string, Methods<unknown>>) =>
+  const below = (start: string, table: ReadonlyMap<string, EndpointsByMethod<unknown>>) =>
     [...table].flatMap(([name, methods]) => at(`${start}/${name}(/[^?]*)?`, methods));
-  const patterns: Record<Exclude<keyof Routes, 'open' | 'signUp'>, readonly string[]> = {
-    root: at('/', routes.root),
-    server: below('', routes.server),
-    unlessDatabase: below('', routes.unlessDatabase),
-    databaseName: at('/(db|{own})', routes.databaseName),
-    database: at('/db', routes.database),
-    inDatabase: below('/db', routes.inDatabase),
-    document: at('/db/[a-z]+', routes.document),
-    attachment: at('/db/[a-z]+/file', routes.attachment),
-    inDesign: below('/db/_design/app', routes.inDesign),
+  const patterns: Record<Exclude<keyof HttpRouteTable, 'open' | 'signUp'>, readonly string[]> = {
+    root: at('/', httpRoutes.root),
+    server: below('', httpRoutes.server),
+    unlessDatabase: below('', httpRoutes.unlessDatabase),
+    databaseName: at('/(db|{own})', httpRoutes.databaseName),
+    database: at('/db', httpRoutes.database),
+    inDatabase: below('/db', httpRoutes.inDatabase),
+    document: at('/db/[a-z]+', httpRoutes.document),
+    attachment: at('/db/[a-z]+/file', httpRoutes.attachment),
+    inDesign: below('/db/_design/app', httpRoutes.inDesign),
   };
   const all = Object.values(patterns).flat();
   expect(all.filter((pattern) => !rows.some(([line]) => line.match(pattern)))).toEqual([]);
@@ -62,7 +72,7 @@ describe.each(layouts)('%s', (_, regions, strategies) => {
   afterAll(() => world.close());
 
   /** A new database with its content, and a person of this kind. */
-  async function stage(strategy: StrategyName, kind: Kind) {
+  async function stage(strategy: ReplicationStrategyName, kind: Kind) {
     const [maker, other] = [world.person(), world.person()];
     const db = await world.create(maker, strategy);
     const invite = (secret: string, right: string) =>
@@ -88,7 +98,8 @@ describe.each(layouts)('%s', (_, regions, strategies) => {
     for (const node of world.nodes) {
       const info = () => world.must('root', `GET /${db}`, undefined, node);
       await expect.poll(info).toMatchObject({ doc_count: ids.size, open_conflicts: 1 });
-      for (const id of ['kept', 'deleted']) await world.must('root', `PUT /${db}/_local/${id}`, { text: marked }, node);
+      for (const id of ['kept', 'deleted'])
+        await world.must('root', `PUT /${db}/_local/${id}`, { text: markerWord }, node);
     }
     const words: Record<string, string> = {
       db,
@@ -113,7 +124,7 @@ describe.each(layouts)('%s', (_, regions, strategies) => {
       return { status: isDenied ? 403 : answer.status, shown: JSON.stringify([...answer.headers]) + text };
     }
 
-    const hidden = [marked, btoa(marked), rev, JSON.stringify(maker), JSON.stringify(other)];
+    const hidden = [markerWord, btoa(markerWord), rev, JSON.stringify(maker), JSON.stringify(other)];
     return { db, send, hidden };
   }
 
@@ -164,7 +175,7 @@ describe.each(layouts)('%s', (_, regions, strategies) => {
         // Only the body tells a switch from a change of settings, which is for the admins of the database.
         const need = row[0] === 'PUT /db/_replication' && !has('admin') ? 'admin' : row[1];
         const refusal = need === 'server' || !has('login') ? 401 : 403;
-        const unseen = [...secret, marked, btoa(marked)];
+        const unseen = [...secret, markerWord, btoa(markerWord)];
         await Promise.all(world.nodes.map((node) => check(row, node, refusal, unseen)));
       }
       expect(await stateOf(db)).toEqual(before);

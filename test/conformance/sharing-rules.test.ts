@@ -2,22 +2,22 @@
 
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, onTestFinished, test, vi } from 'vitest';
-import { backup } from '../../src/cli/backup.ts';
-import { restore } from '../../src/cli/restore.ts';
+import { runBackupCommand } from '../../src/cli/backup.ts';
+import { runRestoreCommand } from '../../src/cli/restore.ts';
 import { connect, connectReplicas } from '../../src/client/client.ts';
 import { Cluster } from '../../src/cluster/cluster.ts';
 import { limits } from '../../src/config/config.ts';
-import { strategyNames } from '../../src/config/strategies.ts';
+import { replicationStrategyNames } from '../../src/config/strategies.ts';
 import { Database } from '../../src/database/database.ts';
 import { failure } from '../../src/errors/errors.ts';
-import { IdLocks } from '../../src/log/writes/id-locks.ts';
-import { UserUpkeep } from '../../src/per-user/user-upkeep.ts';
-import { DeletedAccounts } from '../../src/sharing/deleted-accounts.ts';
+import { DocumentIdLocks } from '../../src/log/writes/id-locks.ts';
+import { UserDatabaseProvisioner } from '../../src/per-user/user-upkeep.ts';
+import { DeletedAccountCleanup } from '../../src/sharing/deleted-accounts.ts';
 import { openEditor } from '../end-to-end/live-editors.ts';
 import { eventually, openWorld } from './replication-world.ts';
 import { databaseName, openSharingWorld, type SharingWorld, sha256 } from './sharing-world.ts';
 
-const patience = { timeout: 15_000 };
+const waitOptions = { timeout: 15_000 };
 const three = [undefined, undefined, undefined];
 let world: SharingWorld;
 
@@ -26,8 +26,8 @@ beforeAll(async () => {
 });
 afterAll(() => world.close());
 
-async function ownWorld(...wish: Parameters<typeof openSharingWorld>): Promise<SharingWorld> {
-  const own = await openSharingWorld(...wish);
+async function ownWorld(...args: Parameters<typeof openSharingWorld>): Promise<SharingWorld> {
+  const own = await openSharingWorld(...args);
   onTestFinished(own.close);
   return own;
 }
@@ -50,7 +50,10 @@ const userDatabase = (name: string) => `userdb-${Buffer.from(name).toString('hex
  */
 function duringNextChange<Result>(db: string, rival: () => Promise<Result>): Promise<Result> {
   const { setSecurity } = Database.prototype;
-  const [locking, storing] = [vi.spyOn(IdLocks.prototype, 'acquire'), vi.spyOn(Database.prototype, 'setSecurity')];
+  const [locking, storing] = [
+    vi.spyOn(DocumentIdLocks.prototype, 'acquire'),
+    vi.spyOn(Database.prototype, 'setSecurity'),
+  ];
   onTestFinished(() => [locking, storing].forEach((spy) => void spy.mockRestore()));
   let changes = 0;
   return new Promise((resolve) => {
@@ -58,7 +61,7 @@ function duringNextChange<Result>(db: string, rival: () => Promise<Result>): Pro
       if (this.name === db && ++changes === 1) {
         locking.mockClear();
         resolve(rival());
-        await vi.waitUntil(() => changes > 1 || locking.mock.calls.some(([[id]]) => id === db), patience);
+        await vi.waitUntil(() => changes > 1 || locking.mock.calls.some(([[id]]) => id === db), waitOptions);
       }
       return setSecurity.call(this, security);
     });
@@ -120,7 +123,7 @@ describe('templates', () => {
     const read = () => world.must(anna, `GET /${db}/milk?conflicts=true`, undefined, node);
     expect((await read())._conflicts).toHaveLength(1);
     await world.setTemplate('merging', { replication });
-    await expect.poll(read, patience).toMatchObject({ a: 1, b: 1 });
+    await expect.poll(read, waitOptions).toMatchObject({ a: 1, b: 1 });
   });
 
   test('`userdb` gives its size and its function to the databases of users', async () => {
@@ -234,9 +237,9 @@ describe('requests', () => {
 
   test("changes of one person beyond the limit of a minute get 429, and another person's go on", async () => {
     const [{ anna, db }, eve] = [await shared(), world.person()];
-    const guess = () => world.as(eve, `POST /${db}/_join`, { secret: 'guess' });
+    const attemptJoin = () => world.as(eve, `POST /${db}/_join`, { secret: 'guess' });
     // The leader's minute may end in between.
-    const answers = await Promise.all(Array.from({ length: 2 * limits.sharedChangesPerMinuteMax + 1 }, guess));
+    const answers = await Promise.all(Array.from({ length: 2 * limits.sharedChangesPerMinuteMax + 1 }, attemptJoin));
     expect(answers.filter(({ status }) => status === 403).length).toBeGreaterThanOrEqual(
       limits.sharedChangesPerMinuteMax,
     );
@@ -267,15 +270,15 @@ describe('requests', () => {
     );
     onTestFinished(() => [ofAnna, ofBen].forEach((editor) => void editor!.close()));
     ofBen!.text.insert(0, 'early');
-    await expect.poll(ofAnna!.read, patience).toBe('early');
+    await expect.poll(ofAnna!.read, waitOptions).toBe('early');
     await world.setRight(anna, db, ben, 'read');
     await world.caughtUp();
     const refusals = vi.spyOn(console, 'warn').mockReturnValue();
     onTestFinished(() => refusals.mockRestore());
     ofBen!.text.insert(0, 'late ');
-    await expect.poll(() => refusals.mock.calls.join(), patience).toContain('not write');
+    await expect.poll(() => refusals.mock.calls.join(), waitOptions).toContain('not write');
     ofAnna!.text.insert(5, '!');
-    await expect.poll(ofBen!.read, patience).toBe('late early!');
+    await expect.poll(ofBen!.read, waitOptions).toBe('late early!');
     expect(ofAnna!.read()).toBe('early!');
   });
 });
@@ -288,10 +291,10 @@ test('a live text is stored although the person who typed last, at a follower, h
   const [ofAnna, ofBen] = [anna, ben].map((who) => openEditor(url, db, 'page', { headers: world.loginOf(who) }));
   onTestFinished(() => [ofAnna, ofBen].forEach((editor) => void editor!.close()));
   ofBen!.text.insert(0, 'accepted');
-  await expect.poll(ofAnna!.read, patience).toBe('accepted');
+  await expect.poll(ofAnna!.read, waitOptions).toBe('accepted');
   await world.setRight(anna, db, ben, 'none');
   const stored = async () => JSON.stringify((await world.as(anna, `GET /${db}/page`)).json);
-  await expect.poll(stored, patience).toContain('"accepted"');
+  await expect.poll(stored, waitOptions).toContain('"accepted"');
 });
 
 test('a database that only one node has is in no list, whatever its name and its `_security` are', async () => {
@@ -326,7 +329,7 @@ describe('server admins', () => {
     });
   });
 
-  test.each(strategyNames)(
+  test.each(replicationStrategyNames)(
     'read the maker in the `_security` of a %s database at every node, as soon as it is created',
     async (strategy) => {
       const anna = world.person();
@@ -442,7 +445,7 @@ describe('_news', () => {
     }
   });
 
-  test.each(strategyNames)(
+  test.each(replicationStrategyNames)(
     'leaves out the first line of a %s database in which a device has read everything',
     async (strategy) => {
       const anna = world.person();
@@ -508,7 +511,7 @@ describe('an account that is deleted', () => {
         (await world.must('root', `GET /_shared?name=${encodeURIComponent(name)}`)).databases.filter(
           ({ template }: { template?: string }) => template,
         );
-      await expect.poll(left, patience).toEqual([]);
+      await expect.poll(left, waitOptions).toEqual([]);
       await world.caughtUp();
       expect(await world.status('root', `GET /${alone}`)).toBe(404);
       expect(await world.people(withWriters)).toEqual({ [first]: 'manage', [second]: 'write' });
@@ -521,11 +524,11 @@ describe('an account that is deleted', () => {
     const { anna, db } = await shared();
     const emil = await world.addAccount('emil');
     await world.setRight('root', db, emil, 'write');
-    const settle = vi.spyOn(DeletedAccounts.prototype, 'settle').mockResolvedValue();
-    onTestFinished(() => settle.mockRestore());
+    const cleanUp = vi.spyOn(DeletedAccountCleanup.prototype, 'cleanUpAccount').mockResolvedValue();
+    onTestFinished(() => cleanUp.mockRestore());
     await deleteAccount(emil);
-    await expect.poll(() => settle.mock.calls, patience).toContainEqual([emil]);
-    settle.mockRestore();
+    await expect.poll(() => cleanUp.mock.calls, waitOptions).toContainEqual([emil]);
+    cleanUp.mockRestore();
     expect(await world.people(db)).toHaveProperty(emil);
     await world.addAccount(emil);
     expect(await world.people(db)).toEqual({ [anna]: 'manage' });
@@ -535,7 +538,9 @@ describe('an account that is deleted', () => {
     const hana = await world.addAccount('hana', ['staff']);
     const path = `/_users/org.couchdb.user:${hana}`;
     // The leader calls this after it has checked the edit, and before it hashes the password.
-    const checked = vi.spyOn(UserUpkeep.prototype, 'beforeChange').mockImplementationOnce(() => deleteAccount(hana));
+    const checked = vi
+      .spyOn(UserDatabaseProvisioner.prototype, 'beforeChange')
+      .mockImplementationOnce(() => deleteAccount(hana));
     onTestFinished(() => checked.mockRestore());
     const withoutRevision = { name: hana, type: 'user', roles: ['staff'], password: 'new' };
     expect(await world.status(hana, `PUT ${path}`, withoutRevision)).toBe(409);
@@ -548,14 +553,14 @@ describe('an account that is deleted', () => {
     await world.must(ida, `GET /${db}`);
     const deleted = duringNextChange(db, () => deleteAccount(ida));
     await Promise.all([world.setRight('root', db, ben, 'read'), deleted]);
-    await expect.poll(() => world.people(db), patience).toEqual({ [ben]: 'read' });
+    await expect.poll(() => world.people(db), waitOptions).toEqual({ [ben]: 'read' });
   });
 
   test('leaves its databases once, so that an admin can give a right back', async () => {
     const { db } = await shared();
     const gina = await world.addAccount('gina');
     await deleteAccount(gina);
-    await expect.poll(() => world.status('root', 'GET /_users/_local/tercet-sharing:gina'), patience).toBe(200);
+    await expect.poll(() => world.status('root', 'GET /_users/_local/tercet-sharing:gina'), waitOptions).toBe(200);
     await world.setRight('root', db, gina, 'write');
     await world.addAccount(gina);
     expect(await world.people(db)).toHaveProperty(gina);
@@ -584,7 +589,7 @@ test('a creation that broke off at any step leaves a closed database, which the 
     ['createDatabase', 'after', 201],
     ['changeSettings', 'after', 412],
   ] as const;
-  for (const strategy of strategyNames) {
+  for (const strategy of replicationStrategyNames) {
     for (const [step, when, repeat] of steps) {
       const anna = own.person();
       const db = databaseName(strategy, anna);
@@ -649,7 +654,7 @@ test('a restore brings the people and invitations of its time, and the templates
   const secret = await source.invite(anna, db, { right: 'write' });
   const file = join(await files.directory(), 'backup');
   const at = ({ nodes }: SharingWorld) => ['--url', nodes[0]!.url.replace('//', '//root:word@')];
-  expect(await backup([file, ...at(source)])).toBe(0);
+  expect(await runBackupCommand([file, ...at(source)])).toBe(0);
 
   await target.must('root', 'DELETE /_templates');
   const changed: string[] = [];
@@ -657,7 +662,7 @@ test('a restore brings the people and invitations of its time, and the templates
   const hasTemplate = () =>
     databases.has('_templates') && databases.get('_templates').read('_design/list').kind === 'found';
   databases.onUpdate(({ name }) => changed.push(name === '_templates' && hasTemplate() ? 'list' : name));
-  expect(await restore([file, ...at(target)])).toBe(0);
+  expect(await runRestoreCommand([file, ...at(target)])).toBe(0);
   expect(changed.indexOf('list')).toBeGreaterThan(changed.lastIndexOf(db));
   expect(await target.people(db)).toEqual({ [anna]: 'manage', [reader]: 'read' });
   const ben = await target.addAccount('ben');
@@ -697,7 +702,7 @@ test('nodes that start again have the lists, and the function and size of a temp
   onTestFinished(files.close);
   const own = await ownWorld(three, {}, await files.directory());
   const made: [string, string][] = [];
-  for (const strategy of strategyNames) {
+  for (const strategy of replicationStrategyNames) {
     await own.setTemplate(strategy, {
       replication: { strategy },
       bytes_max: 20_000,
@@ -706,7 +711,7 @@ test('nodes that start again have the lists, and the function and size of a temp
     const anna = own.person();
     made.push([anna, await own.create(anna, strategy)]);
   }
-  const { mark } = await own.must(made[0]![0], 'GET /_shared');
+  const { mark: listPosition } = await own.must(made[0]![0], 'GET /_shared');
   await own.caughtUp();
   await own.restart(async (node) => {
     /** A node without a leader may answer 503, but nothing else before its right answer. */
@@ -721,7 +726,7 @@ test('nodes that start again have the lists, and the function and size of a temp
     };
     const check = async ([anna, db]: [string, string]) => {
       const answers = await Promise.all([
-        first(anna, `GET /_shared?mark=${mark}`),
+        first(anna, `GET /_shared?mark=${listPosition}`),
         first(anna, `PUT /${db}/empty`, {}),
         first(anna, `PUT /${db}/long`, { text: 'x'.repeat(30_000) }),
       ]);
@@ -739,7 +744,7 @@ test('a witness gives the list of the leader', async () => {
   const witness = await own.addWitness();
   const list = { current: true, databases: [{ name: db, right: 'manage' }] };
   const line = `GET /_shared?name=${encodeURIComponent(anna)}`;
-  await expect.poll(async () => (await own.as('root', line, undefined, witness)).json, patience).toMatchObject(list);
+  await expect.poll(async () => (await own.as('root', line, undefined, witness)).json, waitOptions).toMatchObject(list);
   expect(await own.as(anna, 'GET /_shared', undefined, witness)).toMatchObject({ json: list });
   expect(await own.status(anna, 'GET /_shared?mark=none')).toBe(400);
 });

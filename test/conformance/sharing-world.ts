@@ -3,7 +3,7 @@
 import { createHash, randomBytes } from 'node:crypto';
 import { join } from 'node:path';
 import { expect } from 'vitest';
-import { type StrategyName, strategyNames } from '../../src/config/strategies.ts';
+import { type ReplicationStrategyName, replicationStrategyNames } from '../../src/config/strategies.ts';
 import { type NodeOptions, openNode, type TercetNode } from '../../src/node.ts';
 import { testProvider } from '../../src/testing.ts';
 import { freePorts } from '../ports.ts';
@@ -92,13 +92,13 @@ export async function openSharingWorld(
     await caughtUp();
   }
 
-  async function invite(manager: string, database: string, wish: object): Promise<string> {
+  async function invite(manager: string, database: string, options: object): Promise<string> {
     const secret = randomBytes(16).toString('hex');
-    await must(manager, `PUT /${database}/_invitations/${sha256(secret)}`, wish);
+    await must(manager, `PUT /${database}/_invitations/${sha256(secret)}`, options);
     return secret;
   }
 
-  async function create(maker: string, template: StrategyName | string): Promise<string> {
+  async function create(maker: string, template: ReplicationStrategyName | string): Promise<string> {
     const database = databaseName(template, maker);
     await must(maker, `PUT /${database}`);
     return database;
@@ -124,7 +124,7 @@ export async function openSharingWorld(
     );
   await untilInRegions(regions, (at) => must('root', 'GET /_cluster', undefined, nodes[at]));
   await must('root', 'PUT /_templates');
-  for (const strategy of strategyNames) await setTemplate(strategy, { replication: { strategy } });
+  for (const strategy of replicationStrategyNames) await setTemplate(strategy, { replication: { strategy } });
 
   return {
     ...{ nodes, loginOf, as, status, must, caughtUp, addAccount, person, guest, setTemplate, invite, create },

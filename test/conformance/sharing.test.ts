@@ -4,8 +4,8 @@ import { randomBytes } from 'node:crypto';
 import PouchDB from 'pouchdb';
 import memoryAdapter from 'pouchdb-adapter-memory';
 import { afterAll, beforeAll, describe, expect, onTestFinished, test, vi } from 'vitest';
-import { strategyNames } from '../../src/config/strategies.ts';
-import { ArrivingContent } from '../../src/database/storage/blobs.ts';
+import { replicationStrategyNames } from '../../src/config/strategies.ts';
+import { IncomingBlob } from '../../src/database/storage/blobs.ts';
 import type { TercetNode } from '../../src/node.ts';
 import { casesOfRun } from '../cases.ts';
 import { eventually } from './replication-world.ts';
@@ -13,7 +13,7 @@ import { databaseName, openSharingWorld, type SharingWorld, sha256 } from './sha
 
 PouchDB.plugin(memoryAdapter);
 
-const patience = { timeout: 15_000 };
+const waitOptions = { timeout: 15_000 };
 /** The fourth node also has no replica of some leaderless databases. */
 const layouts = {
   'without regions': [undefined, undefined, undefined],
@@ -31,7 +31,7 @@ describe.each(casesOfRun<keyof typeof layouts>(['with regions'], ['without regio
   const everywhere = (who: string | undefined, line: (node: TercetNode) => string, body?: unknown) =>
     Promise.all(world.nodes.map((node) => world.status(who, line(node), body, node))).then((all) => [...new Set(all)]);
 
-  describe.each(strategyNames)('a %s template', (strategy) => {
+  describe.each(replicationStrategyNames)('a %s template', (strategy) => {
     async function shared() {
       const anna = world.person();
       return { anna, db: await world.create(anna, strategy) };
@@ -51,7 +51,7 @@ describe.each(casesOfRun<keyof typeof layouts>(['with regions'], ['without regio
       expect(await world.must(anna, 'GET /_shared')).toEqual({
         current: true,
         mark: expect.any(String),
-        templates: expect.arrayContaining([...strategyNames]),
+        templates: expect.arrayContaining([...replicationStrategyNames]),
         databases: [{ name: db, template: strategy, right: 'manage' }],
       });
       expect((await world.must(stranger, 'GET /_shared')).databases).toEqual([]);
@@ -76,7 +76,7 @@ describe.each(casesOfRun<keyof typeof layouts>(['with regions'], ['without regio
       const { anna, db } = await shared();
       const reader = await world.guest(anna, db, 'read');
       const { rev } = await world.must(anna, `PUT /${db}/milk`, {});
-      await expect.poll(() => everywhere(reader, () => `GET /${db}/milk`), patience).toEqual([200]);
+      await expect.poll(() => everywhere(reader, () => `GET /${db}/milk`), waitOptions).toEqual([200]);
       expect(await everywhere(reader, ({ name }) => `PUT /${db}/_local/${name}`, {})).toEqual([201]);
       expect(await world.status(reader, `PUT /${db}/_local/long`, { text: 'x'.repeat(17_000) })).toBe(413);
       for (const line of [`PUT /${db}/tea`, `POST /${db}`, `DELETE /${db}/milk?rev=${rev}`, `PUT /${db}/tea/leaf`])
@@ -91,7 +91,7 @@ describe.each(casesOfRun<keyof typeof layouts>(['with regions'], ['without regio
         { _id: 'a', _rev: '1-a' },
         { _id: 'b', _rev: '1-b', _attachments },
       ];
-      const stored = vi.spyOn(ArrivingContent.prototype, 'write');
+      const stored = vi.spyOn(IncomingBlob.prototype, 'write');
       onTestFinished(() => stored.mockRestore());
       const rows = await world.must(reader, `POST /${db}/_bulk_docs`, { docs, new_edits: false });
       expect(rows).toMatchObject([
@@ -146,16 +146,16 @@ describe.each(casesOfRun<keyof typeof layouts>(['with regions'], ['without regio
         await world.must(who, `POST /${db}/_bulk_docs`, { docs: [{ _id: 'milk', _rev, who }], new_edits: false }, node);
       await world.setRight(anna, db, ben, 'none');
       const read = async () => (await world.as(anna, `GET /${db}/milk?conflicts=true`, undefined, node)).json;
-      await expect.poll(read, patience).toMatchObject({ who: ben, _conflicts: [sides[1]] });
+      await expect.poll(read, waitOptions).toMatchObject({ who: ben, _conflicts: [sides[1]] });
       await world.must(anna, `POST /${db}/_conflicts/milk`, { keep: sides[1], sides }, node);
-      await expect.poll(read, patience).toMatchObject({ who: anna });
+      await expect.poll(read, waitOptions).toMatchObject({ who: anna });
     });
 
     test('judges all its databases by its present function, and takes no write while it is missing', async () => {
       const [anna, template] = [world.person(), `judged-${strategy}`];
-      const needing = (member: string) => ({
+      const needing = (field: string) => ({
         replication: { strategy },
-        validate_doc_update: `function (doc) { if (!doc.${member}) throw { forbidden: 'no ${member}' } }`,
+        validate_doc_update: `function (doc) { if (!doc.${field}) throw { forbidden: 'no ${field}' } }`,
       });
       await world.setTemplate(template, needing('text'));
       const db = await world.create(anna, template);
@@ -177,7 +177,7 @@ describe.each(casesOfRun<keyof typeof layouts>(['with regions'], ['without regio
       const [node, body] = [world.nodes[0], { text: 'x'.repeat(60_000) }];
       const { rev } = await world.must(anna, `PUT /${db}/a`, body, node);
       // Another replica may take the next write, and counts only what it has.
-      await expect.poll(() => everywhere(anna, () => `GET /${db}/a?consistency=eventual`), patience).toEqual([200]);
+      await expect.poll(() => everywhere(anna, () => `GET /${db}/a?consistency=eventual`), waitOptions).toEqual([200]);
       expect(await world.as(anna, `PUT /${db}/b`, body, node)).toMatchObject({
         status: 507,
         json: { error: 'quota_exceeded' },
@@ -187,7 +187,7 @@ describe.each(casesOfRun<keyof typeof layouts>(['with regions'], ['without regio
         { error: 'quota_exceeded' },
       ]);
       await world.must(anna, `DELETE /${db}/a?rev=${rev}`, undefined, node);
-      await expect.poll(() => world.status(anna, `PUT /${db}/b`, body, node), patience).toBe(201);
+      await expect.poll(() => world.status(anna, `PUT /${db}/b`, body, node), waitOptions).toBe(201);
     });
 
     test('gives the feed of a removed person no later change', async () => {
@@ -257,7 +257,7 @@ describe.each(casesOfRun<keyof typeof layouts>(['with regions'], ['without regio
       await world.setRight(anna, db, ben, 'write');
       await local.put({ _id: 'by-writer' });
       await sync();
-      await expect.poll(() => everywhere(anna, () => `GET /${db}/by-writer`), patience).toEqual([200]);
+      await expect.poll(() => everywhere(anna, () => `GET /${db}/by-writer`), waitOptions).toEqual([200]);
 
       await world.setRight(anna, db, ben, 'read');
       await world.caughtUp();
@@ -285,13 +285,13 @@ describe.each(casesOfRun<keyof typeof layouts>(['with regions'], ['without regio
       const db = databaseName(strategy, anna);
       const stop = new AbortController();
       onTestFinished(() => stop.abort());
-      const wish = {
+      const init = {
         method: 'POST',
         headers: world.loginOf(anna),
         body: JSON.stringify({ databases: [db, '_shared'] }),
         signal: stop.signal,
       };
-      const answers = await Promise.all(world.nodes.map((node) => node.fetch('/_news', wish)));
+      const answers = await Promise.all(world.nodes.map((node) => node.fetch('/_news', init)));
       await world.must(anna, `PUT /${db}`);
       let count = 0;
       for (const { body } of answers) {
@@ -309,7 +309,9 @@ describe.each(casesOfRun<keyof typeof layouts>(['with regions'], ['without regio
       const withdrawn = await world.invite(anna, db, { right: 'read' });
       await world.must(anna, `DELETE /${db}/_invitations/${sha256(withdrawn)}`);
       const ended = await world.invite(anna, db, { right: 'read', days: 1e-9 });
-      await expect.poll(async () => (await world.must(anna, `GET /${db}/_people`)).invitations, patience).toEqual([]);
+      await expect
+        .poll(async () => (await world.must(anna, `GET /${db}/_people`)).invitations, waitOptions)
+        .toEqual([]);
       const open = await world.invite(anna, db, { right: 'read' });
       for (const secret of [withdrawn, ended, 'wrong', sha256(open)])
         expect(await world.as(ben, `POST /${db}/_join`, { secret })).toMatchObject({

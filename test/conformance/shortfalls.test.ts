@@ -1,9 +1,9 @@
 /** Status, metrics and a forced promotion name the databases that cannot be read or lack copies, and their remedies work. */
 
 import { type TestContext, test, vi } from 'vitest';
-import { node as changeNode } from '../../src/cli/node.ts';
-import { status } from '../../src/cli/status.ts';
-import { switchStrategy } from '../../src/cli/switch.ts';
+import { runClusterMembershipCommand as changeNode } from '../../src/cli/node.ts';
+import { runStatusCommand } from '../../src/cli/status.ts';
+import { runSwitchStrategyCommand } from '../../src/cli/switch.ts';
 import type { TercetNode } from '../../src/node.ts';
 import { openTestCluster } from '../../src/testing.ts';
 import { call, eventually, ok, openWorld } from './replication-world.ts';
@@ -11,7 +11,7 @@ import { call, eventually, ok, openWorld } from './replication-world.ts';
 let lastCommand: Promise<unknown> = Promise.resolve();
 
 /** Commands run one after the other, because the tests share the standard output. */
-function run(command: typeof status, { url }: TercetNode, ...operands: string[]) {
+function run(command: typeof runStatusCommand, { url }: TercetNode, ...operands: string[]) {
   const running = lastCommand.then(async () => {
     const write = vi.spyOn(process.stdout, 'write').mockReturnValue(true);
     try {
@@ -26,7 +26,7 @@ function run(command: typeof status, { url }: TercetNode, ...operands: string[])
 }
 
 async function untilSaid({ expect }: TestContext, node: TercetNode, code: number, words: string): Promise<void> {
-  await expect.poll(() => run(status, node)).toEqual({ code, text: expect.stringContaining(words) });
+  await expect.poll(() => run(runStatusCommand, node)).toEqual({ code, text: expect.stringContaining(words) });
 }
 
 async function risksAt({ url }: TercetNode): Promise<readonly string[]> {
@@ -73,7 +73,7 @@ test.concurrent('single copies are named without an alarm, and get further ones 
   expect(await risksAt(n1)).toEqual(['only one_copy', 'own local']);
 
   await ok(n1.url, 'PUT', '/own?strategy=multi-leader');
-  expect(await run(switchStrategy, n1, 'only', 'leaderless', '--set', 'n=2')).toMatchObject({ code: 0 });
+  expect(await run(runSwitchStrategyCommand, n1, 'only', 'leaderless', '--set', 'n=2')).toMatchObject({ code: 0 });
   await expect.poll(() => risksAt(n1)).toEqual([]);
 });
 
@@ -112,7 +112,7 @@ test.concurrent('a database whose only owner was abandoned is read again when th
   const force = () => call(n2.url, 'POST', '/_cluster/promote', { node: 'n2', force: true });
   await expect.poll(force).toMatchObject({ body: { ok: true, unreadable: ['only'] } });
   await untilSaid(context, n2, 1, 'Bring back n1, with "tercet node add"');
-  expect((await run(status, n2)).text).not.toContain('Add a node');
+  expect((await run(runStatusCommand, n2)).text).not.toContain('Add a node');
 
   const { url } = await world.openNode('n1', { dataDirectory });
   await expect.poll(() => run(changeNode, n2, 'add', `n1=${url}`)).toMatchObject({ code: 0 });

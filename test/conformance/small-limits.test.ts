@@ -6,7 +6,7 @@ import { join } from 'node:path';
 import { afterEach, expect, test, vi } from 'vitest';
 import { openNode, type TercetNode } from '../../src/node.ts';
 import { freePorts } from '../ports.ts';
-import { arrival } from '../support/memory-database.ts';
+import { replicatedRevision } from '../support/memory-database.ts';
 
 const nodes: TercetNode[] = [];
 let directory = '';
@@ -28,13 +28,13 @@ test('a document that a replication brings from elsewhere reaches all nodes of a
       listen: `127.0.0.1:${ports[at]}`,
     });
   nodes.push(...(await Promise.all(names.map(open))));
-  const patience = { timeout: 20_000, interval: 50 };
+  const waitOptions = { timeout: 20_000, interval: 50 };
   const created = () => fetch(`${nodes[0]?.url}/ledger`, { method: 'PUT' });
-  await vi.waitFor(async () => expect([201, 412]).toContain((await created()).status), patience);
-  const large = arrival('large', 1, ['a'.repeat(32)], { text: 'x'.repeat(3_000_000) });
+  await vi.waitFor(async () => expect([201, 412]).toContain((await created()).status), waitOptions);
+  const large = replicatedRevision('large', 1, ['a'.repeat(32)], { text: 'x'.repeat(3_000_000) });
   // Only one of them leads, and the other one may not have the database yet.
   const insertions = nodes.map(async ({ databases }) => databases.get('ledger').insert([large]));
   expect(await Promise.any(insertions)).toEqual([]);
   for (const { url } of nodes)
-    await vi.waitFor(async () => expect((await fetch(`${url}/ledger/large`)).status).toBe(200), patience);
+    await vi.waitFor(async () => expect((await fetch(`${url}/ledger/large`)).status).toBe(200), waitOptions);
 }, 30_000);

@@ -2,34 +2,40 @@
 
 import fc from 'fast-check';
 import { afterEach, beforeEach, describe, expect, test } from 'vitest';
-import type { Entry, KeyRange, Operation, ScanOptions, Store } from '../../src/store/store.ts';
+import type {
+  KeyValueStore,
+  StoreEntry,
+  StoreKeyRange,
+  StoreOperation,
+  StoreScanOptions,
+} from '../../src/store/store.ts';
 
 /** One implementation under test, from an empty place. */
 export interface StoreHarness {
-  readonly open: () => Promise<Store>;
+  readonly open: () => Promise<KeyValueStore>;
   /** Ends the process's hold on the store as a crash would, or closes it, and opens what is durable. */
-  readonly reopen: (store: Store) => Promise<Store>;
+  readonly reopen: (store: KeyValueStore) => Promise<KeyValueStore>;
   /** Groups of commits made durable so far, each with one fsync. */
-  readonly syncCount: (store: Store) => number;
+  readonly syncCount: (store: KeyValueStore) => number;
   readonly remove: () => Promise<void>;
 }
 
 const encoder = new TextEncoder();
 const decoder = new TextDecoder();
 const bytes = (text: string): Uint8Array => encoder.encode(text);
-const put = (key: string, value: string): Operation => ({
+const put = (key: string, value: string): StoreOperation => ({
   kind: 'put',
   key: bytes(key),
   value: bytes(value),
 });
-const del = (key: string): Operation => ({ kind: 'delete', key: bytes(key) });
-const range = (from: string, to: string): KeyRange => ({ from: bytes(from), to: bytes(to) });
-const everything: KeyRange = { from: new Uint8Array(0), to: new Uint8Array(64).fill(0xff) };
+const del = (key: string): StoreOperation => ({ kind: 'delete', key: bytes(key) });
+const range = (from: string, to: string): StoreKeyRange => ({ from: bytes(from), to: bytes(to) });
+const everything: StoreKeyRange = { from: new Uint8Array(0), to: new Uint8Array(64).fill(0xff) };
 
 export function describeStore(name: string, createHarness: () => Promise<StoreHarness>): void {
   describe(name, () => {
     let harness: StoreHarness;
-    let store: Store;
+    let store: KeyValueStore;
     const hand: Hand = {
       store: () => store,
       syncCount: () => harness.syncCount(store),
@@ -55,7 +61,7 @@ export function describeStore(name: string, createHarness: () => Promise<StoreHa
 }
 
 interface Hand {
-  readonly store: () => Store;
+  readonly store: () => KeyValueStore;
   readonly syncCount: () => number;
   readonly reopen: () => Promise<void>;
 }
@@ -70,11 +76,11 @@ function describeCommits({ store, syncCount, reopen }: Hand): void {
 
   test('a patient commit shares the fsync of the next one, and is not later than it', async () => {
     const before = syncCount();
-    const patient = store().commit([put('a', '1'), put('b', '1')], { patienceMs: 600_000 });
-    await Promise.all([patient, store().commit([put('b', '2')])]);
+    const delayed = store().commit([put('a', '1'), put('b', '1')], { delayMsMax: 600_000 });
+    await Promise.all([delayed, store().commit([put('b', '2')])]);
     expect(syncCount()).toBe(before + 1);
     expect([text(store().get(bytes('a'))), text(store().get(bytes('b')))]).toEqual(['1', '2']);
-    const hurried = store().commit([put('c', '1')], { patienceMs: 600_000 });
+    const hurried = store().commit([put('c', '1')], { delayMsMax: 600_000 });
     store().hurry();
     await hurried;
     await reopen();
@@ -134,7 +140,7 @@ function describeCommits({ store, syncCount, reopen }: Hand): void {
 
   test('empty and large values, and keys of zeros and of 255s, come back as they were', async () => {
     const large = new Uint8Array(6_000_000).map((_, index) => index % 251);
-    const odd: Entry[] = [
+    const odd: StoreEntry[] = [
       { key: Uint8Array.of(0), value: new Uint8Array(0) },
       { key: Uint8Array.of(0, 0), value: Uint8Array.of(0) },
       { key: Uint8Array.of(0, 0xff), value: Uint8Array.of(0xff) },
@@ -269,7 +275,7 @@ function describeOracle({ store, reopen }: Hand): void {
   const key = fc
     .uint8Array({ minLength: 1, maxLength: 3 })
     .map((raw) => raw.map((byte) => [0, 1, 0x7f, 0x80, 0xff][byte % 5]!));
-  const operation: fc.Arbitrary<Operation> = fc.oneof(
+  const operation: fc.Arbitrary<StoreOperation> = fc.oneof(
     {
       weight: 3,
       arbitrary: fc.record({
@@ -316,7 +322,7 @@ function describeOracle({ store, reopen }: Hand): void {
   });
 }
 
-interface Query extends KeyRange {
+interface Query extends StoreKeyRange {
   readonly reverse: boolean;
   readonly limit: number | undefined;
 }
@@ -328,8 +334,12 @@ function expectedOf(oracle: ReadonlyMap<string, Uint8Array>, { from, to, reverse
   return entries.slice(0, limit).map(([key, value]) => [key, hex(value)]);
 }
 
-async function collect(store: Store, where: KeyRange, options: ScanOptions = {}): Promise<Entry[]> {
-  const entries: Entry[] = [];
+async function collect(
+  store: KeyValueStore,
+  where: StoreKeyRange,
+  options: StoreScanOptions = {},
+): Promise<StoreEntry[]> {
+  const entries: StoreEntry[] = [];
   for await (const chunk of store.scan(where, options)) {
     expect(chunk.length).toBeGreaterThan(0);
     entries.push(...chunk);
@@ -337,11 +347,11 @@ async function collect(store: Store, where: KeyRange, options: ScanOptions = {})
   return entries;
 }
 
-async function contents(store: Store, where: KeyRange, options: ScanOptions = {}): Promise<string[]> {
+async function contents(store: KeyValueStore, where: StoreKeyRange, options: StoreScanOptions = {}): Promise<string[]> {
   return (await collect(store, where, options)).map(shown);
 }
 
-function shown({ key, value }: Entry): string {
+function shown({ key, value }: StoreEntry): string {
   return `${decoder.decode(key)}=${decoder.decode(value)}`;
 }
 

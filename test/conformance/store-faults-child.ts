@@ -8,12 +8,12 @@
 
 import { setTimeout as sleep } from 'node:timers/promises';
 import { TercetError } from '../../src/errors/errors.ts';
-import { openLevelStore } from '../../src/store/level-store.ts';
+import { openLevelDbStore } from '../../src/store/level-store.ts';
 import { batchOf } from './store-faults-batches.ts';
 
 const [directory] = process.argv.slice(2);
 if (directory === undefined) throw new Error('the data directory is missing');
-const store = await openLevelStore(directory, {
+const store = await openLevelDbStore(directory, {
   createdBy: '0.0.0',
   writeBufferBytes: 65_536,
   retryMsMax: 300,

@@ -4,8 +4,8 @@ import { rm, truncate, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, test } from 'vitest';
 import { TercetError } from '../../src/errors/errors.ts';
-import { openLevelStore } from '../../src/store/level-store.ts';
-import type { Store } from '../../src/store/store.ts';
+import { openLevelDbStore } from '../../src/store/level-store.ts';
+import type { KeyValueStore } from '../../src/store/store.ts';
 import { waitUntil } from '../waiting.ts';
 import { batchOf, presenceOf } from './store-faults-batches.ts';
 import {
@@ -35,7 +35,7 @@ describe('a full disk', () => {
     try {
       const ballast = join(disk.path, 'ballast');
       await writeFile(ballast, Buffer.alloc(8_000_000, 1));
-      const store = await openLevelStore(join(disk.path, 'data'), options);
+      const store = await openLevelDbStore(join(disk.path, 'data'), options);
       const answers = await commitUntilRefused(store, 0);
       expect(store.health()).toMatchObject({ kind: 'read_only', cause: 'disk_full' });
       expect(answers.refused.every((code) => code === 'insufficient_storage')).toBe(true);
@@ -47,7 +47,7 @@ describe('a full disk', () => {
       await store.commit(batchOf(100_000));
       await store.close();
 
-      const reopened = await openLevelStore(join(disk.path, 'data'), options);
+      const reopened = await openLevelDbStore(join(disk.path, 'data'), options);
       expect(presences(reopened, [...answers.done, 100_000])).toEqual(['whole']);
       expect(presences(reopened, answers.refusedNumbers)).toEqual(['absent']);
       await reopened.close();
@@ -76,16 +76,16 @@ describe('a full disk', () => {
     const disk = await mountSmallDisk(16);
     if (typeof disk === 'string') return context.skip(disk);
     try {
-      const store = await openLevelStore(join(disk.path, 'data'), options);
+      const store = await openLevelDbStore(join(disk.path, 'data'), options);
       await store.commit(batchOf(1));
       await store.close();
       const ballast = join(disk.path, 'ballast');
       await writeFile(ballast, Buffer.alloc(32_000_000, 1)).catch(() => {});
-      await expect(openLevelStore(join(disk.path, 'data'), options)).rejects.toMatchObject({
+      await expect(openLevelDbStore(join(disk.path, 'data'), options)).rejects.toMatchObject({
         kind: 'no_room',
       });
       await truncate(ballast, 0);
-      const reopened = await openLevelStore(join(disk.path, 'data'), options);
+      const reopened = await openLevelDbStore(join(disk.path, 'data'), options);
       expect(presenceOf(reopened, 1)).toBe('whole');
       await reopened.close();
     } finally {
@@ -170,7 +170,7 @@ describe('a killed process', () => {
 
 /** All that was acknowledged is whole; what definitely did not happen is absent; anything else is whole or absent. */
 async function expectKept(writer: Writer, path: string): Promise<void> {
-  const store = await openLevelStore(path, options);
+  const store = await openLevelDbStore(path, options);
   expect(presences(store, writer.done)).toEqual(['whole']);
   const refused = [...writer.failed].filter(([, code]) => code !== 'write_outcome_unknown');
   const unknown = [...writer.failed].filter(([, code]) => code === 'write_outcome_unknown');
@@ -183,7 +183,7 @@ async function expectKept(writer: Writer, path: string): Promise<void> {
   await store.close();
 }
 
-function presences(store: Store, numbers: Iterable<number>): string[] {
+function presences(store: KeyValueStore, numbers: Iterable<number>): string[] {
   return [...new Set([...numbers].map((number) => presenceOf(store, number)))];
 }
 
@@ -194,7 +194,7 @@ interface Answers {
 }
 
 /** Commits batches, several at once, until the disk refuses them. */
-async function commitUntilRefused(store: Store, first: number): Promise<Answers> {
+async function commitUntilRefused(store: KeyValueStore, first: number): Promise<Answers> {
   const done: number[] = [];
   const refused: string[] = [];
   const refusedNumbers: number[] = [];

@@ -1,28 +1,28 @@
 import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { type LevelStore, openLevelStore } from '../../src/store/level-store.ts';
+import { type LevelDbStore, openLevelDbStore } from '../../src/store/level-store.ts';
 import { createMemoryStore, type MemoryStore } from '../../src/store/memory-store.ts';
-import type { Store } from '../../src/store/store.ts';
+import type { KeyValueStore } from '../../src/store/store.ts';
 import { describeStore } from './store-conformance.ts';
 
 describeStore('the memory store', async () => ({
   open: async () => createMemoryStore(),
-  reopen: async (store: Store) => (store as MemoryStore).crash(),
-  syncCount: (store: Store) => (store as MemoryStore).syncCount(),
+  reopen: async (store: KeyValueStore) => (store as MemoryStore).crash(),
+  syncCount: (store: KeyValueStore) => (store as MemoryStore).syncCount(),
   remove: async () => {},
 }));
 
 describeStore('the LevelDB store', async () => {
   const directory = await mkdtemp(join(tmpdir(), 'tercet-store-'));
-  const open = () => openLevelStore(directory, { createdBy: '0.0.0' });
+  const open = () => openLevelDbStore(directory, { createdBy: '0.0.0' });
   return {
     open,
-    reopen: async (store: Store) => {
+    reopen: async (store: KeyValueStore) => {
       await store.close();
       return open();
     },
-    syncCount: (store: Store) => (store as LevelStore).syncCount(),
+    syncCount: (store: KeyValueStore) => (store as LevelDbStore).syncCount(),
     remove: () => rm(directory, { recursive: true }),
   };
 });

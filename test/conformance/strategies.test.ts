@@ -1,7 +1,7 @@
 /** What a client may count on whatever the strategy of its database is. A strategy that comes later runs all of it. */
 
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
-import { strategyNames } from '../../src/config/strategies.ts';
+import { replicationStrategyNames } from '../../src/config/strategies.ts';
 import type { TercetNode } from '../../src/node.ts';
 import { freePorts } from '../ports.ts';
 import { call, contentOf, eventually, fillWithEverything, ok, openWorld } from './replication-world.ts';
@@ -51,9 +51,9 @@ async function untilStatus(status: number, url: string, method: string, path: st
 }
 
 /** Each strategy as a database was created with it, and as the database got it by a switch from the strategy before it in the list. */
-const origins = strategyNames.flatMap((strategy, at) => [
+const origins = replicationStrategyNames.flatMap((strategy, at) => [
   [strategy, strategy],
-  [strategy, strategyNames.at(at - 1)!],
+  [strategy, replicationStrategyNames.at(at - 1)!],
 ]);
 
 describe.each(origins)('a %s database of three nodes that was created as %s', (strategy, origin) => {
@@ -101,11 +101,11 @@ describe.each(origins)('a %s database of three nodes that was created as %s', (s
     }));
     expect(await ok(first, 'POST', `/${name}/_bulk_docs`, { docs, new_edits: false })).toEqual([]);
     const sides = revisions.map((digest) => `1-${digest}`);
-    const settled = await ok(second, 'POST', `/${name}/_conflicts/contested`, { keep: sides[0], sides });
+    const resolved = await ok(second, 'POST', `/${name}/_conflicts/contested`, { keep: sides[0], sides });
     for (const url of urls) {
       await eventually(async () => {
         const { body } = await call(url, 'GET', `/${name}/contested?conflicts=true`);
-        return body._rev === settled.rev && body.digest === revisions[0] && body._conflicts === undefined;
+        return body._rev === resolved.rev && body.digest === revisions[0] && body._conflicts === undefined;
       }, `${url} has the settled document`);
       const leaves = await ok(url, 'GET', `/${name}/contested?open_revs=all`);
       expect(leaves.filter(({ ok: leaf }: { ok: { _deleted?: true } }) => leaf._deleted)).toHaveLength(2);
@@ -285,7 +285,7 @@ describe.each(origins)('a %s database of three nodes that was created as %s', (s
   });
 });
 
-describe.each(strategyNames)('a %s database of one node', (strategy) => {
+describe.each(replicationStrategyNames)('a %s database of one node', (strategy) => {
   const name = `of-one-${strategy}`;
   beforeAll(() => create(name, strategy, [alone.url]));
 

@@ -1,11 +1,11 @@
 /** Refusals that callers tell apart. Released callers search the sentences, so these stay. Today's callers read the subcode. */
 
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
-import { replaceNode } from '../../src/admin/members.ts';
-import { nodeAt } from '../../src/admin/running-node.ts';
+import { replaceClusterNode } from '../../src/admin/members.ts';
+import { createRunningNodeClient } from '../../src/admin/running-node.ts';
 import { connect } from '../../src/client/client.ts';
-import { NodeAdministration, type NodeAdministrationContext } from '../../src/cluster/node-administration.ts';
-import { progressOn } from '../../src/reporting/progress.ts';
+import { ClusterMembershipAdmin, type ClusterMembershipAdminContext } from '../../src/cluster/node-administration.ts';
+import { createCliProgressReporter } from '../../src/reporting/progress.ts';
 import { openTestCluster, testProvider } from '../../src/testing.ts';
 import { serve } from '../client/faulty-line.ts';
 import { type FakeNode, startFakeNode } from './fake-cluster.ts';
@@ -76,7 +76,7 @@ describe('a node', () => {
       survey: async () => [],
       promoteLearner: async () => 'lagging',
     };
-    const nodes = new NodeAdministration({ group: () => group } as unknown as NodeAdministrationContext);
+    const nodes = new ClusterMembershipAdmin({ group: () => group } as unknown as ClusterMembershipAdminContext);
     await expect(nodes.promote('n4')).rejects.toMatchObject({
       status: 412,
       error: 'precondition_failed',
@@ -140,8 +140,8 @@ describe.each<[string, Refuse]>([
     ];
     const { close, url } = await serve(async () => answers.shift()!);
     onTestFinished(() => void close());
-    const progress = progressOn({ write: () => true }, Date.now);
-    await replaceNode(nodeAt(url), { name: 'n3', by: 'n4', url }, progress);
+    const progress = createCliProgressReporter({ write: () => true }, Date.now);
+    await replaceClusterNode(createRunningNodeClient(url), { name: 'n3', by: 'n4', url }, progress);
     expect(answers).toEqual([]);
   });
 });

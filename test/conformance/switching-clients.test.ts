@@ -3,23 +3,23 @@
 import { request } from 'node:http';
 import { afterAll, afterEach, beforeAll, describe, expect, onTestFinished, test, vi } from 'vitest';
 import { connect } from '../../src/client/client.ts';
-import { NodeSwitchCopying } from '../../src/cluster/switching/copying.ts';
+import { StrategySwitchCopier } from '../../src/cluster/switching/copying.ts';
 import { Database } from '../../src/database/database.ts';
-import { Gate, isSwitched } from '../../src/database/gate.ts';
+import { isDatabaseSwitchedError, StrategySwitchWriteGate } from '../../src/database/gate.ts';
 import { memoryStorage, openDevice } from '../../src/device/device.ts';
 import type { TercetNode } from '../../src/node.ts';
 import { PeerLink } from '../../src/peers/peer-link.ts';
-import { UserDatabases } from '../../src/per-user/user-databases.ts';
-import { version } from '../../src/runtime/version.ts';
-import { openLevelStore } from '../../src/store/level-store.ts';
-import type { Store } from '../../src/store/store.ts';
+import { PerUserDatabases } from '../../src/per-user/user-databases.ts';
+import { packageVersion } from '../../src/runtime/version.ts';
+import { openLevelDbStore } from '../../src/store/level-store.ts';
+import type { KeyValueStore } from '../../src/store/store.ts';
 import { openTestCluster } from '../../src/testing.ts';
 import { idsIn, LoneNode } from '../device/lone-node.ts';
 import { openEditor } from '../end-to-end/live-editors.ts';
 import { call, eventually, ok, openWorld } from './replication-world.ts';
 import { openCluster, Reader, switchTo } from './switching-world.ts';
 
-const patience = { timeout: 30_000 };
+const waitOptions = { timeout: 30_000 };
 const [single, multi, leaderless] = ['single-leader', 'multi-leader', 'leaderless'].map((strategy) => ({
   strategy,
 })) as [object, object, object];
@@ -46,7 +46,7 @@ async function create(replication: object) {
 }
 
 const allHave = (at: readonly string[], count: number) =>
-  Promise.all(at.map((url) => expect.poll(async () => (await ok(url, 'GET', '')).doc_count, patience).toBe(count)));
+  Promise.all(at.map((url) => expect.poll(async () => (await ok(url, 'GET', '')).doc_count, waitOptions).toBe(count)));
 
 describe('an admin', { timeout: 90_000 }, () => {
   test('is told by a dry run what would be copied and promised, and nothing changes', async () => {
@@ -79,14 +79,14 @@ describe('an admin', { timeout: 90_000 }, () => {
 
   test('sees what a switch waits for, cannot begin a second one, and cancels it', async () => {
     const { at, name } = await create(multi);
-    vi.spyOn(NodeSwitchCopying.prototype, 'standing').mockReturnValue({ hindrance: 'is slow' });
+    vi.spyOn(StrategySwitchCopier.prototype, 'progress').mockReturnValue({ hindrance: 'is slow' });
     const begun = await call(at[0], 'PUT', '/_replication', single);
     expect(begun).toEqual({ status: 202, body: { ok: true, id: expect.any(String) } });
     const { id } = begun.body;
-    const hindrances = expect.arrayContaining([{ code: 'busy', node: 'n3', text: 'n3 is slow.' }]);
+    const blockers = expect.arrayContaining([{ code: 'busy', node: 'n3', text: 'n3 is slow.' }]);
     await expect
-      .poll(() => ok(at[2], 'GET', '/_replication'), patience)
-      .toMatchObject({ ...multi, switch: { id, state: 'copying', to: single, tries: 0, hindrances } });
+      .poll(() => ok(at[2], 'GET', '/_replication'), waitOptions)
+      .toMatchObject({ ...multi, switch: { id, state: 'copying', to: single, tries: 0, hindrances: blockers } });
     const shown = { database: name, from: 'multi-leader', to: 'single-leader', state: 'copying' };
     expect(await ok(urls[2], 'GET', '/_active_tasks')).toContainEqual(
       expect.objectContaining({ type: 'switch', ...shown }),
@@ -96,7 +96,7 @@ describe('an admin', { timeout: 90_000 }, () => {
     await ok(at[1], 'DELETE', '/_replication');
     const last_switch = { id, outcome: 'taken_back', reason: 'An admin cancelled it.' };
     for (const url of at)
-      await expect.poll(() => ok(url, 'GET', '/_replication'), patience).toMatchObject({ ...multi, last_switch });
+      await expect.poll(() => ok(url, 'GET', '/_replication'), waitOptions).toMatchObject({ ...multi, last_switch });
     expect((await call(at[1], 'DELETE', '/_replication')).status).toBe(404);
     await allHave(at, 1);
   });
@@ -110,7 +110,7 @@ describe('an admin', { timeout: 90_000 }, () => {
   ])('is refused %s %j', async (path, settings, reason) => {
     const url = path === '' ? (await create(single)).at[0] : `${urls[0]}${path}`;
     const refusal = { status: 400, body: { reason: expect.stringMatching(reason) } };
-    await expect.poll(() => call(url, 'PUT', '/_replication', settings), patience).toMatchObject(refusal);
+    await expect.poll(() => call(url, 'PUT', '/_replication', settings), waitOptions).toMatchObject(refusal);
   });
 
   test('is refused while a disk lacks room, and a switch is taken back when the room runs out', async () => {
@@ -125,21 +125,21 @@ describe('an admin', { timeout: 90_000 }, () => {
     outgrowDisks();
     expect(await call(at[0], 'PUT', '/_replication', single)).toMatchObject(refusal(lack));
     vi.restoreAllMocks();
-    const store = await openLevelStore(await world.directory(), { createdBy: version });
+    const store = await openLevelDbStore(await world.directory(), { createdBy: packageVersion });
     await store.close();
     const full = { kind: 'read_only', cause: 'disk_full', detail: '' } as const;
-    vi.spyOn(Object.getPrototypeOf(store) as Store, 'health').mockReturnValue(full);
+    vi.spyOn(Object.getPrototypeOf(store) as KeyValueStore, 'health').mockReturnValue(full);
     expect(await call(at[0], 'PUT', '/_replication', single)).toMatchObject(
       refusal(expect.stringContaining('n2 has a full disk.')),
     );
     vi.restoreAllMocks();
 
     const copy = { place: 0, counters: '' };
-    vi.spyOn(NodeSwitchCopying.prototype, 'standing').mockReturnValue({ copy, hindrance: 'is slow' });
+    vi.spyOn(StrategySwitchCopier.prototype, 'progress').mockReturnValue({ copy, hindrance: 'is slow' });
     const { id } = await ok(at[0], 'PUT', '/_replication', single);
     outgrowDisks();
     await expect
-      .poll(() => ok(at[0], 'GET', '/_replication'), patience)
+      .poll(() => ok(at[0], 'GET', '/_replication'), waitOptions)
       .toMatchObject({ ...multi, last_switch: { id, outcome: 'taken_back', reason: lack } });
     await ok(at[1], 'PUT', '/afterwards', {});
     await allHave(at, 1);
@@ -169,7 +169,7 @@ describe('across a switch', { timeout: 90_000 }, () => {
   test('a write that waits for a try that fails is made, and the next try succeeds', async () => {
     const { at, name } = await create(single);
     let written: Promise<unknown> | undefined;
-    vi.spyOn(Gate.prototype, 'shut').mockImplementationOnce(() => {
+    vi.spyOn(StrategySwitchWriteGate.prototype, 'shut').mockImplementationOnce(() => {
       written = Promise.all(at.map((url) => ok(url, 'POST', '', {})));
       return new Promise(() => {});
     });
@@ -300,7 +300,7 @@ describe('across a switch', { timeout: 90_000 }, () => {
       await eventually(async () => (await call(url, 'PUT', '/notes')).status === 201, 'the node leads');
       const { rev } = await ok(url, 'PUT', '/notes/gone', {});
       const { notes, offline } = lone.phone('notes');
-      await expect.poll(() => idsIn(notes), patience).toEqual(['gone']);
+      await expect.poll(() => idsIn(notes), waitOptions).toEqual(['gone']);
       await offline(async () => {
         await notes.put({ _id: 'unsent' });
         await switchTo([url], 'notes', tour[0]!);
@@ -309,8 +309,8 @@ describe('across a switch', { timeout: 90_000 }, () => {
         expect(await lone.node.databases.get('notes').leaderless!.forgetTombstones(dead)).toEqual(['gone']);
         for (const settings of tour.slice(1)) await switchTo([url], 'notes', settings);
       });
-      await expect.poll(() => idsIn(notes), patience).toEqual(['unsent']);
-      await expect.poll(() => notes.sync, patience).toMatchObject({ state: 'synced', refused: [] });
+      await expect.poll(() => idsIn(notes), waitOptions).toEqual(['unsent']);
+      await expect.poll(() => notes.sync, waitOptions).toMatchObject({ state: 'synced', refused: [] });
       expect((await ok(url, 'GET', '/notes/_all_docs')).rows).toMatchObject([{ id: 'unsent' }]);
     },
   );
@@ -327,7 +327,7 @@ describe('across a switch', { timeout: 90_000 }, () => {
     type();
     const stored = at.map((url) => async () => (await call(url, 'GET', '/page')).body.text ?? '');
     for (const read of [...editors.map((editor) => editor.read), ...stored])
-      await expect.poll(async () => (await read()).match(/\S+/g)?.toSorted(), patience).toEqual(typed.toSorted());
+      await expect.poll(async () => (await read()).match(/\S+/g)?.toSorted(), waitOptions).toEqual(typed.toSorted());
   });
 
   test('a node alone keeps its documents and its readers, also through a restart', async () => {
@@ -373,16 +373,17 @@ test('a user reads and writes the own database through its switches', { timeout:
   const during: Promise<void>[] = [];
   vi.spyOn(Database.prototype, 'retire').mockImplementation(async function (this: Database, reason) {
     await retire.call(this, reason);
-    if (this.name !== name || !isSwitched(reason)) return;
-    const arrived = vi.spyOn(UserDatabases.prototype, 'whenReady').mockClear();
+    if (this.name !== name || !isDatabaseSwitchedError(reason)) return;
+    const arrived = vi.spyOn(PerUserDatabases.prototype, 'whenReady').mockClear();
     during.push(ask({}), ask({ method: 'POST', body: '{}' }));
-    await vi.waitFor(() => expect(arrived.mock.calls.length).toBeGreaterThanOrEqual(2), patience);
+    await vi.waitFor(() => expect(arrived.mock.calls.length).toBeGreaterThanOrEqual(2), waitOptions);
   });
   await ask({});
   await admin.switchDatabase(name, { strategy: 'multi-leader' });
   expect(await Promise.all(during)).toHaveLength(2);
   expect([...statuses].sort()).toEqual([200, 201]);
-  const guess = (init: RequestInit) => fetch(`${cluster.urls[0]}/${name}?if_strategy=single-leader`, init);
+  const fetchIfSingleLeader = (init: RequestInit) =>
+    fetch(`${cluster.urls[0]}/${name}?if_strategy=single-leader`, init);
   // A stranger does not learn of the switch.
-  expect([(await guess({ headers })).status, (await guess({})).status]).toEqual([400, 401]);
+  expect([(await fetchIfSingleLeader({ headers })).status, (await fetchIfSingleLeader({})).status]).toEqual([400, 401]);
 });

@@ -3,21 +3,21 @@
 import { afterAll, expect, onTestFinished, test, vi } from 'vitest';
 import { Databases } from '../../src/database/databases.ts';
 import { failure } from '../../src/errors/errors.ts';
-import { piecesOf } from '../../src/peers/peer-frames.ts';
+import { messageBuffersOf } from '../../src/peers/peer-frames.ts';
 import { PeerLink } from '../../src/peers/peer-link.ts';
-import { digest128 } from '../../src/runtime/digest.ts';
+import { sha256Digest128 } from '../../src/runtime/digest.ts';
 import { systemClock } from '../../src/runtime/system-clock.ts';
 import { systemRandom } from '../../src/runtime/system-random.ts';
-import { version } from '../../src/runtime/version.ts';
-import { RecoveredArrivals } from '../../src/single-leader/recovery/recovered-arrivals.ts';
-import { openLevelStore } from '../../src/store/level-store.ts';
+import { packageVersion } from '../../src/runtime/version.ts';
+import { RecoveredWriteReceiver } from '../../src/single-leader/recovery/recovered-arrivals.ts';
+import { openLevelDbStore } from '../../src/store/level-store.ts';
 import { skipUnlessLong } from '../cases.ts';
 import { freePorts } from '../ports.ts';
-import { write } from '../support/memory-database.ts';
+import { writeDocument } from '../support/memory-database.ts';
 import { call, contentOf, eventually, ok, openWorld, untilInRegions } from './replication-world.ts';
 import { openCluster, switchTo } from './switching-world.ts';
 
-const patience = { timeout: 40_000, interval: 50 };
+const waitOptions = { timeout: 40_000, interval: 50 };
 const design = { views: { all: { map: 'function (doc) { emit(doc._id); }' } } };
 const switches = {
   ledger: ['strategy=multi-leader', { strategy: 'single-leader' }],
@@ -45,23 +45,28 @@ async function takeIn(name: string, options: Parameters<typeof world.openNode>[1
 }
 
 const untilReady = (url: string) =>
-  expect.poll(async () => (await call(url, 'GET', '/readyz')).status, patience).toBe(200);
+  expect.poll(async () => (await call(url, 'GET', '/readyz')).status, waitOptions).toBe(200);
 
 const idsAt = async (url: string, name: string) =>
   (await call(url, 'GET', `/${name}/_all_docs`)).body.rows?.map(({ id }: { id: string }) => id);
 
 /** Writes into the directory of a stopped node, as if that had been cut off. */
 async function writeAlone(): Promise<void> {
-  const store = await openLevelStore(directory, { createdBy: version });
-  const ports = { store, node: 'n3', digest: digest128, clock: systemClock, random: systemRandom };
+  const store = await openLevelDbStore(directory, { createdBy: packageVersion });
+  const ports = { store, node: 'n3', digest: sha256Digest128, clock: systemClock, random: systemRandom };
   const databases = await new Databases({
     ...ports,
     onBackgroundFailure: (_, cause) => expect.fail(String(cause)),
   }).open();
-  for (const name of names) await write(databases.get(name), 'alone', {});
+  for (const name of names) await writeDocument(databases.get(name), 'alone', {});
   // This branch is longer than that of the others, so it would win.
   const ledger = databases.get('ledger');
-  await write(ledger, 'both', { by: 'n3' }, await write(ledger, 'both', {}, firstRevisions.get('ledger')));
+  await writeDocument(
+    ledger,
+    'both',
+    { by: 'n3' },
+    await writeDocument(ledger, 'both', {}, firstRevisions.get('ledger')),
+  );
   await databases.close();
   await store.close();
 }
@@ -69,14 +74,14 @@ async function writeAlone(): Promise<void> {
 async function expectEverythingAt(url: string): Promise<void> {
   for (const name of names) {
     for (const at of [...urls, url])
-      await expect.poll(() => idsAt(at, name), patience).toEqual(['_design/ids', 'after', 'alone', 'both']);
+      await expect.poll(() => idsAt(at, name), waitOptions).toEqual(['_design/ids', 'after', 'alone', 'both']);
     expect((await ok(url, 'GET', `/${name}`)).replication).toMatchObject(switches[name][1]);
   }
   const ledgerAt = async (at: string) => [await contentOf(`${at}/ledger`), (await ok(at, 'GET', '/ledger')).update_seq];
   await expect
-    .poll(async () => (await ok(url, 'GET', '/_all_dbs')).filter((name: string) => name[0] !== '_'), patience)
+    .poll(async () => (await ok(url, 'GET', '/_all_dbs')).filter((name: string) => name[0] !== '_'), waitOptions)
     .toEqual(names.toSorted());
-  await expect.poll(() => ledgerAt(url), patience).toEqual(await ledgerAt(urls[0]!));
+  await expect.poll(() => ledgerAt(url), waitOptions).toEqual(await ledgerAt(urls[0]!));
 }
 
 afterAll(() => world.close());
@@ -91,7 +96,7 @@ test('three databases switch while a node with writes of its own is away', async
     firstRevisions.set(name, (await ok(urls[0]!, 'PUT', `/${name}/both`, {})).rev);
     for (const url of [...urls, away.url])
       await expect
-        .poll(async () => (await call(url, 'GET', `/${name}/_design/ids/_view/all`)).body.total_rows, patience)
+        .poll(async () => (await call(url, 'GET', `/${name}/_design/ids/_view/all`)).body.total_rows, waitOptions)
         .toBe(1);
   }
   await away.close();
@@ -146,10 +151,10 @@ test('a region that was away as a whole gets the databases that became multi-lea
 
   const returned = (await takeInWest()).map(({ url }) => url);
   for (const name of switched) {
-    await expect.poll(() => idsAt(returned[0]!, name), patience).toContain('both');
+    await expect.poll(() => idsAt(returned[0]!, name), waitOptions).toContain('both');
     await ok(returned[0]!, 'PUT', `/${name}/west`, {});
     for (const url of [...urls, ...returned])
-      await expect.poll(() => idsAt(url, name), patience).toEqual(['_design/ids', 'after', 'alone', 'both', 'west']);
+      await expect.poll(() => idsAt(url, name), waitOptions).toEqual(['_design/ids', 'after', 'alone', 'both', 'west']);
   }
 }, 120_000);
 
@@ -173,14 +178,14 @@ test('a deposed leader brings a write that it alone had into a database that has
   const { send } = PeerLink.prototype;
   const broken = new Set<PeerLink>();
   const breaking = vi.spyOn(PeerLink.prototype, 'send').mockImplementation(function (this: PeerLink, ...sent) {
-    if (Buffer.concat(piecesOf(sent[1])).includes(text)) broken.add(this);
+    if (Buffer.concat(messageBuffersOf(sent[1])).includes(text)) broken.add(this);
     return broken.has(this) ? 'sent' : send.apply(this, sent);
   });
-  const refusing = vi.spyOn(RecoveredArrivals.prototype, 'take').mockRejectedValue(failure('no_leader'));
+  const refusing = vi.spyOn(RecoveredWriteReceiver.prototype, 'take').mockRejectedValue(failure('no_leader'));
   await ok(deposed, 'PUT', '/log/entry', { _rev: rev, text, _attachments: { file: { stub: true } } });
-  await expect.poll(async () => (await ok(east, 'GET', '/_cluster')).leader, patience).toMatch(/n2|n3/);
+  await expect.poll(async () => (await ok(east, 'GET', '/_cluster')).leader, waitOptions).toMatch(/n2|n3/);
   breaking.mockRestore();
-  await vi.waitFor(() => expect(refusing).toHaveBeenCalled(), patience);
+  await vi.waitFor(() => expect(refusing).toHaveBeenCalled(), waitOptions);
   // The leader of the cluster is then a node that cannot write for its region.
   await promote((await ok(east, 'GET', '/_cluster')).region.leader === 'n2' ? 'n3' : 'n2');
   await switchTo(all, 'log', { strategy: 'multi-leader' });
@@ -188,7 +193,7 @@ test('a deposed leader brings a write that it alone had into a database that has
 
   for (const url of all)
     await expect
-      .poll(async () => (await call(url, 'GET', '/log/entry?attachments=true')).body, patience)
+      .poll(async () => (await call(url, 'GET', '/log/entry?attachments=true')).body, waitOptions)
       .toMatchObject({ text, _attachments: { file } });
-  await expect.poll(async () => String(await ok(deposed, 'GET', '/_all_dbs')), patience).not.toContain('-local-');
+  await expect.poll(async () => String(await ok(deposed, 'GET', '/_all_dbs')), waitOptions).not.toContain('-local-');
 }, 120_000);

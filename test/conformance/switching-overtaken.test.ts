@@ -7,8 +7,8 @@ import { randomBytes } from 'node:crypto';
 import { once } from 'node:events';
 import { Agent, type ClientRequest, request } from 'node:http';
 import { afterAll, beforeAll, expect, test, vi } from 'vitest';
-import { Blobs } from '../../src/database/storage/blobs.ts';
-import { NodeSessions } from '../../src/sessions/sessions.ts';
+import { AttachmentBlobStore } from '../../src/database/storage/blobs.ts';
+import { SessionConsistencyManager } from '../../src/sessions/sessions.ts';
 import { call, ok, openWorld } from './replication-world.ts';
 import { openCluster, switchTo } from './switching-world.ts';
 
@@ -87,7 +87,7 @@ test('requests that have waited for their session begin anew', { timeout: 120_00
   const headers = { 'tercet-after': first.headers.get('tercet-position')! };
   const held: (() => void)[] = [];
   const waiting = vi
-    .spyOn(NodeSessions.prototype, 'reach')
+    .spyOn(SessionConsistencyManager.prototype, 'reach')
     .mockImplementation(() => new Promise((resolve) => held.push(() => resolve([]))));
   const answers = [...writesTo(asked, headers), fetch(`${asked}/first`, { headers })];
   await expect.poll(() => held).toHaveLength(answers.length);
@@ -126,10 +126,13 @@ test('a download goes on, although the records of its replica are gone', { timeo
   const content = randomBytes(600_000);
   await fetch(`${urls[0]}/download/note/file`, { method: 'PUT', body: content });
   for (const url of urls) await expect.poll(async () => (await call(url, 'GET', '/download/note')).status).toBe(200);
-  const { read } = Blobs.prototype;
+  const { read } = AttachmentBlobStore.prototype;
   const held: (() => void)[] = [];
-  const pausing = vi.spyOn(Blobs.prototype, 'read').mockImplementation(async function* (this: Blobs, ...wish) {
-    for await (const chunk of read.apply(this, wish)) {
+  const pausing = vi.spyOn(AttachmentBlobStore.prototype, 'read').mockImplementation(async function* (
+    this: AttachmentBlobStore,
+    ...args
+  ) {
+    for await (const chunk of read.apply(this, args)) {
       yield chunk;
       if (held.length < urls.length) await new Promise<void>((goOn) => held.push(goOn));
     }

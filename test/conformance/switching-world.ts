@@ -18,8 +18,8 @@ export async function openCluster(world: World, regions: readonly (string | unde
   await untilInRegions(regions, (at) => ok(nodes[at]!.url, 'GET', '/_cluster'));
   for (const { url } of nodes)
     await eventually(async () => {
-      const { filling, leader } = await ok(url, 'GET', '/_cluster');
-      return leader !== null && filling === null;
+      const { filling: bootstrapping, leader } = await ok(url, 'GET', '/_cluster');
+      return leader !== null && bootstrapping === null;
     }, `${url} is in its cluster`);
   return nodes;
 }
@@ -67,14 +67,15 @@ export class Reader {
 
 /** As the typed client does, it keeps the latest mark of each kind, also those from before a switch. */
 class Session {
-  readonly #marks = new Map<string, string>();
+  readonly #positions = new Map<string, string>();
 
   note({ headers }: Response): void {
-    for (const mark of headers.get('tercet-position')!.split(',')) this.#marks.set(mark.replace(/\d+$/, ''), mark);
+    for (const position of headers.get('tercet-position')!.split(','))
+      this.#positions.set(position.replace(/\d+$/, ''), position);
   }
 
   headers(): Record<string, string> {
-    return this.#marks.size === 0 ? {} : { 'tercet-after': [...this.#marks.values()].join() };
+    return this.#positions.size === 0 ? {} : { 'tercet-after': [...this.#positions.values()].join() };
   }
 }
 

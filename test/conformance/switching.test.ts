@@ -7,7 +7,7 @@ import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { contentOf, fillWithEverything, ok, openWorld } from './replication-world.ts';
 import { Load, openCluster, Reader, type Row, switchTo } from './switching-world.ts';
 
-const patience = { timeout: 30_000 };
+const waitOptions = { timeout: 30_000 };
 const security = { admins: { names: ['anna'], roles: [] }, members: { names: ['ben'], roles: [] } };
 const design = { views: { numbers: { map: 'function (doc) { if (doc.number < 5) emit(doc.number); }' } } };
 const [single, multi] = [{ strategy: 'single-leader' }, { strategy: 'multi-leader' }];
@@ -55,7 +55,7 @@ describe.each([
   const ofLoad = (revisions: Iterable<[string, string]>) => new Map([...revisions].filter(([id]) => !(id in content)));
 
   async function expectAllSeen(reader: Reader): Promise<void> {
-    await expect.poll(() => reader.read().then(() => ofLoad(reader.revisions)), patience).toEqual(acknowledged);
+    await expect.poll(() => reader.read().then(() => ofLoad(reader.revisions)), waitOptions).toEqual(acknowledged);
     expect([...reader.repeated].filter((id) => id in content)).toEqual([]);
   }
 

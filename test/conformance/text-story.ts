@@ -5,15 +5,31 @@
 
 import { simpleDiffString } from 'lib0/diff';
 import { SharedText, type TextMembers } from '../../src/device/text/text.ts';
-import { type Digest, generationOf, type Revision, revisionOf } from '../../src/document/graph/revision.ts';
-import { addRevision, emptyGraph, nodeOf, type RevisionGraph } from '../../src/document/graph/revision-graph.ts';
-import { addPath, pathOf, pathOfDerived } from '../../src/document/graph/revision-path.ts';
-import { derivedTombstone, treeLeaves } from '../../src/document/graph/tree-projection.ts';
+import {
+  type DigestFunction,
+  formatRevisionId,
+  generationOf,
+  type Revision,
+} from '../../src/document/graph/revision.ts';
+import {
+  addRevision,
+  emptyRevisionGraph,
+  findRevisionNode,
+  type RevisionGraph,
+} from '../../src/document/graph/revision-graph.ts';
+import { addRevisionPath, derivedTombstonePathOf, revisionPathOf } from '../../src/document/graph/revision-path.ts';
+import { derivedTombstoneIdOf, revisionTreeLeavesOf } from '../../src/document/graph/tree-projection.ts';
 import type { JsonObject } from '../../src/document/json/json-values.ts';
-import { flagging, followsTextMerge } from '../../src/document/text/first-merges.ts';
-import { addEdits, emptyText, openState, sharedText, storedText } from '../../src/document/text/live-text.ts';
-import { textRule } from '../../src/document/text/text-rule.ts';
-import { digest128 as digest } from '../../src/runtime/digest.ts';
+import { descendsFromTextMerge, digestWithTextMergeFlag } from '../../src/document/text/first-merges.ts';
+import {
+  createEmptyYjsDoc,
+  decodeStoredYjsState,
+  mergeYjsDocInto,
+  plainTextOfYjsDoc,
+  yjsDocToBodyFields,
+} from '../../src/document/text/live-text.ts';
+import { textMergeRule } from '../../src/document/text/text-rule.ts';
+import { sha256Digest128 as digest } from '../../src/runtime/digest.ts';
 
 /**
  * - `typist`: an editor, whose revisions have the true edits.
@@ -41,7 +57,7 @@ interface StoryNode {
   graph: RevisionGraph;
   readonly compacted: Set<Revision>;
   /** The graph in which the node last looked for conflicts. */
-  settled?: RevisionGraph;
+  checkedGraph?: RevisionGraph;
 }
 
 interface Person {
@@ -73,10 +89,10 @@ export class TextStory {
   readonly #nodes: readonly StoryNode[];
   readonly #written = new Map<Revision, Written>();
   /** The edits of people that have reached a node, joined by Yjs alone. */
-  readonly #edits = emptyText();
+  readonly #edits = createEmptyYjsDoc();
   readonly #seed: number;
   readonly #options: StoryOptions;
-  #graph = emptyGraph;
+  #graph = emptyRevisionGraph;
   #draws = 0;
   #words = 10;
 
@@ -84,7 +100,7 @@ export class TextStory {
     this.#seed = seed;
     this.#options = options;
     this.#nodes = Array.from({ length: 2 + this.#below(5) }, () => ({
-      graph: emptyGraph,
+      graph: emptyRevisionGraph,
       compacted: new Set(),
     }));
   }
@@ -96,7 +112,7 @@ export class TextStory {
 
   /** The words of all edits in the order that Yjs gives them, without any merge. */
   get wordsOfEdits(): readonly string[] {
-    return sharedText(this.#edits).match(/t\d+e\d+t/g) ?? [];
+    return plainTextOfYjsDoc(this.#edits).match(/t\d+e\d+t/g) ?? [];
   }
 
   play(): 'merged' | 'conflict' | 'endless' {
@@ -105,7 +121,7 @@ export class TextStory {
     const isPlain = writers.some((writer) => ['stale', 'stateless'].includes(writer)) && this.#below(2) === 0;
     const first = this.#write(undefined, isPlain ? { text } : this.#put(undefined, text));
     for (const node of this.#nodes) this.#bring(node, first);
-    const people = writers.map((writer): Person => ({ writer, seen: first, pulled: emptyGraph }));
+    const people = writers.map((writer): Person => ({ writer, seen: first, pulled: emptyRevisionGraph }));
     const compacts = this.#below(2) === 0;
     for (let step = 0; step < steps && this.wrong.length === 0; step++) {
       const [node, person] = [this.#pick(this.#nodes), this.#pick(people)];
@@ -117,7 +133,7 @@ export class TextStory {
       if (act === 'copy') this.#copy(this.#pick(this.#nodes).graph, node);
       if (act === 'compact' && compacts)
         for (const parent of node.graph.nodes.flatMap(({ parents }) => parents)) node.compacted.add(parent);
-      this.#settle(node);
+      this.#resolveConflicts(node);
       // An older state says that its client has not seen a merge. No node can know better, so the law leaves that out.
       const mayPull = person.writer !== 'older' || first.body.yjs === undefined || this.merges === 0;
       if (act === 'pull' && mayPull) [person.seen, person.pulled] = [this.#winnerOf(node), node.graph];
@@ -133,7 +149,7 @@ export class TextStory {
       const [before, graphs] = [leaves(), this.#nodes.map(({ graph }) => graph)];
       for (const [at, node] of this.#nodes.entries()) {
         this.#copy(graphs.at(at - 1)!, node);
-        this.#settle(node);
+        this.#resolveConflicts(node);
       }
       if (leaves() === before || this.wrong.length > 0) return before.includes(',') ? 'conflict' : 'merged';
     }
@@ -186,8 +202,8 @@ export class TextStory {
 
   #type(body: JsonObject, splices: readonly Splice[]): JsonObject {
     let value = body as TextMembers;
-    const change = (members: TextMembers) => {
-      value = members;
+    const change = (fields: TextMembers) => {
+      value = fields;
     };
     const editor = new SharedText({ value, change, subscribe: () => () => {} }, { author: () => 'Ann' });
     editor.doc.clientID = this.#below(2 ** 32);
@@ -202,29 +218,29 @@ export class TextStory {
 
   #put(parent: Written | undefined, text: string): JsonObject {
     const kept = { always: true, digest, writer: this.#draw() };
-    return parsed(textRule.withState(bytesOf({ text }), parent && bytesOf(parent.body), kept));
+    return parsed(textMergeRule.attachCrdtState(bytesOf({ text }), parent && bytesOf(parent.body), kept));
   }
 
   #putLetters(before: JsonObject, text: string): JsonObject {
-    const doc = openState(before)!;
+    const doc = decodeStoredYjsState(before)!;
     doc.clientID = this.#below(2 ** 32);
     const { index, insert, remove } = simpleDiffString(String(before.text), text);
     doc.getText('text').delete(index, remove);
     doc.getText('text').insert(index, insert);
-    return storedText(doc);
+    return yjsDocToBodyFields(doc);
   }
 
   #write(parent: Written | undefined, body: JsonObject): Written {
     const words = wordsIn(body.text);
     const added = new Set([...(parent?.added ?? []), ...words]);
     const deleted = new Set([...added].filter((word) => !words.includes(word)));
-    addEdits(this.#edits, openState(body) ?? emptyText());
+    mergeYjsDocInto(this.#edits, decodeStoredYjsState(body) ?? createEmptyYjsDoc());
     return this.#record({ parents: parent ? [parent.revision] : [], body, added, deleted }, this.#draw());
   }
 
   #record(made: Omit<Written, 'revision'>, id: string): Written {
     const { parents } = made;
-    const revision = revisionOf(parents.length === 0 ? 1 : generationOf(parents[0]!) + 1, id);
+    const revision = formatRevisionId(parents.length === 0 ? 1 : generationOf(parents[0]!) + 1, id);
     this.#written.set(revision, { ...made, revision });
     this.#graph = addRevision(this.#graph, { revision, parents, deleted: false, stored: true }).graph;
     return this.#written.get(revision)!;
@@ -242,25 +258,30 @@ export class TextStory {
 
   #bring(node: StoryNode, { parents: all, revision }: Written, parentsMax?: number): void {
     const parents = all.slice(0, parentsMax);
-    if (nodeOf(node.graph, revision) !== undefined) return;
+    if (findRevisionNode(node.graph, revision) !== undefined) return;
     const head = { deleted: false, stored: true };
-    const { graph } = addPath(node.graph, pathOf(this.#graph, revision), head, digest);
+    const { graph } = addRevisionPath(node.graph, revisionPathOf(this.#graph, revision), head, digest);
     node.graph = addRevision(graph, { revision, parents, ...head }).graph;
   }
 
   /** As replication does: only leaves have bodies, and of earlier merges only the tree parent is told. */
   #copy(from: RevisionGraph, node: StoryNode, parentsMax?: number): void {
-    for (const { deleted, derivedFrom, revision } of treeLeaves(from, digest)) {
-      const path = derivedFrom === undefined ? pathOf(from, revision) : pathOfDerived(from, revision, derivedFrom);
-      if (deleted) node.graph = addPath(node.graph, path, { deleted, stored: true }, digest).graph;
+    for (const { deleted, derivedFrom, revision } of revisionTreeLeavesOf(from, digest)) {
+      const path =
+        derivedFrom === undefined
+          ? revisionPathOf(from, revision)
+          : derivedTombstonePathOf(from, revision, derivedFrom);
+      if (deleted) node.graph = addRevisionPath(node.graph, path, { deleted, stored: true }, digest).graph;
       else this.#bring(node, this.#written.get(revision)!, parentsMax);
     }
   }
 
-  #settle(node: StoryNode): void {
-    while (this.wrong.length === 0 && node.settled !== node.graph) {
-      node.settled = node.graph;
-      textRule.choicesOfSides(liveLeaves(node)).some((live) => live.length > 1 && this.#merge(node, live));
+  #resolveConflicts(node: StoryNode): void {
+    while (this.wrong.length === 0 && node.checkedGraph !== node.graph) {
+      node.checkedGraph = node.graph;
+      textMergeRule
+        .candidateSideSetsToMerge(liveLeaves(node))
+        .some((live) => live.length > 1 && this.#merge(node, live));
     }
   }
 
@@ -273,30 +294,31 @@ export class TextStory {
     const bodies = sides.map(({ body }) => body);
     if (
       bodies.every(
-        (body) => JSON.stringify(body) === JSON.stringify(bodies[0]) || textRule.areEqualTexts(body, bodies[0]!),
+        (body) =>
+          JSON.stringify(body) === JSON.stringify(bodies[0]) || textMergeRule.haveSameTextAndEdits(body, bodies[0]!),
       )
     ) {
-      for (const side of live.slice(1)) add(derivedTombstone(side, digest), [side], true);
+      for (const side of live.slice(1)) add(derivedTombstoneIdOf(side, digest), [side], true);
       return true;
     }
     const bodyOf = (revision: Revision) =>
-      nodeOf(graph, revision)?.stored === true && !compacted.has(revision)
+      findRevisionNode(graph, revision)?.stored === true && !compacted.has(revision)
         ? this.#written.get(revision)?.body
         : undefined;
-    const ancestry = textRule.ancestryOf(graph, live, bodyOf);
-    const body = textRule.mergedText(bodies, ancestry, digest, live);
+    const ancestry = textMergeRule.findTextMergeAncestry(graph, live, bodyOf);
+    const body = textMergeRule.mergeTextFields(bodies, ancestry, digest, live);
     if (body === 'conflict') return false;
     const all = (name: 'added' | 'deleted') => new Set(sides.flatMap((side) => [...side[name]]));
     const made = { body, added: all('added'), deleted: all('deleted') };
-    const step = (parents: readonly Revision[], idOf: Digest = digest) => {
+    const step = (parents: readonly Revision[], idOf: DigestFunction = digest) => {
       const merge = this.#record({ ...made, parents }, idOf(bytesOf({ body, parents })));
       add(merge.revision, parents);
       return merge;
     };
     const child = (parents: readonly Revision[]) => {
       const [side, ...others] = parents as [Revision, ...Revision[]];
-      if (body.text === bodyOf(side)!.text || followsTextMerge(graph, side)) return step(parents);
-      const flagged = step([side], flagging(digest));
+      if (body.text === bodyOf(side)!.text || descendsFromTextMerge(graph, side)) return step(parents);
+      const flagged = step([side], digestWithTextMergeFlag(digest));
       return others.length > 0 ? step([flagged.revision, ...others]) : flagged;
     };
     // When another member is contested, each side gets a child, and only one child names the other sides.

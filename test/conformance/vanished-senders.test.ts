@@ -27,7 +27,7 @@ it('an upload whose sender is gone already does not keep a node from closing', a
   const head = `PUT /files/a/large HTTP/1.1\r\nHost: ${hostname}\r\nAuthorization: ${as('ben')}\r\nContent-Length: 9000000`;
   await new Promise((resolve) => socket.write(`${head}\r\n\r\nhalf`, resolve));
   // The node reads the head in these turns, and begins to check the password.
-  for (let turn = 0; turn < 3; turn++) await setImmediate();
+  for (let tick = 0; tick < 3; tick++) await setImmediate();
   await once(socket.resetAndDestroy(), 'close');
   await put('ben', '/files/b', {});
 

@@ -4,12 +4,12 @@ import { existsSync } from 'node:fs';
 import { readFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vitest';
-import { linesIn } from '../../src/backup/format/file.ts';
-import { backup } from '../../src/cli/backup.ts';
-import { restore } from '../../src/cli/restore.ts';
-import { strategyNames } from '../../src/config/strategies.ts';
+import { readBackupFileLines } from '../../src/backup/format/file.ts';
+import { runBackupCommand } from '../../src/cli/backup.ts';
+import { runRestoreCommand } from '../../src/cli/restore.ts';
+import { replicationStrategyNames } from '../../src/config/strategies.ts';
 import type { TercetNode } from '../../src/node.ts';
-import { DatabaseKeys, keyKinds } from '../../src/store/keys.ts';
+import { DatabaseKeyBuilder, databaseKeyKinds } from '../../src/store/keys.ts';
 import { runOn, wayTo } from './backup-commands.ts';
 import { startTestApp } from './http-app.ts';
 import { eventually, openWorld } from './replication-world.ts';
@@ -26,7 +26,7 @@ const photo = { photo: { content_type: 'text/plain', data: btoa('white') } };
 async function contentOf(file: string): Promise<Record<string, string[]>> {
   const content: Record<string, string[]> = {};
   let lines: string[] = [];
-  for await (const { kind, text } of linesIn(file)) {
+  for await (const { kind, text } of readBackupFileLines(file)) {
     if (kind === 'database') lines = content[JSON.parse(text).database] = [];
     else if (kind !== 'header' && kind !== 'end') lines.push(text.slice(0, 300));
   }
@@ -82,8 +82,8 @@ describe('while a backup waits for its reader', () => {
     await at(`POST /${name}/_compact`, {});
   }
 
-  const switches = strategyNames.flatMap((from) =>
-    strategyNames.filter((to) => to !== from).map((to) => ({ from, to, name: `${from}-to-${to}` })),
+  const switches = replicationStrategyNames.flatMap((from) =>
+    replicationStrategyNames.filter((to) => to !== from).map((to) => ({ from, to, name: `${from}-to-${to}` })),
   );
 
   test('databases are switched, edited, compacted and deleted, and the backup has them as they were', async () => {
@@ -102,14 +102,14 @@ describe('while a backup waits for its reader', () => {
     }
     await must('PUT /short-history/_revs_limit', 1);
     const [calm, busy] = [await newFile(), await newFile()];
-    expect((await runOn(calm, backup, node)).code).toBe(0);
+    expect((await runOn(calm, runBackupCommand, node)).code).toBe(0);
 
     const slow = await waitingAt(node, '{"database":"being-written"', async () => {
       await Promise.all(made.map(({ name, to }) => to && switched(name, { strategy: to })));
       for (const { name } of made) await editedAndCompacted(name, node);
       await must('DELETE /passing');
     });
-    const told = await runOn(busy, backup, slow);
+    const told = await runOn(busy, runBackupCommand, slow);
     await slow.done();
     expect(told).toEqual({ code: 0, text: expect.not.stringContaining('lack') });
     expect(await contentOf(busy)).toEqual(await contentOf(calm));
@@ -134,14 +134,14 @@ describe('while a backup waits for its reader', () => {
     );
     const file = await newFile();
     const lack = expect.stringContaining('The backup lacks the rest of album');
-    expect(await runOn(file, backup, asked, '--database', 'album')).toEqual({ code: 3, text: lack });
-    expect(await runOn(`${file}.incomplete`, restore, owner, '--database', 'album', '--as', 'copy')).toEqual({
+    expect(await runOn(file, runBackupCommand, asked, '--database', 'album')).toEqual({ code: 3, text: lack });
+    expect(await runOn(`${file}.incomplete`, runRestoreCommand, owner, '--database', 'album', '--as', 'copy')).toEqual({
       code: 3,
       text: lack,
     });
-    await expect(runOn(`${file}.incomplete`, restore, owner, '--database', 'album', '--replace')).rejects.toThrow(
-      'lacks the rest',
-    );
+    await expect(
+      runOn(`${file}.incomplete`, runRestoreCommand, owner, '--database', 'album', '--replace'),
+    ).rejects.toThrow('lacks the rest');
     expect((await world.must('root', 'GET /copy/_all_docs')).rows).toMatchObject([{ id: 'a' }]);
   }, 60_000);
 });
@@ -156,15 +156,15 @@ test('values that the disk has damaged cost only their documents, which the back
     await ask('PUT', `/${name}`);
     await ask('POST', `/${name}/_bulk_docs`, { docs });
   }
-  const keys = new DatabaseKeys(app.databases.numberOf('damaged'));
-  app.spoil(keys.ofText(keyKinds.head, 'b'));
+  const keys = new DatabaseKeyBuilder(app.databases.numberOf('damaged'));
+  app.spoil(keys.ofText(databaseKeyKinds.head, 'b'));
   app.spoil(keys.blob(sha256('white')));
   const file = await newFile();
   const lacks = expect.stringMatching(/lacks data of damaged: .*document "b".*\n.*lacks the document "c" of damaged/);
-  expect(await runOn(file, backup, app)).toEqual({ code: 3, text: lacks });
+  expect(await runOn(file, runBackupCommand, app)).toEqual({ code: 3, text: lacks });
   await ask('GET', '/_backup');
   expect((await ask('GET', '/metrics')).text).not.toContain('last_backup');
-  expect(await runOn(`${file}.incomplete`, restore, target.nodes[0]!)).toEqual({ code: 3, text: lacks });
+  expect(await runOn(`${file}.incomplete`, runRestoreCommand, target.nodes[0]!)).toEqual({ code: 3, text: lacks });
   const idsIn = async (name: string) =>
     (await target.must('root', `GET /${name}/_all_docs`)).rows.map(({ id }: { id: string }) => id).join('');
   expect([await idsIn('damaged'), await idsIn('sound')]).toEqual(['ad', 'abcd']);
@@ -187,12 +187,12 @@ test('a node that is down costs only the data that it alone holds, and the backu
   const [file, fresh] = [await newFile(), await newFile()];
   // The answer of one node is no whole backup here.
   await (await other.fetch('/_backup', { headers: world.loginOf('root') })).text();
-  expect([(await runOn(file, backup, asked)).code, await countedAt(world, asked)]).toEqual([0, true]);
+  expect([(await runOn(file, runBackupCommand, asked)).code, await countedAt(world, asked)]).toEqual([0, true]);
   const [whole, bytes] = [await contentOf(file), await readFile(file)];
 
   await world.stop(lost);
   const missing = [...ownerOf.keys()].filter((name) => ownerOf.get(name) === lost.name);
-  const told = await runOn(file, backup, other);
+  const told = await runOn(file, runBackupCommand, other);
   const lacks = missing.map((name) => `The backup lacks the database ${name}: No node can read it. ${lost.name}:`);
   expect(told.code).toBe(3);
   for (const lack of lacks) expect(told.text).toContain(lack);
@@ -200,16 +200,18 @@ test('a node that is down costs only the data that it alone holds, and the backu
   expect((await readFile(file)).equals(bytes), 'the earlier backup has the last copy').toBe(true);
   const saved = Object.keys(await contentOf(`${file}.incomplete`));
   expect([...saved, ...missing].sort()).toEqual(Object.keys(whole).sort());
-  expect((await runOn(fresh, backup, other, '--database', missing[0]!)).code).toBe(1);
+  expect((await runOn(fresh, runBackupCommand, other, '--database', missing[0]!)).code).toBe(1);
   // A schedule that dates its files must not count this one among the whole backups.
-  expect((await runOn(fresh, backup, other)).code).toBe(3);
+  expect((await runOn(fresh, runBackupCommand, other)).code).toBe(3);
   expect([existsSync(fresh), existsSync(`${fresh}.incomplete`)]).toEqual([false, true]);
 
   const target = await openSharingWorld([undefined]);
   onTestFinished(() => target.close());
-  const restored = await runOn(`${file}.incomplete`, restore, target.nodes[0]!);
+  const restored = await runOn(`${file}.incomplete`, runRestoreCommand, target.nodes[0]!);
   for (const lack of lacks) expect(restored).toEqual({ code: 3, text: expect.stringContaining(lack) });
-  expect((await runOn(`${file}.incomplete`, restore, target.nodes[0]!, '--database', saved[0]!)).code).toBe(0);
+  expect((await runOn(`${file}.incomplete`, runRestoreCommand, target.nodes[0]!, '--database', saved[0]!)).code).toBe(
+    0,
+  );
   for (const name of ownerOf.keys())
     expect(await target.status('root', `GET /${name}/cart`)).toBe(missing.includes(name) ? 404 : 200);
 
@@ -221,7 +223,7 @@ test('a node that is down costs only the data that it alone holds, and the backu
 
   // The earlier backup brings back a database whose only owner is lost for good.
   await world.must('root', `DELETE /_cluster/nodes/${lost.name}?force=true`);
-  const replaced = await runOn(file, restore, other, '--database', missing[0]!, '--replace');
+  const replaced = await runOn(file, runRestoreCommand, other, '--database', missing[0]!, '--replace');
   expect(replaced).toEqual({ code: 0, text: `${missing[0]}: 1 restored\n` });
   await world.must('root', `GET /${missing[0]}/cart`);
 }, 90_000);
@@ -236,11 +238,11 @@ test('a backup is whole again once a dead owner has been removed', async () => {
   await world.stop(lost);
   await world.must('root', `DELETE /_cluster/nodes/${lost.name}`, undefined, asked);
   const file = await newFile();
-  const told = await runOn(file, backup, asked);
+  const told = await runOn(file, runBackupCommand, asked);
   expect(told.code, told.text).toBe(0);
 
   // The backup has three owners, and the cluster has two nodes.
-  expect((await runOn(file, restore, asked, '--database', 'carts', '--replace')).code).toBe(0);
+  expect((await runOn(file, runRestoreCommand, asked, '--database', 'carts', '--replace')).code).toBe(0);
   expect(await world.must('root', 'GET /carts/_replication', undefined, asked)).toMatchObject({
     n: 2,
     read_repair: 'blocking',
@@ -256,8 +258,8 @@ test('a backup that may lack writes of a silent node has its own exit code, and 
   await world.stop(lost);
   const file = await newFile();
   const doubt = expect.stringContaining(`The backup may lack what ${lost.name} alone has`);
-  expect(await runOn(file, backup, asked)).toEqual({ code: 3, text: doubt });
+  expect(await runOn(file, runBackupCommand, asked)).toEqual({ code: 3, text: doubt });
   await (await asked.fetch('/_backup', { headers: world.loginOf('root') })).text();
   expect(await countedAt(world, asked)).toBe(false);
-  expect(await runOn(file, restore, asked)).toEqual({ code: 0, text: doubt });
+  expect(await runOn(file, runRestoreCommand, asked)).toEqual({ code: 0, text: doubt });
 }, 60_000);

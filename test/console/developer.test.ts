@@ -292,10 +292,10 @@ test('a switch shows its dry run, its progress, and its outcome', async () => {
 
   // A switch of sixty documents ends before anybody could look, so the test plays a node that is in the middle of one.
   const nodes = [{ node: 'n2', role: 'copies', changes_to_go: 4_200 }];
-  const hindrances = [{ code: 'busy', text: 'n2 compacts.' }];
+  const blockers = [{ code: 'busy', text: 'n2 compacts.' }];
   const to = { strategy: 'multi-leader' };
   let shown: object = {
-    switch: { state: 'copying', to, tries: 0, setback: null, progress: 87, nodes, hindrances },
+    switch: { state: 'copying', to, tries: 0, setback: null, progress: 87, nodes, hindrances: blockers },
   };
   await page.route(/notes\/_replication/, (route) => {
     if (route.request().method() === 'DELETE')

@@ -10,7 +10,7 @@ import type { Browser, Page } from 'playwright-core';
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest';
 import { recordingLink } from '../../console/diagram/recording.ts';
 import { catalog, firstScenario, freePlay, loadScenario } from '../../simulation/laboratory/catalog.ts';
-import { type Link, parseLink, renderLink } from '../../simulation/laboratory/link.ts';
+import { type LabRunLink, parseLink, renderLink } from '../../simulation/laboratory/link.ts';
 import { replay } from '../../simulation/laboratory/replay.ts';
 import { root } from '../end-to-end/build.ts';
 import { launchChromium } from '../end-to-end/chromium.ts';
@@ -69,7 +69,7 @@ async function sharedLink(page: Page): Promise<string> {
 }
 
 /** Plays a story in Node. The link has the fingerprint of that run. */
-async function played(scenario: string, changes?: Partial<Link>) {
+async function played(scenario: string, changes?: Partial<LabRunLink>) {
   const link = { scenario, story: 0, seed: 1, actions: [], ...changes };
   const run = (await loadScenario(scenario)).stories[link.story]!.play(link);
   return { run, hashAt: (at: number) => `#${renderLink({ ...link, at, fingerprint: run.fingerprint() })}` };
@@ -94,8 +94,8 @@ describe('every scenario', () => {
     const scenarios = await Promise.all([...catalog, freePlay].map(({ id }) => loadScenario(id)));
     const stories = scenarios.flatMap(({ id, stories }) => stories.map((_, story) => ({ id, story })));
     for (const [index, { id, story }] of stories.entries()) {
-      const hasTurn = looks[index % looks.length] === look;
-      for (const seed of hasTurn ? seeds : seeds.slice(0, Number(isWhole))) {
+      const isChosenLook = looks[index % looks.length] === look;
+      for (const seed of isChosenLook ? seeds : seeds.slice(0, Number(isWhole))) {
         const { run, hashAt } = await played(id, { story, seed });
         await follow(page, `${hashAt(0)}&lang=${locale}`);
         expect
@@ -135,15 +135,15 @@ describe('every scenario', () => {
 describe('a story', () => {
   it('is chosen, played and answered by keyboard, and stops before its answer', async () => {
     const { chapters } = (await played('leader-cut-off')).run;
-    const asking = chapters.findIndex(({ question }) => question);
-    const question = chapters[asking]!.question!;
+    const asking = chapters.findIndex(({ question: quiz }) => quiz);
+    const quiz = chapters[asking]!.question!;
     const page = await open();
     await inspect(page, 'laboratory/gallery', ['phone']);
     await page.locator(`li > [href="${cutOff}"]`).press('Enter');
     await button(page, '4×').press('Enter');
     await page.keyboard.press(`${asking}`);
     await page.getByRole('slider').press('Space');
-    await page.getByRole('status').getByText(question.text.en).waitFor();
+    await page.getByRole('status').getByText(quiz.text.en).waitFor();
     await inspect(page, 'laboratory/question');
     const stopped = await clock(page);
     expect(stopped).toBe(`${(chapters[asking]!.at / 1e6).toFixed(3)} s`);
@@ -153,13 +153,13 @@ describe('a story', () => {
     await page.keyboard.press('ArrowLeft');
     expect(Number.parseFloat(await clock(page))).toBeLessThan(Number.parseFloat(stopped));
     await page.keyboard.press('ArrowRight');
-    await button(page, question.options[question.right]!.en).press('Enter');
+    await button(page, quiz.options[quiz.right]!.en).press('Enter');
     await expect.poll(() => clock(page)).not.toBe(stopped);
     await toEnd(page);
     await page.locator('.good').getByText('✓ You guessed right.').waitFor();
 
     await page.keyboard.press(`${asking + 1}`);
-    await button(page, question.options.at(question.right - 1)!.en).press('Enter');
+    await button(page, quiz.options.at(quiz.right - 1)!.en).press('Enter');
     await toEnd(page);
     await page.locator('.bad').getByText('✕ Not quite.').waitFor();
   });

@@ -207,8 +207,8 @@ test('a side that the person has not seen is not settled, and a deleted document
 
 test('a document of 5 MB is listed without its body, and keeps every value that was not edited', async () => {
   const rows = Array.from({ length: 5_000 }, (_, at) => ({ at, text: `가\n"${'word '.repeat(200)}` }));
-  const members = `"id":${longNumber},"part":0.10000000000000000001,"rows":${JSON.stringify(rows)}}`;
-  await site.call('PUT', '/orders/large', `{${members}`);
+  const fields = `"id":${longNumber},"part":0.10000000000000000001,"rows":${JSON.stringify(rows)}}`;
+  await site.call('PUT', '/orders/large', `{${fields}`);
   const { page, follow, see } = await open('databases');
   const list = page.waitForResponse(/_all_docs/);
   await page.goto(addressOf('documents?db=orders'));
@@ -219,7 +219,7 @@ test('a document of 5 MB is listed without its body, and keeps every value that 
   await page.keyboard.insertText('"a": 1,');
   await page.keyboard.press('ControlOrMeta+s');
   await see(/^Saved$/);
-  expect((await site.call('GET', '/orders/large')).includes(`"a":1,${members}`)).toBe(true);
+  expect((await site.call('GET', '/orders/large')).includes(`"a":1,${fields}`)).toBe(true);
 });
 
 test('a user sees only what a user may do, and the reason of a refusal', async () => {

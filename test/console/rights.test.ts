@@ -2,7 +2,7 @@
 
 import type { Browser, Page } from 'playwright-core';
 import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest';
-import { makerOf, sha256 } from '../../src/sharing/names.ts';
+import { creatorNameHashOf, sha256HexOfText } from '../../src/sharing/names.ts';
 import { launchChromium } from '../end-to-end/chromium.ts';
 import { handsOn } from './hands.ts';
 import { openSite, type Site } from './site.ts';
@@ -10,9 +10,9 @@ import { inspect, signIn, visit } from './visit.ts';
 
 /** The person of a provider, with a name that is neither HTML nor a part of a path. */
 const guest = 'auth:<b>민지/?#&%';
-const list = `list-${makerOf('anna')}-food`;
+const list = `list-${creatorNameHashOf('anna')}-food`;
 const annas = 'userdb-616e6e61';
-const invitation = (secret: string) => `/${list}/_invitations/${sha256(secret)}`;
+const invitation = (secret: string) => `/${list}/_invitations/${sha256HexOfText(secret)}`;
 
 let browser: Browser;
 let site: Site;
@@ -141,7 +141,7 @@ test('a manager withdraws an invitation, and reads why she cannot leave, in Kore
   const page = await visit(browser, `${site.proxied}/_console/#/members?db=${list}`, { locale: 'ko' });
   const { press, see } = handsOn(page, 'mouse');
   await signIn(page, 'anna', 'sesame');
-  const id = sha256('open');
+  const id = sha256HexOfText('open');
   await press(`초대 ${id.slice(0, 8)} 철회`);
   await press('철회');
   await expect.poll(() => site.call('GET', `/${list}/_people`)).not.toContain(id);

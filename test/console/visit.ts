@@ -9,7 +9,7 @@ import { expect, onTestFinished } from 'vitest';
 import { root } from '../end-to-end/build.ts';
 
 const axeSource = readFileSync(createRequire(import.meta.url).resolve('axe-core/axe.min.js'), 'utf8');
-const patienceMs = Number(process.env.TERCET_PATIENCE_MS ?? 20_000);
+const timeoutMs = Number(process.env.TERCET_PATIENCE_MS ?? 20_000);
 export const screens = {
   phone: { width: 390, height: 844 },
   desktop: { width: 1280, height: 800 },
@@ -41,7 +41,7 @@ export interface Visitor {
 
 export async function newVisitor(browser: Browser, options: BrowserContextOptions = {}): Promise<Visitor> {
   const context = await browser.newContext({ viewport: screens.desktop, locale: 'en-GB', ...options });
-  context.setDefaultTimeout(patienceMs);
+  context.setDefaultTimeout(timeoutMs);
   const errors: string[] = [];
   context.on('weberror', (error) => errors.push(String(error.error().stack)));
   context.on('console', (message) => {

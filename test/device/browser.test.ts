@@ -13,7 +13,7 @@ const isLong = Boolean(process.env.TERCET_LARGE);
 const tabCount = isLong ? 20 : 7;
 const field = "document.querySelector('textarea').value";
 /** A tab asks for the syncing one when the person turns to it. */
-const turnTo = (tab: Tab) => tab.evaluate("dispatchEvent(new Event('visibilitychange'))");
+const switchTo = (tab: Tab) => tab.evaluate("dispatchEvent(new Event('visibilitychange'))");
 
 /** Gives a function that lets the tab go on. Only Chromium can be paused: elsewhere, a tab that sends nothing stands in. */
 async function hang(tab: Tab): Promise<() => Promise<unknown>> {
@@ -121,7 +121,7 @@ describe.each(engines)('%s', (engine) => {
     for (const page of [first, second]) await shown(page, 'count()').toBe(2);
     const wake = await hang(first);
     // Only in Chromium the test waits until the tab asks by itself, which takes seconds.
-    if (engine !== 'chromium') await turnTo(second);
+    if (engine !== 'chromium') await switchTo(second);
     await second.evaluate('notes.add({}).then(() => notes.sent())');
     await wake();
     await second.close();
@@ -285,7 +285,7 @@ describe.each(engines)('%s', (engine) => {
       await expect.poll(pushes).toBe(1);
       await expect.poll(() => world.waiting).toBe(1);
       const wake = await hang(first);
-      await turnTo(last);
+      await switchTo(last);
       await add();
       await wake();
       await expect.poll(() => world.waiting).toBe(1);

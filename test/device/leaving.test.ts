@@ -1,6 +1,6 @@
 /** A write that is under way when the app forgets the database, or the person signs out, is stored before that or not at all. */
 
-import { setImmediate as nextTurn } from 'node:timers/promises';
+import { setImmediate as nextTick } from 'node:timers/promises';
 import { describe, expect, it, onTestFinished } from 'vitest';
 import { type DeviceDatabase, type DeviceStorage, memoryStorage, openDevice } from '../../src/device/device.ts';
 import { idsIn } from './lone-node.ts';
@@ -40,9 +40,9 @@ describe.each(writes)('%s, held up at its %s,', (_, place, write) => {
     storage.notes.set('user', 'ann');
     let hold: (() => Promise<void>) | undefined;
     const pass = async (here: Place) => {
-      const holding = here === place ? hold : undefined;
-      if (holding) hold = undefined;
-      await holding?.();
+      const holdHere = here === place ? hold : undefined;
+      if (holdHere) hold = undefined;
+      await holdHere?.();
     };
     const slow: DeviceStorage = {
       ...storage,
@@ -56,7 +56,7 @@ describe.each(writes)('%s, held up at its %s,', (_, place, write) => {
     hold = async () => {
       leaving = call === 'forget' ? notes.forget() : device.signOut();
       // The storage is in memory, so the call has then done all that it can do without the write.
-      await nextTurn();
+      await nextTick();
     };
     const [outcome] = await Promise.allSettled([write(notes, () => pass('callback'))]);
     expect(leaving).toBeDefined();
@@ -91,6 +91,6 @@ it('forgets the noted saves of a draft in a database that it has only just opene
     storage.notes.set(`saves [null,"notes"]${id}`, JSON.stringify([save]));
   }
   await open(storage).notes.forget();
-  await nextTurn();
+  await nextTick();
   expect(await idsIn(open(storage).notes)).toEqual([]);
 });

@@ -9,17 +9,17 @@ import { DeviceWorld } from './world.ts';
 
 PouchDB.plugin(memoryAdapter);
 
-type Members = Record<string, unknown>;
-type Reader = Pick<Database<Members>, 'get' | 'update'>;
+type Fields = Record<string, unknown>;
+type Reader = Pick<Database<Fields>, 'get' | 'update'>;
 
 const world = new DeviceWorld();
-const set = (notes: unknown, members: Members) => (notes as Reader).update('a', (now) => ({ ...now, ...members }));
+const set = (notes: unknown, fields: Fields) => (notes as Reader).update('a', (now) => ({ ...now, ...fields }));
 
-async function shownBy(notes: unknown): Promise<Members | undefined> {
+async function shownBy(notes: unknown): Promise<Fields | undefined> {
   const found = await (notes as Reader).get('a', { conflicts: true });
   if (found === undefined) return undefined;
-  const { _id, _rev, ...members } = found;
-  return members;
+  const { _id, _rev, ...fields } = found;
+  return fields;
 }
 
 const validation = { _id: '_design/rules', validate_doc_update: 'function () {}' };
@@ -105,10 +105,10 @@ describe.each([
     const docs = [
       { a: 1, b: 0, c: 1 },
       { a: 0, b: 1, c: 2 },
-    ].map((members) => ({
-      ...members,
+    ].map((fields) => ({
+      ...fields,
       _id: 'a',
-      _revisions: { start: 2, ids: [String(members.c).repeat(32), first.slice(2)] },
+      _revisions: { start: 2, ids: [String(fields.c).repeat(32), first.slice(2)] },
     }));
     await world.scene.post(`/${name}/_bulk_docs`, { docs, new_edits: false });
     await fetch(`${world.cluster.urls[0]}/${name}/_replication`, {

@@ -3,7 +3,7 @@
 import { randomUUID } from 'node:crypto';
 import { afterAll, beforeAll, expect, onTestFinished } from 'vitest';
 import { connect } from '../../src/client/client.ts';
-import { strategyNames } from '../../src/config/strategies.ts';
+import { replicationStrategyNames } from '../../src/config/strategies.ts';
 import { type DeviceOptions, memoryStorage, openDevice, type SharedDatabase } from '../../src/device/device.ts';
 import { openNode, type TercetNode } from '../../src/node.ts';
 import { testProvider } from '../../src/testing.ts';
@@ -58,7 +58,7 @@ export class PeopleWorld {
       for (const node of this.nodes)
         await eventually(async () => (await node.fetch('/readyz')).ok, 'the node is ready');
       await this.root.createDatabase('_templates');
-      for (const strategy of strategyNames)
+      for (const strategy of replicationStrategyNames)
         await this.template(strategy, {
           replication: { strategy, ...(strategy !== 'single-leader' && { resolver: 'merge' }) },
         });
@@ -71,9 +71,9 @@ export class PeopleWorld {
   }
 
   /** Writes a template, or deletes it. It returns when all nodes know that. */
-  async template(name: string, members: object | undefined): Promise<void> {
+  async template(name: string, fields: object | undefined): Promise<void> {
     const id = `_design/${name}`;
-    await this.root.database('_templates').update(id, () => ({ ...(members ?? { _deleted: true }) }));
+    await this.root.database('_templates').update(id, () => ({ ...(fields ?? { _deleted: true }) }));
     for (const url of this.urls) await connect(url, { credentials: admin }).database('_templates').get(id);
   }
 

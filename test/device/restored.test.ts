@@ -4,8 +4,8 @@ import { cp, mkdtemp, rename, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { describe, expect, it, onTestFinished, vi } from 'vitest';
-import { backup } from '../../src/cli/backup.ts';
-import { restore } from '../../src/cli/restore.ts';
+import { runBackupCommand } from '../../src/cli/backup.ts';
+import { runRestoreCommand } from '../../src/cli/restore.ts';
 import { connect } from '../../src/client/client.ts';
 import { memoryStorage, openDevice } from '../../src/device/device.ts';
 import { openNode } from '../../src/node.ts';
@@ -105,7 +105,7 @@ describe('shared databases that a person got after the copy was made', () => {
       const hers = ann.database<Note>(await ann.newDatabase('list'));
       await hers.put({ _id: 'old' });
       if (kind === 'stopped directory') await node.close();
-      if (kind === 'backup') expect(await backup(fileAndNode())).toBe(0);
+      if (kind === 'backup') expect(await runBackupCommand(fileAndNode())).toBe(0);
       else await cp(data, copy, { recursive: true });
       if (kind === 'stopped directory') node = await start(data);
 
@@ -131,7 +131,7 @@ describe('shared databases that a person got after the copy was made', () => {
         await tab.database(other).setRight('test:ben', 'manage');
         await tab.deleteDatabase(other);
         await tab.close();
-        expect(await restore(fileAndNode())).toBe(0);
+        expect(await runRestoreCommand(fileAndNode())).toBe(0);
       }
       // The log grows beyond the place at which the device saw it.
       if (kind !== 'stopped directory') for (const at of upTo(30)) await root.createDatabase(`other${at}`);

@@ -3,7 +3,7 @@
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { connect } from '../../src/client/client.ts';
-import { strategyNames } from '../../src/config/strategies.ts';
+import { replicationStrategyNames } from '../../src/config/strategies.ts';
 import { ConflictError, NoAnswerError } from '../../src/device/device.ts';
 import { casesOfRun } from '../cases.ts';
 import { admin, collect, upTo } from '../client/scene.ts';
@@ -57,7 +57,7 @@ describe.each(casesOfRun<keyof typeof layouts>(['in two regions'], ['without reg
     await expect.poll(() => notes.sync.node).not.toBe(gone);
   });
 
-  describe.each(strategyNames)('%s', (template) => {
+  describe.each(replicationStrategyNames)('%s', (template) => {
     it('a person who is removed while offline loses the documents and keeps the edits, which a new invitation sends', async () => {
       const { ben, bensLists, hers, his, name } = await pair(template);
       const space = JSON.stringify([ben.name, name]);

@@ -1,7 +1,7 @@
 /** A device whose person signs in with an identity provider. */
 
 import { describe, expect, it, onTestFinished, vi } from 'vitest';
-import { strategyNames } from '../../src/config/strategies.ts';
+import { replicationStrategyNames } from '../../src/config/strategies.ts';
 import { memoryStorage, NoAnswerError, openDevice } from '../../src/device/device.ts';
 import { idsIn } from './lone-node.ts';
 import { endedToken, layouts, newcomer, PeopleWorld, tokenFor } from './people-world.ts';
@@ -9,76 +9,79 @@ import { endedToken, layouts, newcomer, PeopleWorld, tokenFor } from './people-w
 describe.each(Object.entries(layouts))('%s', (_, regions) => {
   const world = new PeopleWorld(regions);
 
-  it.each(strategyNames)('no edit of a %s database is lost, whatever the provider does', async (strategy) => {
-    const [ann, ben] = [newcomer(), newcomer()];
-    const name = `notes-${ann}`;
-    await world.root.createDatabase(name, { strategy });
-    const remote = world.root.database(name);
-    await remote.setAccess({ members: { names: [`test:${ann}`] } });
-    let answer = (_: boolean): string | undefined => tokenFor(ann);
-    const asked: boolean[] = [];
-    const token = ({ fresh }: { fresh: boolean }) => {
-      asked.push(fresh);
-      return answer(fresh);
-    };
-    const first = await world.phone('', { token, at: 2 });
-    expect(first.device.user).toBe(`test:${ann}`);
-    await first.device.close();
+  it.each(replicationStrategyNames)(
+    'no edit of a %s database is lost, whatever the provider does',
+    async (strategy) => {
+      const [ann, ben] = [newcomer(), newcomer()];
+      const name = `notes-${ann}`;
+      await world.root.createDatabase(name, { strategy });
+      const remote = world.root.database(name);
+      await remote.setAccess({ members: { names: [`test:${ann}`] } });
+      let answer = (_: boolean): string | undefined => tokenFor(ann);
+      const asked: boolean[] = [];
+      const token = ({ fresh }: { fresh: boolean }) => {
+        asked.push(fresh);
+        return answer(fresh);
+      };
+      const first = await world.phone('', { token, at: 2 });
+      expect(first.device.user).toBe(`test:${ann}`);
+      await first.device.close();
 
-    // Weeks later the device starts without a network, and the provider has only an ended token.
-    const { device, goOffline, goOnline, line } = world.device('', { token, at: 2, storage: first.storage });
-    const credentials = new Set<unknown>();
-    line.send = (url, init) => {
-      credentials.add(init.credentials);
-      return fetch(url, init);
-    };
-    goOffline();
-    const notes = device.database(name);
-    const state = expect.poll.bind(undefined, () => notes.sync.state);
-    await notes.put({ _id: '1 offline' });
-    await state().toBe('offline');
-    let kept = endedToken(ann);
-    answer = (fresh) => (kept = fresh ? tokenFor(ann) : kept);
-    goOnline();
-    await notes.synced();
-    expect(asked.filter(Boolean)).toHaveLength(1);
+      // Weeks later the device starts without a network, and the provider has only an ended token.
+      const { device, goOffline, goOnline, line } = world.device('', { token, at: 2, storage: first.storage });
+      const credentials = new Set<unknown>();
+      line.send = (url, init) => {
+        credentials.add(init.credentials);
+        return fetch(url, init);
+      };
+      goOffline();
+      const notes = device.database(name);
+      const state = expect.poll.bind(undefined, () => notes.sync.state);
+      await notes.put({ _id: '1 offline' });
+      await state().toBe('offline');
+      let kept = endedToken(ann);
+      answer = (fresh) => (kept = fresh ? tokenFor(ann) : kept);
+      goOnline();
+      await notes.synced();
+      expect(asked.filter(Boolean)).toHaveLength(1);
 
-    answer = () => {
-      throw new Error('the provider is down');
-    };
-    await notes.put({ _id: '2 throws' });
-    await state().toBe('offline');
-    expect(notes.sync.reason).toContain('the provider is down');
-    answer = () => tokenFor(ann);
-    await notes.synced();
+      answer = () => {
+        throw new Error('the provider is down');
+      };
+      await notes.put({ _id: '2 throws' });
+      await state().toBe('offline');
+      expect(notes.sync.reason).toContain('the provider is down');
+      answer = () => tokenFor(ann);
+      await notes.synced();
 
-    for (const [id, given] of Object.entries({ '3 nothing': undefined, '4 ended': endedToken(ann) })) {
-      answer = () => given;
-      await notes.put({ _id: id });
+      for (const [id, given] of Object.entries({ '3 nothing': undefined, '4 ended': endedToken(ann) })) {
+        answer = () => given;
+        await notes.put({ _id: id });
+        await state().toBe('signed-out');
+        await expect(device.signIn()).rejects.toMatchObject({ status: 401 });
+        expect([device.user, await notes.get('1 offline')]).toMatchObject([`test:${ann}`, {}]);
+        answer = () => tokenFor(ann);
+        await device.signIn();
+        await notes.synced();
+      }
+
+      answer = () => tokenFor(ben);
+      await notes.put({ _id: '5 of Ben' });
       await state().toBe('signed-out');
-      await expect(device.signIn()).rejects.toMatchObject({ status: 401 });
-      expect([device.user, await notes.get('1 offline')]).toMatchObject([`test:${ann}`, {}]);
+      await device.signIn();
+      expect([device.user, await idsIn(notes)]).toEqual([`test:${ben}`, []]);
       answer = () => tokenFor(ann);
       await device.signIn();
       await notes.synced();
-    }
+      await expect.poll(() => idsIn(remote)).toEqual(['1 offline', '2 throws', '3 nothing', '4 ended', '5 of Ben']);
 
-    answer = () => tokenFor(ben);
-    await notes.put({ _id: '5 of Ben' });
-    await state().toBe('signed-out');
-    await device.signIn();
-    expect([device.user, await idsIn(notes)]).toEqual([`test:${ben}`, []]);
-    answer = () => tokenFor(ann);
-    await device.signIn();
-    await notes.synced();
-    await expect.poll(() => idsIn(remote)).toEqual(['1 offline', '2 throws', '3 nothing', '4 ended', '5 of Ben']);
-
-    // After a sign-out the provider may still give tokens.
-    await device.signOut();
-    await state().toBe('signed-out');
-    expect([await idsIn(notes), [...credentials]]).toEqual([[], ['omit']]);
-    expect(line.requests).not.toContain('DELETE /_session');
-  });
+      // After a sign-out the provider may still give tokens.
+      await device.signOut();
+      await state().toBe('signed-out');
+      expect([await idsIn(notes), [...credentials]]).toEqual([[], ['omit']]);
+      expect(line.requests).not.toContain('DELETE /_session');
+    },
+  );
 
   it('a device names the call that it waits for, and asks for no token before it', async () => {
     const ann = newcomer();

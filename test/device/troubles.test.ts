@@ -88,11 +88,11 @@ describe('other edits go on', () => {
   });
 
   it('on a full device, where each edit is sent once', async () => {
-    const [inner, room] = [memoryStorage(), { isLeft: true }];
+    const [inner, space] = [memoryStorage(), { isLeft: true }];
     const pages: DeviceStorage['pages'] = (range, decide) =>
       inner.pages(range, (found) => {
         const write = decide(found);
-        if (write && !room.isLeft) throw new StorageFullError();
+        if (write && !space.isLeft) throw new StorageFullError();
         return write;
       });
     const { line, notes, offline, remote } = await scene({}, { storage: { ...inner, pages } });
@@ -108,11 +108,11 @@ describe('other edits go on', () => {
       const draft = notes.draft('typed');
       draft.change({ text: 'tea' });
       await draft.close();
-      room.isLeft = false;
+      space.isLeft = false;
     });
     await notes.sent();
     expect([(await idsIn(remote)).length, sent.length, notes.sync.state]).toEqual([20, 20, 'full']);
-    room.isLeft = true;
+    space.isLeft = true;
     await notes.synced();
     expect(sent).toHaveLength(20);
   });

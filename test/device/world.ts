@@ -101,6 +101,6 @@ export function ofDatabase({
   return rest;
 }
 
-export function patch(members: Note): (now: Note | undefined) => Note {
-  return (now) => ({ ...now, ...members });
+export function patch(fields: Note): (now: Note | undefined) => Note {
+  return (now) => ({ ...now, ...fields });
 }

@@ -124,9 +124,9 @@ describe('a node with an admin', () => {
     await ask('PUT', userUrl(node.url, 'dora'), { as: root, body: user('dora', 'right') });
     expect((await ask('GET', `${node.url}/_session`, { as: 'dora:right' })).status).toBe(200);
     const statuses: number[] = [];
-    for (let guess = 0; guess < 20 && !statuses.includes(429); guess += 1) {
+    for (let attempt = 0; attempt < 20 && !statuses.includes(429); attempt += 1) {
       const { status } = await ask('POST', `${node.url}/_session`, {
-        body: { name: 'dora', password: `guess ${guess}` },
+        body: { name: 'dora', password: `guess ${attempt}` },
       });
       statuses.push(status);
     }

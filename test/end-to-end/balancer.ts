@@ -22,8 +22,8 @@ export async function startBalancer(nodes: readonly TestNode[]): Promise<Balance
     const body: Buffer[] = [];
     incoming.on('data', (chunk: Buffer) => body.push(chunk));
     incoming.on('end', () => {
-      const turns = nodes.map((_, turn) => nodes[(first + turn) % nodes.length]!);
-      passOn(incoming, Buffer.concat(body), answer, turns);
+      const rotation = nodes.map((_, offset) => nodes[(first + offset) % nodes.length]!);
+      passOn(incoming, Buffer.concat(body), answer, rotation);
     });
   });
   await new Promise<void>((resolve) => server.listen(0, '127.0.0.1', resolve));

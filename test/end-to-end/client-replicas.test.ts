@@ -155,9 +155,9 @@ describe('A client that coordinates', () => {
     expect((await shown('&coordinator=client'))._stamp).toEqual(made.stamp);
     expect(await shown('')).not.toHaveProperty('_stamp');
 
-    const child = (mark: string, _stamp: unknown) => ({
-      ...{ _rev: `2-${mark.repeat(32)}`, items: [mark], _stamp },
-      _revisions: { start: 2, ids: [mark.repeat(32), String(made.rev).slice(2)] },
+    const child = (digit: string, _stamp: unknown) => ({
+      ...{ _rev: `2-${digit.repeat(32)}`, items: [digit], _stamp },
+      _revisions: { start: 2, ids: [digit.repeat(32), String(made.rev).slice(2)] },
     });
     const tomorrow = { ms: Date.now() + 86_400_000, counter: 0, node: 'n9' };
     for (const [query, stamp] of [
@@ -344,13 +344,13 @@ describe('On a merge that a replica has not heard of', () => {
       ask('PUT', `${node.url}/${database}/anna?coordinator=client${query}`, body);
     const [first, second] = nodes as [TestNode, TestNode];
     const branches = [];
-    for (const [node, mark] of [
+    for (const [node, label] of [
       ...([
         [first, 'here'],
         [third, 'there'],
       ] as const),
     ]) {
-      const body = { _rev: root.rev, items: [], [mark]: 1 };
+      const body = { _rev: root.rev, items: [], [label]: 1 };
       const made = await written(node, body);
       const rev = String(made?.json.rev);
       const _revisions = { start: 2, ids: [rev, root.rev].map((each) => each.slice(2)) };

@@ -33,7 +33,7 @@ function textOf(n: number): string {
   return letters(n, 80);
 }
 
-function untilWhole({ url }: TestNode): Promise<unknown> {
+function untilRepaired({ url }: TestNode): Promise<unknown> {
   return waitUntil('nothing is damaged any more', async () => {
     const answer = await ask('GET', `${url}/_up`);
     return answer?.status === 200 && answer.json.damaged_values === undefined;
@@ -98,7 +98,7 @@ test('more damage to a document is an error for it alone', async () => {
   expect((await ask('GET', `${node.url}/shop/item-8`))?.json).toEqual(copy);
   const purge = await untilStatus(201, 'POST', `${node.url}/shop/_purge`, { 'item-10': [purged] });
   expect(purge.json.purged).toEqual({ 'item-10': [purged] });
-  await untilWhole(node);
+  await untilRepaired(node);
 });
 
 describe('in a cluster', () => {
@@ -163,7 +163,7 @@ describe('in a cluster', () => {
         return text === letterOf(at, 52);
       });
     }
-    await untilWhole(damaged);
+    await untilRepaired(damaged);
     for (const strategy of strategies) {
       const [here, there] = await Promise.all(
         [damaged, nodes[0]!].map(({ url }) =>
@@ -202,6 +202,6 @@ describe('in a cluster', () => {
     await damaged.start();
     for (const name of names) await untilSecured(name);
     expect(damaged.output()).toContain('databases that the disk damaged are fetched anew');
-    await untilWhole(damaged);
+    await untilRepaired(damaged);
   });
 });

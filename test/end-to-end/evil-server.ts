@@ -65,8 +65,8 @@ const behaviours = {
       answerJson(response, { results: path.includes('since=0') ? results : [], last_seq: 4, pending: 0 });
     } else if (path.includes('_bulk_get')) {
       const deep = `${'['.repeat(100_000)}${']'.repeat(100_000)}`;
-      const members = `"_rev":"${rev}","_revisions":{"start":1,"ids":["${'a'.repeat(32)}"]},"a":{"__proto__":{"a":1}}`;
-      const docs = ids.map((id) => `{"_id":"${id}",${members}${id === 'deep' ? `,"deep":${deep}` : ''}}`);
+      const fields = `"_rev":"${rev}","_revisions":{"start":1,"ids":["${'a'.repeat(32)}"]},"a":{"__proto__":{"a":1}}`;
+      const docs = ids.map((id) => `{"_id":"${id}",${fields}${id === 'deep' ? `,"deep":${deep}` : ''}}`);
       response.end(`{"results":[${docs.map((doc) => `{"docs":[{"ok":${doc}}]}`).join(',')}]}`);
     } else answerJson(response, {});
   },

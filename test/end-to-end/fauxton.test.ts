@@ -60,8 +60,8 @@ test('the pages for indexes create, query, explain and delete one', async () => 
   const ask = await signedIn();
   await ask('PUT', '/shelf');
   await ask('POST', '/shelf/_bulk_docs', { docs: [1, 2, 3].map((foo) => ({ _id: `d${foo}`, foo })) });
-  const wish = { index: { fields: ['foo'] }, name: 'foo-json-index', type: 'json' };
-  const { id } = await ask('POST', '/shelf/_index', wish);
+  const indexRequest = { index: { fields: ['foo'] }, name: 'foo-json-index', type: 'json' };
+  const { id } = await ask('POST', '/shelf/_index', indexRequest);
   expect(await ask('GET', '/shelf/_index?skip=0&limit=21')).toMatchObject({
     total_rows: 2,
     indexes: [

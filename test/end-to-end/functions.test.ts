@@ -20,7 +20,7 @@ test('a validation that nothing but the end of its thread stops refuses its writ
       headers: { 'content-type': 'application/json' },
       ...(body && { body: JSON.stringify(body) }),
     });
-    return { status: answer.status, body: (await answer.json()) as { readonly [member: string]: unknown } };
+    return { status: answer.status, body: (await answer.json()) as { readonly [field: string]: unknown } };
   };
   const rule = { validate_doc_update: `function (doc) { if (doc.bad) throw { forbidden: 'bad' }; }` };
   for (const [name, design] of [['hurt', { validate_doc_update: hurting }] as const, ['other', rule] as const]) {

@@ -16,8 +16,8 @@ import { readFileSync } from 'node:fs';
 import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { trusting } from '../../src/runtime/certificates.ts';
-import { trustingFetch } from '../../src/runtime/trusting-fetch.ts';
+import { createTlsContextWithCa } from '../../src/runtime/certificates.ts';
+import { createFetchWithCustomCa } from '../../src/runtime/trusting-fetch.ts';
 import { freePorts } from '../ports.ts';
 import { waitUntil } from '../waiting.ts';
 import { builtMain } from './build.ts';
@@ -213,8 +213,8 @@ function serveCommand(name: string, options: StartedNode): string[] {
 
 /** `fetch` for nodes whose certificates come from an authority that a test has made. */
 export function fetchTrusting(ca: string): typeof fetch {
-  const secureContext = trusting(ca, readFileSync(ca));
-  return trustingFetch(() => ({ secureContext }));
+  const secureContext = createTlsContextWithCa(ca, readFileSync(ca));
+  return createFetchWithCustomCa(() => ({ secureContext }));
 }
 
 async function waitUntilReady({

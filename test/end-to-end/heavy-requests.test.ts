@@ -25,8 +25,8 @@ async function send({ url }: TestNode, ...[method, path, body, headers]: Request
 }
 
 const list = (length: number, item: (at: number) => string) => Array.from({ length }, (_, at) => item(at)).join();
-const members = (count: number, value = '0') => list(count, (at) => `"k${at.toString(36)}":${value}`);
-const wide = members(100_000);
+const fields = (count: number, value = '0') => list(count, (at) => `"k${at.toString(36)}":${value}`);
+const wide = fields(100_000);
 const long = 'é'.repeat(1_000_000);
 const mapOf = '{"map":{"fields":{"a":"asc"}}}';
 
@@ -52,7 +52,7 @@ beforeAll(async () => {
     ['PUT', '/db/wide', `{${wide}}`],
     ['PUT', '/indexed?strategy=single-leader'],
     ['PUT', '/indexed/_security', security],
-    ['PUT', '/indexed/_design/many', `{"language":"query","views":{${members(2_001, mapOf)}}}`],
+    ['PUT', '/indexed/_design/many', `{"language":"query","views":{${fields(2_001, mapOf)}}}`],
   ];
   for (const [method, path, body] of preparations) {
     const isDone = async () => /^(20|409|412)/.test(await send(nodes[0]!, method, path, body, admin));
@@ -72,7 +72,7 @@ const refused: readonly (readonly [limit: string, ...Request])[] = [
   ['definitionSizeMax', 'POST', '/db/_index', `{"index":{"fields":["a"],"partial_filter_selector":${filter}}}`],
   ['definitionSizeMax', 'PUT', ownDocument, `{${user},${wide}}`],
   ['definitionSizeMax', 'PUT', '/db/_security', `{${wide}}`],
-  ['objectMembersMax', 'PUT', '/db/wider', `{${members(200_001)}}`],
+  ['objectMembersMax', 'PUT', '/db/wider', `{${fields(200_001)}}`],
   ['databaseIndexesMax', 'POST', '/indexed/_explain', '{"selector":{"a":1}}'],
   ['parameterBytesMax', 'POST', '/db/_changes', `{"a":{${wide}}}`],
   ['parameterBytesMax', 'POST', '/db/_changes?filter=a/b', `{"selector":{${wide}}}`],
@@ -120,7 +120,7 @@ describe('Heavy requests of one user', { timeout: 60_000 }, () => {
     const names = `{"names":["vera",${list(20_000, (at) => `"user${at}@example.com"`)}]}`;
     const security = `{"admins":{"names":["vera"]},"members":${names}}`;
     expect(await send(node, 'PUT', '/db/_security', security)).toMatch(/^200/);
-    expect(await send(node, 'PUT', '/db/_design/wide', `{${members(20_000)}}`, admin)).toMatch(/^201/);
+    expect(await send(node, 'PUT', '/db/_design/wide', `{${fields(20_000)}}`, admin)).toMatch(/^201/);
     expect(await send(node, 'POST', '/indexed/_explain', '{"selector":{"a":1}}', admin)).toMatch(/^200/);
   });
 });

@@ -26,8 +26,8 @@ interface Course {
 /** Asks one node after the other until one says what became of it. */
 async function insist(client: number, method: string, path: string, body: object, course: Course): Promise<Reply> {
   const headers = { 'idempotency-key': `${client} ${method} ${path} ${JSON.stringify(body)}` };
-  for (let turn = client; ; turn += 1) {
-    const node = nodes[turn % nodes.length] as TestNode;
+  for (let attempt = client; ; attempt += 1) {
+    const node = nodes[attempt % nodes.length] as TestNode;
     const reply = await ask(method, `${node.url}/ledger${path}`, body, headers);
     if (reply !== undefined && reply.status < 500) return reply;
     course.lost += 1;

@@ -105,7 +105,7 @@ function randomFrom(seed: number): () => number {
   };
 }
 
-async function killEachInTurn(nodes: readonly TestNode[], { answered }: Load): Promise<void> {
+async function killOneByOne(nodes: readonly TestNode[], { answered }: Load): Promise<void> {
   for (const victim of nodes) {
     const more = (what: string, count: number) => {
       const goal = answered.length + count;
@@ -176,7 +176,7 @@ test('three nodes lose nothing that was answered, agree in the end, and go on fr
   const nodes = await harness.startCluster(3);
   await createDatabase(nodes, 'notes', 'strategy=multi-leader');
   const load = startLoad(nodes);
-  await killEachInTurn(nodes, load);
+  await killOneByOne(nodes, load);
   await load.stop();
 
   expect(load.unexpected).toEqual([]);

@@ -115,7 +115,7 @@ describe('Three replicas, of which the third misses a write', () => {
     await third.start();
     // Any node tells how far it is, and the one itself that it is at it.
     await Promise.all([
-      waitUntil('its filling is shown', async () => (await standingOf('wiped', third)) === 'filling'),
+      waitUntil('its filling is shown', async () => (await replicaStatusOf('wiped', third)) === 'filling'),
       waitUntil('the task is shown', async () => {
         const tasks = (await ask('GET', `${third.url}/_active_tasks`))?.json as unknown as readonly object[];
         return tasks?.some((task) => 'type' in task && task.type === 'replica_fill');
@@ -128,12 +128,12 @@ describe('Three replicas, of which the third misses a write', () => {
       const note = await fetch(`${third.url}/wiped/d7/note.txt?coordinator=client`);
       return (await note.text()) === 'kept under its digest';
     });
-    await waitUntil('it is whole again', async () => (await standingOf('wiped', third)) === 'whole');
+    await waitUntil('it is whole again', async () => (await replicaStatusOf('wiped', third)) === 'whole');
   });
 });
 
 /** As the first node shows it. */
-async function standingOf(database: string, node: TestNode): Promise<unknown> {
+async function replicaStatusOf(database: string, node: TestNode): Promise<unknown> {
   const shown = (await ask('GET', `${first.url}/${database}/_replication`))?.json;
   const replicas = (shown?.replicas ?? []) as readonly { readonly node: string; readonly state: unknown }[];
   return replicas.find((replica) => replica.node === node.name)?.state;

@@ -62,7 +62,7 @@ test('an edit settles the conflict that its page has merged, at the leader and a
   for (const node of nodes) {
     const url = `${node.url}/sides/${node.name}`;
     for (const [path, text] of Object.entries({ a: 'tea', ba: 'milk\ntea', ca: 'tea\nham' })) {
-      const ids = [...path].map((mark) => mark.repeat(32));
+      const ids = [...path].map((digit) => digit.repeat(32));
       const body = { _rev: `${ids.length}-${ids[0]}`, _revisions: { start: ids.length, ids }, text };
       await untilStatus(201, 'PUT', `${url}?new_edits=false`, body);
     }

@@ -1,7 +1,7 @@
 import { once } from 'node:events';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { WebSocket } from 'ws';
-import { editMessage } from '../../src/collaborate/messages.ts';
+import { encodeYjsUpdateMessage } from '../../src/collaborate/messages.ts';
 import { craftUpdate, times } from './crafted-edits.ts';
 import { type Harness, openHarness, type TestNode } from './harness.ts';
 import { openEditor } from './live-editors.ts';
@@ -38,7 +38,7 @@ async function makeConflict(database: string, ancestor: object, sides: readonly 
   }
 }
 
-async function settleBy(resolver: string, database: string): Promise<void> {
+async function resolveBy(resolver: string, database: string): Promise<void> {
   await send('PUT', `${database}/_replication`, { resolver });
   const open = async () => (await send('GET', `${database}/_conflicts`)).json.total;
   await expect.poll(open, { timeout: 50_000 }).toBe(0);
@@ -62,7 +62,7 @@ describe.skipIf(probeMissing)('the main thread stays free', { timeout: 60_000 },
     await createDatabase([node], 'texts', 'strategy=multi-leader');
     const [before, a, b, both] = ['', 'a', 'b', 'ab'].map((by) => ({ text: textOf(10_000, by) }));
     await makeConflict('texts', before!, [a!, b!]);
-    await expectNoHold(() => settleBy('text', 'texts'));
+    await expectNoHold(() => resolveBy('text', 'texts'));
     expect((await send('GET', 'texts/plan')).json.text).toBe(both!.text);
   });
 
@@ -75,7 +75,7 @@ describe.skipIf(probeMissing)('the main thread stays free', { timeout: 60_000 },
       const { differences } = (await send('GET', 'fields/plan?explain_conflicts=true')).json;
       expect(differences).toMatchObject([{ field: 'in.a' }, { field: 'in.b' }]);
     });
-    await expectNoHold(() => settleBy('merge', 'fields'));
+    await expectNoHold(() => resolveBy('merge', 'fields'));
     expect((await send('GET', 'fields/plan')).json.in).toMatchObject({ a: 1, b: 2, f7: 7 });
   });
 
@@ -131,7 +131,7 @@ describe.skipIf(probeMissing)('the main thread stays free', { timeout: 60_000 },
     const last = craftUpdate([{ client: 10_000, pieces: [{ content: '!' }] }]);
     const stored = async () => (await send('GET', `${database}/plan`)).json;
     await expectNoHold(async () => {
-      for (const update of [...updates, last]) socket.send(editMessage(update));
+      for (const update of [...updates, last]) socket.send(encodeYjsUpdateMessage(update));
       await expect.poll(async () => (await stored()).text, { timeout: 50_000 }).toContain('!');
       const { text, yjs } = await stored();
       await send('PUT', `${database}/copy`, { text, yjs });

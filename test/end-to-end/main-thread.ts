@@ -35,10 +35,10 @@ export async function openMainThreadProbe(harness: Harness): Promise<MainThreadP
       MAIN_THREAD_STRETCHES: directory,
     },
     async longestHoldMs(nodes, work) {
-      await Promise.all(nodes.map(untilStretchNoted));
+      await Promise.all(nodes.map(untilBusySpanRecorded));
       for (const node of nodes) truncateSync(fileOf(node));
       await work();
-      await Promise.all(nodes.map(untilStretchNoted));
+      await Promise.all(nodes.map(untilBusySpanRecorded));
       return Math.max(...nodes.flatMap((node) => readFileSync(fileOf(node), 'utf8').split('\n').map(Number)));
     },
   };
@@ -50,6 +50,6 @@ export function usedMs({ pid }: TestNode): number {
 }
 
 /** Between two answers in a row the node has run its timers, and so has noted a stretch that was under way. */
-async function untilStretchNoted({ url }: TestNode): Promise<void> {
+async function untilBusySpanRecorded({ url }: TestNode): Promise<void> {
   for (let answers = 0; answers < 2; answers += 1) await (await fetch(`${url}/livez`)).arrayBuffer();
 }

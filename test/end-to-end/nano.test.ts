@@ -7,7 +7,7 @@ import { waitUntil } from '../waiting.ts';
 import { openHarness, type TestNode } from './harness.ts';
 
 interface Body {
-  readonly [member: string]: unknown;
+  readonly [field: string]: unknown;
 }
 
 const harness = openHarness();

@@ -51,7 +51,7 @@ async function signIn(send: typeof fetch, issuer: string, login: string) {
   const next = async (...step: Parameters<typeof visit>) => (await visit(...step)).headers.get('location')!;
   const verifier = randomUUID() + randomUUID();
   const app = { client_id: 'app', redirect_uri: callback };
-  const wish = new URLSearchParams({
+  const authorizationRequest = new URLSearchParams({
     ...app,
     response_type: 'code',
     scope: 'openid notes',
@@ -59,7 +59,7 @@ async function signIn(send: typeof fetch, issuer: string, login: string) {
     code_challenge: createHash('sha256').update(verifier).digest('base64url'),
     code_challenge_method: 'S256',
   });
-  let url = await next(`/auth?${wish}`);
+  let url = await next(`/auth?${authorizationRequest}`);
   for (const prompt of ['login', 'consent']) url = await next(await next(url, { prompt, login, password: 'word' }));
   const code = new URL(url).searchParams.get('code')!;
   const answer = await visit('/token', {

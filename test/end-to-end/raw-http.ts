@@ -37,7 +37,7 @@ export function readReply(socket: Socket): Promise<RawReply | undefined> {
     const deadline = setTimeout(() => {
       reject(new Error(`no reply in ${replyDeadlineMs} ms, only: ${Buffer.concat(chunks).toString('latin1')}`));
     }, replyDeadlineMs);
-    const settle = (reply: RawReply | undefined) => {
+    const finish = (reply: RawReply | undefined) => {
       clearTimeout(deadline);
       socket.off('data', onData).off('end', onEnd).off('close', onEnd);
       resolve(reply);
@@ -45,9 +45,9 @@ export function readReply(socket: Socket): Promise<RawReply | undefined> {
     const onData = (chunk: Buffer) => {
       chunks.push(chunk);
       const reply = parseReply(Buffer.concat(chunks));
-      if (reply !== undefined) settle(reply);
+      if (reply !== undefined) finish(reply);
     };
-    const onEnd = () => settle(undefined);
+    const onEnd = () => finish(undefined);
     socket.on('data', onData).on('end', onEnd).on('close', onEnd);
   });
 }

@@ -11,7 +11,7 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { afterEach, expect, type TestContext, test, vi } from 'vitest';
 import { connect } from '../../src/client/client.ts';
-import { version } from '../../src/runtime/version.ts';
+import { packageVersion } from '../../src/runtime/version.ts';
 import { freePorts } from '../ports.ts';
 import { waitUntil } from '../waiting.ts';
 import { builtMain, lastReleaseVersion, releasedMain } from './build.ts';
@@ -53,17 +53,17 @@ interface Writer {
   readonly database: string;
   readonly acknowledged: Written[];
   /** The last value of its member that was acknowledged, where a rule merges. */
-  ownMember?: number;
+  ownField?: number;
 }
 
 /** Changes only the member of the writer's node, in a document that all nodes write. */
-async function writeOwnMember(writer: Writer, number: number): Promise<void> {
+async function writeOwnField(writer: Writer, number: number): Promise<void> {
   const { database, node } = writer;
   const url = `${node.url}/merged-${database}/members`;
   const shown = await ask('GET', url);
   if (shown?.status !== 200) return;
   const reply = await ask('PUT', url, { ...shown.json, [node.name]: number });
-  if (reply?.status === 201) writer.ownMember = number;
+  if (reply?.status === 201) writer.ownField = number;
 }
 
 /** Makes one write: mostly a new document with an attachment, at times an edit of a document of all writers, or a deletion. */
@@ -95,7 +95,7 @@ function startWriters(nodes: readonly TestNode[]) {
   const running = writers.map(async (writer) => {
     for (let number = 0; !isStopped; number += 1) {
       const isMerging = number % roundsPerMerge === 0 && mergingStrategies.includes(writer.database);
-      await Promise.all([write(writer, number), isMerging && writeOwnMember(writer, number)]);
+      await Promise.all([write(writer, number), isMerging && writeOwnField(writer, number)]);
       await sleep(pauseMs);
     }
   });
@@ -174,7 +174,7 @@ async function expectEqualReplicas(nodes: readonly TestNode[], writers: readonly
   }
 }
 
-async function expectNoMemberLost(nodes: readonly TestNode[], writers: readonly Writer[]): Promise<void> {
+async function expectNoFieldLost(nodes: readonly TestNode[], writers: readonly Writer[]): Promise<void> {
   for (const strategy of mergingStrategies) {
     const sidesAt = async ({ url }: TestNode) => {
       const read = async (query: string) =>
@@ -185,10 +185,10 @@ async function expectNoMemberLost(nodes: readonly TestNode[], writers: readonly 
     const compare = async () => {
       const [sides, ...others] = await Promise.all(nodes.map(sidesAt));
       for (const other of others) expect(other, strategy).toEqual(sides);
-      for (const { node, ownMember } of writers.filter(({ database }) => database === strategy)) {
+      for (const { node, ownField } of writers.filter(({ database }) => database === strategy)) {
         // A later write may have been stored without an answer.
         const latest = Math.max(...sides!.map((side) => Number(side[node.name] ?? -1)));
-        expect(latest, `the member of ${node.name}, ${strategy}`).toBeGreaterThanOrEqual(ownMember!);
+        expect(latest, `the member of ${node.name}, ${strategy}`).toBeGreaterThanOrEqual(ownField!);
       }
     };
     await vi.waitFor(compare, { timeout: catchUpMsMax, interval: 200 });
@@ -245,7 +245,7 @@ async function upgradeFrom(release: string, context: TestContext): Promise<void>
     upgraded.add(node.name);
     await node.start();
     await untilStatus(200, 'GET', `${node.url}/readyz`);
-    expect(await versionOf(node)).toBe(version);
+    expect(await versionOf(node)).toBe(packageVersion);
     await expectWorking(`after the upgrade of ${node.name}`);
   };
   const killAsLeader = async (node: TestNode) => {
@@ -283,7 +283,7 @@ async function upgradeFrom(release: string, context: TestContext): Promise<void>
   await stop();
   await expectNothingLost(nodes, writers, 'at the end');
   await expectEqualReplicas(nodes, writers);
-  await expectNoMemberLost(nodes, writers);
+  await expectNoFieldLost(nodes, writers);
   // A shape that is too strict for an older peer may only look like silence, which the checks above can outlast.
   expect(nodes.flatMap((node) => node.output().match(/.*malformed (request|response).*/g) ?? [])).toEqual([]);
   const counts = strategies.map((database) => `${acknowledgedIn(writers, database).length} ${database}`);

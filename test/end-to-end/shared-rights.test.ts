@@ -2,7 +2,7 @@
 
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { SeededRandom } from '../../simulation/random.ts';
-import { strategyNames } from '../../src/config/strategies.ts';
+import { replicationStrategyNames } from '../../src/config/strategies.ts';
 import { testProvider } from '../../src/testing.ts';
 import { databaseName, sha256 } from '../conformance/sharing-world.ts';
 import { waitUntil } from '../waiting.ts';
@@ -50,7 +50,7 @@ beforeAll(async () => {
   const [first] = cluster.nodes as [TestNode];
   for (const node of cluster.nodes) await until([200], 'root', node, 'GET /_users');
   await until([201, 412], 'root', first, 'PUT /_templates');
-  for (const strategy of strategyNames) {
+  for (const strategy of replicationStrategyNames) {
     // Two nodes are a quorum, so a region that is cut off has one.
     const replication = { strategy, ...(strategy === 'leaderless' && { n: 5, r: 2, w: 2 }) };
     await until([201, 409], 'root', first, `PUT /_templates/_design/${strategy}`, { replication });
@@ -66,7 +66,7 @@ test('a region that is cut off lets a removed person go on until the cut ends, e
   const [majority, cutOff] = [cluster.nodes.slice(0, 3), cluster.nodes.slice(3)];
   const [near, far] = [majority[0]!, cutOff[0]!];
   const databases = await Promise.all(
-    strategyNames.map(async (strategy) => {
+    replicationStrategyNames.map(async (strategy) => {
       const db = await create(anna, strategy);
       await until([201], anna, near, `PUT /${db}/_invitations/${sha256('code')}`, {
         right: 'write',
@@ -166,7 +166,7 @@ test(
   async () => {
     const random = new SeededRandom(rounds);
     const databases = await Promise.all(
-      strategyNames.map(async (strategy) => {
+      replicationStrategyNames.map(async (strategy) => {
         const names = ['a', 'b', 'c', 'd', 'e'].map((letter) => `auth:${strategy}-${letter}`);
         const start: Rights = { people: { [names[0]!]: 'manage' }, invitations: {} };
         return { db: await create(names[0]!, strategy), names, start, latest: start, steps: [] as Step[] };

@@ -20,14 +20,14 @@ afterAll(() => harness.close());
 
 let nodes: readonly TestNode[] = [];
 let disks: ReadonlyMap<string, FailingDisk> = new Map();
-let obstacle: string | undefined;
+let skipReason: string | undefined;
 
 beforeAll(async () => {
   const ports = await freePorts(3);
   const peers = Object.fromEntries(ports.map((port, at) => [`n${at + 1}`, `http://127.0.0.1:${port}`]));
   const disk = await buildFailingDisk(await harness.temporaryDirectory());
   if (typeof disk === 'string') {
-    obstacle = disk;
+    skipReason = disk;
     return;
   }
   disks = new Map(Object.keys(peers).map((name) => [name, disk.another(name)]));
@@ -55,7 +55,7 @@ async function write(node: TestNode, path: string, rev?: string): Promise<Writte
 const honest = ['write_outcome_unknown', 'not_leader', 'no_leader', 'disk_failure'];
 
 test('of the leader lets another one lead; its clients are answered, it says so, and comes back by itself', async (context) => {
-  if (obstacle !== undefined) return context.skip(obstacle);
+  if (skipReason !== undefined) return context.skip(skipReason);
   await createDatabase(nodes, 'carts', 'strategy=leaderless&n=3&w=2&r=2');
   const { leader } = await agreedLeader(nodes);
   const others = nodes.filter((node) => node !== leader);

@@ -1,6 +1,6 @@
 /** What tests of single-leader databases ask of a running cluster, and what must be true of it in the end. */
 
-import { leaderWaitMs } from '../../src/config/config.ts';
+import { leaderWaitTimeoutMs } from '../../src/config/config.ts';
 import { waitUntil } from '../waiting.ts';
 import type { TestNode } from './harness.ts';
 
@@ -11,7 +11,7 @@ export interface Reply {
 }
 
 /** A node that is paused or cut off does not answer at all. One that looks for a leader answers sooner than this. */
-const requestMsMax = leaderWaitMs + 2_000;
+const requestMsMax = leaderWaitTimeoutMs + 2_000;
 
 /** Undefined when no whole answer came: nothing is known then about a write. */
 export async function ask(

@@ -9,7 +9,7 @@ import { readFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
-import { basic } from '../../src/client/wire.ts';
+import { basicAuthorization } from '../../src/client/wire.ts';
 import { freePorts } from '../ports.ts';
 import { waitUntil } from '../waiting.ts';
 import { openHarness, type TestNode } from './harness.ts';
@@ -177,7 +177,7 @@ describe.each(releases)('stored by $release', ({ hasPeople, hasSharing, regions,
       for (const node of nodes) {
         const diary = async (reader: string, owner: string) => {
           const answer = await fetch(`${node.url}/userdb-${Buffer.from(owner).toString('hex')}/diary`, {
-            headers: { authorization: basic(reader, `secret of ${reader}`) },
+            headers: { authorization: basicAuthorization(reader, `secret of ${reader}`) },
           });
           return ((await answer.json()) as { text?: string }).text ?? answer.status;
         };
@@ -209,7 +209,7 @@ describe.each(releases)('stored by $release', ({ hasPeople, hasSharing, regions,
         const readerWrites = () =>
           fetch(`${node.url}${list}/no`, {
             method: 'PUT',
-            headers: { authorization: basic('지영', 'secret of 지영') },
+            headers: { authorization: basicAuthorization('지영', 'secret of 지영') },
             body: '{}',
           });
         expect({

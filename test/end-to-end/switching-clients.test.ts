@@ -22,7 +22,7 @@ const tour =
   process.env.TERCET_CASES === 'all'
     ? ([...roundTrip, 'leaderless', 'multi-leader', 'single-leader'] as const)
     : roundTrip;
-const patiently = { timeout: 30_000, interval: 50 };
+const waitOptions = { timeout: 30_000, interval: 50 };
 
 const harness = openHarness();
 let nodes: readonly [TestNode, TestNode, TestNode];
@@ -118,7 +118,7 @@ function device(url: string, hear: Hear, isOnline = () => true): Follower {
 /** Repeats work until the promise is settled, and once more. */
 async function during(promise: Promise<unknown>, work: (round: number) => Promise<unknown>): Promise<void> {
   let isOver = false;
-  const settled = promise.finally(() => {
+  const completed = promise.finally(() => {
     isOver = true;
   });
   const working = async () => {
@@ -127,7 +127,7 @@ async function during(promise: Promise<unknown>, work: (round: number) => Promis
       await Promise.all([work(round), sleep(100)]);
     }
   };
-  await Promise.all([settled, working()]);
+  await Promise.all([completed, working()]);
 }
 
 test('clients go on by themselves: none skips a change, or is sent its first documents again', async ({
@@ -156,7 +156,7 @@ test('clients go on by themselves: none skips a change, or is sent its first doc
   });
   const allHave = async (wanted: readonly string[], among = followers) => {
     for (const [name, { has }] of among)
-      for (const id of wanted) await waitUntil(`${name} has ${id}`, () => has(id), patiently.timeout);
+      for (const id of wanted) await waitUntil(`${name} has ${id}`, () => has(id), waitOptions.timeout);
   };
   // Once a client has a later document, it has saved its place after the first ones.
   for (const step of [ids, ['later'], ['last']]) {
@@ -198,7 +198,7 @@ test('clients go on by themselves: none skips a change, or is sent its first doc
   expect([...repeated]).toEqual([]);
   const stored = async () => String(((await notes.get('page')) as { text?: string } | undefined)?.text);
   for (const read of [...editors.map((editor) => async () => editor.read()), stored])
-    await expect.poll(async () => (await read()).match(/\S+/g)?.sort(), patiently).toEqual(typed.toSorted());
+    await expect.poll(async () => (await read()).match(/\S+/g)?.sort(), waitOptions).toEqual(typed.toSorted());
 }, 240_000);
 
 test('a transaction that meets a switch is stored whole, or refused', async () => {

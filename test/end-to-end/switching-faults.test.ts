@@ -9,14 +9,14 @@
 import { request } from 'node:http';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { afterAll, beforeAll, expect, test, vi } from 'vitest';
-import { strategyNames } from '../../src/config/strategies.ts';
+import { replicationStrategyNames } from '../../src/config/strategies.ts';
 import { waitUntil } from '../waiting.ts';
 import { type CuttableCluster, startCuttableCluster } from './cuttable-network.ts';
 import { openHarness, type TestNode } from './harness.ts';
 import { agreedLeader, ask, createDatabase, untilStatus } from './single-leader-cluster.ts';
 
 const pauseMs = 30;
-const settleMsMax = 60_000;
+const recoveryMsMax = 60_000;
 
 const harness = openHarness();
 let cluster: CuttableCluster;
@@ -34,8 +34,8 @@ const faults = [
   ['kills', 'succeeded'],
   ['cuts off', 'closed'],
 ] as const;
-const everyCase = strategyNames.flatMap((from) =>
-  strategyNames
+const everyCase = replicationStrategyNames.flatMap((from) =>
+  replicationStrategyNames
     .filter((to) => to !== from)
     .flatMap((to) =>
       faults.flatMap(([fault, state]) =>
@@ -62,7 +62,7 @@ function startWriter(node: TestNode, name: string) {
     acknowledged,
     goesOn() {
       const goal = acknowledged.length + 3;
-      return waitUntil(`${node.name} takes writes`, () => acknowledged.length >= goal, settleMsMax);
+      return waitUntil(`${node.name} takes writes`, () => acknowledged.length >= goal, recoveryMsMax);
     },
     stop() {
       isStopped = true;
@@ -126,7 +126,7 @@ test.for(cases)(
     for (const { url } of nodes) {
       const shown = async () => (await ask('GET', `${url}/${name}/_replication`))?.json;
       const ended = { strategy: to, last_switch: { id, outcome: 'succeeded' } };
-      await expect.poll(shown, { timeout: settleMsMax, interval: 100 }).toMatchObject(ended);
+      await expect.poll(shown, { timeout: recoveryMsMax, interval: 100 }).toMatchObject(ended);
     }
     await Promise.all(writers.map(({ goesOn, stop }) => goesOn().then(stop)));
     const expectEachOnce = async () => {
@@ -135,7 +135,7 @@ test.for(cases)(
       expect(texts).toEqual([...new Set(texts)]);
       for (const copy of copies) expect(copy).toEqual(texts);
     };
-    await vi.waitFor(expectEachOnce, { timeout: settleMsMax, interval: 200 });
+    await vi.waitFor(expectEachOnce, { timeout: recoveryMsMax, interval: 200 });
     await untilStatus(200, 'DELETE', `${leader.url}/${name}`);
   },
 );

@@ -8,7 +8,7 @@ import { connect } from 'node:tls';
 import PouchDB from 'pouchdb';
 import memoryAdapter from 'pouchdb-adapter-memory';
 import { afterAll, afterEach, beforeAll, expect, test } from 'vitest';
-import { leaderWaitMs } from '../../src/config/config.ts';
+import { leaderWaitTimeoutMs } from '../../src/config/config.ts';
 import { skipUnlessLong } from '../cases.ts';
 import { type Authority, createAuthority } from '../certificates.ts';
 import { freePorts } from '../ports.ts';
@@ -56,7 +56,7 @@ async function answerOf(
     method,
     headers: { 'content-type': 'application/json' },
     // A node that looks for a leader answers sooner than this.
-    signal: AbortSignal.timeout(leaderWaitMs + 2_000),
+    signal: AbortSignal.timeout(leaderWaitTimeoutMs + 2_000),
     ...(body && { body: JSON.stringify(body) }),
   });
   return { status: answer.status, json: (await answer.json()) as Record<string, unknown> };

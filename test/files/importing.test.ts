@@ -1,60 +1,60 @@
 import fc from 'fast-check';
 import { afterAll, beforeAll, expect, it } from 'vitest';
-import { postTo } from '../../src/admin/database-calls.ts';
-import type { RunningNode } from '../../src/admin/running-node.ts';
-import { runningNode } from '../../src/cli/input/node-flags.ts';
+import { createDatabasePostSender } from '../../src/admin/database-calls.ts';
+import type { RunningNodeClient } from '../../src/admin/running-node.ts';
+import { createNodeClientFromFlags } from '../../src/cli/input/node-flags.ts';
 import { ExactNumber } from '../../src/document/json/exact-number.ts';
-import { writeJsonText } from '../../src/document/json/json-text.ts';
+import { stringifyLosslessJson } from '../../src/document/json/json-text.ts';
 import { type ExportOptions, exportDocuments } from '../../src/files/export-documents.ts';
 import { type ImportOptions, importRows } from '../../src/files/import-rows.ts';
-import { readFile } from '../../src/files/read-file.ts';
-import type { ReadOptions } from '../../src/files/rows.ts';
-import type { Post } from '../../src/files/stored-documents.ts';
+import { openImportFile } from '../../src/files/read-file.ts';
+import type { ImportFileOptions } from '../../src/files/rows.ts';
+import type { PostJsonToDatabase } from '../../src/files/stored-documents.ts';
 import { openTestCluster, type TestCluster } from '../../src/testing.ts';
 import { inChunks } from './file-rows.ts';
 
 let cluster: TestCluster;
-let node: RunningNode;
+let node: RunningNodeClient;
 let made = 0;
 
 beforeAll(async () => {
   cluster = await openTestCluster({ nodes: 1 });
-  node = runningNode(new Map([['url', cluster.urls]]), {});
+  node = createNodeClientFromFlags(new Map([['url', cluster.urls]]), {});
 });
 afterAll(() => cluster.close());
 
-async function database(documents: readonly object[] = [], strategy = 'single-leader'): Promise<Post> {
+async function database(documents: readonly object[] = [], strategy = 'single-leader'): Promise<PostJsonToDatabase> {
   made += 1;
   await node.json('PUT', `/d${made}`, { timeoutMs: 60_000, body: { replication: { strategy } } });
-  const post = postTo(node, `/d${made}`);
-  const results = await (await post('/_bulk_docs', writeJsonText({ docs: documents }))).json();
+  const post = createDatabasePostSender(node, `/d${made}`);
+  const results = await (await post('/_bulk_docs', stringifyLosslessJson({ docs: documents }))).json();
   expect(results).toEqual(documents.map(() => expect.objectContaining({ ok: true })));
   return post;
 }
 
-async function imported(post: Post, file: string, options: ImportOptions & ReadOptions = {}) {
+async function imported(post: PostJsonToDatabase, file: string, options: ImportOptions & ImportFileOptions = {}) {
   const said: string[] = [];
   let counts = {};
-  for await (const step of importRows((await readFile(inChunks(file), options)).rows, post, options)) {
+  for await (const step of importRows((await openImportFile(inChunks(file), options)).rows, post, options)) {
     counts = step.counts;
     said.push(...step.remarks.map(({ line, text }) => `${line}: ${text}`));
   }
   return { ...counts, said };
 }
 
-async function exported(post: Post, options: ExportOptions): Promise<string> {
+async function exported(post: PostJsonToDatabase, options: ExportOptions): Promise<string> {
   let file = '';
   for await (const { text } of exportDocuments(post, options)) file += text;
   return file;
 }
 
 /** The documents in the node's own words, without their revisions. */
-async function stored(post: Post): Promise<string> {
+async function stored(post: PostJsonToDatabase): Promise<string> {
   const answer = await post('/_all_docs?include_docs=true&attachments=true', '{}');
   return (await answer.text()).replace(/"(?:_?rev|revpos)":"?[\w-]+"?/g, '');
 }
 
-const linesOf = (rows: readonly unknown[]) => rows.map((row) => `${writeJsonText(row)}\n`).join('');
+const linesOf = (rows: readonly unknown[]) => rows.map((row) => `${stringifyLosslessJson(row)}\n`).join('');
 const attached = { 'a.txt': { content_type: 'text/plain', data: 'aGk=' } };
 const none = { created: 0, unchanged: 0, replaced: 0, bad: 0, said: [] };
 
@@ -107,7 +107,7 @@ it('gives the documents of one run after any breaks and another run', () => {
       for (const { after, batchRowsMax, hasArrived } of broken) {
         let left = after;
         const cut = new Error('cut');
-        const breaking: Post = async (path, json) => {
+        const breaking: PostJsonToDatabase = async (path, json) => {
           if (left-- > 0) return post(path, json);
           if (hasArrived) await (await post(path, json)).text();
           throw cut;
@@ -237,7 +237,7 @@ it('changes only the edited cell when an export of CSV comes back', () => {
   );
 });
 
-it.each<[string, ReadOptions, unknown]>([
+it.each<[string, ImportFileOptions, unknown]>([
   ['_id,n\na,1.234', { text: ['n'] }, '1.234'],
   ['_id,n\na,1.234', { decimal: ',' }, 1234],
   ['_id,n,n.b\na,,2', {}, undefined],
@@ -250,7 +250,8 @@ it.each<[string, ReadOptions, unknown]>([
 it('exports all that a selector finds, and fails when the answer breaks off', async () => {
   const post = await database(Array.from({ length: 60 }, (_, n) => ({ n })));
   expect(JSON.parse(await exported(post, { format: 'json', selector: { n: { $gte: 10 } } }))).toHaveLength(50);
-  const cut: Post = async (path, json) => new Response((await (await post(path, json)).text()).slice(0, -4));
+  const cut: PostJsonToDatabase = async (path, json) =>
+    new Response((await (await post(path, json)).text()).slice(0, -4));
   await expect(exported(cut, { format: 'json' })).rejects.toThrow('cannot be read to its end');
 });
 

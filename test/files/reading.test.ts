@@ -2,11 +2,11 @@ import { gzipSync } from 'node:zlib';
 import fc from 'fast-check';
 import iconv from 'iconv-lite';
 import { describe, expect, it } from 'vitest';
-import { cellOf, textIn } from '../../src/files/csv-cells.ts';
-import { readFile } from '../../src/files/read-file.ts';
-import { contentIds, repeatedIds } from '../../src/files/row-documents.ts';
-import type { ReadOptions } from '../../src/files/rows.ts';
-import { digest128 } from '../../src/runtime/digest.ts';
+import { formatCsvCell, unescapeCsvCell } from '../../src/files/csv-cells.ts';
+import { openImportFile } from '../../src/files/read-file.ts';
+import { createContentHashIdGenerator, createDuplicateIdDetector } from '../../src/files/row-documents.ts';
+import type { ImportFileOptions } from '../../src/files/rows.ts';
+import { sha256Digest128 } from '../../src/runtime/digest.ts';
 import { read } from './file-rows.ts';
 
 const saving = fc.record({
@@ -139,7 +139,7 @@ describe('a file as people save it, in chunks of any length, gives the documents
 const latin = (text: string) => iconv.encode(text, 'windows-1252');
 const stub = '{"_id":"a","_rev":"1-a","_attachments":{"x":{"stub":true}}}';
 
-it.each<[string, string | Uint8Array, ReadOptions, readonly object[], ...RegExp[]]>([
+it.each<[string, string | Uint8Array, ImportFileOptions, readonly object[], ...RegExp[]]>([
   ['zeros in one cell', 'zip\n10115\n01234', {}, [{ zip: '10115' }, { zip: '01234' }]],
   ['a column named as text', 'zip\n10115', { text: ['zip'] }, [{ zip: '10115' }]],
   ['versions', 'v\n1.10\n1.1\n1.20', {}, [{ v: 1.1 }, { v: 1.1 }, { v: 1.2 }], /^note 3: .*"v".*"1.10".*\[text/],
@@ -264,7 +264,7 @@ it('finds the delimiter when the sample ends inside of a long cell', async () =>
 
 it('stops at a number of two meanings that comes after the sampled rows', async () => {
   const sampled = `a;b\n${`${'x'.repeat(100_000)};1\n`.repeat(41)}`;
-  const lastOf = async (rest: string, options?: ReadOptions) => {
+  const lastOf = async (rest: string, options?: ImportFileOptions) => {
     const { bodies, said } = await read(sampled + rest, options);
     return said[0] ?? bodies.at(-1);
   };
@@ -309,7 +309,8 @@ it("makes plain values of mongoexport's types", async () => {
 it('gives each row its own id, also beyond the rows that it counts, and the same ids in any order', () =>
   fc.assert(
     fc.property(fc.array(fc.nat(5)), fc.nat(6), (numbers, countedMax) => {
-      const ids = (rows: number[], max: number) => rows.map((n) => ({ n })).map(contentIds(digest128, max));
+      const ids = (rows: number[], max: number) =>
+        rows.map((n) => ({ n })).map(createContentHashIdGenerator(sha256Digest128, max));
       expect(new Set(ids(numbers, countedMax)).size).toBe(numbers.length);
       expect(ids(numbers.toReversed(), 6).sort()).toEqual(ids(numbers, 6).sort());
     }),
@@ -319,7 +320,7 @@ it('names a repeated id among those that it remembers, and says where it stops r
   const [a, b] = ['a', 'b'].map((end) => 'x'.repeat(40) + end);
   const found = [a!, b!, 'c', 'c', b!]
     .map((id, at) => ({ kind: 'document', line: at + 1, id, document: {} }) as const)
-    .flatMap(repeatedIds(digest128, 2));
+    .flatMap(createDuplicateIdDetector(sha256Digest128, 2));
   expect(found.map(({ kind, line }) => `${kind} ${line}`).join()).toBe(
     'document 1,note 2,document 2,document 3,document 4,bad 5',
   );
@@ -338,8 +339,8 @@ it('writes no text as a cell that a spreadsheet runs or takes for a number, and 
     fc.property(
       texts.map((parts) => parts.join('')),
       (text) => {
-        const cell = cellOf(text, false);
-        expect(textIn(cell)).toBe(text);
+        const cell = formatCsvCell(text, false);
+        expect(unescapeCsvCell(cell)).toBe(text);
         if (/^="[^"]*"$/.test(cell)) return;
         expect(cell).not.toMatch(/^\s*[=+\-@]|^\t|^TRUE$/);
         expect(Number(cell.trim() || 'empty')).toBeNaN();
@@ -362,7 +363,7 @@ it.each([
       isCancelled = true;
     },
   });
-  const { rows } = await readFile(stream);
+  const { rows } = await openImportFile(stream);
   expect((await rows.next()).value).toMatchObject({ kind: 'document' });
   await rows.return(undefined);
   expect(isCancelled).toBe(true);

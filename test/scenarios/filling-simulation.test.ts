@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest';
-import { type Decisions, fillingBugs, productionDecisions } from '../../simulation/filling/canaries.ts';
-import { fillingProfile, runFilling } from '../../simulation/filling/run.ts';
+import { type BootstrapDecisions, bootstrapBugs, productionDecisions } from '../../simulation/filling/canaries.ts';
+import { bootstrapProfile, runBootstrap } from '../../simulation/filling/run.ts';
 import { renderFailure } from '../../simulation/report.ts';
 import { nodesOfSeed } from '../../simulation/run.ts';
 import { expectCaught } from './planted-bugs.ts';
@@ -8,8 +8,8 @@ import { expectCaught } from './planted-bugs.ts';
 const seconds = 10;
 const seeds = Array.from({ length: 60 }, (_, at) => at + 1);
 
-function runSeed(seed: number, canary: Partial<Decisions> = {}) {
-  return runFilling({
+function runSeed(seed: number, canary: Partial<BootstrapDecisions> = {}) {
+  return runBootstrap({
     seed,
     seconds,
     nodes: nodesOfSeed(seed),
@@ -20,7 +20,7 @@ function runSeed(seed: number, canary: Partial<Decisions> = {}) {
 describe('simulation of nodes that are emptied, join and move while databases are dropped', () => {
   it('keeps every promise', () => {
     for (const seed of seeds) {
-      const command = { seed, seconds, profile: fillingProfile, nodes: nodesOfSeed(seed), canary: undefined };
+      const command = { seed, seconds, profile: bootstrapProfile, nodes: nodesOfSeed(seed), canary: undefined };
       expect(renderFailure({ result: runSeed(seed), command, commit: 'this', traceLines: 30 })).toBeUndefined();
     }
   });
@@ -29,7 +29,7 @@ describe('simulation of nodes that are emptied, join and move while databases ar
     expect(runSeed(3).world.trace.fingerprint()).toBe(runSeed(3).world.trace.fingerprint());
   });
 
-  it.each(Object.entries(fillingBugs))('catches the planted bug %s', (_name, bug) => {
+  it.each(Object.entries(bootstrapBugs))('catches the planted bug %s', (_name, bug) => {
     expectCaught({ ...bug, seedsMax: seeds.length }, (seed) =>
       runSeed(seed, bug.canary).failure?.violations.some(({ checker }) => checker === bug.checker),
     );

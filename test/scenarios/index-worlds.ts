@@ -3,23 +3,28 @@
  * database of a node can change, a random one at a time.
  */
 
-import { setImmediate as nextTurn } from 'node:timers/promises';
+import { setImmediate as nextTick } from 'node:timers/promises';
 import type { SeededRandom } from '../../simulation/random.ts';
 import type { Cluster } from '../../src/cluster/cluster.ts';
 import type { Database } from '../../src/database/database.ts';
 import { type Databases, openDatabases } from '../../src/database/databases.ts';
-import type { AckSettings, Replication } from '../../src/database/model.ts';
+import type { AckSettings, DatabaseReplicationConfig } from '../../src/database/model.ts';
 import type { Revision } from '../../src/document/graph/revision.ts';
-import { settingsFrom } from '../../src/leaderless/core/presets.ts';
-import { asIndex, asTerm } from '../../src/log/group/raft/entry.ts';
-import { digest128 } from '../../src/runtime/digest.ts';
+import { buildLeaderlessSettings } from '../../src/leaderless/core/presets.ts';
+import { asLogIndex, asRaftTerm } from '../../src/log/group/raft/entry.ts';
+import { sha256Digest128 } from '../../src/runtime/digest.ts';
 import { systemClock } from '../../src/runtime/system-clock.ts';
 import { systemRandom } from '../../src/runtime/system-random.ts';
 import { createMemoryStore, type MemoryStore } from '../../src/store/memory-store.ts';
-import type { Operation } from '../../src/store/store.ts';
-import { arrival, collect, edit } from '../support/memory-database.ts';
-import { applyInBatches, openReplica, TestLog, type TestReplica } from '../support/scripted-log.ts';
-import { transfer } from '../support/state-transfer.ts';
+import type { StoreOperation } from '../../src/store/store.ts';
+import { collectBatches, documentEdit, replicatedRevision } from '../support/memory-database.ts';
+import {
+  applyEntriesInBatches,
+  openScriptedFollower,
+  type ScriptedLogReplica,
+  ScriptedRaftLog,
+} from '../support/scripted-log.ts';
+import { transferSnapshot } from '../support/state-transfer.ts';
 
 export const databaseName = 'films';
 const documents = ['a', 'b', 'c', 'd', 'e', 'f', 'g', 'h'];
@@ -65,26 +70,28 @@ function writesTo(random: SeededRandom, database: () => Database) {
   const some = () => leavesOf(database(), random.pick(documents));
   const write = () => {
     const { id, winner } = some();
-    return database().edit([edit(id, someBody(random), winner)]);
+    return database().edit([documentEdit(id, someBody(random), winner)]);
   };
   return {
     write,
     writeAgain: write,
     writeMany: () =>
-      database().edit(documents.map((id) => edit(id, someBody(random), leavesOf(database(), id).winner))),
+      database().edit(documents.map((id) => documentEdit(id, someBody(random), leavesOf(database(), id).winner))),
     remove: () => {
       const { id, winner } = some();
-      return winner === undefined ? write() : database().edit([edit(id, {}, winner, true)]);
+      return winner === undefined ? write() : database().edit([documentEdit(id, {}, winner, true)]);
     },
     /** A branch that was made elsewhere may win or lose against the one here. */
     branch: () => {
       const digests = Array.from({ length: random.between(1, revisionsMax) }, () => random.hex(16));
       const { id } = some();
-      return database().insert([arrival(id, digests.length, digests, someBody(random), random.chance(0.2))]);
+      return database().insert([replicatedRevision(id, digests.length, digests, someBody(random), random.chance(0.2))]);
     },
     merge: () => {
       const { id, live, winner } = some();
-      return database().edit([{ ...edit(id, someBody(random), winner), ...(live.length > 1 && { sides: live }) }]);
+      return database().edit([
+        { ...documentEdit(id, someBody(random), winner), ...(live.length > 1 && { sides: live }) },
+      ]);
     },
     purge: () => {
       const { id, live } = some();
@@ -92,16 +99,16 @@ function writesTo(random: SeededRandom, database: () => Database) {
     },
     compact: async () => {
       database().compact();
-      while ((await database().info()).compactRunning) await nextTurn();
+      while ((await database().info()).compactRunning) await nextTick();
     },
   };
 }
 
 // --- a database whose replica takes writes itself
 
-function leaderless(random: SeededRandom): Replication {
+function leaderless(random: SeededRandom): DatabaseReplicationConfig {
   const resolver = random.pick(['siblings', 'last-write-wins', 'merge'] as const);
-  return { strategy: 'leaderless', reference: 1, identity: 'f00', settings: settingsFrom({ resolver }, 3) };
+  return { strategy: 'leaderless', reference: 1, identity: 'f00', settings: buildLeaderlessSettings({ resolver }, 3) };
 }
 
 /** A multi-leader or leaderless database. Its disk may lose what it had synced, or be put back from an older copy. */
@@ -113,11 +120,11 @@ export async function openWritingWorld(
     incarnation: random.hex(8),
     replication: strategy === 'leaderless' ? leaderless(random) : ({ strategy } as const),
   };
-  let store = createMemoryStore({ sync: () => nextTurn() });
+  let store = createMemoryStore({ sync: () => nextTick() });
   const openOn = (opened: MemoryStore) =>
     openDatabases({
       store: opened,
-      digest: digest128,
+      digest: sha256Digest128,
       clock: systemClock,
       random: systemRandom,
       node: 'n1',
@@ -162,10 +169,10 @@ export async function openWritingWorld(
 }
 
 async function copyOf(store: MemoryStore): Promise<MemoryStore> {
-  const operations: Operation[] = [];
-  for (const { key, value } of await collect(store.scan({ from: new Uint8Array(), to: Uint8Array.of(0xff) })))
+  const operations: StoreOperation[] = [];
+  for (const { key, value } of await collectBatches(store.scan({ from: new Uint8Array(), to: Uint8Array.of(0xff) })))
     operations.push({ kind: 'put', key, value });
-  const copy = createMemoryStore({ sync: () => nextTurn() });
+  const copy = createMemoryStore({ sync: () => nextTick() });
   await copy.commit(operations);
   return copy;
 }
@@ -186,44 +193,44 @@ async function collectDeleted(database: Database): Promise<[string, Revision[]][
 const ack: AckSettings = { policy: 'semi-sync', followers: 'majority', onTimeout: 'block', timeoutMs: 1_000 };
 
 interface Side {
-  readonly log: TestLog;
-  readonly leader: TestReplica & { readonly cluster: Cluster };
+  readonly log: ScriptedRaftLog;
+  readonly leader: ScriptedLogReplica & { readonly cluster: Cluster };
 }
 
 async function openSide(): Promise<Side> {
-  const log = new TestLog();
+  const log = new ScriptedRaftLog();
   const leader = await log.openLeader();
   await leader.cluster.createDatabase(databaseName, { strategy: 'single-leader', ack });
-  await log.settled();
+  await log.whenApplied();
   return { log, leader };
 }
 
 /** A follower, which applies the log, fetches states, and finds itself on the lost side of a forced promotion. */
 export async function openFollowingWorld(random: SeededRandom): Promise<IndexWorld> {
   let side = await openSide();
-  let follower = await openReplica();
+  let follower = await openScriptedFollower();
   let forcedTerm = 1_000;
   const follow = async () => {
     const { log } = side;
-    await log.settled();
+    await log.whenApplied();
     const next = log.entries.slice(follower.catalog.appliedIndex());
-    await applyInBatches(follower, next.slice(0, random.between(1, next.length)), [random.between(1, 5)]);
+    await applyEntriesInBatches(follower, next.slice(0, random.between(1, next.length)), [random.between(1, 5)]);
   };
   const fetchState = async (scope: 'changes' | 'whole') => {
-    await side.log.settled();
-    await transfer({ from: side.leader, to: follower, scope });
+    await side.log.whenApplied();
+    await transferSnapshot({ from: side.leader, to: follower, scope });
   };
   await follow();
   const writes = writesTo(random, () => side.leader.databases.get(databaseName));
   const faults: Actions = {
     restart: async () => {
-      follower = await openReplica(follower.store.crash());
+      follower = await openScriptedFollower(follower.store.crash());
     },
     fetchChanges: () => fetchState('changes'),
     fetchWhole: () => fetchState('whole'),
     forcePromotion: async () => {
       forcedTerm += 1;
-      const forced = { index: asIndex(side.log.entries.length), term: asTerm(forcedTerm) };
+      const forced = { index: asLogIndex(side.log.entries.length), term: asRaftTerm(forcedTerm) };
       await side.leader.catalog.enterLineage(forced);
       await follower.catalog.enterLineage(forced);
     },

@@ -10,15 +10,15 @@
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { setImmediate as nextTurn } from 'node:timers/promises';
+import { setImmediate as nextTick } from 'node:timers/promises';
 import { afterAll, describe, expect, it } from 'vitest';
 import { SeededRandom } from '../../simulation/random.ts';
 import type { Database } from '../../src/database/database.ts';
 import type { Databases } from '../../src/database/databases.ts';
-import type { IndexedPlace } from '../../src/database/feed/index-feed.ts';
+import type { IndexFeedPosition } from '../../src/database/feed/index-feed.ts';
 import { renderDocument } from '../../src/document/document.ts';
-import { NodeIndexes } from '../../src/indexes/indexes.ts';
-import { compareValues } from '../../src/query/collation.ts';
+import { IndexManager } from '../../src/indexes/indexes.ts';
+import { compareCollatedStrictly } from '../../src/query/collation.ts';
 import { systemClock } from '../../src/runtime/system-clock.ts';
 import type { IndexDefinition } from '../../src/services/indexes.ts';
 import { databaseName, type IndexWorld, openFollowingWorld, openWritingWorld } from './index-worlds.ts';
@@ -69,7 +69,7 @@ const indexes: readonly {
 
 const directory = mkdtempSync(join(tmpdir(), 'tercet-indexes-'));
 let world: IndexWorld;
-const nodeIndexes = new NodeIndexes({
+const nodeIndexes = new IndexManager({
   directory,
   clock: systemClock,
   databases: {
@@ -89,7 +89,7 @@ async function scanned(database: Database, rowsOf: (film: Film) => readonly Row[
     for (const { document } of part)
       if (document !== undefined)
         rows.push(...rowsOf(JSON.parse(Buffer.from(renderDocument(document)).toString()) as Film));
-  return rows.sort((a, b) => compareValues([a.key, a.id], [b.key, b.id]));
+  return rows.sort((a, b) => compareCollatedStrictly([a.key, a.id], [b.key, b.id]));
 }
 
 async function indexed(database: Database, definition: IndexDefinition): Promise<readonly Row[]> {
@@ -117,7 +117,7 @@ async function differenceIn(seed: number, open: Open, bug: Bug = (database) => d
       const wanted = await scanned(database, rowsOf);
       steps.push(`read ${at}`);
       // A write can be read a moment before it has its place.
-      await nextTurn();
+      await nextTick();
       // The node has settled conflicts meanwhile, so the scan may be of a later state.
       if (database.place !== place) continue;
       if (JSON.stringify(found) !== JSON.stringify(wanted)) return { seed, steps, found, wanted };
@@ -145,10 +145,10 @@ describe.each(Object.entries(worlds))('the indexes of %s', (_, open) => {
 });
 
 /** Changes how far an index is said to have come when it asks for the changes since. */
-function saying(change: (seen: IndexedPlace, database: Database) => IndexedPlace): Bug {
+function saying(change: (seen: IndexFeedPosition, database: Database) => IndexFeedPosition): Bug {
   return (database) => {
     const { feed } = database;
-    const indexFeed = (seen: IndexedPlace | undefined) => feed.indexFeed(seen && change(seen, database));
+    const indexFeed = (seen: IndexFeedPosition | undefined) => feed.indexFeed(seen && change(seen, database));
     return replacing(database, 'feed', replacing(feed, 'indexFeed', indexFeed));
   };
 }

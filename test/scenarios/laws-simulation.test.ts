@@ -1,14 +1,14 @@
 import { describe, expect, it } from 'vitest';
 import { lawBugs } from '../../simulation/laws/canaries.ts';
 import { runLaws } from '../../simulation/laws/run.ts';
-import { strategyNames } from '../../src/config/strategies.ts';
+import { replicationStrategyNames } from '../../src/config/strategies.ts';
 import { expectCaught } from './planted-bugs.ts';
 
 const seconds = 0.5;
 /** Seed 18 has a write on a side whose generation is below that of the write before it. */
 const seeds = [1, 2, 3, 4, 5, 6, 7, 18];
 
-describe.each(strategyNames)('simulation of the rules in a %s database', (strategy) => {
+describe.each(replicationStrategyNames)('simulation of the rules in a %s database', (strategy) => {
   it.each(['merge', 'last-write-wins'] as const)('keeps the law of %s', (rule) => {
     for (const seed of seeds)
       expect(runLaws({ seed, strategy, rule, seconds }).failure, `seed ${seed}`).toBeUndefined();

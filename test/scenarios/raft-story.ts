@@ -11,34 +11,34 @@
  * Heartbeats are left out, as are answers to them: they would drown the story.
  */
 
-import { asTerm } from '../../src/log/group/raft/entry.ts';
+import { asRaftTerm } from '../../src/log/group/raft/entry.ts';
 import type { RaftEffect, RaftEvent } from '../../src/log/group/raft/events.ts';
 import type { MembershipChange } from '../../src/log/group/raft/membership.ts';
-import type { Replica, TestGroup } from '../support/raft-cores.ts';
+import type { TestRaftCore, TestRaftCoreGroup } from '../support/raft-cores.ts';
 import {
-  crash,
-  createGroup,
-  cut,
-  fetchState,
+  addRaftCore,
+  crashRaftCore,
+  createRaftCoreGroup,
+  expireElectionTimer,
   flushDisk,
-  give,
-  groupWith,
-  heal,
-  join,
-  logOf,
-  members,
+  formatRaftLog,
+  giveRaftEvent,
+  groupWithLogs,
+  healPartitions,
+  installSnapshotFrom,
   nodeId,
+  parseRaftMembers,
+  partitionPair,
   proposeText,
-  replicaOf,
-  restart,
-  settle,
-  tick,
-  timeOut,
+  raftCoreNamed,
+  restartRaftCore,
+  runUntilIdle,
+  tickGroup,
 } from '../support/raft-cores.ts';
 import { describeEffect } from './raft-trace.ts';
 
 interface Story {
-  group: TestGroup;
+  group: TestRaftCoreGroup;
   /** Happened since the last command. */
   lines: string[];
   requests: number;
@@ -57,7 +57,7 @@ const changeKinds: Readonly<Record<string, Change>> = {
 
 /** `> group n1 n2 w1:witness` */
 function startGroup(story: Story, names: readonly string[]): void {
-  story.group = createGroup({
+  story.group = createRaftCoreGroup({
     names: names.filter((name) => name !== 'appointed'),
     ...setupOf(story, names),
   });
@@ -68,7 +68,7 @@ function startWithLogs(story: Story, words: readonly string[]): void {
   const pairs = words.map((word) => word.split('=') as [string, string]);
   const term = Number(pairs.find(([name]) => name === 'term')?.[1]);
   const logs = pairs.filter(([name]) => name !== 'term').map(([name, terms]) => [name, numbers(terms)]);
-  story.group = groupWith(Object.fromEntries(logs), { term, ...setupOf(story, words) });
+  story.group = groupWithLogs(Object.fromEntries(logs), { term, ...setupOf(story, words) });
 }
 
 function numbers(text: string): number[] {
@@ -76,7 +76,7 @@ function numbers(text: string): number[] {
 }
 
 function setupOf(story: Story, words: readonly string[]) {
-  const observe = (replica: Replica, effect: RaftEffect) => {
+  const observe = (replica: TestRaftCore, effect: RaftEffect) => {
     const line = describeEffect(replica, effect);
     if (line !== undefined) story.lines.push(line);
   };
@@ -88,14 +88,14 @@ function setupOf(story: Story, words: readonly string[]) {
 
 function ask(story: Story, name: string | undefined, request: (id: number) => RaftEvent): void {
   story.requests += 1;
-  give(story.group, replicaOf(story.group, name ?? ''), request(story.requests));
+  giveRaftEvent(story.group, raftCoreNamed(story.group, name ?? ''), request(story.requests));
 }
 
 function show(story: Story): void {
   for (const replica of story.group.replicas.values()) {
     const { raft, isUp, id } = replica;
     const state = isUp ? raft.role.kind : 'down';
-    const facts = [`${id} ${state}`, `term ${raft.term}`, `commit ${raft.commit}`, `log ${logOf(replica)}`];
+    const facts = [`${id} ${state}`, `term ${raft.term}`, `commit ${raft.commit}`, `log ${formatRaftLog(replica)}`];
     story.lines.push(facts.join(', '));
   }
 }
@@ -103,23 +103,28 @@ function show(story: Story): void {
 const commands: Readonly<Record<string, Command>> = {
   group: startGroup,
   logs: startWithLogs,
-  'time-out': ({ group }, [name]) => timeOut(group, name ?? ''),
-  ticks: ({ group }, [count]) => tick(group, Number(count)),
-  settle: ({ group }) => settle(group),
-  disk: ({ group }, [name]) => flushDisk(group, replicaOf(group, name ?? '')),
-  cut: ({ group }, [one, other]) => cut(group, one ?? '', other ?? ''),
-  heal: ({ group }) => heal(group),
-  crash: ({ group }, [name]) => crash(replicaOf(group, name ?? '')),
-  restart: ({ group }, [name]) => restart(group, replicaOf(group, name ?? '')),
-  join: ({ group }, [name]) => void join(group, nodeId(name ?? '')),
+  'time-out': ({ group }, [name]) => expireElectionTimer(group, name ?? ''),
+  ticks: ({ group }, [count]) => tickGroup(group, Number(count)),
+  settle: ({ group }) => runUntilIdle(group),
+  disk: ({ group }, [name]) => flushDisk(group, raftCoreNamed(group, name ?? '')),
+  cut: ({ group }, [one, other]) => partitionPair(group, one ?? '', other ?? ''),
+  heal: ({ group }) => healPartitions(group),
+  crash: ({ group }, [name]) => crashRaftCore(raftCoreNamed(group, name ?? '')),
+  restart: ({ group }, [name]) => restartRaftCore(group, raftCoreNamed(group, name ?? '')),
+  join: ({ group }, [name]) => void addRaftCore(group, nodeId(name ?? '')),
   propose: ({ group }, [name, text]) => void proposeText(group, name ?? '', text ?? ''),
   fetch: ({ group }, [name, from]) =>
-    void fetchState(group, replicaOf(group, name ?? ''), replicaOf(group, from ?? '')),
+    void installSnapshotFrom(group, raftCoreNamed(group, name ?? ''), raftCoreNamed(group, from ?? '')),
   transfer: (story, [name, to]) =>
     ask(story, name, (id) => ({ kind: 'transfer', id, to: to === undefined ? undefined : nodeId(to) })),
   promote: (story, [name]) => ask(story, name, (id) => ({ kind: 'promote', id })),
   force: (story, [name, term, ...names]) =>
-    ask(story, name, (id) => ({ kind: 'force', id, term: asTerm(Number(term)), members: members(...names) })),
+    ask(story, name, (id) => ({
+      kind: 'force',
+      id,
+      term: asRaftTerm(Number(term)),
+      members: parseRaftMembers(...names),
+    })),
   change: (story, [name, kind, node]) =>
     ask(story, name, (id) => ({
       kind: 'change_membership',
@@ -131,7 +136,7 @@ const commands: Readonly<Record<string, Command>> = {
 
 /** The transcript as it would read now. Remarks and blank lines stay where they are. */
 export function retell(transcript: string): string {
-  const story: Story = { group: createGroup({ names: ['n1'] }), lines: [], requests: 0 };
+  const story: Story = { group: createRaftCoreGroup({ names: ['n1'] }), lines: [], requests: 0 };
   const told: string[] = [];
   for (const line of transcript.trimEnd().split('\n')) {
     if (line.startsWith('>')) told.push(line, ...run(story, line.slice(1).trim()));

@@ -1,12 +1,12 @@
 /** Says in one line what a Raft core did; its own words, so that a change of names in the code changes no story. */
 
-import type { Entry, LogPosition } from '../../src/log/group/raft/entry.ts';
-import type { LogWrite, RaftEffect, RaftNotice } from '../../src/log/group/raft/events.ts';
+import type { LogPosition, RaftLogEntry } from '../../src/log/group/raft/entry.ts';
+import type { RaftEffect, RaftLogWrite, RaftNotice } from '../../src/log/group/raft/events.ts';
 import type { RaftMessage } from '../../src/log/group/raft/messages.ts';
-import type { Replica } from '../support/raft-cores.ts';
+import type { TestRaftCore } from '../support/raft-cores.ts';
 
 /** Undefined for what a story does not need. */
-export function describeEffect({ id }: Replica, effect: RaftEffect): string | undefined {
+export function describeEffect({ id }: TestRaftCore, effect: RaftEffect): string | undefined {
   switch (effect.kind) {
     case 'persist':
       return `${id} writes ${describeWrite(effect.write)}`;
@@ -27,11 +27,11 @@ function describePosition({ index, term }: LogPosition): string {
   return `${index}:${term}`;
 }
 
-function describeEntries(entries: readonly Entry[]): string {
+function describeEntries(entries: readonly RaftLogEntry[]): string {
   return entries.map((entry) => `${describePosition(entry)}${describeBody(entry)}`).join(' ');
 }
 
-function describeBody({ body }: Entry): string {
+function describeBody({ body }: RaftLogEntry): string {
   switch (body.kind) {
     case 'data':
       return `(${new TextDecoder().decode(body.data)})`;
@@ -44,7 +44,7 @@ function describeBody({ body }: Entry): string {
   }
 }
 
-function describeWrite({ hardState, reset, truncateFrom, entries, start }: LogWrite): string {
+function describeWrite({ hardState, reset, truncateFrom, entries, start }: RaftLogWrite): string {
   const parts = [
     hardState === undefined ? '' : `term ${hardState.term} vote ${hardState.vote ?? 'nobody'}`,
     hardState === undefined || hardState.lineage === 0 ? '' : `lineage ${hardState.lineage}`,
@@ -57,16 +57,16 @@ function describeWrite({ hardState, reset, truncateFrom, entries, start }: LogWr
 }
 
 function describeMessage(message: RaftMessage): string | undefined {
-  const verdict = (granted: boolean) => (granted ? 'yes' : 'no');
+  const yesOrNo = (granted: boolean) => (granted ? 'yes' : 'no');
   switch (message.kind) {
     case 'pre_vote_request':
       return `would you vote for me in ${message.term + 1}? my log ends ${describePosition(message.last)}`;
     case 'pre_vote_response':
-      return `I would: ${verdict(message.granted)}`;
+      return `I would: ${yesOrNo(message.granted)}`;
     case 'vote_request':
       return `vote for me in ${message.term} (${message.reason}), my log ends ${describePosition(message.last)}`;
     case 'vote_response':
-      return `my vote in ${message.term}: ${verdict(message.granted)}`;
+      return `my vote in ${message.term}: ${yesOrNo(message.granted)}`;
     case 'append_request': {
       const what = message.entries.length === 0 ? 'nothing' : describeEntries(message.entries);
       return `after ${describePosition(message.previous)} comes ${what}, commit ${message.commit}`;

@@ -5,10 +5,10 @@
 
 import fc from 'fast-check';
 import { expect, test } from 'vitest';
-import { type Checkpoint, compareCheckpoints } from '../../src/replicator/core/checkpoint.ts';
-import { createReplicator, step } from '../../src/replicator/core/replicator.ts';
+import { compareCheckpoints, type ReplicationCheckpoint } from '../../src/replicator/core/checkpoint.ts';
+import { createReplicatorState, stepReplicator } from '../../src/replicator/core/replicator.ts';
 import type {
-  Effect,
+  ReplicatorEffect,
   ReplicatorEvent,
   ReplicatorOptions,
   ReplicatorState,
@@ -39,7 +39,7 @@ function randomFrom(seed: number): () => number {
   };
 }
 
-type Working = Extract<Effect, { readonly attempt: number }>;
+type Working = Extract<ReplicatorEffect, { readonly attempt: number }>;
 
 /** A source with a feed, a target that may lose what is not committed, and whatever a replicator left behind. */
 class World {
@@ -49,8 +49,8 @@ class World {
   sequence = 0;
   durable = new Set<string>();
   volatile = new Set<string>();
-  sourceCheckpoint: Checkpoint | undefined;
-  targetCheckpoint: Checkpoint | undefined;
+  sourceCheckpoint: ReplicationCheckpoint | undefined;
+  targetCheckpoint: ReplicationCheckpoint | undefined;
   now = 0;
   sessions = 0;
   state: ReplicatorState;
@@ -62,7 +62,7 @@ class World {
   constructor(seed: number, options: ReplicatorOptions) {
     this.#random = randomFrom(seed);
     this.#options = options;
-    this.state = createReplicator(options, 'session0', 0);
+    this.state = createReplicatorState(options, 'session0', 0);
   }
 
   draw(): number {
@@ -85,7 +85,7 @@ class World {
     this.wakeAt = [];
     this.batches.clear();
     this.sessions += 1;
-    this.state = createReplicator(this.#options, `session${this.sessions}`, this.now);
+    this.state = createReplicatorState(this.#options, `session${this.sessions}`, this.now);
     this.tell({ kind: 'start', now: this.now });
   }
 
@@ -95,7 +95,7 @@ class World {
   }
 
   tell(event: ReplicatorEvent): void {
-    const { state, effects } = step(this.state, event);
+    const { state, effects } = stepReplicator(this.state, event);
     this.state = state;
     for (const effect of effects) {
       if (effect.kind === 'abandon') this.pending = [];
@@ -105,7 +105,7 @@ class World {
   }
 
   /** One random thing happens. */
-  turn(faults: boolean): void {
+  step(faults: boolean): void {
     this.now += 1;
     if (this.wakeAt.some((at) => at <= this.now)) {
       this.wakeAt = this.wakeAt.filter((at) => at > this.now);
@@ -167,7 +167,7 @@ class World {
     }
   }
 
-  #readChanges(effect: Extract<Effect, { readonly kind: 'read_changes' }>): void {
+  #readChanges(effect: Extract<ReplicatorEffect, { readonly kind: 'read_changes' }>): void {
     const all = [...this.feed].filter(([, place]) => place > Number(effect.since));
     if (effect.wait && all.length === 0) {
       this.pending.push(effect); // Nothing yet: the feed goes on waiting.
@@ -219,14 +219,14 @@ function runStorm(seed: number, continuous: boolean): World {
   const world = new World(seed, { ...baseOptions, continuous });
   for (let write = 0; write < 20; write++) world.writeToSource();
   world.start();
-  for (let turn = 0; turn < 400; turn++) {
+  for (let step = 0; step < 400; step++) {
     if (world.chance(0.1)) world.writeToSource();
     const accident = world.draw();
     // The target's process is killed: the replicator sees its connections break, here as a start of its own.
     if (accident < 0.01) world.crashTarget();
     if (accident < 0.02) world.start();
     if (world.state.phase.kind === 'ended') world.start();
-    world.turn(true);
+    world.step(true);
     world.checkCheckpoints();
   }
   return world;
@@ -238,8 +238,8 @@ test('whatever fails in whatever order, no checkpoint is ahead of what is durabl
       const world = runStorm(seed, continuous);
       // A one-shot run that began during the storm ends with what was there at its start; a new one takes the rest.
       if (!continuous) world.start();
-      for (let turn = 0; turn < 1_000 && !isDone(world, continuous); turn++) {
-        world.turn(false);
+      for (let step = 0; step < 1_000 && !isDone(world, continuous); step++) {
+        world.step(false);
         world.checkCheckpoints();
       }
       expect(world.missing()).toEqual([]);
@@ -258,7 +258,7 @@ test('a calm continuous replication saves its last place although nothing more h
   const world = new World(1, { ...baseOptions, continuous: true });
   for (let write = 0; write < 10; write++) world.writeToSource();
   world.start();
-  for (let turn = 0; turn < 200; turn++) world.turn(false);
+  for (let step = 0; step < 200; step++) world.step(false);
   expect(world.sourceCheckpoint?.source_last_seq).toBe(String(world.sequence));
   expect(world.targetCheckpoint).toEqual(world.sourceCheckpoint);
 });
@@ -267,7 +267,7 @@ test('the checker sees a target that lost what it had called durable', () => {
   const world = new World(1, baseOptions);
   for (let write = 0; write < 10; write++) world.writeToSource();
   world.start();
-  for (let turn = 0; turn < 200; turn++) world.turn(false);
+  for (let step = 0; step < 200; step++) world.step(false);
   world.checkCheckpoints();
   world.durable.clear();
   expect(() => world.checkCheckpoints()).toThrow('skips');

@@ -2,10 +2,10 @@ import { describe, expect, it } from 'vitest';
 import { nodesOfSeed } from '../../simulation/run.ts';
 import { type StreamBug, streamBugNamed, streamBugs } from '../../simulation/stream/canaries.ts';
 import { runStream, streamProfiles } from '../../simulation/stream/run.ts';
-import type { Topology } from '../../src/config/config.ts';
+import type { ReplicationTopology } from '../../src/config/config.ts';
 import { expectCaught } from './planted-bugs.ts';
 
-function run(seed: number, topology: Topology, bug?: StreamBug) {
+function run(seed: number, topology: ReplicationTopology, bug?: StreamBug) {
   return runStream({ seed, nodes: nodesOfSeed(seed), seconds: 3, topology, bug });
 }
 

@@ -4,7 +4,7 @@ import { mkdir, rm, stat, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 
 /** Changes the store later than it was made, as a node does when it starts. */
-export async function useStore(dataDirectory: string): Promise<void> {
+export async function touchStoreDirectory(dataDirectory: string): Promise<void> {
   const level = join(dataDirectory, 'level');
   await mkdir(level, { recursive: true });
   for (;;) {

@@ -2,14 +2,14 @@
 
 import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
-import { levelTuning, openLevel } from '../../src/store/level-open.ts';
+import { levelDbTuning, openLevelDb } from '../../src/store/level-open.ts';
 import { makeDirectory } from '../../src/store/make-directory.ts';
-import type { Entry } from '../../src/store/store.ts';
+import type { StoreEntry } from '../../src/store/store.ts';
 
-export async function writeFormat1(directory: string, entries: readonly Entry[]): Promise<void> {
+export async function writeFormat1DataDirectory(directory: string, entries: readonly StoreEntry[]): Promise<void> {
   makeDirectory(directory);
   await writeFile(join(directory, 'FORMAT'), '{"format":1,"created_by":"0.1.0","identity":"one"}\n');
-  const level = await openLevel(join(directory, 'level'), levelTuning);
+  const level = await openLevelDb(join(directory, 'level'), levelDbTuning);
   for (const [number, { key, value }] of entries.entries()) {
     const commitNumber = Buffer.alloc(8);
     commitNumber.writeBigUInt64BE(BigInt(number + 1));

@@ -2,26 +2,31 @@
 
 import { randomUUID } from 'node:crypto';
 import { failure } from '../../src/errors/errors.ts';
-import { type CommittedEntry, type Group, type GroupOptions, openGroup } from '../../src/log/group/group.ts';
-import type { AckRule } from '../../src/log/group/raft/ack-policy.ts';
+import {
+  type CommittedLogEntry,
+  openRaftGroup,
+  type RaftGroup,
+  type RaftGroupOptions,
+} from '../../src/log/group/group.ts';
+import type { AckPolicyWithTimeout } from '../../src/log/group/raft/ack-policy.ts';
 import { raftDefaults } from '../../src/log/group/raft/state.ts';
-import type { GroupSettings } from '../../src/log/group/settings.ts';
-import type { StateMachine } from '../../src/log/group/state-machine.ts';
+import type { RaftGroupSettings } from '../../src/log/group/settings.ts';
+import type { RaftStateMachine } from '../../src/log/group/state-machine.ts';
 import { PeerRefusal } from '../../src/peers/peer-acceptor.ts';
-import type { Log } from '../../src/runtime/log.ts';
+import type { Logger } from '../../src/runtime/log.ts';
 import { systemClock } from '../../src/runtime/system-clock.ts';
 import { systemRandom } from '../../src/runtime/system-random.ts';
 import { createMemoryStore, type MemoryStore } from '../../src/store/memory-store.ts';
-import type { Entry } from '../../src/store/store.ts';
-import { closeTestNodes, link, startNode, type TestNode, until } from './peer-nodes.ts';
+import type { StoreEntry } from '../../src/store/store.ts';
+import { closePeerNodes, linkPeerNodes, type PeerTestNode, retryUntilPassing, startPeerNode } from './peer-nodes.ts';
 
-export const quick: GroupSettings = {
+export const fastRaftGroupSettings: RaftGroupSettings = {
   tickMs: 10,
   raft: { ...raftDefaults, electionTicksMin: 15, electionTicksMax: 30 },
   readMsMax: 4_000,
   handOverMsMax: 1_000,
   absentThirdMsMax: 300_000,
-  acquaintanceMsMax: 2_000,
+  helloWaitMsMax: 2_000,
   retryMs: 20,
   askRemovalMs: 100,
   logEntriesKept: 1_000,
@@ -30,19 +35,19 @@ export const quick: GroupSettings = {
   logBytesMax: 256_000_000,
 };
 
-export const byMajority: AckRule = {
+export const ackByMajority: AckPolicyWithTimeout = {
   policy: { kind: 'semi_sync', followers: 'majority' },
   onTimeout: 'block',
   timeoutTicks: 1,
 };
 
-export const byLeader: AckRule = { policy: { kind: 'async' }, onTimeout: 'block', timeoutTicks: 1 };
+export const ackByLeader: AckPolicyWithTimeout = { policy: { kind: 'async' }, onTimeout: 'block', timeoutTicks: 1 };
 
 /** The parts that survive a restart: the store, and the texts that were applied to it. */
 export interface TestDisk {
   readonly uuid: string;
   readonly store: MemoryStore;
-  readonly machine: StateMachine;
+  readonly machine: RaftStateMachine;
   texts(): readonly string[];
   /** While full, nothing becomes durable. */
   setFull(isFull: boolean): void;
@@ -51,24 +56,24 @@ export interface TestDisk {
 }
 
 /** The content of a disk. */
-interface Held {
+interface DiskContents {
   readonly uuid: string;
-  readonly pairs: readonly Entry[];
+  readonly pairs: readonly StoreEntry[];
   readonly applied: ReadonlyMap<number, string>;
   readonly index: number;
 }
 
-export function createDisk(held?: Held): TestDisk {
+export function createTestDisk(contents?: DiskContents): TestDisk {
   let isFull = false;
   const store = createMemoryStore({
     sync: async () => {
       if (isFull) throw failure('insufficient_storage');
     },
   });
-  const uuid = held?.uuid ?? randomUUID();
-  const applied = new Map<number, string>(held?.applied);
-  let index = held?.index ?? 0;
-  if (held !== undefined) void store.commit(held.pairs.map(({ key, value }) => ({ kind: 'put', key, value })));
+  const uuid = contents?.uuid ?? randomUUID();
+  const applied = new Map<number, string>(contents?.applied);
+  let index = contents?.index ?? 0;
+  if (contents !== undefined) void store.commit(contents.pairs.map(({ key, value }) => ({ kind: 'put', key, value })));
   return {
     uuid,
     store,
@@ -83,11 +88,11 @@ export function createDisk(held?: Held): TestDisk {
     },
     texts: () => [...applied.values()],
     async copy() {
-      const pairs: Entry[] = [];
+      const pairs: StoreEntry[] = [];
       const range = { from: Uint8Array.of(0), to: Uint8Array.of(255) };
       const before = { applied: new Map(applied), index };
       for await (const chunk of store.scan(range)) pairs.push(...chunk);
-      return createDisk({ uuid, pairs, ...before });
+      return createTestDisk({ uuid, pairs, ...before });
     },
     setFull(full) {
       isFull = full;
@@ -97,17 +102,17 @@ export function createDisk(held?: Held): TestDisk {
   };
 }
 
-export interface Recovered {
+export interface RecoveredTestEntries {
   readonly texts: readonly string[];
   readonly epoch: number;
 }
 
-export interface TestMember {
+export interface TestRaftMember {
   readonly name: string;
   readonly disk: TestDisk;
-  readonly group: Group;
-  readonly node: TestNode;
-  readonly recovered: Recovered[];
+  readonly group: RaftGroup;
+  readonly node: PeerTestNode;
+  readonly recovered: RecoveredTestEntries[];
   /** Refuses the member's recovered entries from now on. */
   refuseRecovered(): void;
   readonly defects: unknown[];
@@ -118,67 +123,67 @@ export interface TestMember {
   close(): Promise<void>;
 }
 
-export interface MemberStart {
+export interface TestRaftMemberOptions {
   readonly name: string;
   readonly peers: readonly string[];
   readonly disk?: TestDisk;
   readonly mayFound?: boolean;
   readonly promotesAll?: boolean;
-  readonly settings?: Partial<GroupSettings>;
-  readonly log?: Log;
+  readonly settings?: Partial<RaftGroupSettings>;
+  readonly log?: Logger;
 }
 
-const members = new Set<TestMember>();
+const members = new Set<TestRaftMember>();
 
 /** For `afterEach`. */
-export async function closeMembers(): Promise<void> {
+export async function closeRaftMembers(): Promise<void> {
   await Promise.all([...members].map((member) => member.close()));
-  await closeTestNodes();
+  await closePeerNodes();
 }
 
-function keepWarnings(warnings: string[]): Log {
+function keepWarnings(warnings: string[]): Logger {
   return { info: () => {}, warn: (_, message) => warnings.push(message), error: () => {} };
 }
 
-export async function startMember({
+export async function startRaftMember({
   name,
   peers,
-  disk = createDisk(),
+  disk = createTestDisk(),
   mayFound = true,
   promotesAll = false,
   settings,
   log,
-}: MemberStart): Promise<TestMember> {
+}: TestRaftMemberOptions): Promise<TestRaftMember> {
   let isCut = false;
   let isRefusing = false;
-  let group: Group | undefined;
-  const recovered: Recovered[] = [];
-  const node = await startNode(name, {
+  let group: RaftGroup | undefined;
+  const recovered: RecoveredTestEntries[] = [];
+  const node = await startPeerNode(name, {
     onMessage: (from, kind, bytes) => {
       if (!isCut) group?.receive(from, kind, bytes);
     },
     onRequest: (from, kind, bytes) => {
-      const answer = isCut ? undefined : group?.serve(from, kind, bytes);
-      if (answer === undefined) throw new PeerRefusal('not now');
-      return answer;
+      const response = isCut ? undefined : group?.serve(from, kind, bytes);
+      if (response === undefined) throw new PeerRefusal('not now');
+      return response;
     },
   });
   const { transport } = node;
-  const cutTransport: GroupOptions['transport'] = {
+  const partitionableTransport: RaftGroupOptions['transport'] = {
     send: (peer, kind, bytes) => (isCut ? 'link_down' : transport.send(peer, kind, bytes)),
     request: (peer, kind, bytes, options) => transport.request(peer, kind, bytes, options),
     reportMalformed: transport.reportMalformed,
   };
   const defects: unknown[] = [];
   const warnings: string[] = [];
-  const opened = await openGroup({
+  const opened = await openRaftGroup({
     store: disk.store,
     diskUuid: disk.uuid,
     self: name,
     peers,
     mayFound,
     promotesAll,
-    transport: cutTransport,
+    transport: partitionableTransport,
     clock: systemClock,
     random: systemRandom,
     stateMachine: disk.machine,
@@ -187,13 +192,13 @@ export async function startMember({
       recovered.push({ texts: entries.map(textOf), epoch });
       if (isRefusing) throw new Error('nobody takes it');
     },
-    onStateNeeded: () => {},
-    askMembership: async (peer) => (isCut ? undefined : membershipOn(peer)),
+    onSnapshotNeeded: () => {},
+    fetchMembership: async (peer) => (isCut ? undefined : membershipOn(peer)),
     onDefect: (error) => defects.push(error),
-    settings: { ...quick, ...settings },
+    settings: { ...fastRaftGroupSettings, ...settings },
   });
   group = opened;
-  const member: TestMember = {
+  const member: TestRaftMember = {
     name,
     disk,
     group: opened,
@@ -214,60 +219,60 @@ export async function startMember({
       await node.close();
     },
   };
-  return linked(member);
+  return linkToOthers(member);
 }
 
-function linked(member: TestMember): TestMember {
-  for (const { node } of members) link(node, member.node);
+function linkToOthers(member: TestRaftMember): TestRaftMember {
+  for (const { node } of members) linkPeerNodes(node, member.node);
   members.add(member);
   return member;
 }
 
-function membershipOn(name: string): ReturnType<Group['committedMembership']> {
-  const asked = [...members].find((member) => member.name === name && !member.isCut());
-  return asked?.group.committedMembership();
+function membershipOn(name: string): ReturnType<RaftGroup['committedMembership']> {
+  const target = [...members].find((member) => member.name === name && !member.isCut());
+  return target?.group.committedMembership();
 }
 
-function textOf({ data }: CommittedEntry): string {
+function textOf({ data }: CommittedLogEntry): string {
   return Buffer.from(data).toString();
 }
 
-export function startMembers(...names: readonly string[]): Promise<TestMember[]> {
-  return Promise.all(names.map((name) => startMember({ name, peers: names.filter((peer) => peer !== name) })));
+export function startRaftMembers(...names: readonly string[]): Promise<TestRaftMember[]> {
+  return Promise.all(names.map((name) => startRaftMember({ name, peers: names.filter((peer) => peer !== name) })));
 }
 
 /** Closes a member and starts it again, with the same disk or with a new one. */
-export async function restart(
-  member: TestMember,
+export async function restartRaftMember(
+  member: TestRaftMember,
   { peers, disk = member.disk }: { readonly peers: readonly string[]; readonly disk?: TestDisk },
-): Promise<TestMember> {
+): Promise<TestRaftMember> {
   await member.close();
-  return startMember({ name: member.name, peers, disk });
+  return startRaftMember({ name: member.name, peers, disk });
 }
 
 /** Waits until one of these members leads and may be asked, and all of them know it. Returns that one. */
-export async function leaderOf(group: readonly TestMember[]): Promise<TestMember> {
-  let found: TestMember | undefined;
-  await until(() => {
+export async function waitForRaftLeader(group: readonly TestRaftMember[]): Promise<TestRaftMember> {
+  let found: TestRaftMember | undefined;
+  await retryUntilPassing(() => {
     const leader = group.find((member) => member.group.status().leaderReady);
     const known = group.map((member) => member.group.status().leader);
     if (leader === undefined || known.some((name) => name !== leader.name))
       throw new Error(`no leader that all know: ${known.join()}`);
     found = leader;
   });
-  return found as TestMember;
+  return found as TestRaftMember;
 }
 
-export function followersOf(group: readonly TestMember[], leader: TestMember): TestMember[] {
+export function followersAmongMembers(group: readonly TestRaftMember[], leader: TestRaftMember): TestRaftMember[] {
   return group.filter((member) => member !== leader);
 }
 
-export function write(member: TestMember, text: string, ack: AckRule = byMajority) {
+export function proposeOnMember(member: TestRaftMember, text: string, ack: AckPolicyWithTimeout = ackByMajority) {
   return member.group.propose(Buffer.from(text), ack);
 }
 
-export async function untilApplied(group: readonly TestMember[], texts: readonly string[]): Promise<void> {
-  await until(() => {
+export async function untilTextsApplied(group: readonly TestRaftMember[], texts: readonly string[]): Promise<void> {
+  await retryUntilPassing(() => {
     for (const { name, disk } of group) {
       if (disk.texts().join() !== texts.join()) throw new Error(`${name} applied ${disk.texts().join()}`);
     }

@@ -9,7 +9,7 @@ interface Times {
 
 const microseconds = (seconds: number): number => Math.round(seconds * 1_000_000);
 
-export function write(
+export function ackedWriteRecord(
   expected: number,
   value: number,
   { from, to = from + 1 }: Times,
@@ -36,15 +36,20 @@ export function write(
   };
 }
 
-export function conflict(expected: number, value: number, { from, to = from + 1 }: Times): WriteRecord {
-  return write(expected, value, { from }, { result: { kind: 'conflict', at: microseconds(to), index: 0, lineage: 0 } });
+export function conflictedWriteRecord(expected: number, value: number, { from, to = from + 1 }: Times): WriteRecord {
+  return ackedWriteRecord(
+    expected,
+    value,
+    { from },
+    { result: { kind: 'conflict', at: microseconds(to), index: 0, lineage: 0 } },
+  );
 }
 
-export function unanswered(expected: number, value: number, from: number): WriteRecord {
-  return write(expected, value, { from }, { result: { kind: 'unknown' } });
+export function unansweredWriteRecord(expected: number, value: number, from: number): WriteRecord {
+  return ackedWriteRecord(expected, value, { from }, { result: { kind: 'unknown' } });
 }
 
-export function read(
+export function answeredReadRecord(
   value: number,
   { from, to = from + 1 }: Times,
   changes: Partial<ReadRecord> & { readonly index?: number } = {},

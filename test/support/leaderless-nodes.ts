@@ -2,25 +2,25 @@
 
 import type { Database } from '../../src/database/database.ts';
 import { type Databases, openDatabases } from '../../src/database/databases.ts';
-import { hintLimitsDefault } from '../../src/leaderless/core/hints.ts';
+import { defaultHintedHandoffLimits } from '../../src/leaderless/core/hints.ts';
 import type { LeaderlessSettings } from '../../src/leaderless/core/leaderless-settings.ts';
-import { settingsFrom } from '../../src/leaderless/core/presets.ts';
-import { type OpenReplicasOptions, openReplicas } from '../../src/leaderless/open-replicas.ts';
-import { Replicas } from '../../src/leaderless/replicas.ts';
-import { Inbox } from '../../src/peers/inbox.ts';
-import type { PeerLimits } from '../../src/peers/peer-limits.ts';
-import { digest128 } from '../../src/runtime/digest.ts';
+import { buildLeaderlessSettings } from '../../src/leaderless/core/presets.ts';
+import { type OpenLeaderlessOptions, openLeaderlessStrategy } from '../../src/leaderless/open-replicas.ts';
+import { LeaderlessStrategy } from '../../src/leaderless/replicas.ts';
+import { PeerInbox } from '../../src/peers/inbox.ts';
+import type { PeerTransportLimits } from '../../src/peers/peer-limits.ts';
+import { sha256Digest128 } from '../../src/runtime/digest.ts';
 import type { Clock } from '../../src/runtime/ports.ts';
 import { systemClock } from '../../src/runtime/system-clock.ts';
 import { systemRandom } from '../../src/runtime/system-random.ts';
 import { createMemoryStore, type MemoryStore } from '../../src/store/memory-store.ts';
-import { closeTestNodes, link, startNode, type TestNode, untilUp } from './peer-nodes.ts';
+import { closePeerNodes, linkPeerNodes, type PeerTestNode, startPeerNode, untilLinkUp } from './peer-nodes.ts';
 
-export interface ReplicaNode {
+export interface LeaderlessTestNode {
   readonly name: string;
   readonly store: MemoryStore;
   readonly databases: Databases;
-  readonly replicas: Replicas;
+  readonly replicas: LeaderlessStrategy;
   readonly defects: unknown[];
   /** The database that all nodes have. */
   readonly database: Database;
@@ -37,16 +37,16 @@ interface StartOptions {
   readonly clock?: Clock;
   /** Names of the members of the cluster; default all nodes. */
   readonly members?: () => readonly string[];
-  readonly cluster?: OpenReplicasOptions['cluster'];
+  readonly cluster?: OpenLeaderlessOptions['cluster'];
   /** Called before each request of another node is answered. It may throw a refusal. */
   readonly onRequest?: (kind: number) => void;
   /** Limits of the links to other nodes. */
-  readonly limits?: Partial<PeerLimits>;
+  readonly limits?: Partial<PeerTransportLimits>;
   readonly isReplaying?: () => boolean;
 }
 
-interface Running extends ReplicaNode {
-  readonly node: TestNode;
+interface Running extends LeaderlessTestNode {
+  readonly node: PeerTestNode;
 }
 
 /** The disk id of all founding owners. */
@@ -56,28 +56,28 @@ const inLog = { reference: 1, identity: 'carts-1' };
 const running = new Map<string, Running>();
 
 /** Closes all nodes, in `afterEach`. @throws when a node met a defect */
-export async function closeReplicaNodes(): Promise<void> {
+export async function closeLeaderlessNodes(): Promise<void> {
   const all = [...running.values()];
   await Promise.all(all.map((each) => each.close()));
-  await closeTestNodes();
+  await closePeerNodes();
   const defects = all.flatMap((each) => each.defects);
   if (defects.length > 0) throw new AggregateError(defects, 'a node met a defect');
 }
 
 /** Starts nodes n1, n2 … that all know a database, and links them. */
-export async function startReplicas(
+export async function startLeaderlessNodes(
   count: number,
-  wishes: Partial<LeaderlessSettings> = {},
+  overrides: Partial<LeaderlessSettings> = {},
   clock: Clock = systemClock,
-): Promise<ReplicaNode[]> {
+): Promise<LeaderlessTestNode[]> {
   const names = Array.from({ length: count }, (_, index) => `n${index + 1}`);
-  const settings = settingsFrom({ readTimeoutMs: 20_000, writeTimeoutMs: 20_000, ...wishes }, count);
-  const nodes: ReplicaNode[] = [];
-  for (const name of names) nodes.push(await startReplica(name, { names, settings, clock }));
+  const settings = buildLeaderlessSettings({ readTimeoutMs: 20_000, writeTimeoutMs: 20_000, ...overrides }, count);
+  const nodes: LeaderlessTestNode[] = [];
+  for (const name of names) nodes.push(await startLeaderlessNode(name, { names, settings, clock }));
   return nodes;
 }
 
-export async function startReplica(
+export async function startLeaderlessNode(
   name: string,
   {
     clock = systemClock,
@@ -92,10 +92,10 @@ export async function startReplica(
     settings,
     store = createMemoryStore(),
   }: StartOptions,
-): Promise<ReplicaNode> {
-  const inbox = new Inbox(name);
+): Promise<LeaderlessTestNode> {
+  const inbox = new PeerInbox(name);
   const defects: unknown[] = [];
-  const node = await startNode(name, {
+  const node = await startPeerNode(name, {
     onMessage: inbox.onMessage,
     onRequest: (from, kind, bytes) => {
       onRequest?.(kind);
@@ -104,25 +104,25 @@ export async function startReplica(
     onDefect: (error) => defects.push(error),
     limits,
   });
-  const replicas = new Replicas({
+  const replicas = new LeaderlessStrategy({
     self: name,
     disk,
     renewedDisk,
     nodes: () => names,
     members: members ?? (() => names),
-    digest: digest128,
+    digest: sha256Digest128,
     changeSettings: () => Promise.reject(new Error("settings are the group's")),
   });
   const databases = await openDatabases({
     store,
     node: name,
-    digest: digest128,
+    digest: sha256Digest128,
     clock,
     random: systemRandom,
     routeWrites: (...opening) => replicas.routeWrites(...opening) ?? opening[2],
     onBackgroundFailure: (_, cause) => defects.push(cause),
   });
-  const opened = await openReplicas(replicas, {
+  const opened = await openLeaderlessStrategy(replicas, {
     inbox,
     ...(cluster && { cluster }),
     isReplaying,
@@ -135,7 +135,7 @@ export async function startReplica(
     peers: () => names.filter((peer) => peer !== name),
     log: { info: () => {}, warn: () => {}, error: (fields: object) => void defects.push(fields) },
     onDefect: (error) => defects.push(error),
-    settings: { hints: { ...hintLimitsDefault, backOffMsMin: 20, backOffMsMax: 100 }, rejoinMs: 50 },
+    settings: { hints: { ...defaultHintedHandoffLimits, backOffMsMin: 20, backOffMsMax: 100 }, bootstrapRetryMs: 50 },
   });
   await opened.start();
   if (!databases.has('carts')) {
@@ -163,9 +163,9 @@ export async function startReplica(
   return started;
 }
 
-async function linkToAll(node: TestNode): Promise<void> {
+async function linkToAll(node: PeerTestNode): Promise<void> {
   for (const other of running.values()) {
-    link(other.node, node);
-    await Promise.all([untilUp(other.node, node), untilUp(node, other.node)]);
+    linkPeerNodes(other.node, node);
+    await Promise.all([untilLinkUp(other.node, node), untilLinkUp(node, other.node)]);
   }
 }

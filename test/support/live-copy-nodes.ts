@@ -1,78 +1,90 @@
 /** Nodes in one process for the tests of copying and gathering: replicas in memory, random writes, and lines that lose messages. */
 
-import { setImmediate as nextTurn } from 'node:timers/promises';
+import { setImmediate as nextTick } from 'node:timers/promises';
 import fc from 'fast-check';
 import type { Database } from '../../src/database/database.ts';
 import type { Databases } from '../../src/database/databases.ts';
-import type { Replication } from '../../src/database/model.ts';
-import { liveRecordsMessage } from '../../src/log/state-transfer/live-codec.ts';
-import { LiveSource } from '../../src/log/state-transfer/live-source.ts';
-import { type StateSourceSettings, stateSourceDefaults } from '../../src/log/state-transfer/source.ts';
-import { Inbox } from '../../src/peers/inbox.ts';
+import type { DatabaseReplicationConfig } from '../../src/database/model.ts';
+import { replicaStreamMessage } from '../../src/log/state-transfer/live-codec.ts';
+import { ReplicaStreamServer } from '../../src/log/state-transfer/live-source.ts';
+import { type SnapshotServerSettings, snapshotServerDefaults } from '../../src/log/state-transfer/source.ts';
+import { PeerInbox } from '../../src/peers/inbox.ts';
 import { PeerRefusal } from '../../src/peers/peer-acceptor.ts';
 import { PeerRequestError } from '../../src/peers/peer-link.ts';
 import type { Clock } from '../../src/runtime/ports.ts';
 import { systemClock } from '../../src/runtime/system-clock.ts';
 import { systemRandom } from '../../src/runtime/system-random.ts';
 import { createMemoryStore, type MemoryStore } from '../../src/store/memory-store.ts';
-import { arrival, bodyOf, edit, leaderlessReplication, openTestDatabases } from './memory-database.ts';
+import {
+  documentEdit,
+  encodeTestBody,
+  leaderlessTestConfig,
+  openTestDatabases,
+  replicatedRevision,
+} from './memory-database.ts';
 
-export const identity = 'f00';
+export const testDatabaseIdentity = 'f00';
 
 /** Pauses of up to a second take one turn of the event loop. */
-export const hastyClock: Clock = {
+export const skipShortDelaysClock: Clock = {
   ...systemClock,
   after: (delayMs, work) => {
     if (delayMs > 1_000) return systemClock.after(delayMs, work);
-    const turn = setImmediate(work);
-    return () => clearImmediate(turn);
+    const immediate = setImmediate(work);
+    return () => clearImmediate(immediate);
   },
 };
 
-export interface LiveNode {
+export interface ReplicaStreamTestNode {
   readonly store: MemoryStore;
   readonly databases: Databases;
   readonly database: Database;
-  readonly inbox: Inbox;
-  readonly source: LiveSource;
+  readonly inbox: PeerInbox;
+  readonly source: ReplicaStreamServer;
 }
 
-export async function liveNode(
+export async function openReplicaStreamNode(
   strategy: 'leaderless' | 'multi-leader',
-  settings: Partial<StateSourceSettings> = {},
-): Promise<LiveNode> {
-  const store = createMemoryStore({ sync: () => nextTurn() });
+  settings: Partial<SnapshotServerSettings> = {},
+): Promise<ReplicaStreamTestNode> {
+  const store = createMemoryStore({ sync: () => nextTick() });
   const databases = await openTestDatabases(store);
-  const replication: Replication =
-    strategy === 'leaderless' ? leaderlessReplication() : { strategy, reference: 1, identity };
+  const replication: DatabaseReplicationConfig =
+    strategy === 'leaderless' ? leaderlessTestConfig() : { strategy, reference: 1, identity: testDatabaseIdentity };
   const database = await databases.create('notes', { incarnation: systemRandom.hex(8), replication });
-  const source = new LiveSource({
+  const source = new ReplicaStreamServer({
     databases,
-    clock: hastyClock,
-    settings: { ...stateSourceDefaults, ...settings },
+    clock: skipShortDelaysClock,
+    settings: { ...snapshotServerDefaults, ...settings },
   });
-  const inbox = new Inbox('peer');
-  inbox.answer(liveRecordsMessage, (from, request) => source.serve(from, request));
+  const inbox = new PeerInbox('peer');
+  inbox.handleRequest(replicaStreamMessage, (from, request) => source.serve(from, request));
   return { store, databases, database, inbox, source };
 }
 
-type Fate = 'answered' | 'question_lost' | 'answer_lost';
+type RequestOutcome = 'answered' | 'question_lost' | 'answer_lost';
 
-export const anyFates = fc.array(fc.constantFrom<Fate>('answered', 'answered', 'question_lost', 'answer_lost'), {
-  maxLength: 40,
-});
+export const anyRequestOutcomes = fc.array(
+  fc.constantFrom<RequestOutcome>('answered', 'answered', 'question_lost', 'answer_lost'),
+  {
+    maxLength: 40,
+  },
+);
 
 /** The context of a reader. The first requests have these fates, and later ones are answered. */
-export function readerOf(inboxOf: (peer: string) => Promise<Inbox> | Inbox, fates: readonly Fate[] = []) {
-  const left = [...fates];
+export function createLossyReaderContext(
+  inboxOf: (peer: string) => Promise<PeerInbox> | PeerInbox,
+  outcomes: readonly RequestOutcome[] = [],
+) {
+  const left = [...outcomes];
   const defects: unknown[] = [];
   const request = async (peer: string, kind: number, bytes: Uint8Array): Promise<Uint8Array> => {
-    const fate = left.shift() ?? 'answered';
-    await nextTurn();
+    const outcome = left.shift() ?? 'answered';
+    await nextTick();
     const inbox = await inboxOf(peer);
     try {
-      const answer = fate === 'question_lost' ? undefined : await inbox.onRequest('reader', kind, bytes, false);
-      if (answer !== undefined && fate === 'answered') return answer;
+      const response = outcome === 'question_lost' ? undefined : await inbox.onRequest('reader', kind, bytes, false);
+      if (response !== undefined && outcome === 'answered') return response;
     } catch (error) {
       throw error instanceof PeerRefusal ? new PeerRequestError('refused', 'not_delivered', error.message) : error;
     }
@@ -81,7 +93,7 @@ export function readerOf(inboxOf: (peer: string) => Promise<Inbox> | Inbox, fate
   const onDefect = (error: unknown) => void defects.push(error);
   return {
     transport: { request, reportMalformed: onDefect },
-    clock: hastyClock,
+    clock: skipShortDelaysClock,
     random: systemRandom,
     onDefect,
     defects,
@@ -96,7 +108,7 @@ export interface RandomWrite {
   readonly value: number;
 }
 
-export function anyWrites(except: readonly RandomWrite['kind'][] = []): fc.Arbitrary<RandomWrite[]> {
+export function anyRandomWrites(except: readonly RandomWrite['kind'][] = []): fc.Arbitrary<RandomWrite[]> {
   const write = fc.record({
     kind: fc.constantFrom(...kinds.filter((kind) => !except.includes(kind))),
     id: fc.constantFrom('a', 'b', 'c', 'm', 'z'),
@@ -105,7 +117,7 @@ export function anyWrites(except: readonly RandomWrite['kind'][] = []): fc.Arbit
   return fc.array(write, { maxLength: 40, size: 'max' });
 }
 
-export async function makeWrite(database: Database, { id, kind, value }: RandomWrite): Promise<unknown> {
+export async function applyRandomWrite(database: Database, { id, kind, value }: RandomWrite): Promise<unknown> {
   const found = database.read(id);
   const base = found.kind === 'found' ? found.document.revision : undefined;
   const leaves = database
@@ -114,18 +126,18 @@ export async function makeWrite(database: Database, { id, kind, value }: RandomW
   switch (kind) {
     case 'edit':
     case 'delete':
-      return database.edit([edit(id, { value }, base, kind === 'delete')]);
+      return database.edit([documentEdit(id, { value }, base, kind === 'delete')]);
     case 'many':
-      return database.edit(Array.from({ length: 12 }, (_, at) => edit(`${id}${value}-${at}`, { at })));
+      return database.edit(Array.from({ length: 12 }, (_, at) => documentEdit(`${id}${value}-${at}`, { at })));
     case 'branch':
-      return database.insert([arrival(id, 1, [value.toString(16).padStart(32, '1')], { value })]);
+      return database.insert([replicatedRevision(id, 1, [value.toString(16).padStart(32, '1')], { value })]);
     case 'attach': {
       const blob = await database.storeBlob(contentOf(value), 1_000);
       const attachments = [{ kind: 'stored', name: 'file', contentType: 'text/plain', blob } as const];
-      return database.edit([{ ...edit(id, { value }, base), attachments }]);
+      return database.edit([{ ...documentEdit(id, { value }, base), attachments }]);
     }
     case 'local':
-      return database.replaceLocal({ id: `_local/${id}`, named: undefined, body: bodyOf({ value }) });
+      return database.replaceLocal({ id: `_local/${id}`, named: undefined, body: encodeTestBody({ value }) });
     case 'purge':
       return database.purge(new Map([[id, leaves]]));
     case 'forget':

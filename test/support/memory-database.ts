@@ -1,29 +1,29 @@
 /** A database in a memory store for tests, and short functions for writing to it. */
 
-import type { Judge } from '../../src/database/admission/validation.ts';
+import type { ValidationFunctionRunner } from '../../src/database/admission/validation.ts';
 import type { Database } from '../../src/database/database.ts';
-import { Databases, type RouteWrites } from '../../src/database/databases.ts';
+import { Databases, type WritePathFactory } from '../../src/database/databases.ts';
 import type {
   ChangesBatch,
+  DatabaseReplicationConfig,
   DocumentEdit,
   EditOutcome,
   ReplicatedRevision,
-  Replication,
 } from '../../src/database/model.ts';
 import { parseDocument } from '../../src/document/document.ts';
 import type { Revision } from '../../src/document/graph/revision.ts';
 import { failure } from '../../src/errors/errors.ts';
 import type { LeaderlessSettings } from '../../src/leaderless/core/leaderless-settings.ts';
-import { digest128 } from '../../src/runtime/digest.ts';
+import { sha256Digest128 } from '../../src/runtime/digest.ts';
 import type { Clock } from '../../src/runtime/ports.ts';
 import { systemClock } from '../../src/runtime/system-clock.ts';
 import { systemRandom } from '../../src/runtime/system-random.ts';
 import type { MemoryStore } from '../../src/store/memory-store.ts';
 import { createMemoryStore } from '../../src/store/memory-store.ts';
-import type { Store } from '../../src/store/store.ts';
+import type { KeyValueStore } from '../../src/store/store.ts';
 
 /** Runs the functions in this thread, which is safe only for the tests' own code: `throw 'no'` is a refusal. */
-export const judgeAtOnce: Judge = async (functions, texts) =>
+export const runValidationInThread: ValidationFunctionRunner = async (functions, texts) =>
   texts.map((text) => {
     for (const { text: design = '{}' } of functions) {
       const { validate_doc_update: source } = JSON.parse(design) as { readonly validate_doc_update: string };
@@ -38,21 +38,26 @@ export const judgeAtOnce: Judge = async (functions, texts) =>
   });
 
 export async function openTestDatabases(
-  store: Store = createMemoryStore(),
+  store: KeyValueStore = createMemoryStore(),
   clock: Clock = systemClock,
-  routeWrites?: RouteWrites,
+  routeWrites?: WritePathFactory,
   node = 'n1',
-  judge = judgeAtOnce,
+  runValidation = runValidationInThread,
 ): Promise<Databases> {
-  return testDatabases(store, clock, node, judge).open(routeWrites);
+  return createTestDatabases(store, clock, node, runValidation).open(routeWrites);
 }
 
 /** Databases that are not open yet. */
-export function testDatabases(store: Store, clock = systemClock, node = 'n1', judge = judgeAtOnce): Databases {
+export function createTestDatabases(
+  store: KeyValueStore,
+  clock = systemClock,
+  node = 'n1',
+  runValidation = runValidationInThread,
+): Databases {
   return new Databases({
-    judge,
+    runValidation,
     store,
-    digest: digest128,
+    digest: sha256Digest128,
     clock,
     random: systemRandom,
     node,
@@ -62,7 +67,7 @@ export function testDatabases(store: Store, clock = systemClock, node = 'n1', ju
   });
 }
 
-export async function openTestDatabase(store?: Store, clock?: Clock): Promise<Database> {
+export async function openTestDatabase(store?: KeyValueStore, clock?: Clock): Promise<Database> {
   return (await openTestDatabases(store, clock)).create('test');
 }
 
@@ -76,11 +81,11 @@ export async function openLeaderlessDatabase(
 ): Promise<Database> {
   const databases = await openTestDatabases(options.store, options.clock);
   if (databases.has('carts')) return databases.get('carts');
-  const replication = leaderlessReplication(options.resolver);
+  const replication = leaderlessTestConfig(options.resolver);
   return databases.create('carts', { incarnation: systemRandom.hex(8), replication });
 }
 
-export function leaderlessReplication(resolver: LeaderlessSettings['resolver'] = 'siblings'): Replication {
+export function leaderlessTestConfig(resolver: LeaderlessSettings['resolver'] = 'siblings'): DatabaseReplicationConfig {
   const settings: LeaderlessSettings = {
     preset: 'dynamo',
     n: 3,
@@ -101,16 +106,16 @@ export function leaderlessReplication(resolver: LeaderlessSettings['resolver'] =
   return { strategy: 'leaderless', reference: 1, identity: 'f00', settings };
 }
 
-export function bodyOf(value: object): Uint8Array {
+export function encodeTestBody(value: object): Uint8Array {
   return parseDocument(value, { depthMax: 32, documentIdBytesMax: 7_168, attachmentNameBytesMax: 1_024 }).body;
 }
 
-export function edit(id: string, value: object, base?: string, deleted = false): DocumentEdit {
-  return { id, base: base as Revision | undefined, deleted, body: bodyOf(value), attachments: [] };
+export function documentEdit(id: string, value: object, base?: string, deleted = false): DocumentEdit {
+  return { id, base: base as Revision | undefined, deleted, body: encodeTestBody(value), attachments: [] };
 }
 
 /** A revision that was made elsewhere; `digests` are newest first. */
-export function arrival(
+export function replicatedRevision(
   id: string,
   generation: number,
   digests: readonly string[],
@@ -122,28 +127,28 @@ export function arrival(
     revision: `${generation}-${digests[0]}` as Revision,
     path: { start: generation, ids: digests },
     deleted,
-    body: bodyOf(value),
+    body: encodeTestBody(value),
     attachments: [],
   };
 }
 
 /** Writes one edit, which must succeed. Returns its revision. */
-export async function write(database: Database, id: string, value: object, base?: string): Promise<Revision> {
-  return revisionOf((await database.edit([edit(id, value, base)]))[0]);
+export async function writeDocument(database: Database, id: string, value: object, base?: string): Promise<Revision> {
+  return writtenRevisionOf((await database.edit([documentEdit(id, value, base)]))[0]);
 }
 
-export function revisionOf(outcome: EditOutcome | undefined): Revision {
+export function writtenRevisionOf(outcome: EditOutcome | undefined): Revision {
   if (outcome?.kind !== 'written') throw new Error(`not written: ${outcome?.error.message}`);
   return outcome.revision;
 }
 
 /** The body of the winner or of a given revision, as a value; undefined when there is none. */
-export function bodyValue(database: Database, id: string, revision?: string): unknown {
+export function readBodyValue(database: Database, id: string, revision?: string): unknown {
   const outcome = database.read(id, revision === undefined ? {} : { revision: revision as Revision });
   return outcome.kind === 'found' ? JSON.parse(new TextDecoder().decode(outcome.document.body)) : undefined;
 }
 
-export async function collect<Item>(items: AsyncIterable<readonly Item[]>): Promise<Item[]> {
+export async function collectBatches<Item>(items: AsyncIterable<readonly Item[]>): Promise<Item[]> {
   const all: Item[] = [];
   for await (const part of items) all.push(...part);
   return all;

@@ -1,45 +1,63 @@
 /** Replicas of one document for the tests of the rule `merge`. They store, copy and compact as nodes do. */
 
-import { markUnstored, stem } from '../../src/document/graph/graph-trimming.ts';
-import { deriveRevision, type Revision } from '../../src/document/graph/revision.ts';
-import { addRevision, emptyGraph, isLeaf, nodeOf } from '../../src/document/graph/revision-graph.ts';
-import { addPath, pathOf, pathOfDerived } from '../../src/document/graph/revision-path.ts';
-import { derivedTombstone, hasDerivedForm, treeLeaves } from '../../src/document/graph/tree-projection.ts';
+import { flagBodiesCompacted, stemRevisionGraph } from '../../src/document/graph/graph-trimming.ts';
+import { deriveRevisionId, type Revision } from '../../src/document/graph/revision.ts';
+import {
+  addRevision,
+  emptyRevisionGraph,
+  findRevisionNode,
+  isLeafRevision,
+} from '../../src/document/graph/revision-graph.ts';
+import { addRevisionPath, derivedTombstonePathOf, revisionPathOf } from '../../src/document/graph/revision-path.ts';
+import {
+  derivedTombstoneIdOf,
+  looksLikeDerivedTombstone,
+  revisionTreeLeavesOf,
+} from '../../src/document/graph/tree-projection.ts';
 import { canonicalJson } from '../../src/document/json/canonical-json.ts';
 import type { JsonObject } from '../../src/document/json/json-values.ts';
-import { Runs } from '../../src/document/merge/edit-marks.ts';
-import { type Content, documentOf, membersOf } from '../../src/document/merge/marks.ts';
-import { mergeLeaves } from '../../src/document/merge/merge-leaves.ts';
-import { type History, marksOfBrought, marksOfOwn, outlinedMarks } from '../../src/document/merge/traced-marks.ts';
-import { digest128 as digest } from '../../src/runtime/digest.ts';
+import { FieldWriteIdAllocator } from '../../src/document/merge/edit-marks.ts';
+import {
+  mergeableFieldsOf,
+  mergedFieldsToDocument,
+  type RevisionBodyAndAttachments,
+} from '../../src/document/merge/marks.ts';
+import { mergeConflictingLeaves } from '../../src/document/merge/merge-leaves.ts';
+import {
+  type DocumentHistory,
+  fieldVersionsAfterCompaction,
+  fieldVersionsForLocalEdit,
+  fieldVersionsForReplicated,
+} from '../../src/document/merge/traced-marks.ts';
+import { sha256Digest128 as digest } from '../../src/runtime/digest.ts';
 
 /** `_attachments` names the content of each attachment. */
-function contentOf({ _attachments = {}, ...members }: JsonObject): Content {
+function contentOf({ _attachments = {}, ...fields }: JsonObject): RevisionBodyAndAttachments {
   const stub = { contentType: 'text/plain', length: 1, digest: 'md5-x', revpos: 1 };
   const attachments = Object.entries(_attachments as object).map(([name, blob]) => ({ ...stub, name, blob }));
-  return { attachments, body: new TextEncoder().encode(canonicalJson(members, 100)) };
+  return { attachments, body: new TextEncoder().encode(canonicalJson(fields, 100)) };
 }
 
 let processes = 0;
 
-export class Replica implements History {
+export class MergingTestReplica implements DocumentHistory {
   readonly digest = digest;
-  graph = emptyGraph;
+  graph = emptyRevisionGraph;
   revisionsLimit = 1_000;
   /** The revisions that it has made by the rule. */
   readonly merges = new Set<Revision>();
-  readonly #contents = new Map<Revision, Content>();
-  readonly #marks = new Map<Revision, string | undefined>();
-  #runs = new Runs(String(processes++));
+  readonly #contents = new Map<Revision, RevisionBodyAndAttachments>();
+  readonly #fieldVersions = new Map<Revision, string | undefined>();
+  #runs = new FieldWriteIdAllocator(String(processes++));
   /** False for PouchDB, and for a node of an earlier release. */
-  readonly #keepsMarks: boolean;
+  readonly #keepsFieldVersions: boolean;
 
-  constructor({ keepsMarks = true } = {}) {
-    this.#keepsMarks = keepsMarks;
+  constructor({ keepsFieldVersions = true } = {}) {
+    this.#keepsFieldVersions = keepsFieldVersions;
   }
 
   readonly contentOf = (revision: Revision) => this.#contents.get(revision);
-  readonly marksOf = (revision: Revision) => this.#marks.get(revision);
+  readonly fieldVersionsOf = (revision: Revision) => this.#fieldVersions.get(revision);
 
   get live(): readonly Revision[] {
     return this.graph.leaves.filter(({ deleted }) => !deleted).map(({ revision }) => revision);
@@ -48,8 +66,8 @@ export class Replica implements History {
   /** The winner first. Only documents with attachments have `_attachments`. */
   get sides(): readonly JsonObject[] {
     return this.live.map((revision) => {
-      const { _attachments, ...members } = documentOf(membersOf(this.contentOf(revision)!));
-      return Object.keys(_attachments as object).length > 0 ? { ...members, _attachments } : members;
+      const { _attachments, ...fields } = mergedFieldsToDocument(mergeableFieldsOf(this.contentOf(revision)!));
+      return Object.keys(_attachments as object).length > 0 ? { ...fields, _attachments } : fields;
     });
   }
 
@@ -60,73 +78,78 @@ export class Replica implements History {
   ): Revision {
     const [content, deleted] = [contentOf(document ?? {}), document === undefined];
     const attachmentDigests = content.attachments.map(({ blob, name }) => [name, blob] as const);
-    const revision = deriveRevision({ parents, deleted, body: content.body, attachmentDigests }, digest);
+    const revision = deriveRevisionId({ parents, deleted, body: content.body, attachmentDigests }, digest);
     this.#add(revision, parents, deleted, content);
-    if (this.#keepsMarks) this.#marks.set(revision, marksOfOwn(this, revision, { digest, runs: this.#runs }));
+    if (this.#keepsFieldVersions)
+      this.#fieldVersions.set(revision, fieldVersionsForLocalEdit(this, revision, { digest, runs: this.#runs }));
     return revision;
   }
 
-  change(members: JsonObject): this {
-    this.put(JSON.parse(JSON.stringify({ ...this.sides[0], ...members })));
+  change(fields: JsonObject): this {
+    this.put(JSON.parse(JSON.stringify({ ...this.sides[0], ...fields })));
     return this;
   }
 
   /** Only leaves are copied, each with its tree path. The other parents of earlier merges stay unknown. */
-  pull(from: Replica, withMarks = this.#keepsMarks && from.#keepsMarks): this {
-    for (const { deleted, derivedFrom, revision } of treeLeaves(from.graph, digest)) {
-      if (nodeOf(this.graph, revision) !== undefined && !hasDerivedForm(revision)) continue;
-      const path = derivedFrom ? pathOfDerived(from.graph, revision, derivedFrom) : pathOf(from.graph, revision);
-      this.graph = addPath(this.graph, path, { deleted, stored: true }, digest).graph;
+  pull(from: MergingTestReplica, withFieldVersions = this.#keepsFieldVersions && from.#keepsFieldVersions): this {
+    for (const { deleted, derivedFrom, revision } of revisionTreeLeavesOf(from.graph, digest)) {
+      if (findRevisionNode(this.graph, revision) !== undefined && !looksLikeDerivedTombstone(revision)) continue;
+      const path = derivedFrom
+        ? derivedTombstonePathOf(from.graph, revision, derivedFrom)
+        : revisionPathOf(from.graph, revision);
+      this.graph = addRevisionPath(this.graph, path, { deleted, stored: true }, digest).graph;
       this.#contents.set(revision, from.contentOf(revision) ?? contentOf({}));
-      if (hasDerivedForm(revision)) continue;
-      const { parents } = nodeOf(from.graph, revision)!;
-      if (withMarks) this.graph = addRevision(this.graph, { revision, parents, deleted, stored: true }).graph;
-      const given = withMarks ? from.marksOf(revision) : undefined;
-      if (this.#keepsMarks) this.#marks.set(revision, given ?? marksOfBrought(this, revision, this.#runs));
+      if (looksLikeDerivedTombstone(revision)) continue;
+      const { parents } = findRevisionNode(from.graph, revision)!;
+      if (withFieldVersions) this.graph = addRevision(this.graph, { revision, parents, deleted, stored: true }).graph;
+      const given = withFieldVersions ? from.fieldVersionsOf(revision) : undefined;
+      if (this.#keepsFieldVersions)
+        this.#fieldVersions.set(revision, given ?? fieldVersionsForReplicated(this, revision, this.#runs));
     }
     return this;
   }
 
-  settle(): this {
+  resolveConflicts(): this {
     for (let round = 0; round < 5; round++) {
       const leaves = this.graph.leaves
-        .filter(({ revision }) => !hasDerivedForm(revision))
+        .filter(({ revision }) => !looksLikeDerivedTombstone(revision))
         .map(({ deleted, revision }) => ({
           revision,
           deleted,
           stamp: undefined,
           ...this.contentOf(revision)!,
         }));
-      const result = mergeLeaves({ rule: 'merge', leaves, history: this });
+      const result = mergeConflictingLeaves({ rule: 'merge', leaves, history: this });
       if (result.kind === 'ended')
-        for (const side of result.revisions) this.#add(derivedTombstone(side, digest), [side], true, contentOf({}));
+        for (const side of result.revisions) this.#add(derivedTombstoneIdOf(side, digest), [side], true, contentOf({}));
       else if (result.kind === 'merged')
         for (const made of [result.revision, ...(result.further ?? [])]) {
           this.#add(made.revision, made.parents, made.deleted, made);
-          if (this.#keepsMarks) this.#marks.set(made.revision, made.marks);
+          if (this.#keepsFieldVersions) this.#fieldVersions.set(made.revision, made.marks);
           this.merges.add(made.revision);
         }
       else {
-        this.graph = stem(this.graph, this.revisionsLimit);
+        this.graph = stemRevisionGraph(this.graph, this.revisionsLimit);
         return this;
       }
     }
     throw new Error('the rule goes on making revisions');
   }
 
-  compact({ keepsOutlines = this.#keepsMarks } = {}): this {
-    const old = [...this.#contents.keys()].filter((revision) => !isLeaf(this.graph, revision));
-    for (const revision of old) this.#marks.set(revision, keepsOutlines ? outlinedMarks(this, revision) : undefined);
+  compact({ keepsOutlines = this.#keepsFieldVersions } = {}): this {
+    const old = [...this.#contents.keys()].filter((revision) => !isLeafRevision(this.graph, revision));
+    for (const revision of old)
+      this.#fieldVersions.set(revision, keepsOutlines ? fieldVersionsAfterCompaction(this, revision) : undefined);
     for (const revision of old) this.#contents.delete(revision);
-    this.graph = markUnstored(this.graph, () => false);
+    this.graph = flagBodiesCompacted(this.graph, () => false);
     return this;
   }
 
   restart(): void {
-    this.#runs = new Runs(String(processes++));
+    this.#runs = new FieldWriteIdAllocator(String(processes++));
   }
 
-  #add(revision: Revision, parents: readonly Revision[], deleted: boolean, content: Content): void {
+  #add(revision: Revision, parents: readonly Revision[], deleted: boolean, content: RevisionBodyAndAttachments): void {
     this.graph = addRevision(this.graph, { revision, parents, deleted, stored: true }).graph;
     this.#contents.set(revision, content);
   }

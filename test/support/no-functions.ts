@@ -1,8 +1,8 @@
 /** For tests whose design documents have no functions. */
 
-import type { DesignFunctions } from '../../src/services/functions.ts';
+import type { DesignFunctionService } from '../../src/services/functions.ts';
 
-export const noFunctions: DesignFunctions = {
+export const noDesignFunctions: DesignFunctionService = {
   mustCompile: () => Promise.resolve(),
   filter: () => {
     throw new Error('this test runs no functions');

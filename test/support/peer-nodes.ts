@@ -9,31 +9,31 @@ import {
   type Server as TcpServer,
 } from 'node:net';
 import { expect, vi } from 'vitest';
-import { peerProofs, provePeer } from '../../src/access/peer-proof.ts';
-import type { PeerProver } from '../../src/peers/peer-handshake.ts';
-import type { PeerLimits } from '../../src/peers/peer-limits.ts';
-import type { LinkState } from '../../src/peers/peer-link.ts';
+import { createPeerProofVerifier, signPeerRequest } from '../../src/access/peer-proof.ts';
+import type { PeerAuthenticator } from '../../src/peers/peer-handshake.ts';
+import type { PeerTransportLimits } from '../../src/peers/peer-limits.ts';
+import type { PeerLinkState } from '../../src/peers/peer-link.ts';
 import { createPeerTransport, type PeerTransport, type PeerTransportOptions } from '../../src/peers/peer-transport.ts';
 import { systemClock } from '../../src/runtime/system-clock.ts';
 import { systemRandom } from '../../src/runtime/system-random.ts';
 
-export const cluster = 'c'.repeat(32);
+export const testClusterUuid = 'c'.repeat(32);
 
 /** Retries quickly, and waits long before it takes a silent peer for dead. */
-const testLimits: Partial<PeerLimits> = { retryMsMin: 5, retryMsMax: 20, silentBeatsMax: 1_000 };
+const testLimits: Partial<PeerTransportLimits> = { retryMsMin: 5, retryMsMax: 20, silentBeatsMax: 1_000 };
 
-export interface Received {
+export interface ReceivedTestMessage {
   readonly from: string;
   readonly kind: number;
   readonly text: string;
 }
 
-export interface TestNode {
+export interface PeerTestNode {
   readonly name: string;
   readonly url: string;
   readonly port: number;
   readonly transport: PeerTransport;
-  readonly received: Received[];
+  readonly received: ReceivedTestMessage[];
   readonly states: string[];
   readonly logged: { readonly level: string; readonly message: string; readonly reason: unknown }[];
   readonly defects: unknown[];
@@ -42,28 +42,28 @@ export interface TestNode {
   close(): Promise<void>;
 }
 
-export interface TestNodeOptions extends Partial<Omit<PeerTransportOptions, 'self' | 'peers'>> {
+export interface PeerTestNodeOptions extends Partial<Omit<PeerTransportOptions, 'self' | 'peers'>> {
   readonly secret?: string;
   readonly port?: number;
   readonly peers?: readonly string[];
 }
 
-const nodes = new Set<TestNode>();
+const nodes = new Set<PeerTestNode>();
 const closers: (() => Promise<void>)[] = [];
 
 /** Closes all nodes, in `afterEach`. */
-export async function closeTestNodes(): Promise<void> {
+export async function closePeerNodes(): Promise<void> {
   for (const close of closers.splice(0)) await close();
   for (const node of [...nodes]) await node.close();
 }
 
-export function proverOf(name: string, secret = 'the secret of the cluster'): PeerProver {
-  const proofs = peerProofs(secret, systemClock);
-  return { prove: (request) => provePeer(secret, name, request, systemClock.now()), check: proofs.check };
+export function createTestAuthenticator(name: string, secret = 'the secret of the cluster'): PeerAuthenticator {
+  const proofs = createPeerProofVerifier(secret, systemClock);
+  return { prove: (request) => signPeerRequest(secret, name, request, systemClock.now()), check: proofs.check };
 }
 
-/** Starts a node that listens and knows the names of `peers`. {@link link} sets their addresses. */
-export async function startNode(name: string, options: TestNodeOptions = {}): Promise<TestNode> {
+/** Starts a node that listens and knows the names of `peers`. {@link linkPeerNodes} sets their addresses. */
+export async function startPeerNode(name: string, options: PeerTestNodeOptions = {}): Promise<PeerTestNode> {
   const { secret, port = 0, peers = [], limits, ...overrides } = options;
   const {
     received,
@@ -71,7 +71,7 @@ export async function startNode(name: string, options: TestNodeOptions = {}): Pr
     logged,
     defects,
     sockets,
-  }: Pick<TestNode, 'received' | 'states' | 'logged' | 'defects' | 'sockets'> = {
+  }: Pick<PeerTestNode, 'received' | 'states' | 'logged' | 'defects' | 'sockets'> = {
     received: [],
     states: [],
     logged: [],
@@ -82,15 +82,15 @@ export async function startNode(name: string, options: TestNodeOptions = {}): Pr
     logged.push({ level, message, reason: (fields as { reason?: unknown }).reason });
   const transport = createPeerTransport({
     self: name,
-    cluster,
-    prover: proverOf(name, secret),
+    cluster: testClusterUuid,
+    prover: createTestAuthenticator(name, secret),
     clock: systemClock,
     random: { next: () => 0.5, hex: systemRandom.hex },
     peers: peers.map((peer) => ({ name: peer, url: 'http://127.0.0.1:1' })),
     log: { info: logAs('info'), warn: logAs('warn'), error: logAs('error') },
     onMessage: (from, kind, bytes) => received.push({ from, kind, text: Buffer.from(bytes).toString() }),
     onRequest: (_from, _kind, bytes) => bytes,
-    onState: (peer: string, state: LinkState) => states.push(`${peer} ${state.kind}`),
+    onState: (peer: string, state: PeerLinkState) => states.push(`${peer} ${state.kind}`),
     onDefect: (error) => defects.push(error),
     ...overrides,
     limits: { ...testLimits, ...limits },
@@ -113,36 +113,38 @@ export async function startNode(name: string, options: TestNodeOptions = {}): Pr
 }
 
 /** Makes every node dial every other. */
-export function link(...linked: readonly TestNode[]): void {
+export function linkPeerNodes(...linked: readonly PeerTestNode[]): void {
   for (const { name, transport } of linked) {
     for (const peer of linked) if (peer.name !== name) transport.addPeer({ name: peer.name, url: peer.url });
   }
   for (const { transport } of linked) transport.start();
 }
 
-export async function untilUp(from: TestNode, to: TestNode): Promise<void> {
-  await until(() => expect(from.transport.linkState(to.name).kind).toBe('up'));
+export async function untilLinkUp(from: PeerTestNode, to: PeerTestNode): Promise<void> {
+  await retryUntilPassing(() => expect(from.transport.linkState(to.name).kind).toBe('up'));
 }
 
 /** Two nodes with links in both directions. */
-export async function startPair(options: { readonly n1?: TestNodeOptions; readonly n2?: TestNodeOptions } = {}) {
-  const [n1, n2] = [await startNode('n1', options.n1), await startNode('n2', options.n2)];
-  link(n1, n2);
-  await untilUp(n1, n2);
-  await untilUp(n2, n1);
+export async function startLinkedPair(
+  options: { readonly n1?: PeerTestNodeOptions; readonly n2?: PeerTestNodeOptions } = {},
+) {
+  const [n1, n2] = [await startPeerNode('n1', options.n1), await startPeerNode('n2', options.n2)];
+  linkPeerNodes(n1, n2);
+  await untilLinkUp(n1, n2);
+  await untilLinkUp(n2, n1);
   return { n1, n2 };
 }
 
-export function until(check: () => void | Promise<void>): Promise<void> {
+export function retryUntilPassing(check: () => void | Promise<void>): Promise<void> {
   return vi.waitFor(check, { timeout: 20_000, interval: 5 });
 }
 
-export function bytesOf(text: string): Buffer {
+export function textToBuffer(text: string): Buffer {
   return Buffer.from(text);
 }
 
 /** A proxy to a port that can be paused: bytes then wait, as on the way to a process that is paused. */
-export async function startProxy(port: number) {
+export async function startStallableProxy(port: number) {
   const sockets: Socket[] = [];
   let isStalled = false;
   const server = createTcpServer((near) => {

@@ -4,13 +4,32 @@
  */
 
 import { assert } from '../../src/errors/errors.ts';
-import type { AckRule } from '../../src/log/group/raft/ack-policy.ts';
-import type { Entry, LogIndex, LogPosition, Member, MemberKind, StatePoint } from '../../src/log/group/raft/entry.ts';
-import { asIndex, asTerm } from '../../src/log/group/raft/entry.ts';
-import type { DurableState, LogWrite, RaftEffect, RaftEvent, RaftNotice } from '../../src/log/group/raft/events.ts';
+import type { AckPolicyWithTimeout } from '../../src/log/group/raft/ack-policy.ts';
+import type {
+  LogIndex,
+  LogPosition,
+  RaftLogEntry,
+  RaftMember,
+  RaftMemberKind,
+  RaftSnapshotMetadata,
+} from '../../src/log/group/raft/entry.ts';
+import { asLogIndex, asRaftTerm } from '../../src/log/group/raft/entry.ts';
+import type {
+  RaftDurableState,
+  RaftEffect,
+  RaftEvent,
+  RaftLogWrite,
+  RaftNotice,
+} from '../../src/log/group/raft/events.ts';
 import type { RaftMessage } from '../../src/log/group/raft/messages.ts';
-import { checkInvariants, createRaft, freshState, statePoint, step } from '../../src/log/group/raft/raft.ts';
-import type { Raft, RaftOptions } from '../../src/log/group/raft/state.ts';
+import {
+  checkRaftInvariants,
+  committedSnapshotMetadata,
+  createRaftState,
+  initialRaftDurableState,
+  stepRaft,
+} from '../../src/log/group/raft/raft.ts';
+import type { RaftOptions, RaftState } from '../../src/log/group/raft/state.ts';
 import { raftDefaults } from '../../src/log/group/raft/state.ts';
 import type { NodeId } from '../../src/replication/strategy.ts';
 
@@ -19,17 +38,17 @@ export function nodeId(name: string): NodeId {
   return name as NodeId;
 }
 
-export function members(...names: readonly string[]): Member[] {
+export function parseRaftMembers(...names: readonly string[]): RaftMember[] {
   return names.map((name) => {
     const [id, kind] = name.split(':');
-    return { id: nodeId(id as string), kind: (kind ?? 'voter') as MemberKind };
+    return { id: nodeId(id as string), kind: (kind ?? 'voter') as RaftMemberKind };
   });
 }
 
-export function dataEntry(index: number, term: number, text = `${index}:${term}`): Entry {
+export function testLogEntry(index: number, term: number, text = `${index}:${term}`): RaftLogEntry {
   return {
-    index: asIndex(index),
-    term: asTerm(term),
+    index: asLogIndex(index),
+    term: asRaftTerm(term),
     body: { kind: 'data', data: new TextEncoder().encode(text) },
   };
 }
@@ -46,7 +65,7 @@ function seededRandom(seed: number): () => number {
 }
 
 /** The content of a disk after a write. */
-function written(disk: DurableState, write: LogWrite): DurableState {
+function diskAfterWrite(disk: RaftDurableState, write: RaftLogWrite): RaftDurableState {
   const { hardState, reset, truncateFrom, entries, start } = write;
   const kept = reset ? [] : disk.entries.filter(({ index }) => truncateFrom === undefined || index < truncateFrom);
   const from = start ?? disk.start;
@@ -60,15 +79,15 @@ function written(disk: DurableState, write: LogWrite): DurableState {
 
 /** Jobs in a replica's disk queue become durable in this order. */
 export type DiskJob =
-  | { readonly kind: 'write'; readonly ticket: number; readonly write: LogWrite }
+  | { readonly kind: 'write'; readonly ticket: number; readonly write: RaftLogWrite }
   | { readonly kind: 'applied'; readonly through: LogIndex };
 
-export interface Replica {
+export interface TestRaftCore {
   readonly id: NodeId;
-  raft: Raft;
-  disk: DurableState;
+  raft: RaftState;
+  disk: RaftDurableState;
   queue: DiskJob[];
-  /** A silent disk answers nothing: {@link settle} leaves its queue as it is, and ticks tell for how long. */
+  /** A silent disk answers nothing: {@link runUntilIdle} leaves its queue as it is, and ticks tell for how long. */
   isSilent: boolean;
   silence: number;
   isUp: boolean;
@@ -77,52 +96,61 @@ export interface Replica {
   notices: RaftNotice[];
 }
 
-export interface Sent {
+export interface SentRaftMessage {
   readonly from: NodeId;
   readonly to: NodeId;
   readonly message: RaftMessage;
 }
 
-export interface GroupSetup {
+export interface TestRaftCoreGroupOptions {
   /** `n1`, or `w1:witness`, `l1:learner`. */
   readonly names: readonly string[];
   readonly options?: Partial<RaftOptions>;
   readonly seed?: number;
   /** Called with every effect, right after the step that made it. */
-  readonly observe?: (replica: Replica, effect: RaftEffect) => void;
+  readonly observe?: (replica: TestRaftCore, effect: RaftEffect) => void;
 }
 
-export interface TestGroup {
-  readonly replicas: Map<NodeId, Replica>;
+export interface TestRaftCoreGroup {
+  readonly replicas: Map<NodeId, TestRaftCore>;
   readonly options: RaftOptions;
   readonly random: () => number;
-  readonly observe: (replica: Replica, effect: RaftEffect) => void;
+  readonly observe: (replica: TestRaftCore, effect: RaftEffect) => void;
   now: number;
-  network: Sent[];
+  network: SentRaftMessage[];
   /** Pairs of replicas: no message gets from the first to the second. */
-  cuts: Set<string>;
+  partitions: Set<string>;
 }
 
-export function createGroup({ names, options, seed = 1, observe = () => {} }: GroupSetup): TestGroup {
-  const group: TestGroup = {
+export function createRaftCoreGroup({
+  names,
+  options,
+  seed = 1,
+  observe = () => {},
+}: TestRaftCoreGroupOptions): TestRaftCoreGroup {
+  const group: TestRaftCoreGroup = {
     replicas: new Map(),
     options: { ...raftDefaults, ...options },
     random: seededRandom(seed),
     observe,
     now: 0,
     network: [],
-    cuts: new Set(),
+    partitions: new Set(),
   };
-  const all = members(...names);
-  for (const { id } of all) join(group, id, freshState({ members: all, lineage: asTerm(0) }));
+  const all = parseRaftMembers(...names);
+  for (const { id } of all) addRaftCore(group, id, initialRaftDurableState({ members: all, lineage: asRaftTerm(0) }));
   return group;
 }
 
 /** Starts a replica from a disk; without one it waits to be taken in. */
-export function join(group: TestGroup, id: NodeId, disk: DurableState = freshState(undefined)): Replica {
+export function addRaftCore(
+  group: TestRaftCoreGroup,
+  id: NodeId,
+  disk: RaftDurableState = initialRaftDurableState(undefined),
+): TestRaftCore {
   const raft = startCore(group, id, disk);
   const applied: LogPosition[] = disk.entries.filter(({ index }) => index <= disk.applied);
-  const replica: Replica = {
+  const replica: TestRaftCore = {
     id,
     raft,
     disk,
@@ -137,27 +165,27 @@ export function join(group: TestGroup, id: NodeId, disk: DurableState = freshSta
   return replica;
 }
 
-function startCore({ options, now, random }: TestGroup, self: NodeId, durable: DurableState): Raft {
-  return createRaft({ self, options, durable, now, random: random() });
+function startCore({ options, now, random }: TestRaftCoreGroup, self: NodeId, durable: RaftDurableState): RaftState {
+  return createRaftState({ self, options, durable, now, random: random() });
 }
 
-export function replicaOf(group: TestGroup, name: string): Replica {
+export function raftCoreNamed(group: TestRaftCoreGroup, name: string): TestRaftCore {
   const replica = group.replicas.get(nodeId(name));
   assert(replica !== undefined, `the test speaks of ${name}`);
   return replica;
 }
 
-export function give(group: TestGroup, replica: Replica, event: RaftEvent): void {
+export function giveRaftEvent(group: TestRaftCoreGroup, replica: TestRaftCore, event: RaftEvent): void {
   if (!replica.isUp) return;
-  const effects = step(replica.raft, event);
-  checkInvariants(replica.raft);
+  const effects = stepRaft(replica.raft, event);
+  checkRaftInvariants(replica.raft);
   for (const effect of effects) {
     carryOut(group, replica, effect);
     group.observe(replica, effect);
   }
 }
 
-function carryOut(group: TestGroup, replica: Replica, effect: RaftEffect): void {
+function carryOut(group: TestRaftCoreGroup, replica: TestRaftCore, effect: RaftEffect): void {
   switch (effect.kind) {
     case 'persist':
       replica.queue.push({ kind: 'write', ticket: effect.ticket, write: effect.write });
@@ -167,7 +195,7 @@ function carryOut(group: TestGroup, replica: Replica, effect: RaftEffect): void 
       return;
     case 'apply': {
       for (const { index, term } of effect.entries) replica.applied.push({ index, term });
-      const last = effect.entries.at(-1) as Entry;
+      const last = effect.entries.at(-1) as RaftLogEntry;
       replica.queue.push({ kind: 'applied', through: last.index });
       return;
     }
@@ -177,40 +205,40 @@ function carryOut(group: TestGroup, replica: Replica, effect: RaftEffect): void 
 }
 
 /** Makes the first `count` jobs of a replica's disk durable. */
-export function flushDisk(group: TestGroup, replica: Replica, count = replica.queue.length): void {
+export function flushDisk(group: TestRaftCoreGroup, replica: TestRaftCore, count = replica.queue.length): void {
   const done = replica.queue.splice(0, count);
   let ticket: number | undefined;
   for (const job of done) {
     if (job.kind === 'write') {
-      replica.disk = written(replica.disk, job.write);
+      replica.disk = diskAfterWrite(replica.disk, job.write);
       ticket = job.ticket;
     } else {
       replica.disk = { ...replica.disk, applied: job.through };
     }
   }
-  if (ticket !== undefined) give(group, replica, { kind: 'persisted', ticket });
+  if (ticket !== undefined) giveRaftEvent(group, replica, { kind: 'persisted', ticket });
 }
 
-export function cut(group: TestGroup, one: string, other: string): void {
-  group.cuts.add(`${one}>${other}`).add(`${other}>${one}`);
+export function partitionPair(group: TestRaftCoreGroup, one: string, other: string): void {
+  group.partitions.add(`${one}>${other}`).add(`${other}>${one}`);
 }
 
-export function heal(group: TestGroup): void {
-  group.cuts.clear();
+export function healPartitions(group: TestRaftCoreGroup): void {
+  group.partitions.clear();
 }
 
-export function deliver(group: TestGroup, { from, to, message }: Sent): void {
+export function deliverRaftMessage(group: TestRaftCoreGroup, { from, to, message }: SentRaftMessage): void {
   const replica = group.replicas.get(to);
-  if (replica !== undefined && !group.cuts.has(`${from}>${to}`))
-    give(group, replica, { kind: 'received', from, message });
+  if (replica !== undefined && !group.partitions.has(`${from}>${to}`))
+    giveRaftEvent(group, replica, { kind: 'received', from, message });
 }
 
 /** Delivers in order and makes everything durable, until nothing is on its way. */
-export function settle(group: TestGroup, roundsMax = 10_000): void {
+export function runUntilIdle(group: TestRaftCoreGroup, roundsMax = 10_000): void {
   for (let round = 0; round < roundsMax; round++) {
     const next = group.network.shift();
     if (next !== undefined) {
-      deliver(group, next);
+      deliverRaftMessage(group, next);
       continue;
     }
     const busy = [...group.replicas.values()].find(
@@ -223,33 +251,33 @@ export function settle(group: TestGroup, roundsMax = 10_000): void {
 }
 
 /** One tick for all replicas, then everything that follows from it. */
-export function tick(group: TestGroup, count = 1): void {
+export function tickGroup(group: TestRaftCoreGroup, count = 1): void {
   for (let done = 0; done < count; done++) {
     group.now += 1;
     for (const replica of group.replicas.values()) {
       replica.silence = replica.isSilent && replica.queue.length > 0 ? replica.silence + 1 : 0;
       const { silence: diskSilence } = replica;
-      give(group, replica, { kind: 'tick', now: group.now, diskSilence, random: group.random() });
+      giveRaftEvent(group, replica, { kind: 'tick', now: group.now, diskSilence, random: group.random() });
     }
-    settle(group);
+    runUntilIdle(group);
   }
 }
 
 /** Lets time pass for all replicas, but only `name` misses its leader. */
-export function timeOut(group: TestGroup, name: string): void {
-  const replica = replicaOf(group, name);
+export function expireElectionTimer(group: TestRaftCoreGroup, name: string): void {
+  const replica = raftCoreNamed(group, name);
   for (const other of group.replicas.values()) other.raft.electionTicks = Number.POSITIVE_INFINITY;
   replica.raft.electionTicks = group.options.electionTicksMin;
-  tick(group, group.options.electionTicksMin);
+  tickGroup(group, group.options.electionTicksMin);
 }
 
 /** Stops a replica, which loses everything that is not durable. */
-export function crash(replica: Replica): void {
+export function crashRaftCore(replica: TestRaftCore): void {
   replica.isUp = false;
   replica.queue = [];
 }
 
-export function restart(group: TestGroup, replica: Replica): void {
+export function restartRaftCore(group: TestRaftCoreGroup, replica: TestRaftCore): void {
   replica.raft = startCore(group, replica.id, replica.disk);
   replica.applied = replica.applied.filter(({ index }) => index <= replica.disk.applied);
   replica.notices = [];
@@ -257,21 +285,25 @@ export function restart(group: TestGroup, replica: Replica): void {
 }
 
 /** Gives a replica the state that `state_needed` asks for: the whole applied state of another replica. */
-export function fetchState(group: TestGroup, replica: Replica, source: Replica): StatePoint {
-  const index = asIndex(Math.max(source.raft.log.start.index, source.applied.at(-1)?.index ?? 0));
-  const point = statePoint(source.raft, index);
+export function installSnapshotFrom(
+  group: TestRaftCoreGroup,
+  replica: TestRaftCore,
+  source: TestRaftCore,
+): RaftSnapshotMetadata {
+  const index = asLogIndex(Math.max(source.raft.log.start.index, source.applied.at(-1)?.index ?? 0));
+  const point = committedSnapshotMetadata(source.raft, index);
   replica.applied = source.applied.filter((position) => position.index <= index);
-  give(group, replica, { kind: 'state_installed', point });
+  giveRaftEvent(group, replica, { kind: 'state_installed', point });
   return point;
 }
 
-export function leaderOf(group: TestGroup): Replica | undefined {
+export function leadingRaftCoreOf(group: TestRaftCoreGroup): TestRaftCore | undefined {
   const leaders = [...group.replicas.values()].filter(({ raft, isUp }) => isUp && raft.role.kind === 'leader');
   return leaders.sort((left, right) => right.raft.term - left.raft.term)[0];
 }
 
 /** `1:1 2:1 3:4`: the log as index:term, after `[start]`. */
-export function logOf({ raft: { log } }: Replica): string {
+export function formatRaftLog({ raft: { log } }: TestRaftCore): string {
   const start = log.start.index === 0 ? [] : [`[${log.start.index}:${log.start.term}]`];
   return [...start, ...log.entries.map(({ index, term }) => `${index}:${term}`)].join(' ');
 }
@@ -279,22 +311,27 @@ export function logOf({ raft: { log } }: Replica): string {
 let ids = 0;
 
 /** A request id that no other test uses. */
-export function nextId(): number {
+export function nextRequestId(): number {
   ids += 1;
   return ids;
 }
 
-const blocking: AckRule = {
+const blocking: AckPolicyWithTimeout = {
   policy: { kind: 'semi_sync', followers: 'majority' },
   onTimeout: 'block',
   timeoutTicks: 0,
 };
 
 /** Proposes a text to a replica. By default it waits for a majority, without a time limit. */
-export function proposeText(group: TestGroup, name: string, text: string, ack: AckRule = blocking): number {
-  const id = nextId();
+export function proposeText(
+  group: TestRaftCoreGroup,
+  name: string,
+  text: string,
+  ack: AckPolicyWithTimeout = blocking,
+): number {
+  const id = nextRequestId();
   const data = new TextEncoder().encode(text);
-  give(group, replicaOf(group, name), { kind: 'propose', proposals: [{ id, data, ack }] });
+  giveRaftEvent(group, raftCoreNamed(group, name), { kind: 'propose', proposals: [{ id, data, ack }] });
   return id;
 }
 
@@ -303,47 +340,47 @@ function diskWith(
   names: readonly string[],
   terms: readonly number[],
   { term = terms.at(-1) ?? 0, applied = 0 }: { readonly term?: number; readonly applied?: number } = {},
-): DurableState {
-  const fresh = freshState({ members: members(...names), lineage: asTerm(0) });
+): RaftDurableState {
+  const fresh = initialRaftDurableState({ members: parseRaftMembers(...names), lineage: asRaftTerm(0) });
   return {
     ...fresh,
-    hardState: { ...fresh.hardState, term: asTerm(term) },
-    entries: terms.map((entryTerm, at) => dataEntry(at + 1, entryTerm)),
-    applied: asIndex(applied),
+    hardState: { ...fresh.hardState, term: asRaftTerm(term) },
+    entries: terms.map((entryTerm, at) => testLogEntry(at + 1, entryTerm)),
+    applied: asLogIndex(applied),
   };
 }
 
 /** A group of replicas with logs of their own; see {@link diskWith}. */
-export function groupWith(
+export function groupWithLogs(
   logs: Readonly<Record<string, readonly number[]>>,
-  { term, ...setup }: Omit<GroupSetup, 'names'> & { readonly term?: number } = {},
-): TestGroup {
+  { term, ...setup }: Omit<TestRaftCoreGroupOptions, 'names'> & { readonly term?: number } = {},
+): TestRaftCoreGroup {
   const names = Object.keys(logs);
-  const group = createGroup({ names, ...setup });
+  const group = createRaftCoreGroup({ names, ...setup });
   for (const name of names) {
     const terms = logs[name] as readonly number[];
-    join(group, nodeId(name), diskWith(names, terms, term === undefined ? {} : { term }));
+    addRaftCore(group, nodeId(name), diskWith(names, terms, term === undefined ? {} : { term }));
   }
   return group;
 }
 
 /** A group that has elected its first replica and is at rest. */
-export function groupLedBy(names: readonly string[], options: Partial<RaftOptions> = {}): TestGroup {
-  const group = createGroup({ names, options });
-  timeOut(group, names[0] as string);
-  assert(leaderOf(group)?.id === names[0], 'the first replica leads');
+export function groupLedBy(names: readonly string[], options: Partial<RaftOptions> = {}): TestRaftCoreGroup {
+  const group = createRaftCoreGroup({ names, options });
+  expireElectionTimer(group, names[0] as string);
+  assert(leadingRaftCoreOf(group)?.id === names[0], 'the first replica leads');
   return group;
 }
 
 /** Notices of a kind that a replica gave so far. */
-export function noticesOf<Kind extends RaftNotice['kind']>(
-  replica: Replica,
+export function raftNoticesOf<Kind extends RaftNotice['kind']>(
+  replica: TestRaftCore,
   kind: Kind,
 ): Extract<RaftNotice, { kind: Kind }>[] {
   return replica.notices.filter((notice): notice is Extract<RaftNotice, { kind: Kind }> => notice.kind === kind);
 }
 
 /** A message as a peer would send it in its term. */
-export function fromPeer(group: TestGroup, from: string, to: string, message: RaftMessage): void {
-  deliver(group, { from: nodeId(from), to: nodeId(to), message });
+export function deliverFromPeer(group: TestRaftCoreGroup, from: string, to: string, message: RaftMessage): void {
+  deliverRaftMessage(group, { from: nodeId(from), to: nodeId(to), message });
 }

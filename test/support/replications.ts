@@ -1,27 +1,27 @@
 /** The replications of a node without a cluster, for tests. */
 
 import type { Databases } from '../../src/database/databases.ts';
-import { Inbox } from '../../src/peers/inbox.ts';
-import { noPeers } from '../../src/peers/peer-transport.ts';
+import { PeerInbox } from '../../src/peers/inbox.ts';
+import { noopPeerTransport } from '../../src/peers/peer-transport.ts';
 import {
-  createReplications,
-  type NodeReplications,
-  type ReplicationsOptions,
+  createNodeReplicator,
+  type NodeReplicator,
+  type NodeReplicatorOptions,
 } from '../../src/replicator/replications.ts';
-import { digest128 } from '../../src/runtime/digest.ts';
+import { sha256Digest128 } from '../../src/runtime/digest.ts';
 import { systemRandom } from '../../src/runtime/system-random.ts';
-import type { ClusterStatus } from '../../src/services/services.ts';
-import { noFunctions } from './no-functions.ts';
+import type { RaftGroupStatus } from '../../src/services/services.ts';
+import { noDesignFunctions } from './no-functions.ts';
 
 export function openTestReplications(
   databases: Databases,
-  ports: Pick<ReplicationsOptions, 'clock' | 'onDefect'>,
-): NodeReplications {
-  const status = { leader: undefined, members: [] } as Partial<ClusterStatus> as ClusterStatus;
-  return createReplications({
+  ports: Pick<NodeReplicatorOptions, 'clock' | 'onDefect'>,
+): NodeReplicator {
+  const status = { leader: undefined, members: [] } as Partial<RaftGroupStatus> as RaftGroupStatus;
+  return createNodeReplicator({
     ...ports,
     databases,
-    functions: noFunctions,
+    functions: noDesignFunctions,
     self: 'n1',
     clusterUuid: 'uuid',
     cluster: {
@@ -30,12 +30,12 @@ export function openTestReplications(
       removal: () => undefined,
       status: () => status,
     },
-    inbox: new Inbox('n1'),
-    transport: noPeers,
+    inbox: new PeerInbox('n1'),
+    transport: noopPeerTransport,
     isInTouch: () => false,
     edit: (edit) => databases.get('_replicator').edit([edit]),
     peerHeaders: () => ({}),
-    digest: digest128,
+    digest: sha256Digest128,
     random: systemRandom,
     onRefused: () => undefined,
   });

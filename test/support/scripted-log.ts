@@ -4,68 +4,74 @@
  */
 
 import { randomUUID } from 'node:crypto';
-import { Addresses } from '../../src/cluster/addresses.ts';
+import { NodeAddressBook } from '../../src/cluster/addresses.ts';
 import { Cluster } from '../../src/cluster/cluster.ts';
 import type { Databases } from '../../src/database/databases.ts';
 import { failure } from '../../src/errors/errors.ts';
-import { Catalog, type CatalogContext } from '../../src/log/catalog/catalog.ts';
-import type { CommittedEntry, Group, GroupStatus, MemberStatus, ProposalResult } from '../../src/log/group/group.ts';
-import type { AckRule } from '../../src/log/group/raft/ack-policy.ts';
-import { asIndex, asTerm } from '../../src/log/group/raft/entry.ts';
-import type { GroupStanding } from '../../src/log/group/status.ts';
-import type { UsedLog } from '../../src/log/replicated-log.ts';
-import { CommandLog } from '../../src/log/writes/command-log.ts';
-import { Inbox } from '../../src/peers/inbox.ts';
-import { noPeers } from '../../src/peers/peer-transport.ts';
+import { CatalogStateMachine, type CatalogStateMachineContext } from '../../src/log/catalog/catalog.ts';
+import type {
+  CommittedLogEntry,
+  RaftGroup,
+  RaftMemberStatus,
+  RaftNodeStatus,
+  RaftProposalResult,
+} from '../../src/log/group/group.ts';
+import type { AckPolicyWithTimeout } from '../../src/log/group/raft/ack-policy.ts';
+import { asLogIndex, asRaftTerm } from '../../src/log/group/raft/entry.ts';
+import type { RaftStatusSummary } from '../../src/log/group/status.ts';
+import type { ReplicatedLogHandle } from '../../src/log/replicated-log.ts';
+import { RaftCommandProposer } from '../../src/log/writes/command-log.ts';
+import { PeerInbox } from '../../src/peers/inbox.ts';
+import { noopPeerTransport } from '../../src/peers/peer-transport.ts';
 import type { NodeId } from '../../src/replication/strategy.ts';
 import { systemClock } from '../../src/runtime/system-clock.ts';
 import { systemRandom } from '../../src/runtime/system-random.ts';
-import { SingleLeader } from '../../src/single-leader/single-leader.ts';
+import { SingleLeaderStrategy } from '../../src/single-leader/single-leader.ts';
 import type { MemoryStore } from '../../src/store/memory-store.ts';
 import { createMemoryStore } from '../../src/store/memory-store.ts';
-import { openTestDatabases, testDatabases } from './memory-database.ts';
+import { createTestDatabases, openTestDatabases } from './memory-database.ts';
 
-export interface TestReplica {
+export interface ScriptedLogReplica {
   readonly store: MemoryStore;
   readonly databases: Databases;
-  readonly catalog: Catalog;
+  readonly catalog: CatalogStateMachine;
 }
 
 /** One leader and any number of followers over one shared log. */
-export class TestLog {
-  readonly entries: CommittedEntry[] = [];
+export class ScriptedRaftLog {
+  readonly entries: CommittedLogEntry[] = [];
   /** The answer to proposals; the default acknowledges them. */
-  answer: (entry: CommittedEntry, ack: AckRule) => ProposalResult = acknowledged;
+  answer: (entry: CommittedLogEntry, ack: AckPolicyWithTimeout) => RaftProposalResult = acknowledged;
   leads = true;
   /** False: a majority does not confirm that it still leads. */
   confirms = true;
   /** False: entries are not applied while a caller waits for them. */
   catchesUp = true;
   lineage = 0;
-  members: readonly MemberStatus[] = voters;
+  members: readonly RaftMemberStatus[] = voters;
   readonly #waiting = new Set<() => void>();
-  #leader: TestReplica | undefined;
+  #leader: ScriptedLogReplica | undefined;
   #applying: Promise<void> = Promise.resolve();
 
   /** Opens the replica that applies proposals at once. */
-  async openLeader(): Promise<TestReplica & { readonly cluster: Cluster }> {
+  async openLeader(): Promise<ScriptedLogReplica & { readonly cluster: Cluster }> {
     const store = createMemoryStore();
-    const databases = testDatabases(store);
+    const databases = createTestDatabases(store);
     const group = this.#group();
     const common = {
       store,
       databases,
       clock: systemClock,
       random: systemRandom,
-      transport: noPeers,
+      transport: noopPeerTransport,
       group: () => group,
       removal: () => undefined,
-      addresses: new Addresses({ self: 'n1', url: undefined, fixed: [], learned: [] }),
+      addresses: new NodeAddressBook({ self: 'n1', url: undefined, fixed: [], learned: [] }),
     };
-    const replicated: UsedLog = {
+    const replicated: ReplicatedLogHandle = {
       group,
       removal: common.removal,
-      commands: new CommandLog({ ...common, isOpen: () => true, tickMs: 50 }),
+      commands: new RaftCommandProposer({ ...common, isOpen: () => true, tickMs: 50 }),
       forward: () => Promise.reject(failure('not_leader')),
     };
     const cluster = new Cluster(replicated, {
@@ -77,11 +83,11 @@ export class TestLog {
       peerHeaders: () => ({}),
       placeOwners: ({ n, nodes }) => nodes.slice(0, n),
     });
-    const singleLeader = new SingleLeader({
+    const singleLeader = new SingleLeaderStrategy({
       ...common,
       cluster,
       replicated,
-      inbox: new Inbox('n1'),
+      inbox: new PeerInbox('n1'),
       log: console,
     });
     await databases.open((...routed) => singleLeader.routeWrites(...routed) ?? cluster.routeWrites(...routed));
@@ -91,15 +97,15 @@ export class TestLog {
   }
 
   /** Resolves when the leader has applied everything. */
-  async settled(): Promise<void> {
+  async whenApplied(): Promise<void> {
     await this.#applying;
   }
 
-  #group(): Group {
+  #group(): RaftGroup {
     const status = () => this.#status();
     return {
       status,
-      standing: () => this.#standing(),
+      statusSummary: () => this.#statusSummary(),
       renewedDisk: () => undefined,
       propose: (data, ack) => this.#propose(data, ack),
       readBarrier: async () => {
@@ -110,7 +116,7 @@ export class TestLog {
         if (!this.catchesUp) throw failure('service_unavailable');
         await this.#appliedThrough(index);
       },
-      whenSettled: (index, callback) => {
+      whenAppliedOrDeposed: (index, callback) => {
         if (this.leads) void this.#appliedThrough(index).then(callback);
         else callback();
       },
@@ -125,8 +131,8 @@ export class TestLog {
       }),
       stalenessMs: () => 0,
       onChange: () => () => undefined,
-      statePoint: () => undefined,
-      installState: async () => undefined,
+      snapshotMetadataAt: () => undefined,
+      installSnapshot: async () => undefined,
       receive: () => undefined,
       serve: () => undefined,
       close: async () => undefined,
@@ -134,10 +140,10 @@ export class TestLog {
     };
   }
 
-  #standing(): GroupStanding {
+  #statusSummary(): RaftStatusSummary {
     const { applied, leader, leaderReady, term } = this.#status();
     return {
-      visible: { index: asIndex(applied), term: asTerm(term) },
+      visible: { index: asLogIndex(applied), term: asRaftTerm(term) },
       leader,
       term,
       leaderReady,
@@ -145,10 +151,10 @@ export class TestLog {
     };
   }
 
-  #status(): GroupStatus {
+  #status(): RaftNodeStatus {
     const applied = this.#leader?.catalog.appliedIndex() ?? 0;
     const last = this.entries.length;
-    const epochs = [{ term: asTerm(1), leader: 'n1#0' as never, firstIndex: asIndex(1) }];
+    const epochs = [{ term: asRaftTerm(1), leader: 'n1#0' as never, firstIndex: asLogIndex(1) }];
     return {
       self: 'n1',
       id: 'n1#0',
@@ -170,8 +176,8 @@ export class TestLog {
     };
   }
 
-  async #propose(data: Uint8Array, ack: AckRule): Promise<ProposalResult> {
-    const entry: CommittedEntry = { index: asIndex(this.entries.length + 1), term: asTerm(1), data };
+  async #propose(data: Uint8Array, ack: AckPolicyWithTimeout): Promise<RaftProposalResult> {
+    const entry: CommittedLogEntry = { index: asLogIndex(this.entries.length + 1), term: asRaftTerm(1), data };
     const result = this.answer(entry, ack);
     if (result.kind === 'rejected') return result;
     this.entries.push(entry);
@@ -200,7 +206,7 @@ const voters = ['n1#00000001', 'n2#00000002', 'n3#00000003'].map((id) => {
 });
 
 const membership: Pick<
-  Group,
+  RaftGroup,
   'transferLeadership' | 'promote' | 'forcePromotion' | 'survey' | 'addMember' | 'promoteLearner' | 'removeMember'
 > = {
   survey: async () => [],
@@ -212,29 +218,29 @@ const membership: Pick<
   removeMember: async () => 'committed',
 };
 
-function acknowledged({ index, term }: CommittedEntry, { policy }: AckRule): ProposalResult {
+function acknowledged({ index, term }: CommittedLogEntry, { policy }: AckPolicyWithTimeout): RaftProposalResult {
   const receipt = { index, term, policy, durableOn: [], committed: true };
   return { kind: 'acknowledged', outcome: 'met', receipt, index, term };
 }
 
 /** Opens a replica that follows: a test applies the log's entries to it. */
-export async function openReplica(
+export async function openScriptedFollower(
   store: MemoryStore = createMemoryStore(),
-  keepsDropped?: CatalogContext['keepsDropped'],
-): Promise<TestReplica> {
+  keepsDropped?: CatalogStateMachineContext['keepsDropped'],
+): Promise<ScriptedLogReplica> {
   return replicaOver(store, await openTestDatabases(store), keepsDropped);
 }
 
 function replicaOver(
   store: MemoryStore,
   databases: Databases,
-  keepsDropped?: CatalogContext['keepsDropped'],
-): TestReplica {
+  keepsDropped?: CatalogStateMachineContext['keepsDropped'],
+): ScriptedLogReplica {
   const onMovedAside = () => undefined;
   return {
     store,
     databases,
-    catalog: new Catalog({
+    catalog: new CatalogStateMachine({
       self: 'n1',
       store,
       databases,
@@ -246,9 +252,9 @@ function replicaOver(
 }
 
 /** Applies entries in batches of these sizes, the last one repeated as often as needed. */
-export async function applyInBatches(
-  { catalog }: TestReplica,
-  entries: readonly CommittedEntry[],
+export async function applyEntriesInBatches(
+  { catalog }: ScriptedLogReplica,
+  entries: readonly CommittedLogEntry[],
   sizes: readonly number[],
 ): Promise<void> {
   let left = entries;

@@ -1,24 +1,24 @@
-/** Short revisions for tests: `held('2-b', '1-a')` is a leaf 2-b made from 1-a. */
+/** Short revisions for tests: `leafWithPath('2-b', '1-a')` is a leaf 2-b made from 1-a. */
 
-import { digestOf, generationOf, type Revision } from '../../src/document/graph/revision.ts';
-import { digestOfLeaves } from '../../src/leaderless/core/hash-buckets.ts';
-import type { HeldRevision } from '../../src/leaderless/core/held-revisions.ts';
-import { digest128 } from '../../src/runtime/digest.ts';
+import { generationOf, type Revision, revisionDigestOf } from '../../src/document/graph/revision.ts';
+import { hashLeafRevisions } from '../../src/leaderless/core/hash-buckets.ts';
+import type { RevisionWithPath } from '../../src/leaderless/core/held-revisions.ts';
+import { sha256Digest128 } from '../../src/runtime/digest.ts';
 
 /** The path starts with the newest revision. */
-export function held(...path: readonly string[]): HeldRevision {
+export function leafWithPath(...path: readonly string[]): RevisionWithPath {
   const revisions = path as readonly Revision[];
   const start = generationOf(revisions[0]!);
-  return { revision: revisions[0]!, deleted: false, path: { start, ids: revisions.map(digestOf) } };
+  return { revision: revisions[0]!, deleted: false, path: { start, ids: revisions.map(revisionDigestOf) } };
 }
 
 /** The answer of a replica that sends all its leaves. */
-export function full(from: string, ...leaves: readonly HeldRevision[]) {
-  return { kind: 'full' as const, from, digest: digestOfHeld(leaves), held: leaves };
+export function fullReadReply(from: string, ...leaves: readonly RevisionWithPath[]) {
+  return { kind: 'full' as const, from, digest: digestOfTestLeaves(leaves), held: leaves };
 }
 
-export function digestOfHeld(leaves: readonly HeldRevision[]): string | undefined {
+export function digestOfTestLeaves(leaves: readonly RevisionWithPath[]): string | undefined {
   if (leaves.length === 0) return undefined;
   const revisions = leaves.map((leaf) => leaf.revision);
-  return digestOfLeaves(revisions, digest128);
+  return hashLeafRevisions(revisions, sha256Digest128);
 }

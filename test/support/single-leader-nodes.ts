@@ -2,23 +2,23 @@
 
 import { randomUUID } from 'node:crypto';
 import { expect } from 'vitest';
-import { Addresses } from '../../src/cluster/addresses.ts';
+import { NodeAddressBook } from '../../src/cluster/addresses.ts';
 import type { Cluster } from '../../src/cluster/cluster.ts';
 import type { Databases } from '../../src/database/databases.ts';
 import { failure } from '../../src/errors/errors.ts';
 import { raftDefaults } from '../../src/log/group/raft/state.ts';
-import type { GroupSettings } from '../../src/log/group/settings.ts';
-import { Inbox } from '../../src/peers/inbox.ts';
+import type { RaftGroupSettings } from '../../src/log/group/settings.ts';
+import { PeerInbox } from '../../src/peers/inbox.ts';
 import { systemClock } from '../../src/runtime/system-clock.ts';
 import { systemRandom } from '../../src/runtime/system-random.ts';
-import { catalogRange } from '../../src/store/keys.ts';
+import { catalogKeyRange } from '../../src/store/keys.ts';
 import { createMemoryStore, type MemoryStore } from '../../src/store/memory-store.ts';
-import { openBareCluster } from '../../src/wiring/bare-cluster.ts';
-import { testDatabases } from './memory-database.ts';
-import { closeTestNodes, link, startNode, type TestNode, until } from './peer-nodes.ts';
+import { openMinimalCluster } from '../../src/wiring/bare-cluster.ts';
+import { createTestDatabases } from './memory-database.ts';
+import { closePeerNodes, linkPeerNodes, type PeerTestNode, retryUntilPassing, startPeerNode } from './peer-nodes.ts';
 
 /** Logs so short that a node which is away for a moment needs a state. */
-const shortLogs: Partial<GroupSettings> = {
+const shortLogs: Partial<RaftGroupSettings> = {
   tickMs: 20,
   raft: { ...raftDefaults, electionTicksMin: 20, electionTicksMax: 40, stateTransferTicksMax: 100 },
   retryMs: 20,
@@ -31,18 +31,18 @@ export interface TestDataDirectory {
   readonly store: MemoryStore;
 }
 
-export function createDirectory(): TestDataDirectory {
+export function createTestDataDirectory(): TestDataDirectory {
   return { uuid: randomUUID(), store: createMemoryStore() };
 }
 
 /** The same directory on a disk that refuses the first `count` commits that change the catalog of databases. */
-export function refusingCatalog({ store, uuid }: TestDataDirectory, count: number) {
+export function withFailingCatalogCommits({ store, uuid }: TestDataDirectory, count: number) {
   let refused = 0;
   const refusing: MemoryStore = {
     get: (key) => store.get(key),
     scan: (range, options) => store.scan(range, options),
     async commit(operations) {
-      const isCatalog = operations.some(({ key }) => key[0] === catalogRange.from[0]);
+      const isCatalog = operations.some(({ key }) => key[0] === catalogKeyRange.from[0]);
       if (isCatalog && refused < count) {
         refused += 1;
         throw failure('insufficient_storage');
@@ -52,7 +52,7 @@ export function refusingCatalog({ store, uuid }: TestDataDirectory, count: numbe
     hurry: () => store.hurry(),
     health: () => store.health(),
     damage: () => store.damage(),
-    spoil: (key) => store.spoil(key),
+    corrupt: (key) => store.corrupt(key),
     approximateBytes: (range) => store.approximateBytes(range),
     reclaim: (range) => store.reclaim(range),
     close: () => store.close(),
@@ -62,7 +62,7 @@ export function refusingCatalog({ store, uuid }: TestDataDirectory, count: numbe
   return { directory: { store: refusing, uuid }, refused: () => refused };
 }
 
-export interface ClusterNode {
+export interface SingleLeaderTestNode {
   readonly name: string;
   readonly url: string;
   readonly directory: TestDataDirectory;
@@ -77,8 +77,8 @@ export interface ClusterNode {
   close(): Promise<void>;
 }
 
-interface Running extends ClusterNode {
-  readonly node: TestNode;
+interface Running extends SingleLeaderTestNode {
+  readonly node: PeerTestNode;
 }
 
 const running = new Set<Running>();
@@ -86,10 +86,10 @@ const running = new Set<Running>();
 /** For `afterEach`. */
 export async function closeClusterNodes(): Promise<void> {
   await Promise.all([...running].map((each) => each.close()));
-  await closeTestNodes();
+  await closePeerNodes();
 }
 
-export interface ClusterNodeOptions {
+export interface SingleLeaderTestNodeOptions {
   /** The node knows the address at which others reach it. A node needs that to take others in. */
   readonly isAdvertised?: boolean;
   readonly mayFound?: boolean;
@@ -98,22 +98,22 @@ export interface ClusterNodeOptions {
 export async function startClusterNode(
   name: string,
   names: readonly string[],
-  directory: TestDataDirectory = createDirectory(),
-  { isAdvertised = false, mayFound = true }: ClusterNodeOptions = {},
-): Promise<ClusterNode> {
-  const inbox = new Inbox(name);
+  directory: TestDataDirectory = createTestDataDirectory(),
+  { isAdvertised = false, mayFound = true }: SingleLeaderTestNodeOptions = {},
+): Promise<SingleLeaderTestNode> {
+  const inbox = new PeerInbox(name);
   const complaints: string[] = [];
-  const node = await startNode(name, inbox);
+  const node = await startPeerNode(name, inbox);
   const { store, uuid } = directory;
-  const addresses = new Addresses({
+  const addresses = new NodeAddressBook({
     self: name,
     url: isAdvertised ? node.url : undefined,
     fixed: [],
     learned: [],
   });
-  const databases = testDatabases(store);
+  const databases = createTestDatabases(store);
   const complain = (fields: object, message: string) => complaints.push(`${message} ${String(Object.values(fields))}`);
-  const { close, cluster } = await openBareCluster({
+  const { close, cluster } = await openMinimalCluster({
     clock: systemClock,
     random: systemRandom,
     inbox,
@@ -149,17 +149,17 @@ export async function startClusterNode(
       await databases.close();
     },
   };
-  for (const other of running) link(other.node, node);
+  for (const other of running) linkPeerNodes(other.node, node);
   running.add(started);
   return started;
 }
 
-export async function leaderAmong(nodes: readonly ClusterNode[]): Promise<ClusterNode> {
-  let found: ClusterNode | undefined;
-  await until(async () => {
-    const places = await Promise.all(nodes.map(({ cluster }) => cluster.leader(0)));
-    found = nodes.find((_, at) => places[at]?.kind === 'here');
+export async function waitForLeaderAmong(nodes: readonly SingleLeaderTestNode[]): Promise<SingleLeaderTestNode> {
+  let found: SingleLeaderTestNode | undefined;
+  await retryUntilPassing(async () => {
+    const locations = await Promise.all(nodes.map(({ cluster }) => cluster.leader(0)));
+    found = nodes.find((_, at) => locations[at]?.kind === 'here');
     expect(found).toBeDefined();
   });
-  return found as ClusterNode;
+  return found as SingleLeaderTestNode;
 }

@@ -1,93 +1,101 @@
 /** Transfers a state between two replicas in one process, over memory stores and without a group. */
 
 import type { Databases } from '../../src/database/databases.ts';
-import type { Group, StateNeed } from '../../src/log/group/group.ts';
-import { asIndex, asTerm, type Epoch, type StatePoint } from '../../src/log/group/raft/entry.ts';
-import { arrangeCluster } from '../../src/log/state-transfer/arrangement.ts';
-import { clusterStateMessage, type OpenedState, type StateRequest } from '../../src/log/state-transfer/codec.ts';
-import { StateSource, type StateSourceSettings, stateSourceDefaults } from '../../src/log/state-transfer/source.ts';
-import { StateTarget } from '../../src/log/state-transfer/target.ts';
-import { joined } from '../../src/peers/peer-frames.ts';
-import { noPeers } from '../../src/peers/peer-transport.ts';
-import { digest128 } from '../../src/runtime/digest.ts';
+import type { RaftGroup, SnapshotFetchRequest } from '../../src/log/group/group.ts';
+import { asLogIndex, asRaftTerm, type LeaderEpoch, type RaftSnapshotMetadata } from '../../src/log/group/raft/entry.ts';
+import { planClusterSnapshotInstall } from '../../src/log/state-transfer/arrangement.ts';
+import {
+  clusterSnapshotMessage,
+  type SnapshotManifest,
+  type SnapshotTransferRequest,
+} from '../../src/log/state-transfer/codec.ts';
+import {
+  SnapshotServer,
+  type SnapshotServerSettings,
+  snapshotServerDefaults,
+} from '../../src/log/state-transfer/source.ts';
+import { SnapshotFetcher } from '../../src/log/state-transfer/target.ts';
+import { concatMessageBuffers } from '../../src/peers/peer-frames.ts';
+import { noopPeerTransport } from '../../src/peers/peer-transport.ts';
+import { sha256Digest128 } from '../../src/runtime/digest.ts';
 import { systemClock } from '../../src/runtime/system-clock.ts';
-import { databaseRange, keyKinds, kindOf, suffixOf } from '../../src/store/keys.ts';
-import type { Store } from '../../src/store/store.ts';
-import type { TestReplica } from './scripted-log.ts';
+import { databaseKeyKindOf, databaseKeyKinds, databaseKeyRange, stripDatabaseKeyPrefix } from '../../src/store/keys.ts';
+import type { KeyValueStore } from '../../src/store/store.ts';
+import type { ScriptedLogReplica } from './scripted-log.ts';
 
 const silent = { info: () => {}, warn: () => {}, error: () => {} };
 
-export interface TransferOptions {
-  readonly from: TestReplica;
-  readonly to: TestReplica;
-  readonly scope?: StateNeed['scope'];
+export interface SnapshotTransferTestOptions {
+  readonly from: ScriptedLogReplica;
+  readonly to: ScriptedLogReplica;
+  readonly scope?: SnapshotFetchRequest['scope'];
   readonly atLeast?: number;
-  readonly settings?: Partial<StateSourceSettings>;
+  readonly settings?: Partial<SnapshotServerSettings>;
   /** The epochs in the logs of both nodes. Default: none are known. */
-  readonly epochs?: { readonly from: readonly Epoch[]; readonly to: readonly Epoch[] };
+  readonly epochs?: { readonly from: readonly LeaderEpoch[]; readonly to: readonly LeaderEpoch[] };
   /** The first index in the log of the node that fetches. */
   readonly logStart?: number;
   /** Called before each request is answered. */
-  readonly before?: (request: StateRequest) => Promise<void>;
+  readonly before?: (request: SnapshotTransferRequest) => Promise<void>;
 }
 
-export interface Transferred {
-  readonly requests: StateRequest[];
-  readonly opened: OpenedState[];
+export interface SnapshotTransferTrace {
+  readonly requests: SnapshotTransferRequest[];
+  readonly opened: SnapshotManifest[];
   readonly answerBytes: number[];
 }
 
 /** Fetches until the target has the state, or gives up. */
-export async function transfer(options: TransferOptions): Promise<Transferred> {
+export async function transferSnapshot(options: SnapshotTransferTestOptions): Promise<SnapshotTransferTrace> {
   const { from, to, scope = 'changes', before, logStart = 0 } = options;
   const epochs = options.epochs ?? { from: [], to: [] };
-  const pointAt = (index: number): StatePoint => ({
-    index: asIndex(index),
-    term: asTerm(1),
+  const pointAt = (index: number): RaftSnapshotMetadata => ({
+    index: asLogIndex(index),
+    term: asRaftTerm(1),
     epochs: epochs.from,
     membership: undefined,
   });
-  const done: Transferred = { requests: [], opened: [], answerBytes: [] };
-  const source = new StateSource({
+  const done: SnapshotTransferTrace = { requests: [], opened: [], answerBytes: [] };
+  const source = new SnapshotServer({
     ...from,
     clock: systemClock,
     log: silent,
-    group: () => ({ statePoint: pointAt }),
-    settings: { ...stateSourceDefaults, pieceBytes: 4_000, ...options.settings },
+    group: () => ({ snapshotMetadataAt: pointAt }),
+    settings: { ...snapshotServerDefaults, pieceBytes: 4_000, ...options.settings },
   });
   const warnings: unknown[] = [];
-  const held = {
+  const shared = {
     ...to,
     self: 'n2',
     log: { ...silent, warn: (detail: unknown) => warnings.push(detail) },
-    group: (): Pick<Group, 'installState' | 'statePoint' | 'status'> => ({
+    group: (): Pick<RaftGroup, 'installSnapshot' | 'snapshotMetadataAt' | 'status'> => ({
       status: () => {
         const applied = to.catalog.appliedIndex();
-        const standing = { applied, commit: applied, fencedOut: scope === 'whole', members: [] };
-        return { ...standing, epochs: epochs.to, lastIndex: applied } as never;
+        const status = { applied, commit: applied, fencedOut: scope === 'whole', members: [] };
+        return { ...status, epochs: epochs.to, lastIndex: applied } as never;
       },
-      statePoint: (index) => (index < logStart ? undefined : pointAt(index)),
-      installState: async (_state, operations) => {
+      snapshotMetadataAt: (index) => (index < logStart ? undefined : pointAt(index)),
+      installSnapshot: async (_state, operations) => {
         await to.store.commit(operations);
         return () => {};
       },
     }),
   };
-  const target = new StateTarget({
-    ...held,
+  const target = new SnapshotFetcher({
+    ...shared,
     clock: systemClock,
-    arrange: (arrival) => arrangeCluster(held, arrival),
-    message: clusterStateMessage,
+    planInstall: (snapshot) => planClusterSnapshotInstall(shared, snapshot),
+    message: clusterSnapshotMessage,
     transport: {
-      ...noPeers,
+      ...noopPeerTransport,
       request: async (_peer, _kind, bytes) => {
-        const request = clusterStateMessage.request.decode(joined(bytes));
+        const request = clusterSnapshotMessage.request.decode(concatMessageBuffers(bytes));
         done.requests.push(request);
         await before?.(request);
-        const answer = await source.serve('n2', request);
-        done.answerBytes.push(answer.length);
-        if (request.op === 'open') done.opened.push(JSON.parse(Buffer.from(answer).toString()) as OpenedState);
-        return answer;
+        const response = await source.serve('n2', request);
+        done.answerBytes.push(response.length);
+        if (request.op === 'open') done.opened.push(JSON.parse(Buffer.from(response).toString()) as SnapshotManifest);
+        return response;
       },
     },
   });
@@ -99,16 +107,16 @@ export async function transfer(options: TransferOptions): Promise<Transferred> {
 }
 
 /** Every record of a database, by its key; long values by their digest. */
-export async function recordsOf(
-  { databases, store }: { readonly databases: Databases; readonly store: Store },
+export async function dumpDatabaseRecords(
+  { databases, store }: { readonly databases: Databases; readonly store: KeyValueStore },
   name: string,
 ): Promise<Record<string, string>> {
   const records: Record<string, string> = {};
-  for await (const entries of store.scan(databaseRange(databases.numberOf(name)))) {
+  for await (const entries of store.scan(databaseKeyRange(databases.numberOf(name)))) {
     // Each replica notes its own runs in the chapters.
-    for (const { key, value } of entries.filter(({ key }) => kindOf(key) !== keyKinds.chapters))
-      records[Buffer.from(suffixOf(key)).toString('latin1')] =
-        value.length > 1_000 ? digest128(value) : Buffer.from(value).toString('latin1');
+    for (const { key, value } of entries.filter(({ key }) => databaseKeyKindOf(key) !== databaseKeyKinds.chapters))
+      records[Buffer.from(stripDatabaseKeyPrefix(key)).toString('latin1')] =
+        value.length > 1_000 ? sha256Digest128(value) : Buffer.from(value).toString('latin1');
   }
   return records;
 }

@@ -1,5 +1,5 @@
 /** Returns the errors that nothing caught while `work` ran. Without this function they would end the test process. */
-export async function uncaughtDuring(work: () => Promise<void>): Promise<readonly unknown[]> {
+export async function uncaughtErrorsDuring(work: () => Promise<void>): Promise<readonly unknown[]> {
   const uncaught: unknown[] = [];
   const listeners = process.listeners('uncaughtException');
   const listen = (error: unknown) => uncaught.push(error);

@@ -10,15 +10,15 @@ const beating: Readonly<Record<string, string>> = {
 export const oneKindOfTask: Rule = {
   name: 'recurring work runs on a BackgroundTask',
   why: 'each loop of its own has to get overlapping runs, lost wakes and closing right again',
-  broken: [example('src/log/repair.ts', "import { atNextBeat } from '../runtime/beat.ts';")],
+  broken: [example('src/log/repair.ts', "import { scheduleAlignedTimer } from '../runtime/beat.ts';")],
   allowed: [
-    example('src/runtime/background-task.ts', "import { atNextBeat } from './beat.ts';"),
-    example('src/runtime/beat.test.ts', "import { atNextBeat } from './beat.ts';"),
+    example('src/runtime/background-task.ts', "import { scheduleAlignedTimer } from './beat.ts';"),
+    example('src/runtime/beat.test.ts', "import { scheduleAlignedTimer } from './beat.ts';"),
   ],
   find: (file) => {
     if (file.isTest || file.path in beating) return [];
     return file.nodes
-      .filter(({ node }) => node.type === 'ImportSpecifier' && node.local.name === 'atNextBeat')
+      .filter(({ node }) => node.type === 'ImportSpecifier' && node.local.name === 'scheduleAlignedTimer')
       .map(({ node }) => ({ line: file.lineOf(node.start), message: 'give a task the pace `{ beatMs }`' }));
   },
 };

@@ -143,7 +143,7 @@ export const oneClock: Rule = {
     example('src/http/feeds/feed.ts', 'setImmediate(next); socket.setTimeout(0); createServer({ headersTimeout: 0 });'),
     example('src/runtime/time-slices.ts', 'const now = performance.now();'),
     example('src/client/waiting.ts', 'setTimeout(wake, waitMs);'),
-    example('src/http/app.test.ts', 'const app = createApp({ clock: systemClock });'),
+    example('src/http/app.test.ts', 'const app = createHttpApp({ clock: systemClock });'),
   ],
   find: (file) =>
     usesIn(file).filter(({ message }) => !exceptions.some(({ uses }) => uses[file.path]?.includes(message))),

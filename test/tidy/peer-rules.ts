@@ -16,7 +16,7 @@ export const checkedMessages: Rule = {
   allowed: [
     example('src/cluster/departures.ts', "import type { Inbox } from '../peers/inbox.ts'; shape.decode(bytes);"),
     example('src/cluster/identity.ts', "import type { Store } from '../store/store.ts'; JSON.parse(stored);"),
-    example('src/peers/json-shapes.ts', "import { GarbageError } from './peer-frames.ts'; JSON.parse(text);"),
+    example('src/peers/json-shapes.ts', "import { MalformedMessageError } from './peer-frames.ts'; JSON.parse(text);"),
   ],
   find: (file) => {
     const isProduct = !file.isTest && file.path.startsWith('src/') && file.path !== 'src/peers/json-shapes.ts';

@@ -6,7 +6,7 @@ declare module 'pouchdb' {
     readonly _deleted?: boolean;
     readonly _conflicts?: readonly string[];
     readonly _attachments?: Readonly<Record<string, { digest: string; content_type: string; data?: string }>>;
-    readonly [member: string]: unknown;
+    readonly [field: string]: unknown;
   }
 
   export interface ReplicationResult {

@@ -4,8 +4,8 @@ import { existsSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { gunzipSync } from 'node:zlib';
 import type { SeededRandom } from '../../simulation/random.ts';
-import { backup } from '../../src/cli/backup.ts';
-import { exitWithGaps } from '../../src/cli/run-command.ts';
+import { runBackupCommand } from '../../src/cli/backup.ts';
+import { incompleteBackupExitCode } from '../../src/cli/run-command.ts';
 import { BrokenPromise } from './model/broken-promise.ts';
 import { Operator } from './operator.ts';
 import type { World } from './world.ts';
@@ -49,8 +49,8 @@ export async function takeBackup(world: World, random: SeededRandom): Promise<Ba
     file: join(world.directory, `${++backups.tried}.backup`),
     beganAtMs: world.time.monotonic(),
   };
-  const { code } = await Operator.of(world).run(backup, random.pick(world.cluster.members), taken.file);
-  if (code === 0 || code === exitWithGaps) checkDatabases(world, taken.file);
+  const { code } = await Operator.of(world).run(runBackupCommand, random.pick(world.cluster.members), taken.file);
+  if (code === 0 || code === incompleteBackupExitCode) checkDatabases(world, taken.file);
   if (code !== 0) return undefined;
   backups.whole.push(taken);
   return taken;

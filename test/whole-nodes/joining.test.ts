@@ -1,7 +1,7 @@
 import { expect, it } from 'vitest';
 import { SeededRandom } from '../../simulation/random.ts';
-import { node } from '../../src/cli/node.ts';
-import { promote } from '../../src/cli/promote.ts';
+import { runClusterMembershipCommand } from '../../src/cli/node.ts';
+import { runPromoteLeaderCommand } from '../../src/cli/promote.ts';
 import { expectToHold } from './expect-to-hold.ts';
 import type { Host } from './machines/host.ts';
 import { promoteLearners } from './members.ts';
@@ -27,12 +27,17 @@ async function startJoining({ cluster }: World, through: Host): Promise<Host> {
 
 /** The command runs once, and at once, although the clocks of the machines differ. */
 async function add(world: World, host: Host, at: Host): Promise<void> {
-  const { code } = await Operator.of(world).run(node, at, 'add', `${host.name}=${host.url}`);
+  const { code } = await Operator.of(world).run(runClusterMembershipCommand, at, 'add', `${host.name}=${host.url}`);
   expect(code).toBe(0);
   world.cluster.members.push(host);
 }
 
-async function insist(world: World, command: typeof node, at: Host, ...words: string[]): Promise<void> {
+async function insist(
+  world: World,
+  command: typeof runClusterMembershipCommand,
+  at: Host,
+  ...words: string[]
+): Promise<void> {
   await world.eventually('the cluster recovers', async () =>
     (await Operator.of(world).run(command, at, ...words)).code === 0 ? undefined : `${words} keeps failing`,
   );
@@ -64,8 +69,8 @@ it.each(['its', 'an empty'])('lets a member with %s disk follow a leader that wa
     const added = await startJoining(world, first);
     await world.time.wait(2_000);
     await add(world, added, first);
-    await insist(world, node, first, 'promote', added.name);
-    await insist(world, promote, added, added.name);
+    await insist(world, runClusterMembershipCommand, first, 'promote', added.name);
+    await insist(world, runPromoteLeaderCommand, added, added.name);
     await world.cluster.start(away, { peers });
   }),
 );
@@ -102,12 +107,14 @@ it('says that the members are not confirmed while a leader that is cut off has a
     const others = cluster.members.filter((host) => host !== leader).map(({ url }) => new URL(url).hostname);
     const host = await startJoining(world, leader);
     await world.time.wait(2_000);
-    expect((await operator.run(node, leader, 'list')).printed).not.toContain('not confirmed');
+    expect((await operator.run(runClusterMembershipCommand, leader, 'list')).printed).not.toContain('not confirmed');
     const heal = network.cut((from, to) => others.includes(from) !== others.includes(to));
-    expect((await operator.run(node, leader, 'add', `${host.name}=${host.url}`)).code).toBe(1);
-    expect((await operator.run(node, leader, 'list')).printed).toMatch(/n4 +learner.*not confirmed/s);
+    expect((await operator.run(runClusterMembershipCommand, leader, 'add', `${host.name}=${host.url}`)).code).toBe(1);
+    expect((await operator.run(runClusterMembershipCommand, leader, 'list')).printed).toMatch(
+      /n4 +learner.*not confirmed/s,
+    );
     await world.time.wait(5_000);
     heal();
-    await insist(world, node, leader, 'add', `${host.name}=${host.url}`);
+    await insist(world, runClusterMembershipCommand, leader, 'add', `${host.name}=${host.url}`);
     cluster.members.push(host);
   }));

@@ -1,7 +1,7 @@
 /** The parts of changing members, as docs/operating/members.md has them. The caller holds `Operator.change`. */
 
 import type { SeededRandom } from '../../simulation/random.ts';
-import { node } from '../../src/cli/node.ts';
+import { runClusterMembershipCommand } from '../../src/cli/node.ts';
 import { OptionsError } from '../../src/config/config.ts';
 import type { Host } from './machines/host.ts';
 import { Operator } from './operator.ts';
@@ -35,7 +35,11 @@ export async function changeMembers(
   isDone: (kinds: ReadonlyMap<string, string>) => boolean,
 ): Promise<void> {
   await world.eventually('the cluster recovers', async () => {
-    const { code } = await Operator.of(world).run(node, random.pick(world.cluster.members), ...words);
+    const { code } = await Operator.of(world).run(
+      runClusterMembershipCommand,
+      random.pick(world.cluster.members),
+      ...words,
+    );
     return code === 0 || isDone(await kindsOfMembers(world))
       ? undefined
       : `tercet node ${words.join(' ')} keeps failing`;

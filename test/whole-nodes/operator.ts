@@ -1,9 +1,9 @@
 /** The commands of `tercet`, and the care that the manual asks of an operator. */
 
 import type { SeededRandom } from '../../simulation/random.ts';
-import { status } from '../../src/cli/status.ts';
+import { runStatusCommand } from '../../src/cli/status.ts';
 import { admin } from './machines/cluster.ts';
-import { replaceMembers } from './machines/held-process.ts';
+import { replaceProperties } from './machines/held-process.ts';
 import type { Host } from './machines/host.ts';
 import type { Excuse } from './model/broken-promise.ts';
 import type { Database, World } from './world.ts';
@@ -41,7 +41,7 @@ export class Operator {
       return true;
     };
     const complain = (text: string) => this.#world.say(`tercet says: ${text.trim()}`) ?? true;
-    return replaceMembers(
+    return replaceProperties(
       [globalThis, { fetch: this.#fetch }],
       [process.stdout, { write, isTTY: false }],
       [process.stderr, { write: complain, isTTY: false }],
@@ -60,7 +60,7 @@ export class Operator {
     const code = await command([...words, '--url', host.url, '--user', `${admin.name}:${admin.password}`]);
     const printed = this.#printed;
     this.#printed = '';
-    if (command !== status)
+    if (command !== runStatusCommand)
       this.#world.say(
         `tercet ${command.name.replace(/[A-Z].*/, '')} ${words.join(' ')} at ${host.name} exits with ${code}. ${printed.trim()}`,
       );
@@ -82,7 +82,7 @@ export class Operator {
     let attempts = 0;
     await world.eventually('the cluster recovers', async () => {
       const { members } = world.cluster;
-      const { printed } = await this.run(status, members[attempts++ % members.length]!);
+      const { printed } = await this.run(runStatusCommand, members[attempts++ % members.length]!);
       return printed.startsWith('All is well') ? undefined : printed;
     });
     world.say('All is well');

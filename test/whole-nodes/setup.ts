@@ -1,6 +1,6 @@
 /** Starts the cluster of a run, and makes its people and databases as the manual says. */
 
-import { sha256 } from '../../src/sharing/names.ts';
+import { sha256HexOfText } from '../../src/sharing/names.ts';
 import type { DatabaseLayout, Layout } from './layout.ts';
 import { Operator } from './operator.ts';
 import { credentialsOf, type Person, people, type World } from './world.ts';
@@ -39,7 +39,7 @@ async function createPlain(world: World, name: string, layout: DatabaseLayout): 
 
 async function createShared(world: World, template: string, layout: DatabaseLayout): Promise<string> {
   const { hasValidation, quotaBytes, replication } = layout;
-  const name = `${template}-${sha256('anna').slice(0, 32)}-main`;
+  const name = `${template}-${sha256HexOfText('anna').slice(0, 32)}-main`;
   const design = {
     replication,
     bytes_max: quotaBytes,
@@ -49,7 +49,7 @@ async function createShared(world: World, template: string, layout: DatabaseLayo
   await world.insist('admin', `PUT /_templates/_design/${template}`, design);
   await world.insist('anna', `PUT /${name}`);
   const secret = 'b'.repeat(32);
-  await world.insist('anna', `PUT /${name}/_invitations/${sha256(secret)}`, {
+  await world.insist('anna', `PUT /${name}/_invitations/${sha256HexOfText(secret)}`, {
     right: 'write',
     days: 1,
     uses: 1,

@@ -2,7 +2,7 @@
 
 import { expect, it } from 'vitest';
 import { SeededRandom } from '../../simulation/random.ts';
-import { promote } from '../../src/cli/promote.ts';
+import { runPromoteLeaderCommand } from '../../src/cli/promote.ts';
 import { expectToHold } from './expect-to-hold.ts';
 import type { Host } from './machines/host.ts';
 import { changeMembers, promoteLearners } from './members.ts';
@@ -74,11 +74,11 @@ it('names a cut line between the base and a node that copies, and goes on when i
 
     // The leader becomes the base. The next leader reaches both ends of the cut line, so no node is silent.
     const [base, copier, leader] = cluster.members as [Host, Host, Host];
-    await Operator.of(world).insist(promote, new SeededRandom(seed), base.name);
+    await Operator.of(world).insist(runPromoteLeaderCommand, new SeededRandom(seed), base.name);
     await world.ask('admin', base, 'PUT /notes/_replication', { strategy: 'single-leader' });
     const ends = [base, copier].map(({ url }) => new URL(url).hostname);
     const heal = network.cut((from, to) => ends.includes(from) && ends.includes(to));
-    await Operator.of(world).run(promote, leader, leader.name);
+    await Operator.of(world).run(runPromoteLeaderCommand, leader, leader.name);
     const shown = async () => (await world.ask('admin', leader, 'GET /notes/_replication')).json;
 
     await time.wait(15_000);

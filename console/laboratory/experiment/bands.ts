@@ -1,7 +1,7 @@
 /** The stretches of each lane: roles, outages, cuts, and the waiting of people. */
 
 import type { NodeState } from '../../../simulation/laboratory/happening.ts';
-import type { ClusterState, Run } from '../../../simulation/laboratory/run.ts';
+import type { ClusterState, LabRun } from '../../../simulation/laboratory/run.ts';
 import type { Band } from '../../diagram/chart.ts';
 import { roleSymbol } from '../../diagram/epochs.ts';
 import type { Colours } from './colours.ts';
@@ -10,7 +10,7 @@ import { roleText, shownRole, terms, verbs } from './sentences.ts';
 
 type Look = Pick<Band, 'kind' | 'label' | 'epoch'>;
 
-export function bandsOf(run: Run, colours: Colours): Band[] {
+export function bandsOf(run: LabRun, colours: Colours): Band[] {
   const afterActions = run.events
     .filter(({ kind }) => kind === 'acted')
     .map(({ at }) => ({ at, state: run.state(at) }));
@@ -34,7 +34,7 @@ export function bandsOf(run: Run, colours: Colours): Band[] {
 }
 
 /** The place reaches no other node. */
-export function isCutOff({ setup }: Run, { cuts }: ClusterState, place: string): boolean {
+export function isCutOff({ setup }: LabRun, { cuts }: ClusterState, place: string): boolean {
   const others = setup.places.filter(({ kind, name }) => kind === 'node' && name !== place);
   return others.length > 0 && others.every(({ name }) => cuts.some(({ from, to }) => from === place && to === name));
 }

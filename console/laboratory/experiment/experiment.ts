@@ -2,9 +2,9 @@
 
 import { batch, computed, type Signal, signal } from '@preact/signals';
 import { checkWhole, LaboratoryError, limits } from '../../../simulation/laboratory/limits.ts';
-import { type Link, renderLink } from '../../../simulation/laboratory/link.ts';
-import type { Run, Scenario, Story, Text } from '../../../simulation/laboratory/run.ts';
-import type { Action, Choices, Quorum, TimedAction } from '../../../simulation/laboratory/setup.ts';
+import { type LabRunLink, renderLink } from '../../../simulation/laboratory/link.ts';
+import type { BilingualText, LabRun, Scenario, ScenarioStory } from '../../../simulation/laboratory/run.ts';
+import type { LabAction, LabQuorum, LabRunChoices, TimedAction } from '../../../simulation/laboratory/setup.ts';
 import { countUpTo } from '../../diagram/scale.ts';
 import { Player, type Stop } from '../theatre/player.ts';
 import { coloursOf } from './colours.ts';
@@ -13,21 +13,21 @@ import { chartOf } from './run-chart.ts';
 const readingMsPerLetter = 40;
 const extension = 2_000_000;
 
-const otherVersion: Text = {
+const otherVersion: BilingualText = {
   en: 'This run differs from the one in the link. Another version of Tercet made the link, or somebody edited it.',
   ko: '링크에 담긴 실행과 결과가 다릅니다. 다른 버전의 Tercet에서 만들었거나 내용을 고친 링크입니다.',
 };
 
 export class Experiment {
   readonly scenario: Scenario;
-  readonly story: Story;
-  readonly run: Signal<Run>;
+  readonly story: ScenarioStory;
+  readonly run: Signal<LabRun>;
   readonly player: Player;
   readonly colours = computed(() => coloursOf(this.run.value));
   readonly panel = signal<'story' | 'act' | 'why'>('story');
   /** The chosen option, by the index of the chapter that asks. */
-  readonly guesses = signal<Readonly<Record<number, number>>>({});
-  readonly warning = signal<Text | undefined>(undefined);
+  readonly predictions = signal<Readonly<Record<number, number>>>({});
+  readonly warning = signal<BilingualText | undefined>(undefined);
   readonly #fingerprint = computed(() => this.run.value.fingerprint());
   readonly #changes = computed(() =>
     this.run.value.events.filter(({ kind }) => ['changed', 'acted', 'answered'].includes(kind)),
@@ -39,7 +39,7 @@ export class Experiment {
   /** Stays the same object while only messages move, so that no figure is drawn again. */
   readonly state = computed(() => this.run.value.state(this.#changedAt.value));
 
-  constructor(scenario: Scenario, link: Link) {
+  constructor(scenario: Scenario, link: LabRunLink) {
     const { scenario: _, story, at, fingerprint, ...choices } = link;
     this.scenario = scenario;
     this.story = scenario.stories[checkWhole('story', story, 0, scenario.stories.length - 1)]!;
@@ -54,7 +54,7 @@ export class Experiment {
   }
 
   /** Acts at the moment that the page shows. Time stays as it was, running or stopped, so several actions can share a moment. */
-  act(action: Action, replaces: (earlier: Action) => boolean = () => false): void {
+  act(action: LabAction, replaces: (earlier: LabAction) => boolean = () => false): void {
     const wasPlaying = this.player.isPlaying.value;
     this.player.pause();
     const at = this.player.time.value;
@@ -63,7 +63,7 @@ export class Experiment {
     if (wasPlaying) this.player.play('end');
   }
 
-  setQuorum({ n, r, w }: Quorum): void {
+  setQuorum({ n, r, w }: LabQuorum): void {
     // All steps of one drag then fall on one moment, and count as one action.
     this.player.pause();
     this.act({ kind: 'quorum', n, r: Math.min(r, n), w: Math.min(w, n) }, ({ kind }) => kind === 'quorum');
@@ -95,13 +95,13 @@ export class Experiment {
   }
 
   /** This story from its beginning and without actions, unless the changes say otherwise. */
-  freshHash(changes: Partial<Link>): string {
+  freshHash(changes: Partial<LabRunLink>): string {
     const { id, stories } = this.scenario;
     const { seed } = this.run.value.choices;
     return `#${renderLink({ scenario: id, story: stories.indexOf(this.story), seed, actions: [], ...changes })}`;
   }
 
-  #replay(changes: Partial<Choices>): void {
+  #replay(changes: Partial<LabRunChoices>): void {
     try {
       const run = this.story.play({ ...this.run.value.choices, ...changes });
       batch(() => {
@@ -122,7 +122,7 @@ export class Experiment {
     return chapters.map((chapter, index) => {
       // Each of two chapters that begin together needs a moment in which it is shown.
       at = Math.max(at + 1, chapter.at);
-      const isOpen = this.guesses.value[index] === undefined && choices.actions.length === 0;
+      const isOpen = this.predictions.value[index] === undefined && choices.actions.length === 0;
       if (chapter.question && isOpen) return { at, restMs: Infinity };
       // The last messages land while the person reads the last chapter.
       const isLast = index === chapters.length - 1 && choices.actions.length === 0;

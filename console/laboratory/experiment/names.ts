@@ -1,9 +1,9 @@
 import { language } from '../../../examples/shared/language.ts';
 import { wordFor } from '../../../simulation/laboratory/names.ts';
-import type { Text } from '../../../simulation/laboratory/run.ts';
+import type { BilingualText } from '../../../simulation/laboratory/run.ts';
 
 /** No line ends inside a formula, or between a quoted word and its Korean particle. */
-export function say(text: Text): string {
+export function say(text: BilingualText): string {
   return text[language.value].replace(/[’”](?=[가-힣])/g, '$&\u2060').replace(/ ([=+>]) /g, '\u00a0$1\u00a0');
 }
 

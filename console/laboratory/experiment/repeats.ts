@@ -1,12 +1,12 @@
-import type { Happening, HappeningOf } from '../../../simulation/laboratory/happening.ts';
+import type { LabEvent, LabEventOf } from '../../../simulation/laboratory/happening.ts';
 
 /**
  * The ids of messages that say nothing new, such as the pre-votes of a node that nobody answers. Such a message equals one that
  * has landed already, and in between nobody has acted and its sender has not changed.
  */
-export function repeatsOf(events: readonly Happening[]): Set<number> {
+export function repeatsOf(events: readonly LabEvent[]): Set<number> {
   const repeats = new Set<number>();
-  const firsts = new Map<string, HappeningOf<'sent'>>();
+  const firsts = new Map<string, LabEventOf<'sent'>>();
   const changedAt = new Map<string, number>();
   for (const event of events) {
     if (event.kind === 'acted') firsts.clear();

@@ -1,8 +1,8 @@
 /** Turns a run into a chart. Every happening keeps its id, except an arrival, which is the end of its arrow. */
 
 import { dictionary } from '../../../examples/shared/language.ts';
-import type { Happening, HappeningOf, NodeState } from '../../../simulation/laboratory/happening.ts';
-import type { Run } from '../../../simulation/laboratory/run.ts';
+import type { LabEvent, LabEventOf, NodeState } from '../../../simulation/laboratory/happening.ts';
+import type { LabRun } from '../../../simulation/laboratory/run.ts';
 import type { Arrow, Chart, Lane, Mark } from '../../diagram/chart.ts';
 import { bandsOf } from './bands.ts';
 import type { Colours } from './colours.ts';
@@ -25,7 +25,7 @@ export const incidents = dictionary({
   },
 });
 
-export function chartOf(run: Run, colours: Colours): Chart {
+export function chartOf(run: LabRun, colours: Colours): Chart {
   const lost = new Set(run.events.flatMap((event) => (event.kind === 'lost' ? [event.sent] : [])));
   const repeats = repeatsOf(run.events);
   const states = new Map<string, NodeState>();
@@ -55,15 +55,15 @@ export function chartOf(run: Run, colours: Colours): Chart {
 }
 
 /** The nodes lie between the people, so that few lines cross. */
-function lanesOf({ setup: { places } }: Run): Lane[] {
+function lanesOf({ setup: { places } }: LabRun): Lane[] {
   const lanes = places.map(({ name, kind }) => ({ name, label: nameOf(name), isPerson: kind !== 'node' }));
   const people = lanes.filter(({ isPerson }) => isPerson);
   return [...people.slice(0, 1), ...lanes.filter(({ isPerson }) => !isPerson), ...people.slice(1)];
 }
 
 function arrowOf(
-  run: Run,
-  { from, to, arrivesAt, message }: HappeningOf<'sent'>,
+  run: LabRun,
+  { from, to, arrivesAt, message }: LabEventOf<'sent'>,
   colours: Colours,
 ): Omit<Arrow, 'id' | 'at'> {
   const { kind, topic, values } = message;
@@ -80,8 +80,8 @@ function arrowOf(
 }
 
 function markOf(
-  run: Run,
-  event: Exclude<Happening, { kind: 'sent' | 'arrived' }>,
+  run: LabRun,
+  event: Exclude<LabEvent, { kind: 'sent' | 'arrived' }>,
   before: ReadonlyMap<string, NodeState>,
 ): Omit<Mark, 'id' | 'at'> {
   switch (event.kind) {
@@ -107,7 +107,7 @@ function markOf(
     }
     case 'lost':
       return {
-        lane: (run.events[event.sent] as HappeningOf<'sent'>).to,
+        lane: (run.events[event.sent] as LabEventOf<'sent'>).to,
         label: incidents()[event.reason],
         weight: 'quiet',
       };

@@ -2,13 +2,19 @@
 
 import { dictionary } from '../../../examples/shared/language.ts';
 import { ackOf } from '../../../simulation/laboratory/engine/stage.ts';
-import type { NodeState, Told } from '../../../simulation/laboratory/happening.ts';
+import type { LabClientResponse, NodeState } from '../../../simulation/laboratory/happening.ts';
 import { strategyLabels } from '../../../simulation/laboratory/scenarios/strategy-labels.ts';
-import type { Ack, Action, Consistency, Quorum, Setup } from '../../../simulation/laboratory/setup.ts';
+import type {
+  LabAckPolicy,
+  LabAction,
+  LabQuorum,
+  LabReadConsistency,
+  LabSetup,
+} from '../../../simulation/laboratory/setup.ts';
 import { roleName, roleSymbol } from '../../diagram/epochs.ts';
 import { listOf, nameOf, say } from './names.ts';
 
-export const verbs = dictionary<Record<Action['kind'], string>>({
+export const verbs = dictionary<Record<LabAction['kind'], string>>({
   en: {
     kill: 'Kill',
     restart: 'Restart',
@@ -84,7 +90,7 @@ export const terms = dictionary({
   },
 });
 
-export const policies = dictionary<Record<Ack | Consistency | 'usual', string>>({
+export const policies = dictionary<Record<LabAckPolicy | LabReadConsistency | 'usual', string>>({
   en: {
     usual: 'default',
     async: 'async',
@@ -127,14 +133,14 @@ const outcomes = dictionary({
 });
 
 /** The place that acts, or that is acted on. */
-export function placeOf(action: Action): string | undefined {
+export function placeOf(action: LabAction): string | undefined {
   if ('client' in action) return action.client;
   if ('from' in action) return action.from;
   return 'node' in action ? action.node : undefined;
 }
 
 /** The action without its place. */
-export function actionText(action: Action): string {
+export function actionText(action: LabAction): string {
   const verb = verbs()[action.kind];
   switch (action.kind) {
     case 'write':
@@ -153,7 +159,7 @@ export function actionText(action: Action): string {
   }
 }
 
-export function settingsText({ strategy, settings }: Setup, quorum: Quorum | undefined): string {
+export function settingsText({ strategy, settings }: LabSetup, quorum: LabQuorum | undefined): string {
   const rule = quorum
     ? actionText({ kind: 'quorum', ...quorum })
     : settings.ack && `${policies().usual}: ${policies()[settings.ack]}`;
@@ -162,7 +168,7 @@ export function settingsText({ strategy, settings }: Setup, quorum: Quorum | und
 }
 
 /** The ack policy of a write, or the consistency of a read. Only a single leader offers that choice. */
-export function policyText(setup: Setup, action: Action): string | undefined {
+export function policyText(setup: LabSetup, action: LabAction): string | undefined {
   if (setup.strategy !== 'single-leader' || !('client' in action)) return undefined;
   return policies()[action.kind === 'read' ? (action.consistency ?? 'linearizable') : ackOf(setup, action)!];
 }
@@ -172,7 +178,7 @@ export function skewText({ ms, percent = 100 }: { ms: number; percent?: number }
   return `${ms < 0 ? '−' : '+'}${Math.abs(ms) / 1_000} s${percent === 100 ? '' : `, ${percent / 100}×`}`;
 }
 
-export function answerText({ request, outcome, values }: Told): string {
+export function answerText({ request, outcome, values }: LabClientResponse): string {
   if (outcome === 'ok') return `${outcomes()[request]}: ${listOf(values) || terms().nothing}`;
   return values.length > 0 ? `${outcomes()[outcome]}: ${listOf(values)}` : outcomes()[outcome];
 }

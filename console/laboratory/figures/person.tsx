@@ -2,9 +2,9 @@
 
 import { Check, CircleHelp, Hourglass, UserRound, X } from 'lucide-preact';
 import { dictionary } from '../../../examples/shared/language.ts';
-import type { HappeningOf } from '../../../simulation/laboratory/happening.ts';
+import type { LabEventOf } from '../../../simulation/laboratory/happening.ts';
 import type { ClusterState } from '../../../simulation/laboratory/run.ts';
-import type { Place } from '../../../simulation/laboratory/setup.ts';
+import type { LabParticipant } from '../../../simulation/laboratory/setup.ts';
 import { durationText } from '../../diagram/scale.ts';
 import type { Experiment } from '../experiment/experiment.ts';
 import { nameOf } from '../experiment/names.ts';
@@ -36,7 +36,7 @@ const signs = {
 export interface FigureProps {
   readonly experiment: Experiment;
   readonly state: ClusterState;
-  readonly place: Place;
+  readonly place: LabParticipant;
 }
 
 export function Portrait({ name }: { name: string }) {
@@ -62,7 +62,7 @@ export function Bubble({ experiment, state, place }: FigureProps) {
   const { events, setup } = experiment.run.value;
   const answer = state.answers[place.name];
   const open = state.waiting
-    .map((id) => events[id] as HappeningOf<'acted'>)
+    .map((id) => events[id] as LabEventOf<'acted'>)
     .findLast(({ action }) => placeOf(action) === place.name);
   if (open && open.id > (answer?.asked ?? -1)) {
     return (
@@ -94,7 +94,7 @@ export function Bubble({ experiment, state, place }: FigureProps) {
             {words()[request](copies.length)}
           </span>
         )}{' '}
-        <span>{policyText(setup, (events[asked] as HappeningOf<'acted'>).action)}</span>{' '}
+        <span>{policyText(setup, (events[asked] as LabEventOf<'acted'>).action)}</span>{' '}
         <span>{durationText(events[event]!.at - events[asked]!.at)}</span>
       </small>
     </button>

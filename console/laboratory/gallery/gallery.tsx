@@ -3,7 +3,7 @@
 import { Play } from 'lucide-preact';
 import { dictionary } from '../../../examples/shared/language.ts';
 import { catalog, firstScenario, freePlay } from '../../../simulation/laboratory/catalog.ts';
-import type { Listed } from '../../../simulation/laboratory/run.ts';
+import type { ScenarioListing } from '../../../simulation/laboratory/run.ts';
 import { Bar } from '../../shell/bar.tsx';
 import { say } from '../experiment/names.ts';
 import { Title } from '../theatre/title-bar.tsx';
@@ -74,7 +74,7 @@ export function Gallery() {
   );
 }
 
-function Shelf({ group }: Pick<Listed, 'group'>) {
+function Shelf({ group }: Pick<ScenarioListing, 'group'>) {
   const [title, about] = words()[group];
   return (
     <section>

@@ -9,7 +9,7 @@ import type { Experiment } from '../experiment/experiment.ts';
 import { say } from '../experiment/names.ts';
 import { isStacked } from '../stage/media.ts';
 import { Deeds } from './deeds.tsx';
-import { Asking, Verdicts } from './question.tsx';
+import { QuizPrompt, QuizResults } from './question.tsx';
 
 const words = dictionary({
   en: {
@@ -59,13 +59,13 @@ export function Chapters({ experiment }: { experiment: Experiment }) {
 function OpenChapter({ experiment, index }: { experiment: Experiment; index: number }) {
   const { player } = experiment;
   const { chapters, choices } = experiment.run.value;
-  const { title, text, question } = chapters[index]!;
+  const { title, text, question: quiz } = chapters[index]!;
   const isLast = index === chapters.length - 1 && choices.actions.length === 0;
   const card = useRef<HTMLElement>(null);
   // The focused button may have left with its chapter.
   useEffect(() => {
     if (document.activeElement === document.body) card.current?.focus({ preventScroll: true });
-    if (isStacked.value && index > 0 && !question) makeRoomFor(card.current!);
+    if (isStacked.value && index > 0 && !quiz) scrollToFit(card.current!);
   }, [index]);
   function goOn() {
     const next = player.stops.value[index + 1];
@@ -76,10 +76,10 @@ function OpenChapter({ experiment, index }: { experiment: Experiment; index: num
     <article class="lab-chapter" ref={card} tabIndex={-1}>
       <h2>{say(title)}</h2>
       <p>{say(text)}</p>
-      {question && <Asking experiment={experiment} index={index} question={question} />}
-      {isLast && <Verdicts experiment={experiment} />}
+      {quiz && <QuizPrompt experiment={experiment} index={index} quiz={quiz} />}
+      {isLast && <QuizResults experiment={experiment} />}
       {isLast && <Onward experiment={experiment} />}
-      {!isLast && !question && (
+      {!isLast && !quiz && (
         <button type="button" class="lab-next" onClick={goOn}>
           {player.restMs.value > 0 && <i key={index} style={{ animationDuration: `${player.restMs.value}ms` }} />}
           {words().next} <ArrowRight aria-hidden="true" />
@@ -90,7 +90,7 @@ function OpenChapter({ experiment, index }: { experiment: Experiment; index: num
 }
 
 /** On a small phone the lines above the stage scroll away for the text. The stage stays whole. */
-function makeRoomFor(chapter: HTMLElement): void {
+function scrollToFit(chapter: HTMLElement): void {
   const main = chapter.closest('main')!;
   const topOf = (selector: string) => main.querySelector(selector)!.getBoundingClientRect().top;
   const spare = topOf('.lab-stage') - main.getBoundingClientRect().top;

@@ -1,8 +1,8 @@
 /** The chosen event itself: the reason for a message, its content, and the state before and after. */
 
 import { dictionary } from '../../../examples/shared/language.ts';
-import type { HappeningOf } from '../../../simulation/laboratory/happening.ts';
-import type { Run } from '../../../simulation/laboratory/run.ts';
+import type { LabEventOf } from '../../../simulation/laboratory/happening.ts';
+import type { LabRun } from '../../../simulation/laboratory/run.ts';
 import type { Experiment } from '../experiment/experiment.ts';
 import { listOf, nameOf, say } from '../experiment/names.ts';
 import { incidents } from '../experiment/run-chart.ts';
@@ -76,7 +76,7 @@ export function Details({ experiment, id }: { experiment: Experiment; id: number
   );
 }
 
-function Message({ experiment, sent }: { experiment: Experiment; sent: HappeningOf<'sent'> }) {
+function Message({ experiment, sent }: { experiment: Experiment; sent: LabEventOf<'sent'> }) {
   const run = experiment.run.value;
   const { message, to } = sent;
   const end = run.events.find((event) => 'sent' in event && event.sent === sent.id);
@@ -104,7 +104,7 @@ function Message({ experiment, sent }: { experiment: Experiment; sent: Happening
 }
 
 /** The changes that a message brings about at its receiver, without the help of another message. */
-function changesBy({ events }: Run, sent: HappeningOf<'sent'>): HappeningOf<'changed'>[] {
+function changesBy({ events }: LabRun, sent: LabEventOf<'sent'>): LabEventOf<'changed'>[] {
   const effects = new Set<number | undefined>([sent.id]);
   for (const { id, kind, cause } of events.slice(sent.id)) {
     if (kind !== 'sent' && kind !== 'timer' && effects.has(cause)) effects.add(id);
@@ -114,7 +114,7 @@ function changesBy({ events }: Run, sent: HappeningOf<'sent'>): HappeningOf<'cha
     .filter(({ id, node }) => node === sent.to && effects.has(id));
 }
 
-function Change({ run, changes }: { run: Run; changes: readonly HappeningOf<'changed'>[] }) {
+function Change({ run, changes }: { run: LabRun; changes: readonly LabEventOf<'changed'>[] }) {
   const { id, node } = changes[0]!;
   const earlier = run.events
     .slice(0, id)

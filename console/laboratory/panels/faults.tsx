@@ -2,7 +2,7 @@
 
 import { useState } from 'preact/hooks';
 import { dictionary } from '../../../examples/shared/language.ts';
-import type { Action } from '../../../simulation/laboratory/setup.ts';
+import type { LabAction } from '../../../simulation/laboratory/setup.ts';
 import type { Experiment } from '../experiment/experiment.ts';
 import { nameOf } from '../experiment/names.ts';
 import { placeOf, skewText, verbs } from '../experiment/sentences.ts';
@@ -87,7 +87,7 @@ function Cuts({ experiment, node, peer }: NodeProps & { readonly peer: string })
 function Timing({ experiment, node }: NodeProps) {
   const { slowMs, skews } = experiment.state.value;
   const skew = { kind: 'skew', node, ms: 0, percent: 100, ...skews[node] } as const;
-  const set = (action: Action) =>
+  const set = (action: LabAction) =>
     experiment.act(action, (earlier) => earlier.kind === action.kind && placeOf(earlier) === node);
   return (
     <div class="lab-fields">

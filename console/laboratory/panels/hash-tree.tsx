@@ -1,7 +1,7 @@
 /** The hash tree of anti-entropy, as far as two replicas have gone down it. */
 
 import { dictionary } from '../../../examples/shared/language.ts';
-import { fanOut } from '../../../src/leaderless/core/hash-buckets.ts';
+import { merkleTreeFanOut } from '../../../src/leaderless/core/hash-buckets.ts';
 import { type Comparison, levels } from '../experiment/comparison.ts';
 import { listOf } from '../experiment/names.ts';
 import type { Player } from '../theatre/player.ts';
@@ -25,10 +25,10 @@ const words = dictionary({
 });
 
 const [cell, rowHeight] = [20, 29];
-const width = fanOut * cell;
+const width = merkleTreeFanOut * cell;
 const signs = { differs: '≠', equal: '=', empty: '' };
 
-export function HashTree({ player, comparison }: { player: Player; comparison: Comparison }) {
+export function MerkleTreePanel({ player, comparison }: { player: Player; comparison: Comparison }) {
   const { at, documents, from, rows, to } = comparison;
   const title = words().title(from, to);
   const middles = [width / 2, ...rows.map((row) => (row.indexOf('differs') + 0.5) * cell)];

@@ -1,5 +1,5 @@
 import { dictionary } from '../../../examples/shared/language.ts';
-import type { Setup } from '../../../simulation/laboratory/setup.ts';
+import type { LabSetup } from '../../../simulation/laboratory/setup.ts';
 
 const words = dictionary({
   en: {
@@ -26,7 +26,7 @@ const words = dictionary({
   },
 });
 
-export function Legend({ strategy }: Pick<Setup, 'strategy'>) {
+export function Legend({ strategy }: Pick<LabSetup, 'strategy'>) {
   return (
     <details class="lab-legend quiet">
       <summary>{words().title}</summary>

@@ -2,7 +2,7 @@
 
 import { useEffect, useRef } from 'preact/hooks';
 import { dictionary } from '../../../examples/shared/language.ts';
-import type { Question } from '../../../simulation/laboratory/run.ts';
+import type { ChapterQuiz } from '../../../simulation/laboratory/run.ts';
 import type { Experiment } from '../experiment/experiment.ts';
 import { say } from '../experiment/names.ts';
 
@@ -19,26 +19,26 @@ const words = dictionary({
   },
 });
 
-export function Asking({ experiment, index, question }: { experiment: Experiment; index: number; question: Question }) {
-  const { guesses, player } = experiment;
+export function QuizPrompt({ experiment, index, quiz }: { experiment: Experiment; index: number; quiz: ChapterQuiz }) {
+  const { predictions, player } = experiment;
   const box = useRef<HTMLFieldSetElement>(null);
   // On a phone the last options would lie behind the controls, and nothing would hint at them.
   useEffect(() => {
     box.current?.querySelector('button:last-of-type')?.scrollIntoView({ block: 'nearest' });
   }, []);
-  function guess(option: number) {
-    guesses.value = { ...guesses.value, [index]: option };
+  function predict(option: number) {
+    predictions.value = { ...predictions.value, [index]: option };
     player.resume();
   }
   return (
     <fieldset class="lab-question" ref={box}>
-      <legend>{say(question.text)}</legend>
-      {question.options.map((text, option) => (
+      <legend>{say(quiz.text)}</legend>
+      {quiz.options.map((text, option) => (
         <button
           key={text.en}
           type="button"
-          aria-pressed={guesses.value[index] === option}
-          onClick={() => guess(option)}
+          aria-pressed={predictions.value[index] === option}
+          onClick={() => predict(option)}
         >
           {say(text)}
         </button>
@@ -48,16 +48,16 @@ export function Asking({ experiment, index, question }: { experiment: Experiment
   );
 }
 
-export function Verdicts({ experiment }: { experiment: Experiment }) {
-  return experiment.run.value.chapters.map(({ question }, index) => {
-    if (!question) return null;
-    const right = question.options[question.right]!;
-    const guess = question.options[experiment.guesses.value[index] ?? -1];
+export function QuizResults({ experiment }: { experiment: Experiment }) {
+  return experiment.run.value.chapters.map(({ question: quiz }, index) => {
+    if (!quiz) return null;
+    const right = quiz.options[quiz.right]!;
+    const prediction = quiz.options[experiment.predictions.value[index] ?? -1];
     return (
-      <div key={question.text.en} class={`lab-verdict ${guess ? (guess === right ? 'good' : 'bad') : ''}`}>
-        <b>{say(question.text)}</b>
-        {guess && <strong>{guess === right ? words().right : `${words().wrong} ${say(guess)}`}</strong>}
-        <p>{say(question.answer)}</p>
+      <div key={quiz.text.en} class={`lab-verdict ${prediction ? (prediction === right ? 'good' : 'bad') : ''}`}>
+        <b>{say(quiz.text)}</b>
+        {prediction && <strong>{prediction === right ? words().right : `${words().wrong} ${say(prediction)}`}</strong>}
+        <p>{say(quiz.answer)}</p>
       </div>
     );
   });

@@ -2,8 +2,8 @@
 
 import { useEffect, useState } from 'preact/hooks';
 import { dictionary } from '../../../examples/shared/language.ts';
-import type { Survey } from '../../../simulation/laboratory/run.ts';
-import type { Quorum } from '../../../simulation/laboratory/setup.ts';
+import type { StaleReadSurvey } from '../../../simulation/laboratory/run.ts';
+import type { LabQuorum } from '../../../simulation/laboratory/setup.ts';
 import { epochClass } from '../../diagram/epochs.ts';
 import { durationText } from '../../diagram/scale.ts';
 import type { Experiment } from '../experiment/experiment.ts';
@@ -61,7 +61,7 @@ export function QuorumPanel({ experiment }: { experiment: Experiment }) {
 }
 
 /** The write takes its replicas from the left, and the read from the right. */
-function Overlap({ n, r, w }: Quorum) {
+function Overlap({ n, r, w }: LabQuorum) {
   const meets = r + w > n;
   return (
     <>
@@ -86,8 +86,8 @@ function Overlap({ n, r, w }: Quorum) {
   );
 }
 
-function StaleReads({ experiment, n, r, w }: Quorum & { experiment: Experiment }) {
-  const [survey, setSurvey] = useState<Survey>();
+function StaleReads({ experiment, n, r, w }: LabQuorum & { experiment: Experiment }) {
+  const [survey, setSurvey] = useState<StaleReadSurvey>();
   const { seed } = experiment.run.value.choices;
   useEffect(() => {
     const steps = experiment.story.survey!({ n, r, w }, seed)[Symbol.iterator]();

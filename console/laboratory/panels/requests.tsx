@@ -3,7 +3,7 @@
 import { useState } from 'preact/hooks';
 import { dictionary } from '../../../examples/shared/language.ts';
 import { limits } from '../../../simulation/laboratory/limits.ts';
-import type { Ack, Consistency } from '../../../simulation/laboratory/setup.ts';
+import type { LabAckPolicy, LabReadConsistency } from '../../../simulation/laboratory/setup.ts';
 import type { Experiment } from '../experiment/experiment.ts';
 import { nameOf } from '../experiment/names.ts';
 import { policies, verbs } from '../experiment/sentences.ts';
@@ -30,8 +30,8 @@ const words = dictionary({
   },
 });
 
-const acks: readonly Ack[] = ['async', 'semi-sync', 'sync'];
-const consistencies: readonly Consistency[] = ['eventual', 'session', 'linearizable'];
+const acks: readonly LabAckPolicy[] = ['async', 'semi-sync', 'sync'];
+const consistencies: readonly LabReadConsistency[] = ['eventual', 'session', 'linearizable'];
 
 export function Requests({ experiment }: { experiment: Experiment }) {
   const { places, strategy, settings } = experiment.story.setup;

@@ -1,10 +1,10 @@
 /** What a request waits for, or waited for in vain, down to the faults that are to blame. */
 
 import { dictionary } from '../../../examples/shared/language.ts';
-import type { Wait } from '../../../simulation/laboratory/engine/needs.ts';
+import type { RequestWaitReason } from '../../../simulation/laboratory/engine/needs.ts';
 import { waitsOf } from '../../../simulation/laboratory/engine/waits.ts';
-import type { HappeningOf } from '../../../simulation/laboratory/happening.ts';
-import type { Action } from '../../../simulation/laboratory/setup.ts';
+import type { LabEventOf } from '../../../simulation/laboratory/happening.ts';
+import type { LabAction } from '../../../simulation/laboratory/setup.ts';
 import type { Experiment } from '../experiment/experiment.ts';
 import { nameOf } from '../experiment/names.ts';
 import { clockText } from '../theatre/transport.tsx';
@@ -16,7 +16,7 @@ interface Names {
   readonly of?: number;
 }
 
-const needs = dictionary<Record<Wait['need'], (names: Names) => string>>({
+const needs = dictionary<Record<RequestWaitReason['need'], (names: Names) => string>>({
   en: {
     request: ({ place, peer }) => `The request has to travel from ${place} to ${peer}.`,
     answer: ({ place, peer }) => `The answer has to travel from ${place} to ${peer}.`,
@@ -91,7 +91,7 @@ export function Waits({ experiment, asked }: { experiment: Experiment; asked: nu
         <div key={`${need} ${place} ${peer}`}>
           <p>{needs()[need]({ place: nameOf(place), peer: nameOf(peer), ...share })}</p>
           {faults.map((id) => {
-            const { action, at } = run.events[id] as HappeningOf<'acted'>;
+            const { action, at } = run.events[id] as LabEventOf<'acted'>;
             return (
               <button key={id} type="button" class="plain lab-event" onClick={() => player.visit(id)}>
                 <small>{clockText(player, at)}</small> <b>{faultText(action)}</b>
@@ -104,7 +104,7 @@ export function Waits({ experiment, asked }: { experiment: Experiment; asked: nu
   );
 }
 
-function faultText(action: Action): string {
+function faultText(action: LabAction): string {
   switch (action.kind) {
     case 'cut':
       return words().cut(`${nameOf(action.from)} ${action.isOneWay ? '→' : '⇄'} ${nameOf(action.to)}`);

@@ -13,12 +13,12 @@ const shifts = Array.from({ length: (2 * steps + 1) ** 2 }, (_, index) => ({
 /** The nearest place within reach at which a box lies inside the room, and covers none of the others. */
 export function freePlace(
   box: Box,
-  room: Pick<Box, 'width' | 'height'>,
+  bounds: Pick<Box, 'width' | 'height'>,
   taken: readonly Box[],
   reach: number,
 ): Box | undefined {
   return shifts
     .map(({ x, y }) => ({ ...box, x: Math.round(box.x + x * reach), y: Math.round(box.y + y * reach) }))
-    .filter(({ x, y }) => x >= 0 && y >= 0 && x + box.width <= room.width && y + box.height <= room.height)
+    .filter(({ x, y }) => x >= 0 && y >= 0 && x + box.width <= bounds.width && y + box.height <= bounds.height)
     .find((moved) => !taken.some((other) => overlaps(moved, other)));
 }

@@ -18,7 +18,7 @@ interface MessagesProps {
   /** The parts of the floor that have words on them. */
   readonly taken: readonly Box[];
   /** The canvas fills the room pixel for pixel. The floor lies in its middle, scaled by `zoom`. */
-  readonly room: Size;
+  readonly viewport: Size;
   readonly floor: Size;
   readonly zoom: number;
   /** Messages show only the last part of their labels. */
@@ -29,9 +29,12 @@ const lossPart = 0.5;
 /** How far a label may leave its way, in units of the floor. */
 const reach = 72;
 
-export function Messages({ player, routes, taken, room, floor, zoom, isTerse }: MessagesProps) {
+export function Messages({ player, routes, taken, viewport, floor, zoom, isTerse }: MessagesProps) {
   const density = zoom * devicePixelRatio;
-  const [width, height] = [Math.round(room.width * devicePixelRatio), Math.round(room.height * devicePixelRatio)];
+  const [width, height] = [
+    Math.round(viewport.width * devicePixelRatio),
+    Math.round(viewport.height * devicePixelRatio),
+  ];
   const canvas = useRef<HTMLCanvasElement>(null);
   const spriteOf = useMemo(
     () => spritesOf(document.querySelector('main')!, { density, isTerse }),

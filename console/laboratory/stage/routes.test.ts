@@ -1,6 +1,6 @@
 import { expect, it } from 'vitest';
 import { overlaps } from '../../diagram/plane.ts';
-import { along, markPlaces, routesOf } from './routes.ts';
+import { along, placeCutSymbols, routesOf } from './routes.ts';
 
 const box = (x: number, y: number) => ({ x, y, width: 100, height: 60 });
 
@@ -24,6 +24,6 @@ it('leads around a figure in between, on the floor, and by the same way back', (
 it('keeps the mark of a cut off the line that crosses its middle', () => {
   const down = [0, 200].map((y) => ({ x: 100, y }));
   const across = [0, 200].map((x) => ({ x, y: 100 }));
-  expect(markPlaces([down], [down]).get(down)).toMatchObject({ x: 100, y: 100 });
-  expect(Math.abs(markPlaces([down], [down, across]).get(down)!.y - 100)).toBeGreaterThan(20);
+  expect(placeCutSymbols([down], [down]).get(down)).toMatchObject({ x: 100, y: 100 });
+  expect(Math.abs(placeCutSymbols([down], [down, across]).get(down)!.y - 100)).toBeGreaterThan(20);
 });

@@ -14,7 +14,7 @@ export type Spot = Point & { readonly angle: number };
 
 /** The distance at which a way passes a corner. */
 const berth = 14;
-const markRoom = 24;
+const symbolClearance = 24;
 
 const middleOf = ({ x, y, width, height }: Box): Point => ({ x: x + width / 2, y: y + height / 2 });
 const distance = (one: Point, other: Point) => Math.hypot(other.x - one.x, other.y - one.y);
@@ -77,18 +77,18 @@ export function along(route: Route, part: number, aside = 0): Spot {
 }
 
 /** A place near the middle of each marked way. It keeps off the earlier marks, and as far as it can off the other ways. */
-export function markPlaces(marked: readonly Route[], all: readonly Route[]): Map<Route, Spot> {
+export function placeCutSymbols(cutRoutes: readonly Route[], all: readonly Route[]): Map<Route, Spot> {
   const places = new Map<Route, Spot>();
-  for (const route of marked) {
+  for (const route of cutRoutes) {
     const legs = all.filter((other) => other !== route).flatMap(legsOf);
-    const roomAt = (point: Point) =>
-      [...places.values()].some((mark) => distance(mark, point) < markRoom)
+    const clearanceAt = (point: Point) =>
+      [...places.values()].some((symbol) => distance(symbol, point) < symbolClearance)
         ? -1
-        : Math.min(markRoom, ...legs.map((leg) => distanceToLeg(point, ...leg)));
+        : Math.min(symbolClearance, ...legs.map((leg) => distanceToLeg(point, ...leg)));
     const spots = [0.5, 0.42, 0.58, 0.34, 0.66, 0.26, 0.74].map((part) => along(route, part));
     places.set(
       route,
-      spots.reduce((best, spot) => (roomAt(spot) > roomAt(best) ? spot : best)),
+      spots.reduce((best, spot) => (clearanceAt(spot) > clearanceAt(best) ? spot : best)),
     );
   }
   return places;

@@ -3,10 +3,10 @@
  * Two regions face each other. A seat names only its row, and the browser gives each row the height that its figures need.
  */
 
-import type { Place } from '../../../simulation/laboratory/setup.ts';
+import type { LabParticipant } from '../../../simulation/laboratory/setup.ts';
 
 export interface Seat {
-  readonly place: Place;
+  readonly place: LabParticipant;
   readonly row: number;
   /** The middle and the width, in percent of the stage. */
   readonly x: number;
@@ -27,7 +27,7 @@ const wideRings = [
 ];
 const narrowRings = [[], [[50]], [[22, 78]], [[22, 78], [50]], [[22, 78], [22, 78], []], [[25, 75], [21, 79], [50]]];
 
-export function seatsOf(places: readonly Place[], isNarrow: boolean): Seat[] {
+export function seatsOf(places: readonly LabParticipant[], isNarrow: boolean): Seat[] {
   const regions = facingRegions(places);
   if (regions.length === 0) return ringSeats(places, isNarrow);
   return regions.flatMap((region, side) => {
@@ -40,14 +40,14 @@ export function seatsOf(places: readonly Place[], isNarrow: boolean): Seat[] {
 }
 
 /** The two regions that hold all places, or none. */
-export function facingRegions(places: readonly Place[]): string[] {
+export function facingRegions(places: readonly LabParticipant[]): string[] {
   const regions = [...new Set(places.map(({ region }) => region))];
   return regions.length === 2 && regions.every((region) => region !== undefined) ? regions : [];
 }
 
-const isClient = ({ kind }: Place) => kind === 'client';
+const isClient = ({ kind }: LabParticipant) => kind === 'client';
 
-function ringSeats(places: readonly Place[], isNarrow: boolean): Seat[] {
+function ringSeats(places: readonly LabParticipant[], isNarrow: boolean): Seat[] {
   const replicas = places.filter((place) => !isClient(place));
   const rows = (isNarrow ? narrowRings : wideRings)[replicas.length] ?? [
     ...Array.from({ length: Math.ceil(replicas.length / 2) }, () => [22, 78]),
@@ -68,7 +68,7 @@ function ringSeats(places: readonly Place[], isNarrow: boolean): Seat[] {
 }
 
 /** The seats of the left region. */
-function regionSeats(places: readonly Place[], isNarrow: boolean): Seat[] {
+function regionSeats(places: readonly LabParticipant[], isNarrow: boolean): Seat[] {
   const people = places.filter(isClient);
   const replicas = places.filter((place) => !isClient(place));
   if (isNarrow || replicas.length === 1) {

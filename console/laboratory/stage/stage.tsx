@@ -5,7 +5,7 @@
 
 import type { ComponentChildren } from 'preact';
 import { useLayoutEffect, useMemo, useRef, useState } from 'preact/hooks';
-import type { Place } from '../../../simulation/laboratory/setup.ts';
+import type { LabParticipant } from '../../../simulation/laboratory/setup.ts';
 import type { Box } from '../../diagram/plane.ts';
 import { useSize } from '../../diagram/size.ts';
 import type { Player } from '../theatre/player.ts';
@@ -18,9 +18,9 @@ import './stage.css';
 
 interface StageProps {
   readonly player: Player;
-  readonly places: readonly Place[];
+  readonly places: readonly LabParticipant[];
   readonly faults?: Faults;
-  readonly figure: (place: Place) => ComponentChildren;
+  readonly figure: (place: LabParticipant) => ComponentChildren;
 }
 
 const stackedZoomMin = 0.8;
@@ -28,11 +28,11 @@ const stackedZoomMin = 0.8;
 export function Stage({ player, places, figure, faults = { cuts: [], slowMs: {}, nodes: {} } }: StageProps) {
   const frame = useRef<HTMLDivElement>(null);
   const floor = useRef<HTMLDivElement>(null);
-  const room = useSize(frame);
+  const viewport = useSize(frame);
   const [{ boxes, taken, height }, setLayout] = useState<Layout>({ boxes: new Map(), taken: [], height: 0 });
   const { arrows } = player.chart.value;
   // The floor only grows during a run. Otherwise the zoom would follow each answer that comes and goes.
-  const tallest = useMemo(() => ({ height: 0 }), [room.width, innerHeight, arrows]);
+  const tallest = useMemo(() => ({ height: 0 }), [viewport.width, innerHeight, arrows]);
   useLayoutEffect(() => {
     const next = measure(floor.current!);
     tallest.height = next.height;
@@ -41,7 +41,7 @@ export function Stage({ player, places, figure, faults = { cuts: [], slowMs: {},
   });
 
   const wires = useMemo(() => wiresOf(places, arrows), [places, arrows]);
-  const { isNarrow, width, minHeight, zoom } = fit(room, height);
+  const { isNarrow, width, minHeight, zoom } = fit(viewport, height);
   const routes = useMemo(() => routesOf(boxes, width), [boxes, width]);
   const isMeasured = height > 0 && zoom > 0;
   return (
@@ -71,7 +71,7 @@ export function Stage({ player, places, figure, faults = { cuts: [], slowMs: {},
           routes={routes}
           taken={taken}
           floor={{ width, height }}
-          room={room}
+          viewport={viewport}
           zoom={zoom}
           isTerse={isNarrow}
         />
@@ -81,13 +81,13 @@ export function Stage({ player, places, figure, faults = { cuts: [], slowMs: {},
 }
 
 /** The width and the zoom at which a floor of this height fits the room. */
-function fit(room: { width: number; height: number }, height: number) {
-  const isNarrow = room.width < 600;
+function fit(viewport: { width: number; height: number }, height: number) {
+  const isNarrow = viewport.width < 600;
   const width = isNarrow ? 390 : 1_000;
   // On a phone the beginning of the chapter should show below the stage.
-  const heightMax = isStacked.value ? Math.max(innerHeight - 330, height * stackedZoomMin) : room.height;
-  const zoom = Math.min(room.width / width, heightMax / height);
-  const minHeight = isNarrow || isStacked.value ? 300 : Math.min(450, Math.floor((heightMax * width) / room.width));
+  const heightMax = isStacked.value ? Math.max(innerHeight - 330, height * stackedZoomMin) : viewport.height;
+  const zoom = Math.min(viewport.width / width, heightMax / height);
+  const minHeight = isNarrow || isStacked.value ? 300 : Math.min(450, Math.floor((heightMax * width) / viewport.width));
   return { isNarrow, width, minHeight, zoom };
 }
 

@@ -1,10 +1,10 @@
 /** The ground below the figures: regions, and the lines between places with their cuts. */
 
 import type { ClusterState } from '../../../simulation/laboratory/run.ts';
-import type { Place } from '../../../simulation/laboratory/setup.ts';
+import type { LabParticipant } from '../../../simulation/laboratory/setup.ts';
 import type { Arrow } from '../../diagram/chart.ts';
 import { nameOf } from '../experiment/names.ts';
-import { markPlaces, type Route, type Routes, type Spot } from './routes.ts';
+import { placeCutSymbols, type Route, type Routes, type Spot } from './routes.ts';
 import { facingRegions } from './seats.ts';
 
 export type Faults = Pick<ClusterState, 'cuts' | 'slowMs' | 'nodes'>;
@@ -16,7 +16,7 @@ interface Wire {
 }
 
 /** All nodes are joined. A person has lines only to the nodes that the person uses in this run. */
-export function wiresOf(places: readonly Place[], arrows: readonly Arrow[]): Wire[] {
+export function wiresOf(places: readonly LabParticipant[], arrows: readonly Arrow[]): Wire[] {
   const isUsed = (...names: string[]) =>
     arrows.some(({ from, to }) => from !== to && names.includes(from) && names.includes(to));
   return places.flatMap((one, index) =>
@@ -32,7 +32,7 @@ export function wiresOf(places: readonly Place[], arrows: readonly Arrow[]): Wir
 }
 
 interface WiresProps {
-  readonly places: readonly Place[];
+  readonly places: readonly LabParticipant[];
   readonly wires: readonly Wire[];
   readonly routes: Routes;
   readonly faults: Faults;
@@ -44,7 +44,7 @@ export function Wires({ places, wires, routes, faults }: WiresProps) {
     const cuts = faults.cuts.filter(({ from, to }) => ends.includes(from) && ends.includes(to));
     return { wire, cuts, route: routes(cuts[0] ?? wire) };
   });
-  const marks = markPlaces(
+  const cutSymbols = placeCutSymbols(
     lines.filter(({ cuts }) => cuts.length > 0).map(({ route }) => route),
     lines.map(({ route }) => route),
   );
@@ -54,7 +54,7 @@ export function Wires({ places, wires, routes, faults }: WiresProps) {
         <Region key={name} name={name} middle={side === 0 ? 23.5 : 76.5} />
       ))}
       {lines.map((line) => (
-        <Line key={line.wire} {...line} mark={marks.get(line.route)} faults={faults} />
+        <Line key={line.wire} {...line} cutSymbol={cutSymbols.get(line.route)} faults={faults} />
       ))}
     </svg>
   );
@@ -75,11 +75,11 @@ interface LineProps {
   readonly wire: Wire;
   readonly route: Route;
   readonly cuts: Faults['cuts'];
-  readonly mark: Spot | undefined;
+  readonly cutSymbol: Spot | undefined;
   readonly faults: Faults;
 }
 
-function Line({ wire, route, cuts, mark, faults }: LineProps) {
+function Line({ wire, route, cuts, cutSymbol, faults }: LineProps) {
   const ends = [wire.from, wire.to];
   const isSlow = ends.some((name) => faults.slowMs[name]);
   const [ofFrom, ofTo] = ends.map((name) => faults.nodes[name]?.sources);
@@ -87,11 +87,11 @@ function Line({ wire, route, cuts, mark, faults }: LineProps) {
   return (
     <g class="lab-wire" data-idle={isIdle} data-client={wire.isOfClient} data-slow={isSlow} data-cuts={cuts.length}>
       <polyline points={route.map(({ x, y }) => `${x},${y}`).join(' ')} />
-      {mark && (
-        <g transform={`translate(${mark.x} ${mark.y})`}>
+      {cutSymbol && (
+        <g transform={`translate(${cutSymbol.x} ${cutSymbol.y})`}>
           <circle r={11} />
           {cuts.length === 1 ? (
-            <path d="M-6 0h8m-4 -4l4 4l-4 4M5 -5v10" transform={`rotate(${(mark.angle * 180) / Math.PI})`} />
+            <path d="M-6 0h8m-4 -4l4 4l-4 4M5 -5v10" transform={`rotate(${(cutSymbol.angle * 180) / Math.PI})`} />
           ) : (
             <path d="M-4 -4l8 8m0 -8l-8 8" />
           )}

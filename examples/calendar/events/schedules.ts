@@ -79,8 +79,8 @@ export function firstDayFrom(schedule: Schedule, key: string): string | undefine
 
 /** A key between those of two occurrences gives a day between them. */
 export function dayFor(schedule: Schedule, key: string): string {
-  const guess = addDays(key, schedule.shift);
-  return translated(key, guess, keysAndDaysNear(schedule, guess));
+  const estimate = addDays(key, schedule.shift);
+  return translated(key, estimate, keysAndDaysNear(schedule, estimate));
 }
 
 export function keyFor(schedule: Schedule, day: string): string {
@@ -92,17 +92,17 @@ function keysAndDaysNear({ start, rhythm, shift, origin }: Schedule, day: string
   if (origin === undefined) return [];
   const around = (middle: string) => [addDays(middle, -nearDays), addDays(middle, nearDays)] as const;
   return daysOf(rhythm, start, around(day)).map((each) => {
-    const guess = addDays(each, origin.shift - shift);
-    const [nearest = guess] = daysOf(origin.rhythm, origin.start, around(guess));
+    const estimate = addDays(each, origin.shift - shift);
+    const [nearest = estimate] = daysOf(origin.rhythm, origin.start, around(estimate));
     return [addDays(nearest, -origin.shift), each] as const;
   });
 }
 
 /** Corrects the guess, so that it lies on the same side of each known pair as the given day. */
-function translated(given: string, guess: string, known: readonly (readonly [string, string])[]): string {
+function translated(given: string, estimate: string, known: readonly (readonly [string, string])[]): string {
   return known.reduce((best, [from, to]) => {
     if (from === given) return to;
     if (from < given) return best > to ? best : addDays(to, 1);
     return best < to ? best : addDays(to, -1);
-  }, guess);
+  }, estimate);
 }

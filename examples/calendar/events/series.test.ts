@@ -4,7 +4,7 @@ import { writeIcs } from '../ics/write.ts';
 import type { CalendarEvent } from './event.ts';
 import { occurrencesWithin } from './occurrences.ts';
 import { type Changes, change, remove, type Scope, scopesOf } from './series.ts';
-import { plainEventsOf, ruleAt, stretchesOf } from './stretches.ts';
+import { plainEventsOf, ruleAt, segmentsOf } from './stretches.ts';
 import type { Days } from './times.ts';
 
 const choir: CalendarEvent = {
@@ -22,7 +22,7 @@ function seen(
   days: Days = ['2027-01-01', '2027-12-31'],
 ): string {
   return events
-    .flatMap(stretchesOf)
+    .flatMap(segmentsOf)
     .map(({ event }) => event)
     .flatMap(occurrencesWithin(days, zone))
     .map(({ local, title }) => `${local.slice(5, 16)} ${title}`)
@@ -91,13 +91,13 @@ test.each<[Scope, Changes, string]>([
 });
 
 test('a change for all reaches the exception at which it is made', () => {
-  const members = change({ event: choir, day: '2027-03-22', changes: { title: 'Band' } }, 'all');
-  expect(seen([{ ...choir, ...members }])).toContain('03-22T20:00 Band');
+  const fields = change({ event: choir, day: '2027-03-22', changes: { title: 'Band' } }, 'all');
+  expect(seen([{ ...choir, ...fields }])).toContain('03-22T20:00 Band');
 });
 
 test('deleting the following occurrences deletes their exceptions, too', () => {
-  const members = remove({ event: choir, day: '2027-03-08', changes: {} }, 'following');
-  expect(seen([{ ...choir, ...members }])).toBe('03-01T20:00 Choir');
+  const fields = remove({ event: choir, day: '2027-03-08', changes: {} }, 'following');
+  expect(seen([{ ...choir, ...fields }])).toBe('03-01T20:00 Choir');
 });
 
 const edited = (event: CalendarEvent, day: string, changes: Changes, scope: Scope = 'following') => ({
@@ -114,8 +114,8 @@ test('changes that the end has not seen go into a file, and a person can delete 
   const file = writeIcs(new Map(plainEventsOf('choir', series)));
   expect(seen([...(await imported([file])).events.values()])).toBe(expected);
   expect(seen([edited(series, '2027-03-22', { title: 'Concert' }, 'this')])).toContain('Concert');
-  const members = remove({ event: series, day: '2027-03-15', changes: {} }, 'this');
-  expect(seen([{ ...series, ...members }])).toBe('03-01T20:00 Choir, 03-22T20:00 Gala');
+  const fields = remove({ event: series, day: '2027-03-15', changes: {} }, 'this');
+  expect(seen([{ ...series, ...fields }])).toBe('03-01T20:00 Choir, 03-22T20:00 Gala');
 });
 
 test('the last day moves with its series, and a person then chooses it among the new days', () => {

@@ -14,12 +14,12 @@ import { type CalendarEvent, type Details, differences, type Onward } from './ev
 import { isRuleDay, isSeries } from './occurrences.ts';
 import { daysOf, endingOn, lastDayOf, partsOf, weekdays, withParts } from './rules.ts';
 import { areAlike, dayFor, daysBetween, isMovable, movedRule } from './schedules.ts';
-import { detailsAt, firstKeyOf, lastKeyFor, ruleAt, spanAt, stretchesOf, usualAt } from './stretches.ts';
+import { detailsAt, firstKeyOf, lastKeyFor, ruleAt, segmentsOf, spanAt, usualAt } from './stretches.ts';
 import { addDays, dayOf, movedTo, weekdayOf } from './times.ts';
 
 export type Scope = 'this' | 'following' | 'all';
 export type Changes = Partial<Details & Pick<CalendarEvent, 'repeat'>>;
-export type Members = Partial<CalendarEvent>;
+export type EventFields = Partial<CalendarEvent>;
 
 export interface Edit {
   readonly event: CalendarEvent;
@@ -36,7 +36,7 @@ export function scopesOf(edit: Edit): readonly Scope[] {
   if (day === firstKeyOf(event)) return [...one, 'all'];
   const isMoved = newDayOf(edit) !== undefined;
   const { schedule } = spanAt(event, day);
-  const plain = stretchesOf(event).findLast(({ from }) => from <= day)?.event;
+  const plain = segmentsOf(event).findLast(({ from }) => from <= day)?.event;
   const isInRule = plain?.repeat && isRuleDay(plain, dayFor(schedule, day));
   if (!isInRule) return isMoved && one.length > 0 ? one : [...one, 'all'];
   const keepsRhythm = endingOn(ruleOf(edit), '') === schedule.rhythm;
@@ -50,7 +50,7 @@ export function ruleOf(edit: Edit): string | undefined {
   return changes.repeat ?? (rule && to ? movedRule(rule, { from: dayOf(usualAt(event, day).when), to }) : rule);
 }
 
-export function change(edit: Edit, scope: Scope): Members {
+export function change(edit: Edit, scope: Scope): EventFields {
   const { event, day, changes } = edit;
   if (scope === 'this') {
     const own = differences(usualAt(event, day), { ...detailsAt(event, day), ...changes });
@@ -60,11 +60,11 @@ export function change(edit: Edit, scope: Scope): Members {
     const none = { repeat: undefined, exceptions: undefined, following: undefined, ended: undefined };
     return differences(event, { ...detailsAt(event, day), ...changes, ...none });
   }
-  const members = event.repeat ? changeSeries(edit, scope) : changeWithoutRule(edit);
-  return differences(event, { ...members, ...changeOpened(edit) });
+  const fields = event.repeat ? changeSeries(edit, scope) : changeWithoutRule(edit);
+  return differences(event, { ...fields, ...changeOpened(edit) });
 }
 
-export function remove({ event, day }: Edit, scope: Exclude<Scope, 'all'>): Members {
+export function remove({ event, day }: Edit, scope: Exclude<Scope, 'all'>): EventFields {
   if (scope === 'this') return withException(event, day, 'deleted');
   return { repeat: endingOn(event.repeat, addDays(day, -1)), ended: allSeen(event) };
 }
@@ -73,20 +73,20 @@ function newDayOf({ event, day, changes: { when } }: Edit): string | undefined {
   return when && dayOf(when) !== dayOf(detailsAt(event, day).when) ? dayOf(when) : undefined;
 }
 
-function changeWithoutRule(edit: Edit): Members {
+function changeWithoutRule(edit: Edit): EventFields {
   const { event, changes } = edit;
   return { ...changes, when: movedTo(changes.when ?? event.when, newDayOf(edit) ?? dayOf(event.when)) };
 }
 
 /** The opened occurrence takes the changes, also where it has values of its own. */
-function changeOpened({ event: { exceptions }, day, changes }: Edit): Members {
+function changeOpened({ event: { exceptions }, day, changes }: Edit): EventFields {
   const own = exceptions?.[day];
   if (own === undefined || own === 'deleted') return {};
   const overwritten = Object.entries(changes).filter(([name]) => name in own);
   return { exceptions: { ...exceptions, [day]: { ...own, ...Object.fromEntries(overwritten) } } };
 }
 
-function changeSeries(edit: Edit, scope: Exclude<Scope, 'this'>): Members {
+function changeSeries(edit: Edit, scope: Exclude<Scope, 'this'>): EventFields {
   const { event, day } = edit;
   const { when, repeat: _, ...others } = edit.changes;
   const opened = detailsAt(event, day);
@@ -139,7 +139,7 @@ function newDaysOf(edit: Edit, key: string): Onward['days'] {
 }
 
 /** The end belongs to the whole series. A new number of times counts from the first occurrence that changes. */
-function newEndOf({ event, day, changes: { repeat } }: Edit, next: CalendarEvent, from: string): Members {
+function newEndOf({ event, day, changes: { repeat } }: Edit, next: CalendarEvent, from: string): EventFields {
   if (repeat === '') return { repeat: endingOn(event.repeat, day), ended: allSeen(next) };
   const [shown, { COUNT, UNTIL }] = [partsOf(ruleAt(event, day)), partsOf(repeat)];
   if (repeat === undefined || (COUNT === shown.COUNT && UNTIL === shown.UNTIL)) return {};
@@ -152,7 +152,7 @@ function newEndOf({ event, day, changes: { repeat } }: Edit, next: CalendarEvent
 }
 
 function countBefore(event: CalendarEvent, key: string): number {
-  const past = stretchesOf({
+  const past = segmentsOf({
     ...event,
     ...remove({ event, day: key, changes: {} }, 'following'),
     exceptions: {},

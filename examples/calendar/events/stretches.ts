@@ -25,7 +25,7 @@ interface Span {
   readonly schedule: Schedule;
 }
 
-export interface Stretch {
+export interface SeriesSegment {
   readonly from: string;
   /** Has no `following`, and its exceptions stand under their days. */
   readonly event: CalendarEvent;
@@ -89,7 +89,7 @@ export function lastKeyFor(event: CalendarEvent, day: string): string {
 
 /** The key of the day on which the rule begins. */
 export function firstKeyOf(event: CalendarEvent): string {
-  const first = stretchesOf(event).find((stretch) => stretch.event.repeat);
+  const first = segmentsOf(event).find((segment) => segment.event.repeat);
   return first ? first.keyOf(dayOf(first.event.when)) : dayOf(event.when);
 }
 
@@ -100,9 +100,9 @@ function firstKeyFrom(event: CalendarEvent, key: string): string {
 }
 
 /** @throws Error for a wrong rule */
-export function stretchesOf(event: CalendarEvent): readonly Stretch[] {
+export function segmentsOf(event: CalendarEvent): readonly SeriesSegment[] {
   if (!event.following && !event.ended) return [{ from: dayOf(event.when), event, keyOf: (day) => day }];
-  if (!event.repeat) return stretchesOf({ ended: {}, ...event, repeat: endingOn(anyDay, dayOf(event.when)) });
+  if (!event.repeat) return segmentsOf({ ended: {}, ...event, repeat: endingOn(anyDay, dayOf(event.when)) });
   const spans = spansOf(event);
   let lastKey = lastDayOf(event.repeat);
   // An imported rule may end before its start, which takes place all the same.
@@ -128,15 +128,15 @@ export function stretchesOf(event: CalendarEvent): readonly Stretch[] {
       ...Object.entries(unseen ?? {}).filter(([key, kept]) => isBehindEnd(key) && kept !== 'deleted'),
     ].filter(([key]) => (at === 0 || key >= from) && (next === undefined || key < next));
     if (!hasDays && own.every(([, exception]) => exception === 'deleted')) return [];
-    return [stretchOf(span, { start: hasDays ? first : dayFor(schedule, from), repeat }, Object.fromEntries(own))];
+    return [segmentOf(span, { start: hasDays ? first : dayFor(schedule, from), repeat }, Object.fromEntries(own))];
   });
 }
 
-function stretchOf(
+function segmentOf(
   { from, details, schedule }: Span,
   { start, repeat }: { readonly start: string; readonly repeat: string | undefined },
   byKey: Exceptions,
-): Stretch {
+): SeriesSegment {
   const keys = new Map(Object.keys(byKey).map((key) => [dayFor(schedule, key), key]));
   const exceptions: Exceptions = {
     // An event always has its start, but a stretch without a rule has only its exceptions.
@@ -153,5 +153,5 @@ function stretchOf(
 /** The stretches of a series by UID, as an .ics file has them. The first one keeps the UID, and all keep the other members. */
 export function plainEventsOf<T extends CalendarEvent>(uid: string, whole: T): readonly (readonly [string, T])[] {
   const plain = { ...whole, following: undefined, ended: undefined };
-  return stretchesOf(whole).map(({ from, event }, at) => [at === 0 ? uid : `${uid}~${from}`, { ...plain, ...event }]);
+  return segmentsOf(whole).map(({ from, event }, at) => [at === 0 ? uid : `${uid}~${from}`, { ...plain, ...event }]);
 }

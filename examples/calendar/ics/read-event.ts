@@ -5,7 +5,7 @@ import { type CalendarEvent, colours, type Details, type Exceptions } from '../e
 import { isRuleDay, isSeries } from '../events/occurrences.ts';
 import { addDays, addMinutes, convert, dayOf, endsOf, isAllDay, minutesBetween, movedTo } from '../events/times.ts';
 import { type Component, parameterOf } from './component.ts';
-import { type Moment, momentOf, momentsOf, timeIn, wholeDayOf } from './moments.ts';
+import { type IcsTime, parseIcsTime, readIcsTimes, timeIn, wholeDayOf } from './moments.ts';
 import { ruleOf } from './read-rule.ts';
 import { type Doubt, Unreadable } from './text.ts';
 import type { ZoneFinder } from './zones.ts';
@@ -25,15 +25,15 @@ export function readEvent(component: Component, source: Source): CalendarEvent {
   const details = detailsOf(component, source);
   const series: CalendarEvent = { kind: 'event', ...details, repeat: ruleOf(component, details) };
   const exceptions: Record<string, Exceptions[string]> = {};
-  for (const moment of momentsOf(component, 'RDATE', source.findZone)) {
-    const time = timeOf(series, moment, source.doubt);
+  for (const icsTime of readIcsTimes(component, 'RDATE', source.findZone)) {
+    const time = timeOf(series, icsTime, source.doubt);
     const day = dayOf(time);
     if (!isUsual(series, time)) exceptions[time] = { when: movedTo(series.when, time, series.zone) };
     else if (!isRuleDay(series, day)) exceptions[day] = {};
   }
   const event = { ...series, exceptions };
-  for (const moment of momentsOf(component, 'EXDATE', source.findZone))
-    exceptions[keyOf(event, moment, source.doubt)] = 'deleted';
+  for (const icsTime of readIcsTimes(component, 'EXDATE', source.findZone))
+    exceptions[keyOf(event, icsTime, source.doubt)] = 'deleted';
   return isSeries(event) ? event : atHome(series, source.home);
 }
 
@@ -44,8 +44,8 @@ export function atHome<T extends Details>(details: T, home: string): T {
   return convert(when, { from: home, to: 'UTC' }) === details.when ? { ...details, when, zone: home } : details;
 }
 
-const timeOf = ({ when, zone }: Details, moment: Moment, doubt?: Doubt) =>
-  isAllDay(when) ? wholeDayOf(moment) : timeIn(zone, moment, doubt);
+const timeOf = ({ when, zone }: Details, icsTime: IcsTime, doubt?: Doubt) =>
+  isAllDay(when) ? wholeDayOf(icsTime) : timeIn(zone, icsTime, doubt);
 
 /** Whether the series has this time on this day. The times are compared in UTC, because one night of the spring lacks an hour. */
 function isUsual({ when, zone }: Details, time: string): boolean {
@@ -55,8 +55,8 @@ function isUsual({ when, zone }: Details, time: string): boolean {
 }
 
 /** The key in `exceptions` of the occurrence that a file names by its usual start. */
-export function keyOf(event: CalendarEvent, moment: Moment, doubt: Doubt): string {
-  const time = timeOf(event, moment);
+export function keyOf(event: CalendarEvent, icsTime: IcsTime, doubt: Doubt): string {
+  const time = timeOf(event, icsTime);
   if (event.exceptions?.[time]) return time;
   if (!isUsual(event, time) && isRuleDay(event, dayOf(time))) doubt('day', time);
   return dayOf(time);
@@ -85,9 +85,9 @@ export function detailsOf(component: Component, source: Source): Details {
 }
 
 function timesOf(component: Component, { findZone, zoneName, doubt }: Source): Pick<Details, 'when' | 'zone'> {
-  const [start, ...others] = momentsOf(component, 'DTSTART', findZone);
+  const [start, ...others] = readIcsTimes(component, 'DTSTART', findZone);
   if (!start || others.some(({ time }) => time !== start.time)) throw new Unreadable('damaged', 'DTSTART');
-  const [given] = momentsOf(component, 'DTEND', findZone);
+  const [given] = readIcsTimes(component, 'DTEND', findZone);
   if (isAllDay(start.time) || /TRUE/i.test(component.raw('X-MICROSOFT-CDO-ALLDAYEVENT'))) {
     const end = timeIn(start.zone, given ?? endAfter(start, component, () => {}));
     // The file names the first day after the event.
@@ -103,7 +103,7 @@ function timesOf(component: Component, { findZone, zoneName, doubt }: Source): P
 }
 
 /** The days of a duration are days of the calendar, and its hours are hours that pass. */
-function endAfter({ time, zone }: Moment, component: Component, doubt: Doubt): Moment {
+function endAfter({ time, zone }: IcsTime, component: Component, doubt: Doubt): IcsTime {
   const text = component.raw('DURATION');
   if (!text) return { time, zone };
   const { weeks, days, hours, minutes, isNegative } = ICAL.Duration.fromString(text);
@@ -120,7 +120,7 @@ function reminderOf(alarm: Component, { when, zone }: Pick<Details, 'when' | 'zo
   // Apple marks "no reminder" with an alarm that does nothing.
   if (!trigger || !/\d/.test(trigger.value) || /NONE/i.test(alarm.raw('ACTION'))) return [];
   const [start, end] = endsOf(when);
-  if (!trigger.value.includes('P')) return [minutesBetween(timeIn(zone ?? home, momentOf(trigger.value)), start)];
+  if (!trigger.value.includes('P')) return [minutesBetween(timeIn(zone ?? home, parseIcsTime(trigger.value)), start)];
   const minutes = Math.round(ICAL.Duration.fromString(trigger.value).toSeconds() / 60);
   return [minutesBetween(parameterOf(trigger, 'RELATED') === 'END' ? end : start, start) - minutes];
 }

@@ -5,7 +5,7 @@ import { isLunar, lunarDateOf } from '../events/lunar.ts';
 import { daysOf, endingOn, type Parts, partsOf, withParts } from '../events/rules.ts';
 import { addDays, dayOf, endsOf, isAllDay } from '../events/times.ts';
 import type { Component } from './component.ts';
-import { momentOf, timeIn, wholeDayOf } from './moments.ts';
+import { parseIcsTime, timeIn, wholeDayOf } from './moments.ts';
 import { Unreadable } from './text.ts';
 
 const number = '[1-9]\\d*';
@@ -85,7 +85,7 @@ function withOneEnd(rule: string, { when, zone }: Details): string {
   // Some programs write "for ever" as the year 9999.
   if (!UNTIL || UNTIL.startsWith('9999')) return counted;
   const [start] = endsOf(when);
-  const until = isAllDay(when) ? wholeDayOf(momentOf(UNTIL)) : timeIn(zone, momentOf(UNTIL));
+  const until = isAllDay(when) ? wholeDayOf(parseIcsTime(UNTIL)) : timeIn(zone, parseIcsTime(UNTIL));
   const last = addDays(dayOf(until), !isAllDay(until) && until.slice(10) < start.slice(10) ? -1 : 0);
   const isCountFirst = COUNT && daysOf(counted, dayOf(start), [dayOf(start), last]).length === Number(COUNT);
   return isCountFirst ? counted : endingOn(rule, last);

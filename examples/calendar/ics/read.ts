@@ -3,7 +3,7 @@
 import type { CalendarEvent, Details } from '../events/event.ts';
 import { deviceZone } from '../events/times.ts';
 import { type Component, componentOf } from './component.ts';
-import { type Moment, momentsOf } from './moments.ts';
+import { type IcsTime, readIcsTimes } from './moments.ts';
 import { atHome, detailsOf, readEvent, type Source } from './read-event.ts';
 import { blocksOf, type Doubt, textOf, Unreadable } from './text.ts';
 import { byName, zonesOf } from './zones.ts';
@@ -11,7 +11,7 @@ import { byName, zonesOf } from './zones.ts';
 /** A version of one occurrence. */
 export interface Change {
   /** The start that the series gives the occurrence. */
-  readonly usual: Moment;
+  readonly usual: IcsTime;
   readonly sequence: number;
   readonly details: Details | 'deleted';
 }
@@ -76,15 +76,15 @@ const withoutAlarms = (text: string) => text.replace(/^BEGIN:VALARM$.*?^END:VALA
 
 function uidOf(text: string): string {
   const own = withoutAlarms(text);
-  const marks = () => ['DTSTART', 'SUMMARY', 'LOCATION'].map((name) => lineOf(own, name));
-  return lineOf(own, 'UID') || marks().join(' ').trim();
+  const identifyingLines = () => ['DTSTART', 'SUMMARY', 'LOCATION'].map((name) => lineOf(own, name));
+  return lineOf(own, 'UID') || identifyingLines().join(' ').trim();
 }
 
 function versionOf({ text, method, ...around }: Block, doubt: Doubt) {
   // These mails are answers of guests, or need the event to be understood.
   if (/^(REPLY|REFRESH|COUNTER|DECLINECOUNTER|ADD)$/.test(method)) throw new Unreadable('method', method);
   const component = componentOf(text, doubt);
-  const [usual] = momentsOf(component, 'RECURRENCE-ID', around.findZone);
+  const [usual] = readIcsTimes(component, 'RECURRENCE-ID', around.findZone);
   const sequence = Number(component.raw('SEQUENCE')) || 0;
   const isCancelled = method === 'CANCEL' || /CANCELL?ED/i.test(component.raw('STATUS'));
   return { component, usual, sequence, isCancelled, source: { ...around, doubt } };

@@ -35,10 +35,10 @@ export async function textOf(file: Blob): Promise<string> {
 }
 
 function decode(bytes: Uint8Array): string {
-  const mark = String.fromCharCode(...bytes.subarray(0, 2));
-  if (mark === 'PK') throw new Unreadable('zip');
-  if (mark === '\xff\xfe') return new TextDecoder('utf-16le').decode(bytes);
-  if (mark === '\xfe\xff') return new TextDecoder('utf-16be').decode(bytes);
+  const signature = String.fromCharCode(...bytes.subarray(0, 2));
+  if (signature === 'PK') throw new Unreadable('zip');
+  if (signature === '\xff\xfe') return new TextDecoder('utf-16le').decode(bytes);
+  if (signature === '\xfe\xff') return new TextDecoder('utf-16be').decode(bytes);
   try {
     return new TextDecoder('utf-8', { fatal: true }).decode(unfolded(bytes));
   } catch {

@@ -6,7 +6,7 @@
 import { type CalendarEvent, type Details, differences } from '../events/event.ts';
 import { detailsOn, isRuleDay } from '../events/occurrences.ts';
 import { dayOf, endsOf, movedTo } from '../events/times.ts';
-import { momentOf } from './moments.ts';
+import { parseIcsTime } from './moments.ts';
 import { type Change, cancelledEvent, entriesIn, type Message } from './read.ts';
 import { keyOf } from './read-event.ts';
 import { type Cause, type Doubt, Unreadable } from './text.ts';
@@ -65,7 +65,7 @@ function looseIn(present: Events): ReadonlyMap<string, Message['changes']> {
     const [, uid, time] = /^(\S+) (\d{4}-\d\d-\d\d(?:T[\d:]+Z?)?)$/.exec(own) ?? [];
     if (!uid || !time) continue;
     const details = event.cancelled ? 'deleted' : detailsOn(event, dayOf(event.when));
-    const change = { usual: momentOf(time), sequence: event.sequence ?? 0, details } as const;
+    const change = { usual: parseIcsTime(time), sequence: event.sequence ?? 0, details } as const;
     loose.set(uid, (loose.get(uid) ?? new Map()).set(own, change));
   }
   return loose;

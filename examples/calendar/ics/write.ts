@@ -25,7 +25,7 @@ export function writeIcs(events: ReadonlyMap<string, CalendarEvent>): string {
     texts({ version: '2.0', prodid: '-//Tercet//Calendar//EN' }),
     [
       ...[...zones].map((zone) => definitionOf(zone, firstDay)),
-      ...shown.flatMap(([uid, event]) => seriesOf(event, [uidOf(uid), moment('dtstamp', stamp, 'UTC')])),
+      ...shown.flatMap(([uid, event]) => seriesOf(event, [uidOf(uid), timeProperty('dtstamp', stamp, 'UTC')])),
     ],
   ]);
 }
@@ -44,7 +44,7 @@ function texts(values: Readonly<Record<string, string | undefined>>): unknown[] 
 /** An import keeps a UID with its escapes. ical.js adds none to a property whose name is in capitals. */
 const uidOf = (uid: string) => ['UID', {}, 'unknown', uid.replace(/[\r\n]/g, ' ')];
 
-function moment(name: string, time: string, zone: string | undefined): unknown[] {
+function timeProperty(name: string, time: string, zone: string | undefined): unknown[] {
   if (isAllDay(time)) return [name, {}, 'date', time];
   return zone === 'UTC'
     ? [name, {}, 'date-time', `${time}:00Z`]
@@ -53,15 +53,18 @@ function moment(name: string, time: string, zone: string | undefined): unknown[]
 
 function seriesOf(event: CalendarEvent, shared: readonly unknown[]): unknown[] {
   const recurrence: unknown[] = event.repeat ? [['rrule', {}, 'recur', partsOf(ruleOf(event))]] : [];
-  const marks = (sequence = event.sequence ?? 0) => [...shared, ['sequence', {}, 'integer', sequence]];
+  const identityProperties = (sequence = event.sequence ?? 0) => [...shared, ['sequence', {}, 'integer', sequence]];
   const changed = [];
   for (const day of Object.keys(event.exceptions ?? {}).sort()) {
-    const usual = (name: string) => moment(name, endsOf(movedTo(event.when, day))[0], event.zone);
+    const usual = (name: string) => timeProperty(name, endsOf(movedTo(event.when, day))[0], event.zone);
     if (!isRuleDay(event, day)) recurrence.push(usual('rdate'));
     if (event.exceptions![day] === 'deleted') recurrence.push(usual('exdate'));
-    else changed.push(componentOf(detailsOn(event, day), [...marks(event.sequences?.[day]), usual('recurrence-id')]));
+    else
+      changed.push(
+        componentOf(detailsOn(event, day), [...identityProperties(event.sequences?.[day]), usual('recurrence-id')]),
+      );
   }
-  return [componentOf(event, [...marks(), ...recurrence]), ...changed];
+  return [componentOf(event, [...identityProperties(), ...recurrence]), ...changed];
 }
 
 /** A series with times must end with a time, which is in UTC if the series has a zone. */
@@ -79,9 +82,9 @@ function componentOf(details: Details, more: readonly unknown[]): unknown[] {
   const last = isAllDay(when) ? addDays(end, 1) : end;
   const properties = [
     ...texts({ summary: title, location: place, description: note, color: colour }),
-    moment('dtstart', start, zone),
+    timeProperty('dtstart', start, zone),
     // RFC 5545 forbids an end that equals the start.
-    ...(last > start ? [moment('dtend', last, zone)] : []),
+    ...(last > start ? [timeProperty('dtend', last, zone)] : []),
     ...more,
   ];
   const alarms = reminders.map((minutes) => {

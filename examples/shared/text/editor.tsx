@@ -55,14 +55,14 @@ export function Editor({ shared, awareness, label, hint, isReadOnly, takesFocus,
 }
 
 /** Puts a mark such as `- ` before the selected lines, or takes it away when all have one that matches the pattern. */
-export function toggleLines(view: EditorView, mark: string, pattern: RegExp): void {
+export function toggleLines(view: EditorView, prefix: string, pattern: RegExp): void {
   const { doc, selection } = view.state;
   const [first, last] = [doc.lineAt(selection.main.from).number, doc.lineAt(selection.main.to).number];
   const lines = Array.from({ length: last - first + 1 }, (_, at) => doc.line(first + at));
   const bare = lines.filter(({ text }) => !pattern.test(text));
   const changes = view.state.changes(
     bare.length > 0
-      ? bare.map(({ from }) => ({ from, insert: mark }))
+      ? bare.map(({ from }) => ({ from, insert: prefix }))
       : lines.map(({ from, text }) => ({ from, to: from + pattern.exec(text)![0].length })),
   );
   view.dispatch({ changes, selection: selection.map(changes, 1) });

@@ -62,23 +62,23 @@ export function History({ open: { text, state }, isReadOnly, onRestored }: Histo
             </button>
           )}
         </div>
-        <p class="difference">{text.changes({ since, version }).map(marked)}</p>
+        <p class="difference">{text.changes({ since, version }).map(renderChange)}</p>
       </div>
     </div>
   );
 }
 
-function marked({ text, change, by }: Change) {
+function renderChange({ text, change, by }: Change) {
   if (change === undefined) return text;
-  const Mark = change === 'added' ? 'ins' : 'del';
+  const Tag = change === 'added' ? 'ins' : 'del';
   const shown = text.trimEnd();
   return (
     <>
       {shown && (
-        <Mark>
+        <Tag>
           {shown}
           {by && <small>{words()[change](by)}</small>}
-        </Mark>
+        </Tag>
       )}
       {text.slice(shown.length)}
     </>

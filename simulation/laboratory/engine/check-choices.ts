@@ -1,10 +1,10 @@
 /** Refuses choices that do not fit a setup or exceed a limit, before anything runs. */
 
 import { checkAmong, checkWhole, invalid, limits } from '../limits.ts';
-import type { Action, Choices, Quorum, Request, Setup } from '../setup.ts';
+import type { LabAction, LabClientRequest, LabQuorum, LabRunChoices, LabSetup } from '../setup.ts';
 import { namesOf } from './stage.ts';
 
-export function checkChoices(setup: Setup, { actions, seed, until = 0 }: Choices): void {
+export function checkChoices(setup: LabSetup, { actions, seed, until = 0 }: LabRunChoices): void {
   checkWhole('seed', seed, 0, Number.MAX_SAFE_INTEGER);
   checkWhole('until', until, 0, limits.time);
   checkWhole('number of actions', actions.length, 0, limits.actions);
@@ -18,14 +18,14 @@ export function checkChoices(setup: Setup, { actions, seed, until = 0 }: Choices
   }
 }
 
-export function checkQuorum(setup: Setup, { n, r, w }: Quorum): void {
+export function checkQuorum(setup: LabSetup, { n, r, w }: LabQuorum): void {
   checkAmong('strategy', setup.strategy, ['leaderless']);
   checkWhole('N', n, 1, namesOf(setup, 'node').length);
   checkWhole('R', r, 1, n);
   checkWhole('W', w, 1, n);
 }
 
-function checkAction(setup: Setup, action: Action): void {
+function checkAction(setup: LabSetup, action: LabAction): void {
   const places = setup.places.map(({ name }) => name);
   if ('node' in action) {
     const concernsLines = ['isolate', 'rejoin', 'slow'].includes(action.kind);
@@ -61,7 +61,7 @@ function checkAction(setup: Setup, action: Action): void {
   }
 }
 
-function checkRequest(setup: Setup, request: Request): void {
+function checkRequest(setup: LabSetup, request: LabClientRequest): void {
   checkAmong('client', request.client, namesOf(setup, 'client', 'phone'));
   if (request.node !== request.client) checkAmong('node', request.node, namesOf(setup, 'node'));
   checkText('document', request.document ?? setup.document);

@@ -4,28 +4,28 @@
  */
 
 import { microsecondsOf } from '../../world.ts';
-import { type Claim, type Claims, factOf, fits } from '../claims.ts';
-import type { HappeningOf, NodeState, Told } from '../happening.ts';
-import type { Chapter, Question, Text } from '../run.ts';
-import type { Action, Request } from '../setup.ts';
+import { type ChapterClaims, type EventClaim, factOf, fits } from '../claims.ts';
+import type { LabClientResponse, LabEventOf, NodeState } from '../happening.ts';
+import type { BilingualText, ChapterQuiz, StoryChapter } from '../run.ts';
+import type { LabAction, LabClientRequest } from '../setup.ts';
 import type { Laboratory } from './laboratory.ts';
 import { namesOf } from './stage.ts';
 
-export type Waiting<Result = void> = Generator<() => boolean, Result, void>;
-export type Script = (director: Director) => Waiting;
+export type ScriptSteps<Result = void> = Generator<() => boolean, Result, void>;
+export type ScenarioScript = (director: ScenarioDirector) => ScriptSteps;
 
-type InBothLanguages<Words> = Readonly<Record<keyof Text, Words>>;
-export type ChapterWords = InBothLanguages<readonly [title: string, text: string]> & Claims;
-export type QuestionWords = { readonly right: number } & InBothLanguages<{
+type InBothLanguages<Words> = Readonly<Record<keyof BilingualText, Words>>;
+export type ChapterWords = InBothLanguages<readonly [title: string, text: string]> & ChapterClaims;
+export type QuizWords = { readonly right: number } & InBothLanguages<{
   readonly text: string;
   readonly options: readonly string[];
   readonly answer: string;
 }>;
 
-type Details<Kind> = Partial<Extract<Request, { readonly kind: Kind }>>;
+type Details<Kind> = Partial<Extract<LabClientRequest, { readonly kind: Kind }>>;
 
-export class Director {
-  readonly chapters: Chapter[] = [];
+export class ScenarioDirector {
+  readonly chapters: StoryChapter[] = [];
   readonly nodes: readonly string[];
   readonly #laboratory: Laboratory;
 
@@ -34,19 +34,19 @@ export class Director {
     this.nodes = namesOf(laboratory.setup, 'node');
   }
 
-  chapter({ en, ko, ...claims }: ChapterWords, question?: QuestionWords): void {
+  chapter({ en, ko, ...claims }: ChapterWords, quiz?: QuizWords): void {
     this.chapters.push({
       at: this.#laboratory.world.now(),
       title: { en: en[0], ko: ko[0] },
       text: { en: en[1], ko: ko[1] },
       firstEvent: this.#laboratory.history.events.length,
       claims,
-      ...(question && { question: questionOf(question) }),
+      ...(quiz && { question: quizOf(quiz) }),
     });
   }
 
   /** Returns the id of the happening. */
-  act(action: Action): number {
+  act(action: LabAction): number {
     return this.#laboratory.act(action, 'script');
   }
 
@@ -59,17 +59,17 @@ export class Director {
   }
 
   /** Waits for the answer to a request, and adds the time that it took. */
-  *answer(asked: number): Waiting<Told & { readonly ms: number }> {
+  *answer(asked: number): ScriptSteps<LabClientResponse & { readonly ms: number }> {
     const { history } = this.#laboratory;
     yield () => !history.present.waiting.includes(asked);
     const { answer, at } = history.events.findLast(
-      (one): one is HappeningOf<'answered'> => one.kind === 'answered' && one.answer.asked === asked,
+      (one): one is LabEventOf<'answered'> => one.kind === 'answered' && one.answer.asked === asked,
     )!;
     return { ...answer, ms: Math.round((at - history.events[asked]!.at) / 1_000) };
   }
 
   /** Lets time pass, by default enough to tell two chapters apart. */
-  *rest(ms = 60): Waiting {
+  *rest(ms = 60): ScriptSteps {
     let isOver = false;
     this.#laboratory.world.after(microsecondsOf(ms), () => {
       isOver = true;
@@ -78,7 +78,7 @@ export class Director {
   }
 
   /** Waits for the next event of this kind. */
-  *until(claim: Claim): Waiting {
+  *until(claim: EventClaim): ScriptSteps {
     const { events } = this.#laboratory.history;
     let seen = events.length;
     yield () => {
@@ -89,18 +89,18 @@ export class Director {
   }
 
   /** Waits until one of these nodes has such a state, and returns it. */
-  *first(among: readonly string[], isWanted: (state: NodeState) => boolean): Waiting<string> {
+  *first(among: readonly string[], isWanted: (state: NodeState) => boolean): ScriptSteps<string> {
     const find = () => among.find((name) => isWanted(this.state(name)));
     yield () => find() !== undefined;
     return find()!;
   }
 
   /** Waits until all these places show the value. */
-  *spread(value: string, among = this.nodes, document?: string): Waiting {
+  *spread(value: string, among = this.nodes, document?: string): ScriptSteps {
     yield () => among.every((name) => this.values(name, document).includes(value));
   }
 
-  hasPersonDone(kind: Action['kind']): boolean {
+  hasPersonDone(kind: LabAction['kind']): boolean {
     return this.#laboratory.history.events.some(
       (one) => one.kind === 'acted' && one.by === 'person' && one.action.kind === kind,
     );
@@ -115,7 +115,7 @@ export class Director {
   }
 }
 
-function questionOf({ en, ko, right }: QuestionWords): Question {
+function quizOf({ en, ko, right }: QuizWords): ChapterQuiz {
   return {
     text: { en: en.text, ko: ko.text },
     options: en.options.map((option, index) => ({ en: option, ko: ko.options[index]! })),

@@ -1,24 +1,24 @@
 /** The faults that are in force after some actions. Cuts, delays and stopped machines keep the id of the action that caused them. */
 
-import type { HappeningOf, NodeState } from '../happening.ts';
+import type { LabEventOf, NodeState } from '../happening.ts';
 import type { ClusterState } from '../run.ts';
-import type { Quorum, Setup } from '../setup.ts';
+import type { LabQuorum, LabSetup } from '../setup.ts';
 import { namesOf } from './stage.ts';
 
-export class Faults {
-  readonly #setup: Setup;
+export class ActiveFaults {
+  readonly #setup: LabSetup;
   readonly #cuts = new Map<string, { readonly from: string; readonly to: string; readonly id: number }>();
   readonly #stopped = new Map<string, { readonly status: 'down' | 'paused'; readonly id: number }>();
   readonly #delays = new Map<string, { readonly ms: number; readonly id: number }>();
   readonly #skews = new Map<string, ClusterState['skews'][string]>();
-  #quorum: Quorum | undefined;
+  #quorum: LabQuorum | undefined;
 
-  constructor(setup: Setup) {
+  constructor(setup: LabSetup) {
     this.#setup = setup;
     this.#quorum = setup.settings.quorum;
   }
 
-  take({ action, id }: HappeningOf<'acted'>): void {
+  take({ action, id }: LabEventOf<'acted'>): void {
     switch (action.kind) {
       case 'kill':
         if (this.status(action.node) !== 'down') this.#stopped.set(action.node, { status: 'down', id });
@@ -90,6 +90,6 @@ export class Faults {
   }
 }
 
-export function quorumWithin(n: number, { r, w }: Quorum): Quorum {
+export function quorumWithin(n: number, { r, w }: LabQuorum): LabQuorum {
   return { n, r: Math.min(r, n), w: Math.min(w, n) };
 }

@@ -1,24 +1,24 @@
 /** The happenings of a run so far, and the state of the cluster after each of them. */
 
 import { digest128 } from '../../digest.ts';
-import type { Happening } from '../happening.ts';
+import type { LabEvent } from '../happening.ts';
 import type { ClusterState } from '../run.ts';
-import type { Setup } from '../setup.ts';
-import { Faults } from './faults.ts';
+import type { LabSetup } from '../setup.ts';
+import { ActiveFaults } from './faults.ts';
 
-export class History {
-  readonly events: Happening[] = [];
-  readonly setup: Setup;
-  readonly faults: Faults;
+export class LabRunHistory {
+  readonly events: LabEvent[] = [];
+  readonly setup: LabSetup;
+  readonly faults: ActiveFaults;
   readonly #states: { readonly at: number; readonly state: ClusterState }[];
 
-  constructor(setup: Setup) {
+  constructor(setup: LabSetup) {
     this.setup = setup;
-    this.faults = new Faults(setup);
+    this.faults = new ActiveFaults(setup);
     this.#states = [{ at: 0, state: { nodes: {}, answers: {}, waiting: [], ...this.faults.shown() } }];
   }
 
-  add(happening: Happening): void {
+  add(happening: LabEvent): void {
     this.events.push(happening);
     if (happening.kind === 'acted') this.faults.take(happening);
     const change = this.#changeBy(happening);
@@ -33,8 +33,8 @@ export class History {
     return this.#states.findLast(({ at }) => at <= Math.max(0, time))!.state;
   }
 
-  causes(id: number): readonly Happening[] {
-    const chain: Happening[] = [];
+  causes(id: number): readonly LabEvent[] {
+    const chain: LabEvent[] = [];
     for (let next = this.events[id]; next !== undefined; next = this.events[next.cause ?? -1]) chain.push(next);
     return chain;
   }
@@ -43,7 +43,7 @@ export class History {
     return digest128(new TextEncoder().encode(JSON.stringify(this.events))).slice(0, 12);
   }
 
-  #changeBy(happening: Happening): Partial<ClusterState> | undefined {
+  #changeBy(happening: LabEvent): Partial<ClusterState> | undefined {
     const { answers, nodes, waiting } = this.present;
     const event = happening.id;
     switch (happening.kind) {

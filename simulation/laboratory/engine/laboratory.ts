@@ -1,37 +1,43 @@
 /** A recorded cluster that takes actions. */
 
-import { microsecondsOf, World } from '../../world.ts';
-import type { HappeningOf } from '../happening.ts';
+import { microsecondsOf, SimulatedWorld } from '../../world.ts';
+import type { LabEventOf } from '../happening.ts';
 import type { ClusterState } from '../run.ts';
-import type { Action, Request, Setup } from '../setup.ts';
+import type { LabAction, LabClientRequest, LabSetup } from '../setup.ts';
 import { quorumWithin } from './faults.ts';
-import { History } from './history.ts';
-import { Lines } from './lines.ts';
-import { Recorder } from './recorder.ts';
-import { type Asked, namesOf, type Reply, type Stage, type Surroundings } from './stage.ts';
+import { LabRunHistory } from './history.ts';
+import { LabNetwork } from './lines.ts';
+import { LabEventRecorder } from './recorder.ts';
+import {
+  type LabReplyCallback,
+  namesOf,
+  type PendingLabRequest,
+  type StageContext,
+  type StrategyStage,
+} from './stage.ts';
 
-export type StageClass = new (surroundings: Surroundings) => Stage;
+export type StageClass = new (surroundings: StageContext) => StrategyStage;
 
-export const clientPatienceMs = 5_000;
+export const clientTimeoutMs = 5_000;
 
 export class Laboratory {
-  readonly setup: Setup;
-  readonly world: World;
-  readonly history: History;
-  readonly stage: Stage;
-  readonly #recorder: Recorder;
-  readonly #lines: Lines;
+  readonly setup: LabSetup;
+  readonly world: SimulatedWorld;
+  readonly history: LabRunHistory;
+  readonly stage: StrategyStage;
+  readonly #recorder: LabEventRecorder;
+  readonly #lines: LabNetwork;
   readonly #positions = new Map<string, number>();
 
-  constructor(setup: Setup, seed: number, stage: StageClass) {
+  constructor(setup: LabSetup, seed: number, stage: StageClass) {
     this.setup = setup;
-    this.world = new World(seed);
-    this.history = new History(setup);
-    this.#recorder = new Recorder(this.world, this.history, namesOf(setup, 'node', 'phone'), (name) =>
+    this.world = new SimulatedWorld(seed);
+    this.history = new LabRunHistory(setup);
+    this.#recorder = new LabEventRecorder(this.world, this.history, namesOf(setup, 'node', 'phone'), (name) =>
       this.stage.look(name),
     );
     this.world.observe(this.#recorder);
-    this.#lines = new Lines(this.world, setup, this.#recorder);
+    this.#lines = new LabNetwork(this.world, setup, this.#recorder);
     this.stage = new stage({ world: this.world, setup, lines: this.#lines, recorder: this.#recorder });
     this.#lines.adjust(this.history.present);
     const begin = this.#recorder.record({ kind: 'acted', action: { kind: 'begin' }, by: 'script' });
@@ -39,7 +45,7 @@ export class Laboratory {
   }
 
   /** Returns the id of the happening. */
-  act(given: Action, by: HappeningOf<'acted'>['by']): number {
+  act(given: LabAction, by: LabEventOf<'acted'>['by']): number {
     const before = this.history.present;
     // The last N counts for the whole run, so an earlier action may name more replicas than there are.
     const action = inOneOrder(given.kind === 'quorum' ? { ...given, ...quorumWithin(before.quorum!.n, given) } : given);
@@ -75,12 +81,12 @@ export class Laboratory {
     else machine.resume();
   }
 
-  #request(given: Request, asked: number): void {
+  #request(given: LabClientRequest, asked: number): void {
     const { client, document = this.setup.document } = given;
     const node = namesOf(this.setup, 'phone').includes(client) ? client : given.node;
     const { quorum } = this.history.present;
     const after = given.kind === 'read' && given.consistency === 'session' ? this.#positions.get(client) : undefined;
-    const request: Asked = {
+    const request: PendingLabRequest = {
       ...given,
       asked,
       node,
@@ -88,7 +94,7 @@ export class Laboratory {
       ...(quorum && { quorum }),
       ...(after !== undefined && { after }),
     };
-    const reply: Reply = ({ copies = [], outcome, position = 0, values: read = [] }) => {
+    const reply: LabReplyCallback = ({ copies = [], outcome, position = 0, values: read = [] }) => {
       if (!this.history.present.waiting.includes(asked)) return;
       this.#positions.set(client, Math.max(position, this.#positions.get(client) ?? 0));
       const values = given.kind === 'write' ? [given.value] : read;
@@ -96,7 +102,7 @@ export class Laboratory {
       this.#recorder.record({ kind: 'answered', client, answer });
     };
     this.world.after(
-      microsecondsOf(clientPatienceMs),
+      microsecondsOf(clientTimeoutMs),
       this.#recorder.timer(client, () => reply({ outcome: 'silence' })),
     );
     if (node === client) this.stage.serve(request, reply);
@@ -105,6 +111,6 @@ export class Laboratory {
 }
 
 /** An action has the same fingerprint whether a page or a link has built it. */
-function inOneOrder(action: Action): Action {
-  return JSON.parse(JSON.stringify(action, Object.keys(action).sort())) as Action;
+function inOneOrder(action: LabAction): LabAction {
+  return JSON.parse(JSON.stringify(action, Object.keys(action).sort())) as LabAction;
 }

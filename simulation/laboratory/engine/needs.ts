@@ -4,8 +4,8 @@
  */
 
 import type { NodeState } from '../happening.ts';
-import type { Request } from '../setup.ts';
-import type { History } from './history.ts';
+import type { LabClientRequest } from '../setup.ts';
+import type { LabRunHistory } from './history.ts';
 import { ackOf, namesOf } from './stage.ts';
 
 type Need =
@@ -23,7 +23,7 @@ type Need =
   | 'replica'
   | 'switch';
 
-export interface Wait {
+export interface RequestWaitReason {
   readonly need: Need;
   readonly place: string;
   /** The receiver of a message, or the leader. */
@@ -34,7 +34,7 @@ export interface Wait {
   readonly faults: readonly number[];
 }
 
-export function needAt(history: History, place: string, request: Request): Wait {
+export function needAt(history: LabRunHistory, place: string, request: LabClientRequest): RequestWaitReason {
   const { events, setup } = history;
   if (setup.strategy === 'single-leader') return underLeader(history, place, request);
   if (setup.strategy === 'leaderless') return withoutLeader(history, place, request);
@@ -44,7 +44,7 @@ export function needAt(history: History, place: string, request: Request): Wait 
   return { need: 'switch', place, faults: faultsAmongNodes(history) };
 }
 
-function underLeader(history: History, place: string, request: Request): Wait {
+function underLeader(history: LabRunHistory, place: string, request: LabClientRequest): RequestWaitReason {
   const { faults, present, setup } = history;
   const nodes = votersOf(history);
   const consistency = request.kind === 'read' ? (request.consistency ?? 'linearizable') : undefined;
@@ -64,7 +64,7 @@ function underLeader(history: History, place: string, request: Request): Wait {
 }
 
 /** If a node can win the election, only the loss of the last leader is to blame. */
-function forLeader(history: History, place: string): Wait {
+function forLeader(history: LabRunHistory, place: string): RequestWaitReason {
   const { events, present, setup } = history;
   const nodes = votersOf(history);
   const count = majorityOf(nodes);
@@ -78,7 +78,7 @@ function forLeader(history: History, place: string): Wait {
   return { need: 'election', place, share: { count, of: nodes.length }, faults };
 }
 
-function withoutLeader(history: History, place: string, { kind }: Request): Wait {
+function withoutLeader(history: LabRunHistory, place: string, { kind }: LabClientRequest): RequestWaitReason {
   const { present, setup } = history;
   const { n, r, w } = present.quorum!;
   const nodes = namesOf(setup, 'node');
@@ -93,18 +93,18 @@ function withoutLeader(history: History, place: string, { kind }: Request): Wait
 }
 
 function quorum(
-  history: History,
+  history: LabRunHistory,
   need: Need,
   place: string,
   { count, among }: { readonly count: number; readonly among: readonly string[] },
-): Wait {
+): RequestWaitReason {
   const ofPeers = among.map((peer) => faultsBetween(history, place, peer));
   const isReached = ofPeers.filter(({ length }) => length === 0).length >= count;
   return { need, place, share: { count, of: among.length }, faults: isReached ? [] : ofPeers.flat() };
 }
 
 /** The faults that keep two nodes from a prompt exchange. The lines of a stopped node do not matter. */
-function faultsBetween({ faults }: History, one: string, other: string): number[] {
+function faultsBetween({ faults }: LabRunHistory, one: string, other: string): number[] {
   const ends = [one, other];
   const kinds = [
     ends.map((name) => faults.stoppedBy(name)),
@@ -114,7 +114,7 @@ function faultsBetween({ faults }: History, one: string, other: string): number[
   return kinds.map((ids) => ids.filter((id) => id !== undefined)).find(({ length }) => length > 0) ?? [];
 }
 
-function faultsAmongNodes(history: History): number[] {
+function faultsAmongNodes(history: LabRunHistory): number[] {
   const nodes = namesOf(history.setup, 'node');
   return nodes.flatMap((one) => nodes.flatMap((other) => faultsBetween(history, one, other)));
 }
@@ -125,7 +125,7 @@ function isAhead(one: NodeState, other: NodeState): boolean {
   return (left!.epoch - right!.epoch || left!.index - right!.index) > 0;
 }
 
-function votersOf({ present, setup }: History): string[] {
+function votersOf({ present, setup }: LabRunHistory): string[] {
   const nodes = namesOf(setup, 'node');
   return setup.settings.hasNewcomer && !present.nodes[nodes.at(-1)!]!.isVoter ? nodes.slice(0, -1) : nodes;
 }

@@ -2,28 +2,28 @@
 
 import { microsecondsOf } from '../../world.ts';
 import { limits } from '../limits.ts';
-import type { Run, Story } from '../run.ts';
-import type { Choices, Setup, TimedAction } from '../setup.ts';
+import type { LabRun, ScenarioStory } from '../run.ts';
+import type { LabRunChoices, LabSetup, TimedAction } from '../setup.ts';
 import { checkChoices } from './check-choices.ts';
-import { Director, type Script, type Waiting } from './director.ts';
+import { ScenarioDirector, type ScenarioScript, type ScriptSteps } from './director.ts';
 import { quorumWithin } from './faults.ts';
-import { clientPatienceMs, Laboratory, type StageClass } from './laboratory.ts';
+import { clientTimeoutMs, Laboratory, type StageClass } from './laboratory.ts';
 
 /** A person may have prevented the thing for which the script waits. The run then ends after this time. */
-const scriptPatience = microsecondsOf(8_000);
+const scriptTimeout = microsecondsOf(8_000);
 const closingTime = microsecondsOf(150);
 
-export function storyOf(stage: StageClass, setup: Setup, script: Script): Story {
+export function storyOf(stage: StageClass, setup: LabSetup, script: ScenarioScript): ScenarioStory {
   return { setup, play: (choices) => play(stage, setup, script, choices) };
 }
 
-function play(stage: StageClass, written: Setup, script: Script, choices: Choices): Run {
+function play(stage: StageClass, written: LabSetup, script: ScenarioScript, choices: LabRunChoices): LabRun {
   checkChoices(written, choices);
   const actions = choices.actions.toSorted((left, right) => left.at - right.at);
   const setup = withLastN(written, actions);
   const laboratory = new Laboratory(setup, choices.seed, stage);
   const { history, world } = laboratory;
-  const director = new Director(laboratory);
+  const director = new ScenarioDirector(laboratory);
   const playing = new Playing(laboratory, script(director));
   let trueChapters = setup === written ? undefined : 0;
   for (const { action, at } of actions) {
@@ -32,7 +32,7 @@ function play(stage: StageClass, written: Setup, script: Script, choices: Choice
     if (action.kind === 'leave') playing.leave();
     laboratory.act(action, 'person');
   }
-  if (actions.length > 0) playing.runUntil(world.now() + microsecondsOf(laboratory.stage.settlingMs));
+  if (actions.length > 0) playing.runUntil(world.now() + microsecondsOf(laboratory.stage.drainMs));
   playing.finish();
   playing.runUntil(Math.max(world.now() + closingTime, choices.until ?? 0));
   const chapters = director.chapters.slice(0, trueChapters);
@@ -54,7 +54,7 @@ function play(stage: StageClass, written: Setup, script: Script, choices: Choice
   };
 }
 
-function withLastN(setup: Setup, actions: readonly TimedAction[]): Setup {
+function withLastN(setup: LabSetup, actions: readonly TimedAction[]): LabSetup {
   const { quorum } = setup.settings;
   const last = actions.map(({ action }) => action).findLast((action) => action.kind === 'quorum');
   if (quorum === undefined || last === undefined || last.n === quorum.n) return setup;
@@ -64,12 +64,12 @@ function withLastN(setup: Setup, actions: readonly TimedAction[]): Setup {
 /** Runs the world, and lets the script go on after each event that fulfils its condition. */
 class Playing {
   readonly #laboratory: Laboratory;
-  readonly #script: Waiting;
+  readonly #script: ScriptSteps;
   /** Undefined: the script is over. */
   #condition: (() => boolean) | undefined = () => true;
   #waitsSince = 0;
 
-  constructor(laboratory: Laboratory, script: Waiting) {
+  constructor(laboratory: Laboratory, script: ScriptSteps) {
     this.#laboratory = laboratory;
     this.#script = script;
   }
@@ -93,8 +93,8 @@ class Playing {
   finish(): void {
     const { history, world } = this.#laboratory;
     const isOver = () => this.#condition === undefined;
-    const deadline = () => Math.min(this.#waitsSince, limits.time) + scriptPatience;
+    const deadline = () => Math.min(this.#waitsSince, limits.time) + scriptTimeout;
     while (!isOver() && world.now() < deadline()) this.runUntil(deadline(), isOver);
-    this.runUntil(world.now() + microsecondsOf(clientPatienceMs), () => history.present.waiting.length === 0);
+    this.runUntil(world.now() + microsecondsOf(clientTimeoutMs), () => history.present.waiting.length === 0);
   }
 }

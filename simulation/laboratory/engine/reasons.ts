@@ -3,15 +3,19 @@
  * message that did not come.
  */
 
-import type { Occurrence, Said } from '../happening.ts';
-import type { History } from './history.ts';
+import type { LabEventPayload, LabMessage } from '../happening.ts';
+import type { LabRunHistory } from './history.ts';
 
 /** Messages that a node sends at its next opportunity, because its state has changed. */
 const ofKeptValues = ['recovered', 'hint'];
 const ofLastChange = ['commit', 'changes', 'offer'];
 
 /** The change of state that this message passes on. */
-export function holdingReason({ events, present }: History, node: string, said: Said): number | undefined {
+export function stateChangeReason(
+  { events, present }: LabRunHistory,
+  node: string,
+  said: LabMessage,
+): number | undefined {
   if (ofLastChange.includes(said.kind)) return present.nodes[node]?.event;
   if (!ofKeptValues.includes(said.kind)) return undefined;
   const changes = events.filter((one) => one.kind === 'changed').filter((one) => one.node === node);
@@ -19,7 +23,7 @@ export function holdingReason({ events, present }: History, node: string, said: 
 }
 
 /** The fault behind a silence, if a timer makes the node look for a leader or step down. */
-export function silenceReason(history: History, node: string, consequence: Occurrence): number | undefined {
+export function silenceReason(history: LabRunHistory, node: string, consequence: LabEventPayload): number | undefined {
   const { events, faults, present } = history;
   const own = present.nodes[node];
   const said = consequence.kind === 'sent' ? consequence.message : undefined;
@@ -36,7 +40,7 @@ export function silenceReason(history: History, node: string, consequence: Occur
 }
 
 /** The action that paused the node, if nothing but waking has changed the node since. */
-function lastPause({ events }: History, node: string): number | undefined {
+function lastPause({ events }: LabRunHistory, node: string): number | undefined {
   const changes = events.filter((one) => one.kind === 'changed').filter((one) => one.node === node);
   return changes.slice(-2).find(({ state }) => state.status === 'paused')?.cause;
 }

@@ -7,12 +7,12 @@
  * After each callback the recorder looks at the node, and records its state if that has changed.
  */
 
-import type { Flight, Landing } from '../../network.ts';
-import type { Callback, Observer, World } from '../../world.ts';
-import type { NodeState, Occurrence, Said } from '../happening.ts';
-import type { History } from './history.ts';
-import { holdingReason, silenceReason } from './reasons.ts';
-import type { Stage } from './stage.ts';
+import type { InFlightMessage, MessageArrivalHook } from '../../network.ts';
+import type { Callback, CausalityObserver, SimulatedWorld } from '../../world.ts';
+import type { LabEventPayload, LabMessage, NodeState } from '../happening.ts';
+import type { LabRunHistory } from './history.ts';
+import { silenceReason, stateChangeReason } from './reasons.ts';
+import type { StrategyStage } from './stage.ts';
 
 interface Cause {
   /** The place whose state may change. Undefined: any. */
@@ -20,20 +20,20 @@ interface Cause {
   /** A tick or a heartbeat. Timers that it sets begin new chains, or every chain would lead through all ticks before it. */
   readonly isRoutine: boolean;
   /** A timer is recorded only now, when it has a first consequence. */
-  readonly id: (consequence: Occurrence) => number;
+  readonly id: (consequence: LabEventPayload) => number;
 }
 
 const unstarted: Omit<NodeState, 'status'> = { role: 'follower', documents: [], kept: [] };
 
-export class Recorder implements Observer {
-  readonly #world: World;
-  readonly #history: History;
+export class LabEventRecorder implements CausalityObserver {
+  readonly #world: SimulatedWorld;
+  readonly #history: LabRunHistory;
   readonly #machines: readonly string[];
-  readonly #look: Stage['look'];
+  readonly #look: StrategyStage['look'];
   readonly #last = new Map<string, NodeState>();
   #cause: Cause | undefined;
 
-  constructor(world: World, history: History, machines: readonly string[], look: Stage['look']) {
+  constructor(world: SimulatedWorld, history: LabRunHistory, machines: readonly string[], look: StrategyStage['look']) {
     this.#world = world;
     this.#history = history;
     this.#machines = machines;
@@ -41,7 +41,7 @@ export class Recorder implements Observer {
   }
 
   /** Returns the id of the new happening. */
-  record(occurrence: Occurrence): number {
+  record(occurrence: LabEventPayload): number {
     return this.#add(occurrence, this.#cause?.id(occurrence));
   }
 
@@ -79,11 +79,11 @@ export class Recorder implements Observer {
     };
   }
 
-  sent(flight: Flight<Said>): Landing {
+  sent(flight: InFlightMessage<LabMessage>): MessageArrivalHook {
     const { from, message, to } = flight;
     const { faults } = this.#history;
     const occurrence = { kind: 'sent', ...flight } as const;
-    const reason = this.#cause?.isRoutine ? holdingReason(this.#history, from, message) : undefined;
+    const reason = this.#cause?.isRoutine ? stateChangeReason(this.#history, from, message) : undefined;
     const sent = reason === undefined ? this.record(occurrence) : this.#add(occurrence, reason);
     const cutAtStart = faults.cutBy(from, to);
     return (deliver) => {
@@ -120,7 +120,7 @@ export class Recorder implements Observer {
     };
   }
 
-  #onDemand(occurrence: Occurrence, causeOf: (consequence: Occurrence) => number | undefined): Cause['id'] {
+  #onDemand(occurrence: LabEventPayload, causeOf: (consequence: LabEventPayload) => number | undefined): Cause['id'] {
     let id: number | undefined;
     return (consequence) => {
       id ??= this.#add(occurrence, causeOf(consequence));
@@ -139,7 +139,7 @@ export class Recorder implements Observer {
     this.#cause = outer;
   }
 
-  #add(occurrence: Occurrence, cause: number | undefined): number {
+  #add(occurrence: LabEventPayload, cause: number | undefined): number {
     const id = this.#history.events.length;
     this.#history.add({ id, at: this.#world.now(), ...(cause !== undefined && { cause }), ...occurrence });
     return id;

@@ -2,36 +2,36 @@
 
 import type { SimulatedClock } from '../../clock.ts';
 import { calmDisk, type DiskCondition } from '../../disk.ts';
-import type { World } from '../../world.ts';
-import type { NodeState, Told } from '../happening.ts';
-import type { Run } from '../run.ts';
-import type { Ack, Place, Quorum, Request, Setup } from '../setup.ts';
-import type { Lines } from './lines.ts';
-import type { Recorder } from './recorder.ts';
+import type { SimulatedWorld } from '../../world.ts';
+import type { LabClientResponse, NodeState } from '../happening.ts';
+import type { LabRun } from '../run.ts';
+import type { LabAckPolicy, LabClientRequest, LabParticipant, LabQuorum, LabSetup } from '../setup.ts';
+import type { LabNetwork } from './lines.ts';
+import type { LabEventRecorder } from './recorder.ts';
 
-export interface Stage {
-  readonly messages: Run['messages'];
+export interface StrategyStage {
+  readonly messages: LabRun['messages'];
   /** The time in which the consequences of an action show. */
-  readonly settlingMs: number;
+  readonly drainMs: number;
   start(): void;
-  machine(name: string): Machine;
+  machine(name: string): LabMachine;
   /** Returns a new object, or undefined if the machine has no process. */
   look(name: string): Omit<NodeState, 'status'> | undefined;
   /** A request has arrived at its node. */
-  serve(request: Asked, reply: Reply): void;
+  serve(request: PendingLabRequest, reply: LabReplyCallback): void;
   promote?(name: string): void;
   switchStrategy?(name: string): void;
 }
 
-export interface Surroundings {
-  readonly world: World;
-  readonly setup: Setup;
-  readonly lines: Lines;
-  readonly recorder: Recorder;
+export interface StageContext {
+  readonly world: SimulatedWorld;
+  readonly setup: LabSetup;
+  readonly lines: LabNetwork;
+  readonly recorder: LabEventRecorder;
 }
 
 /** A node or a phone. */
-export interface Machine {
+export interface LabMachine {
   readonly clock: SimulatedClock;
   start(): void;
   crash(): void;
@@ -39,27 +39,28 @@ export interface Machine {
   resume(): void;
 }
 
-export type Asked = Request & {
+export type PendingLabRequest = LabClientRequest & {
   /** The id of the happening with which the request began. */
   readonly asked: number;
   readonly document: string;
-  readonly quorum?: Quorum;
+  readonly quorum?: LabQuorum;
   /** The highest position in the answers that the client has got. */
   readonly after?: number;
 };
 
-export type Result = Pick<Told, 'outcome'> & Partial<Pick<Told, 'values' | 'copies'>> & { readonly position?: number };
-export type Reply = (result: Result) => void;
+export type LabRequestResult = Pick<LabClientResponse, 'outcome'> &
+  Partial<Pick<LabClientResponse, 'values' | 'copies'>> & { readonly position?: number };
+export type LabReplyCallback = (result: LabRequestResult) => void;
 
 /** Slow enough to be seen beside a message. */
 export const visibleDisk: DiskCondition = { ...calmDisk, syncMsMin: 2, syncMsMax: 4 };
 
-export function namesOf({ places }: Setup, ...kinds: readonly Place['kind'][]): string[] {
+export function namesOf({ places }: LabSetup, ...kinds: readonly LabParticipant['kind'][]): string[] {
   return places.filter(({ kind }) => kinds.includes(kind)).map(({ name }) => name);
 }
 
 /** The policy of a write under a single leader. Other requests have none. */
-export function ackOf({ settings, strategy }: Setup, request: Request): Ack | undefined {
+export function ackOf({ settings, strategy }: LabSetup, request: LabClientRequest): LabAckPolicy | undefined {
   if (strategy !== 'single-leader' || request.kind !== 'write') return undefined;
   return request.ack ?? settings.ack ?? 'semi-sync';
 }

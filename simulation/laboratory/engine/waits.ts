@@ -7,11 +7,11 @@
  * The needs of a node that holds a request are in needs.ts.
  */
 
-import type { Happening, HappeningOf } from '../happening.ts';
-import type { Run } from '../run.ts';
-import type { Request } from '../setup.ts';
-import { History } from './history.ts';
-import { needAt, type Wait } from './needs.ts';
+import type { LabEvent, LabEventOf } from '../happening.ts';
+import type { LabRun } from '../run.ts';
+import type { LabClientRequest } from '../setup.ts';
+import { LabRunHistory } from './history.ts';
+import { needAt, type RequestWaitReason } from './needs.ts';
 
 const onwardKinds = ['write', 'read', 'forward'];
 
@@ -19,9 +19,9 @@ const onwardKinds = ['write', 'read', 'forward'];
  * The waits of a request until a time, the latest one last. These are all waits with faults, and the wait that still lasts or
  * has ended in a failure.
  */
-export function waitsOf({ events, setup }: Run, asked: number, until: number): Wait[] {
+export function waitsOf({ events, setup }: LabRun, asked: number, until: number): RequestWaitReason[] {
   if (until < events[asked]!.at) return [];
-  const history = new History(setup);
+  const history = new LabRunHistory(setup);
   for (const event of events.slice(0, asked + 1)) history.add(event);
   const journey = new Journey(history, asked);
   for (const event of events.slice(asked + 1)) {
@@ -36,25 +36,25 @@ export function waitsOf({ events, setup }: Run, asked: number, until: number): W
 }
 
 class Journey {
-  readonly #history: History;
+  readonly #history: LabRunHistory;
   readonly #asked: number;
-  readonly #request: Request;
+  readonly #request: LabClientRequest;
   /** The machines that owe an answer. The last one holds the request, unless a message does. */
   readonly #path: string[] = [];
-  #message: HappeningOf<'sent'> | undefined;
+  #message: LabEventOf<'sent'> | undefined;
   /** Nobody sends a request or its answer twice, so this wait never ends. */
-  #loss: Wait | undefined;
-  #waits: Wait[] = [];
+  #loss: RequestWaitReason | undefined;
+  #waits: RequestWaitReason[] = [];
 
-  constructor(history: History, asked: number) {
+  constructor(history: LabRunHistory, asked: number) {
     this.#history = history;
     this.#asked = asked;
-    this.#request = (history.events[asked] as HappeningOf<'acted'>).action as Request;
+    this.#request = (history.events[asked] as LabEventOf<'acted'>).action as LabClientRequest;
     const { client } = this.#request;
     if (client in history.present.nodes) this.#path.push(client);
   }
 
-  take(event: Happening): void {
+  take(event: LabEvent): void {
     if (this.#loss !== undefined) return;
     const message = this.#message;
     if (event.kind === 'sent' && event.message.asked === this.#asked) {
@@ -85,14 +85,14 @@ class Journey {
     this.#waits = [...this.#waits.filter((one) => one !== same), { ...wait, faults }];
   }
 
-  waits(outcome: HappeningOf<'answered'>['answer']['outcome'] | 'open'): Wait[] {
+  waits(outcome: LabEventOf<'answered'>['answer']['outcome'] | 'open'): RequestWaitReason[] {
     const isAnswered = outcome !== 'open' && outcome !== 'silence';
     const last = this.#waits.findLast(({ need }) => !isAnswered || need !== 'answer');
     const isFailure = outcome !== 'ok' && outcome !== 'conflict';
     return this.#waits.filter((wait) => wait.faults.length > 0 || (isFailure && wait === last));
   }
 
-  #present(): Wait {
+  #present(): RequestWaitReason {
     const { faults } = this.#history;
     if (this.#message !== undefined) {
       const { from, to } = this.#message;
@@ -102,7 +102,7 @@ class Journey {
     const place = this.#path.at(-1)!;
     const stop = faults.stoppedBy(place);
     if (stop === undefined) return needAt(this.#history, place, this.#request);
-    const wait: Wait = {
+    const wait: RequestWaitReason = {
       need: faults.status(place) === 'down' ? 'forgotten' : 'waking',
       place,
       faults: [stop],
@@ -112,6 +112,6 @@ class Journey {
   }
 }
 
-function isOnward({ message }: HappeningOf<'sent'>): boolean {
+function isOnward({ message }: LabEventOf<'sent'>): boolean {
   return onwardKinds.includes(message.kind);
 }

@@ -1,12 +1,12 @@
-import type { Director, QuestionWords, Waiting } from '../engine/director.ts';
-import type { Story, Text } from '../run.ts';
+import type { QuizWords, ScenarioDirector, ScriptSteps } from '../engine/director.ts';
+import type { BilingualText, ScenarioStory } from '../run.ts';
 import { leaderlessStory } from './leaderless/opening.ts';
 import { opening, singleLeaderStory } from './single-leader/opening.ts';
 import { strategyLabels } from './strategy-labels.ts';
 
 const [riddle, solution] = ['Who am I?', 'An echo'];
 
-function questionWith(right: number, answer: Text): QuestionWords {
+function quizWith(right: number, answer: BilingualText): QuizWords {
   return {
     right,
     en: {
@@ -23,7 +23,7 @@ function questionWith(right: number, answer: Text): QuestionWords {
 }
 
 /** The same incident in both strategies: one node misses the first of two writes. */
-function* missFirst(run: Director, line: { from: string; to: string }, question: QuestionWords): Waiting {
+function* missFirst(run: ScenarioDirector, line: { from: string; to: string }, quiz: QuizWords): ScriptSteps {
   const { from, to } = line;
   run.act({ kind: 'cut', from, to });
   run.chapter({
@@ -55,7 +55,7 @@ function* missFirst(run: Director, line: { from: string; to: string }, question:
       now: [{ node: to, values: [] }],
       after: [{ told: 'minsu', outcome: 'ok', values: [solution] }],
     },
-    question,
+    quiz,
   );
   yield* run.write('minsu', from, solution, { document: 'solution' });
   yield* run.spread(solution, [to], 'solution');
@@ -63,11 +63,11 @@ function* missFirst(run: Director, line: { from: string; to: string }, question:
   yield* run.read('jiyeong', to, { consistency: 'eventual' });
 }
 
-function* withoutLeader(run: Director): Waiting {
+function* withoutLeader(run: ScenarioDirector): ScriptSteps {
   yield* missFirst(
     run,
     { from: 'n1', to: 'n3' },
-    questionWith(0, {
+    quizWith(0, {
       en: 'Yes. Without a leader each document travels by itself, and nothing records that one write followed the other.',
       ko: '그럴 수 있습니다. 리더가 없으면 문서는 저마다 따로 복제되고, 어느 쓰기가 먼저였는지는 어디에도 적히지 않습니다.',
     }),
@@ -99,12 +99,12 @@ function* withoutLeader(run: Director): Waiting {
   });
 }
 
-function* withOneLeader(run: Director): Waiting {
+function* withOneLeader(run: ScenarioDirector): ScriptSteps {
   const [leader, , behind] = yield* opening(run);
   yield* missFirst(
     run,
     { from: leader, to: behind },
-    questionWith(1, {
+    quizWith(1, {
       en: 'No. A follower takes an entry only if it has all entries before it. It may lag, but it always shows a beginning of the log.',
       ko: '그럴 수 없습니다. 팔로워는 앞의 항목을 모두 가지고 있어야만 다음 항목을 받습니다. 뒤처질 수는 있어도 늘 로그의 앞부분을 빠짐없이 보여 줍니다.',
     }),
@@ -132,4 +132,4 @@ function* withOneLeader(run: Director): Waiting {
 export const stories = [
   leaderlessStory(withoutLeader, { document: 'riddle', settings: { quorum: { n: 3, r: 1, w: 2 } } }),
   singleLeaderStory(withOneLeader, { document: 'riddle' }),
-].map((story): Story => ({ ...story, label: strategyLabels[story.setup.strategy] }));
+].map((story): ScenarioStory => ({ ...story, label: strategyLabels[story.setup.strategy] }));

@@ -1,12 +1,12 @@
-import type { Director, Waiting } from '../engine/director.ts';
-import type { Story } from '../run.ts';
+import type { ScenarioDirector, ScriptSteps } from '../engine/director.ts';
+import type { ScenarioStory } from '../run.ts';
 import { leaderlessStory } from './leaderless/opening.ts';
 import { multiLeaderStory } from './multi-leader/opening.ts';
 import { aroundTheWorld, oneRegion } from './places.ts';
 import { singleLeaderStory } from './single-leader/opening.ts';
 import { strategyLabels } from './strategy-labels.ts';
 
-function* script(run: Director): Waiting {
+function* script(run: ScenarioDirector): ScriptSteps {
   run.chapter({
     en: [
       'The cluster is yours',
@@ -24,4 +24,4 @@ export const stories = [
   singleLeaderStory(script, { places: oneRegion(5) }),
   multiLeaderStory(script, { places: aroundTheWorld('seoul', 'new-york', 'paris', 'sydney', 'nairobi') }),
   leaderlessStory(script, { places: oneRegion(5), settings: { preset: 'dynamo' } }),
-].map((story): Story => ({ ...story, label: strategyLabels[story.setup.strategy] }));
+].map((story): ScenarioStory => ({ ...story, label: strategyLabels[story.setup.strategy] }));

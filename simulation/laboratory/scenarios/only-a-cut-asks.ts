@@ -1,14 +1,14 @@
 import { counting, each } from '../claims.ts';
-import type { Director, QuestionWords, Waiting } from '../engine/director.ts';
+import type { QuizWords, ScenarioDirector, ScriptSteps } from '../engine/director.ts';
 import { wordFor } from '../names.ts';
-import type { Story, Text } from '../run.ts';
+import type { BilingualText, ScenarioStory } from '../run.ts';
 import { leaderlessStory, stored } from './leaderless/opening.ts';
 import { multiLeaderStory, shared } from './multi-leader/opening.ts';
 import { aroundTheWorld } from './places.ts';
 import { firstWrite, opening, singleLeaderStory } from './single-leader/opening.ts';
 import { strategyLabels } from './strategy-labels.ts';
 
-function questionWith(right: number, answer: Text): QuestionWords {
+function quizWith(right: number, answer: BilingualText): QuizWords {
   return {
     right,
     en: {
@@ -26,10 +26,10 @@ function questionWith(right: number, answer: Text): QuestionWords {
 
 /** The same incident in every strategy: one node is cut off, and both sides get a write. */
 function* cut(
-  run: Director,
+  run: ScenarioDirector,
   sides: { alone: string; other: string; client: string },
-  question: QuestionWords,
-): Waiting {
+  quiz: QuizWords,
+): ScriptSteps {
   const { alone, client, other } = sides;
   const person = wordFor(client);
   run.act({ kind: 'isolate', node: alone });
@@ -49,7 +49,7 @@ function* cut(
         { did: 'write', client, node: other, value: 'Jeju' },
       ],
     },
-    question,
+    quiz,
   );
   yield* run.rest();
   yield () => run.state(alone).role !== 'follower';
@@ -58,7 +58,7 @@ function* cut(
   yield* run.answer(asked);
 }
 
-function* mendWithConflict(run: Director, reason: Text): Waiting {
+function* healWithConflict(run: ScenarioDirector, reason: BilingualText): ScriptSteps {
   yield* run.rest();
   run.act({ kind: 'heal' });
   yield* run.spread('Busan');
@@ -76,13 +76,13 @@ function* mendWithConflict(run: Director, reason: Text): Waiting {
   });
 }
 
-function* withOneLeader(run: Director): Waiting {
+function* withOneLeader(run: ScenarioDirector): ScriptSteps {
   const [leader, alone] = yield* opening(run);
   yield* firstWrite(run, leader);
   yield* cut(
     run,
     { alone, other: leader, client: 'jiyeong' },
-    questionWith(0, {
+    quizWith(0, {
       en: 'It refuses. One node of three can neither reach the leader nor become one.',
       ko: '거절합니다. 셋 중 혼자서는 리더에게 닿을 수도, 스스로 리더가 될 수도 없습니다.',
     }),
@@ -119,7 +119,7 @@ function* withOneLeader(run: Director): Waiting {
   });
 }
 
-function* withManyLeaders(run: Director): Waiting {
+function* withManyLeaders(run: ScenarioDirector): ScriptSteps {
   run.chapter({
     en: ['Three leaders', 'Each city has a leader of its own. Minsu writes “Sokcho”, and the others copy it.'],
     ko: ['리더가 셋입니다', '도시마다 리더가 있습니다. 민수가 ‘속초’를 쓰면 다른 도시에서 복제해 갑니다.'],
@@ -130,7 +130,7 @@ function* withManyLeaders(run: Director): Waiting {
   yield* cut(
     run,
     { alone: 'n1', other: 'n2', client: 'emma' },
-    questionWith(1, {
+    quizWith(1, {
       en: '“Saved”. The leader of a region never waits for other regions, with or without a cut.',
       ko: '저장되었다고 답합니다. 리전의 리더는 연결이 끊겼든 아니든 다른 리전을 기다리지 않습니다.',
     }),
@@ -156,15 +156,15 @@ function* withManyLeaders(run: Director): Waiting {
       { told: 'emma', values: ['Jeju'] },
     ],
   });
-  yield* mendWithConflict(run, { en: 'No write was turned away', ko: '어떤 쓰기도 돌려보내지 않은 대신' });
+  yield* healWithConflict(run, { en: 'No write was turned away', ko: '어떤 쓰기도 돌려보내지 않은 대신' });
 }
 
-function* withoutLeader(run: Director): Waiting {
+function* withoutLeader(run: ScenarioDirector): ScriptSteps {
   yield* stored(run, 'Seoul');
   yield* cut(
     run,
     { alone: 'n1', other: 'n2', client: 'jiyeong' },
-    questionWith(2, {
+    quizWith(2, {
       en: 'Stored, but on one replica instead of two. A write that misses its quorum is not rolled back.',
       ko: '기록은 했지만 복제본이 둘이 아니라 하나뿐이라고 답합니다. 정족수를 못 채운 쓰기도 되돌리지는 않습니다.',
     }),
@@ -184,7 +184,7 @@ function* withoutLeader(run: Director): Waiting {
     ],
     now: [{ node: 'n1', values: ['Busan'] }],
   });
-  yield* mendWithConflict(run, {
+  yield* healWithConflict(run, {
     en: 'Minsu’s write missed its quorum but spread all the same',
     ko: '민수의 쓰기는 정족수를 못 채우고도 퍼졌고',
   });
@@ -194,4 +194,4 @@ export const stories = [
   singleLeaderStory(withOneLeader),
   multiLeaderStory(withManyLeaders, { places: aroundTheWorld('seoul', 'new-york', 'paris') }),
   leaderlessStory(withoutLeader, { document: 'trip' }),
-].map((story): Story => ({ ...story, label: strategyLabels[story.setup.strategy] }));
+].map((story): ScenarioStory => ({ ...story, label: strategyLabels[story.setup.strategy] }));

@@ -1,12 +1,12 @@
 import { each } from '../claims.ts';
-import type { Director, QuestionWords, Waiting } from '../engine/director.ts';
+import type { QuizWords, ScenarioDirector, ScriptSteps } from '../engine/director.ts';
 import { storyOf } from '../engine/play.ts';
-import type { Setup } from '../setup.ts';
-import { copyMark, SwitchingStage } from '../stages/switching/stage.ts';
+import type { LabSetup } from '../setup.ts';
+import { copySuffix, SwitchingStage } from '../stages/switching/stage.ts';
 import { oneRegion } from './places.ts';
 import { opening } from './single-leader/opening.ts';
 
-const question: QuestionWords = {
+const quiz: QuizWords = {
   right: 2,
   en: {
     text: 'The database is closed. What happens to the write of Jiyeong?',
@@ -22,11 +22,11 @@ const question: QuestionWords = {
   },
 };
 
-function committed(run: Director, node: string, command: string): Waiting<string> {
+function committed(run: ScenarioDirector, node: string, command: string): ScriptSteps<string> {
   return run.first([node], ({ log = [] }) => log.some(({ isCommitted, value }) => isCommitted && value === command));
 }
 
-function* script(run: Director): Waiting {
+function* script(run: ScenarioDirector): ScriptSteps {
   const [leader, one, other] = yield* opening(run);
   run.chapter({
     en: [
@@ -48,11 +48,11 @@ function* script(run: Director): Waiting {
   run.chapter({
     en: [
       'An admin asks for one leader',
-      `The app is to book seats, so its writes need one order. ${leader} logs “prepare”, and its replica becomes the base. The base gathers what the other nodes have, and these make a copy of it beside their replicas: trip${copyMark}. Writes go on meanwhile: Minsu saves “Jeju”.`,
+      `The app is to book seats, so its writes need one order. ${leader} logs “prepare”, and its replica becomes the base. The base gathers what the other nodes have, and these make a copy of it beside their replicas: trip${copySuffix}. Writes go on meanwhile: Minsu saves “Jeju”.`,
     ],
     ko: [
       '관리자가 단일 리더로 전환합니다',
-      `앱에 좌석 예약이 생겨서 쓰기에 하나의 순서가 필요해졌습니다. ${leader} 노드가 로그에 ‘준비’를 적고, 그 복제본이 기준이 됩니다. 기준 복제본은 다른 노드의 변경을 모으고, 다른 노드는 자기 복제본 옆에 그 사본(여행지${copyMark})을 만듭니다. 그동안에도 쓰기는 계속되어 민수가 ‘제주’를 저장합니다.`,
+      `앱에 좌석 예약이 생겨서 쓰기에 하나의 순서가 필요해졌습니다. ${leader} 노드가 로그에 ‘준비’를 적고, 그 복제본이 기준이 됩니다. 기준 복제본은 다른 노드의 변경을 모으고, 다른 노드는 자기 복제본 옆에 그 사본(여행지${copySuffix})을 만듭니다. 그동안에도 쓰기는 계속되어 민수가 ‘제주’를 저장합니다.`,
     ],
     after: [
       { node: leader, committed: 'prepare' },
@@ -82,7 +82,7 @@ function* script(run: Director): Waiting {
       now: [{ node: leader, committed: 'prepare close' }],
       after: [[one, other].map((to) => ({ arrived: 'end', to })), { never: { told: 'jiyeong' } }],
     },
-    question,
+    quiz,
   );
   yield* committed(run, leader, 'succeed');
   run.chapter({
@@ -115,7 +115,7 @@ function* script(run: Director): Waiting {
   });
 }
 
-const setup: Setup = {
+const setup: LabSetup = {
   strategy: 'multi-leader',
   places: oneRegion(3),
   document: 'trip',

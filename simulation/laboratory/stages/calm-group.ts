@@ -1,19 +1,19 @@
 import { type RaftOptions, raftDefaults } from '../../../src/log/group/raft/state.ts';
 import { noCanary } from '../../canaries.ts';
-import { Cluster } from '../../cluster.ts';
-import type { World } from '../../world.ts';
+import { SimulatedCluster } from '../../cluster.ts';
+import type { SimulatedWorld } from '../../world.ts';
 import { visibleDisk } from '../engine/stage.ts';
 
 /** A group of the simulator without faults of its own. It keeps its whole log, unless it is to show a snapshot. */
 export function calmGroup(
-  world: World,
+  world: SimulatedWorld,
   names: readonly string[],
   leaderChoice: RaftOptions['leaderChoice'],
   hasNewcomer = false,
-): Cluster {
+): SimulatedCluster {
   const raft = { ...raftDefaults, leaderChoice };
   const logEntriesKept = hasNewcomer ? 2 : Number.POSITIVE_INFINITY;
-  const cluster = new Cluster({
+  const cluster = new SimulatedCluster({
     world,
     names,
     nodes: names.length - Number(hasNewcomer),

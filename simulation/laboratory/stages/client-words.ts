@@ -1,4 +1,4 @@
-import type { Run } from '../run.ts';
+import type { LabRun } from '../run.ts';
 
 /** The messages of clients, in every strategy. */
 export const clientWords = {
@@ -62,4 +62,4 @@ export const clientWords = {
       ko: '노드가 쓰기를 시작했지만 끝까지 남을지는 알 수 없습니다.',
     },
   },
-} satisfies Run['messages'];
+} satisfies LabRun['messages'];

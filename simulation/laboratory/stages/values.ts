@@ -1,5 +1,5 @@
 /** Documents of the simulator hold a number that identifies their write. This table has the text of each number. */
-export class Values {
+export class ValueTextTable {
   readonly #texts: string[] = [];
 
   /** Numbers begin at 1, because 0 stands for no document. */

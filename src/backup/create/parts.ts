@@ -6,66 +6,72 @@
 import { createHash } from 'node:crypto';
 import { once } from 'node:events';
 import type { Writable } from 'node:stream';
-import { readMembers } from '../../admin/members.ts';
-import { type RunningNode, RunningNodeError } from '../../admin/running-node.ts';
+import { fetchClusterMembers } from '../../admin/members.ts';
+import { type RunningNodeClient, RunningNodeError } from '../../admin/running-node.ts';
 import { OptionsError } from '../../config/config.ts';
 import { formatCount } from '../../reporting/counts.ts';
-import type { Progress } from '../../reporting/progress.ts';
-import { BackupGaps } from '../format/gaps.ts';
-import { type BackupHeader, type BackupLine, backupLines, type Lack, parseLine } from '../format/lines.ts';
+import type { CliProgressReporter } from '../../reporting/progress.ts';
+import { BackupGapTracker } from '../format/gaps.ts';
+import {
+  type BackupHeader,
+  type BackupLine,
+  type BackupMissingData,
+  parseBackupLine,
+  readVerifiedBackupLines,
+} from '../format/lines.ts';
 
-export const askMsMax = 10_000;
+export const backupRequestTimeoutMs = 10_000;
 /** A database may move to other nodes by a switch, while the command asks for it. */
 const roundsMax = 3;
 
-export interface Gathered {
+export interface BackupSummary {
   readonly madeAt: string;
   readonly documents: number;
   readonly databases: number;
-  readonly gaps: BackupGaps;
+  readonly gaps: BackupGapTracker;
 }
 
-type Fetched = { readonly kind: 'answered' | 'deleted' } | { readonly kind: 'failed'; readonly reason: string };
+type FetchResult = { readonly kind: 'answered' | 'deleted' } | { readonly kind: 'failed'; readonly reason: string };
 
-export class BackupParts {
-  readonly #node: RunningNode;
+export class BackupCollector {
+  readonly #node: RunningNodeClient;
   readonly #target: Writable;
-  readonly #progress: Progress;
-  readonly #gaps = new BackupGaps();
+  readonly #progress: CliProgressReporter;
+  readonly #gaps = new BackupGapTracker();
   /** A silent node costs a long wait, so each node is looked for once. */
-  readonly #holders = new Map<string, Promise<RunningNode>>();
-  #first: BackupHeader | undefined;
+  readonly #holders = new Map<string, Promise<RunningNodeClient>>();
+  #firstHeader: BackupHeader | undefined;
   /** The part that has not ended. */
   #part = { digest: createHash('sha256'), lines: 0 };
-  #present = { database: '', documents: 0, written: 0 };
+  #currentDatabase = { database: '', documents: 0, written: 0 };
   #databases = 0;
   #documents = 0;
 
-  constructor(node: RunningNode, target: Writable, progress: Progress) {
+  constructor(node: RunningNodeClient, target: Writable, progress: CliProgressReporter) {
     this.#node = node;
     this.#target = target;
     this.#progress = progress;
   }
 
   /** @param only undefined: all databases @throws RunningNodeError when the first node fails, or no database was saved */
-  async gather(only: string | undefined): Promise<Gathered> {
-    for await (const line of linesFrom(this.#node, only)) await this.#write(line);
-    const first = this.#first!;
+  async collect(only: string | undefined): Promise<BackupSummary> {
+    for await (const line of fetchBackupLines(this.#node, only)) await this.#write(line);
+    const first = this.#firstHeader!;
     this.#holders.set(first.node, Promise.resolve(this.#node));
     const deleted: string[] = [];
-    const lacks: Lack[] = [];
+    const missing: BackupMissingData[] = [];
     for (const database of [...this.#gaps.awaited.keys()]) {
       const fetched = await this.#fetch(database);
       if (fetched.kind === 'deleted') deleted.push(database);
-      if (fetched.kind === 'failed') lacks.push({ lacks: `the database ${database}: ${fetched.reason}`, database });
+      if (fetched.kind === 'failed') missing.push({ lacks: `the database ${database}: ${fetched.reason}`, database });
     }
     if (only !== undefined && this.#databases === 0)
       throw new RunningNodeError(
-        `Cannot read ${lacks[0]?.lacks ?? this.#gaps.lacks()[0] ?? `${only}, which was deleted.`}`,
+        `Cannot read ${missing[0]?.lacks ?? this.#gaps.lacks()[0] ?? `${only}, which was deleted.`}`,
       );
-    if (deleted.length + lacks.length > 0) {
+    if (deleted.length + missing.length > 0) {
       await this.#add('header', { ...first, elsewhere: {}, behind: [], databases: deleted, deleted });
-      await this.#endPart(lacks);
+      await this.#endPart(missing);
     }
     return {
       madeAt: first.made_at,
@@ -75,7 +81,7 @@ export class BackupParts {
     };
   }
 
-  async #fetch(database: string): Promise<Fetched> {
+  async #fetch(database: string): Promise<FetchResult> {
     const failures = new Map<string, string>();
     for (let round = 0; round < roundsMax; round += 1) {
       for (const holder of this.#gaps.awaited.get(database)!) {
@@ -89,9 +95,9 @@ export class BackupParts {
     return { kind: 'failed', reason: ['No node can read it.', ...reasons].join(' ') };
   }
 
-  async #fetchFrom(holder: string, database: string): Promise<Fetched> {
+  async #fetchFrom(holder: string, database: string): Promise<FetchResult> {
     try {
-      for await (const line of linesFrom(await this.#find(holder), database)) await this.#write(line);
+      for await (const line of fetchBackupLines(await this.#find(holder), database)) await this.#write(line);
       return { kind: 'answered' };
     } catch (error) {
       if (!(error instanceof RunningNodeError)) throw error;
@@ -103,14 +109,14 @@ export class BackupParts {
     }
   }
 
-  #find(name: string): Promise<RunningNode> {
-    const found = this.#holders.get(name) ?? nodeNamed(name, this.#node);
+  #find(name: string): Promise<RunningNodeClient> {
+    const found = this.#holders.get(name) ?? connectToMember(name, this.#node);
     this.#holders.set(name, found);
     return found;
   }
 
-  async #endPart(lacks: readonly Lack[]): Promise<void> {
-    for (const lack of lacks) await this.#add('lacks', lack);
+  async #endPart(missing: readonly BackupMissingData[]): Promise<void> {
+    for (const entry of missing) await this.#add('lacks', entry);
     await this.#add('end', { end: this.#part.lines, sha256: this.#part.digest.copy().digest('hex') });
   }
 
@@ -126,14 +132,14 @@ export class BackupParts {
       this.#part.digest.update(text);
       this.#part.lines += 1;
     }
-    this.#gaps.take(line);
-    if (line.kind === 'header') this.#first ??= parseLine<BackupHeader>(line);
+    this.#gaps.addLine(line);
+    if (line.kind === 'header') this.#firstHeader ??= parseBackupLine<BackupHeader>(line);
     if (line.kind === 'database') this.#countDatabase(line);
     if (line.kind === 'doc') this.#countDocument();
   }
 
   #countDatabase(line: BackupLine): void {
-    this.#present = { ...parseLine<{ database: string; documents: number }>(line), written: 0 };
+    this.#currentDatabase = { ...parseBackupLine<{ database: string; documents: number }>(line), written: 0 };
     this.#databases += 1;
     if (this.#databases % 100 !== 0) return;
     const all = this.#databases + this.#gaps.awaited.size;
@@ -141,22 +147,22 @@ export class BackupParts {
   }
 
   #countDocument(): void {
-    const present = this.#present;
+    const current = this.#currentDatabase;
     this.#documents += 1;
-    present.written += 1;
-    if (present.written % 1_000 !== 0) return;
-    const { database, documents, written } = present;
+    current.written += 1;
+    if (current.written % 1_000 !== 0) return;
+    const { database, documents, written } = current;
     this.#progress.show(`${database}: ${formatCount(written)} of ${formatCount(documents)}`);
   }
 }
 
 /** @throws RunningNodeError unless the node answers */
-async function nodeNamed(name: string, asked: RunningNode): Promise<RunningNode> {
-  const { nodes } = await readMembers(asked, askMsMax);
+async function connectToMember(name: string, seedNode: RunningNodeClient): Promise<RunningNodeClient> {
+  const { nodes } = await fetchClusterMembers(seedNode, backupRequestTimeoutMs);
   const url = nodes.find((node) => node.name === name)?.url;
   if (!url) throw new RunningNodeError('It is no member of the cluster.');
-  const node = asked.at(url);
-  await node.json('GET', '/', { timeoutMs: askMsMax }).catch((error: unknown) => {
+  const node = seedNode.at(url);
+  await node.json('GET', '/', { timeoutMs: backupRequestTimeoutMs }).catch((error: unknown) => {
     const isSilent = error instanceof RunningNodeError && error.answer === undefined;
     throw isSilent ? new RunningNodeError(`${url} does not answer.`) : error;
   });
@@ -164,13 +170,13 @@ async function nodeNamed(name: string, asked: RunningNode): Promise<RunningNode>
 }
 
 /** @throws RunningNodeError */
-async function* linesFrom(node: RunningNode, database: string | undefined): AsyncGenerator<BackupLine> {
+async function* fetchBackupLines(node: RunningNodeClient, database: string | undefined): AsyncGenerator<BackupLine> {
   try {
     const response = await node.send('GET', '/_backup', {
       query: { confirm: 'later', ...(database !== undefined && { database }) },
       headers: { 'accept-encoding': 'identity' },
     });
-    yield* backupLines(response.body!, 'part');
+    yield* readVerifiedBackupLines(response.body!, 'part');
   } catch (error) {
     if (error instanceof TypeError) throw new RunningNodeError(`${node.url} broke off: ${error.message}.`);
     if (error instanceof OptionsError) throw new RunningNodeError(`${node.url}: ${error.message}`);

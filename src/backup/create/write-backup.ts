@@ -3,46 +3,49 @@
 import type { Writable } from 'node:stream';
 import { pipeline } from 'node:stream/promises';
 import { createGzip } from 'node:zlib';
-import { type RunningNode, RunningNodeError } from '../../admin/running-node.ts';
+import { type RunningNodeClient, RunningNodeError } from '../../admin/running-node.ts';
 import { OptionsError } from '../../config/config.ts';
-import type { Progress } from '../../reporting/progress.ts';
-import { codeOf } from '../../store/data-directory.ts';
-import { askMsMax, BackupParts, type Gathered } from './parts.ts';
+import type { CliProgressReporter } from '../../reporting/progress.ts';
+import { systemErrorCodeOf } from '../../store/data-directory.ts';
+import { BackupCollector, type BackupSummary, backupRequestTimeoutMs } from './parts.ts';
 
 interface BackupOptions {
   /** Undefined: all databases. */
   readonly database: string | undefined;
   readonly target: Writable;
   readonly endsTarget: boolean;
-  readonly progress: Progress;
+  readonly progress: CliProgressReporter;
 }
 
 /** @throws RunningNodeError, and OptionsError when the target fails */
-export async function writeBackup(node: RunningNode, options: BackupOptions): Promise<Gathered> {
+export async function writeBackup(node: RunningNodeClient, options: BackupOptions): Promise<BackupSummary> {
   const { database, endsTarget, progress, target } = options;
-  const packed = createGzip({ level: 6 });
-  const isWritten = pipeline(packed, target, { end: endsTarget }).catch((cause: Error) => {
-    throw unwritableBackup(cause);
+  const gzip = createGzip({ level: 6 });
+  const isWritten = pipeline(gzip, target, { end: endsTarget }).catch((cause: Error) => {
+    throw backupWriteError(cause);
   });
-  const parts = new BackupParts(node, packed, progress).gather(database);
+  const collecting = new BackupCollector(node, gzip, progress).collect(database);
   // The first failure says why; the other one follows from it.
-  const told = await Promise.race([parts, isWritten.then(() => parts)]).catch((error: unknown) => {
-    packed.destroy();
+  const summary = await Promise.race([collecting, isWritten.then(() => collecting)]).catch((error: unknown) => {
+    gzip.destroy();
     isWritten.catch(() => undefined);
-    throw codeOf(error) === undefined ? error : unwritableBackup(error as Error);
+    throw systemErrorCodeOf(error) === undefined ? error : backupWriteError(error as Error);
   });
-  packed.end();
+  gzip.end();
   await isWritten;
-  return told;
+  return summary;
 }
 
 /**
  * Tells the node to count a backup in its metric. Only the caller knows whether all parts are in the file.
  * @returns the reason when that fails
  */
-export async function confirmBackup(node: RunningNode, { madeAt }: Gathered): Promise<string | undefined> {
+export async function reportBackupCompleted(
+  node: RunningNodeClient,
+  { madeAt }: BackupSummary,
+): Promise<string | undefined> {
   try {
-    await node.json('POST', '/_backup', { timeoutMs: askMsMax, body: { made_at: madeAt } });
+    await node.json('POST', '/_backup', { timeoutMs: backupRequestTimeoutMs, body: { made_at: madeAt } });
     return undefined;
   } catch (error) {
     if (!(error instanceof RunningNodeError)) throw error;
@@ -51,6 +54,6 @@ export async function confirmBackup(node: RunningNode, { madeAt }: Gathered): Pr
   }
 }
 
-export function unwritableBackup(cause: Error): OptionsError {
+export function backupWriteError(cause: Error): OptionsError {
   return new OptionsError(`The backup cannot be written: ${cause.message}.`);
 }

@@ -4,7 +4,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { gzipSync } from 'node:zlib';
 import { afterAll, expect, test } from 'vitest';
-import { linesIn, withBackupFile } from './file.ts';
+import { readBackupFileLines, withRereadableBackupFile } from './file.ts';
 
 const directory = mkdtempSync(join(tmpdir(), 'tercet-backup-'));
 afterAll(() => rmSync(directory, { recursive: true }));
@@ -19,7 +19,7 @@ async function read(saved: string | Buffer): Promise<string> {
   const path = join(directory, 'backup');
   writeFileSync(path, saved);
   let all = '';
-  for await (const { text } of linesIn(path)) all += `${text}\n`;
+  for await (const { text } of readBackupFileLines(path)) all += `${text}\n`;
   return all;
 }
 
@@ -52,5 +52,5 @@ test.each([
 });
 
 test('a directory is refused', async () => {
-  await expect(withBackupFile(directory, read)).rejects.toThrow('is a directory: name the file');
+  await expect(withRereadableBackupFile(directory, read)).rejects.toThrow('is a directory: name the file');
 });

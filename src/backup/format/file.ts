@@ -9,9 +9,9 @@ import { buffer } from 'node:stream/consumers';
 import { pipeline } from 'node:stream/promises';
 import { createGunzip } from 'node:zlib';
 import { OptionsError } from '../../config/config.ts';
-import { markedEncoding } from '../../document/text/text-encoding.ts';
-import { codeOf } from '../../store/data-directory.ts';
-import { type BackupLine, backupLines } from './lines.ts';
+import { detectUtf16ByBom } from '../../document/text/text-encoding.ts';
+import { systemErrorCodeOf } from '../../store/data-directory.ts';
+import { type BackupLine, readVerifiedBackupLines } from './lines.ts';
 
 /**
  * Calls `use` with a file that can be read several times: to check it, and to restore it. The content of a pipe is kept on the disk
@@ -19,22 +19,22 @@ import { type BackupLine, backupLines } from './lines.ts';
  * @param input a path, or a stream
  * @throws OptionsError
  */
-export async function withBackupFile<Result>(
+export async function withRereadableBackupFile<Result>(
   input: string | Readable,
   use: (path: string) => Promise<Result>,
 ): Promise<Result> {
   if (typeof input === 'string') {
-    const found = await stat(input).catch(failed(`Cannot read ${input}`));
+    const found = await stat(input).catch(failWith(`Cannot read ${input}`));
     if (found.isFile()) return use(input);
     if (found.isDirectory())
       throw new OptionsError(`${input} is a directory: name the file that "tercet backup" wrote.`);
   }
-  const notKept = failed(`Cannot copy the backup into ${tmpdir()}`);
-  const directory = await mkdtemp(join(tmpdir(), 'tercet-restore-')).catch(notKept);
+  const copyFailed = failWith(`Cannot copy the backup into ${tmpdir()}`);
+  const directory = await mkdtemp(join(tmpdir(), 'tercet-restore-')).catch(copyFailed);
   try {
     const file = join(directory, 'backup');
     const source = typeof input === 'string' ? createReadStream(input) : input;
-    await pipeline(source, createWriteStream(file, { mode: 0o600 })).catch(notKept);
+    await pipeline(source, createWriteStream(file, { mode: 0o600 })).catch(copyFailed);
     return await use(file);
   } finally {
     await rm(directory, { recursive: true, force: true });
@@ -42,25 +42,25 @@ export async function withBackupFile<Result>(
 }
 
 /** @throws OptionsError when the file cannot be read, or is no whole backup */
-export async function* linesIn(path: string): AsyncGenerator<BackupLine> {
-  const unreadable = failed(`Cannot read ${path}`);
+export async function* readBackupFileLines(path: string): AsyncGenerator<BackupLine> {
+  const unreadable = failWith(`Cannot read ${path}`);
   const start = await buffer(createReadStream(path, { end: 1 })).catch(unreadable);
   if (start.toString('latin1') === 'PK') throw new OptionsError(`${path} is a ZIP archive: unpack it first.`);
-  const encoding = markedEncoding(start);
+  const encoding = detectUtf16ByBom(start);
   const source = createReadStream(path);
   try {
     if (start[0] === 0x1f && start[1] === 0x8b) {
       const unpacked = createGunzip();
       source.on('error', (error) => unpacked.destroy(error));
-      yield* backupLines(source.pipe(unpacked));
-    } else yield* backupLines(encoding === undefined ? source : asUtf8(source, encoding));
+      yield* readVerifiedBackupLines(source.pipe(unpacked));
+    } else yield* readVerifiedBackupLines(encoding === undefined ? source : asUtf8(source, encoding));
   } catch (error) {
     if (error instanceof OptionsError && encoding !== undefined) {
       throw new OptionsError(
         `${error.message} The file is in UTF-16, as ">" of PowerShell writes it, which can change the content. Let "tercet backup FILE" write the file.`,
       );
     }
-    const code = codeOf(error);
+    const code = systemErrorCodeOf(error);
     if (code === undefined) throw error;
     if (!code.startsWith('Z_')) unreadable(error as Error);
     throw new OptionsError('The backup is damaged or incomplete: it was interrupted. Use another one.');
@@ -75,7 +75,7 @@ async function* asUtf8(source: AsyncIterable<Uint8Array>, encoding: string): Asy
   for await (const chunk of source) yield Buffer.from(decoder.decode(chunk, { stream: true }));
 }
 
-function failed(what: string): (cause: Error) => never {
+function failWith(what: string): (cause: Error) => never {
   return (cause) => {
     throw new OptionsError(`${what}: ${cause.message}.`);
   };

@@ -1,26 +1,26 @@
 /** Finds out from the lines of a backup which data it lacks. Writing and restoring a file thus say the same about it. */
 
 import { formatCount } from '../../reporting/counts.ts';
-import { type BackupHeader, type BackupLine, type Lack, parseLine } from './lines.ts';
+import { type BackupHeader, type BackupLine, type BackupMissingData, parseBackupLine } from './lines.ts';
 
-const gapsShownMax = 20;
+const listedGapsMax = 20;
 
-export class BackupGaps {
-  readonly #behind = new Set<string>();
-  readonly #lacks: Lack[] = [];
+export class BackupGapTracker {
+  readonly #possiblyMissing = new Set<string>();
+  readonly #missing: BackupMissingData[] = [];
   readonly #awaited = new Map<string, readonly string[]>();
 
-  take(line: BackupLine): void {
+  addLine(line: BackupLine): void {
     if (line.kind === 'header') {
-      const { behind = [], databases, deleted = [], elsewhere, node } = parseLine<BackupHeader>(line);
-      for (const what of behind) this.#behind.add(what);
+      const { behind = [], databases, deleted = [], elsewhere, node } = parseBackupLine<BackupHeader>(line);
+      for (const what of behind) this.#possiblyMissing.add(what);
       for (const name of databases) this.#awaited.set(name, [node]);
       for (const [name, holders] of Object.entries(elsewhere)) this.#awaited.set(name, holders);
       for (const name of deleted) this.#awaited.delete(name);
     } else if (line.kind === 'database' || line.kind === 'lacks') {
-      const about = parseLine<Lack>(line);
+      const about = parseBackupLine<BackupMissingData>(line);
       this.#awaited.delete(about.database);
-      if (line.kind === 'lacks') this.#lacks.push(about);
+      if (line.kind === 'lacks') this.#missing.push(about);
     }
   }
 
@@ -38,22 +38,22 @@ export class BackupGaps {
       database,
       lacks: `the database ${database}, which was deleted or switched while the backup was written`,
     }));
-    return [...this.#lacks, ...leftOut]
+    return [...this.#missing, ...leftOut]
       .filter(({ database }) => only === undefined || database === only)
       .map(({ lacks }) => lacks);
   }
 
   /** One line for each gap; none for a whole backup. */
-  sentences(only?: string): readonly string[] {
+  formatWarnings(only?: string): readonly string[] {
     return [
-      ...firstOf(this.lacks(only).map((what) => `The backup lacks ${what}`)),
-      ...firstOf([...this.#behind].map((what) => `The backup may lack ${what}`)),
+      ...truncateList(this.lacks(only).map((what) => `The backup lacks ${what}`)),
+      ...truncateList([...this.#possiblyMissing].map((what) => `The backup may lack ${what}`)),
     ];
   }
 }
 
-function firstOf(sentences: readonly string[]): readonly string[] {
-  const more = sentences.length - gapsShownMax;
+function truncateList(sentences: readonly string[]): readonly string[] {
+  const more = sentences.length - listedGapsMax;
   if (more <= 0) return sentences;
-  return [...sentences.slice(0, gapsShownMax), `and ${formatCount(more)} more of this kind`];
+  return [...sentences.slice(0, listedGapsMax), `and ${formatCount(more)} more of this kind`];
 }

@@ -28,12 +28,12 @@ export interface BackupHeader {
   readonly deleted?: readonly string[];
 }
 
-export type Replication = Readonly<Record<string, unknown>>;
+export type BackupReplicationSettings = Readonly<Record<string, unknown>>;
 
 /** The line that begins a database. */
-export interface DatabaseSettings {
+export interface BackupDatabaseHeader {
   readonly database: string;
-  readonly replication?: Replication;
+  readonly replication?: BackupReplicationSettings;
   /** The number of owners that the database should have. Backups of releases before 0.5.0 lack it. */
   readonly n_wanted?: number;
   readonly security?: SecurityObject;
@@ -43,24 +43,24 @@ export interface DatabaseSettings {
 }
 
 /** Data that no node could read. A leaf of that database may have incomplete contents, and then does not count. */
-export interface Lack {
+export interface BackupMissingData {
   /** Describes the data, and gives the reason. */
   readonly lacks: string;
   readonly database: string;
 }
 
 /** The kind of a line is the name of its first member. */
-export type LineKind = 'header' | 'database' | 'attachments' | 'doc' | 'data' | 'local' | 'lacks' | 'end';
+export type BackupLineKind = 'header' | 'database' | 'attachments' | 'doc' | 'data' | 'local' | 'lacks' | 'end';
 
 export interface BackupLine {
-  readonly kind: LineKind;
+  readonly kind: BackupLineKind;
   /** Counted from 1. */
   readonly number: number;
   /** The line without its line feed. */
   readonly text: string;
 }
 
-const kinds: readonly (readonly [start: string, kind: LineKind])[] = [
+const kinds: readonly (readonly [start: string, kind: BackupLineKind])[] = [
   ['{"doc":', 'doc'],
   ['{"data":', 'data'],
   ['{"attachments":', 'attachments'],
@@ -75,7 +75,7 @@ const kinds: readonly (readonly [start: string, kind: LineKind])[] = [
  * @param extent `part`: the answer of one node; other nodes may have more databases
  * @throws OptionsError when the backup is damaged, ends too early, or is no backup
  */
-export async function* backupLines(
+export async function* readVerifiedBackupLines(
   source: AsyncIterable<Uint8Array>,
   extent: 'whole' | 'part' = 'whole',
 ): AsyncGenerator<BackupLine> {
@@ -83,7 +83,7 @@ export async function* backupLines(
   let isEmpty = true;
   let part: { readonly digest: Hash; lines: number } | undefined;
   let number = 0;
-  for await (const bytes of linesOf(source)) {
+  for await (const bytes of splitLines(source)) {
     number += 1;
     const text = bytes.toString().trim();
     if (text === '') continue;
@@ -104,9 +104,9 @@ export async function* backupLines(
       for (const name of databases) missing.delete(name);
       part = { digest: createHash('sha256'), lines: 0 };
     }
-    if (line.kind === 'lacks') missing.delete(parseLine<Lack>(line).database);
+    if (line.kind === 'lacks') missing.delete(parseBackupLine<BackupMissingData>(line).database);
     if (line.kind === 'end') {
-      const { end, sha256 } = parseLine<{ readonly end: number; readonly sha256: string }>(line);
+      const { end, sha256 } = parseBackupLine<{ readonly end: number; readonly sha256: string }>(line);
       if (part?.lines !== end || part.digest.digest('hex') !== sha256)
         throw new OptionsError(
           'The backup is damaged: its content does not match its checksum. Saving it in another encoding than UTF-8 does that, too.',
@@ -123,7 +123,7 @@ export async function* backupLines(
 }
 
 /** The JSON of a line whose checksum may not have been checked yet. @throws OptionsError */
-export function parseLine<Value>({ number, text }: BackupLine): Value {
+export function parseBackupLine<Value>({ number, text }: BackupLine): Value {
   try {
     return JSON.parse(text) as Value;
   } catch {
@@ -132,7 +132,7 @@ export function parseLine<Value>({ number, text }: BackupLine): Value {
 }
 
 function checkedHeader(line: BackupLine): BackupHeader {
-  const header = parseLine<BackupHeader>(line);
+  const header = parseBackupLine<BackupHeader>(line);
   if (header.tercet_backup > formatMax) {
     throw new OptionsError(
       `A newer version of Tercet wrote this backup (format ${header.tercet_backup}): use that one.`,
@@ -151,20 +151,20 @@ function interrupted(): OptionsError {
 }
 
 /** Gives each line with its line feed, which the last one may lack. */
-async function* linesOf(source: AsyncIterable<Uint8Array>): AsyncGenerator<Buffer> {
-  let begun: Uint8Array[] = [];
-  let begunBytes = 0;
+async function* splitLines(source: AsyncIterable<Uint8Array>): AsyncGenerator<Buffer> {
+  let partial: Uint8Array[] = [];
+  let partialBytes = 0;
   for await (const chunk of source) {
     let from = 0;
     for (let at = chunk.indexOf(lineFeed); at >= 0; at = chunk.indexOf(lineFeed, from)) {
-      yield Buffer.concat([...begun, chunk.subarray(from, at + 1)]);
-      begun = [];
-      begunBytes = 0;
+      yield Buffer.concat([...partial, chunk.subarray(from, at + 1)]);
+      partial = [];
+      partialBytes = 0;
       from = at + 1;
     }
-    if (from < chunk.length) begun.push(chunk.subarray(from));
-    begunBytes += chunk.length - from;
-    if (begunBytes > lineBytesMax) throw new OptionsError('This is no backup of Tercet: a line has no end.');
+    if (from < chunk.length) partial.push(chunk.subarray(from));
+    partialBytes += chunk.length - from;
+    if (partialBytes > lineBytesMax) throw new OptionsError('This is no backup of Tercet: a line has no end.');
   }
-  if (begun.length > 0) yield Buffer.concat(begun);
+  if (partial.length > 0) yield Buffer.concat(partial);
 }

@@ -11,7 +11,7 @@ const inlineBytesMax = 3_000_000;
 /** Longer contents wait in a temporary file. */
 const heldBytesMax = 16_000_000;
 
-export class RestoredContents {
+export class RestoreAttachmentSpool {
   length = 0;
   #held: Buffer[] = [];
   #heldBytes = 0;
@@ -35,7 +35,7 @@ export class RestoredContents {
   }
 
   /** A Blob can be read until {@link discard}. */
-  async whole(): Promise<Buffer | Blob> {
+  async toBufferOrBlob(): Promise<Buffer | Blob> {
     if (this.#directory !== undefined)
       return new Blob([await openAsBlob(join(this.#directory, 'contents')), ...this.#held]);
     return this.#heldBytes > inlineBytesMax ? new Blob(this.#held) : Buffer.concat(this.#held);

@@ -1,48 +1,48 @@
 /** Refuses a restore before it writes anything: for a damaged file, or for a wish that the backup or the cluster cannot fulfil. */
 
-import { call } from '../../admin/database-calls.ts';
-import type { RunningNode } from '../../admin/running-node.ts';
+import { requestJsonWithRetry } from '../../admin/database-calls.ts';
+import type { RunningNodeClient } from '../../admin/running-node.ts';
 import { OptionsError } from '../../config/config.ts';
-import { templatesDatabase } from '../../database/databases.ts';
-import { nearest } from '../../errors/nearest-name.ts';
-import type { Overview } from '../../overview/core/overview.ts';
+import { templatesDatabaseName } from '../../database/databases.ts';
+import { findMostSimilarName } from '../../errors/nearest-name.ts';
+import type { ClusterOverview } from '../../overview/core/overview.ts';
 import { formatCount } from '../../reporting/counts.ts';
-import { userTemplate } from '../../sharing/names.ts';
-import { linesIn } from '../format/file.ts';
-import type { BackupGaps } from '../format/gaps.ts';
-import { type BackupLine, type DatabaseSettings, parseLine } from '../format/lines.ts';
-import type { Wish } from './options.ts';
-import { requireNoMerges, requireUserTemplate } from './templates.ts';
+import { perUserTemplateName } from '../../sharing/names.ts';
+import { readBackupFileLines } from '../format/file.ts';
+import type { BackupGapTracker } from '../format/gaps.ts';
+import { type BackupDatabaseHeader, type BackupLine, parseBackupLine } from '../format/lines.ts';
+import type { RestoreOptions } from './options.ts';
+import { requireNonMergingRestoreTarget, requireUserTemplateRestored } from './templates.ts';
 
-const namesShownMax = 20;
+const listedNamesMax = 20;
 
 /** Reads the whole file. @returns the databases to restore @throws OptionsError */
-export async function checkRestore(
+export async function checkRestorePreconditions(
   path: string,
-  node: RunningNode,
-  { as, database, ids, progress, replaces, rightsReport, withReplications }: Wish,
-  gaps: BackupGaps,
+  node: RunningNodeClient,
+  { as, database, ids, progress, replaces, rightsReport, withReplications }: RestoreOptions,
+  gaps: BackupGapTracker,
 ): Promise<string[]> {
   const names: string[] = [];
   const unseen = new Set(ids);
   let documents = 0;
-  let chosen: DatabaseSettings | undefined;
+  let chosen: BackupDatabaseHeader | undefined;
   let hasUserFunction = false;
   let lastLiveId: string | undefined;
   let conflictId: string | undefined;
-  for await (const line of linesIn(path)) {
-    gaps.take(line);
+  for await (const line of readBackupFileLines(path)) {
+    gaps.addLine(line);
     if (line.kind === 'database') {
-      const settings = parseLine<DatabaseSettings>(line);
+      const settings = parseBackupLine<BackupDatabaseHeader>(line);
       const { database: name, security } = settings;
       if (name === database) chosen = settings;
       names.push(name);
-      if (security !== undefined) rightsReport.noteBackedUp(name, security);
+      if (security !== undefined) rightsReport.recordBackupSecurity(name, security);
     }
     if (line.kind !== 'doc') continue;
-    if (names.at(-1) === templatesDatabase) {
+    if (names.at(-1) === templatesDatabaseName) {
       const doc = leafIn(line);
-      hasUserFunction ||= doc._id === `_design/${userTemplate}` && doc.validate_doc_update !== undefined;
+      hasUserFunction ||= doc._id === `_design/${perUserTemplateName}` && doc.validate_doc_update !== undefined;
     }
     if ((unseen.size > 0 || as !== undefined) && names.at(-1) === database) {
       const { _deleted, _id } = leafIn(line);
@@ -57,13 +57,14 @@ export async function checkRestore(
     if (documents % 10_000 === 0) progress.show(`Checking the backup: ${formatCount(documents)} documents`);
   }
   if (database === undefined) return names.filter((name) => name !== '_replicator' || withReplications);
-  const [lack] = gaps.lacks(database);
-  if (lack !== undefined && (!names.includes(database) || unseen.size > 0 || replaces))
-    throw new OptionsError(`The backup lacks ${lack}`);
+  const [missing] = gaps.lacks(database);
+  if (missing !== undefined && (!names.includes(database) || unseen.size > 0 || replaces))
+    throw new OptionsError(`The backup lacks ${missing}`);
   if (chosen === undefined) throw noSuchDatabase(database, names);
   if (replaces) await requireUpgraded(node);
-  if (hasUserFunction) await requireUserTemplate(node, chosen, as ?? database);
-  if (conflictId !== undefined && !replaces) await requireNoMerges(node, chosen, as ?? database, conflictId);
+  if (hasUserFunction) await requireUserTemplateRestored(node, chosen, as ?? database);
+  if (conflictId !== undefined && !replaces)
+    await requireNonMergingRestoreTarget(node, chosen, as ?? database, conflictId);
   if (unseen.size === 0) return names.filter((name) => name === database);
   const quoted = [...unseen].map((id) => JSON.stringify(id)).join(', ');
   throw new OptionsError(
@@ -72,16 +73,16 @@ export async function checkRestore(
 }
 
 /** A node before 0.5.0 would let devices clear their copies, and would take no documents after the deletion. @throws OptionsError */
-async function requireUpgraded(node: RunningNode): Promise<void> {
-  const { nodes } = await call<Overview>(node, 'GET', '/_cluster/overview');
+async function requireUpgraded(node: RunningNodeClient): Promise<void> {
+  const { nodes } = await requestJsonWithRetry<ClusterOverview>(node, 'GET', '/_cluster/overview');
   const older = nodes.filter(({ cluster }) => /^0\.[0-4]\./.test(cluster?.version ?? '')).map(({ name }) => name);
   if (older.length > 0) throw new OptionsError(`--replace needs 0.5.0 on all nodes: upgrade ${older.join(', ')}.`);
 }
 
 function noSuchDatabase(wanted: string, names: readonly string[]): OptionsError {
   const missing = `The backup has no database ${wanted}`;
-  if (names.length <= namesShownMax) return new OptionsError(`${missing}; there are ${names.join(', ')}.`);
-  const near = nearest(wanted, names);
+  if (names.length <= listedNamesMax) return new OptionsError(`${missing}; there are ${names.join(', ')}.`);
+  const near = findMostSimilarName(wanted, names);
   const end = near === undefined ? '.' : `: did you mean ${near}?`;
   return new OptionsError(`${missing} among its ${formatCount(names.length)}${end}`);
 }
@@ -93,5 +94,5 @@ interface Leaf {
 }
 
 function leafIn(line: BackupLine): Leaf {
-  return parseLine<{ readonly doc: Leaf }>(line).doc;
+  return parseBackupLine<{ readonly doc: Leaf }>(line).doc;
 }

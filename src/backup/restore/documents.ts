@@ -10,13 +10,21 @@
  *     1-z, written anew           2-b after 1-a       conflict    both are kept, and one of them is shown
  */
 
-import { call } from '../../admin/database-calls.ts';
-import type { RunningNode } from '../../admin/running-node.ts';
+import { requestJsonWithRetry } from '../../admin/database-calls.ts';
+import type { RunningNodeClient } from '../../admin/running-node.ts';
 
-export type Fate = 'restored' | 'unchanged' | 'newer' | 'deleted' | 'revived' | 'overwritten' | 'conflict' | 'refused';
-export type Fates = Map<Fate, number>;
+export type DocumentRestoreOutcome =
+  | 'restored'
+  | 'unchanged'
+  | 'newer'
+  | 'deleted'
+  | 'revived'
+  | 'overwritten'
+  | 'conflict'
+  | 'refused';
+export type RestoreOutcomeCounts = Map<DocumentRestoreOutcome, number>;
 
-export interface BackedUpAttachment {
+export interface BackupAttachmentMetadata {
   readonly name: string;
   readonly content_type: string;
   readonly revpos: number;
@@ -25,14 +33,14 @@ export interface BackedUpAttachment {
 }
 
 /** The line before a leaf. */
-export interface LeafDetails {
-  readonly attachments: readonly BackedUpAttachment[];
+export interface BackupLeafMetadata {
+  readonly attachments: readonly BackupAttachmentMetadata[];
   /** The author and the time of the leaf, and its part in merges. Only nodes read it. */
   readonly origin?: object | undefined;
 }
 
 /** One leaf of a document. */
-export interface BackedUpDocument extends LeafDetails {
+export interface BackupLeafRevision extends BackupLeafMetadata {
   readonly id: string;
   readonly revision: string;
   readonly deleted: boolean;
@@ -49,15 +57,15 @@ interface Winner {
   readonly deleted: boolean;
 }
 
-const underscoreMembers =
+const underscoreFields =
   /^\{"_id":("(?:[^"\\]|\\.)*"),"_rev":"[^"]*"(?:,"_deleted":true)?,"_revisions":\{"start":\d+,"ids":\[[^\]]*\]\}/;
 
 /** @param previousId the id of the leaf before this one */
-export function readBackedUp(
+export function parseBackupLeafRevision(
   text: string,
-  { attachments, origin }: LeafDetails,
+  { attachments, origin }: BackupLeafMetadata,
   previousId: string | undefined,
-): BackedUpDocument {
+): BackupLeafRevision {
   const { _deleted, _id, _rev, _revisions } = JSON.parse(text) as {
     readonly _id: string;
     readonly _rev: string;
@@ -78,41 +86,46 @@ export function readBackedUp(
 }
 
 /** The same content as an edit of the revision `base`. @param base undefined: the database has forgotten the document */
-export function asEdit({ text }: BackedUpDocument, base: string | undefined): string {
-  return text.replace(underscoreMembers, (_, id: string) => `{"_id":${id}${base ? `,"_rev":"${base}"` : ''}`);
+export function backupLeafAsEdit({ text }: BackupLeafRevision, base: string | undefined): string {
+  return text.replace(underscoreFields, (_, id: string) => `{"_id":${id}${base ? `,"_rev":"${base}"` : ''}`);
 }
 
-export interface Judged {
-  readonly fate: Fate;
+export interface PredictedRestoreOutcome {
+  readonly outcome: DocumentRestoreOutcome;
   /** The revision that the database shows; undefined when there is none. */
   readonly present: string | undefined;
 }
 
 /** The fates that these documents will have, in the same order. */
-export async function judge(
-  node: RunningNode,
+export async function predictRestoreOutcomes(
+  node: RunningNodeClient,
   path: string,
-  documents: readonly BackedUpDocument[],
-): Promise<readonly Judged[]> {
-  const asked = new Map<string, string[]>();
-  for (const { id, revision } of documents) asked.set(id, [...(asked.get(id) ?? []), revision]);
+  documents: readonly BackupLeafRevision[],
+): Promise<readonly PredictedRestoreOutcome[]> {
+  const revisionsById = new Map<string, string[]>();
+  for (const { id, revision } of documents) revisionsById.set(id, [...(revisionsById.get(id) ?? []), revision]);
   type Difference = Readonly<Record<string, { readonly missing: readonly string[] }>>;
-  const difference = await call<Difference>(node, 'POST', `${path}/_revs_diff`, Object.fromEntries(asked));
+  const difference = await requestJsonWithRetry<Difference>(
+    node,
+    'POST',
+    `${path}/_revs_diff`,
+    Object.fromEntries(revisionsById),
+  );
   // An id such as `constructor` would find a member of every object.
-  const lacking = new Map(Object.entries(difference));
-  const winners = await winnersOf(node, path, [...asked.keys()]);
+  const missingById = new Map(Object.entries(difference));
+  const winners = await winnersOf(node, path, [...revisionsById.keys()]);
   return documents.map((document) => {
     const winner = winners.get(document.id);
-    const isMissing = lacking.get(document.id)?.missing.includes(document.revision) === true;
-    return { fate: fateOf(document, winner, isMissing), present: winner?.revision };
+    const isMissing = missingById.get(document.id)?.missing.includes(document.revision) === true;
+    return { outcome: outcomeOf(document, winner, isMissing), present: winner?.revision };
   });
 }
 
-function fateOf(
-  { deleted, isWinner, path, revision }: BackedUpDocument,
+function outcomeOf(
+  { deleted, isWinner, path, revision }: BackupLeafRevision,
   winner: Winner | undefined,
   isMissing: boolean,
-): Fate {
+): DocumentRestoreOutcome {
   if (winner === undefined && isMissing) return 'restored';
   // The database knows the revision and shows no document: it has forgotten the deletion, but keeps a grave.
   if (winner === undefined) return isWinner && !deleted ? 'deleted' : 'unchanged';
@@ -122,11 +135,11 @@ function fateOf(
 }
 
 async function winnersOf(
-  node: RunningNode,
+  node: RunningNodeClient,
   path: string,
   keys: readonly string[],
 ): Promise<ReadonlyMap<string, Winner>> {
-  const { rows } = await call<{
+  const { rows } = await requestJsonWithRetry<{
     readonly rows: readonly {
       readonly id?: string;
       readonly value?: { readonly rev: string; readonly deleted?: boolean } | null;

@@ -1,46 +1,46 @@
 /** Keeps the notes by which a cluster knows that a restore has not ended; see database/unfinished-restores.ts. */
 
 import { isDeepStrictEqual } from 'node:util';
-import { call, securityOf, unlessMissing } from '../../admin/database-calls.ts';
-import type { RunningNode } from '../../admin/running-node.ts';
-import { documentPath } from '../../client/paths.ts';
-import { templatesDatabase } from '../../database/databases.ts';
+import { fetchDatabaseSecurity, ignoreNotFound, requestJsonWithRetry } from '../../admin/database-calls.ts';
+import type { RunningNodeClient } from '../../admin/running-node.ts';
+import { documentUrlPath } from '../../client/paths.ts';
+import { templatesDatabaseName } from '../../database/databases.ts';
 import type { SecurityObject } from '../../database/model.ts';
-import { restoreNotePrefix, restoreNoteRange } from '../../database/unfinished-restores.ts';
+import { restoreJournalIdPrefix, restoreJournalIdRange } from '../../database/unfinished-restores.ts';
 import { formatCount } from '../../reporting/counts.ts';
-import type { Progress } from '../../reporting/progress.ts';
-import { eachSideBySide } from '../../runtime/side-by-side.ts';
-import { replacementsId } from '../../sharing/replacements.ts';
+import type { CliProgressReporter } from '../../reporting/progress.ts';
+import { forEachConcurrently } from '../../runtime/side-by-side.ts';
+import { restoreReplacementsDocumentId } from '../../sharing/replacements.ts';
 
 const writesAtOnce = 32;
-const replacementsPath = `/${templatesDatabase}/${replacementsId}`;
+const replacementsPath = `/${templatesDatabaseName}/${restoreReplacementsDocumentId}`;
 
-interface Note {
+interface JournalRecord {
   readonly security?: SecurityObject | undefined;
 }
 
 /** A cluster whose `_users` was deleted keeps no notes. */
-export class RestoreNotes {
-  readonly #node: RunningNode;
-  readonly #earlier: ReadonlyMap<string, Note>;
+export class RestoreJournal {
+  readonly #node: RunningNodeClient;
+  readonly #earlier: ReadonlyMap<string, JournalRecord>;
   #replacementWrites: Promise<unknown> = Promise.resolve();
 
-  private constructor(node: RunningNode, earlier: ReadonlyMap<string, Note>) {
+  private constructor(node: RunningNodeClient, earlier: ReadonlyMap<string, JournalRecord>) {
     this.#node = node;
     this.#earlier = earlier;
   }
 
-  static async read(node: RunningNode): Promise<RestoreNotes> {
+  static async read(node: RunningNodeClient): Promise<RestoreJournal> {
     // A node catches up with the leader before it gives an admin a `_security`, so the list has all notes.
-    if ((await securityOf(node, '_users')) === undefined) return new RestoreNotes(node, new Map());
+    if ((await fetchDatabaseSecurity(node, '_users')) === undefined) return new RestoreJournal(node, new Map());
     const query = new URLSearchParams({
-      startkey: JSON.stringify(restoreNoteRange.startKey),
-      endkey: JSON.stringify(restoreNoteRange.endKey),
+      startkey: JSON.stringify(restoreJournalIdRange.startKey),
+      endkey: JSON.stringify(restoreJournalIdRange.endKey),
       include_docs: 'true',
     });
-    type Listed = { readonly rows: readonly { readonly id: string; readonly doc: Note }[] };
-    const { rows } = await call<Listed>(node, 'GET', `/_users/_local_docs?${query}`);
-    return new RestoreNotes(node, new Map(rows.map(({ doc, id }) => [id.slice(restoreNotePrefix.length), doc])));
+    type Listed = { readonly rows: readonly { readonly id: string; readonly doc: JournalRecord }[] };
+    const { rows } = await requestJsonWithRetry<Listed>(node, 'GET', `/_users/_local_docs?${query}`);
+    return new RestoreJournal(node, new Map(rows.map(({ doc, id }) => [id.slice(restoreJournalIdPrefix.length), doc])));
   }
 
   /** The databases that earlier restores have left unfinished. */
@@ -53,13 +53,13 @@ export class RestoreNotes {
     return this.#earlier.get(database)?.security;
   }
 
-  begin(databases: readonly string[], progress: Progress): Promise<void> {
-    const unnoted = databases.filter((database) => !this.#earlier.has(database));
-    let noted = 0;
-    return eachSideBySide(unnoted, writesAtOnce, async (database) => {
+  begin(databases: readonly string[], progress: CliProgressReporter): Promise<void> {
+    const unrecorded = databases.filter((database) => !this.#earlier.has(database));
+    let recorded = 0;
+    return forEachConcurrently(unrecorded, writesAtOnce, async (database) => {
       await this.#send('PUT', database, {});
-      noted += 1;
-      if (noted % 1_000 === 0) progress.show(`Preparing the restore: ${formatCount(noted)} databases`);
+      recorded += 1;
+      if (recorded % 1_000 === 0) progress.show(`Preparing the restore: ${formatCount(recorded)} databases`);
     });
   }
 
@@ -72,12 +72,12 @@ export class RestoreNotes {
   }
 
   /** Lists a shared database as being replaced, with its rights; undefined ends that. See sharing/replacements.ts. */
-  async noteReplacement(database: string, security: SecurityObject | undefined): Promise<void> {
+  async recordReplacement(database: string, security: SecurityObject | undefined): Promise<void> {
     if ((await this.#changedReplacements(database, security)) === undefined) return;
     // One local document lists all databases, and its last write wins. So each change reads what the one before has written.
     this.#replacementWrites = this.#replacementWrites.then(async () => {
       const changed = await this.#changedReplacements(database, security);
-      if (changed !== undefined) await call(this.#node, 'PUT', replacementsPath, changed);
+      if (changed !== undefined) await requestJsonWithRetry(this.#node, 'PUT', replacementsPath, changed);
     });
     await this.#replacementWrites;
   }
@@ -85,14 +85,16 @@ export class RestoreNotes {
   /** Undefined when there is nothing to write. Without `_templates` no device removes a database. */
   async #changedReplacements(database: string, security: SecurityObject | undefined) {
     // The request for a `_security` also makes the node catch up with the leader.
-    if ((await securityOf(this.#node, templatesDatabase)) === undefined) return undefined;
-    type Noted = { readonly databases: Readonly<Record<string, SecurityObject>> };
-    const noted = await unlessMissing(call<Noted>(this.#node, 'GET', replacementsPath));
-    if (isDeepStrictEqual(noted?.databases[database], security)) return undefined;
-    return { ...noted, databases: { ...noted?.databases, [database]: security } };
+    if ((await fetchDatabaseSecurity(this.#node, templatesDatabaseName)) === undefined) return undefined;
+    type Replacements = { readonly databases: Readonly<Record<string, SecurityObject>> };
+    const recorded = await ignoreNotFound(requestJsonWithRetry<Replacements>(this.#node, 'GET', replacementsPath));
+    if (isDeepStrictEqual(recorded?.databases[database], security)) return undefined;
+    return { ...recorded, databases: { ...recorded?.databases, [database]: security } };
   }
 
-  async #send(method: 'PUT' | 'DELETE', database: string, note?: Note): Promise<void> {
-    await unlessMissing(call(this.#node, method, `/_users/${documentPath(restoreNotePrefix + database)}`, note));
+  async #send(method: 'PUT' | 'DELETE', database: string, record?: JournalRecord): Promise<void> {
+    await ignoreNotFound(
+      requestJsonWithRetry(this.#node, method, `/_users/${documentUrlPath(restoreJournalIdPrefix + database)}`, record),
+    );
   }
 }

@@ -1,9 +1,9 @@
 /** The options of one restore, which its check and each of its databases read. */
 
-import type { Progress } from '../../reporting/progress.ts';
-import type { RightsReport } from './rights-report.ts';
+import type { CliProgressReporter } from '../../reporting/progress.ts';
+import type { RestoreRightsReport } from './rights-report.ts';
 
-export interface Wish {
+export interface RestoreOptions {
   /** Undefined: all databases. */
   readonly database: string | undefined;
   /** The name that this one database gets. */
@@ -18,6 +18,6 @@ export interface Wish {
   readonly replaces: boolean;
   readonly withReplications: boolean;
   /** The restore adds to it as it goes, so that the caller has the rights of an interrupted one too. */
-  readonly rightsReport: RightsReport;
-  readonly progress: Progress;
+  readonly rightsReport: RestoreRightsReport;
+  readonly progress: CliProgressReporter;
 }

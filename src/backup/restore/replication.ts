@@ -1,28 +1,28 @@
 /** Creates a database of a restore with the replication settings of the backup, as far as this cluster takes them. */
 
 import { isDeepStrictEqual } from 'node:util';
-import { call, pathOf } from '../../admin/database-calls.ts';
-import { type RunningNode, RunningNodeError, unlessRefused } from '../../admin/running-node.ts';
-import { withOwnerMore } from '../../leaderless/core/changing-owners.ts';
+import { encodeDatabaseUrlPath, requestJsonWithRetry } from '../../admin/database-calls.ts';
+import { ignoreErrorStatuses, type RunningNodeClient, RunningNodeError } from '../../admin/running-node.ts';
+import { quorumsAfterAddingOwner } from '../../leaderless/core/changing-owners.ts';
 import type { LeaderlessSettings } from '../../leaderless/core/leaderless-settings.ts';
-import { replicasDefault } from '../../leaderless/core/presets.ts';
-import type { ShownCluster } from '../../overview/core/status-answers.ts';
-import type { DatabaseSettings, Replication } from '../format/lines.ts';
+import { defaultReplicationFactor } from '../../leaderless/core/presets.ts';
+import type { ClusterStatusResponse } from '../../overview/core/status-answers.ts';
+import type { BackupDatabaseHeader, BackupReplicationSettings } from '../format/lines.ts';
 
 const timeoutMs = 10_000;
 
 type Counts = Pick<LeaderlessSettings, 'n' | 'r' | 'w' | 'pr' | 'pw'>;
 
 /** A restore into a larger cluster is a way of growing, so the counts are those that the database would have after growing in place. */
-export async function grownReplication(
-  node: RunningNode,
-  { n_wanted: wanted = replicasDefault, replication = {} }: DatabaseSettings,
-): Promise<Replication> {
+export async function growReplicaCountsForRestore(
+  node: RunningNodeClient,
+  { n_wanted: wanted = defaultReplicationFactor, replication = {} }: BackupDatabaseHeader,
+): Promise<BackupReplicationSettings> {
   if (typeof replication.n !== 'number' || replication.n >= wanted) return replication;
-  const { nodes } = await call<ShownCluster>(node, 'GET', '/_cluster?limit=0');
+  const { nodes } = await requestJsonWithRetry<ClusterStatusResponse>(node, 'GET', '/_cluster?limit=0');
   const voters = nodes.filter(({ kind }) => kind === 'voter').length;
-  let grown = replication as Replication & Counts;
-  while (grown.n < Math.min(wanted, voters)) grown = withOwnerMore(grown);
+  let grown = replication as BackupReplicationSettings & Counts;
+  while (grown.n < Math.min(wanted, voters)) grown = quorumsAfterAddingOwner(grown);
   return grown;
 }
 
@@ -31,18 +31,22 @@ export async function grownReplication(
  * counts. The resolver always stays, because its marks would be lost without it.
  * @returns in `lacks`, a sentence about the settings that were refused
  */
-export async function create(node: RunningNode, name: string, { owners: _, ...wished }: Replication) {
-  const { n, pr, pw, r, w, ...uncounted } = wished;
-  const { resolver, strategy } = wished;
-  const attempts: readonly (readonly [Replication, string?])[] = [
-    [wished],
-    ...(n === undefined ? [] : [[uncounted, 'It has the usual numbers of replicas'] as const]),
+export async function createDatabaseForRestore(
+  node: RunningNodeClient,
+  name: string,
+  { owners: _, ...desired }: BackupReplicationSettings,
+) {
+  const { n, pr, pw, r, w, ...withoutCounts } = desired;
+  const { resolver, strategy } = desired;
+  const attempts: readonly (readonly [BackupReplicationSettings, string?])[] = [
+    [desired],
+    ...(n === undefined ? [] : [[withoutCounts, 'It has the usual numbers of replicas'] as const]),
     [{ strategy, resolver }, `It has its resolver, and otherwise the usual settings of ${String(strategy)} databases`],
   ];
   let refusal: RunningNodeError | undefined;
   for (const [replication, what] of attempts) {
     try {
-      await call(node, 'PUT', pathOf(name), { replication });
+      await requestJsonWithRetry(node, 'PUT', encodeDatabaseUrlPath(name), { replication });
       return { isNew: true, lacks: what && `${what}: ${refusal?.message}` };
     } catch (error) {
       if (!(error instanceof RunningNodeError)) throw error;
@@ -55,17 +59,20 @@ export async function create(node: RunningNode, name: string, { owners: _, ...wi
 }
 
 /** Describes the settings that a replacement changes. Undefined when there are none, or when the database cannot be asked. */
-export async function changedSettings(
-  node: RunningNode,
+export async function describeReplicationChanges(
+  node: RunningNodeClient,
   path: string,
-  wished: Replication,
+  desired: BackupReplicationSettings,
 ): Promise<string | undefined> {
   // A replacement is also the remedy for a database that is missing, or whose owners are.
-  const present = await unlessRefused([404, 503], node.json<Replication>('GET', `${path}/_replication`, { timeoutMs }));
+  const present = await ignoreErrorStatuses(
+    [404, 503],
+    node.json<BackupReplicationSettings>('GET', `${path}/_replication`, { timeoutMs }),
+  );
   if (present === undefined) return undefined;
-  const names = present.strategy === wished.strategy ? Object.keys(wished) : ['strategy'];
+  const names = present.strategy === desired.strategy ? Object.keys(desired) : ['strategy'];
   const changes = names
-    .filter((name) => name !== 'owners' && !isDeepStrictEqual(present[name], wished[name]))
-    .map((name) => `${name} ${JSON.stringify(wished[name])} in place of ${JSON.stringify(present[name])}`);
+    .filter((name) => name !== 'owners' && !isDeepStrictEqual(present[name], desired[name]))
+    .map((name) => `${name} ${JSON.stringify(desired[name])} in place of ${JSON.stringify(present[name])}`);
   return changes.length === 0 ? undefined : changes.join(', ');
 }

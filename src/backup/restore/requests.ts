@@ -4,26 +4,26 @@
  */
 
 import { randomUUID } from 'node:crypto';
-import { callMsMax } from '../../admin/database-calls.ts';
-import { patiently, type RunningNode, RunningNodeError } from '../../admin/running-node.ts';
-import { type Halving, sendInHalves } from '../../files/halving.ts';
-import type { BackedUpAttachment } from './documents.ts';
+import { adminRequestTimeoutMs } from '../../admin/database-calls.ts';
+import { type RunningNodeClient, RunningNodeError, retryWhileUnavailable } from '../../admin/running-node.ts';
+import { type BatchBisectionOptions, sendBisectingOnRefusal } from '../../files/halving.ts';
+import type { BackupAttachmentMetadata } from './documents.ts';
 
 const pieceBytesMax = 4_194_304;
 /** When not even so few bytes arrive, the size is not the cause. */
 const pieceBytesMin = 1_024;
 
-export interface SentDocument {
+export interface RestorePayloadDocument {
   /** The document as JSON, without its attachments. */
   readonly text: string;
   readonly origin?: object | undefined;
-  readonly attachments: readonly BackedUpAttachment[];
+  readonly attachments: readonly BackupAttachmentMetadata[];
   /** The contents of the attachments, one after the other. A Blob is too long to go into JSON. */
   readonly contents: Buffer | Blob;
 }
 
 /** Why a document was refused; undefined when it is stored. */
-export type Refusal = string | undefined;
+export type RestoreRefusalReason = string | undefined;
 
 interface RefusedRow {
   readonly place: number;
@@ -31,25 +31,28 @@ interface RefusedRow {
   readonly reason: string;
 }
 
-export class RestoreRequests {
-  readonly #node: RunningNode;
+export class RestoreRequestSender {
+  readonly #node: RunningNodeClient;
   readonly #path: string;
   #pieceBytes = pieceBytesMax;
 
   /** @param path that of the database */
-  constructor(node: RunningNode, path: string) {
+  constructor(node: RunningNodeClient, path: string) {
     this.#node = node;
     this.#path = path;
   }
 
   /** Gives one outcome for each document. A document with a Blob has to come alone. */
-  write(documents: readonly SentDocument[], kind: 'revisions' | 'edits'): Promise<readonly Refusal[]> {
-    return this.inHalves(documents, {
+  write(
+    documents: readonly RestorePayloadDocument[],
+    kind: 'revisions' | 'edits',
+  ): Promise<readonly RestoreRefusalReason[]> {
+    return this.sendInHalves(documents, {
       send: (some) =>
         this.#post(some, some[0]!.contents instanceof Blob ? multipart(some[0]!, kind) : inline(some, kind)),
-      alone: (document) =>
-        this.#inPieces(document, kind).catch(async (error: unknown) => {
-          if (!(await this.#isOfContent(error))) throw error;
+      onRowRefused: (document) =>
+        this.#sendInPieces(document, kind).catch(async (error: unknown) => {
+          if (!(await this.#isCausedByContent(error))) throw error;
           return [`It does not arrive, not even in pieces: ${(error as Error).message}`];
         }),
     });
@@ -60,22 +63,25 @@ export class RestoreRequests {
     await this.#post([], inline([], 'revisions'));
   }
 
-  inHalves<Row, Result>(
+  sendInHalves<Row, Result>(
     rows: readonly Row[],
-    ways: Omit<Halving<Row, Result>, 'isOfRows'>,
+    handlers: Omit<BatchBisectionOptions<Row, Result>, 'isCausedByRows'>,
   ): Promise<readonly Result[]> {
-    return sendInHalves(rows, { ...ways, isOfRows: (error) => this.#isOfContent(error) });
+    return sendBisectingOnRefusal(rows, { ...handlers, isCausedByRows: (error) => this.#isCausedByContent(error) });
   }
 
   /** A request without an answer was too long if an empty one gets an answer. @throws RunningNodeError when the node is gone */
-  async #isOfContent(error: unknown): Promise<boolean> {
+  async #isCausedByContent(error: unknown): Promise<boolean> {
     if (!(error instanceof RunningNodeError)) return false;
     if (error.status !== undefined) return error.status === 400 || error.status === 413;
     await this.probe();
     return true;
   }
 
-  async #inPieces(document: SentDocument, kind: 'revisions' | 'edits'): Promise<readonly Refusal[]> {
+  async #sendInPieces(
+    document: RestorePayloadDocument,
+    kind: 'revisions' | 'edits',
+  ): Promise<readonly RestoreRefusalReason[]> {
     const contents: [string, readonly string[]][] = [];
     for (const [at, content] of contentsOf(document).entries())
       contents.push([document.attachments[at]!.name, await this.#putPieces(content)]);
@@ -92,33 +98,35 @@ export class RestoreRequests {
         pieces.push((await this.#call<{ readonly piece: string }>('PUT', piece)).piece);
         at += piece.size;
       } catch (error) {
-        if (piece.size <= pieceBytesMin || !(await this.#isOfContent(error))) throw error;
+        if (piece.size <= pieceBytesMin || !(await this.#isCausedByContent(error))) throw error;
         this.#pieceBytes = Math.max(pieceBytesMin, piece.size >> 1);
       }
     }
     return pieces;
   }
 
-  async #post(documents: readonly SentDocument[], content: Blob): Promise<readonly Refusal[]> {
+  async #post(documents: readonly RestorePayloadDocument[], content: Blob): Promise<readonly RestoreRefusalReason[]> {
     const rows = await this.#call<readonly RefusedRow[]>('POST', content);
     const refusals = new Map(rows.map(({ error, place, reason }) => [place, `${error}: ${reason}`]));
     return documents.map((_, place) => refusals.get(place));
   }
 
   /** Repeating is safe, because joining revisions twice changes nothing. */
-  async #call<Answer>(method: 'PUT' | 'POST', content: Blob): Promise<Answer> {
+  async #call<Result>(method: 'PUT' | 'POST', content: Blob): Promise<Result> {
     // A slow line needs a millisecond for a hundred bytes.
-    const timeoutMs = callMsMax + Math.ceil(content.size / 100);
+    const timeoutMs = adminRequestTimeoutMs + Math.ceil(content.size / 100);
     try {
-      return await patiently(() => this.#node.json<Answer>(method, `${this.#path}/_restore`, { content, timeoutMs }));
+      return await retryWhileUnavailable(() =>
+        this.#node.json<Result>(method, `${this.#path}/_restore`, { content, timeoutMs }),
+      );
     } catch (error) {
-      throw error instanceof RunningNodeError && error.status === 405 ? olderRelease(error) : error;
+      throw error instanceof RunningNodeError && error.status === 405 ? olderReleaseError(error) : error;
     }
   }
 }
 
 /** Such a node would let its rules refuse documents, and would drop their authors and times. */
-function olderRelease({ answer }: RunningNodeError): RunningNodeError {
+function olderReleaseError({ answer }: RunningNodeError): RunningNodeError {
   return new RunningNodeError(
     'The node that takes these documents runs a release before 0.5.0, which cannot restore them whole. Upgrade all nodes, or use "tercet restore" of that release.',
     answer,
@@ -126,18 +134,22 @@ function olderRelease({ answer }: RunningNodeError): RunningNodeError {
 }
 
 /** How an attachment names its content. @param start the place of the content among those of its document */
-type ContentMember = (document: SentDocument, attachment: BackedUpAttachment, start: number) => object;
+type AttachmentContentFields = (
+  document: RestorePayloadDocument,
+  attachment: BackupAttachmentMetadata,
+  start: number,
+) => object;
 
-const follows: ContentMember = (_, { length }) => ({ length, follows: true });
+const follows: AttachmentContentFields = (_, { length }) => ({ length, follows: true });
 
-function inline(documents: readonly SentDocument[], kind: 'revisions' | 'edits'): Blob {
-  const data: ContentMember = ({ contents }, { length }, start) => ({
+function inline(documents: readonly RestorePayloadDocument[], kind: 'revisions' | 'edits'): Blob {
+  const data: AttachmentContentFields = ({ contents }, { length }, start) => ({
     data: (contents as Buffer).toString('base64', start, start + length),
   });
   return asJson(requestText(documents, kind, data));
 }
 
-function multipart(document: SentDocument, kind: 'revisions' | 'edits'): Blob {
+function multipart(document: RestorePayloadDocument, kind: 'revisions' | 'edits'): Blob {
   const boundary = randomUUID();
   return new Blob(
     [
@@ -153,7 +165,7 @@ function asJson(text: string): Blob {
   return new Blob([text], { type: 'application/json' });
 }
 
-function contentsOf({ attachments, contents }: SentDocument): readonly Blob[] {
+function contentsOf({ attachments, contents }: RestorePayloadDocument): readonly Blob[] {
   const all = new Blob([contents]);
   let end = 0;
   return attachments.map(({ length }) => {
@@ -163,26 +175,26 @@ function contentsOf({ attachments, contents }: SentDocument): readonly Blob[] {
 }
 
 function requestText(
-  documents: readonly SentDocument[],
+  documents: readonly RestorePayloadDocument[],
   kind: 'revisions' | 'edits',
-  contentMember: ContentMember,
+  contentFields: AttachmentContentFields,
   contents?: object,
 ): string {
   const others = { new_edits: kind === 'edits', origins: documents.map(({ origin }) => origin), contents };
-  const docs = documents.map((document) => documentText(document, contentMember));
+  const docs = documents.map((document) => documentText(document, contentFields));
   return `{"docs":[${docs.join(',')}],${JSON.stringify(others).slice(1)}`;
 }
 
 /** Builds JSON text, because a JavaScript object would put names like `10` first. */
-function documentText(document: SentDocument, contentMember: ContentMember): string {
+function documentText(document: RestorePayloadDocument, contentFields: AttachmentContentFields): string {
   const { attachments, text } = document;
   if (attachments.length === 0) return text;
   let end = 0;
-  const members = attachments.map((attachment) => {
+  const fields = attachments.map((attachment) => {
     const { content_type, length, name, revpos } = attachment;
     end += length;
-    const value = { content_type, revpos, ...contentMember(document, attachment, end - length) };
+    const value = { content_type, revpos, ...contentFields(document, attachment, end - length) };
     return `${JSON.stringify(name)}:${JSON.stringify(value)}`;
   });
-  return `{"_attachments":{${members.join(',')}},${text.slice(1)}`;
+  return `{"_attachments":{${fields.join(',')}},${text.slice(1)}`;
 }

@@ -1,12 +1,12 @@
 /** Collects the rights and accounts that a restore has touched, so that the caller can tell the operator who has access. */
 
-import { rightsIn } from '../../access/database-security.ts';
-import { userIdPrefix } from '../../access/user-documents.ts';
-import { securityOf } from '../../admin/database-calls.ts';
-import type { RunningNode } from '../../admin/running-node.ts';
+import { listGrantedRights } from '../../access/database-security.ts';
+import { userDocumentIdPrefix } from '../../access/user-documents.ts';
+import { fetchDatabaseSecurity } from '../../admin/database-calls.ts';
+import type { RunningNodeClient } from '../../admin/running-node.ts';
 import type { SecurityObject } from '../../database/model.ts';
-import type { Fate } from './documents.ts';
-import type { RightsOutcome } from './rights.ts';
+import type { DocumentRestoreOutcome } from './documents.ts';
+import type { RestoredRightsOutcome } from './rights.ts';
 
 /** A database of the backup that is not in the cluster, with those of its people whose accounts have come back. */
 interface MissingDatabase {
@@ -15,34 +15,35 @@ interface MissingDatabase {
   readonly people: readonly string[];
 }
 
-export class RightsReport {
-  readonly databases: (RightsOutcome | MissingDatabase)[] = [];
+export class RestoreRightsReport {
+  readonly databases: (RestoredRightsOutcome | MissingDatabase)[] = [];
   readonly changedAccounts = new Set<string>();
   readonly revivedAccounts: string[] = [];
   readonly #backedUp = new Map<string, SecurityObject>();
 
   /** Hears of each database of the backup, also of those that are not restored. */
-  noteBackedUp(database: string, security: SecurityObject): void {
+  recordBackupSecurity(database: string, security: SecurityObject): void {
     this.#backedUp.set(database, security);
   }
 
   /** Hears of each document of `_users`. */
-  noteAccount(id: string, fate: Fate): void {
-    if (!id.startsWith(userIdPrefix)) return;
-    const name = id.slice(userIdPrefix.length);
-    if (fate === 'revived') this.revivedAccounts.push(name);
-    else if (fate === 'restored' || fate === 'overwritten' || fate === 'conflict') this.changedAccounts.add(name);
+  recordAccount(id: string, outcome: DocumentRestoreOutcome): void {
+    if (!id.startsWith(userDocumentIdPrefix)) return;
+    const name = id.slice(userDocumentIdPrefix.length);
+    if (outcome === 'revived') this.revivedAccounts.push(name);
+    else if (outcome === 'restored' || outcome === 'overwritten' || outcome === 'conflict')
+      this.changedAccounts.add(name);
   }
 
   /** The deletion of an account has taken it out of its shared databases, which a restore of `_users` alone does not read. */
-  async lookUpRevived(node: RunningNode): Promise<void> {
+  async checkRevivedAccounts(node: RunningNodeClient): Promise<void> {
     const revived = new Set(this.revivedAccounts);
     if (revived.size === 0) return;
     const seen = new Set(this.databases.map(({ database }) => database));
     for (const [database, backedUp] of this.#backedUp) {
-      const people = [...rightsIn(backedUp, 'names').keys()].filter((name) => revived.has(name));
+      const people = [...listGrantedRights(backedUp, 'names').keys()].filter((name) => revived.has(name));
       if (people.length === 0 || seen.has(database)) continue;
-      const now = await securityOf(node, database);
+      const now = await fetchDatabaseSecurity(node, database);
       this.databases.push(now ? { kind: 'kept', database, now, backedUp } : { kind: 'missing', database, people });
     }
   }

@@ -3,36 +3,44 @@
  * The check of a restore refuses such a case, and a copy that leaves its template gets a resolver that merges nothing.
  */
 
-import { call, pathOf, unlessMissing } from '../../admin/database-calls.ts';
-import type { RunningNode } from '../../admin/running-node.ts';
+import { encodeDatabaseUrlPath, ignoreNotFound, requestJsonWithRetry } from '../../admin/database-calls.ts';
+import type { RunningNodeClient } from '../../admin/running-node.ts';
 import { OptionsError } from '../../config/config.ts';
-import { perUserSettings } from '../../config/per-user-settings.ts';
-import { templatesDatabase } from '../../database/databases.ts';
-import { databaseOf, isNamedAfter, userOf } from '../../per-user/ownership.ts';
-import { parseSharedName, userTemplate } from '../../sharing/names.ts';
-import type { DatabaseSettings, Replication } from '../format/lines.ts';
+import { perUserSettingDefinitions } from '../../config/per-user-settings.ts';
+import { templatesDatabaseName } from '../../database/databases.ts';
+import { isDatabaseNamedAfterUser, ownerOfPerUserDatabase, perUserDatabaseNameOf } from '../../per-user/ownership.ts';
+import { perUserTemplateName, splitSharedDatabaseName } from '../../sharing/names.ts';
+import type { BackupDatabaseHeader, BackupReplicationSettings } from '../format/lines.ts';
 
 /** The template that holds under this name, in the cluster of the original. */
-export function templateOf({ database, security }: DatabaseSettings, name = database): string | undefined {
+export function templateOfBackupDatabase(
+  { database, security }: BackupDatabaseHeader,
+  name = database,
+): string | undefined {
   // A backup does not say which prefix the databases of users had, but the name of such a database ends in that of a member.
-  const user = security?.members.names.find((member) => isNamedAfter(database, member));
-  const prefix = user ? database.slice(0, -databaseOf('', user).length) : perUserSettings.database_prefix.standard;
-  return parseSharedName(name)?.template ?? (userOf(prefix, name) === undefined ? undefined : userTemplate);
+  const user = security?.members.names.find((member) => isDatabaseNamedAfterUser(database, member));
+  const prefix = user
+    ? database.slice(0, -perUserDatabaseNameOf('', user).length)
+    : perUserSettingDefinitions.database_prefix.defaultValue;
+  return (
+    splitSharedDatabaseName(name)?.template ??
+    (ownerOfPerUserDatabase(prefix, name) === undefined ? undefined : perUserTemplateName)
+  );
 }
 
 /** Whether a copy under this name lacks the validation function and the quota that a template gives the original. */
-export function leavesTemplate(original: DatabaseSettings, copy: string): boolean {
-  const template = templateOf(original);
-  return template !== undefined && template !== templateOf(original, copy);
+export function restoredCopyLosesTemplate(original: BackupDatabaseHeader, copy: string): boolean {
+  const template = templateOfBackupDatabase(original);
+  return template !== undefined && template !== templateOfBackupDatabase(original, copy);
 }
 
 /** For a copy that leaves its template, and would merge the conflicts that the template's function has kept open. */
-export function withoutMerges(replication: Replication): Replication {
-  if (!merges(replication)) return replication;
+export function withNonMergingResolver(replication: BackupReplicationSettings): BackupReplicationSettings {
+  if (!hasMergingResolver(replication)) return replication;
   return { ...replication, resolver: replication.n === undefined ? 'keep' : 'siblings' };
 }
 
-function merges({ resolver }: Replication): boolean {
+function hasMergingResolver({ resolver }: BackupReplicationSettings): boolean {
   return resolver === 'merge' || resolver === 'text';
 }
 
@@ -40,28 +48,40 @@ function merges({ resolver }: Replication): boolean {
  * For one database of a backup whose template of users has a validation function. A cluster that never had this template
  * would merge the conflicts that the function keeps open. @throws OptionsError
  */
-export async function requireUserTemplate(node: RunningNode, original: DatabaseSettings, name: string): Promise<void> {
-  if (templateOf(original, name) !== userTemplate || !merges(original.replication ?? {})) return;
+export async function requireUserTemplateRestored(
+  node: RunningNodeClient,
+  original: BackupDatabaseHeader,
+  name: string,
+): Promise<void> {
+  if (
+    templateOfBackupDatabase(original, name) !== perUserTemplateName ||
+    !hasMergingResolver(original.replication ?? {})
+  )
+    return;
   // A template that an admin has deleted has a value too.
-  const keys = encodeURIComponent(JSON.stringify([`_design/${userTemplate}`]));
+  const keys = encodeURIComponent(JSON.stringify([`_design/${perUserTemplateName}`]));
   type Listed = { readonly rows: readonly { readonly value?: object }[] };
-  const listed = await unlessMissing(call<Listed>(node, 'GET', `/${templatesDatabase}/_all_docs?keys=${keys}`));
+  const listed = await ignoreNotFound(
+    requestJsonWithRetry<Listed>(node, 'GET', `/${templatesDatabaseName}/_all_docs?keys=${keys}`),
+  );
   if (listed?.rows[0]?.value === undefined)
     throw new OptionsError(
-      `Restore ${templatesDatabase} first: without the validation function of its template, ${name} would merge conflicts that have to stay open.`,
+      `Restore ${templatesDatabaseName} first: without the validation function of its template, ${name} would merge conflicts that have to stay open.`,
     );
 }
 
 /** For a copy that has an open conflict. A database that exists keeps its resolver, also outside of the template. @throws OptionsError */
-export async function requireNoMerges(
-  node: RunningNode,
-  original: DatabaseSettings,
+export async function requireNonMergingRestoreTarget(
+  node: RunningNodeClient,
+  original: BackupDatabaseHeader,
   copy: string,
   conflictId: string,
 ): Promise<void> {
-  if (!leavesTemplate(original, copy)) return;
-  const present = await unlessMissing(call<Replication>(node, 'GET', `${pathOf(copy)}/_replication`));
-  if (present !== undefined && merges(present))
+  if (!restoredCopyLosesTemplate(original, copy)) return;
+  const present = await ignoreNotFound(
+    requestJsonWithRetry<BackupReplicationSettings>(node, 'GET', `${encodeDatabaseUrlPath(copy)}/_replication`),
+  );
+  if (present !== undefined && hasMergingResolver(present))
     throw new OptionsError(
       `${copy} would merge the conflict of ${JSON.stringify(conflictId)}, without the rule of the template of ${original.database}: restore under a new name.`,
     );

@@ -1,8 +1,8 @@
 import fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { OptionsError } from '../../config/config.ts';
-import { nearest } from '../../errors/nearest-name.ts';
-import { helpText, readFlags } from './flags.ts';
+import { findMostSimilarName } from '../../errors/nearest-name.ts';
+import { formatCommandHelp, parseCommandLine } from './flags.ts';
 
 const table = {
   port: { value: 'PORT', help: 'Where to listen.' },
@@ -11,7 +11,7 @@ const table = {
 } as const;
 
 function values(...argv: string[]): Record<string, readonly string[]> {
-  const read = readFlags(table, argv);
+  const read = parseCommandLine(table, argv);
   if (read.kind === 'help') throw new Error('help was asked for');
   return Object.fromEntries(read.values);
 }
@@ -25,30 +25,30 @@ test('a value follows its flag as the next argument or after an equals sign', ()
 });
 
 test('--help and -h ask for help, wherever they stand', () => {
-  expect(readFlags(table, ['--port', '80', '--help'])).toEqual({ kind: 'help' });
-  expect(readFlags(table, ['-h'])).toEqual({ kind: 'help' });
+  expect(parseCommandLine(table, ['--port', '80', '--help'])).toEqual({ kind: 'help' });
+  expect(parseCommandLine(table, ['-h'])).toEqual({ kind: 'help' });
 });
 
 test('an unknown flag is refused with the nearest known one', () => {
-  expect(() => readFlags(table, ['--prt', '80'])).toThrow('There is no flag --prt: did you mean --port?');
-  expect(() => readFlags(table, ['--port-number', '80'])).toThrow('did you mean --port?');
-  expect(() => readFlags(table, ['--na', 'x'])).toThrow('did you mean --name?');
-  expect(() => readFlags(table, ['--quorum'])).toThrow('known are --port, --name, --fresh');
-  expect(() => readFlags(table, ['--__proto__=1'])).toThrow(OptionsError);
-  expect(() => readFlags(table, ['--constructor=1'])).toThrow(OptionsError);
+  expect(() => parseCommandLine(table, ['--prt', '80'])).toThrow('There is no flag --prt: did you mean --port?');
+  expect(() => parseCommandLine(table, ['--port-number', '80'])).toThrow('did you mean --port?');
+  expect(() => parseCommandLine(table, ['--na', 'x'])).toThrow('did you mean --name?');
+  expect(() => parseCommandLine(table, ['--quorum'])).toThrow('known are --port, --name, --fresh');
+  expect(() => parseCommandLine(table, ['--__proto__=1'])).toThrow(OptionsError);
+  expect(() => parseCommandLine(table, ['--constructor=1'])).toThrow(OptionsError);
 });
 
 test('a missing value, one too many, a repeated flag and a stray word are refused', () => {
-  expect(() => readFlags(table, ['--port'])).toThrow('write --port PORT');
-  expect(() => readFlags(table, ['--port', '--fresh'])).toThrow('write --port PORT');
-  expect(() => readFlags(table, ['--fresh=yes'])).toThrow('takes no value');
-  expect(() => readFlags(table, ['--port', '1', '--port', '2'])).toThrow('given twice');
-  expect(() => readFlags(table, ['serve'])).toThrow('is not a flag');
+  expect(() => parseCommandLine(table, ['--port'])).toThrow('write --port PORT');
+  expect(() => parseCommandLine(table, ['--port', '--fresh'])).toThrow('write --port PORT');
+  expect(() => parseCommandLine(table, ['--fresh=yes'])).toThrow('takes no value');
+  expect(() => parseCommandLine(table, ['--port', '1', '--port', '2'])).toThrow('given twice');
+  expect(() => parseCommandLine(table, ['serve'])).toThrow('is not a flag');
 });
 
 test('operands stand anywhere, and there are as many as the command names', () => {
   const operands = (...argv: string[]) => {
-    const read = readFlags(table, argv, ['NODE']);
+    const read = parseCommandLine(table, argv, ['NODE']);
     return read.kind === 'values' && read.operands;
   };
   expect(operands('n2', '--port', '80')).toEqual(['n2']);
@@ -56,7 +56,7 @@ test('operands stand anywhere, and there are as many as the command names', () =
   expect(() => operands('--port', '80')).toThrow('NODE is missing');
   expect(() => operands('n2', 'n3')).toThrow('"n3" is not a flag');
   expect(() => operands('-n2')).toThrow('"-n2" is not a flag');
-  expect(readFlags(table, ['-h'], ['NODE'])).toEqual({ kind: 'help' });
+  expect(parseCommandLine(table, ['-h'], ['NODE'])).toEqual({ kind: 'help' });
 });
 
 test('any argument list is either read or refused as an operator mistake', () => {
@@ -64,7 +64,7 @@ test('any argument list is either read or refused as an operator mistake', () =>
   fc.assert(
     fc.property(fc.array(argument), (argv) => {
       try {
-        readFlags(table, argv);
+        parseCommandLine(table, argv);
       } catch (error) {
         expect(error).toBeInstanceOf(OptionsError);
       }
@@ -73,13 +73,13 @@ test('any argument list is either read or refused as an operator mistake', () =>
 });
 
 test('the nearest name is offered only when it is a likely slip', () => {
-  expect(nearest('--data-dir', ['--data', '--node'])).toBeUndefined();
-  expect(nearest('--dta', ['--data', '--node'])).toBe('--data');
-  expect(nearest('', [])).toBeUndefined();
+  expect(findMostSimilarName('--data-dir', ['--data', '--node'])).toBeUndefined();
+  expect(findMostSimilarName('--dta', ['--data', '--node'])).toBe('--data');
+  expect(findMostSimilarName('', [])).toBeUndefined();
 });
 
 test('help names every flag with its value, one column wide', () => {
-  expect(helpText('tercet x [flags]', 'Does x.', table, 'More.')).toBe(`usage: tercet x [flags]
+  expect(formatCommandHelp('tercet x [flags]', 'Does x.', table, 'More.')).toBe(`usage: tercet x [flags]
 
 Does x.
 

@@ -1,16 +1,16 @@
 /**
  * Reads a command line against a table of the flags that exist. Pure: text in, values out.
  *
- *   readFlags({ port: { value: 'PORT', help: '…' } }, ['--port', '80']) → { kind: 'values', values: { port: ['80'] } }
+ *   parseCommandLine({ port: { value: 'PORT', help: '…' } }, ['--port', '80']) → { kind: 'values', values: { port: ['80'] } }
  *
  * The value of a flag is the next argument, or the text after `=`. The only short flag is `-h`. Words without a flag
  * are refused unless the command names them (its operands), because a stray word is more often a mistake than a wish.
  */
 
 import { OptionsError } from '../../config/config.ts';
-import { unknownNameText } from '../../errors/nearest-name.ts';
+import { formatUnknownNameMessage } from '../../errors/nearest-name.ts';
 
-export interface Flag {
+export interface CliFlagDefinition {
   /** The name of the value in the help text. A flag without one is on or off. */
   readonly value?: string;
   readonly help: string;
@@ -18,20 +18,24 @@ export interface Flag {
   readonly repeatable?: true;
 }
 
-export type FlagTable = Readonly<Record<string, Flag>>;
+export type CliFlagTable = Readonly<Record<string, CliFlagDefinition>>;
 
 /** The values of each flag in the order given; a flag that is on has an empty list. */
-export type Values = ReadonlyMap<string, readonly string[]>;
+export type CliFlagValues = ReadonlyMap<string, readonly string[]>;
 
-export type FlagsRead =
+export type ParsedCommandLine =
   | { readonly kind: 'help' }
-  | { readonly kind: 'values'; readonly values: Values; readonly operands: readonly string[] };
+  | { readonly kind: 'values'; readonly values: CliFlagValues; readonly operands: readonly string[] };
 
 /**
  * @param names the operands of the command, as the help text writes them
  * @throws OptionsError for an unknown flag, a missing value or operand, or one too many
  */
-export function readFlags(table: FlagTable, argv: readonly string[], names: readonly string[] = []): FlagsRead {
+export function parseCommandLine(
+  table: CliFlagTable,
+  argv: readonly string[],
+  names: readonly string[] = [],
+): ParsedCommandLine {
   const values = new Map<string, readonly string[]>();
   const operands: string[] = [];
   for (let index = 0; index < argv.length; index += 1) {
@@ -51,7 +55,7 @@ export function readFlags(table: FlagTable, argv: readonly string[], names: read
     }
     const flag = Object.hasOwn(table, name) ? table[name] : undefined;
     if (flag === undefined)
-      throw unknown(
+      throw unknownNameError(
         'flag',
         `--${name}`,
         Object.keys(table).map((known) => `--${known}`),
@@ -76,17 +80,17 @@ export function readFlags(table: FlagTable, argv: readonly string[], names: read
 }
 
 /** The error for a name that is not in a closed list. */
-export function unknown(what: string, name: string, known: readonly string[]): OptionsError {
-  return new OptionsError(unknownNameText(what, name, known));
+export function unknownNameError(what: string, name: string, known: readonly string[]): OptionsError {
+  return new OptionsError(formatUnknownNameMessage(what, name, known));
 }
 
 /** The help text of a command: its usage, what it does, its flags. */
-export function helpText(usage: string, story: string, table: FlagTable, closing = ''): string {
+export function formatCommandHelp(usage: string, description: string, table: CliFlagTable, epilog = ''): string {
   const left = Object.entries(table).map(([name, { value }]) => `  --${name}${value === undefined ? '' : ` ${value}`}`);
   const width = Math.max(...left.map((text) => text.length)) + 2;
   const rows = Object.values(table).map(({ help }, index) => {
     const [first, ...more] = help.split('\n');
     return [left[index]!.padEnd(width) + first, ...more.map((line) => ' '.repeat(width) + line)].join('\n');
   });
-  return `usage: ${usage}\n\n${story}\n\n${rows.join('\n')}\n${closing === '' ? '' : `\n${closing}\n`}`;
+  return `usage: ${usage}\n\n${description}\n\n${rows.join('\n')}\n${epilog === '' ? '' : `\n${epilog}\n`}`;
 }

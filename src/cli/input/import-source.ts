@@ -3,17 +3,17 @@
 import { createReadStream } from 'node:fs';
 import { stat } from 'node:fs/promises';
 import { OptionsError } from '../../config/config.ts';
-import { FileFault } from '../../files/rows.ts';
+import { ImportExportError } from '../../files/rows.ts';
 
-export interface ImportSource {
+export interface ImportInputFile {
   readonly bytes: AsyncIterable<Uint8Array>;
   /** How much has been read. */
-  done(): string;
+  progressText(): string;
   close(): void;
 }
 
 /** @throws OptionsError */
-export async function openImportSource(path: string): Promise<ImportSource> {
+export async function openImportInputFile(path: string): Promise<ImportInputFile> {
   const unreadable = (cause: unknown) => `Cannot read ${path}: ${(cause as Error).message}.`;
   const found =
     path === '-'
@@ -31,12 +31,12 @@ export async function openImportSource(path: string): Promise<ImportSource> {
         yield chunk;
       }
     } catch (cause) {
-      throw new FileFault(unreadable(cause));
+      throw new ImportExportError(unreadable(cause));
     }
   }
   return {
     bytes: bytes(),
-    done: () =>
+    progressText: () =>
       found?.size ? `${Math.floor((100 * length) / found.size)} % read` : `${Math.floor(length / 1e6)} MB read`,
     close: () => stream.destroy(),
   };

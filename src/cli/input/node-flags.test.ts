@@ -1,10 +1,10 @@
 import { expect, test } from 'vitest';
 import { OptionsError } from '../../config/config.ts';
-import { runningNode } from './node-flags.ts';
+import { createNodeClientFromFlags } from './node-flags.ts';
 
 function urlOf(flags: Readonly<Record<string, string>>, environment: Readonly<Record<string, string>> = {}): string {
   const values = new Map(Object.entries(flags).map(([name, value]) => [name, [value]] as const));
-  return runningNode(values, environment).url;
+  return createNodeClientFromFlags(values, environment).url;
 }
 
 test('a flag wins over the environment, and that over the usual address', () => {

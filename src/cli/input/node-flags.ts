@@ -2,14 +2,14 @@
 
 import { readFileSync } from 'node:fs';
 import { unescape as percentDecoded } from 'node:querystring';
-import { pathOf } from '../../admin/database-calls.ts';
-import { nodeAt, type RunningNode } from '../../admin/running-node.ts';
+import { encodeDatabaseUrlPath } from '../../admin/database-calls.ts';
+import { createRunningNodeClient, type RunningNodeClient } from '../../admin/running-node.ts';
 import { OptionsError } from '../../config/config.ts';
-import { trusting } from '../../runtime/certificates.ts';
-import { trustingFetch } from '../../runtime/trusting-fetch.ts';
-import type { FlagTable, Values } from './flags.ts';
+import { createTlsContextWithCa } from '../../runtime/certificates.ts';
+import { createFetchWithCustomCa } from '../../runtime/trusting-fetch.ts';
+import type { CliFlagTable, CliFlagValues } from './flags.ts';
 
-export const nodeFlags = {
+export const nodeConnectionFlags = {
   url: { value: 'URL', help: 'A node of the cluster (default http://127.0.0.1:5984, or TERCET_URL).' },
   'tls-ca': {
     value: 'FILE',
@@ -19,12 +19,15 @@ export const nodeFlags = {
     value: 'NAME:PASSWORD',
     help: 'A server admin, if the node has any. Better as TERCET_ADMIN: others may see command lines.',
   },
-} as const satisfies FlagTable;
+} as const satisfies CliFlagTable;
 
 const urlDefault = 'http://127.0.0.1:5984';
 
 /** @throws OptionsError */
-export function runningNode(values: Values, environment: Readonly<Record<string, string | undefined>>): RunningNode {
+export function createNodeClientFromFlags(
+  values: CliFlagValues,
+  environment: Readonly<Record<string, string | undefined>>,
+): RunningNodeClient {
   // A file of variables that was saved on Windows leaves a carriage return in each value.
   const variable = (name: string) => environment[name]?.replace(/[\r\n]+$/, '') || undefined;
   const text = values.get('url')?.[0] ?? variable('TERCET_URL') ?? urlDefault;
@@ -35,7 +38,7 @@ export function runningNode(values: Values, environment: Readonly<Record<string,
   const inUrl = url.username === '' ? undefined : percentDecoded(`${url.username}:${url.password}`);
   const user = values.get('user')?.[0] ?? inUrl ?? variable('TERCET_ADMIN');
   const authorities = values.get('tls-ca')?.[0] ?? variable('TERCET_TLS_CA');
-  return nodeAt(url.origin, {
+  return createRunningNodeClient(url.origin, {
     ...(user !== undefined && { credentials: credentialsOf(user) }),
     ...(authorities !== undefined && { fetch: fetchTrusting(authorities) }),
   });
@@ -48,8 +51,8 @@ function fetchTrusting(path: string): typeof fetch {
   } catch (error) {
     throw new OptionsError(`Cannot read ${path} (--tls-ca): ${(error as Error).message}.`);
   }
-  const secureContext = trusting(`${path} (--tls-ca)`, ca);
-  return trustingFetch(() => ({ secureContext }));
+  const secureContext = createTlsContextWithCa(`${path} (--tls-ca)`, ca);
+  return createFetchWithCustomCa(() => ({ secureContext }));
 }
 
 function credentialsOf(text: string) {
@@ -59,8 +62,8 @@ function credentialsOf(text: string) {
 }
 
 /** @throws OptionsError */
-export function pathOfDatabase(name: string): string {
+export function checkedDatabaseUrlPath(name: string): string {
   // People swap the operands, and a URL would drop `.` and `..`.
   if (/^$|^-$|\./.test(name)) throw new OptionsError(`"${name}" is no name of a database: the database comes first.`);
-  return pathOf(name);
+  return encodeDatabaseUrlPath(name);
 }

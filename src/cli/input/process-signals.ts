@@ -8,18 +8,18 @@
  * @param onHangUp does the work of SIGHUP in a process that goes on after it. Default: the process stops, because its
  * terminal was closed
  */
-export function onStopRequest(callback: (reason: string) => void, onHangUp?: () => void): void {
-  let isAsked = false;
-  const ask = (reason: string) => {
-    if (isAsked) return;
-    isAsked = true;
+export function onShutdownSignal(callback: (reason: string) => void, onHangUp?: () => void): void {
+  let isRequested = false;
+  const requestStop = (reason: string) => {
+    if (isRequested) return;
+    isRequested = true;
     callback(reason);
   };
-  process.on('SIGTERM', () => ask('SIGTERM'));
+  process.on('SIGTERM', () => requestStop('SIGTERM'));
   process.on('SIGINT', () => {
-    if (isAsked) process.exit(130);
-    ask('Ctrl-C');
+    if (isRequested) process.exit(130);
+    requestStop('Ctrl-C');
   });
-  process.on('SIGHUP', onHangUp ?? (() => ask('its terminal was closed')));
-  if (process.channel !== undefined) process.on('disconnect', () => ask('the process that started it is gone'));
+  process.on('SIGHUP', onHangUp ?? (() => requestStop('its terminal was closed')));
+  if (process.channel !== undefined) process.on('disconnect', () => requestStop('the process that started it is gone'));
 }

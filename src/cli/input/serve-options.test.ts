@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest';
 import type { NodeOptions } from '../../config/config.ts';
-import { readServeOptions, type serveFlags } from './serve-options.ts';
+import { readServeCommandOptions, type serveSettingFlags } from './serve-options.ts';
 
 interface Sources {
   readonly environment?: Readonly<Record<string, string>>;
@@ -13,7 +13,7 @@ function options(argv: readonly string[], { environment = {}, files = {} }: Sour
     if (content === undefined) throw new Error('ENOENT: no such file or directory');
     return typeof content === 'string' ? Buffer.from(content) : content;
   };
-  const read = readServeOptions({ argv, environment, readFile });
+  const read = readServeCommandOptions({ argv, environment, readFile });
   if (read.kind === 'help') throw new Error('help was asked for');
   return read.options;
 }
@@ -21,7 +21,7 @@ function options(argv: readonly string[], { environment = {}, files = {} }: Sour
 const json = (value: unknown) => ({ files: { 'node.json': JSON.stringify(value) } });
 
 test('every flag has its environment variable and its key in the config file, and all three read the same', () => {
-  const samples: Record<keyof typeof serveFlags, string> = {
+  const samples: Record<keyof typeof serveSettingFlags, string> = {
     node: 'n2',
     listen: '127.0.0.1:1',
     data: '/srv/data',

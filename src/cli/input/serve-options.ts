@@ -6,15 +6,21 @@
  */
 
 import type { AdjustableLimits, NodeOptions } from '../../config/config.ts';
-import { adjustableLimits, followerWays, leaderChoices, logLevels, OptionsError } from '../../config/config.ts';
-import { withPlainNumbers } from '../../document/json/exact-number.ts';
-import { readJsonText } from '../../document/json/json-text.ts';
+import {
+  adjustableLimits,
+  followerWriteModes,
+  leaderChoiceModes,
+  logLevels,
+  OptionsError,
+} from '../../config/config.ts';
+import { exactNumbersToDoubles } from '../../document/json/exact-number.ts';
+import { parseLosslessJson } from '../../document/json/json-text.ts';
 import { isJsonObject } from '../../document/json/json-values.ts';
-import { EncodingFault } from '../../document/text/text-encoding.ts';
-import { nearest } from '../../errors/nearest-name.ts';
-import { type FlagTable, readFlags, unknown } from './flags.ts';
+import { CharsetDecodingError } from '../../document/text/text-encoding.ts';
+import { findMostSimilarName } from '../../errors/nearest-name.ts';
+import { type CliFlagTable, parseCommandLine, unknownNameError } from './flags.ts';
 
-export const serveFlags = {
+export const serveSettingFlags = {
   node: { value: 'NAME', help: 'Name of this node, unique in its cluster (default n1).' },
   listen: { value: 'HOST:PORT', help: 'Where to listen (default 127.0.0.1:5984); port 0 takes a free one.' },
   data: { value: 'DIR', help: 'Directory for the data, made when absent (default ./data).' },
@@ -117,27 +123,29 @@ export const serveFlags = {
   },
   'log-level': { value: 'LEVEL', help: `One of ${logLevels.join(', ')} (default info).` },
   config: { value: 'FILE', help: 'JSON file with any of these, without dashes in front, and "limits".' },
-} as const satisfies FlagTable;
+} as const satisfies CliFlagTable;
 
 /** Flags for a single start, which are no settings of the node. */
 const onceFlags = {
   'new-cluster': { help: "Make a copy of a node's data directory a cluster of its own." },
   moved: { help: 'The data directory comes from another place, where nobody will start it again.' },
   'no-admin': { help: 'Open a data directory that has had an admin to everybody on this machine.' },
-} as const satisfies FlagTable;
-export const allServeFlags = { ...serveFlags, ...onceFlags };
+} as const satisfies CliFlagTable;
+export const serveCommandFlags = { ...serveSettingFlags, ...onceFlags };
 
-type ServeFlag = keyof typeof serveFlags;
-const flagNames = Object.keys(serveFlags) as ServeFlag[];
+type ServeFlag = keyof typeof serveSettingFlags;
+const flagNames = Object.keys(serveSettingFlags) as ServeFlag[];
 
-export interface OptionSources {
+export interface ServeOptionSources {
   readonly argv: readonly string[];
   readonly environment: Readonly<Record<string, string | undefined>>;
   /** Gives the content of a file, or throws. */
   readonly readFile: (path: string) => Uint8Array;
 }
 
-export type ServeOptionsRead = { readonly kind: 'help' } | { readonly kind: 'options'; readonly options: NodeOptions };
+export type ParsedServeOptions =
+  | { readonly kind: 'help' }
+  | { readonly kind: 'options'; readonly options: NodeOptions };
 
 type Settings = { readonly [Name in ServeFlag]?: readonly string[] };
 interface FileSettings {
@@ -146,8 +154,8 @@ interface FileSettings {
 }
 
 /** @throws OptionsError whose message says what to do next */
-export function readServeOptions({ argv, environment, readFile }: OptionSources): ServeOptionsRead {
-  const read = readFlags(allServeFlags, argv);
+export function readServeCommandOptions({ argv, environment, readFile }: ServeOptionSources): ParsedServeOptions {
+  const read = parseCommandLine(serveCommandFlags, argv);
   if (read.kind === 'help') return read;
   const fromFlags: Settings = Object.fromEntries(read.values);
   const fromEnvironment = readEnvironment(environment);
@@ -168,9 +176,9 @@ function toOptions(settings: Settings, limits: Partial<AdjustableLimits>, secret
     peers: settings.peers && parsePeers(settings.peers.join(',')),
     join: one('join'),
     advertise: one('advertise'),
-    leaderChoice: oneOf('leader-choice', one('leader-choice'), leaderChoices),
-    followerWrites: oneOf('follower-writes', one('follower-writes'), followerWays),
-    readLease: readSwitch('read-lease', one('read-lease')),
+    leaderChoice: oneOf('leader-choice', one('leader-choice'), leaderChoiceModes),
+    followerWrites: oneOf('follower-writes', one('follower-writes'), followerWriteModes),
+    readLease: readOnOff('read-lease', one('read-lease')),
     region: one('region'),
     topology: one('topology'),
     cluster: one('cluster'),
@@ -179,18 +187,18 @@ function toOptions(settings: Settings, limits: Partial<AdjustableLimits>, secret
     tlsCert: one('tls-cert'),
     tlsKey: one('tls-key'),
     tlsCa: one('tls-ca'),
-    tlsOptional: readSwitch('tls-optional', one('tls-optional')),
+    tlsOptional: readOnOff('tls-optional', one('tls-optional')),
     corsOrigins: settings['cors-origins'] && splitList(settings['cors-origins'].join(',')),
-    console: readSwitch('console', one('console')),
+    console: readOnOff('console', one('console')),
     sessionMinutes: one('session-minutes') && Number(one('session-minutes')),
-    oldPassword: readSwitch('old-password', one('old-password')),
-    signUp: readSwitch('sign-up', one('sign-up')),
+    oldPassword: readOnOff('old-password', one('old-password')),
+    signUp: readOnOff('sign-up', one('sign-up')),
     providers: readProviders(one('providers')),
-    perUser: readSwitch('per-user', one('per-user')),
+    perUser: readOnOff('per-user', one('per-user')),
     perUserStrategy: one('per-user-strategy'),
     perUserPrefix: one('per-user-prefix'),
-    perUserDelete: readSwitch('per-user-delete', one('per-user-delete')),
-    perUserMemberOnly: readSwitch('per-user-member-only', one('per-user-member-only')),
+    perUserDelete: readOnOff('per-user-delete', one('per-user-delete')),
+    perUserMemberOnly: readOnOff('per-user-member-only', one('per-user-member-only')),
     perUserBytesMax: readBytes('per-user-bytes-max', one('per-user-bytes-max')),
     logLevel: oneOf('log-level', one('log-level'), logLevels),
   };
@@ -215,12 +223,12 @@ function environmentName(flag: string): string {
 
 const environmentNames = ['TERCET_SECRET', ...flagNames.map(environmentName)];
 
-function readEnvironment(environment: OptionSources['environment']): Settings {
+function readEnvironment(environment: ServeOptionSources['environment']): Settings {
   for (const name of Object.keys(environment)) {
     if (!name.startsWith('TERCET_') || environmentNames.includes(name)) continue;
     // Only an evident slip is refused, because orchestrators set variables like TERCET_SERVICE_HOST themselves.
-    const isSlip = nearest(name, environmentNames, 1) !== undefined;
-    if (isSlip) throw unknown('environment variable', name, environmentNames);
+    const isTypo = findMostSimilarName(name, environmentNames, 1) !== undefined;
+    if (isTypo) throw unknownNameError('environment variable', name, environmentNames);
   }
   const entries = flagNames.flatMap((flag) => {
     const value = environmentValue(environmentName(flag), environment);
@@ -230,7 +238,7 @@ function readEnvironment(environment: OptionSources['environment']): Settings {
 }
 
 /** Files of variables (`docker run --env-file`) leave quotes and line ends in the value. */
-function environmentValue(name: string, environment: OptionSources['environment']): string {
+function environmentValue(name: string, environment: ServeOptionSources['environment']): string {
   const value = (environment[name] ?? '').replace(/[\r\n]+$/, '');
   if (/^(["'“”‘’]).*["'“”‘’]$/.test(value)) {
     throw new OptionsError(`The value of ${name} stands in quotes, which would become part of it: leave them out.`);
@@ -238,14 +246,14 @@ function environmentValue(name: string, environment: OptionSources['environment'
   return value;
 }
 
-function readConfigFile(path: string, readFile: OptionSources['readFile']): FileSettings {
-  const bytes = readNamed(path, 'config file (--config)', readFile);
+function readConfigFile(path: string, readFile: ServeOptionSources['readFile']): FileSettings {
+  const bytes = readRequiredFile(path, 'config file (--config)', readFile);
   let parsed: unknown;
   try {
-    parsed = withPlainNumbers(readJsonText(bytes));
+    parsed = exactNumbersToDoubles(parseLosslessJson(bytes));
   } catch (error) {
-    const what = error instanceof EncodingFault ? 'is in an unknown encoding' : 'is not JSON';
-    const next = error instanceof EncodingFault ? ' Save it as UTF-8.' : '';
+    const what = error instanceof CharsetDecodingError ? 'is in an unknown encoding' : 'is not JSON';
+    const next = error instanceof CharsetDecodingError ? ' Save it as UTF-8.' : '';
     throw new OptionsError(`The config file ${path} ${what}: ${(error as Error).message}.${next}`);
   }
   if (!isJsonObject(parsed)) throw new OptionsError(`The config file ${path} must hold a JSON object: {"node": "n1"}.`);
@@ -256,7 +264,8 @@ function readConfigFile(path: string, readFile: OptionSources['readFile']): File
 
 function fileValue(key: string, value: unknown): readonly string[] {
   const known = flagNames.filter((name) => name !== 'config');
-  if (!known.some((name) => name === key)) throw unknown('config key', `"${key}"`, [...known, 'limits'].map(quoted));
+  if (!known.some((name) => name === key))
+    throw unknownNameError('config key', `"${key}"`, [...known, 'limits'].map(quoted));
   if (key === 'peers' && isJsonObject(value))
     return Object.entries(value).map(([name, url]) => `${name}=${String(url)}`);
   if (key === 'providers' && typeof value !== 'string') return [JSON.stringify(value)];
@@ -274,7 +283,7 @@ function fileLimits(value: unknown): Partial<AdjustableLimits> {
   if (!isJsonObject(value)) throw new OptionsError('The config key "limits" must be an object: {"jsonDepthMax": 100}.');
   for (const [name, limit] of Object.entries(value)) {
     if (!adjustableLimits.some((known) => known === name))
-      throw unknown('limit', `"${name}"`, adjustableLimits.map(quoted));
+      throw unknownNameError('limit', `"${name}"`, adjustableLimits.map(quoted));
     if (typeof limit !== 'number') throw new OptionsError(`The limit "${name}" must be a number.`);
   }
   return value;
@@ -286,22 +295,22 @@ function fileLimits(value: unknown): Partial<AdjustableLimits> {
  */
 function readSecret(
   fromFlags: Settings,
-  environment: OptionSources['environment'],
+  environment: ServeOptionSources['environment'],
   settings: Settings,
-  readFile: OptionSources['readFile'],
+  readFile: ServeOptionSources['readFile'],
 ): string | undefined {
   const direct = environment.TERCET_SECRET;
   if (fromFlags['secret-file'] === undefined && direct !== undefined && direct !== '') return direct;
   const path = settings['secret-file']?.[0];
   if (path === undefined) return undefined;
   // Any bytes may be a secret if all nodes read the same. A byte-order mark and line ends do not belong to it.
-  const bytes = readNamed(path, 'secret file (--secret-file)', readFile);
+  const bytes = readRequiredFile(path, 'secret file (--secret-file)', readFile);
   const secret = Buffer.from(bytes).toString('utf8').trim();
   if (secret === '') throw new OptionsError(`The secret file ${path} is empty: openssl rand -hex 32 > ${path}`);
   return secret;
 }
 
-function readNamed(path: string, what: string, readFile: OptionSources['readFile']): Uint8Array {
+function readRequiredFile(path: string, what: string, readFile: ServeOptionSources['readFile']): Uint8Array {
   try {
     return readFile(path);
   } catch (error) {
@@ -342,13 +351,13 @@ function oneOf<Choice extends string>(
 ): Choice | undefined {
   if (text === undefined) return undefined;
   const choice = choices.find((known) => known === text);
-  if (choice === undefined) throw unknown(flag.replaceAll('-', ' '), text, choices);
+  if (choice === undefined) throw unknownNameError(flag.replaceAll('-', ' '), text, choices);
   return choice;
 }
 
 function readProviders(text: string | undefined): unknown {
   try {
-    return text === undefined ? undefined : withPlainNumbers(readJsonText(Buffer.from(text)));
+    return text === undefined ? undefined : exactNumbersToDoubles(parseLosslessJson(Buffer.from(text)));
   } catch (error) {
     throw new OptionsError(
       `--providers is not JSON: ${(error as Error).message}. In a shell, put single quotes around it.`,
@@ -362,7 +371,7 @@ function readBytes(flag: ServeFlag, text: string | undefined): number | undefine
   throw new OptionsError(`--${flag} takes bytes without a unit, such as 50000000, not "${text}".`);
 }
 
-function readSwitch(flag: ServeFlag, text: string | undefined): boolean | undefined {
+function readOnOff(flag: ServeFlag, text: string | undefined): boolean | undefined {
   const choice = oneOf(flag, text, ['on', 'off']);
   return choice && choice === 'on';
 }

@@ -1,15 +1,15 @@
 /** Tells the operator what a restore did: a line for each database, or one sum when there are many. */
 
-import type { Restored } from '../../backup/restore/database.ts';
-import type { Fate, Fates } from '../../backup/restore/documents.ts';
+import type { DatabaseRestoreResult } from '../../backup/restore/database.ts';
+import type { DocumentRestoreOutcome, RestoreOutcomeCounts } from '../../backup/restore/documents.ts';
 import type { RestoreListener } from '../../backup/restore/restore-backup.ts';
 import { formatCount } from '../../reporting/counts.ts';
-import type { Progress } from '../../reporting/progress.ts';
+import type { CliProgressReporter } from '../../reporting/progress.ts';
 
 /** About one screen. */
-const databasesShownMax = 20;
+const listedDatabasesMax = 20;
 
-const words: Readonly<Record<Fate, string>> = {
+const outcomeTexts: Readonly<Record<DocumentRestoreOutcome, string>> = {
   restored: 'restored',
   revived: 'brought back after they had been deleted',
   overwritten: 'set back to the content of the backup',
@@ -20,15 +20,15 @@ const words: Readonly<Record<Fate, string>> = {
   refused: 'refused',
 };
 
-export class RestoreReport implements RestoreListener {
-  readonly #progress: Progress;
-  readonly #fates: Fates = new Map();
+export class RestoreResultPrinter implements RestoreListener {
+  readonly #progress: CliProgressReporter;
+  readonly #outcomeCounts: RestoreOutcomeCounts = new Map();
   /** For each note that was not printed, the databases that have it. */
   readonly #notes = new Map<string, number>();
   #databases = 0;
   #done = 0;
 
-  constructor(progress: Progress) {
+  constructor(progress: CliProgressReporter) {
     this.#progress = progress;
   }
 
@@ -36,16 +36,17 @@ export class RestoreReport implements RestoreListener {
     this.#databases = databases;
   }
 
-  has(fate: Fate): boolean {
-    return this.#fates.has(fate);
+  has(outcome: DocumentRestoreOutcome): boolean {
+    return this.#outcomeCounts.has(outcome);
   }
 
   /** A database with refused documents is always named, because the operator has to look at it. */
-  add({ fates, name, notes }: Restored): void {
+  add({ outcomeCounts, name, notes }: DatabaseRestoreResult): void {
     this.#done += 1;
-    for (const [fate, count] of fates) this.#fates.set(fate, (this.#fates.get(fate) ?? 0) + count);
-    if (this.#databases <= databasesShownMax || fates.has('refused')) {
-      this.#progress.print([`${name}: ${shown(fates)}`, ...notes].join('\n  '));
+    for (const [outcome, count] of outcomeCounts)
+      this.#outcomeCounts.set(outcome, (this.#outcomeCounts.get(outcome) ?? 0) + count);
+    if (this.#databases <= listedDatabasesMax || outcomeCounts.has('refused')) {
+      this.#progress.print([`${name}: ${formatOutcomeCounts(outcomeCounts)}`, ...notes].join('\n  '));
       return;
     }
     for (const note of notes) this.#notes.set(note, (this.#notes.get(note) ?? 0) + 1);
@@ -53,16 +54,16 @@ export class RestoreReport implements RestoreListener {
   }
 
   end(): void {
-    if (this.#databases <= databasesShownMax) return;
-    this.#progress.print(`${formatCount(this.#databases)} databases: ${shown(this.#fates)}`);
+    if (this.#databases <= listedDatabasesMax) return;
+    this.#progress.print(`${formatCount(this.#databases)} databases: ${formatOutcomeCounts(this.#outcomeCounts)}`);
     for (const [note, count] of this.#notes) this.#progress.print(`  ${formatCount(count)} of them: ${note}`);
   }
 }
 
-function shown(fates: Fates): string {
-  const counts = Object.entries(words).flatMap(([fate, word]) => {
-    const count = fates.get(fate as Fate);
-    return count === undefined ? [] : [`${formatCount(count)} ${word}`];
+function formatOutcomeCounts(outcomeCounts: RestoreOutcomeCounts): string {
+  const counts = Object.entries(outcomeTexts).flatMap(([outcome, text]) => {
+    const count = outcomeCounts.get(outcome as DocumentRestoreOutcome);
+    return count === undefined ? [] : [`${formatCount(count)} ${text}`];
   });
   return counts.length === 0 ? 'no documents' : counts.join('; ');
 }

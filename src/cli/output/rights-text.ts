@@ -1,24 +1,28 @@
 /** Tells the operator who has access after `tercet restore`, and whose rights are not those of the backup. */
 
-import { isPublic, rightsIn } from '../../access/database-security.ts';
-import type { RightsOutcome } from '../../backup/restore/rights.ts';
-import type { RightsReport } from '../../backup/restore/rights-report.ts';
+import { isPublicDatabase, listGrantedRights } from '../../access/database-security.ts';
+import type { RestoredRightsOutcome } from '../../backup/restore/rights.ts';
+import type { RestoreRightsReport } from '../../backup/restore/rights-report.ts';
 import type { SecurityObject } from '../../database/model.ts';
 import { formatCount } from '../../reporting/counts.ts';
-import { openInvitations } from '../../sharing/rights.ts';
+import { listOpenInvitations } from '../../sharing/rights.ts';
 
 /** About one screen. A new cluster gets thousands of databases and accounts, and nobody would read their names. */
-const shownMax = 20;
+const listedMax = 20;
 
-export function formatRightsReport({ changedAccounts, databases, revivedAccounts }: RightsReport): string[] {
+export function formatRestoreRightsReport({
+  changedAccounts,
+  databases,
+  revivedAccounts,
+}: RestoreRightsReport): string[] {
   const given = databases.filter(({ kind }) => kind === 'given').flatMap(sentencesOf);
   const differing = databases.filter(({ kind }) => kind !== 'given').flatMap(sentencesOf);
   const changed = [...changedAccounts];
-  const more = changed.length > shownMax ? ` and ${formatCount(changed.length - shownMax)} more` : '';
+  const more = changed.length > listedMax ? ` and ${formatCount(changed.length - listedMax)} more` : '';
   return [
-    changed.length > 0 && `The backup has changed the accounts of ${changed.slice(0, shownMax).join(', ')}${more}.`,
+    changed.length > 0 && `The backup has changed the accounts of ${changed.slice(0, listedMax).join(', ')}${more}.`,
     revivedAccounts.length > 0 && `These people can sign in again: ${revivedAccounts.join(', ')}.`,
-    ...(given.length > shownMax ? [`${formatCount(given.length)} databases have the rights of the backup.`] : given),
+    ...(given.length > listedMax ? [`${formatCount(given.length)} databases have the rights of the backup.`] : given),
     given.length > 0 && 'That includes people who were removed after the backup.',
     ...differing,
     differing.length > 0 && 'PUT /{db}/_people/{name} or PUT /{db}/_security changes a right.',
@@ -26,19 +30,19 @@ export function formatRightsReport({ changedAccounts, databases, revivedAccounts
 }
 
 /** One sentence, or none when the operator has nothing to check. */
-function sentencesOf(outcome: RightsReport['databases'][number]): string[] {
+function sentencesOf(outcome: RestoreRightsReport['databases'][number]): string[] {
   const { database, kind } = outcome;
   if (kind === 'missing')
     return [`${database} of ${outcome.people.join(', ')} is missing: restore it with --database.`];
   if (kind === 'kept') return differencesOf(outcome);
-  const access = accessIn(kind === 'closed' ? outcome.backedUp : outcome.now);
+  const access = formatAccess(kind === 'closed' ? outcome.backedUp : outcome.now);
   if (access === '') return [];
   if (kind === 'given') return [`${database} has the rights of the backup: ${access}.`];
   return [`${database} is a copy that only admins may use. The backup has: ${access}.`];
 }
 
-function differencesOf({ backedUp, database, now }: RightsOutcome): string[] {
-  const [present, earlier] = [holdersIn(now), holdersIn(backedUp)];
+function differencesOf({ backedUp, database, now }: RestoredRightsOutcome): string[] {
+  const [present, earlier] = [rightsByHolder(now), rightsByHolder(backedUp)];
   const differences = [...new Set([...earlier.keys(), ...present.keys()])].flatMap((who) => {
     const [has, had] = [present.get(who) ?? 'none', earlier.get(who) ?? 'none'];
     return has === had ? [] : [`${who} has ${has}, and had ${had}`];
@@ -48,16 +52,18 @@ function differencesOf({ backedUp, database, now }: RightsOutcome): string[] {
 }
 
 /** The right of each name and role. Their words have a form that tells them apart. */
-function holdersIn(security: SecurityObject): ReadonlyMap<string, string> {
+function rightsByHolder(security: SecurityObject): ReadonlyMap<string, string> {
   return new Map<string, string>([
-    ...(isPublic(security) ? [['everybody', 'write'] as const] : []),
-    ...[...rightsIn(security, 'names')].map(([name, right]) => [JSON.stringify(name), right] as const),
-    ...[...rightsIn(security, 'roles')].map(([role, right]) => [`the role ${JSON.stringify(role)}`, right] as const),
+    ...(isPublicDatabase(security) ? [['everybody', 'write'] as const] : []),
+    ...[...listGrantedRights(security, 'names')].map(([name, right]) => [JSON.stringify(name), right] as const),
+    ...[...listGrantedRights(security, 'roles')].map(
+      ([role, right]) => [`the role ${JSON.stringify(role)}`, right] as const,
+    ),
   ]);
 }
 
-function accessIn(security: SecurityObject): string {
-  const holders = [...holdersIn(security)].map(([who, right]) => `${who} (${right})`);
-  const invitations = openInvitations(security, Date.now()).map(({ right }) => `an open invitation (${right})`);
+function formatAccess(security: SecurityObject): string {
+  const holders = [...rightsByHolder(security)].map(([who, right]) => `${who} (${right})`);
+  const invitations = listOpenInvitations(security, Date.now()).map(({ right }) => `an open invitation (${right})`);
   return [...holders, ...invitations].join(', ');
 }

@@ -1,13 +1,13 @@
 /** The texts of `tercet switch`: the progress of a switch, and the plan of a dry run. */
 
 import type { SwitchPlan, SwitchProgress } from '../../client/switch-shapes.ts';
-import { sizeInWords } from '../../errors/format-size.ts';
-import { tableText } from '../../reporting/columns.ts';
+import { formatDiskSize } from '../../errors/format-size.ts';
+import { formatTextTable } from '../../reporting/columns.ts';
 import { formatCount } from '../../reporting/counts.ts';
 
-export function switchProgressText({
+export function formatSwitchProgress({
   changes_to_go: toGo,
-  hindrances,
+  hindrances: blockers,
   progress,
   setback,
   state,
@@ -16,13 +16,15 @@ export function switchProgressText({
   if (state === 'closed') return 'Writes wait for the last changes.';
   const copied = `${progress}% copied${toGo === null ? '' : `, ${formatCount(toGo)} changes to go`}.`;
   const failure = setback === null ? [] : [`Try ${tries} was given up: ${setback}`];
-  return [copied, ...failure, ...hindrances.map(({ text }) => text)].join(' ');
+  return [copied, ...failure, ...blockers.map(({ text }) => text)].join(' ');
 }
 
-export function switchPlanText(database: string, plan: SwitchPlan): string {
-  const { copies, documents, drops, from, hindrances, open_conflicts: conflicts, promises, to } = plan;
+export function formatStrategySwitchPlan(database: string, plan: SwitchPlan): string {
+  const { copies, documents, drops, from, hindrances: blockers, open_conflicts: conflicts, promises, to } = plan;
   const copied = copies.map(({ bytes, free_bytes: free, node }) =>
-    [`${node} copies ${sizeInWords(bytes)}`, ...(free === null ? [] : [`has ${sizeInWords(free)} free`])].join(' and '),
+    [`${node} copies ${formatDiskSize(bytes)}`, ...(free === null ? [] : [`has ${formatDiskSize(free)} free`])].join(
+      ' and ',
+    ),
   );
   const dropped = drops.map((node) => `${node} gives its replica up`);
   const sections: readonly (readonly [string, readonly string[]])[] = [
@@ -32,10 +34,10 @@ export function switchPlanText(database: string, plan: SwitchPlan): string {
     ['data', [...(copied.length === 0 ? ['nothing is copied'] : copied), ...dropped]],
     ['pause', [`writes wait for up to ${formatCount(plan.pause_ms_max)} ms`]],
     ['afterwards', promises.map(({ text }) => text)],
-    ['in the way', hindrances.length === 0 ? ['nothing'] : hindrances.map(({ text }) => text)],
+    ['in the way', blockers.length === 0 ? ['nothing'] : blockers.map(({ text }) => text)],
   ];
   const rows = sections.flatMap(([title, lines]) => lines.map((line, at) => [at === 0 ? title : '', line]));
-  return tableText(rows);
+  return formatTextTable(rows);
 }
 
 function settingsText(settings: SwitchPlan['from']): string {

@@ -5,31 +5,31 @@ import { rename, rm, stat } from 'node:fs/promises';
 import { dirname } from 'node:path';
 import type { Writable } from 'node:stream';
 import { OptionsError } from '../../config/config.ts';
-import { codeOf, syncDirectory } from '../../store/data-directory.ts';
+import { fsyncDirectory, systemErrorCodeOf } from '../../store/data-directory.ts';
 
 /**
- * @param unwritable words a failure of the disk
+ * @param toWriteError words a failure of the disk
  * @param finalPath may choose another name when the content is known
  * @throws OptionsError, and what `write` throws
  */
-export async function toWholeFile<Told>(
+export async function writeFileAtomically<Result>(
   path: string,
-  write: (target: Writable) => Promise<Told>,
-  unwritable: (cause: Error) => Error,
-  finalPath: (told: Told) => string = () => path,
-): Promise<Told> {
+  write: (target: Writable) => Promise<Result>,
+  toWriteError: (cause: Error) => Error,
+  finalPath: (result: Result) => string = () => path,
+): Promise<Result> {
   // Renaming would replace a device or a pipe. A path that cannot be looked at fails below, with the reason.
   if ((await stat(path).catch(() => undefined))?.isFile() === false)
     throw new OptionsError(`${path} is a directory or a device: name a file, or "-" for standard output.`);
   const unfinished = `${path}.unfinished`;
   try {
-    const told = await write(createWriteStream(unfinished, { mode: 0o600, flush: true }));
-    await rename(unfinished, finalPath(told));
-    await syncDirectory(dirname(path));
-    return told;
+    const result = await write(createWriteStream(unfinished, { mode: 0o600, flush: true }));
+    await rename(unfinished, finalPath(result));
+    await fsyncDirectory(dirname(path));
+    return result;
   } catch (error) {
     // The first failure says why, also when the unfinished file cannot be removed.
     await rm(unfinished, { force: true }).catch(() => undefined);
-    throw codeOf(error) === undefined ? error : unwritable(error as Error);
+    throw systemErrorCodeOf(error) === undefined ? error : toWriteError(error as Error);
   }
 }

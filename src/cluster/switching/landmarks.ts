@@ -4,22 +4,26 @@
  */
 
 import type { Database } from '../../database/database.ts';
-import { addLandmark, type Landmark, thinned } from '../../replication/former-feeds.ts';
-import { runInSlices } from '../../runtime/time-slices.ts';
+import {
+  addSequenceMapping,
+  downsampleSequenceMappings,
+  type SwitchSequenceMapping,
+} from '../../replication/former-feeds.ts';
+import { runInTimeSlices } from '../../runtime/time-slices.ts';
 
 const rowsMax = 1_000;
 const comparing = "compares its feed with the base's";
 const unreadable = "cannot read the base's feed";
 
-export interface FeedPage {
+export interface SwitchBaseFeedPage {
   readonly rows: readonly (readonly [place: number, id: string, leaves: readonly string[]])[];
   /** The token for the next page. */
   readonly since: string;
 }
 
 /** Runs on the base. */
-export async function readPage(base: Database, since: string): Promise<FeedPage> {
-  const rows: FeedPage['rows'][number][] = [];
+export async function readSwitchBaseFeedPage(base: Database, since: string): Promise<SwitchBaseFeedPage> {
+  const rows: SwitchBaseFeedPage['rows'][number][] = [];
   let last = since;
   const tenant = `database:${base.name}` as const;
   for await (const batch of base.changes({ since, style: 'all_docs', limit: rowsMax, tenant })) {
@@ -29,53 +33,53 @@ export async function readPage(base: Database, since: string): Promise<FeedPage>
   return { rows, since: last };
 }
 
-export class Landmarks {
+export class SwitchSequenceMapper {
   /** Why the switch has to wait. It stays undefined once the landmarks have come as far as they can. */
-  hindrance: string | undefined = comparing;
-  #all: readonly Landmark[] = [];
+  blocker: string | undefined = comparing;
+  #mappings: readonly SwitchSequenceMapping[] = [];
   #since = '0';
   #isReading = false;
 
   get isStuck(): boolean {
-    return this.hindrance === unreadable;
+    return this.blocker === unreadable;
   }
 
-  get all(): readonly Landmark[] {
-    return this.#all;
+  get mappings(): readonly SwitchSequenceMapping[] {
+    return this.#mappings;
   }
 
   /** @param read undefined: the base does not answer, or the switch is over */
-  async advance(own: Database, read: (since: string) => Promise<FeedPage | undefined>): Promise<void> {
+  async advance(own: Database, read: (since: string) => Promise<SwitchBaseFeedPage | undefined>): Promise<void> {
     if (this.#isReading) return;
     this.#isReading = true;
     try {
       for (let page = await read(this.#since); page !== undefined; page = await read(this.#since)) {
-        const isHere = await runInSlices(`database:${own.name}`, this.#take(own, page));
+        const isHere = await runInTimeSlices(`database:${own.name}`, this.#mapPage(own, page));
         if (isHere) this.#since = page.since;
         const isNear = !isHere || page.rows.length < rowsMax;
-        this.hindrance &&= isNear ? undefined : comparing;
+        this.blocker &&= isNear ? undefined : comparing;
         if (isNear) return;
       }
-      this.hindrance &&= unreadable;
+      this.blocker &&= unreadable;
     } finally {
       this.#isReading = false;
     }
   }
 
   /** Returns whether all changes of the page are here. */
-  *#take(own: Database, { rows }: FeedPage): Generator<void, boolean> {
-    const landmarks = [...this.#all];
+  *#mapPage(own: Database, { rows }: SwitchBaseFeedPage): Generator<void, boolean> {
+    const mappings = [...this.#mappings];
     let isHere = true;
-    for (const [place, id, leaves] of rows) {
-      if (place <= (landmarks.at(-1)?.[1] ?? 0)) continue;
+    for (const [baseSequence, id, leaves] of rows) {
+      if (baseSequence <= (mappings.at(-1)?.[1] ?? 0)) continue;
       isHere = own.revisionsDifference(new Map([[id, leaves]])).size === 0;
       if (!isHere) break;
       // A document with a grave has no place. Every reader that may go on has seen its deletion.
-      const here = own.preview((turn) => turn.head(id)?.sequence ?? 0);
-      addLandmark(landmarks, [here, place]);
+      const ownSequence = own.preview((batch) => batch.head(id)?.sequence ?? 0);
+      addSequenceMapping(mappings, [ownSequence, baseSequence]);
       yield;
     }
-    this.#all = thinned(landmarks);
+    this.#mappings = downsampleSequenceMappings(mappings);
     return isHere;
   }
 }

@@ -1,42 +1,47 @@
 /** The part of every node in a switch: it does what the leader's questions say (core/standing.ts), and tells how it stands. */
 
-import { isLogged } from '../../config/strategies.ts';
+import { isLogReplicated } from '../../config/strategies.ts';
 import type { Database } from '../../database/database.ts';
 import type { Databases } from '../../database/databases.ts';
-import type { Switching } from '../../database/model.ts';
+import type { ActiveStrategySwitch } from '../../database/model.ts';
 import { failure, TercetError } from '../../errors/errors.ts';
-import { countersOf, countersText } from '../../log/state-transfer/changes.ts';
-import type { CommandLog } from '../../log/writes/command-log.ts';
-import type { Inbox } from '../../peers/inbox.ts';
+import { databaseCountersFingerprint, readDatabaseCounters } from '../../log/state-transfer/changes.ts';
+import type { RaftCommandProposer } from '../../log/writes/command-log.ts';
+import type { PeerInbox } from '../../peers/inbox.ts';
 import { PeerRefusal } from '../../peers/peer-acceptor.ts';
 import { PeerRequestError } from '../../peers/peer-link.ts';
 import type { PeerTransport } from '../../peers/peer-transport.ts';
 import { tryRequestPeer } from '../../peers/typed-requests.ts';
-import { chapterAt } from '../../replication/chapters.ts';
+import { feedChapterAt } from '../../replication/chapters.ts';
 import type { Clock } from '../../runtime/ports.ts';
-import { within } from '../../runtime/within.ts';
+import { awaitWithTimeout } from '../../runtime/within.ts';
 import type { LeaderlessServices } from '../../services/leaderless-services.ts';
-import type { Wholeness } from '../../services/wholeness.ts';
-import { DatabaseKeys } from '../../store/keys.ts';
-import type { Store } from '../../store/store.ts';
+import type { ReadinessService } from '../../services/wholeness.ts';
+import { DatabaseKeyBuilder } from '../../store/keys.ts';
+import type { KeyValueStore } from '../../store/store.ts';
 import type { Cluster } from '../cluster.ts';
-import type { NodeSwitchCopying, Roles } from './copying.ts';
-import type { Standing, SwitchQuestion } from './core/standing.ts';
-import { Landmarks, readPage } from './landmarks.ts';
-import { type Asked, switchFeedMessage, switchQuestionMessage, type ToldStanding } from './switch-messages.ts';
+import type { StrategySwitchCopier, StrategySwitchNodeRoles } from './copying.ts';
+import type { StrategySwitchNodeStatus, StrategySwitchStepRequest } from './core/standing.ts';
+import { readSwitchBaseFeedPage, SwitchSequenceMapper } from './landmarks.ts';
+import {
+  type StrategySwitchStepResponse,
+  type SwitchStepRequestEnvelope,
+  strategySwitchStepMessage,
+  switchBaseFeedPageMessage,
+} from './switch-messages.ts';
 
 const applyMsMax = 2_000;
 
-export interface ParticipantContext {
+export interface SwitchParticipantContext {
   readonly self: string;
-  readonly store: Store;
+  readonly store: KeyValueStore;
   readonly databases: Databases;
   readonly cluster: Cluster;
-  readonly region: { readonly log: CommandLog };
-  readonly leaderless: Pick<LeaderlessServices, 'place'>;
-  readonly wholeness: Pick<Wholeness, 'holdsUp'>;
-  readonly copying: NodeSwitchCopying;
-  readonly inbox: Pick<Inbox, 'answer'>;
+  readonly region: { readonly log: RaftCommandProposer };
+  readonly leaderless: Pick<LeaderlessServices, 'placementOf'>;
+  readonly readiness: Pick<ReadinessService, 'wouldWait'>;
+  readonly copying: StrategySwitchCopier;
+  readonly inbox: Pick<PeerInbox, 'handleRequest'>;
   readonly transport: Pick<PeerTransport, 'request' | 'reportMalformed' | 'linkState'>;
   readonly clock: Clock;
   /** Undefined: the node cannot tell. */
@@ -44,19 +49,19 @@ export interface ParticipantContext {
   readonly onDefect: (error: unknown) => void;
 }
 
-export class Participant {
-  readonly #context: ParticipantContext;
+export class StrategySwitchParticipant {
+  readonly #context: SwitchParticipantContext;
   /** By name, for the switches whose roles this node has heard. */
-  readonly #begun = new Map<string, { readonly prepared: number; readonly landmarks?: Landmarks }>();
+  readonly #begun = new Map<string, { readonly prepared: number; readonly landmarks?: SwitchSequenceMapper }>();
 
-  constructor(context: ParticipantContext) {
+  constructor(context: SwitchParticipantContext) {
     this.#context = context;
     const { databases, inbox } = context;
-    inbox.answer(switchQuestionMessage, (_, asked) => this.#answer(asked));
-    inbox.answer(switchFeedMessage, (_, { base, name, since }) => {
+    inbox.handleRequest(strategySwitchStepMessage, (_, envelope) => this.#handleRequest(envelope));
+    inbox.handleRequest(switchBaseFeedPageMessage, (_, { base, name, since }) => {
       const database = databases.has(name) ? databases.get(name) : undefined;
       if (database === undefined || database.incarnation !== base) throw new PeerRefusal('the base is not here');
-      return readPage(database, since);
+      return readSwitchBaseFeedPage(database, since);
     });
     databases.follow((name) => {
       if (this.#begun.get(name)?.prepared !== databases.replication(name).switching?.prepared) this.#begun.delete(name);
@@ -64,20 +69,24 @@ export class Participant {
   }
 
   /** The standings of those nodes that answer in time. This node may be among them. */
-  async ask(nodes: readonly string[], asked: Asked, timeoutMs: number): Promise<Map<string, ToldStanding>> {
+  async requestStep(
+    nodes: readonly string[],
+    envelope: SwitchStepRequestEnvelope,
+    timeoutMs: number,
+  ): Promise<Map<string, StrategySwitchStepResponse>> {
     const { clock, self, transport } = this.#context;
-    const askOne = (node: string) =>
+    const requestOne = (node: string) =>
       node === self
-        ? within(clock, timeoutMs, this.#answer(asked).catch(unlessRefused))
-        : tryRequestPeer(transport, node, switchQuestionMessage, asked, timeoutMs);
-    const told = await Promise.all(nodes.map(askOne));
-    return new Map(nodes.flatMap((node, at) => (told[at] === undefined ? [] : [[node, told[at]]])));
+        ? awaitWithTimeout(clock, timeoutMs, this.#handleRequest(envelope).catch(ignoreRefusal))
+        : tryRequestPeer(transport, node, strategySwitchStepMessage, envelope, timeoutMs);
+    const responses = await Promise.all(nodes.map(requestOne));
+    return new Map(nodes.flatMap((node, at) => (responses[at] === undefined ? [] : [[node, responses[at]]])));
   }
 
-  async #answer(asked: Asked): Promise<ToldStanding> {
+  async #handleRequest(envelope: SwitchStepRequestEnvelope): Promise<StrategySwitchStepResponse> {
     const { cluster, databases } = this.#context;
-    const { name, prepared = 0, question, reference, roles } = asked;
-    const closed = 'closed' in question ? question.closed : undefined;
+    const { name, prepared = 0, question: request, reference, roles } = envelope;
+    const closed = 'closed' in request ? request.closed : undefined;
     await cluster.appliedThrough(closed ?? Math.max(reference, prepared), applyMsMax);
     const database = databases.get(name);
     const inForce = () => {
@@ -87,57 +96,57 @@ export class Participant {
       return switching;
     };
     const switching = inForce();
-    if (roles !== undefined && switching?.prepared === prepared) this.#steer(database, switching, roles);
-    const sizes = question.op === 'standing' ? await this.#sizes(database) : undefined;
-    await this.#act(database, question);
-    return { bytes: 0, ...sizes, ...this.#standing(database, inForce(), question) };
+    if (roles !== undefined && switching?.prepared === prepared) this.#applyRoles(database, switching, roles);
+    const sizes = request.op === 'standing' ? await this.#sizes(database) : undefined;
+    await this.#performStep(database, request);
+    return { bytes: 0, ...sizes, ...this.#status(database, inForce(), request) };
   }
 
-  async #act(database: Database, question: SwitchQuestion): Promise<void> {
+  async #performStep(database: Database, request: StrategySwitchStepRequest): Promise<void> {
     const { copying } = this.#context;
     const { name } = database;
-    switch (question.op) {
+    switch (request.op) {
       case 'standing':
         return;
       case 'shut': {
         await database.gate.shut();
         // A write whose time ran out is in the log, too.
         const log = this.#logOf(name);
-        return log?.settled().finally(log.expedite());
+        return log?.whenApplied().finally(log.expedite());
       }
       case 'end':
-        database.gate.seal();
+        database.gate.freeze();
         return this.#logOf(name)?.barrier() ?? database.submitPastGate(() => undefined);
       case 'gather':
-        return copying.gather(name, question.ends);
+        return copying.gather(name, request.ends);
       case 'reach':
-        return copying.reach(name, question.at);
+        return copying.catchUpTo(name, request.at);
     }
   }
 
   /** The log that carries the content of the database here. */
-  #logOf(name: string): CommandLog | undefined {
+  #logOf(name: string): RaftCommandProposer | undefined {
     const { cluster, databases, region } = this.#context;
     const replication = databases.replication(name);
-    if (isLogged(replication)) return cluster.log;
+    if (isLogReplicated(replication)) return cluster.log;
     return replication.region === undefined ? undefined : region.log;
   }
 
-  #steer(database: Database, { base, prepared }: Switching, roles: Roles): void {
+  #applyRoles(database: Database, { base, prepared }: ActiveStrategySwitch, roles: StrategySwitchNodeRoles): void {
     const { copying, leaderless, onDefect, transport } = this.#context;
     const { name } = database;
-    const hasReaders = database.incarnation !== base && leaderless.place(name)?.isOwner !== false;
-    const begun = this.#begun.get(name) ?? { prepared, ...(hasReaders && { landmarks: new Landmarks() }) };
+    const hasReaders = database.incarnation !== base && leaderless.placementOf(name)?.isOwner !== false;
+    const begun = this.#begun.get(name) ?? { prepared, ...(hasReaders && { landmarks: new SwitchSequenceMapper() }) };
     this.#begun.set(name, begun);
-    copying.steer(name, roles);
+    copying.applyRoles(name, roles);
     const read = async (since: string) =>
       this.#begun.get(name) === begun
-        ? tryRequestPeer(transport, roles.baseNode, switchFeedMessage, { name, base, since })
+        ? tryRequestPeer(transport, roles.baseNode, switchBaseFeedPageMessage, { name, base, since })
         : undefined;
-    begun.landmarks?.advance(database, read).catch(unlessRefused).catch(onDefect);
+    begun.landmarks?.advance(database, read).catch(ignoreRefusal).catch(onDefect);
   }
 
-  async #sizes(database: Database): Promise<Pick<Standing, 'bytes' | 'freeBytes' | 'isFull'>> {
+  async #sizes(database: Database): Promise<Pick<StrategySwitchNodeStatus, 'bytes' | 'freeBytes' | 'isFull'>> {
     const { freeBytes, store } = this.#context;
     const { externalBytes, fileBytes } = await database.info();
     const health = store.health();
@@ -146,41 +155,50 @@ export class Participant {
     return { bytes: fileBytes || externalBytes, freeBytes: await freeBytes(), isFull };
   }
 
-  #standing(database: Database, switching: Switching | undefined, { op }: SwitchQuestion): Omit<ToldStanding, 'bytes'> {
+  #status(
+    database: Database,
+    switching: ActiveStrategySwitch | undefined,
+    { op }: StrategySwitchStepRequest,
+  ): Omit<StrategySwitchStepResponse, 'bytes'> {
     const { copying, databases, region, store } = this.#context;
     const { feed, incarnation, name, place } = database;
-    const counters = countersText(countersOf(store, new DatabaseKeys(databases.numberOf(name))));
-    const { copy, ...figures } = copying.standing(name);
+    const counters = databaseCountersFingerprint(
+      readDatabaseCounters(store, new DatabaseKeyBuilder(databases.numberOf(name))),
+    );
+    const { copy, ...progress } = copying.progress(name);
     return {
-      ...figures,
+      ...progress,
       documents: database.documentCount(),
-      own: { incarnation, place, chapter: chapterAt(feed.chapters, place), counters },
+      own: { incarnation, place, chapter: feedChapterAt(feed.chapters, place), counters },
       copy: copy && switching && { ...copy, incarnation: switching.base },
       isFollower: this.#logOf(name) === region.log && !region.log.isLeading,
-      ...this.#hindrance(name, switching),
+      ...this.#blocker(name, switching),
       feed:
         op === 'end' || op === 'gather'
-          ? { chapters: feed.chapters, landmarks: this.#begun.get(name)?.landmarks?.all ?? [] }
+          ? { chapters: feed.chapters, landmarks: this.#begun.get(name)?.landmarks?.mappings ?? [] }
           : undefined,
     };
   }
 
-  #hindrance(name: string, switching: Switching | undefined): Pick<ToldStanding, 'hindrance' | 'isStuck'> {
-    const { leaderless, store, wholeness } = this.#context;
-    const waits = (hindrance: string, isStuck = false) => ({ hindrance, isStuck });
-    const place = leaderless.place(name);
-    if (store.health().kind !== 'writable') return waits('has a disk that takes no writes');
-    if (wholeness.holdsUp(name, 'read') || (place?.isOwner === true && !place.isWhole))
-      return waits('is bootstrapping');
+  #blocker(
+    name: string,
+    switching: ActiveStrategySwitch | undefined,
+  ): Pick<StrategySwitchStepResponse, 'hindrance' | 'isStuck'> {
+    const { leaderless, store, readiness } = this.#context;
+    const blockedBy = (blocker: string, isStuck = false) => ({ hindrance: blocker, isStuck });
+    const place = leaderless.placementOf(name);
+    if (store.health().kind !== 'writable') return blockedBy('has a disk that takes no writes');
+    if (readiness.wouldWait(name, 'read') || (place?.isOwner === true && !place.isCaughtUp))
+      return blockedBy('is bootstrapping');
     if (switching === undefined) return {};
-    if (!this.#begun.has(name)) return waits('has not begun yet');
-    const { hindrance, isStuck } = this.#begun.get(name)!.landmarks ?? {};
-    return hindrance === undefined ? {} : waits(hindrance, isStuck);
+    if (!this.#begun.has(name)) return blockedBy('has not begun yet');
+    const { blocker, isStuck } = this.#begun.get(name)!.landmarks ?? {};
+    return blocker === undefined ? {} : blockedBy(blocker, isStuck);
   }
 }
 
 /** A refusal counts as no answer. Any other error is a defect. */
-function unlessRefused(cause: unknown): undefined {
+function ignoreRefusal(cause: unknown): undefined {
   if (cause instanceof TercetError || cause instanceof PeerRequestError) return undefined;
   throw cause;
 }

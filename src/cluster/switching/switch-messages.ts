@@ -1,25 +1,25 @@
 /** The messages between nodes during a switch of strategy. participant.ts sends and answers them. */
 
-import { json, type ValueOf } from '../../peers/json-shapes.ts';
-import { declareRequest } from '../../peers/typed-requests.ts';
-import type { FormerFeed } from '../../replication/former-feeds.ts';
-import { positionFields } from '../position-fields.ts';
-import { standingMsMax } from './core/leading.ts';
-import type { Standing } from './core/standing.ts';
+import { type DecodedValueOf, json } from '../../peers/json-shapes.ts';
+import { declarePeerRequest } from '../../peers/typed-requests.ts';
+import type { PreSwitchFeed } from '../../replication/former-feeds.ts';
+import { feedPositionJsonFields } from '../position-fields.ts';
+import { switchStatusTimeoutMs } from './core/leading.ts';
+import type { StrategySwitchNodeStatus } from './core/standing.ts';
 
-export interface ToldStanding extends Standing {
+export interface StrategySwitchStepResponse extends StrategySwitchNodeStatus {
   readonly documents: number;
   /** Once the feed has ended: what its readers need to go on in the next one. */
-  readonly feed?: Pick<FormerFeed, 'chapters' | 'landmarks'> | undefined;
+  readonly feed?: Pick<PreSwitchFeed, 'chapters' | 'landmarks'> | undefined;
 }
 
-export type Asked = ValueOf<typeof switchQuestionMessage.request>;
+export type SwitchStepRequestEnvelope = DecodedValueOf<typeof strategySwitchStepMessage.request>;
 
 const closed = json.number;
 const sources = json.array(json.object({ node: json.string, incarnation: json.string }));
-const held = json.object({ ...positionFields, counters: json.string });
+const positionAndCounts = json.object({ ...feedPositionJsonFields, counters: json.string });
 
-export const switchQuestionMessage = declareRequest('switchQuestion', {
+export const strategySwitchStepMessage = declarePeerRequest('strategySwitchStep', {
   request: json.object({
     name: json.string,
     reference: json.number,
@@ -30,13 +30,13 @@ export const switchQuestionMessage = declareRequest('switchQuestion', {
       standing: {},
       shut: { closed },
       end: { closed },
-      gather: { closed, ends: json.array(json.object({ ...positionFields, node: json.string })) },
-      reach: { closed, at: json.object(positionFields) },
+      gather: { closed, ends: json.array(json.object({ ...feedPositionJsonFields, node: json.string })) },
+      reach: { closed, at: json.object(feedPositionJsonFields) },
     }),
   }),
-  response: json.objectOf<ToldStanding>({
-    own: held,
-    copy: held.optional(),
+  response: json.objectOf<StrategySwitchStepResponse>({
+    own: positionAndCounts,
+    copy: positionAndCounts.optional(),
     isFollower: json.boolean.optional(),
     bytes: json.number,
     freeBytes: json.number.optional(),
@@ -47,17 +47,17 @@ export const switchQuestionMessage = declareRequest('switchQuestion', {
     isStuck: json.boolean.optional(),
     documents: json.number,
     feed: json
-      .objectOf<NonNullable<ToldStanding['feed']>>({
+      .objectOf<NonNullable<StrategySwitchStepResponse['feed']>>({
         chapters: json.array(json.object({ name: json.string, after: json.number })),
         landmarks: json.array(json.tuple(json.number, json.number)).optional(),
       })
       .optional(),
   }),
-  timeoutMs: standingMsMax,
+  timeoutMs: switchStatusTimeoutMs,
   isRepeatable: true,
 });
 
-export const switchFeedMessage = declareRequest('switchFeed', {
+export const switchBaseFeedPageMessage = declarePeerRequest('switchBaseFeedPage', {
   request: json.object({ name: json.string, base: json.string, since: json.string }),
   response: json.object({
     rows: json.array(json.tuple(json.number, json.string, json.strings)),

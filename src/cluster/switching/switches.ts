@@ -1,58 +1,65 @@
 /** Begins, shows and cancels switches. On the cluster's leader it also does what core/leading.ts says, for each switch. */
 
 import { isSystemDatabase } from '../../database/databases.ts';
-import type { Switching } from '../../database/model.ts';
+import type { ActiveStrategySwitch } from '../../database/model.ts';
 import { failure, TercetError } from '../../errors/errors.ts';
-import type { SwitchEntry } from '../../log/catalog/commands.ts';
-import type { FormerFeed } from '../../replication/former-feeds.ts';
-import { isHolder, type Succeed } from '../../replication/switch-state.ts';
+import type { StrategySwitchRaftCommand } from '../../log/catalog/commands.ts';
+import type { PreSwitchFeed } from '../../replication/former-feeds.ts';
+import { isReplicaHolder, type SwitchCutoverCommand } from '../../replication/switch-state.ts';
 import { BackgroundTask } from '../../runtime/background-task.ts';
-import type { Log } from '../../runtime/log.ts';
-import type { Random } from '../../runtime/ports.ts';
-import type { SwitchServices, SwitchSurvey, SwitchWish } from '../../services/switching.ts';
-import type { Roles } from './copying.ts';
-import { leadSwitch, pauseMsMax, pauseMsOver, type SwitchEffect, standingMsMax, type View } from './core/leading.ts';
+import type { Logger } from '../../runtime/log.ts';
+import type { RandomSource } from '../../runtime/ports.ts';
+import type { StrategySwitchRequest, StrategySwitchServices, StrategySwitchSurvey } from '../../services/switching.ts';
+import type { StrategySwitchNodeRoles } from './copying.ts';
 import {
-  baseNodeOf,
-  changesToGo,
-  chooseBase,
-  confirmers,
-  copiers,
-  hindrancesOf,
-  type Situation,
-  type Standings,
-  type SwitchQuestion,
+  leadStrategySwitch,
+  type StrategySwitchEffect,
+  type StrategySwitchLeaderView,
+  switchStatusTimeoutMs,
+  switchWritePauseMsMax,
+  writePauseMsForRoundTrip,
+} from './core/leading.ts';
+import {
+  chooseSwitchBaseReplica,
+  findStrategySwitchBlockers,
+  findSwitchBaseNode,
+  nodesNeedingSwitchCopy,
+  nodesRequiredForSwitch,
+  type StrategySwitchStatusByNode,
+  type StrategySwitchStepRequest,
+  type StrategySwitchTopology,
+  switchBacklogByNode,
 } from './core/standing.ts';
-import { Participant, type ParticipantContext } from './participant.ts';
-import type { ToldStanding } from './switch-messages.ts';
+import { StrategySwitchParticipant, type SwitchParticipantContext } from './participant.ts';
+import type { StrategySwitchStepResponse } from './switch-messages.ts';
 
-type Target = Switching['to'];
+type Target = ActiveStrategySwitch['to'];
 
-const afterDefect = { firstMs: pauseMsMax, holdsWakes: true };
+const backoffAfterDefect = { firstMs: switchWritePauseMsMax, holdsWakes: true };
 
-export interface SwitchesContext extends ParticipantContext {
-  readonly random: Random;
-  readonly log: Log;
+export interface StrategySwitchManagerContext extends SwitchParticipantContext {
+  readonly random: RandomSource;
+  readonly log: Logger;
 }
 
 /** What the leader has heard in one switch. */
-interface Heard {
+interface CollectedResponses {
   /** Of the last look. */
-  standings: Standings;
+  statuses: StrategySwitchStatusByNode;
   /** The feeds that have ended in the present try, by incarnation. */
-  readonly feeds: Map<string, Omit<FormerFeed, 'end'>>;
+  readonly feeds: Map<string, Omit<PreSwitchFeed, 'end'>>;
 }
 
-export class Switches implements SwitchServices {
-  readonly #context: SwitchesContext;
-  readonly #participant: Participant;
+export class StrategySwitchManager implements StrategySwitchServices {
+  readonly #context: StrategySwitchManagerContext;
+  readonly #participant: StrategySwitchParticipant;
   /** By the name of the database. A task has work only while this node leads, and ends with its switch. */
   readonly #tasks = new Map<string, BackgroundTask>();
   #stops: readonly (() => void)[] = [];
 
-  constructor(context: SwitchesContext) {
+  constructor(context: StrategySwitchManagerContext) {
     this.#context = context;
-    this.#participant = new Participant(context);
+    this.#participant = new StrategySwitchParticipant(context);
   }
 
   start(): void {
@@ -76,33 +83,35 @@ export class Switches implements SwitchServices {
     return [...this.#tasks.keys()].filter((name) => this.#context.databases.replication(name).switching);
   }
 
-  async survey(name: string, wished?: Target): Promise<SwitchSurvey> {
+  async survey(name: string, target?: Target): Promise<StrategySwitchSurvey> {
     const { clock, cluster, databases } = this.#context;
     const { reference, switching } = databases.replication(name);
     if (reference === undefined || isSystemDatabase(name))
       throw failure('bad_request', 'A system database, or a database of one node alone, keeps its strategy.');
-    const to = wished === undefined ? switching?.to : cluster.placeSuccessor(name, wished);
-    if (to === undefined) throw noSwitch();
-    const situation = this.#situation(name, to);
-    const [nodes, askedAt] = [confirmers(situation), clock.monotonic()];
-    const standings = await this.#ask(name, nodes, { op: 'standing' }, standingMsMax);
-    const pauseMs = pauseMsOver(standings.size === nodes.length ? Math.round(clock.monotonic() - askedAt) : 0);
-    const base = wished === undefined ? switching?.base : chooseBase(situation, standings);
+    const to = target === undefined ? switching?.to : cluster.placeSuccessor(name, target);
+    if (to === undefined) throw noSwitchError();
+    const topology = this.#topology(name, to);
+    const [nodes, sentAt] = [nodesRequiredForSwitch(topology), clock.monotonic()];
+    const statuses = await this.#request(name, nodes, { op: 'standing' }, switchStatusTimeoutMs);
+    const pauseMs = writePauseMsForRoundTrip(
+      statuses.size === nodes.length ? Math.round(clock.monotonic() - sentAt) : 0,
+    );
+    const base = target === undefined ? switching?.base : chooseSwitchBaseReplica(topology, statuses);
     return {
       to,
       base,
       pauseMsMax: pauseMs,
-      hindrances: hindrancesOf(situation, standings, base),
-      nodes: nodesOf(situation, standings, base ?? ''),
+      blockers: findStrategySwitchBlockers(topology, statuses, base),
+      nodes: nodesOf(topology, statuses, base ?? ''),
     };
   }
 
-  async begin(name: string, wish: SwitchWish): Promise<string> {
+  async begin(name: string, request: StrategySwitchRequest): Promise<string> {
     const { cluster, databases, random } = this.#context;
     cluster.log.requireLeading();
     const { reference } = databases.replication(name);
-    const { base, hindrances, to: placed } = await this.survey(name, wish.to);
-    const lasting = hindrances.filter(({ kind }) => kind !== 'busy');
+    const { base, blockers, to: placed } = await this.survey(name, request.to);
+    const lasting = blockers.filter(({ kind }) => kind !== 'busy');
     if (lasting.length > 0) {
       const code = lasting.every(({ kind }) => kind === 'no_room') ? 'insufficient_storage' : 'precondition_failed';
       throw failure(code, lasting.map(({ reason }) => reason).join(' '));
@@ -112,7 +121,7 @@ export class Switches implements SwitchServices {
     // An owner that lacks the base's records at `succeed` must be filled before it answers.
     const owners = placed.owners?.map((owner) => ({ ...owner, joined: identity }));
     const to = (owners === undefined ? placed : { ...placed, owners }) as Target;
-    const plan = { identity, resolver: wish.resolver };
+    const plan = { identity, resolver: request.resolver };
     await this.#log(name, { database: reference!, step: { kind: 'prepare', to, base }, plan });
     const { lastSwitch, switching } = databases.replication(name);
     if (switching?.identity === identity || lastSwitch?.identity === identity) return identity;
@@ -124,7 +133,7 @@ export class Switches implements SwitchServices {
     cluster.log.requireLeading();
     let { lastSwitch, reference, switching } = databases.replication(name);
     const identity = switching?.identity;
-    if (identity === undefined) throw noSwitch();
+    if (identity === undefined) throw noSwitchError();
     // The leader may prepare the switch anew before the entry counts.
     while (switching?.identity === identity) {
       await this.#log(name, { database: reference!, step: { kind: 'cancel', prepared: switching.prepared } });
@@ -137,7 +146,7 @@ export class Switches implements SwitchServices {
   #addTask(name: string): void {
     const { clock, onDefect: onFailure } = this.#context;
     const run = (): Promise<void> => this.#lead(name, task);
-    const task = new BackgroundTask({ clock, run, onFailure, backoff: afterDefect });
+    const task = new BackgroundTask({ clock, run, onFailure, backoff: backoffAfterDefect });
     this.#tasks.set(name, task);
   }
 
@@ -148,17 +157,17 @@ export class Switches implements SwitchServices {
       this.#tasks.delete(name);
       return void task.close();
     }
-    const heard: Heard = { standings: new Map(), feeds: new Map() };
-    const perform = async (effect: SwitchEffect<Target>) => {
+    const collected: CollectedResponses = { statuses: new Map(), feeds: new Map() };
+    const perform = async (effect: StrategySwitchEffect<Target>) => {
       switch (effect.kind) {
         case 'look':
           if (effect.afterMs > 0) await task.pause(effect.afterMs);
           return task.isClosed ? undefined : this.#view(name, switching.identity);
         case 'ask':
-          return this.#askAsLeader(name, effect, heard);
+          return this.#requestAsLeader(name, effect, collected);
         case 'log': {
           const step = effect.command;
-          const feeds = step.kind === 'succeed' ? { feeds: formerFeeds(heard, step) } : undefined;
+          const feeds = step.kind === 'succeed' ? { feeds: preSwitchFeedsOf(collected, step) } : undefined;
           try {
             await this.#log(name, { database: reference!, step, ...feeds });
             log.info(
@@ -173,53 +182,63 @@ export class Switches implements SwitchServices {
         }
       }
     };
-    const steps = leadSwitch<Target>();
+    const steps = leadStrategySwitch<Target>();
     for (let step = steps.next(); step.done !== true; ) step = steps.next(await perform(step.value));
   }
 
-  async #askAsLeader(
+  async #requestAsLeader(
     name: string,
-    { nodes, question, timeoutMs }: Extract<SwitchEffect<Target>, { kind: 'ask' }>,
-    heard: Heard,
-  ): Promise<Standings> {
-    const isLook = question.op === 'standing';
+    { nodes, request, timeoutMs }: Extract<StrategySwitchEffect<Target>, { kind: 'ask' }>,
+    collected: CollectedResponses,
+  ): Promise<StrategySwitchStatusByNode> {
+    const isStatusPoll = request.op === 'standing';
     const base = this.#context.databases.replication(name).switching?.base ?? '';
-    const roles = isLook ? rolesIn(heard.standings, base) : undefined;
-    const standings = await this.#ask(name, nodes, question, timeoutMs, roles);
-    if (isLook) heard.standings = standings;
-    if (question.op === 'shut') heard.feeds.clear();
-    for (const { feed, own } of standings.values()) {
+    const roles = isStatusPoll ? rolesIn(collected.statuses, base) : undefined;
+    const statuses = await this.#request(name, nodes, request, timeoutMs, roles);
+    if (isStatusPoll) collected.statuses = statuses;
+    if (request.op === 'shut') collected.feeds.clear();
+    for (const { feed, own } of statuses.values()) {
       // The nodes of a region share their feed, and the landmarks of any of them will do.
-      if (feed !== undefined) heard.feeds.set(own.incarnation, { ...feed, incarnation: own.incarnation });
+      if (feed !== undefined) collected.feeds.set(own.incarnation, { ...feed, incarnation: own.incarnation });
     }
-    return standings;
+    return statuses;
   }
 
-  #ask(name: string, nodes: readonly string[], question: SwitchQuestion, timeoutMs: number, roles?: Roles) {
+  #request(
+    name: string,
+    nodes: readonly string[],
+    request: StrategySwitchStepRequest,
+    timeoutMs: number,
+    roles?: StrategySwitchNodeRoles,
+  ) {
     const { reference = 0, switching } = this.#context.databases.replication(name);
-    return this.#participant.ask(nodes, { name, reference, prepared: switching?.prepared, roles, question }, timeoutMs);
+    return this.#participant.requestStep(
+      nodes,
+      { name, reference, prepared: switching?.prepared, roles, question: request },
+      timeoutMs,
+    );
   }
 
-  #log(name: string, entry: Omit<SwitchEntry, 'atMs' | 'kind'>): Promise<void> {
+  #log(name: string, entry: Omit<StrategySwitchRaftCommand, 'atMs' | 'kind'>): Promise<void> {
     const { clock, cluster } = this.#context;
     return cluster.logSwitch(name, { ...entry, kind: 'switch', atMs: clock.now() });
   }
 
-  #view(name: string, identity: string): View<Target> | undefined {
+  #view(name: string, identity: string): StrategySwitchLeaderView<Target> | undefined {
     const { clock, cluster, databases } = this.#context;
     const state = databases.replication(name).switching;
     if (state?.identity !== identity || !cluster.log.isLeading) return undefined;
-    return { ...this.#situation(name, state.to), state, now: clock.monotonic() };
+    return { ...this.#topology(name, state.to), state, now: clock.monotonic() };
   }
 
-  #situation(name: string, to: Target): Situation {
+  #topology(name: string, to: Target): StrategySwitchTopology {
     const { cluster, databases, leaderless, self, transport } = this.#context;
     const { leader = self, members } = cluster.status();
     const isEarlier = (node: string) => {
       const link = transport.linkState(node);
       return link.kind === 'up' ? link.isOldest === true : link.kind === 'down' && link.isTooOld === true;
     };
-    const owners = leaderless.place(name)?.owners.map((node) => ({ node }));
+    const owners = leaderless.placementOf(name)?.owners.map((node) => ({ node }));
     return {
       from: { strategy: databases.replication(name).strategy, owners },
       to,
@@ -233,44 +252,47 @@ export class Switches implements SwitchServices {
   }
 }
 
-function rolesIn(standings: Standings, base: string): Roles | undefined {
-  const baseNode = baseNodeOf(standings, base);
-  const feeds = new Set([...standings.values()].map(({ own }) => own.incarnation));
+function rolesIn(statuses: StrategySwitchStatusByNode, base: string): StrategySwitchNodeRoles | undefined {
+  const baseNode = findSwitchBaseNode(statuses, base);
+  const feeds = new Set([...statuses.values()].map(({ own }) => own.incarnation));
   feeds.delete(base);
   const sources = [...feeds].flatMap((incarnation) => {
-    const node = baseNodeOf(standings, incarnation);
+    const node = findSwitchBaseNode(statuses, incarnation);
     return node === undefined ? [] : [{ node, incarnation }];
   });
   return baseNode === undefined ? undefined : { baseNode, sources };
 }
 
-function formerFeeds({ feeds }: Heard, { at: { incarnation, place } }: Succeed): readonly FormerFeed[] {
+function preSwitchFeedsOf(
+  { feeds }: CollectedResponses,
+  { at: { incarnation, place } }: SwitchCutoverCommand,
+): readonly PreSwitchFeed[] {
   const others = [...feeds.values()].filter((feed) => feed.incarnation !== incarnation);
   return [{ incarnation, chapters: feeds.get(incarnation)?.chapters ?? [], end: place }, ...others];
 }
 
 function nodesOf(
-  situation: Situation,
-  standings: ReadonlyMap<string, ToldStanding>,
+  topology: StrategySwitchTopology,
+  statuses: ReadonlyMap<string, StrategySwitchStepResponse>,
   base: string,
-): SwitchSurvey['nodes'] {
-  const baseNode = baseNodeOf(standings, base);
-  const copying = copiers(situation, standings, base);
-  const toGo = changesToGo(situation, standings, base);
+): StrategySwitchSurvey['nodes'] {
+  const baseNode = findSwitchBaseNode(statuses, base);
+  const copying = nodesNeedingSwitchCopy(topology, statuses, base);
+  const toGo = switchBacklogByNode(topology, statuses, base);
   const roleOf = (node: string) => {
-    if (!standings.has(node)) return 'silent';
+    if (!statuses.has(node)) return 'silent';
     if (node === baseNode) return 'base';
     if (copying.includes(node)) return 'copies';
-    return isHolder(situation.to, node) ? 'keeps' : 'drops';
+    return isReplicaHolder(topology.to, node) ? 'keeps' : 'drops';
   };
-  return confirmers(situation).map((node) => {
-    const { copy, ...sizes } = standings.get(node) ?? {};
-    const isDropped = isHolder(situation.from, node) && !isHolder(situation.to, node);
+  return nodesRequiredForSwitch(topology).map((node) => {
+    const { copy, ...sizes } = statuses.get(node) ?? {};
+    const isDropped = isReplicaHolder(topology.from, node) && !isReplicaHolder(topology.to, node);
     const isCopyWhole = (copy?.place ?? 0) > 0;
     return { ...sizes, node, role: roleOf(node), isDropped, isCopyWhole, changesToGo: toGo.get(node) };
   });
 }
 
-function noSwitch(): TercetError {
+function noSwitchError(): TercetError {
   return failure('not_found', 'The database is not being switched.');
 }

@@ -1,23 +1,23 @@
 import { afterEach, expect, test } from 'vitest';
 import { openTestDatabases } from '../../../test/support/memory-database.ts';
 import { failure } from '../../errors/errors.ts';
-import { noPeers } from '../../peers/peer-transport.ts';
+import { noopPeerTransport } from '../../peers/peer-transport.ts';
 import { systemClock } from '../../runtime/system-clock.ts';
 import { createMemoryStore } from '../../store/memory-store.ts';
-import { type Drops, openDrops } from './drops.ts';
+import { type DatabaseDropGuard, openDatabaseDropGuard } from './drops.ts';
 
-const opened: Drops[] = [];
+const opened: DatabaseDropGuard[] = [];
 afterEach(() => Promise.all(opened.splice(0).map((drops) => drops.close())));
 
 async function open({ hasLeader }: { readonly hasLeader: boolean }, store = createMemoryStore()) {
   const databases = await openTestDatabases(store);
   const replication = { strategy: 'multi-leader', reference: 1, identity: 'aa' } as const;
   if (!databases.has('notes')) await databases.create('notes', { incarnation: 'a'.repeat(16), replication });
-  const drops = await openDrops({
+  const drops = await openDatabaseDropGuard({
     store,
     databases,
-    inbox: { answer: () => {} },
-    transport: hasLeader ? { request: async () => new Uint8Array() } : noPeers,
+    inbox: { handleRequest: () => {} },
+    transport: hasLeader ? { request: async () => new Uint8Array() } : noopPeerTransport,
     clock: systemClock,
     peers: () => ['n2'],
     readBarrier: () => (hasLeader ? Promise.resolve() : Promise.reject(failure('service_unavailable'))),

@@ -1,22 +1,22 @@
 /** Keeps acknowledged writes from drops that were committed before them. replication/unconfirmed-writes.ts decides. */
 
 import type { Databases } from '../../database/databases.ts';
-import { failure, noDatabase, onceBegun, TercetError } from '../../errors/errors.ts';
-import type { Inbox } from '../../peers/inbox.ts';
-import { messages } from '../../peers/messages.ts';
-import { asRefusal, PeerRefusal } from '../../peers/peer-acceptor.ts';
+import { databaseNotFoundError, failure, TercetError, toUnknownOutcomeError } from '../../errors/errors.ts';
+import type { PeerInbox } from '../../peers/inbox.ts';
+import { peerMessages } from '../../peers/messages.ts';
+import { PeerRefusal, toPeerRefusal } from '../../peers/peer-acceptor.ts';
 import { PeerRequestError } from '../../peers/peer-link.ts';
 import type { PeerTransport } from '../../peers/peer-transport.ts';
-import { UnconfirmedWrites } from '../../replication/unconfirmed-writes.ts';
-import { pause } from '../../runtime/pause.ts';
+import { UnconfirmedWriteTracker } from '../../replication/unconfirmed-writes.ts';
+import { sleepOnClock } from '../../runtime/pause.ts';
 import type { Clock } from '../../runtime/ports.ts';
-import { Timers } from '../../runtime/timers.ts';
-import { within } from '../../runtime/within.ts';
-import { unconfirmedIdentityOf, unconfirmedKey, unconfirmedRange } from '../../store/keys.ts';
-import type { Operation, Store } from '../../store/store.ts';
+import { TimerGroup } from '../../runtime/timers.ts';
+import { awaitWithTimeout } from '../../runtime/within.ts';
+import { parseUnconfirmedWritesKey, unconfirmedWritesKey, unconfirmedWritesKeyRange } from '../../store/keys.ts';
+import type { KeyValueStore, StoreOperation } from '../../store/store.ts';
 
 /** How long the leader waits for nodes that do not answer its announcement. */
-const answerMsMax = 2_000;
+const responseTimeoutMs = 2_000;
 /** How long an announcement holds writes back. A request may wait longer, so it is not refused if the drop fails. */
 const announcedMs = 4_000;
 /** A database keeps its note while writes follow each other more closely than this. */
@@ -24,14 +24,14 @@ const quietMs = 250;
 const closingMsMax = 500;
 const pollMs = 10;
 /** A write that is stored waits so long for its note, before the node asks its peers. */
-const noteMsMax = 100;
+const markerWaitMsMax = 100;
 /** A note shares the fsync of the write that needs it. */
-const withNextWrite = { patienceMs: 5 };
+const withNextWrite = { delayMsMax: 5 };
 
-export interface DropsContext {
-  readonly store: Store;
+export interface DatabaseDropGuardContext {
+  readonly store: KeyValueStore;
   readonly databases: Pick<Databases, 'follow' | 'nameOf' | 'onUpdate' | 'replication'>;
-  readonly inbox: Pick<Inbox, 'answer'>;
+  readonly inbox: Pick<PeerInbox, 'handleRequest'>;
   readonly transport: Pick<PeerTransport, 'request'>;
   readonly clock: Clock;
   readonly peers: () => readonly string[];
@@ -42,36 +42,36 @@ export interface DropsContext {
   readonly onDefect: (error: unknown) => void;
 }
 
-export async function openDrops(context: DropsContext): Promise<Drops> {
+export async function openDatabaseDropGuard(context: DatabaseDropGuardContext): Promise<DatabaseDropGuard> {
   const stored: string[] = [];
-  for await (const entries of context.store.scan(unconfirmedRange, { keysOnly: true }))
-    stored.push(...entries.map(({ key }) => unconfirmedIdentityOf(key)));
-  return new Drops(context, new UnconfirmedWrites(stored));
+  for await (const entries of context.store.scan(unconfirmedWritesKeyRange, { keysOnly: true }))
+    stored.push(...entries.map(({ key }) => parseUnconfirmedWritesKey(key)));
+  return new DatabaseDropGuard(context, new UnconfirmedWriteTracker(stored));
 }
 
-export class Drops {
-  readonly #context: DropsContext;
-  readonly #writes: UnconfirmedWrites;
+export class DatabaseDropGuard {
+  readonly #context: DatabaseDropGuardContext;
+  readonly #writes: UnconfirmedWriteTracker;
   /** Notes on their way to the disk. */
   readonly #storing = new Map<string, Promise<void>>();
-  readonly #timers = new Timers();
+  readonly #timers = new TimerGroup();
   #isConfirming = false;
   #isClosed = false;
 
-  /** Use {@link openDrops}. */
-  constructor(context: DropsContext, writes: UnconfirmedWrites) {
+  /** Use {@link openDatabaseDropGuard}. */
+  constructor(context: DatabaseDropGuardContext, writes: UnconfirmedWriteTracker) {
     this.#context = context;
     this.#writes = writes;
-    context.inbox.answer(messages.dropAnnouncement, async (_, bytes) => {
-      await this.#hear(Buffer.from(bytes).toString());
+    context.inbox.handleRequest(peerMessages.dropAnnouncement, async (_, bytes) => {
+      await this.#onAnnouncement(Buffer.from(bytes).toString());
       return new Uint8Array();
     });
-    context.inbox.answer(messages.dropQuestion, async (_, bytes) => {
+    context.inbox.handleRequest(peerMessages.dropCheck, async (_, bytes) => {
       const identity = Buffer.from(bytes).toString();
       await context.readBarrier().catch((cause: unknown) => {
-        throw asRefusal(cause);
+        throw toPeerRefusal(cause);
       });
-      if (!this.#isHere(identity) || this.isDue(identity))
+      if (!this.#isHere(identity) || this.isDropPending(identity))
         throw new PeerRefusal('the database is not here, or is being dropped');
       return new Uint8Array();
     });
@@ -90,20 +90,20 @@ export class Drops {
 
   /** Confirms the last writes. Otherwise the node would keep a database that is deleted while it is away. */
   async close(): Promise<void> {
-    if (this.#writes.hasNotes && !this.#context.isCutOff())
-      await within(this.#context.clock, closingMsMax, this.#confirm(this.#writes.beginRound()));
+    if (this.#writes.hasMarkers && !this.#context.isCutOff())
+      await awaitWithTimeout(this.#context.clock, closingMsMax, this.#confirm(this.#writes.beginRound()));
     this.#isClosed = true;
     this.#timers.cancelAll();
   }
 
   /** Whether the database is about to be dropped. */
-  isDue(identity: string): boolean {
+  isDropPending(identity: string): boolean {
     return this.#writes.isClosed(identity);
   }
 
   /** Begins to store the note that a write will need. */
   expectWrite(identity: string): void {
-    if (this.#writes.write(identity) === 'note') this.#note(identity);
+    if (this.#writes.write(identity) === 'note') this.#storeMarker(identity);
   }
 
   /**
@@ -111,34 +111,34 @@ export class Drops {
    * @throws TercetError `not_found` when the database was dropped, `write_outcome_unknown`
    */
   acknowledge(identity: string): Promise<void> | undefined {
-    const verdict = this.#isHere(identity) ? this.#writes.write(identity) : 'refuse';
-    if (verdict === 'refuse') throw noDatabase();
-    if (verdict === 'wait' && this.#isClosed) throw failure('write_outcome_unknown', 'The node is closing.');
-    if (verdict === 'note') this.#note(identity);
-    if (verdict === 'wait') return pause(this.#context.clock, pollMs).then(() => this.acknowledge(identity));
+    const decision = this.#isHere(identity) ? this.#writes.write(identity) : 'refuse';
+    if (decision === 'refuse') throw databaseNotFoundError();
+    if (decision === 'wait' && this.#isClosed) throw failure('write_outcome_unknown', 'The node is closing.');
+    if (decision === 'note') this.#storeMarker(identity);
+    if (decision === 'wait') return sleepOnClock(this.#context.clock, pollMs).then(() => this.acknowledge(identity));
     const storing = this.#storing.get(identity);
-    return storing && this.#noteOrAsk(identity, storing);
+    return storing && this.#awaitMarkerOrPeer(identity, storing);
   }
 
   /**
    * A quorum may have stored a write although the disk of this node is silent or full. The write then needs no note if a peer finds
    * the database after a read barrier, because every drop comes after the write.
    */
-  async #noteOrAsk(identity: string, storing: Promise<void>): Promise<void> {
+  async #awaitMarkerOrPeer(identity: string, storing: Promise<void>): Promise<void> {
     const { clock, peers, transport } = this.#context;
-    const noted = storing.then(() => 'noted' as const);
-    const ask = (peer: string) =>
-      transport.request(peer, messages.dropQuestion.kind, Buffer.from(identity), { timeoutMs: answerMsMax });
+    const markerStored = storing.then(() => 'noted' as const);
+    const requestFrom = (peer: string) =>
+      transport.request(peer, peerMessages.dropCheck.kind, Buffer.from(identity), { timeoutMs: responseTimeoutMs });
     // The error of the disk is reported below, if no peer helps.
-    const early = await within(
+    const early = await awaitWithTimeout(
       clock,
-      noteMsMax,
-      noted.catch(() => undefined),
+      markerWaitMsMax,
+      markerStored.catch(() => undefined),
     );
     const outcome =
       early ??
-      (await Promise.any([noted, ...peers().map(ask)]).catch(({ errors }: AggregateError) =>
-        Promise.reject(onceBegun(errors[0])),
+      (await Promise.any([markerStored, ...peers().map(requestFrom)]).catch(({ errors }: AggregateError) =>
+        Promise.reject(toUnknownOutcomeError(errors[0])),
       ));
     if (outcome === 'noted') await this.acknowledge(identity);
   }
@@ -146,14 +146,18 @@ export class Drops {
   /** Runs on the leader, before it logs the drop. */
   async announce(identity: string): Promise<void> {
     const { clock, peers, transport } = this.#context;
-    const tell = (peer: string) =>
+    const notify = (peer: string) =>
       transport
-        .request(peer, messages.dropAnnouncement.kind, Buffer.from(identity), { timeoutMs: answerMsMax })
+        .request(peer, peerMessages.dropAnnouncement.kind, Buffer.from(identity), { timeoutMs: responseTimeoutMs })
         .catch((error: unknown) => {
           // A node that has not heard the announcement decides by its notes.
           if (!(error instanceof PeerRequestError)) throw error;
         });
-    await within(clock, answerMsMax, Promise.all([this.#hear(identity), ...peers().map(tell)]));
+    await awaitWithTimeout(
+      clock,
+      responseTimeoutMs,
+      Promise.all([this.#onAnnouncement(identity), ...peers().map(notify)]),
+    );
   }
 
   /** Ends the acknowledgements of a database that the log has dropped, and tells whether its replica has to stay. */
@@ -161,13 +165,13 @@ export class Drops {
     return this.#writes.drop(identity) === 'keep';
   }
 
-  async #hear(identity: string): Promise<void> {
+  async #onAnnouncement(identity: string): Promise<void> {
     this.#writes.announce(identity);
     this.#after(announcedMs, () => this.#writes.expire(identity));
-    if (this.#writes.hasNote(identity)) await this.#confirm(this.#writes.beginRound());
+    if (this.#writes.hasMarker(identity)) await this.#confirm(this.#writes.beginRound());
   }
 
-  #note(identity: string): void {
+  #storeMarker(identity: string): void {
     const { peers, store } = this.#context;
     // The only node of a cluster hears every announcement.
     if (peers().length === 0) {
@@ -175,7 +179,7 @@ export class Drops {
       return;
     }
     this.#confirmLater();
-    const key = unconfirmedKey(identity);
+    const key = unconfirmedWritesKey(identity);
     const storing = store.commit([{ kind: 'put', key, value: Uint8Array.of(1) }], withNextWrite);
     this.#storing.set(identity, storing);
     const end = (isDurable: boolean) => {
@@ -191,7 +195,7 @@ export class Drops {
   }
 
   #confirmLater(): void {
-    if (this.#isConfirming || !this.#writes.hasNotes) return;
+    if (this.#isConfirming || !this.#writes.hasMarkers) return;
     this.#isConfirming = true;
     const round = this.#writes.beginRound();
     this.#after(quietMs, async () => {
@@ -208,7 +212,7 @@ export class Drops {
       if (this.#isClosed) return;
       const gone = this.#writes
         .confirm(round)
-        .map((identity): Operation => ({ kind: 'delete', key: unconfirmedKey(identity) }));
+        .map((identity): StoreOperation => ({ kind: 'delete', key: unconfirmedWritesKey(identity) }));
       if (gone.length > 0) await store.commit(gone, withNextWrite);
     } catch (cause) {
       // Without a leader, or with a disk that refuses, the notes stay. A note too many deletes nothing.

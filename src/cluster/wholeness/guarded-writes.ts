@@ -4,66 +4,66 @@
  * can take it away. A node that is being removed refuses writes that only it would have.
  */
 
-import type { RouteWrites } from '../../database/databases.ts';
+import type { WritePathFactory } from '../../database/databases.ts';
 import type { EditOutcome } from '../../database/model.ts';
-import type { Writes } from '../../database/writing/writes.ts';
+import type { DatabaseWritePath } from '../../database/writing/writes.ts';
 import { failure } from '../../errors/errors.ts';
-import type { WriteGate } from '../../replication/removal.ts';
-import type { Wholeness } from '../../services/wholeness.ts';
-import type { Drops } from './drops.ts';
+import type { LeavingNodeWriteGate } from '../../replication/removal.ts';
+import type { ReadinessService } from '../../services/wholeness.ts';
+import type { DatabaseDropGuard } from './drops.ts';
 
 interface Guards {
-  readonly wholeness: Pick<Wholeness, 'admit'>;
-  readonly drops: Pick<Drops, 'acknowledge' | 'expectWrite'>;
+  readonly readiness: Pick<ReadinessService, 'admit'>;
+  readonly drops: Pick<DatabaseDropGuard, 'acknowledge' | 'expectWrite'>;
   /** Absent for databases whose writes go to several nodes at once. */
-  readonly leaving?: { readonly gate: WriteGate; readonly region: { readonly isAlone: boolean } };
+  readonly leaving?: { readonly gate: LeavingNodeWriteGate; readonly region: { readonly isAlone: boolean } };
 }
 
-interface Guarded {
+interface GuardedDatabase {
   readonly name: string;
   readonly identity: string;
   readonly isOfRegion: boolean;
 }
 
-export function guardWrites(
+export function addReadinessGuardsToWrites(
   guards: Guards,
-  route: (...opened: Parameters<RouteWrites>) => Writes | undefined,
-): RouteWrites {
+  route: (...opened: Parameters<WritePathFactory>) => DatabaseWritePath | undefined,
+): WritePathFactory {
   return (database, replication, local) => {
     const writes = route(database, replication, local) ?? local;
     if (!('identity' in replication)) return writes;
     const { identity, region } = replication;
-    return new GuardedWrites(guards, { name: database.name, identity, isOfRegion: region !== undefined }, writes);
+    return new GuardedWritePath(guards, { name: database.name, identity, isOfRegion: region !== undefined }, writes);
   };
 }
 
-type Given<Method extends keyof Writes> = Parameters<Required<Writes>[Method]>;
+type ArgumentsOf<Method extends keyof DatabaseWritePath> = Parameters<Required<DatabaseWritePath>[Method]>;
 
-class GuardedWrites implements Required<Omit<Writes, 'transact'>> {
+class GuardedWritePath implements Required<Omit<DatabaseWritePath, 'transact'>> {
   readonly #guards: Guards;
-  readonly #database: Guarded;
-  readonly #writes: Writes;
+  readonly #database: GuardedDatabase;
+  readonly #writes: DatabaseWritePath;
 
-  constructor(guards: Guards, database: Guarded, writes: Writes) {
+  constructor(guards: Guards, database: GuardedDatabase, writes: DatabaseWritePath) {
     this.#guards = guards;
     this.#database = database;
     this.#writes = writes;
   }
 
-  edit(...[edits, options]: Given<'edit'>) {
+  edit(...[edits, options]: ArgumentsOf<'edit'>) {
     return this.#guard(() => this.#writes.edit(edits, options));
   }
 
-  insert(...[revisions, options]: Given<'insert'>) {
+  insert(...[revisions, options]: ArgumentsOf<'insert'>) {
     const write = () => this.#writes.insert(revisions, options);
     return options.isCopy === true ? write() : this.#guard(write);
   }
 
   async #guard(write: () => Promise<EditOutcome[]>): Promise<EditOutcome[]> {
-    const { drops, leaving, wholeness } = this.#guards;
+    const { drops, leaving, readiness } = this.#guards;
     const { identity, isOfRegion, name } = this.#database;
     // The leader of a region checks a write against the region's data, and a majority stores it.
-    const admission = isOfRegion ? undefined : wholeness.admit(name, 'relayed');
+    const admission = isOfRegion ? undefined : readiness.admit(name, 'relayed');
     if (admission !== undefined) await admission;
     // HTTP has asked the gate too, but the body of a request may take long to arrive.
     const gate = isOfRegion && leaving?.region.isAlone === false ? undefined : leaving?.gate;
@@ -83,36 +83,36 @@ class GuardedWrites implements Required<Omit<Writes, 'transact'>> {
     return outcomes;
   }
 
-  purge(...given: Given<'purge'>) {
-    return this.#writes.purge(...given);
+  purge(...args: ArgumentsOf<'purge'>) {
+    return this.#writes.purge(...args);
   }
 
-  writeLocal(...given: Given<'writeLocal'>) {
-    return this.#writes.writeLocal(...given);
+  writeLocal(...args: ArgumentsOf<'writeLocal'>) {
+    return this.#writes.writeLocal(...args);
   }
 
-  changeSettings(...given: Given<'changeSettings'>) {
-    return this.#writes.changeSettings(...given);
+  changeSettings(...args: ArgumentsOf<'changeSettings'>) {
+    return this.#writes.changeSettings(...args);
   }
 
-  storeBlob(...given: Given<'storeBlob'>) {
-    return this.#writes.storeBlob(...given);
+  storeBlob(...args: ArgumentsOf<'storeBlob'>) {
+    return this.#writes.storeBlob(...args);
   }
 
   readable(id: string) {
     return this.#writes.readable?.(id);
   }
 
-  rework(...given: Given<'rework'>) {
-    return this.#writes.rework?.(...given);
+  rework(...args: ArgumentsOf<'rework'>) {
+    return this.#writes.rework?.(...args);
   }
 
   decidesHere() {
     return this.#writes.decidesHere?.() ?? true;
   }
 
-  settled(ids: readonly string[]) {
-    return this.#writes.settled?.(ids);
+  whenCommitted(ids: readonly string[]) {
+    return this.#writes.whenCommitted?.(ids);
   }
 
   flush() {

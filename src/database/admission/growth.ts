@@ -6,13 +6,13 @@
  */
 
 import { limits } from '../../config/config.ts';
-import { stem } from '../../document/graph/graph-trimming.ts';
+import { stemRevisionGraph } from '../../document/graph/graph-trimming.ts';
 import { generationOf } from '../../document/graph/revision.ts';
 import type { RevisionGraph } from '../../document/graph/revision-graph.ts';
-import { isJsonObject, namesInOrder } from '../../document/json/json-values.ts';
+import { isJsonObject, keysInSourceOrder } from '../../document/json/json-values.ts';
 import { failure, type TercetError } from '../../errors/errors.ts';
-import type { DocumentEdit, JudgedWrite } from '../model.ts';
-import type { Head } from '../storage/records.ts';
+import type { DocumentEdit, ValidatableWrite } from '../model.ts';
+import type { DocumentHead } from '../storage/records.ts';
 
 /**
  * A revision of the last generation can have no child, so nobody could edit or delete its document. Beyond this generation a document
@@ -21,24 +21,25 @@ import type { Head } from '../storage/records.ts';
 const freeGenerations = 10 ** 15;
 
 /** A document that is too large already can still be changed in ways that do not make it larger. */
-export function refusalOfGraph(
-  { author }: JudgedWrite,
-  head: Head | undefined,
+export function checkRevisionGraphLimits(
+  { author }: ValidatableWrite,
+  head: DocumentHead | undefined,
   grown: RevisionGraph,
   { revisionsLimit }: { readonly revisionsLimit: number },
 ): TercetError | undefined {
   if (author?.isAdmin !== false) return undefined;
-  const reach = Math.max(freeGenerations, head ? topOf(head.graph) : 0) + limits.documentRevisionsMax;
-  if (topOf(grown) > reach)
-    return failure('forbidden', `Only a server admin can give this document a generation above ${reach}.`);
+  const generationLimit =
+    Math.max(freeGenerations, head ? highestGenerationOf(head.graph) : 0) + limits.documentRevisionsMax;
+  if (highestGenerationOf(grown) > generationLimit)
+    return failure('forbidden', `Only a server admin can give this document a generation above ${generationLimit}.`);
   if (sizeOf(grown) <= limits.documentRevisionsMax) return undefined;
   const allowed = Math.max(limits.documentRevisionsMax, head === undefined ? 0 : sizeOf(head.graph));
-  return sizeOf(stem(grown, revisionsLimit)) > allowed ? tooManyRevisions() : undefined;
+  return sizeOf(stemRevisionGraph(grown, revisionsLimit)) > allowed ? tooManyRevisions() : undefined;
 }
 
-export function refusalOfAttachments(
+export function checkAttachmentCountLimit(
   { attachments, author }: Pick<DocumentEdit, 'attachments' | 'author'>,
-  head: Head | undefined,
+  head: DocumentHead | undefined,
 ): TercetError | undefined {
   const allowed = Math.max(limits.documentAttachmentsMax, head?.attachments.length ?? 0);
   return author?.isAdmin === false && attachments.length > allowed ? tooManyAttachments() : undefined;
@@ -48,13 +49,16 @@ export function refusalOfAttachments(
  * Refuses a document as a user has sent it, before its lists are parsed in one step and its contents are stored.
  * @throws TercetError `forbidden`
  */
-export function refuseLongLists({ _attachments, _revisions }: Readonly<Record<string, unknown>>): void {
+export function checkRevisionAndAttachmentCounts({
+  _attachments,
+  _revisions,
+}: Readonly<Record<string, unknown>>): void {
   const ids = isJsonObject(_revisions) ? _revisions.ids : undefined;
   if (Array.isArray(ids) && ids.length > limits.documentRevisionsMax) throw tooManyRevisions();
   if (!isJsonObject(_attachments)) return;
   // A document that an admin gave more attachments may keep them, so ten stubs count as one content.
   let tenths = 0;
-  for (const name of namesInOrder(_attachments)) {
+  for (const name of keysInSourceOrder(_attachments)) {
     tenths += Object(_attachments[name]).stub === true ? 1 : 10;
     if (tenths > 10 * limits.documentAttachmentsMax) throw tooManyAttachments();
   }
@@ -74,7 +78,7 @@ function tooManyAttachments(): TercetError {
   return failure('forbidden', reason, { limit: 'documentAttachmentsMax' });
 }
 
-function topOf({ nodes: [newest] }: RevisionGraph): number {
+function highestGenerationOf({ nodes: [newest] }: RevisionGraph): number {
   return newest === undefined ? 0 : generationOf(newest.revision);
 }
 

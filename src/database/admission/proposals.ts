@@ -8,65 +8,82 @@
  */
 
 import type { RenderableDocument } from '../../document/document.ts';
-import { digestOf, generationOf, type Revision } from '../../document/graph/revision.ts';
-import { isLeaf, nodeOf } from '../../document/graph/revision-graph.ts';
-import { pathOf } from '../../document/graph/revision-path.ts';
+import { generationOf, type Revision, revisionDigestOf } from '../../document/graph/revision.ts';
+import { findRevisionNode, isLeafRevision } from '../../document/graph/revision-graph.ts';
+import { revisionPathOf } from '../../document/graph/revision-path.ts';
 import { TercetError } from '../../errors/errors.ts';
 import type { DocumentEdit, ReplicatedRevision } from '../model.ts';
-import type { Head } from '../storage/records.ts';
-import { type ApplySettings, ancestorsAttachments, joinedHead, resolveEdit } from '../writing/apply.ts';
-import { recordOf, settleAttachments } from '../writing/edited-revision.ts';
-import type { Turn } from '../writing/turn.ts';
+import type { DocumentHead } from '../storage/records.ts';
+import {
+  createAncestorAttachmentFinder,
+  prepareDocumentEdit,
+  readHeadForReplication,
+  type WriteApplySettings,
+} from '../writing/apply.ts';
+import { readRevisionBodyInBatch, resolveAttachmentStubs } from '../writing/edited-revision.ts';
+import type { WriteBatch } from '../writing/turn.ts';
 
-export interface Proposal {
+export interface WriteValidationInput {
   readonly document: RenderableDocument;
   readonly former: RenderableDocument | undefined;
 }
 
 /** Undefined when nothing will be written, whatever the functions decide. */
-export function proposedByEdit(turn: Turn, edit: DocumentEdit, settings: ApplySettings): Proposal | undefined {
-  const resolved = resolveEdit(turn, edit, settings);
-  if (resolved.kind !== 'orderly') return undefined;
-  const { head, made } = resolved;
+export function validationInputForEdit(
+  batch: WriteBatch,
+  edit: DocumentEdit,
+  settings: WriteApplySettings,
+): WriteValidationInput | undefined {
+  const prepared = prepareDocumentEdit(batch, edit, settings);
+  if (prepared.kind !== 'orderly') return undefined;
+  const { head, made } = prepared;
   const { base: revision, deleted, id } = edit;
-  const path = revision && { start: generationOf(revision), ids: [digestOf(revision)] };
+  const path = revision && { start: generationOf(revision), ids: [revisionDigestOf(revision)] };
   return {
     document: { id, revision, path, deleted, body: made.body, attachments: made.stubs },
     // When an edit recreates a deleted document, CouchDB's functions do not see the tombstone.
-    former: revision && head && stored(turn, head, revision),
+    former: revision && head && readStoredRevision(batch, head, revision),
   };
 }
 
-/** Undefined when nothing will be written, as for {@link proposedByEdit}. */
-export function proposedByReplication(turn: Turn, arrival: ReplicatedRevision): Proposal | undefined {
+/** Undefined when nothing will be written, as for {@link validationInputForEdit}. */
+export function validationInputForReplicated(
+  batch: WriteBatch,
+  arrival: ReplicatedRevision,
+): WriteValidationInput | undefined {
   const { body, deleted, id, path, revision } = arrival;
-  const head = joinedHead(turn, id);
+  const head = readHeadForReplication(batch, id);
   if (head instanceof TercetError) return undefined;
-  const known = head && nodeOf(head.graph, revision);
-  if (head !== undefined && known !== undefined && (known.stored || !isLeaf(head.graph, revision))) return undefined;
-  const find = ancestorsAttachments(turn, head, arrival);
-  const settled = settleAttachments(turn, arrival.attachments, generationOf(revision), find);
-  if (settled.kind === 'missing') return undefined;
+  const known = head && findRevisionNode(head.graph, revision);
+  if (head !== undefined && known !== undefined && (known.stored || !isLeafRevision(head.graph, revision)))
+    return undefined;
+  const find = createAncestorAttachmentFinder(batch, head, arrival);
+  const resolved = resolveAttachmentStubs(batch, arrival.attachments, generationOf(revision), find);
+  if (resolved.kind === 'missing') return undefined;
   return {
-    document: { id, revision, path, deleted, body, attachments: settled.stubs },
-    former: head && newestAncestor(turn, head, arrival),
+    document: { id, revision, path, deleted, body, attachments: resolved.stubs },
+    former: head && newestAncestor(batch, head, arrival),
   };
 }
 
-function newestAncestor(turn: Turn, head: Head, { path }: ReplicatedRevision): RenderableDocument | undefined {
+function newestAncestor(
+  batch: WriteBatch,
+  head: DocumentHead,
+  { path }: ReplicatedRevision,
+): RenderableDocument | undefined {
   for (let back = 1; back < path.ids.length; back++) {
-    const ancestor = stored(turn, head, `${path.start - back}-${path.ids[back]}` as Revision);
+    const ancestor = readStoredRevision(batch, head, `${path.start - back}-${path.ids[back]}` as Revision);
     if (ancestor !== undefined) return ancestor;
   }
   return undefined;
 }
 
 /** Undefined when only the name of the revision is kept. */
-function stored(turn: Turn, head: Head, revision: Revision): RenderableDocument | undefined {
-  const node = nodeOf(head.graph, revision);
-  const record = node && recordOf(turn, head, revision);
+function readStoredRevision(batch: WriteBatch, head: DocumentHead, revision: Revision): RenderableDocument | undefined {
+  const node = findRevisionNode(head.graph, revision);
+  const record = node && readRevisionBodyInBatch(batch, head, revision);
   if (node === undefined || record === undefined) return undefined;
   const { attachments, body } = record;
   const { deleted } = node;
-  return { id: head.id, revision, path: pathOf(head.graph, revision), deleted, body, attachments };
+  return { id: head.id, revision, path: revisionPathOf(head.graph, revision), deleted, body, attachments };
 }

@@ -2,17 +2,23 @@
 
 import fc from 'fast-check';
 import { expect, test } from 'vitest';
-import { arrival, collect, edit, openTestDatabases, revisionOf } from '../../../test/support/memory-database.ts';
+import {
+  collectBatches,
+  documentEdit,
+  openTestDatabases,
+  replicatedRevision,
+  writtenRevisionOf,
+} from '../../../test/support/memory-database.ts';
 import { TercetError } from '../../errors/errors.ts';
-import { databaseRange } from '../../store/keys.ts';
+import { databaseKeyRange } from '../../store/keys.ts';
 import { createMemoryStore } from '../../store/memory-store.ts';
-import type { AttachmentEdit, Author, EditOutcome } from '../model.ts';
+import type { AttachmentEdit, EditOutcome, WriteAuthor } from '../model.ts';
 
 const size = 200_000;
 const hourMs = 3_600_000;
 /** The model lets the records of a document or attachment take so much, and those of the database ten times as much. */
 const recordBytes = 1_000;
-const author: Author = { name: 'anna', roles: [], isAdmin: false };
+const author: WriteAuthor = { name: 'anna', roles: [], isAdmin: false };
 
 async function openSized() {
   const time = { ms: 0 };
@@ -22,7 +28,7 @@ async function openSized() {
   databases.limitSizes({ bytesMax: () => size, indexBytes: async () => 0 });
   const database = await databases.create('home');
   const storedBytes = async () => {
-    const entries = await collect(store.scan(databaseRange(databases.numberOf('home'))));
+    const entries = await collectBatches(store.scan(databaseKeyRange(databases.numberOf('home'))));
     return entries.reduce((sum, { key, value }) => sum + key.length + value.length, 0);
   };
   return { database, storedBytes, time };
@@ -66,29 +72,29 @@ test('what a user stores is counted before it is stored, and what is refused or 
 
     async function send(sent: Upload): Promise<boolean> {
       const id = `${count++}`.padEnd(sent.idLength, '-');
-      const room = database.admission.room()!;
+      const quota = database.admission.openQuotaReservation()!;
       const [attachments, contents] = [[] as AttachmentEdit[], new Map<string, Buffer>()];
       let isWritten = false;
       try {
         for (const [place, length] of sent.files.entries()) {
           const content = Buffer.alloc(length, `${count++} `);
-          const blob = await database.storeBlob(pieces(content), size, { room });
+          const blob = await database.storeBlob(pieces(content), size, { quota });
           const name = `${place}`.padEnd(sent.nameLength, '-');
           attachments.push({ kind: 'stored', name, contentType: 'a/b', blob });
           contents.set(blob.blob, content);
         }
         if (sent.isAbandoned) return true;
-        const write = { ...edit(id, { text: 'x'.repeat(sent.text) }), attachments, author };
-        const [outcome] = await database.edit([write], { room });
+        const write = { ...documentEdit(id, { text: 'x'.repeat(sent.text) }), attachments, author };
+        const [outcome] = await database.edit([write], { quota });
         if (errorOf(outcome) === 'quota_exceeded') return false;
-        live.push({ id, revision: revisionOf(outcome), sent, contents });
+        live.push({ id, revision: writtenRevisionOf(outcome), sent, contents });
         isWritten = true;
         return true;
       } catch (error) {
         if (error instanceof TercetError && error.code === 'quota_exceeded') return false;
         throw error;
       } finally {
-        room.release();
+        quota.release();
         if (!isWritten) removedLately += sum([...contents.values()].map(({ length }) => length + recordBytes));
       }
     }
@@ -96,13 +102,13 @@ test('what a user stores is counted before it is stored, and what is refused or 
     for (const each of steps) {
       if ('waitsMs' in each) {
         // A write that cannot fit waits for a running reclaim, which must not seem to take hours.
-        await database.edit([{ ...edit('huge', { text: 'x'.repeat(size) }), author }]);
+        await database.edit([{ ...documentEdit('huge', { text: 'x'.repeat(size) }), author }]);
         time.ms += each.waitsMs;
         removedLately = 0;
       } else if ('deletes' in each) {
         const [gone] = live.splice(each.deletes % (live.length || 1), 1);
         if (gone === undefined) continue;
-        revisionOf((await database.edit([{ ...edit(gone.id, {}, gone.revision, true), author }]))[0]);
+        writtenRevisionOf((await database.edit([{ ...documentEdit(gone.id, {}, gone.revision, true), author }]))[0]);
         tombstoneBytes += 3 * gone.id.length + recordBytes;
         removedLately += sum(gone.sent.files) + gone.sent.files.length * recordBytes;
       } else {
@@ -136,9 +142,9 @@ test('equal contents that arrive together are stored once', async () => {
 
 test('a deletion passes in a database far above its size, unless it brings a history or a second side', async () => {
   const { database } = await openSized();
-  await database.insert([arrival('a', 1, ['a'], { text: 'x'.repeat(2 * size) })]);
+  await database.insert([replicatedRevision('a', 1, ['a'], { text: 'x'.repeat(2 * size) })]);
   const deleting = async (...digests: string[]) => {
-    const deletion = arrival('a', digests.length + 1, [...digests, 'a'], {}, true);
+    const deletion = replicatedRevision('a', digests.length + 1, [...digests, 'a'], {}, true);
     return errorOf((await database.insert([{ ...deletion, author }]))[0]);
   };
   expect(await deleting('d', 'c', 'b')).toBe('quota_exceeded');
@@ -147,12 +153,12 @@ test('a deletion passes in a database far above its size, unless it brings a his
 
 test('a full database takes a revision that it has already, as a device sends it to each next node', async () => {
   const { database } = await openSized();
-  const large = (id: string) => arrival(id, 1, ['a'.repeat(32)], { text: 'x'.repeat(size * 0.75) });
+  const large = (id: string) => replicatedRevision(id, 1, ['a'.repeat(32)], { text: 'x'.repeat(size * 0.75) });
   const send = async (id: string) => errorOf((await database.insert([{ ...large(id), author }]))[0]);
   // These revisions come from another node.
   await database.insert([large('first')]);
   expect([await send('first'), await send('second')]).toEqual([undefined, 'quota_exceeded']);
-  await database.insert([arrival('first', 2, ['b'.repeat(32), 'a'.repeat(32)], {}, true)]);
+  await database.insert([replicatedRevision('first', 2, ['b'.repeat(32), 'a'.repeat(32)], {}, true)]);
   expect([await send('second'), await send('second'), await send('first')]).toEqual([undefined, undefined, undefined]);
   expect(await send('third')).toBe('quota_exceeded');
 });

@@ -14,16 +14,16 @@
 
 import { contentTypeLengthMax } from '../../document/attachment-input.ts';
 import type { RevisionPath } from '../../document/document.ts';
-import { digestOf, generationOf } from '../../document/graph/revision.ts';
+import { generationOf, revisionDigestOf } from '../../document/graph/revision.ts';
 import { failure, type TercetError } from '../../errors/errors.ts';
-import { yieldIfDue } from '../../runtime/time-slices.ts';
+import { yieldIfTimeSliceOver } from '../../runtime/time-slices.ts';
 import type { DatabaseContext } from '../context.ts';
 import type { Database } from '../database.ts';
 import type { DocumentEdit, DocumentRevision, EditOutcome, ReplicatedRevision } from '../model.ts';
-import { BLOB_RECORD_BYTES, type ContentRoom } from '../storage/blobs.ts';
-import { type Weight, weigh } from '../storage/weight.ts';
+import { type BlobQuotaReservation, blobRecordBytesMax } from '../storage/blobs.ts';
+import { type DatabaseStorageUsage, measureStorageUsage } from '../storage/weight.ts';
 
-export interface SizeRules {
+export interface StorageQuotaRules {
   /** Undefined: the database may have any size. */
   bytesMax(name: string): number | undefined;
   /** The bytes of the database's indexes on this node. @param options.reclaims frees the room of unused indexes and rows first */
@@ -31,7 +31,7 @@ export interface SizeRules {
 }
 
 /** The room that one request takes for its contents. */
-export interface Room extends ContentRoom {
+export interface StorageQuotaReservation extends BlobQuotaReservation {
   /** Sets room aside for a whole document, so that none of its contents is stored in vain. @throws TercetError `quota_exceeded` */
   reserve(document: Measurable, contentBytes: number): Promise<void>;
   /** Gives the rest of the reserved room back, because the documents now ask for it themselves. */
@@ -49,10 +49,10 @@ interface Measurable {
   readonly marks?: string | undefined;
 }
 
-interface SizeHost {
+interface StorageQuotaHost {
   readonly database: Database;
   /** See Writes.settled. */
-  readonly settled: (ids: readonly string[]) => Promise<void> | undefined;
+  readonly whenCommitted: (ids: readonly string[]) => Promise<void> | undefined;
   /** Resolves when the compaction is over, or has to wait for a backup. */
   readonly compact: () => Promise<void> | undefined;
 }
@@ -81,7 +81,7 @@ const localBytesFree = 262_144;
 const readersPart = 0.05;
 /** The part of the size by which indexes and deletions may exceed it, so that a full database can be queried and emptied. */
 const gracePart = 0.25;
-const upkeepEveryMs = 60_000;
+const checkIntervalMs = 60_000;
 /** A user who stores little gets a twentieth of the time for reclaiming, and can save up that share for two minutes. */
 const reclaimingPart = 0.05;
 const savedMsMax = 120_000;
@@ -89,102 +89,102 @@ const savedMsMax = 120_000;
 const restMsMax = 300_000;
 const never = Number.NEGATIVE_INFINITY;
 
-export class SizeLimit {
+export class StorageQuota {
   readonly #context: DatabaseContext;
-  readonly #host: SizeHost;
-  #weight: Weight = { kept: 0, unnamed: 0, local: 0 };
+  readonly #host: StorageQuotaHost;
+  #usage: DatabaseStorageUsage = { kept: 0, unnamed: 0, writeLocalIfFits: 0 };
   #grown = 0;
   #localGrown = 0;
-  #underWay = 0;
+  #inFlightBytes = 0;
   #indexBytes = 0;
   /** Contents that a request or a write is about to name. */
   readonly #held = new Set<readonly string[]>();
   /** Leaves that writes on their way make smaller. A second such write would add a side. */
   readonly #shrinking = new Set<string>();
   /** Writes that are answered, and not stored yet. */
-  readonly #settling = new Set<Promise<void>>();
+  readonly #committing = new Set<Promise<void>>();
   /** Bytes that went to the disk since the last reclaim. The store keeps even the deleted ones until then. */
   #written = 0;
   /** Whether a reclaim may find room that the last one did not find. */
   #isChanged = true;
-  #firstWeighing: Promise<void> | undefined;
+  #firstMeasurement: Promise<void> | undefined;
   #reclaiming: Promise<void> | undefined;
   #watching: Promise<void> | undefined;
   #restsUntilMs = never;
   #reclaimedAtMs = never;
   #watchedAtMs = never;
 
-  constructor(context: DatabaseContext, host: SizeHost) {
+  constructor(context: DatabaseContext, host: StorageQuotaHost) {
     this.#context = context;
     this.#host = host;
   }
 
   /** Makes the writes that fit. The outcomes are in the order of all writes. */
-  async some<One extends Write>(
+  async writeThoseThatFit<One extends Write>(
     writes: readonly One[],
     write: (fitting: readonly One[]) => Promise<EditOutcome[]>,
   ): Promise<EditOutcome[]> {
     const { fits, release } = await this.#admit(writes);
-    const fitting = writes.filter((_, place) => fits[place]);
+    const fitting = writes.filter((_, index) => fits[index]);
     const outcomes = await (async () => (fitting.length === 0 ? [] : write(fitting)))().finally(release);
     if (fitting.length === writes.length) return outcomes;
     const error = this.#refusal();
     let next = 0;
-    return writes.map(({ id }, place) => (fits[place] ? outcomes[next++]! : { kind: 'failed', id, error }));
+    return writes.map(({ id }, index) => (fits[index] ? outcomes[next++]! : { kind: 'failed', id, error }));
   }
 
   /** @throws TercetError `quota_exceeded` unless all writes fit */
-  async all<Result>(writes: readonly Write[], write: () => Promise<Result>): Promise<Result> {
+  async writeAllOrNone<Result>(writes: readonly Write[], write: () => Promise<Result>): Promise<Result> {
     const { fits, release } = await this.#admit(writes);
     return (fits.includes(false) ? Promise.reject(this.#refusal()) : write()).finally(release);
   }
 
-  /** @param local has no body for a deletion @throws TercetError `quota_exceeded`, `forbidden` */
-  async local<Result>({ body, id, isOfReader }: LocalChange, write: () => Promise<Result>): Promise<Result> {
+  /** @param writeLocalIfFits has no body for a deletion @throws TercetError `quota_exceeded`, `forbidden` */
+  async writeLocalIfFits<Result>({ body, id, isOfReader }: LocalChange, write: () => Promise<Result>): Promise<Result> {
     const before = localBytes(id, this.#host.database.readLocal(id)?.body);
     const bytes = Math.max(localBytes(id, body) - before, 0);
-    const staysWithin = (max: number) => bytes === 0 || this.#weight.local + this.#localGrown + bytes <= max;
+    const staysWithin = (max: number) => bytes === 0 || this.#usage.writeLocalIfFits + this.#localGrown + bytes <= max;
     const isFree = () => staysWithin(localBytesFree);
     const share = isOfReader ? Math.floor(this.#bytesMax() * readersPart) : Number.POSITIVE_INFINITY;
-    await this.#weighed();
+    await this.#measuredOnce();
     // Only a weighing sees that local documents were deleted.
     if (!staysWithin(share) && this.#mayReclaim()) await this.#reclaim({ reclaims: false });
-    if (isFree()) this.#underWay += bytes;
-    else await this.#take(bytes, isFree);
+    if (isFree()) this.#inFlightBytes += bytes;
+    else await this.#reserve(bytes, isFree);
     if (!staysWithin(share)) {
-      this.#underWay -= bytes;
+      this.#inFlightBytes -= bytes;
       // After a 403, PouchDB goes on with the checkpoint in its own database.
       throw failure('forbidden', `Readers add to the local documents only up to ${share} bytes in all.`);
     }
     this.#localGrown += bytes;
-    const release = this.#whenSettled([`_local/${id}`], () => {
-      this.#underWay -= bytes;
+    const release = this.#releaseAfterCommit([`_local/${id}`], () => {
+      this.#inFlightBytes -= bytes;
     });
     return write().finally(release);
   }
 
-  room(): Room {
+  openReservation(): StorageQuotaReservation {
     const held: string[] = [];
     this.#held.add(held);
     let reserved = 0;
     const unreserve = () => {
-      this.#underWay -= reserved;
+      this.#inFlightBytes -= reserved;
       reserved = 0;
     };
     return {
       reserve: async (document, contentBytes) => {
-        const bytes = bytesOf(document) + contentBytes + document.attachments.length * BLOB_RECORD_BYTES;
-        await this.#take(bytes);
+        const bytes = bytesOf(document) + contentBytes + document.attachments.length * blobRecordBytesMax;
+        await this.#reserve(bytes);
         reserved += bytes;
         if (!this.#held.has(held)) unreserve();
       },
       take: async (bytes) => {
-        if (bytes > reserved) await this.#take(bytes);
+        if (bytes > reserved) await this.#reserve(bytes);
         else reserved -= bytes;
       },
       hold: (blob) => held.push(blob),
       end: (bytes, { isKept }) => {
-        this.#underWay -= bytes;
+        this.#inFlightBytes -= bytes;
         if (!isKept) this.#written += bytes;
       },
       unreserve,
@@ -201,19 +201,19 @@ export class SizeLimit {
     const bytesMax = this.#bytesMax();
     const grace = Math.floor(bytesMax * gracePart);
     const left = () => Math.min(Math.max(bytesMax - this.#stored(), 0) + grace, bytesMax);
-    return this.#withRoomFor(isAnew ? grace : 0, left);
+    return this.#withSpaceFor(isAnew ? grace : 0, left);
   }
 
   /** Call this for everything that the database stores. A replica that only gets copies refuses nothing, but has to free its room too. */
-  stored(bytes: number): void {
+  recordStored(bytes: number): void {
     const { clock, onBackgroundFailure } = this.#context;
     this.#grown += bytes;
     this.#written += bytes;
     this.#isChanged = true;
-    if (clock.monotonic() - this.#watchedAtMs < upkeepEveryMs) return;
+    if (clock.monotonic() - this.#watchedAtMs < checkIntervalMs) return;
     this.#watchedAtMs = clock.monotonic();
-    const isOver = () => this.#weight.kept + this.#weight.unnamed + this.#grown > this.#bytesMax();
-    this.#watching = this.#weighed()
+    const isOver = () => this.#usage.kept + this.#usage.unnamed + this.#grown > this.#bytesMax();
+    this.#watching = this.#measuredOnce()
       .then(() => (isOver() && this.#mayReclaim() ? this.#reclaim({ reclaims: false }) : undefined))
       .catch((cause: unknown) => onBackgroundFailure('measuring', cause));
   }
@@ -225,7 +225,7 @@ export class SizeLimit {
 
   #admit(writes: readonly Write[]): Promise<Admission> {
     const bytes = writes.reduce((sum, write) => sum + bytesOf(write), 0);
-    return this.#withRoomFor(bytes, () => this.#admitEach(writes));
+    return this.#withSpaceFor(bytes, () => this.#admitEach(writes));
   }
 
   async #admitEach(writes: readonly Write[]): Promise<Admission> {
@@ -233,8 +233,8 @@ export class SizeLimit {
     let taken = 0;
     this.#held.add(held);
     const ids = writes.map(({ id }) => id);
-    const release = this.#whenSettled(ids, () => {
-      this.#underWay -= taken;
+    const release = this.#releaseAfterCommit(ids, () => {
+      this.#inFlightBytes -= taken;
       this.#held.delete(held);
       for (const leaf of leaves) this.#shrinking.delete(leaf);
     });
@@ -245,11 +245,11 @@ export class SizeLimit {
         fits.push(isAdmitted);
         if (isAdmitted) {
           taken += bytes;
-          this.#underWay += bytes;
+          this.#inFlightBytes += bytes;
           for (const each of write.attachments) if (each.kind === 'stored') held.push(each.blob.blob);
         }
-        const turn = yieldIfDue(`database:${this.#context.name}`);
-        if (turn !== undefined) await turn;
+        const pause = yieldIfTimeSliceOver(`database:${this.#context.name}`);
+        if (pause !== undefined) await pause;
       }
     } catch (cause) {
       release();
@@ -296,10 +296,10 @@ export class SizeLimit {
   }
 
   /** @throws TercetError `quota_exceeded` */
-  #take(bytes: number, isFree = () => false): Promise<void> {
-    return this.#withRoomFor(bytes, () => {
+  #reserve(bytes: number, isFree = () => false): Promise<void> {
+    return this.#withSpaceFor(bytes, () => {
       if (!this.#fits(bytes) && !isFree()) throw this.#refusal();
-      this.#underWay += bytes;
+      this.#inFlightBytes += bytes;
     });
   }
 
@@ -307,10 +307,10 @@ export class SizeLimit {
    * Brings the figures up to date, and frees room if these bytes do not fit.
    * @param decide runs right after the last look at the room, before another request can take it
    */
-  async #withRoomFor<Result>(bytes: number, decide: () => Result | Promise<Result>): Promise<Result> {
-    await this.#weighed();
+  async #withSpaceFor<Result>(bytes: number, decide: () => Result | Promise<Result>): Promise<Result> {
+    await this.#measuredOnce();
     await this.#measureIndexes({ reclaims: false });
-    if (!this.#fits(bytes)) await Promise.all(this.#settling);
+    if (!this.#fits(bytes)) await Promise.all(this.#committing);
     // A reclaim that is running may have begun before the last deletion, so a second one may follow.
     for (let round = 0; round < 2; round++) {
       const isNeeded = !this.#fits(bytes) || this.#written > this.#bytesMax();
@@ -323,7 +323,7 @@ export class SizeLimit {
   /** A reclaim reads the whole database. A user pays for it with bytes that he has written, or with his share of the time. */
   #mayReclaim(): boolean {
     const now = this.#context.clock.monotonic();
-    const mayHelp = this.#isChanged || now - this.#reclaimedAtMs >= upkeepEveryMs;
+    const mayHelp = this.#isChanged || now - this.#reclaimedAtMs >= checkIntervalMs;
     return this.#written >= this.#bytesMax() / (mayHelp ? 10 : 1) || (mayHelp && now >= this.#restsUntilMs);
   }
 
@@ -337,7 +337,7 @@ export class SizeLimit {
       await this.#host.compact();
       await store.reclaim(range);
       if (ofIndexes.reclaims) await this.#measureIndexes(ofIndexes);
-      await this.#weigh();
+      await this.#measure();
       this.#reclaimedAtMs = clock.monotonic();
       const restMs = Math.min((this.#reclaimedAtMs - begun) / reclaimingPart, restMsMax);
       this.#restsUntilMs = Math.max(this.#restsUntilMs, begun - savedMsMax) + restMs;
@@ -352,39 +352,39 @@ export class SizeLimit {
     this.#indexBytes = (await this.#context.sizes?.indexBytes(this.#host.database, options)) ?? 0;
   }
 
-  #weighed(): Promise<void> {
-    this.#firstWeighing ??= this.#weigh().catch((cause: unknown) => {
-      this.#firstWeighing = undefined;
+  #measuredOnce(): Promise<void> {
+    this.#firstMeasurement ??= this.#measure().catch((cause: unknown) => {
+      this.#firstMeasurement = undefined;
       throw cause;
     });
-    return this.#firstWeighing;
+    return this.#firstMeasurement;
   }
 
-  async #weigh(): Promise<void> {
-    const [grown, localGrown] = [this.#grown, this.#underWay === 0 ? this.#localGrown : 0];
-    this.#weight = await weigh(this.#context, new Set([...this.#held].flat()));
+  async #measure(): Promise<void> {
+    const [grown, localGrown] = [this.#grown, this.#inFlightBytes === 0 ? this.#localGrown : 0];
+    this.#usage = await measureStorageUsage(this.#context, new Set([...this.#held].flat()));
     this.#grown -= grown;
     this.#localGrown -= localGrown;
   }
 
   /** Invariant 4. */
   #stored(): number {
-    const { kept, unnamed } = this.#weight;
+    const { kept, unnamed } = this.#usage;
     return kept + this.#grown + Math.max(unnamed - this.#bytesMax(), 0);
   }
 
   #fits(bytes: number): boolean {
-    return this.#stored() + this.#underWay + this.#indexBytes + bytes <= this.#bytesMax();
+    return this.#stored() + this.#inFlightBytes + this.#indexBytes + bytes <= this.#bytesMax();
   }
 
   /** A log acknowledges a write a moment before it is stored. The client does not wait for that. */
-  #whenSettled(ids: readonly string[], release: () => void): () => void {
+  #releaseAfterCommit(ids: readonly string[], release: () => void): () => void {
     return () => {
-      const settling = this.#host.settled(ids);
-      if (settling === undefined) return release();
-      const released = settling.then(release, release);
-      this.#settling.add(released);
-      void released.then(() => this.#settling.delete(released));
+      const committing = this.#host.whenCommitted(ids);
+      if (committing === undefined) return release();
+      const released = committing.then(release, release);
+      this.#committing.add(released);
+      void released.then(() => this.#committing.delete(released));
     };
   }
 
@@ -395,7 +395,7 @@ export class SizeLimit {
   #refusal(): TercetError {
     const bytesMax = this.#bytesMax();
     const advice =
-      this.#weight.unnamed > bytesMax
+      this.#usage.unnamed > bytesMax
         ? 'Many attachments were removed lately, and their room comes back within two hours.'
         : 'Delete documents to make room.';
     const reason = `The database may have ${bytesMax} bytes with its indexes, and has no room for this write. ${advice}`;
@@ -405,13 +405,13 @@ export class SizeLimit {
 
 function replaces(write: Write, { revision }: DocumentRevision): boolean {
   if (!('path' in write)) return write.base === revision;
-  return write.path.ids[write.path.start - generationOf(revision)] === digestOf(revision);
+  return write.path.ids[write.path.start - generationOf(revision)] === revisionDigestOf(revision);
 }
 
 /** At most what a write adds, without the contents of its attachments. */
-function bytesOf({ attachments, body, id, marks, parents = [], path }: Measurable): number {
+function bytesOf({ attachments, body, id, marks: fieldVersions, parents = [], path }: Measurable): number {
   let bytes = recordBytes + Buffer.byteLength(id) * copiesOfId + body.length;
-  if (marks !== undefined) bytes += recordBytes + Buffer.byteLength(id) + Buffer.byteLength(marks);
+  if (fieldVersions !== undefined) bytes += recordBytes + Buffer.byteLength(id) + Buffer.byteLength(fieldVersions);
   for (const revision of parents.concat(path?.ids ?? [])) bytes += revisionBytes + revision.length;
   for (const { contentType, name } of attachments) {
     // A stub does not name its content type, which is stored again with it.

@@ -21,81 +21,88 @@
  * was written on another node a moment ago may be missing.
  */
 
-import { type RenderOptions, renderDocument } from '../../document/document.ts';
-import { failure, onceBegun, type TercetError } from '../../errors/errors.ts';
-import { yieldIfDue } from '../../runtime/time-slices.ts';
-import { unlessLost } from '../../store/changed-on-disk.ts';
+import { type DocumentRenderOptions, renderDocument } from '../../document/document.ts';
+import { failure, type TercetError, toUnknownOutcomeError } from '../../errors/errors.ts';
+import { yieldIfTimeSliceOver } from '../../runtime/time-slices.ts';
+import { readUnlessDamaged } from '../../store/changed-on-disk.ts';
 import type { Database } from '../database.ts';
-import type { Author, DesignText, DocumentRevision, EditOutcome, JudgedWrite, ValidationFunctions } from '../model.ts';
-import { allDocuments } from '../reading/all-documents.ts';
-import { type ReadContext, readDocument } from '../reading/reads.ts';
-import { isDesignId, type Turn } from '../writing/turn.ts';
-import { turnCostMax } from '../writing/turn-cost.ts';
-import { isUnjudged } from '../writing/unjudged.ts';
-import type { Proposal } from './proposals.ts';
+import type {
+  DesignDocumentText,
+  DocumentRevision,
+  EditOutcome,
+  ValidatableWrite,
+  ValidationFunctions,
+  WriteAuthor,
+} from '../model.ts';
+import { readAllDocuments } from '../reading/all-documents.ts';
+import { type DatabaseScanContext, readDocument } from '../reading/reads.ts';
+import { isDesignDocId, type WriteBatch } from '../writing/turn.ts';
+import { writeBatchCostMax } from '../writing/turn-cost.ts';
+import { isValidationPending } from '../writing/unjudged.ts';
+import type { WriteValidationInput } from './proposals.ts';
 
 /** The greatest number of writes that functions judge in one call. */
-const proposalsAtOnce = 200;
-const textAtOnce = 1_000_000;
+const writesPerCallMax = 200;
+const textLengthPerCallMax = 1_000_000;
 const recentDesignsMax = 16;
-const recentDesigns: DesignText[] = [];
+const recentDesigns: DesignDocumentText[] = [];
 
 /** The form in which functions see stored documents. */
-export const shownToFunctions: RenderOptions = { revisionsMax: 20 };
+export const designFunctionRenderOptions: DocumentRenderOptions = { revisionsMax: 20 };
 
 /**
  * Asks functions about writes. Each text is a JSON array of a function's arguments. The answers are in the order of the
  * texts: the error for a refused write, undefined for one that passed.
  */
-export type Judge = (
+export type ValidationFunctionRunner = (
   functions: ValidationFunctions,
   texts: readonly string[],
   database: string,
   /** The author of the first write. */
-  author?: Author,
+  author?: WriteAuthor,
 ) => Promise<readonly (TercetError | undefined)[]>;
 
 /** Shorter lists of writes reach their turn without a pause, and so in the order in which they came. */
 const sortedAtOnce = 4_096;
 
 /** The function that a database has from its template. `missing`: there may be one, and this node cannot read it. */
-export type Inherited = DesignText | 'missing' | undefined;
+export type TemplateValidationFunction = DesignDocumentText | 'missing' | undefined;
 
-export interface ValidationContext extends ReadContext {
+export interface WriteValidatorContext extends DatabaseScanContext {
   readonly name: string;
   /** Must return the same object until the template changes. */
-  readonly inherited?: ((database: string) => Inherited) | undefined;
-  readonly judge?: Judge | undefined;
+  readonly inherited?: ((database: string) => TemplateValidationFunction) | undefined;
+  readonly runValidation?: ValidationFunctionRunner | undefined;
 }
 
-interface AnyWrite extends JudgedWrite {
+interface AnyWrite extends ValidatableWrite {
   readonly id: string;
 }
 
-export interface JudgedWay<Write> {
-  readonly propose: (turn: Turn, write: Write) => Proposal | undefined;
+export interface ValidatedWritePath<Write> {
+  readonly buildInput: (batch: WriteBatch, write: Write) => WriteValidationInput | undefined;
   readonly write: (writes: readonly Write[]) => Promise<EditOutcome[]>;
   /** See Writes.settled. */
-  readonly settled: (ids: readonly string[]) => Promise<void> | undefined;
+  readonly whenCommitted: (ids: readonly string[]) => Promise<void> | undefined;
 }
 
-interface Placed<Write> {
+interface Indexed<Write> {
   readonly write: Write;
-  readonly place: number;
+  readonly index: number;
 }
 
-export class Validation {
-  readonly #context: ValidationContext;
+export class WriteValidator {
+  readonly #context: WriteValidatorContext;
   readonly #database: Database;
-  readonly #designs = new Map<string, DesignText>();
+  readonly #designs = new Map<string, DesignDocumentText>();
   #functions: ValidationFunctions | undefined;
-  #inherited: Inherited;
+  #inherited: TemplateValidationFunction;
 
-  constructor(context: ValidationContext, database: Database, designs: readonly DesignText[]) {
+  constructor(context: WriteValidatorContext, database: Database, designs: readonly DesignDocumentText[]) {
     this.#context = context;
     this.#database = database;
     for (const design of designs) this.#designs.set(design.id, design);
-    this.#renew();
+    this.#rebuildFunctions();
   }
 
   /** The functions in force: that of the template first, then in the order of their design documents. Undefined when there are none. */
@@ -103,7 +110,7 @@ export class Validation {
     const inherited = this.#context.inherited?.(this.#context.name);
     if (inherited !== this.#inherited) {
       this.#inherited = inherited;
-      this.#renew();
+      this.#rebuildFunctions();
     }
     return this.#functions;
   }
@@ -121,27 +128,30 @@ export class Validation {
       if (design === undefined) this.#designs.delete(id);
       else this.#designs.set(id, design);
     }
-    this.#renew();
+    this.#rebuildFunctions();
   }
 
-  #renew(): void {
+  #rebuildFunctions(): void {
     const designs = [...this.#designs.values()].sort((a, b) => (a.id < b.id ? -1 : 1));
     if (typeof this.#inherited === 'object') designs.unshift(this.#inherited);
-    // An empty list makes every write come to `#ask`.
+    // An empty list makes every write come to `#runFunctions`.
     this.#functions = designs.length === 0 && this.#inherited !== 'missing' ? undefined : designs;
   }
 
   /** Returns outcomes in the order of the writes. */
-  async write<Write extends AnyWrite>(writes: Iterable<Write>, way: JudgedWay<Write>): Promise<EditOutcome[]> {
+  async write<Write extends AnyWrite>(
+    writes: Iterable<Write>,
+    path: ValidatedWritePath<Write>,
+  ): Promise<EditOutcome[]> {
     // As in CouchDB, the functions that were in force when the request came judge its documents. Design documents in the
     // same request do not count yet, so they are written last.
-    const designs: Placed<Write>[] = [];
-    const others: Placed<Write>[] = [];
+    const designs: Indexed<Write>[] = [];
+    const others: Indexed<Write>[] = [];
     let count = 0;
     for (const write of writes) {
-      const placed = { write, place: count++ };
-      (isOfDesign(placed) ? designs : others).push(placed);
-      if (count % sortedAtOnce === 0) await yieldIfDue(`database:${this.#context.name}`);
+      const indexed = { write, index: count++ };
+      (isOfDesign(indexed) ? designs : others).push(indexed);
+      if (count % sortedAtOnce === 0) await yieldIfTimeSliceOver(`database:${this.#context.name}`);
     }
     const outcomes: EditOutcome[] = new Array(count);
     let isBegun = false;
@@ -152,109 +162,110 @@ export class Validation {
         // One round is enough, unless a design document changes in between.
         for (let isAgain = false; left.length > 0; isAgain = true) {
           // Only functions need to know what a write replaces, so without them it does not wait for earlier writes.
-          if (isAgain || this.functions !== undefined) await way.settled(left.map(({ write }) => write.id));
-          const judged = await this.#judge(left, way, outcomes);
-          const written = judged.length === 0 ? [] : await way.write(judged.map(({ write }) => write));
+          if (isAgain || this.functions !== undefined) await path.whenCommitted(left.map(({ write }) => write.id));
+          const validated = await this.#validate(left, path, outcomes);
+          const written = validated.length === 0 ? [] : await path.write(validated.map(({ write }) => write));
           isBegun ||= written.some(({ kind }) => kind === 'written');
-          for (const [at, { place }] of judged.entries()) outcomes[place] = written[at]!;
+          for (const [at, { index }] of validated.entries()) outcomes[index] = written[at]!;
           left = toRepeat(left, outcomes);
         }
       }
     } catch (cause) {
-      throw isBegun ? onceBegun(cause) : cause;
+      throw isBegun ? toUnknownOutcomeError(cause) : cause;
     }
     return outcomes;
   }
 
   /** Returns all writes in their order, those that pass with the functions that passed them, and the first refusal. */
-  async judgeAll<Write extends AnyWrite>(
+  async validateAll<Write extends AnyWrite>(
     writes: readonly Write[],
-    propose: JudgedWay<Write>['propose'],
-  ): Promise<{ readonly judged: readonly Write[]; readonly refusal: TercetError | undefined }> {
+    buildInput: ValidatedWritePath<Write>['buildInput'],
+  ): Promise<{ readonly validated: readonly Write[]; readonly refusal: TercetError | undefined }> {
     const outcomes: EditOutcome[] = [];
-    const judged = [...writes];
-    const placed = writes.map((write, place) => ({ write, place }));
-    for (const { place, write } of await this.#judge(placed, { propose }, outcomes)) judged[place] = write;
-    return { judged, refusal: outcomes.find((outcome) => outcome?.kind === 'failed')?.error };
+    const validated = [...writes];
+    const indexed = writes.map((write, index) => ({ write, index }));
+    for (const { index, write } of await this.#validate(indexed, { buildInput }, outcomes)) validated[index] = write;
+    return { validated, refusal: outcomes.find((outcome) => outcome?.kind === 'failed')?.error };
   }
 
   /**
    * Returns the writes that pass, each with the functions that passed it. Records an error as the outcome of each other
    * write.
    */
-  async #judge<Write extends AnyWrite>(
-    writes: readonly Placed<Write>[],
-    { propose }: Pick<JudgedWay<Write>, 'propose'>,
+  async #validate<Write extends AnyWrite>(
+    writes: readonly Indexed<Write>[],
+    { buildInput }: Pick<ValidatedWritePath<Write>, 'buildInput'>,
     outcomes: EditOutcome[],
-  ): Promise<Placed<Write>[]> {
+  ): Promise<Indexed<Write>[]> {
     const { functions } = this;
     if (functions === undefined) return [...writes];
-    const passed: Placed<Write>[] = [];
+    const passed: Indexed<Write>[] = [];
     let next = 0;
     while (next < writes.length) {
       const texts: string[] = [];
-      const asked: Placed<Write>[] = [];
+      const submitted: Indexed<Write>[] = [];
       let length = 0;
-      this.#database.preview((turn) => {
-        const hasRoom = () => texts.length < proposalsAtOnce && length < textAtOnce && turn.cost < turnCostMax;
-        for (; next < writes.length && hasRoom(); next++) {
+      this.#database.preview((batch) => {
+        const hasCapacity = () =>
+          texts.length < writesPerCallMax && length < textLengthPerCallMax && batch.cost < writeBatchCostMax;
+        for (; next < writes.length && hasCapacity(); next++) {
           const one = writes[next]!;
           const { author } = one.write;
-          const proposal = author === undefined || isOfDesign(one) ? undefined : propose(turn, one.write);
-          if (author === undefined || proposal === undefined) {
+          const input = author === undefined || isOfDesign(one) ? undefined : buildInput(batch, one.write);
+          if (author === undefined || input === undefined) {
             // No function has passed this write. If it is written after all, it is judged then.
             passed.push(one);
             continue;
           }
-          const text = this.#argumentsOf(proposal, author);
+          const text = this.#argumentsOf(input, author);
           length += text.length;
           texts.push(text);
-          asked.push(one);
+          submitted.push(one);
         }
       });
-      const refusals = texts.length === 0 ? [] : await this.#ask(functions, texts, asked[0]!.write.author);
-      if (next < writes.length) await yieldIfDue(`database:${this.#context.name}`);
-      for (const [at, one] of asked.entries()) {
+      const refusals = texts.length === 0 ? [] : await this.#runFunctions(functions, texts, submitted[0]!.write.author);
+      if (next < writes.length) await yieldIfTimeSliceOver(`database:${this.#context.name}`);
+      for (const [at, one] of submitted.entries()) {
         const error = refusals[at];
-        if (error !== undefined) outcomes[one.place] = { kind: 'failed', id: one.write.id, error };
+        if (error !== undefined) outcomes[one.index] = { kind: 'failed', id: one.write.id, error };
         else passed.push({ ...one, write: { ...one.write, passed: functions } });
       }
     }
     // A revision may keep an attachment that an earlier one of the same request brings.
-    return passed.sort((a, b) => a.place - b.place);
+    return passed.sort((a, b) => a.index - b.index);
   }
 
-  #ask(
+  #runFunctions(
     functions: ValidationFunctions,
     texts: readonly string[],
-    author: Author | undefined,
+    author: WriteAuthor | undefined,
   ): Promise<readonly (TercetError | undefined)[]> {
     // A restore brings the documents before the template.
-    if (this.#inherited === 'missing' && author?.isAdmin !== true) throw missingTemplate();
+    if (this.#inherited === 'missing' && author?.isAdmin !== true) throw missingTemplateError();
     if (functions.length === 0) return Promise.resolve([]);
     const lost = functions.find(({ text }) => text === undefined);
-    if (lost !== undefined) throw lostDesign(lost.id);
-    const { judge } = this.#context;
-    if (judge === undefined) throw failure('not_implemented', 'Functions of design documents do not run here.');
-    return judge(functions, texts, this.#context.name, author);
+    if (lost !== undefined) throw damagedDesignError(lost.id);
+    const { runValidation } = this.#context;
+    if (runValidation === undefined) throw failure('not_implemented', 'Functions of design documents do not run here.');
+    return runValidation(functions, texts, this.#context.name, author);
   }
 
-  #argumentsOf({ document, former }: Proposal, author: Author): string {
+  #argumentsOf({ document, former }: WriteValidationInput, author: WriteAuthor): string {
     const proposed = textOf(renderDocument(document));
-    const replaced = former === undefined ? 'null' : textOf(renderDocument(former, shownToFunctions));
-    return `[${proposed},${replaced},${JSON.stringify(userContext(this.#context.name, author))},${JSON.stringify(this.#database.security())}]`;
+    const replaced = former === undefined ? 'null' : textOf(renderDocument(former, designFunctionRenderOptions));
+    return `[${proposed},${replaced},${JSON.stringify(toCouchUserContext(this.#context.name, author))},${JSON.stringify(this.#database.security())}]`;
   }
 }
 
 /** The unjudged writes, and the later writes of their documents that lack an attachment: an unjudged write may bring it. */
 function toRepeat<Write extends AnyWrite>(
-  writes: readonly Placed<Write>[],
+  writes: readonly Indexed<Write>[],
   outcomes: readonly EditOutcome[],
-): Placed<Write>[] {
+): Indexed<Write>[] {
   const waiting = new Set<string>();
-  return writes.filter(({ place, write: { id } }) => {
-    const outcome = outcomes[place]!;
-    if (!isUnjudged(outcome))
+  return writes.filter(({ index, write: { id } }) => {
+    const outcome = outcomes[index]!;
+    if (!isValidationPending(outcome))
       return waiting.has(id) && outcome.kind === 'failed' && outcome.error.code === 'missing_stub';
     waiting.add(id);
     return true;
@@ -262,12 +273,12 @@ function toRepeat<Write extends AnyWrite>(
 }
 
 /** The argument `userCtx` of functions. */
-export function userContext(database: string, author: Author): object {
-  return { db: database, name: author.name ?? null, roles: shownRoles(author) };
+export function toCouchUserContext(database: string, author: WriteAuthor): object {
+  return { db: database, name: author.name ?? null, roles: effectiveRolesOf(author) };
 }
 
 /** Every admin has the role `_admin`, as in CouchDB. */
-export function shownRoles({ isAdmin, roles }: Author): readonly string[] {
+export function effectiveRolesOf({ isAdmin, roles }: WriteAuthor): readonly string[] {
   return isAdmin && !roles.includes('_admin') ? ['_admin', ...roles] : roles;
 }
 
@@ -275,17 +286,17 @@ function textOf(bytes: Uint8Array): string {
   return Buffer.from(bytes.buffer, bytes.byteOffset, bytes.byteLength).toString();
 }
 
-function isOfDesign({ write }: Placed<AnyWrite>): boolean {
-  return isDesignId(write.id);
+function isOfDesign({ write }: Indexed<AnyWrite>): boolean {
+  return isDesignDocId(write.id);
 }
 
-function missingTemplate(): TercetError {
+function missingTemplateError(): TercetError {
   const reason =
     'The template of this database is missing, so nothing can judge the write. An admin has to write the template.';
   return failure('service_unavailable', reason, { retryAfterSeconds: 1 });
 }
 
-function lostDesign(id: string): TercetError {
+function damagedDesignError(id: string): TercetError {
   return failure(
     'damaged_data',
     `The disk damaged the design document ${JSON.stringify(id)}, which may have a function that decides on writes.`,
@@ -293,10 +304,10 @@ function lostDesign(id: string): TercetError {
 }
 
 /** Reads the design documents that may decide on writes: those with a function for it, and those that the disk lost. */
-export async function readDesigns(context: ReadContext): Promise<readonly DesignText[]> {
-  const designs: DesignText[] = [];
+export async function readValidationDesignDocs(context: DatabaseScanContext): Promise<readonly DesignDocumentText[]> {
+  const designs: DesignDocumentText[] = [];
   const query = { startKey: '_design/', endKey: '_design0', inclusiveEnd: false };
-  for await (const rows of allDocuments(context, { ...query, includeDocuments: true, showsLost: true })) {
+  for await (const rows of readAllDocuments(context, { ...query, includeDocuments: true, showsLost: true })) {
     for (const { document, id } of rows) {
       const design = designOf(context, id, document);
       if (design !== undefined) designs.push(design);
@@ -305,13 +316,17 @@ export async function readDesigns(context: ReadContext): Promise<readonly Design
   return designs;
 }
 
-function designNow(context: ReadContext, id: string): DesignText | undefined {
-  const outcome = unlessLost(() => readDocument(context, id, {}));
+function designNow(context: DatabaseScanContext, id: string): DesignDocumentText | undefined {
+  const outcome = readUnlessDamaged(() => readDocument(context, id, {}));
   if (outcome === undefined) return designOf(context, id, undefined);
   return outcome.kind === 'found' ? designOf(context, id, outcome.document) : undefined;
 }
 
-function designOf({ digest }: ReadContext, id: string, document: DocumentRevision | undefined): DesignText | undefined {
+function designOf(
+  { digest }: DatabaseScanContext,
+  id: string,
+  document: DocumentRevision | undefined,
+): DesignDocumentText | undefined {
   if (document === undefined) return { id, digest: '', text: undefined };
   const bytes = Buffer.from(renderDocument(document));
   // Most design documents have no such function, and searching the text is faster than parsing it.
@@ -322,7 +337,7 @@ function designOf({ digest }: ReadContext, id: string, document: DocumentRevisio
 }
 
 /** An app puts the same design document into the database of each person. These databases share its text in memory. */
-function shared(design: DesignText): DesignText {
+function shared(design: DesignDocumentText): DesignDocumentText {
   const known = recentDesigns.find(({ digest, text }) => digest === design.digest && text === design.text);
   if (known === undefined && recentDesigns.push(design) > recentDesignsMax) recentDesigns.shift();
   return known ?? design;

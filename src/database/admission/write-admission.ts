@@ -7,60 +7,67 @@ import type { Revision } from '../../document/graph/revision.ts';
 import { failure, type TercetError } from '../../errors/errors.ts';
 import type { DatabaseContext } from '../context.ts';
 import type { Database } from '../database.ts';
-import type { Author, DesignText, DocumentEdit, EditOutcome, ReplicatedRevision } from '../model.ts';
-import { TextStates, withStates } from '../text/text-states.ts';
-import type { Transaction } from '../writing/transaction.ts';
-import type { Turn } from '../writing/turn.ts';
-import { isUnjudged } from '../writing/unjudged.ts';
-import type { LocalWrite, WriteOptions, Writes } from '../writing/writes.ts';
-import { proposedByEdit, proposedByReplication } from './proposals.ts';
-import { type Room, SizeLimit } from './size-limit.ts';
-import { Validation } from './validation.ts';
+import type { DesignDocumentText, DocumentEdit, EditOutcome, ReplicatedRevision, WriteAuthor } from '../model.ts';
+import { attachCrdtPreparerToEdits, CrdtStatePreparer } from '../text/text-states.ts';
+import type { MultiDocumentTransaction } from '../writing/transaction.ts';
+import type { WriteBatch } from '../writing/turn.ts';
+import { isValidationPending } from '../writing/unjudged.ts';
+import type { DatabaseWriteOptions, DatabaseWritePath, LocalDocumentUpdate } from '../writing/writes.ts';
+import { validationInputForEdit, validationInputForReplicated } from './proposals.ts';
+import { StorageQuota, type StorageQuotaReservation } from './size-limit.ts';
+import { WriteValidator } from './validation.ts';
 
-export class WriteAdmission {
-  readonly validation: Validation;
+export class WriteAdmissionControl {
+  readonly validator: WriteValidator;
   readonly #context: DatabaseContext;
   readonly #database: Database;
-  readonly #writes: Writes;
-  #size: SizeLimit | undefined;
+  readonly #writePath: DatabaseWritePath;
+  #quota: StorageQuota | undefined;
 
-  constructor(context: DatabaseContext, database: Database, writes: Writes, designs: readonly DesignText[]) {
-    this.validation = new Validation(context, database, designs);
+  constructor(
+    context: DatabaseContext,
+    database: Database,
+    writePath: DatabaseWritePath,
+    designs: readonly DesignDocumentText[],
+  ) {
+    this.validator = new WriteValidator(context, database, designs);
     this.#context = context;
     this.#database = database;
-    this.#writes = writes;
+    this.#writePath = writePath;
   }
 
-  edit(edits: readonly DocumentEdit[], options: WriteOptions): Promise<EditOutcome[]> {
-    if (edits.length !== 1 || this.#database.hasValidation) return this.#editJudged(edits, options);
+  edit(edits: readonly DocumentEdit[], options: DatabaseWriteOptions): Promise<EditOutcome[]> {
+    if (edits.length !== 1 || this.#database.hasValidation) return this.#editValidated(edits, options);
     // Nearly every single edit needs neither a function nor a thread, and its turn tells if it does.
-    return this.#withinSize(edits, options, (fitting) => this.#writes.edit(fitting, options)).then((outcomes) =>
-      isUnjudged(outcomes[0]!) ? this.#editJudged(edits, options) : outcomes,
+    return this.#withinQuota(edits, options, (fitting) => this.#writePath.edit(fitting, options)).then((outcomes) =>
+      isValidationPending(outcomes[0]!) ? this.#editValidated(edits, options) : outcomes,
     );
   }
 
-  #editJudged(edits: readonly DocumentEdit[], options: WriteOptions): Promise<EditOutcome[]> {
-    const states = new TextStates(this.#context.name);
-    return this.validation.write(withStates(edits, states), {
-      propose: this.#propose,
-      write: (judged) => this.#withinSize(judged, options, (fitting) => this.#writes.edit(fitting, options)),
-      settled: (ids) =>
-        states.areWanted ? states.prepare(ids).then(() => this.#writes.settled?.(ids)) : this.#writes.settled?.(ids),
+  #editValidated(edits: readonly DocumentEdit[], options: DatabaseWriteOptions): Promise<EditOutcome[]> {
+    const states = new CrdtStatePreparer(this.#context.name);
+    return this.validator.write(attachCrdtPreparerToEdits(edits, states), {
+      buildInput: this.#buildValidationInput,
+      write: (validated) => this.#withinQuota(validated, options, (fitting) => this.#writePath.edit(fitting, options)),
+      whenCommitted: (ids) =>
+        states.areWanted
+          ? states.prepare(ids).then(() => this.#writePath.whenCommitted?.(ids))
+          : this.#writePath.whenCommitted?.(ids),
     });
   }
 
-  async transact(transaction: Transaction, options: WriteOptions): Promise<readonly Revision[]> {
-    const transact = this.#writes.transact?.bind(this.#writes);
+  async transact(transaction: MultiDocumentTransaction, options: DatabaseWriteOptions): Promise<readonly Revision[]> {
+    const transact = this.#writePath.transact?.bind(this.#writePath);
     if (transact === undefined) throw failure('bad_request', 'A transaction needs a single-leader database.');
-    const states = new TextStates(this.#context.name);
-    const [edits, reads] = [[...withStates(transaction.edits, states)], transaction.reads];
+    const states = new CrdtStatePreparer(this.#context.name);
+    const [edits, reads] = [[...attachCrdtPreparerToEdits(transaction.edits, states)], transaction.reads];
     // One round is enough, unless a design document changes in between, or a text needs its state.
     for (let isAgain = false; ; isAgain = true) {
-      if (isAgain || this.#database.hasValidation) await this.#writes.settled?.(edits.map(({ id }) => id));
-      const { judged, refusal } = await this.validation.judgeAll(edits, this.#propose);
-      const write = () => transact({ edits: judged, reads }, options);
-      options.room?.unreserve();
-      const outcome = await (this.#sizeFor(edits[0]?.author)?.all(judged, write) ?? write());
+      if (isAgain || this.#database.hasValidation) await this.#writePath.whenCommitted?.(edits.map(({ id }) => id));
+      const { validated, refusal } = await this.validator.validateAll(edits, this.#buildValidationInput);
+      const write = () => transact({ edits: validated, reads }, options);
+      options.quota?.unreserve();
+      const outcome = await (this.#quotaFor(edits[0]?.author)?.writeAllOrNone(validated, write) ?? write());
       // Without the states, a transaction cannot tell whether it was made before.
       if (outcome.kind !== 'written' && states.areWanted) {
         await states.prepare(edits.map(({ id }) => id));
@@ -73,72 +80,77 @@ export class WriteAdmission {
     }
   }
 
-  insert(revisions: readonly ReplicatedRevision[], options: WriteOptions): Promise<EditOutcome[]> {
-    return this.validation.write(revisions, {
-      propose: proposedByReplication,
-      write: (judged) => this.#withinSize(judged, options, (fitting) => this.#writes.insert(fitting, options)),
-      settled: (ids) => this.#writes.settled?.(ids),
+  insert(revisions: readonly ReplicatedRevision[], options: DatabaseWriteOptions): Promise<EditOutcome[]> {
+    return this.validator.write(revisions, {
+      buildInput: validationInputForReplicated,
+      write: (validated) =>
+        this.#withinQuota(validated, options, (fitting) => this.#writePath.insert(fitting, options)),
+      whenCommitted: (ids) => this.#writePath.whenCommitted?.(ids),
     });
   }
 
-  writeLocal(local: LocalWrite, options: WriteOptions): Promise<string> {
-    const write = () => this.#writes.writeLocal(local, options);
+  writeLocal(local: LocalDocumentUpdate, options: DatabaseWriteOptions): Promise<string> {
+    const write = () => this.#writePath.writeLocal(local, options);
     const change = { id: local.id, body: local.body, isOfReader: options.isOfReader === true };
-    return this.#sizeFor(options.author)?.local(change, write) ?? write();
+    return this.#quotaFor(options.author)?.writeLocalIfFits(change, write) ?? write();
   }
 
   async refusalOf(edit: DocumentEdit): Promise<TercetError | undefined> {
-    const states = new TextStates(this.#context.name);
+    const states = new CrdtStatePreparer(this.#context.name);
     for (;;) {
-      const { refusal } = await this.validation.judgeAll<DocumentEdit>([{ ...edit, states }], this.#propose);
+      const { refusal } = await this.validator.validateAll<DocumentEdit>(
+        [{ ...edit, states }],
+        this.#buildValidationInput,
+      );
       if (!states.areWanted) return refusal ?? states.refusal;
       await states.prepare([edit.id]);
     }
   }
 
   /** Shows validation functions what an edit would make of its document. */
-  readonly #propose = (turn: Turn, edit: DocumentEdit) => proposedByEdit(turn, edit, this.#database.applySettings());
+  readonly #buildValidationInput = (batch: WriteBatch, edit: DocumentEdit) =>
+    validationInputForEdit(batch, edit, this.#database.applySettings());
 
   /** Room for the contents of a user's request. Undefined: there is no size, or another node decides on writes. */
-  room(): Room | undefined {
-    return this.#writes.decidesHere?.() === false ? undefined : this.#sizeLimit()?.room();
+  openQuotaReservation(): StorageQuotaReservation | undefined {
+    return this.#writePath.decidesHere?.() === false ? undefined : this.#quotaIfLimited()?.openReservation();
   }
 
-  /** See SizeLimit.indexBytesMax. Undefined: indexes may have any size. */
+  /** See StorageQuota.indexBytesMax. Undefined: indexes may have any size. */
   indexBytesMax(options: { readonly isAnew: boolean }): Promise<number> | undefined {
-    return this.#sizeLimit()?.indexBytesMax(options);
+    return this.#quotaIfLimited()?.indexBytesMax(options);
   }
 
   /** The writes of one call have one author. */
-  #withinSize<Write extends DocumentEdit | ReplicatedRevision>(
+  #withinQuota<Write extends DocumentEdit | ReplicatedRevision>(
     writes: readonly Write[],
-    { room }: WriteOptions,
+    { quota }: DatabaseWriteOptions,
     write: (fitting: readonly Write[]) => Promise<EditOutcome[]>,
   ): Promise<EditOutcome[]> {
-    room?.unreserve();
-    return this.#sizeFor(writes[0]?.author)?.some(writes, write) ?? write(writes);
+    quota?.unreserve();
+    return this.#quotaFor(writes[0]?.author)?.writeThoseThatFit(writes, write) ?? write(writes);
   }
 
-  #sizeFor(author: Author | undefined): SizeLimit | undefined {
-    return author === undefined || author.isAdmin ? undefined : this.#sizeLimit();
+  #quotaFor(author: WriteAuthor | undefined): StorageQuota | undefined {
+    return author === undefined || author.isAdmin ? undefined : this.#quotaIfLimited();
   }
 
   /** A size that was taken away may come back, so its count goes on. */
-  noteStored(bytes: () => number): void {
-    if (!this.#database.isRetired) (this.#size ?? this.#sizeLimit())?.stored(bytes());
+  recordStoredBytes(bytes: () => number): void {
+    if (!this.#database.isRetired) (this.#quota ?? this.#quotaIfLimited())?.recordStored(bytes());
   }
 
   async idle(): Promise<void> {
-    await this.#size?.idle();
+    await this.#quota?.idle();
   }
 
-  #sizeLimit(): SizeLimit | undefined {
+  #quotaIfLimited(): StorageQuota | undefined {
     if (this.#database.bytesMax === undefined) return undefined;
-    this.#size ??= new SizeLimit(this.#context, {
+    this.#quota ??= new StorageQuota(this.#context, {
       database: this.#database,
-      settled: (ids) => this.#writes.settled?.(ids),
+      whenCommitted: (ids) => this.#writePath.whenCommitted?.(ids),
       compact: () => this.#database.compactor.request(),
     });
-    return this.#size;
+    return this.#quota;
   }
 }

@@ -2,28 +2,28 @@ import { setImmediate } from 'node:timers/promises';
 import fc from 'fast-check';
 import { describe, expect, it, vi } from 'vitest';
 import {
-  arrival,
-  bodyValue,
-  edit,
+  documentEdit,
   openLeaderlessDatabase,
   openTestDatabases,
+  readBodyValue,
+  replicatedRevision,
 } from '../../../test/support/memory-database.ts';
 import type { Revision } from '../../document/graph/revision.ts';
-import { textRule } from '../../document/text/text-rule.ts';
+import { textMergeRule } from '../../document/text/text-rule.ts';
 import { createMemoryStore } from '../../store/memory-store.ts';
 import type { Database } from '../database.ts';
 import type { ReplicatedRevision } from '../model.ts';
-import type { ConflictResolver } from '../settings.ts';
-import { BackgroundResolver } from './background-resolver.ts';
+import type { ConflictResolverSetting } from '../settings.ts';
+import { BackgroundConflictResolver } from './background-resolver.ts';
 
-async function openNode(name: string, resolver: ConflictResolver): Promise<Database> {
+async function openNode(name: string, resolver: ConflictResolverSetting): Promise<Database> {
   const database = await (await openTestDatabases(undefined, undefined, undefined, name)).create('notes');
   await database.setResolver(resolver);
   return database;
 }
 
 const origin = { start: 1, ids: ['00'.repeat(16)] };
-const root = arrival('plan', 1, origin.ids, { a: 0, b: 0, c: 0 });
+const root = replicatedRevision('plan', 1, origin.ids, { a: 0, b: 0, c: 0 });
 
 const stamped = (revision: ReplicatedRevision, ms: number) => ({
   ...revision,
@@ -49,7 +49,7 @@ function shownBy(database: Database): object {
   const found = database.read('plan', { conflicts: true });
   if (found.kind !== 'found') return found;
   const { conflicts, revision } = found.document;
-  return { revision, conflicts, body: bodyValue(database, 'plan') };
+  return { revision, conflicts, body: readBodyValue(database, 'plan') };
 }
 
 /** The leaves that the node lacks. A replicator asks for these first. */
@@ -65,7 +65,7 @@ type Round = readonly { readonly from: number; readonly to: number; readonly isT
 async function exchange(nodes: readonly Database[], round: Round): Promise<void> {
   const told = round.map(({ from, isTree, to }) => ({ to, leaves: leavesOf(nodes[from]!, isTree) }));
   await Promise.all(told.map(({ leaves, to }) => nodes[to]!.insert(missingOf(nodes[to]!, leaves))));
-  await Promise.all(nodes.map((node) => node.conflictsSettled()));
+  await Promise.all(nodes.map((node) => node.whenConflictsResolved()));
 }
 
 const ring: Round = [0, 1, 2].map((from) => ({ from, to: (from + 1) % 3, isTree: false }));
@@ -83,8 +83,8 @@ async function roundsUntilQuiet(nodes: readonly Database[], round: Round): Promi
 it('shows no side that wins without the last write of this node, not even for a moment', async () => {
   const node = await openNode('n1', 'merge');
   await node.insert([root]);
-  await node.edit([edit('plan', { a: 1, b: 0, c: 0 }, root.revision)]);
-  await node.insert([arrival('plan', 3, ['y', 'x', ...origin.ids], { a: 0, b: 2, c: 0 })]);
+  await node.edit([documentEdit('plan', { a: 1, b: 0, c: 0 }, root.revision)]);
+  await node.insert([replicatedRevision('plan', 3, ['y', 'x', ...origin.ids], { a: 0, b: 2, c: 0 })]);
   expect(shownBy(node)).toMatchObject({ body: { a: 1, b: 2, c: 0 } });
 });
 
@@ -113,8 +113,10 @@ describe.each(['last-write-wins', 'merge', 'text'] as const)(
               const node = nodes[step.node]!;
               const found = node.read('plan');
               if (found.kind !== 'found') continue;
-              const body = { ...(bodyValue(node, 'plan') as object), [step.field]: step.value };
-              await node.edit([edit('plan', body, found.document.revision, step.isDeletion && step.value === 0)]);
+              const body = { ...(readBodyValue(node, 'plan') as object), [step.field]: step.value };
+              await node.edit([
+                documentEdit('plan', body, found.document.revision, step.isDeletion && step.value === 0),
+              ]);
             }
           }
           await roundsUntilQuiet(nodes, ring);
@@ -131,23 +133,23 @@ describe.each(['last-write-wins', 'merge', 'text'] as const)(
       const nodes = await Promise.all(names.map((name) => openNode(name, resolver)));
       for (const [at, node] of nodes.entries()) {
         await node.insert([root]);
-        await node.edit([edit('plan', { a: 0, b: 0, c: 0, [names[at]!]: at }, root.revision)]);
+        await node.edit([documentEdit('plan', { a: 0, b: 0, c: 0, [names[at]!]: at }, root.revision)]);
       }
       expect(await roundsUntilQuiet(nodes, ring)).toBeLessThan(8);
       expect(nodes.map((node) => sidesOf(node).length)).toEqual([1, 1, 1]);
       const merged = { a: 0, b: 0, c: 0, n1: 0, n2: 1, n3: 2 };
       const expected = resolver === 'last-write-wins' ? { n3: 2 } : merged;
-      expect(bodyValue(nodes[0]!, 'plan')).toMatchObject(expected);
+      expect(readBodyValue(nodes[0]!, 'plan')).toMatchObject(expected);
     });
   },
 );
 
 describe('a deletion that meets an edit under last-write-wins', () => {
-  const earlyEdit = stamped(arrival('plan', 2, ['e'.repeat(32), ...origin.ids], { a: 1 }), 5);
-  const deletion = edit('plan', {}, root.revision, true);
+  const earlyEdit = stamped(replicatedRevision('plan', 2, ['e'.repeat(32), ...origin.ids], { a: 1 }), 5);
+  const deletion = documentEdit('plan', {}, root.revision, true);
 
   async function outcome(database: Database): Promise<string> {
-    await database.conflictsSettled();
+    await database.whenConflictsResolved();
     return database.read('plan').kind;
   }
 
@@ -168,7 +170,7 @@ describe('a deletion that meets an edit under last-write-wins', () => {
     await database.setResolver('last-write-wins');
     await database.insert([root]);
     await database.edit([deletion]);
-    const looking = vi.spyOn(BackgroundResolver.prototype, 'wake').mockReturnValue();
+    const looking = vi.spyOn(BackgroundConflictResolver.prototype, 'wake').mockReturnValue();
     await database.insert([earlyEdit]);
     expect(await outcome(database)).toBe('found');
     looking.mockRestore();
@@ -189,11 +191,11 @@ describe('a deletion that meets an edit under last-write-wins', () => {
     ['leaderless', () => openLeaderlessDatabase({ resolver: 'last-write-wins' })],
   ])('does not win if it ends one side of a conflict in a %s database', async (_, open) => {
     const database = await open();
-    const untimed = arrival('plan', 2, ['f'.repeat(32), ...origin.ids], { a: 2 });
+    const untimed = replicatedRevision('plan', 2, ['f'.repeat(32), ...origin.ids], { a: 2 });
     await database.insert([root, earlyEdit, untimed]);
-    await database.conflictsSettled();
-    await database.edit([edit('plan', {}, untimed.revision, true)]);
-    expect([await outcome(database), bodyValue(database, 'plan')]).toEqual(['found', { a: 1 }]);
+    await database.whenConflictsResolved();
+    await database.edit([documentEdit('plan', {}, untimed.revision, true)]);
+    expect([await outcome(database), readBodyValue(database, 'plan')]).toEqual(['found', { a: 1 }]);
   });
 
   it('costs other writes no search', async () => {
@@ -201,9 +203,9 @@ describe('a deletion that meets an edit under last-write-wins', () => {
     await database.insert([root]);
     await database.edit([deletion]);
     await database.insert([stamped(earlyEdit, 2 ** 47)]);
-    await database.conflictsSettled();
-    const looking = vi.spyOn(BackgroundResolver.prototype, 'wake');
-    await database.edit([edit('other', {})]);
+    await database.whenConflictsResolved();
+    const looking = vi.spyOn(BackgroundConflictResolver.prototype, 'wake');
+    await database.edit([documentEdit('other', {})]);
     expect(looking).not.toHaveBeenCalled();
   });
 });
@@ -220,21 +222,21 @@ describe('nodes that settle texts', () => {
 
   it('rest after a slow merge, and then merge together the sides that came meanwhile', async () => {
     const node = await openNode('n1', 'text');
-    const { mergedText } = textRule;
+    const { mergeTextFields } = textMergeRule;
     let nowMs = performance.now();
     vi.spyOn(performance, 'now').mockImplementation(() => nowMs);
-    const merging = vi.spyOn(textRule, 'mergedText').mockImplementation((...given) => {
+    const merging = vi.spyOn(textMergeRule, 'mergeTextFields').mockImplementation((...given) => {
       nowMs += 25;
-      return mergedText(...given);
+      return mergeTextFields(...given);
     });
-    await node.insert([arrival('plan', 1, origin.ids, { text: 'begun' })]);
+    await node.insert([replicatedRevision('plan', 1, origin.ids, { text: 'begun' })]);
     const lines = Array.from({ length: 10 }, (_, at) => `line${at}`);
     for (const [at, line] of lines.entries()) {
-      await node.insert([arrival('plan', 2, [`a${at}`, ...origin.ids], { text: `begun\n${line}` })]);
+      await node.insert([replicatedRevision('plan', 2, [`a${at}`, ...origin.ids], { text: `begun\n${line}` })]);
       for (const _ of lines) await setImmediate();
     }
-    await node.conflictsSettled();
-    const { text } = bodyValue(node, 'plan') as { readonly text: string };
+    await node.whenConflictsResolved();
+    const { text } = readBodyValue(node, 'plan') as { readonly text: string };
     expect(text.split('\n').toSorted()).toEqual(['begun', ...lines]);
     expect(merging.mock.calls.length).toBeLessThan(lines.length - 1);
   });
@@ -245,8 +247,8 @@ describe('nodes that settle texts', () => {
     await fc.assert(
       fc.asyncProperty(story, async (steps) => {
         const nodes = await Promise.all(names.map((name) => openNode(name, 'text')));
-        for (const node of nodes) await node.insert([arrival('plan', 1, origin.ids, { text: 'begun' })]);
-        for (const node of nodes) await node.edit([edit('plan', { text: 'begun alike' }, root.revision)]);
+        for (const node of nodes) await node.insert([replicatedRevision('plan', 1, origin.ids, { text: 'begun' })]);
+        for (const node of nodes) await node.edit([documentEdit('plan', { text: 'begun alike' }, root.revision)]);
         const words = ['begun', 'alike'];
         for (const [at, step] of steps.entries()) {
           if (Array.isArray(step)) {
@@ -255,16 +257,16 @@ describe('nodes that settle texts', () => {
           }
           const node = nodes[step.node]!;
           const { revision } = (node.read('plan') as { readonly document: { readonly revision: Revision } }).document;
-          const body = bodyValue(node, 'plan') as { readonly text: string };
+          const body = readBodyValue(node, 'plan') as { readonly text: string };
           words.push(`w${at}`);
           const text = step.place === 'first' ? `w${at} ${body.text}` : `${body.text} w${at}`;
-          await node.edit([edit('plan', { ...body, text }, revision)]);
+          await node.edit([documentEdit('plan', { ...body, text }, revision)]);
         }
         await roundsUntilQuiet(nodes, ring);
         for (const node of nodes) {
           expect(shownBy(node)).toEqual(shownBy(nodes[0]!));
           expect(node.openConflicts()).toBe(0);
-          const { text } = bodyValue(node, 'plan') as { readonly text: string };
+          const { text } = readBodyValue(node, 'plan') as { readonly text: string };
           expect(text.split(' ').toSorted()).toEqual(words.toSorted());
         }
       }),
@@ -279,11 +281,11 @@ describe('two people who make the same change of a text apart', () => {
     (['node', 'device'] as const).map((ben) => [ann, ben] as const),
   );
 
-  async function write(node: Database, way: Way, text: unknown, mark: string): Promise<void> {
+  async function write(node: Database, way: Way, text: unknown, digit: string): Promise<void> {
     const [{ path, revision }] = leavesOf(node) as [ReplicatedRevision];
-    const body = { ...(bodyValue(node, 'plan') as object), text };
-    if (way === 'node') await node.edit([edit('plan', body, revision)]);
-    else await node.insert([arrival('plan', path.start + 1, [mark.repeat(32), ...path.ids], body)]);
+    const body = { ...(readBodyValue(node, 'plan') as object), text };
+    if (way === 'node') await node.edit([documentEdit('plan', body, revision)]);
+    else await node.insert([replicatedRevision('plan', path.start + 1, [digit.repeat(32), ...path.ids], body)]);
   }
 
   describe.each(ways)('on a %s and on a %s', (annsWay, bensWay) => {
@@ -296,7 +298,7 @@ describe('two people who make the same change of a text apart', () => {
       [{ en: 'a' }, [{ en: 'b', ko: 'c' }], { en: 'b' }, { en: 'b', ko: 'c' }],
     ])('have it once: %j became %j and %j', async (before, anns, bens, merged) => {
       const nodes = await Promise.all(names.map((name) => openNode(name, 'text')));
-      for (const node of nodes) await node.edit([edit('plan', { text: before })]);
+      for (const node of nodes) await node.edit([documentEdit('plan', { text: before })]);
       for (const text of anns) await write(nodes[0]!, annsWay, text, 'a');
       await write(nodes[1]!, bensWay, bens, 'b');
       await roundsUntilQuiet(nodes, ring);
@@ -310,29 +312,31 @@ describe('a rule that is chosen later', () => {
   it('settles what is there, and another rule what the first one could not', async () => {
     const database = await openNode('n1', 'keep');
     await database.insert([root]);
-    const clash = [1, 2].map((a) => arrival('plan', 2, [`${a}`.repeat(32), ...origin.ids], { a, b: 0, c: 0 }));
+    const clash = [1, 2].map((a) =>
+      replicatedRevision('plan', 2, [`${a}`.repeat(32), ...origin.ids], { a, b: 0, c: 0 }),
+    );
     await database.insert(clash.map(stamped));
-    await database.conflictsSettled();
+    await database.whenConflictsResolved();
     expect(database.openConflicts()).toBe(1);
     await database.setResolver('merge');
-    await database.conflictsSettled();
+    await database.whenConflictsResolved();
     expect(database.openConflicts()).toBe(1);
     await database.setResolver('last-write-wins');
-    await database.conflictsSettled();
+    await database.whenConflictsResolved();
     expect(database.openConflicts()).toBe(0);
   });
 
   it('merges nothing that functions of design documents would have to judge', async () => {
     const database = await openNode('n1', 'merge');
-    await database.edit([edit('_design/rules', { validate_doc_update: 'function () {}' })]);
+    await database.edit([documentEdit('_design/rules', { validate_doc_update: 'function () {}' })]);
     const sides = ['b', 'c'].map((field, n) =>
-      arrival('plan', 2, [`${n + 1}`.repeat(32), ...origin.ids], { a: 0, b: 0, c: 0, [field]: 1 }),
+      replicatedRevision('plan', 2, [`${n + 1}`.repeat(32), ...origin.ids], { a: 0, b: 0, c: 0, [field]: 1 }),
     );
     await database.insert([root, ...sides.map(stamped)]);
-    await database.conflictsSettled();
+    await database.whenConflictsResolved();
     expect(database.openConflicts()).toBe(1);
     await database.setResolver('last-write-wins');
-    await database.conflictsSettled();
+    await database.whenConflictsResolved();
     expect(database.openConflicts()).toBe(0);
   });
 
@@ -340,14 +344,14 @@ describe('a rule that is chosen later', () => {
     const database = await openNode('n1', 'keep');
     await database.insert([root]);
     const tips = Array.from({ length: 10_000 }, (_, n) =>
-      arrival('plan', 2, [n.toString(16).padStart(32, '0'), ...origin.ids], { n }),
+      replicatedRevision('plan', 2, [n.toString(16).padStart(32, '0'), ...origin.ids], { n }),
     );
     await database.insert(tips.map(stamped));
     expect((await database.conflicts({ limit: 1 })).rows[0]?.count).toBe(10_000);
     await database.setResolver('last-write-wins');
-    await database.conflictsSettled();
+    await database.whenConflictsResolved();
     expect(database.openConflicts()).toBe(0);
-    expect(bodyValue(database, 'plan')).toEqual({ n: 9_999 });
+    expect(readBodyValue(database, 'plan')).toEqual({ n: 9_999 });
     // None of the ended leaves comes back.
     const { place } = database;
     await database.insert(tips.slice(0, 10));

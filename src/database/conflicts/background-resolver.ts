@@ -9,27 +9,38 @@
  */
 
 import type { Revision } from '../../document/graph/revision.ts';
-import { resolveByTime, settleByTime } from '../../document/merge/last-write-wins.ts';
-import type { ResolvableLeaf, ResolverRule, Settlement } from '../../document/merge/resolve.ts';
-import type { History } from '../../document/merge/traced-marks.ts';
-import { sidesOf } from '../../document/synced-document.ts';
+import { mergeByLastWriteWins, resolveByLastWriteWins } from '../../document/merge/last-write-wins.ts';
+import type { ConflictResolution, ConflictResolverName, ResolvableLeaf } from '../../document/merge/resolve.ts';
+import type { DocumentHistory } from '../../document/merge/traced-marks.ts';
+import { liveLeafRevisionsOf } from '../../document/synced-document.ts';
 import { TercetError } from '../../errors/errors.ts';
-import { BackgroundTask, type NextRun } from '../../runtime/background-task.ts';
-import { runInSlices, type Tenant, yieldIfDue } from '../../runtime/time-slices.ts';
-import { isLost } from '../../store/changed-on-disk.ts';
-import { after, keyKinds, numberOf } from '../../store/keys.ts';
+import { BackgroundTask, type NextTaskRun } from '../../runtime/background-task.ts';
+import { runInTimeSlices, type Tenant, yieldIfTimeSliceOver } from '../../runtime/time-slices.ts';
+import { isDamagedDataError } from '../../store/changed-on-disk.ts';
+import { databaseKeyKinds, successorKey, trailingNumberOfKey } from '../../store/keys.ts';
 import type { DatabaseContext } from '../context.ts';
 import type { Database } from '../database.ts';
-import { decodeChange, type Head } from '../storage/records.ts';
-import { recordOf } from '../writing/edited-revision.ts';
-import type { Turn, TurnResult } from '../writing/turn.ts';
-import type { Writes } from '../writing/writes.ts';
-import type { ConflictPolicy, ConflictRules } from './conflict-policy.ts';
-import { readAllSides, readSomeSides, withLazyContent } from './conflict-sides.ts';
-import { beyondBudget, inPlaceWeightMax, isBeyondBudget, runJob, textWeight } from './merge-queue.ts';
-import { gatherSides, type Sides, settleSides, type Wanted } from './merge-sides.ts';
-import { isStillUseful, storeResolution } from './resolving-revisions.ts';
-import { historyInTurn } from './turn-marks.ts';
+import { type DocumentHead, decodeChangesFeedRecord } from '../storage/records.ts';
+import { readRevisionBodyInBatch } from '../writing/edited-revision.ts';
+import type { FinishedWriteBatch, WriteBatch } from '../writing/turn.ts';
+import type { DatabaseWritePath } from '../writing/writes.ts';
+import type { ConflictPolicySelector, ConflictResolutionPolicy } from './conflict-policy.ts';
+import { readAllConflictSides, readConflictSideSubsets, withLazyLeafContent } from './conflict-sides.ts';
+import {
+  inlineMergeWeightMax,
+  isMergeBudgetError,
+  mergeBudgetError,
+  scheduleMergeJob,
+  textMergeWeightPerByte,
+} from './merge-queue.ts';
+import {
+  buildConflictMergeInput,
+  type ConflictMergeInput,
+  type ConflictMergeRequest,
+  mergeConflictSides,
+} from './merge-sides.ts';
+import { isStaleMergeWorthStoring, storeConflictResolution } from './resolving-revisions.ts';
+import { documentHistoryInBatch } from './turn-marks.ts';
 
 /** Revisions that belong together may need several batches. A revision that joins all sides should see all of them. */
 const arrivalMs = 200;
@@ -44,15 +55,15 @@ const restMsMax = 1_000;
 const owedMsMax = 100;
 /** After a failure of the whole run, and of a single document. */
 const backoff = { firstMs: 1_000, maxMs: 60_000 };
-const documentRetry: NextRun = { afterMs: 10_000 };
+const documentRetry: NextTaskRun = { afterMs: 10_000 };
 
 /** The progress under one policy. Another policy may resolve other conflicts, so it gets a new pass. */
 interface Pass {
-  readonly policy: ConflictPolicy;
+  readonly policy: ConflictResolutionPolicy;
   /** A batch that writes a design document merges nothing, even if that document has no function. So a new pass follows it. */
   readonly designChanges: number;
   /** The lists of conflict-list.ts that the pass reads, each with the sequence through which it has read. */
-  readonly lists: Map<typeof keyKinds.conflict | typeof keyKinds.contested, number>;
+  readonly lists: Map<typeof databaseKeyKinds.conflict | typeof databaseKeyKinds.contested, number>;
   /** The commits that have added to the lists since they were read. Without any, a write costs no search. */
   unreadCommits: number;
   /** The sides of each document whose merge has exceeded its budget. */
@@ -61,15 +72,15 @@ interface Pass {
 
 /** The sets of leaves that the rule has still to try, and the document from which they were read. */
 interface Choices {
-  readonly head: Head;
+  readonly head: DocumentHead;
   readonly choices: readonly (readonly ResolvableLeaf[])[];
 }
 
-export class BackgroundResolver extends BackgroundTask {
+export class BackgroundConflictResolver extends BackgroundTask {
   readonly #context: DatabaseContext;
   readonly #database: Database;
-  readonly #rules: ConflictRules;
-  readonly #writes: Writes;
+  readonly #policySelector: ConflictPolicySelector;
+  readonly #writePath: DatabaseWritePath;
   readonly #tenant: Tenant;
   /** The documents that a batch has put off, or whose resolution was interrupted or has failed. */
   readonly #deferred = new Set<string>();
@@ -78,7 +89,12 @@ export class BackgroundResolver extends BackgroundTask {
   /** The time at which the node has rested for all its merges of texts. */
   #restedAtMs = 0;
 
-  constructor(context: DatabaseContext, database: Database, rules: ConflictRules, writes: Writes) {
+  constructor(
+    context: DatabaseContext,
+    database: Database,
+    policySelector: ConflictPolicySelector,
+    writePath: DatabaseWritePath,
+  ) {
     super({
       clock: context.clock,
       run: () => this.#run(),
@@ -87,31 +103,31 @@ export class BackgroundResolver extends BackgroundTask {
     });
     this.#context = context;
     this.#database = database;
-    this.#rules = rules;
-    this.#writes = writes;
+    this.#policySelector = policySelector;
+    this.#writePath = writePath;
     this.#tenant = `database:${context.name}`;
   }
 
   /** Begins a run if there is work. Call this after each commit, and when the policy or the leader may have changed. */
-  update(committed?: TurnResult): void {
-    const [before, policy, { designChanges }] = [this.#pass, this.#rules.inForce(), this.#database];
+  update(committed?: FinishedWriteBatch): void {
+    const [before, policy, { designChanges }] = [this.#pass, this.#policySelector.inForce(), this.#database];
     if (policy !== before?.policy || designChanges !== before?.designChanges)
       this.#pass = policy && this.#beginPass(policy, designChanges);
     for (const id of committed?.putOff ?? []) this.#deferred.add(id);
     const pass = this.#pass;
     if (pass === undefined) return;
-    if (committed?.hasListed === true && pass.policy.inWrite !== 'all') pass.unreadCommits += 1;
+    if (committed?.hasListedConflict === true && pass.policy.inWrite !== 'all') pass.unreadCommits += 1;
     // A document that has failed is not tried again for every write.
-    const isNews = committed === undefined || pass !== before || Boolean(committed.putOff?.size);
-    if (this.#mustReadLists(pass) || (isNews && this.#deferred.size > 0)) this.wake();
+    const hasNewWork = committed === undefined || pass !== before || Boolean(committed.putOff?.size);
+    if (this.#mustReadLists(pass) || (hasNewWork && this.#deferred.size > 0)) this.wake();
   }
 
   /** Where all writes resolve, a stored deletion may be older than the rule, and must not remove its document. */
-  #beginPass(policy: ConflictPolicy, designChanges: number): Pass {
-    const lists: Pass['lists'] = new Map([[keyKinds.conflict, 0]]);
-    if (policy.inWrite !== 'all') lists.set(keyKinds.contested, 0);
+  #beginPass(policy: ConflictResolutionPolicy, designChanges: number): Pass {
+    const lists: Pass['lists'] = new Map([[databaseKeyKinds.conflict, 0]]);
+    if (policy.inWrite !== 'all') lists.set(databaseKeyKinds.contested, 0);
     // Contested documents are not counted.
-    const unreadCommits = lists.has(keyKinds.contested) || this.#database.openConflicts() !== 0 ? 1 : 0;
+    const unreadCommits = lists.has(databaseKeyKinds.contested) || this.#database.openConflicts() !== 0 ? 1 : 0;
     return { policy, designChanges, lists, unreadCommits, givenUp: new Map() };
   }
 
@@ -120,16 +136,16 @@ export class BackgroundResolver extends BackgroundTask {
   }
 
   /** The policy and the leader can change during every wait. */
-  #mayGoOn(pass: Pass): boolean {
-    const isCurrent = pass === this.#pass && pass.policy === this.#rules.inForce();
-    return isCurrent && !this.isClosed && this.#writes.decidesHere?.() !== false;
+  #mayContinue(pass: Pass): boolean {
+    const isCurrent = pass === this.#pass && pass.policy === this.#policySelector.inForce();
+    return isCurrent && !this.isClosed && this.#writePath.decidesHere?.() !== false;
   }
 
-  async #run(): Promise<NextRun | undefined> {
+  async #run(): Promise<NextTaskRun | undefined> {
     const pass = this.#pass;
     if (pass === undefined || !(this.#deferred.size > 0 || this.#mustReadLists(pass))) return undefined;
     if (pass.policy.joinsAllSides) await this.pause(arrivalMs);
-    if (!this.#mayGoOn(pass)) return undefined;
+    if (!this.#mayContinue(pass)) return undefined;
     for (const id of [...this.#deferred]) if (!(await this.#visit(id, pass))) return undefined;
     if (this.#mustReadLists(pass)) await this.#visitListed(pass);
     const restMs = this.#restedAtMs - this.#context.clock.monotonic() - owedMsMax;
@@ -140,13 +156,13 @@ export class BackgroundResolver extends BackgroundTask {
   async #visitListed(pass: Pass): Promise<void> {
     const [{ keys, store }, { unreadCommits }] = [this.#context, pass];
     for (const [list, readThrough] of pass.lists) {
-      const unread = keys.range(list, after(keys.ofNumber(list, readThrough)));
+      const unread = keys.range(list, successorKey(keys.ofNumber(list, readThrough)));
       for await (const entries of store.scan(unread, { keysOnly: true })) {
         for (const { key } of entries) {
           // Undefined when the document has changed since.
-          const change = store.get(keys.ofNumber(keyKinds.sequence, numberOf(key)));
-          if (change !== undefined && !(await this.#visit(decodeChange(change).id, pass))) return;
-          pass.lists.set(list, numberOf(key));
+          const change = store.get(keys.ofNumber(databaseKeyKinds.sequence, trailingNumberOfKey(key)));
+          if (change !== undefined && !(await this.#visit(decodeChangesFeedRecord(change).id, pass))) return;
+          pass.lists.set(list, trailingNumberOfKey(key));
         }
       }
     }
@@ -155,53 +171,54 @@ export class BackgroundResolver extends BackgroundTask {
 
   /** Returns whether the run may go on. */
   async #visit(id: string, pass: Pass): Promise<boolean> {
-    await yieldIfDue(this.#tenant);
+    await yieldIfTimeSliceOver(this.#tenant);
     this.#deferred.delete(id);
     try {
-      if (this.#mayGoOn(pass)) await this.#resolve(id, pass);
-      if (!this.#mayGoOn(pass)) this.#deferred.add(id);
+      if (this.#mayContinue(pass)) await this.#resolve(id, pass);
+      if (!this.#mayContinue(pass)) this.#deferred.add(id);
     } catch (error) {
       this.#deferred.add(id);
       // A database that refuses one write refuses the next one too. Damage and defects concern only their document.
-      if (error instanceof TercetError && !isLost(error)) throw error;
+      if (error instanceof TercetError && !isDamagedDataError(error)) throw error;
       this.#report(`resolving the conflict of ${JSON.stringify(id)}`, error);
     }
-    return this.#mayGoOn(pass);
+    return this.#mayContinue(pass);
   }
 
   async #resolve(id: string, pass: Pass): Promise<void> {
-    const head = this.#database.preview((turn) => turn.head(id));
+    const head = this.#database.preview((batch) => batch.head(id));
     if (head === undefined || isGivenUp(pass, head)) return;
     try {
       const left = pass.policy.joinsAllSides
         ? await this.#readInSlices(head, pass.policy.rule)
-        : await this.#write(id, pass, (turn, now) => this.#tryInBatch(turn, now, pass.policy.rule));
+        : await this.#write(id, pass, (batch, now) => this.#tryInBatch(batch, now, pass.policy.rule));
       if (left !== undefined) await this.#tryOutsideBatch(left, pass);
     } catch (error) {
-      if (!isBeyondBudget(error)) throw error;
-      pass.givenUp.set(id, sidesOf(head.graph));
+      if (!isMergeBudgetError(error)) throw error;
+      pass.givenUp.set(id, liveLeafRevisionsOf(head.graph));
       this.#report(`merging the sides of the document ${JSON.stringify(id)}`, error);
     }
   }
 
   /** All sides together may be too much to read at once. */
-  async #readInSlices(head: Head, rule: ResolverRule): Promise<Choices> {
-    const read = (revision: Revision) => this.#database.preview((turn) => recordOf(turn, head, revision));
-    const leaves = await runInSlices(this.#tenant, readAllSides(head, rule, read));
+  async #readInSlices(head: DocumentHead, rule: ConflictResolverName): Promise<Choices> {
+    const read = (revision: Revision) =>
+      this.#database.preview((batch) => readRevisionBodyInBatch(batch, head, revision));
+    const leaves = await runInTimeSlices(this.#tenant, readAllConflictSides(head, rule, read));
     return { head, choices: leaves.length > 1 ? [leaves] : [] };
   }
 
   /** A tiny merge is made within a batch, where no write can overtake it. */
-  #tryInBatch(turn: Turn, head: Head, rule: ResolverRule): Choices | undefined {
+  #tryInBatch(batch: WriteBatch, head: DocumentHead, rule: ConflictResolverName): Choices | undefined {
     const [begunMs, settings] = [performance.now(), this.#database.applySettings()];
-    const choices = readSomeSides(turn, head, rule);
+    const choices = readConflictSideSubsets(batch, head, rule);
     const [leaves] = choices;
     if (leaves === undefined) return undefined;
     const result =
       rule === 'last-write-wins'
-        ? settleByTime(leaves, settings.digest)
-        : mergeIfTiny(historyInTurn(turn, head, settings.digest), { leaves, rule, needed: [] });
-    const hasChanged = result !== undefined && storeResolution(turn, head.id, result, settings);
+        ? resolveByLastWriteWins(leaves, settings.digest)
+        : mergeIfTiny(documentHistoryInBatch(batch, head, settings.digest), { leaves, rule, needed: [] });
+    const hasChanged = result !== undefined && storeConflictResolution(batch, head.id, result, settings);
     if (rule === 'text') this.#oweRest(begunMs);
     return hasChanged ? undefined : { head, choices: result === undefined ? choices : choices.slice(1) };
   }
@@ -210,50 +227,57 @@ export class BackgroundResolver extends BackgroundTask {
   async #tryOutsideBatch({ choices, head }: Choices, pass: Pass): Promise<void> {
     const { joinsAllSides: neverEnds, rule } = pass.policy;
     for (const leaves of choices) {
-      if (!this.#mayGoOn(pass)) return;
+      if (!this.#mayContinue(pass)) return;
       const merge =
         rule === 'last-write-wins' ? undefined : await this.#merge(head, { leaves, rule, neverEnds, needed: [] });
-      if (!this.#mayGoOn(pass)) return;
-      const isUnchanged = await this.#write(head.id, pass, (turn, now) => {
+      if (!this.#mayContinue(pass)) return;
+      const isUnchanged = await this.#write(head.id, pass, (batch, now) => {
         const isSame = leavesOf(now) === leavesOf(head);
-        if (!isSame && !(merge && isStillUseful(now, merge))) return false;
+        if (!isSame && !(merge && isStaleMergeWorthStoring(now, merge))) return false;
         const settings = this.#database.applySettings();
-        const lazyLeaves = () => leaves.map((leaf) => withLazyContent(turn, now, leaf));
-        const result = merge ?? resolveByTime(lazyLeaves(), settings.digest);
-        return !storeResolution(turn, head.id, result, settings) && isSame;
+        const lazyLeaves = () => leaves.map((leaf) => withLazyLeafContent(batch, now, leaf));
+        const result = merge ?? mergeByLastWriteWins(lazyLeaves(), settings.digest);
+        return !storeConflictResolution(batch, head.id, result, settings) && isSame;
       });
       if (isUnchanged !== true) return;
     }
   }
 
-  /** Merges in a thread, unless the job is tiny. @throws TercetError for which `isBeyondBudget` holds */
-  async #merge(head: Head, wanted: Wanted): Promise<Settlement> {
+  /** Merges in a thread, unless the job is tiny. @throws TercetError for which `isMergeBudgetError` holds */
+  async #merge(head: DocumentHead, request: ConflictMergeRequest): Promise<ConflictResolution> {
     const { digest } = this.#context;
-    const input = this.#database.preview((turn) => gatherSides(historyInTurn(turn, head, digest), wanted));
-    if (input === undefined) throw beyondBudget('mergeHeapMegabytesMax');
+    const input = this.#database.preview((batch) =>
+      buildConflictMergeInput(documentHistoryInBatch(batch, head, digest), request),
+    );
+    if (input === undefined) throw mergeBudgetError('mergeHeapMegabytesMax');
     let begunMs = 0;
     const read = () => {
       begunMs = performance.now();
       return { input, weight: weightOf(input) };
     };
-    const result = await runJob({ tenant: this.#tenant, name: 'settleSides', signal: this.signal, read });
+    const result = await scheduleMergeJob({
+      tenant: this.#tenant,
+      name: 'mergeConflictSides',
+      signal: this.signal,
+      read,
+    });
     if (result.kind === 'needs')
-      return this.#merge(head, { ...wanted, needed: [...wanted.needed, ...result.revisions] });
-    if (wanted.rule === 'text') this.#oweRest(begunMs);
+      return this.#merge(head, { ...request, needed: [...request.needed, ...result.revisions] });
+    if (request.rule === 'text') this.#oweRest(begunMs);
     return result;
   }
 
   /** Runs work that adds revisions to a document. Undefined when the document is gone, or the batch may not resolve conflicts. */
-  async #write<Result>(id: string, pass: Pass, work: (turn: Turn, head: Head) => Result) {
+  async #write<Result>(id: string, pass: Pass, work: (batch: WriteBatch, head: DocumentHead) => Result) {
     let result: Result | undefined;
-    const inBatch = (turn: Turn) => {
-      const head = turn.policy === pass.policy ? turn.head(id) : undefined;
+    const inBatch = (batch: WriteBatch) => {
+      const head = batch.policy === pass.policy ? batch.head(id) : undefined;
       // The write of a design document forbids merges. If it is refused, no commit and no new pass follow.
-      if (turn.policy !== pass.policy) this.#deferred.add(id);
-      result = head && work(turn, head);
+      if (batch.policy !== pass.policy) this.#deferred.add(id);
+      result = head && work(batch, head);
     };
     const database = this.#database;
-    await database.gate.pass(() => this.#writes.rework?.(id, inBatch) ?? database.submitPastGate(inBatch));
+    await database.gate.pass(() => this.#writePath.rework?.(id, inBatch) ?? database.submitPastGate(inBatch));
     return result;
   }
 
@@ -270,27 +294,27 @@ export class BackgroundResolver extends BackgroundTask {
 }
 
 /** An edit of one side hardly makes a merge easier. Fewer sides may, and a conflict with only new sides is another one. */
-function isGivenUp({ givenUp }: Pass, head: Head): boolean {
+function isGivenUp({ givenUp }: Pass, head: DocumentHead): boolean {
   const tried = givenUp.get(head.id);
   if (tried === undefined) return false;
-  const live = new Set(sidesOf(head.graph));
+  const live = new Set(liveLeafRevisionsOf(head.graph));
   if (live.size >= tried.length && tried.some((revision) => live.has(revision))) return true;
   givenUp.delete(head.id);
   return false;
 }
 
-function mergeIfTiny(history: History, wanted: Wanted): Settlement | undefined {
-  const sides = gatherSides(history, wanted);
-  if (sides === undefined || weightOf(sides) > inPlaceWeightMax) return undefined;
-  const result = settleSides(sides);
+function mergeIfTiny(history: DocumentHistory, request: ConflictMergeRequest): ConflictResolution | undefined {
+  const sides = buildConflictMergeInput(history, request);
+  if (sides === undefined || weightOf(sides) > inlineMergeWeightMax) return undefined;
+  const result = mergeConflictSides(sides);
   if (result.kind !== 'needs') return result;
-  return mergeIfTiny(history, { ...wanted, needed: [...wanted.needed, ...result.revisions] });
+  return mergeIfTiny(history, { ...request, needed: [...request.needed, ...result.revisions] });
 }
 
-function weightOf({ bytes, rule, steps }: Sides): number {
-  return bytes * (rule === 'text' ? textWeight : 1) + steps;
+function weightOf({ bytes, rule, steps }: ConflictMergeInput): number {
+  return bytes * (rule === 'text' ? textMergeWeightPerByte : 1) + steps;
 }
 
-function leavesOf({ graph }: Head): string {
+function leavesOf({ graph }: DocumentHead): string {
   return graph.leaves.map(({ revision }) => revision).join();
 }

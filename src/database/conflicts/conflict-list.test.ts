@@ -1,13 +1,18 @@
 import { expect, test } from 'vitest';
-import { arrival, edit, openTestDatabases, write } from '../../../test/support/memory-database.ts';
-import { DatabaseKeys, keyKinds } from '../../store/keys.ts';
+import {
+  documentEdit,
+  openTestDatabases,
+  replicatedRevision,
+  writeDocument,
+} from '../../../test/support/memory-database.ts';
+import { DatabaseKeyBuilder, databaseKeyKinds } from '../../store/keys.ts';
 import { createMemoryStore, type MemoryStore } from '../../store/memory-store.ts';
 import type { Database } from '../database.ts';
 
 const [left, right] = ['aa', 'bb'].map((text) => text.repeat(16)) as [string, string];
 
 async function addConflict(database: Database, id: string): Promise<void> {
-  await database.insert([left, right].map((digest) => arrival(id, 1, [digest], { digest })));
+  await database.insert([left, right].map((digest) => replicatedRevision(id, 1, [digest], { digest })));
 }
 
 async function listedIds(database: Database, limit = 100): Promise<string[]> {
@@ -24,13 +29,13 @@ async function listedIds(database: Database, limit = 100): Promise<string[]> {
 
 test('conflicts are listed by their latest change, in pages, until they are settled', async () => {
   const database = await (await openTestDatabases()).create('notes');
-  await write(database, 'alone', {});
+  await writeDocument(database, 'alone', {});
   for (const id of ['a', 'b', 'c', 'd', 'e']) await addConflict(database, id);
   expect(await listedIds(database)).toEqual(['e', 'd', 'c', 'b', 'a']);
   expect(await listedIds(database, 2)).toEqual(['e', 'd', 'c', 'b', 'a']);
-  await database.edit([edit('b', { n: 2 }, `1-${left}`)]);
+  await database.edit([documentEdit('b', { n: 2 }, `1-${left}`)]);
   expect(await listedIds(database, 1)).toEqual(['b', 'e', 'd', 'c', 'a']);
-  await database.edit([edit('e', {}, `1-${left}`, true)]);
+  await database.edit([documentEdit('e', {}, `1-${left}`, true)]);
   await database.purge(new Map([['a', [`1-${left}`]]]));
   expect(await listedIds(database)).toEqual(['b', 'd', 'c']);
   const { rows } = await database.conflicts({ limit: 3 });
@@ -41,7 +46,7 @@ test('a page reads as many documents as it shows', async () => {
   const store = createMemoryStore();
   const database = await (await openTestDatabases(store)).create('notes');
   await addConflict(database, 'old');
-  await database.edit(Array.from({ length: 2_000 }, (_, n) => edit(`d${n}`, { n })));
+  await database.edit(Array.from({ length: 2_000 }, (_, n) => documentEdit(`d${n}`, { n })));
   let reads = 0;
   const { get } = store;
   store.get = (key) => {
@@ -57,7 +62,7 @@ test('a document that is changed in one turn with others keeps one place', async
   await Promise.all([
     addConflict(database, 'a'),
     addConflict(database, 'b'),
-    database.insert([arrival('a', 2, ['cc'.repeat(16), left])]),
+    database.insert([replicatedRevision('a', 2, ['cc'.repeat(16), left])]),
   ]);
   expect((await listedIds(database)).toSorted()).toEqual(['a', 'b']);
 });
@@ -74,15 +79,15 @@ test('a token of another replica is refused', async () => {
 
 /** Makes the database look as an earlier build leaves it: the list stays unchanged, and the counters do not mention it. */
 async function asEarlierBuild(store: MemoryStore, number: number): Promise<void> {
-  const keys = new DatabaseKeys(number);
-  const key = keys.single(keyKinds.counters);
+  const keys = new DatabaseKeyBuilder(number);
+  const key = keys.single(databaseKeyKinds.counters);
   const { areConflictsListed, ...rest } = JSON.parse(Buffer.from(store.get(key)!).toString());
   expect(areConflictsListed).toBe(true);
   const empty = new Uint8Array(0);
   await store.commit([
     { kind: 'put', key, value: Buffer.from(JSON.stringify(rest)) },
-    { kind: 'put', key: keys.ofNumber(keyKinds.conflict, 1), value: empty },
-    { kind: 'delete', key: keys.ofNumber(keyKinds.conflict, 6) },
+    { kind: 'put', key: keys.ofNumber(databaseKeyKinds.conflict, 1), value: empty },
+    { kind: 'delete', key: keys.ofNumber(databaseKeyKinds.conflict, 6) },
   ]);
 }
 
@@ -91,16 +96,16 @@ test('conflicts of an earlier build are listed while writes go on', async () => 
   const before = await openTestDatabases(store);
   const made = await before.create('notes');
   for (const id of ['a', 'b', 'c']) await addConflict(made, id);
-  await write(made, 'later', {});
+  await writeDocument(made, 'later', {});
   expect(made.place).toBe(7);
-  await write(made, 'last', {});
+  await writeDocument(made, 'last', {});
   await before.close();
   await asEarlierBuild(store, before.numberOf('notes'));
 
   const databases = await openTestDatabases(store);
   const database = databases.get('notes');
   expect(() => database.conflicts({ limit: 1 })).toThrow('being listed');
-  await Promise.all([addConflict(database, 'd'), database.edit([edit('a', {}, `1-${left}`, true)])]);
+  await Promise.all([addConflict(database, 'd'), database.edit([documentEdit('a', {}, `1-${left}`, true)])]);
   await expect.poll(() => database.hasConflictList).toBe(true);
   expect(await listedIds(database)).toEqual(['d', 'c', 'b']);
   expect(database.openConflicts()).toBe(3);

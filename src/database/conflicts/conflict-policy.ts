@@ -4,13 +4,13 @@
  * background (background-resolver.ts). Their budgets then decide whether a merge is made in place or in a thread.
  */
 
-import type { StrategyName } from '../../config/strategies.ts';
-import type { ResolverRule } from '../../document/merge/resolve.ts';
+import type { ReplicationStrategyName } from '../../config/strategies.ts';
+import type { ConflictResolverName } from '../../document/merge/resolve.ts';
 import type { DatabaseContext } from '../context.ts';
 import type { Database } from '../database.ts';
 
-export interface ConflictPolicy {
-  readonly rule: ResolverRule;
+export interface ConflictResolutionPolicy {
+  readonly rule: ConflictResolverName;
   /**
    * The writes that resolve a conflict in their own batch, if the batch can afford it. With `all`, the background gets only the
    * documents that a batch has put off. Otherwise it looks at every document that comes on a list of conflicts.
@@ -26,7 +26,7 @@ export interface ConflictPolicy {
 }
 
 /** Conflicts stay under a rule that has no row. A single-leader database may name such a rule after a switch. */
-const policies: Readonly<Record<StrategyName, readonly ConflictPolicy[]>> = {
+const policies: Readonly<Record<ReplicationStrategyName, readonly ConflictResolutionPolicy[]>> = {
   'single-leader': [{ rule: 'last-write-wins', inWrite: 'none', joinsAllSides: false, forgetsBranches: false }],
   'multi-leader': [
     { rule: 'last-write-wins', inWrite: 'none', joinsAllSides: false, forgetsBranches: true },
@@ -41,11 +41,11 @@ const policies: Readonly<Record<StrategyName, readonly ConflictPolicy[]>> = {
 };
 
 /** Reads the policy of one replica from its present settings. */
-export class ConflictRules {
+export class ConflictPolicySelector {
   readonly #context: DatabaseContext;
   readonly #database: Database;
   readonly #isSingleLeader: boolean;
-  readonly #policies: readonly ConflictPolicy[];
+  readonly #policies: readonly ConflictResolutionPolicy[];
 
   constructor(context: DatabaseContext, database: Database) {
     this.#context = context;
@@ -56,7 +56,7 @@ export class ConflictRules {
   }
 
   /** The policy that the settings name, also while it is not in force. */
-  get chosen(): ConflictPolicy | undefined {
+  get chosen(): ConflictResolutionPolicy | undefined {
     const named = this.#context.leaderless?.resolver() ?? this.#database.resolver();
     return this.#policies.find(({ rule }) => rule === named);
   }
@@ -80,7 +80,7 @@ export class ConflictRules {
    * that bootstraps may still lack it. Last-write-wins only chooses a side, and that side has passed.
    * @param areFunctionsKnown false while a design document is on its way to the disk
    */
-  inForce(areFunctionsKnown = true): ConflictPolicy | undefined {
+  inForce(areFunctionsKnown = true): ConflictResolutionPolicy | undefined {
     const { chosen } = this;
     if (chosen === undefined || chosen.rule === 'last-write-wins') return chosen;
     const { isBootstrapping, name } = this.#context;

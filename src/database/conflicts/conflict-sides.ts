@@ -3,27 +3,27 @@
  * ones, and so make the same revision. siblings.ts and background-resolver.ts call this.
  */
 
-import { generationMax, generationOf, type Revision } from '../../document/graph/revision.ts';
+import { generationOf, type Revision, revisionGenerationMax } from '../../document/graph/revision.ts';
 import type { RevisionNode } from '../../document/graph/revision-graph.ts';
-import type { ResolvableLeaf, ResolverRule } from '../../document/merge/resolve.ts';
-import { authorOf } from '../../document/stamp.ts';
-import { choicesOfSides } from '../../document/text/text-ancestry.ts';
+import type { ConflictResolverName, ResolvableLeaf } from '../../document/merge/resolve.ts';
+import { parseStampAuthor } from '../../document/stamp.ts';
+import { candidateSideSetsToMerge } from '../../document/text/text-ancestry.ts';
 import { assert } from '../../errors/errors.ts';
-import type { BodyRecord, Head } from '../storage/records.ts';
-import type { Turn } from '../writing/turn.ts';
-import { isDeletion } from './conflict-list.ts';
-import { beyondBudget } from './merge-queue.ts';
-import { contentBytesMax } from './merge-sides.ts';
+import type { DocumentHead, RevisionBodyRecord } from '../storage/records.ts';
+import type { WriteBatch } from '../writing/turn.ts';
+import { isExplicitDeletion } from './conflict-list.ts';
+import { mergeBudgetError } from './merge-queue.ts';
+import { mergeContentBytesMax } from './merge-sides.ts';
 
 /** A document may gather any number of tombstones, and each of its writes would read them all. */
 const deletionsMax = 32;
 /** The greatest number of sides in one part, and the approximate limit of their bytes. */
 const sidesTogether = 500;
 const bytesTogether = 16_000_000;
-const noContent: BodyRecord = { attachments: [], body: new Uint8Array(0) };
+const noContent: RevisionBodyRecord = { attachments: [], body: new Uint8Array(0) };
 
 /** All leaves that the rule looks at. */
-export function chooseAllSides(head: Head, rule: ResolverRule): readonly RevisionNode[] {
+export function chooseLeavesToResolve(head: DocumentHead, rule: ConflictResolverName): readonly RevisionNode[] {
   const { leaves } = head.graph;
   if (leaves.some(isOfLastGeneration)) return [];
   if (leaves.length < 2 || rule === 'last-write-wins') return leaves;
@@ -31,23 +31,23 @@ export function chooseAllSides(head: Head, rule: ResolverRule): readonly Revisio
 }
 
 /**
- * Reads the leaves of {@link chooseAllSides}, and may pause after each. Last-write-wins gets no bodies, because together they may not
- * fit into memory; see {@link withLazyContent}.
+ * Reads the leaves of {@link chooseLeavesToResolve}, and may pause after each. Last-write-wins gets no bodies, because together they may not
+ * fit into memory; see {@link withLazyLeafContent}.
  * @returns nothing when a leaf has been replaced meanwhile
  */
-export function* readAllSides(
-  head: Head,
-  rule: ResolverRule,
-  read: (revision: Revision) => BodyRecord | undefined,
+export function* readAllConflictSides(
+  head: DocumentHead,
+  rule: ConflictResolverName,
+  read: (revision: Revision) => RevisionBodyRecord | undefined,
 ): Generator<void, readonly ResolvableLeaf[]> {
   const leaves: ResolvableLeaf[] = [];
   let bytes = 0;
-  for (const { deleted, revision } of chooseAllSides(head, rule)) {
+  for (const { deleted, revision } of chooseLeavesToResolve(head, rule)) {
     const record = read(revision);
     if (record === undefined) return [];
     const { attachments, body } = rule === 'last-write-wins' ? noContent : record;
     bytes += body.length;
-    if (bytes > contentBytesMax) throw beyondBudget('mergeHeapMegabytesMax');
+    if (bytes > mergeContentBytesMax) throw mergeBudgetError('mergeHeapMegabytesMax');
     leaves.push({ revision, deleted, attachments, body, stamp: record.stamp });
     yield;
   }
@@ -55,14 +55,14 @@ export function* readAllSides(
 }
 
 /** The content is read when the rule asks for it, which last-write-wins does for few leaves. */
-export function withLazyContent(turn: Turn, head: Head, leaf: ResolvableLeaf): ResolvableLeaf {
+export function withLazyLeafContent(batch: WriteBatch, head: DocumentHead, leaf: ResolvableLeaf): ResolvableLeaf {
   return {
     ...leaf,
     get attachments() {
-      return resolvableLeaf(turn, head, leaf).attachments;
+      return readResolvableLeaf(batch, head, leaf).attachments;
     },
     get body() {
-      return resolvableLeaf(turn, head, leaf).body;
+      return readResolvableLeaf(batch, head, leaf).body;
     },
   };
 }
@@ -71,23 +71,27 @@ export function withLazyContent(turn: Turn, head: Head, leaf: ResolvableLeaf): R
  * Reads the best live leaves, as many as fit into one part, with the deletions beside them.
  * @returns the sets of these leaves that the rule should try, in order. Only texts have more than one
  */
-export function readSomeSides(turn: Turn, head: Head, rule: ResolverRule): readonly ResolvableLeaf[][] {
+export function readConflictSideSubsets(
+  batch: WriteBatch,
+  head: DocumentHead,
+  rule: ConflictResolverName,
+): readonly ResolvableLeaf[][] {
   const live: ResolvableLeaf[] = [];
   let bytes = 0;
   for (const leaf of head.graph.leaves) {
     if (leaf.deleted || live.length === sidesTogether || (live.length > 1 && bytes > bytesTogether)) break;
-    live.push(resolvableLeaf(turn, head, leaf));
+    live.push(readResolvableLeaf(batch, head, leaf));
     bytes += live.at(-1)!.body.length;
   }
   const deletions = deletionsOf(head)
-    .map((leaf) => resolvableLeaf(turn, head, leaf))
+    .map((leaf) => readResolvableLeaf(batch, head, leaf))
     .filter((leaf) => rule !== 'last-write-wins' || deletesDocument(leaf));
   if (live.length === 0 || live.length + deletions.length < 2 || live.some(isOfLastGeneration)) return [];
-  return (rule === 'text' ? choicesOfSides(live) : [live]).map((choice) => [...choice, ...deletions]);
+  return (rule === 'text' ? candidateSideSetsToMerge(live) : [live]).map((choice) => [...choice, ...deletions]);
 }
 
-export function resolvableLeaf(turn: Turn, head: Head, { deleted, revision }: Leaf): ResolvableLeaf {
-  const record = revision === head.winner ? head : turn.body(head.id, revision);
+export function readResolvableLeaf(batch: WriteBatch, head: DocumentHead, { deleted, revision }: Leaf): ResolvableLeaf {
+  const record = revision === head.winner ? head : batch.body(head.id, revision);
   assert(record !== undefined, 'every leaf has a body');
   const { attachments, body, stamp } = record;
   return { revision, deleted, attachments, body, stamp };
@@ -96,16 +100,16 @@ export function resolvableLeaf(turn: Turn, head: Head, { deleted, revision }: Le
 type Leaf = Pick<RevisionNode, 'deleted' | 'revision'>;
 
 /** The best leaves that are deletions. */
-function deletionsOf({ graph }: Head): readonly RevisionNode[] {
-  return graph.leaves.filter(isDeletion).slice(0, deletionsMax);
+function deletionsOf({ graph }: DocumentHead): readonly RevisionNode[] {
+  return graph.leaves.filter(isExplicitDeletion).slice(0, deletionsMax);
 }
 
 /** A tombstone that does not say so may be the end of a side that lost, beside a document that people have used ever since. */
 function deletesDocument({ stamp }: ResolvableLeaf): boolean {
-  return stamp !== undefined && authorOf(stamp).deletes === 'document';
+  return stamp !== undefined && parseStampAuthor(stamp).deletes === 'document';
 }
 
 /** Such a revision cannot have a child. Only a malicious replicator can make one. */
 function isOfLastGeneration({ revision }: Leaf): boolean {
-  return generationOf(revision) >= generationMax;
+  return generationOf(revision) >= revisionGenerationMax;
 }

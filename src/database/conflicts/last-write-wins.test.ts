@@ -3,15 +3,15 @@
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import {
-  arrival as arrivalOf,
-  bodyOf,
-  edit,
+  replicatedRevision as arrivalOf,
+  documentEdit,
+  encodeTestBody,
   openLeaderlessDatabase,
   openTestDatabases,
 } from '../../../test/support/memory-database.ts';
-import { deriveRevision, digestOf, generationOf } from '../../document/graph/revision.ts';
-import { stampOfDeviceEdit } from '../../document/stamp.ts';
-import { digest128 } from '../../runtime/digest.ts';
+import { deriveRevisionId, generationOf, revisionDigestOf } from '../../document/graph/revision.ts';
+import { hlcStampOfDeviceEdit } from '../../document/stamp.ts';
+import { sha256Digest128 } from '../../runtime/digest.ts';
 import { systemClock } from '../../runtime/system-clock.ts';
 import type { Database } from '../database.ts';
 import type { ReplicatedRevision } from '../model.ts';
@@ -65,10 +65,10 @@ class Replicas {
   }
 
   /** Notes an edit of one of these leaves, and gives its base and content. */
-  #choose(leaves: readonly ReplicatedRevision[], wish: Wish, hasClock: boolean) {
+  #choose(leaves: readonly ReplicatedRevision[], planned: PlannedWrite, hasClock: boolean) {
     const sides = sidesOf(leaves);
-    const side = sides[wish.side % sides.length];
-    const deleted = wish.deleted && side !== undefined;
+    const side = sides[planned.side % sides.length];
+    const deleted = planned.deleted && side !== undefined;
     const number = this.edits.length;
     const isTimed = hasClock && !(deleted && sides.length > 1);
     const base = side ?? leaves[0];
@@ -76,21 +76,24 @@ class Replicas {
     return { base, deleted, isTimed, content: { number } };
   }
 
-  async write(node: Database, wish: Wish): Promise<void> {
-    const { base, content, deleted } = this.#choose(leavesOf(node), wish, true);
+  async write(node: Database, planned: PlannedWrite): Promise<void> {
+    const { base, content, deleted } = this.#choose(leavesOf(node), planned, true);
     const named = base?.deleted === false ? base.revision : undefined;
-    expect(await node.edit([edit('plan', content, named, deleted)])).toMatchObject([{ kind: 'written' }]);
+    expect(await node.edit([documentEdit('plan', content, named, deleted)])).toMatchObject([{ kind: 'written' }]);
   }
 
   /** A client pulls at one visit, edits before the next one, and pushes then. */
-  async visit(client: number, node: Database, wish: Wish, hasClock: boolean): Promise<void> {
+  async visit(client: number, node: Database, planned: PlannedWrite, hasClock: boolean): Promise<void> {
     const { leaves, made, ms } = this.#clients.get(client) ?? {};
     if (made !== undefined) return this.#push(client, node, made, ms);
     if (leaves === undefined || leaves.length === 0) return void this.#clients.set(client, { leaves: leavesOf(node) });
-    const { base, content, deleted, isTimed } = this.#choose(leaves, wish, hasClock);
-    const body = bodyOf(content);
-    const revision = deriveRevision({ parents: [base!.revision], deleted, body, attachmentDigests: [] }, digest128);
-    const path = { start: generationOf(revision), ids: [digestOf(revision), ...base!.path.ids] };
+    const { base, content, deleted, isTimed } = this.#choose(leaves, planned, hasClock);
+    const body = encodeTestBody(content);
+    const revision = deriveRevisionId(
+      { parents: [base!.revision], deleted, body, attachmentDigests: [] },
+      sha256Digest128,
+    );
+    const path = { start: generationOf(revision), ids: [revisionDigestOf(revision), ...base!.path.ids] };
     const own = { id: 'plan', revision, path, deleted, body, attachments: [], from: { user: undefined } };
     this.#clients.set(client, { leaves, made: own, ...(isTimed && { ms: this.nowMs }) });
   }
@@ -114,17 +117,17 @@ class Replicas {
       const wanted = leaves.filter(({ revision }) => missing.includes(revision));
       await to.insert(hasStamps ? wanted : wanted.map(bare));
     }
-    await this.settled();
+    await this.idle();
   }
 
-  async settled(): Promise<void> {
-    for (const node of this.nodes) await node.conflictsSettled();
+  async idle(): Promise<void> {
+    for (const node of this.nodes) await node.whenConflictsResolved();
   }
 
   /** Brings the edits of all clients, and copies until nothing changes. */
   async meet(copyAround: () => Promise<void>): Promise<void> {
     for (const [client, { made, ms }] of this.#clients) if (made) await this.#push(client, this.node(client), made, ms);
-    const places = () => this.nodes.map(({ place }) => place).join();
+    const places = () => this.nodes.map(({ place: nodeIndex }) => nodeIndex).join();
     for (let round = 0, before = ''; before !== places(); round += 1) {
       expect(round, 'rounds of merges').toBeLessThan(30);
       before = places();
@@ -137,31 +140,31 @@ class Replicas {
   }
 }
 
-interface Wish {
+interface PlannedWrite {
   readonly side: number;
   readonly deleted: boolean;
 }
 
-const place = fc.nat(5);
-const wish = fc.record({ side: fc.nat(2), deleted: fc.nat(3).map((number) => number === 0) });
+const nodeIndex = fc.nat(5);
+const planned = fc.record({ side: fc.nat(2), deleted: fc.nat(3).map((number) => number === 0) });
 const steps = (clients: readonly number[]) =>
   fc.array(
     fc.oneof(
-      fc.record({ kind: fc.constant('write' as const), node: place, wish }),
+      fc.record({ kind: fc.constant('write' as const), node: nodeIndex, planned }),
       {
         weight: 3,
         arbitrary: fc.record({
           kind: fc.constant('visit' as const),
-          node: place,
-          wish,
+          node: nodeIndex,
+          planned,
           client: fc.constantFrom(...clients),
         }),
       },
       fc.record({
         kind: fc.constant('copy' as const),
-        links: fc.array(fc.tuple(place, place), { maxLength: 4 }),
+        links: fc.array(fc.tuple(nodeIndex, nodeIndex), { maxLength: 4 }),
       }),
-      fc.record({ kind: fc.constant('compact' as const), node: place }),
+      fc.record({ kind: fc.constant('compact' as const), node: nodeIndex }),
     ),
     { maxLength: 40, size: 'max' },
   );
@@ -177,14 +180,14 @@ async function play(replicas: Replicas, story: Steps, hasStamps = true): Promise
   for (const step of story) {
     replicas.nowMs += 100_000;
     if (step.kind === 'copy') await replicas.copy(step.links, hasStamps);
-    else if (step.kind === 'write') await replicas.write(replicas.node(step.node), step.wish);
+    else if (step.kind === 'write') await replicas.write(replicas.node(step.node), step.planned);
     else if (step.kind === 'visit')
-      await replicas.visit(step.client, replicas.node(step.node), step.wish, devices.includes(step.client));
+      await replicas.visit(step.client, replicas.node(step.node), step.planned, devices.includes(step.client));
     else {
       replicas.node(step.node).compact();
       (await replicas.node(step.node).holdCompaction())();
     }
-    await replicas.settled();
+    await replicas.idle();
   }
 }
 
@@ -256,7 +259,7 @@ it('replicas agree when one revision has reached them with two stamps', async ()
   const [root] = leavesOf(replicas.node(0));
   for (const [at, number] of [1, 2, 1].entries()) {
     replicas.nowMs += 1_000;
-    await replicas.node(at).edit([edit('plan', { number }, root!.revision)]);
+    await replicas.node(at).edit([documentEdit('plan', { number }, root!.revision)]);
   }
   await replicas.copy([
     [1, 0],
@@ -295,7 +298,7 @@ describe("the time of a device's edit", () => {
 
   it('does not make its tombstone old enough to be forgotten', async () => {
     const database = await openLeaderlessDatabase({ resolver: 'last-write-wins' });
-    const stamp = stampOfDeviceEdit(arrival, { ageMs: 900_000, deleted: true }, []);
+    const stamp = hlcStampOfDeviceEdit(arrival, { ageMs: 900_000, deleted: true }, []);
     await database.insert([{ ...arrivalOf('plan', 1, ['a'.repeat(32)], {}, true), stamp }]);
     const { dead } = await database.leaderless!.tombstones({ after: 0, through: 1, limit: 1 });
     expect([stamp.ms, dead[0]?.deletedAtMs]).toEqual([100_000, arrival.ms]);

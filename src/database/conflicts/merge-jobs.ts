@@ -1,15 +1,21 @@
 /** Work on the contents of documents that can take long. Each job takes and gives plain data, so it runs alike in any thread. */
 
-import { editSteps } from '../../document/text/edit-steps.ts';
-import { withState } from '../../document/text/live-text.ts';
-import { digest128 } from '../../runtime/digest.ts';
-import { hasPage, pageBody, reunionEdits, storedEdits, versionEdits } from '../text/page-text.ts';
-import { showTextHistory } from '../text/text-history.ts';
-import { settleSides } from './merge-sides.ts';
-import { showDifferences } from './shown-differences.ts';
+import { splitYjsUpdates } from '../../document/text/edit-steps.ts';
+import { attachCrdtState } from '../../document/text/live-text.ts';
+import { sha256Digest128 } from '../../runtime/digest.ts';
+import {
+  bodyIncludesLiveEdits,
+  buildLiveDocumentBody,
+  computeEditsFromStorage,
+  computeHistoryVersionEdits,
+  computeReconnectRepairEdits,
+} from '../text/page-text.ts';
+import { renderTextHistory } from '../text/text-history.ts';
+import { mergeConflictSides } from './merge-sides.ts';
+import { formatConflictDifferences } from './shown-differences.ts';
 
 /** An edit of a text, and the body that it replaces. */
-export interface TextEdit {
+export interface TextEditJobInput {
   readonly edited: Uint8Array;
   readonly before: Uint8Array | undefined;
   readonly always: boolean;
@@ -17,28 +23,28 @@ export interface TextEdit {
 }
 
 const jobs = {
-  editSteps,
-  reunionEdits,
-  versionEdits,
-  hasPage,
-  pageBody,
-  storedEdits,
-  showTextHistory,
-  settleSides,
-  showDifferences,
-  withState: ({ always, before, edited, writer }: TextEdit) =>
-    withState(edited, before, { always, writer, digest: digest128 }),
+  splitYjsUpdates,
+  computeReconnectRepairEdits,
+  computeHistoryVersionEdits,
+  bodyIncludesLiveEdits,
+  buildLiveDocumentBody,
+  computeEditsFromStorage,
+  renderTextHistory,
+  mergeConflictSides,
+  formatConflictDifferences,
+  attachCrdtState: ({ always, before, edited, writer }: TextEditJobInput) =>
+    attachCrdtState(edited, before, { always, writer, digest: sha256Digest128 }),
 };
 
-export type JobName = keyof typeof jobs;
-export type InputOf<Name extends JobName> = Parameters<(typeof jobs)[Name]>[0];
-export type ResultOf<Name extends JobName> = ReturnType<(typeof jobs)[Name]>;
+export type MergeJobName = keyof typeof jobs;
+export type MergeJobInput<Name extends MergeJobName> = Parameters<(typeof jobs)[Name]>[0];
+export type MergeJobResult<Name extends MergeJobName> = ReturnType<(typeof jobs)[Name]>;
 
-export interface Job<Name extends JobName = JobName> {
+export interface MergeJob<Name extends MergeJobName = MergeJobName> {
   readonly name: Name;
-  readonly input: InputOf<Name>;
+  readonly input: MergeJobInput<Name>;
 }
 
-export function doJob<Name extends JobName>({ input, name }: Job<Name>): ResultOf<Name> {
-  return jobs[name](input as never) as ResultOf<Name>;
+export function executeMergeJob<Name extends MergeJobName>({ input, name }: MergeJob<Name>): MergeJobResult<Name> {
+  return jobs[name](input as never) as MergeJobResult<Name>;
 }

@@ -1,15 +1,20 @@
 import { afterEach, expect, it, vi } from 'vitest';
-import { arrival, bodyValue, edit, judgeAtOnce } from '../../../test/support/memory-database.ts';
+import {
+  documentEdit,
+  readBodyValue,
+  replicatedRevision,
+  runValidationInThread,
+} from '../../../test/support/memory-database.ts';
 import { limits } from '../../config/config.ts';
-import { withState } from '../../document/text/live-text.ts';
-import { digest128 } from '../../runtime/digest.ts';
+import { attachCrdtState } from '../../document/text/live-text.ts';
+import { sha256Digest128 } from '../../runtime/digest.ts';
 import { systemClock } from '../../runtime/system-clock.ts';
 import { systemRandom } from '../../runtime/system-random.ts';
-import { Thread, ThreadEnded } from '../../runtime/thread.ts';
+import { ThreadEnded, WorkerThread } from '../../runtime/thread.ts';
 import type { Tenant } from '../../runtime/time-slices.ts';
 import { createMemoryStore } from '../../store/memory-store.ts';
 import { Databases } from '../databases.ts';
-import { runJob, withoutWaiting } from './merge-queue.ts';
+import { scheduleMergeJob, withMergeJobsInline } from './merge-queue.ts';
 
 afterEach(() => vi.restoreAllMocks());
 
@@ -21,18 +26,18 @@ const [root, one, other, later] = ['0', '1', '2', '3'].map((digit) => digit.repe
   string,
 ];
 const sides = [
-  arrival('plan', 1, [root], { text: long }),
-  arrival('plan', 2, [one, root], { text: `first\n${long}` }),
-  arrival('plan', 2, [other, root], { text: `${long}last\n` }),
+  replicatedRevision('plan', 1, [root], { text: long }),
+  replicatedRevision('plan', 2, [one, root], { text: `first\n${long}` }),
+  replicatedRevision('plan', 2, [other, root], { text: `${long}last\n` }),
 ];
-const laterSide = arrival('plan', 3, [later, other, root], { text: `${long}last\nlater\n` });
+const laterSide = replicatedRevision('plan', 3, [later, other, root], { text: `${long}last\nlater\n` });
 
 async function openNotes() {
   const told: string[] = [];
   const databases = await new Databases({
-    judge: judgeAtOnce,
+    runValidation: runValidationInThread,
     store: createMemoryStore(),
-    digest: digest128,
+    digest: sha256Digest128,
     clock: systemClock,
     random: systemRandom,
     node: 'n1',
@@ -44,14 +49,14 @@ async function openNotes() {
 }
 
 function exceedBudget() {
-  return vi.spyOn(Thread.prototype, 'ask').mockRejectedValue(new ThreadEnded(true, {}));
+  return vi.spyOn(WorkerThread.prototype, 'ask').mockRejectedValue(new ThreadEnded(true, {}));
 }
 
 it('lets tenants take turns', async () => {
   const order: string[] = [];
   const run = async (tenant: Tenant) => {
     const read = () => ({ input: { ancestor: undefined, sides: [] }, weight: 100_000 });
-    await runJob({ tenant, name: 'showDifferences', read });
+    await scheduleMergeJob({ tenant, name: 'formatConflictDifferences', read });
     order.push(tenant);
   };
   await Promise.all((['user:a', 'user:a', 'user:a', 'user:b'] as const).map(run));
@@ -63,12 +68,12 @@ it('does the jobs of a tenant that cannot wait in place, while the thread is bus
   const busy = new Promise((resolve) => {
     finish = resolve;
   });
-  const asking = vi.spyOn(Thread.prototype, 'ask').mockReturnValue(busy);
+  const asking = vi.spyOn(WorkerThread.prototype, 'ask').mockReturnValue(busy);
   const read = () => ({ input: { ancestor: undefined, sides: [] }, weight: 100_000 });
-  const run = (tenant: Tenant) => runJob({ tenant, name: 'showDifferences', read });
+  const run = (tenant: Tenant) => scheduleMergeJob({ tenant, name: 'formatConflictDifferences', read });
   const [slow, waiting] = [run('user:a'), run('user:b')];
   await expect.poll(() => asking.mock.calls.length).toBeGreaterThan(0);
-  await withoutWaiting('user:b', async () => {
+  await withMergeJobsInline('user:b', async () => {
     expect(await Promise.all([waiting, run('user:b')])).toEqual(Array(2).fill('{"differences":[]}'));
   });
   finish('done');
@@ -80,7 +85,7 @@ it('keeps a conflict whose merge exceeds the budget, tells of it, and does not t
   const asking = exceedBudget();
   for (const revisions of [sides, [laterSide]]) {
     await notes.insert(revisions);
-    await notes.conflictsSettled();
+    await notes.whenConflictsResolved();
   }
   expect(notes.openConflicts()).toBe(1);
   expect(asking.mock.calls).toEqual([[expect.anything(), limits.mergeTimeMsMax]]);
@@ -89,50 +94,52 @@ it('keeps a conflict whose merge exceeds the budget, tells of it, and does not t
 
 it('loses no edit that comes while a thread merges', async () => {
   const { notes, told } = await openNotes();
-  const { ask } = Thread.prototype;
-  vi.spyOn(Thread.prototype, 'ask').mockImplementation(async function (this: Thread<unknown>, ...given) {
+  const { ask } = WorkerThread.prototype;
+  vi.spyOn(WorkerThread.prototype, 'ask').mockImplementation(async function (this: WorkerThread<unknown>, ...given) {
     const answer = await ask.apply(this, given);
     if ((answer as { readonly kind: string }).kind === 'merged') await notes.insert([laterSide]);
     return answer;
   });
   await notes.insert(sides);
-  await notes.conflictsSettled();
-  expect(bodyValue(notes, 'plan')).toMatchObject({ text: `first\n${long}last\nlater\n` });
+  await notes.whenConflictsResolved();
+  expect(readBodyValue(notes, 'plan')).toMatchObject({ text: `first\n${long}last\nlater\n` });
   expect([notes.openConflicts(), told]).toEqual([0, []]);
 });
 
 it('applies a rule that is chosen while a thread merges', async () => {
   const { notes } = await openNotes();
-  vi.spyOn(Thread.prototype, 'ask').mockImplementation(async () => {
+  vi.spyOn(WorkerThread.prototype, 'ask').mockImplementation(async () => {
     await notes.setResolver('last-write-wins');
     return { kind: 'kept' };
   });
   await notes.insert(sides.map((side, ms) => ({ ...side, stamp: { ms, counter: 0, node: 'n9' } })));
-  await notes.conflictsSettled();
+  await notes.whenConflictsResolved();
   expect(notes.openConflicts()).toBe(0);
 });
 
 it('gives a long text the state that it would get in place, once, also when the edit is repeated', async () => {
   const { notes } = await openNotes();
-  const keyed = { ...edit('plan', { text: long }), idempotencyKey: 'K' };
+  const keyed = { ...documentEdit('plan', { text: long }), idempotencyKey: 'K' };
   const outcomes = await notes.edit([keyed]);
   expect(await notes.edit([keyed])).toEqual(outcomes);
-  const inPlace = withState(keyed.body, undefined, { digest: digest128, always: true });
-  expect(bodyValue(notes, 'plan')).toEqual(JSON.parse(Buffer.from(inPlace).toString()));
+  const inPlace = attachCrdtState(keyed.body, undefined, { digest: sha256Digest128, always: true });
+  expect(readBodyValue(notes, 'plan')).toEqual(JSON.parse(Buffer.from(inPlace).toString()));
   expect(notes.place).toBe(1);
 });
 
 it('writes a batch of many texts in its order', async () => {
   const { notes } = await openNotes();
-  const edits = Array.from({ length: 600 }, (_, at) => edit(`n${at % 599}`, { text: at === 0 ? long : 'short' }));
+  const edits = Array.from({ length: 600 }, (_, at) =>
+    documentEdit(`n${at % 599}`, { text: at === 0 ? long : 'short' }),
+  );
   const kinds = (await notes.edit(edits)).map(({ kind }) => kind);
   expect(kinds).toEqual([...Array(599).fill('written'), 'failed']);
 });
 
 it('lets functions judge a long text', async () => {
   const { notes } = await openNotes();
-  await notes.edit([edit('_design/rules', { validate_doc_update: 'function () { throw "no"; }' })]);
-  const signed = { ...edit('plan', { text: long }), author: { name: 'ann', roles: [], isAdmin: false } };
+  await notes.edit([documentEdit('_design/rules', { validate_doc_update: 'function () { throw "no"; }' })]);
+  const signed = { ...documentEdit('plan', { text: long }), author: { name: 'ann', roles: [], isAdmin: false } };
   expect(await notes.refusalOf(signed)).toMatchObject({ code: 'forbidden' });
   expect(await notes.edit([signed])).toMatchObject([{ error: { code: 'forbidden' } }]);
 });
@@ -140,6 +147,6 @@ it('lets functions judge a long text', async () => {
 it('refuses a write whose state exceeds the budget, and names the limit', async () => {
   const { notes } = await openNotes();
   exceedBudget();
-  const outcomes = await notes.edit([edit('plan', { text: long })]);
+  const outcomes = await notes.edit([documentEdit('plan', { text: long })]);
   expect(outcomes).toMatchObject([{ error: { status: 413, limit: 'mergeTimeMsMax' } }]);
 });

@@ -3,24 +3,24 @@
  * first answers with their names, and is then asked again with their contents.
  */
 
-import { decodeGraph, encodeGraph } from '../../document/graph/graph-codec.ts';
+import { decodeRevisionGraph, encodeRevisionGraph } from '../../document/graph/graph-codec.ts';
 import type { Revision } from '../../document/graph/revision.ts';
-import type { Content } from '../../document/merge/marks.ts';
-import { planMerge } from '../../document/merge/merge-leaves.ts';
-import type { ResolvableLeaf, Settlement } from '../../document/merge/resolve.ts';
-import { type History, lineToMarks } from '../../document/merge/traced-marks.ts';
-import { ruleNamed } from '../../document/text/text-rule.ts';
-import { digest128 } from '../../runtime/digest.ts';
+import type { RevisionBodyAndAttachments } from '../../document/merge/marks.ts';
+import { planLeafMerge } from '../../document/merge/merge-leaves.ts';
+import type { ConflictResolution, ResolvableLeaf } from '../../document/merge/resolve.ts';
+import { type DocumentHistory, pathToVersionedAncestor } from '../../document/merge/traced-marks.ts';
+import { mergeRuleByName } from '../../document/text/text-rule.ts';
+import { sha256Digest128 } from '../../runtime/digest.ts';
 
 /** The sides and their ancestors are in memory together. */
-export const contentBytesMax = 64_000_000;
+export const mergeContentBytesMax = 64_000_000;
 
 /** Each of them is a read of the store. */
-const marksAskedMax = 4_000;
+const versionReadsMax = 4_000;
 /** Marks are mostly long strings, which cost little. */
-const marksPerByte = 8;
+const versionCharactersPerByte = 8;
 
-export interface Wanted {
+export interface ConflictMergeRequest {
   readonly rule: 'merge' | 'text';
   readonly leaves: readonly ResolvableLeaf[];
   /** The ancestors whose contents the merge has asked for. */
@@ -29,68 +29,78 @@ export interface Wanted {
   readonly neverEnds?: boolean;
 }
 
-export interface Sides extends Omit<Wanted, 'needed'> {
+export interface ConflictMergeInput extends Omit<ConflictMergeRequest, 'needed'> {
   /** Bytes pass to a thread much faster than the objects of a long history. */
   readonly graph: Uint8Array;
   /** Undefined for an ancestor that is not stored. */
-  readonly ancestors: ReadonlyMap<Revision, Content | undefined>;
-  readonly marks: ReadonlyMap<Revision, string>;
+  readonly ancestors: ReadonlyMap<Revision, RevisionBodyAndAttachments | undefined>;
+  readonly fieldVersions: ReadonlyMap<Revision, string>;
   /** The size of the contents and marks, and of the walks through the history. */
   readonly bytes: number;
   readonly steps: number;
 }
 
-export interface Needs {
+export interface MergeNeedsAncestors {
   readonly kind: 'needs';
   readonly revisions: readonly Revision[];
 }
 
 /** Undefined when the contents are too large to be held together. */
-export function gatherSides(history: History, { needed, ...wanted }: Wanted): Sides | undefined {
+export function buildConflictMergeInput(
+  history: DocumentHistory,
+  { needed, ...request }: ConflictMergeRequest,
+): ConflictMergeInput | undefined {
   const { graph } = history;
-  const { leaves } = wanted;
-  const ancestors = new Map<Revision, Content | undefined>();
-  const marks = new Map<Revision, string>();
-  const asked = new Set<Revision>();
-  let bytes = leaves.reduce((sum, leaf) => sum + bytesOf(leaf), 0);
-  const marksOf = (revision: Revision) => {
-    const text = asked.has(revision) || asked.size > marksAskedMax ? undefined : history.marksOf(revision);
-    asked.add(revision);
-    if (text !== undefined) marks.set(revision, text);
-    bytes += (text?.length ?? 0) / marksPerByte;
-    return marks.get(revision);
+  const { leaves } = request;
+  const ancestors = new Map<Revision, RevisionBodyAndAttachments | undefined>();
+  const fieldVersions = new Map<Revision, string>();
+  const read = new Set<Revision>();
+  let bytes = leaves.reduce((sum, leaf) => sum + revisionContentBytes(leaf), 0);
+  const fieldVersionsOf = (revision: Revision) => {
+    const text = read.has(revision) || read.size > versionReadsMax ? undefined : history.fieldVersionsOf(revision);
+    read.add(revision);
+    if (text !== undefined) fieldVersions.set(revision, text);
+    bytes += (text?.length ?? 0) / versionCharactersPerByte;
+    return fieldVersions.get(revision);
   };
-  for (const { revision } of leaves) marksOf(revision);
-  for (const { deleted, revision } of leaves) if (!deleted) lineToMarks({ graph, marksOf }, revision);
+  for (const { revision } of leaves) fieldVersionsOf(revision);
+  for (const { deleted, revision } of leaves)
+    if (!deleted) pathToVersionedAncestor({ graph, fieldVersionsOf }, revision);
   for (const revision of needed) {
     const content = history.contentOf(revision);
-    marksOf(revision);
-    bytes += content === undefined ? 0 : bytesOf(content);
-    if (bytes > contentBytesMax) return undefined;
+    fieldVersionsOf(revision);
+    bytes += content === undefined ? 0 : revisionContentBytes(content);
+    if (bytes > mergeContentBytesMax) return undefined;
     ancestors.set(revision, content && { attachments: content.attachments, body: content.body });
   }
   // Leaves with marks need no search for their ancestors.
-  const isSearched = wanted.rule === 'text' || leaves.some(({ revision }) => !marks.has(revision));
+  const isSearched = request.rule === 'text' || leaves.some(({ revision }) => !fieldVersions.has(revision));
   const steps = graph.nodes.length * (isSearched ? leaves.length : 1);
-  return { ...wanted, ancestors, marks, bytes, steps, graph: encodeGraph(graph) };
+  return { ...request, ancestors, fieldVersions, bytes, steps, graph: encodeRevisionGraph(graph) };
 }
 
-export function bytesOf({ attachments, body }: Content): number {
+export function revisionContentBytes({ attachments, body }: RevisionBodyAndAttachments): number {
   return attachments.reduce((sum, { blob, name }) => sum + blob.length + name.length, body.length);
 }
 
-export function settleSides({ ancestors, graph, marks, rule, ...sides }: Sides): Settlement | Needs {
+export function mergeConflictSides({
+  ancestors,
+  graph,
+  fieldVersions,
+  rule,
+  ...sides
+}: ConflictMergeInput): ConflictResolution | MergeNeedsAncestors {
   const contents = new Map([...ancestors, ...sides.leaves.map((leaf) => [leaf.revision, leaf] as const)]);
-  const lacking = new Set<Revision>();
-  const history: History = {
-    graph: decodeGraph(graph),
-    digest: digest128,
-    marksOf: (revision) => marks.get(revision),
+  const missing = new Set<Revision>();
+  const history: DocumentHistory = {
+    graph: decodeRevisionGraph(graph),
+    digest: sha256Digest128,
+    fieldVersionsOf: (revision) => fieldVersions.get(revision),
     contentOf: (revision) => {
-      if (!contents.has(revision)) lacking.add(revision);
+      if (!contents.has(revision)) missing.add(revision);
       return contents.get(revision);
     },
   };
-  const merge = planMerge({ ...sides, rule: ruleNamed(rule), history });
-  return lacking.size > 0 ? { kind: 'needs', revisions: [...lacking] } : merge();
+  const merge = planLeafMerge({ ...sides, rule: mergeRuleByName(rule), history });
+  return missing.size > 0 ? { kind: 'needs', revisions: [...missing] } : merge();
 }

@@ -1,6 +1,12 @@
 import { expect, test } from 'vitest';
-import { arrival, collect, edit, openTestDatabases, write } from '../../../test/support/memory-database.ts';
-import { DatabaseKeys, keyKinds } from '../../store/keys.ts';
+import {
+  collectBatches,
+  documentEdit,
+  openTestDatabases,
+  replicatedRevision,
+  writeDocument,
+} from '../../../test/support/memory-database.ts';
+import { DatabaseKeyBuilder, databaseKeyKinds } from '../../store/keys.ts';
 import { createMemoryStore, type MemoryStore } from '../../store/memory-store.ts';
 import type { Database } from '../database.ts';
 
@@ -8,12 +14,12 @@ const digests = ['aa', 'bb', 'cc'].map((text) => text.repeat(16));
 
 /** The number of conflicts that lists show. */
 async function conflictsListed(database: Database): Promise<number> {
-  const rows = await collect(database.allDocuments({ includeDocuments: true, conflicts: true }));
+  const rows = await collectBatches(database.allDocuments({ includeDocuments: true, conflicts: true }));
   return rows.filter((row) => (row.document?.conflicts ?? []).length > 0).length;
 }
 
 async function addConflict(database: Database, id: string): Promise<void> {
-  await database.insert(digests.slice(0, 2).map((digest) => arrival(id, 1, [digest], { digest })));
+  await database.insert(digests.slice(0, 2).map((digest) => replicatedRevision(id, 1, [digest], { digest })));
 }
 
 test('conflicts are counted until somebody resolves, purges or deletes them', async () => {
@@ -23,29 +29,29 @@ test('conflicts are counted until somebody resolves, purges or deletes them', as
     counted.push(database.openConflicts());
     expect(database.openConflicts()).toBe(await conflictsListed(database));
   };
-  await write(database, 'alone', {});
+  await writeDocument(database, 'alone', {});
   await look();
   for (const id of ['resolved', 'purged', 'deleted']) await addConflict(database, id);
   await look();
   // Repeats a known revision, and adds one more leaf to a document that is counted already.
   await addConflict(database, 'resolved');
-  await database.insert([arrival('purged', 1, [digests[2]!])]);
+  await database.insert([replicatedRevision('purged', 1, [digests[2]!])]);
   await look();
-  await database.edit([edit('resolved', {}, `1-${digests[0]}`, true)]);
+  await database.edit([documentEdit('resolved', {}, `1-${digests[0]}`, true)]);
   await look();
   await database.purge(new Map([['purged', digests.map((digest) => `1-${digest}`)]]));
   await look();
   database.compact();
   await expect.poll(async () => (await database.info()).compactRunning).toBe(false);
   await look();
-  await database.edit(digests.slice(0, 2).map((digest) => edit('deleted', {}, `1-${digest}`, true)));
+  await database.edit(digests.slice(0, 2).map((digest) => documentEdit('deleted', {}, `1-${digest}`, true)));
   await look();
   expect(counted).toEqual([0, 3, 3, 2, 1, 1, 0]);
 });
 
 /** Makes the records look as those of builds that did not count conflicts. */
 async function forgetCount(store: MemoryStore, number: number): Promise<void> {
-  const key = new DatabaseKeys(number).single(keyKinds.counters);
+  const key = new DatabaseKeyBuilder(number).single(databaseKeyKinds.counters);
   const { areConflictsCounted, openConflicts, ...rest } = JSON.parse(Buffer.from(store.get(key)!).toString());
   expect([areConflictsCounted, openConflicts]).toEqual([true, 2]);
   await store.commit([{ kind: 'put', key, value: Buffer.from(JSON.stringify(rest)) }]);
@@ -65,7 +71,7 @@ test('data without the count opens, and is counted while writes go on', async ()
   await Promise.all([
     addConflict(database, 'c'),
     addConflict(database, 'd'),
-    database.edit([edit('a', {}, `1-${digests[0]}`, true)]),
+    database.edit([documentEdit('a', {}, `1-${digests[0]}`, true)]),
   ]);
   await expect.poll(() => database.openConflicts()).toBe(3);
   await databases.close();

@@ -1,27 +1,27 @@
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import {
-  arrival,
-  bodyValue,
   collectChanges,
-  edit,
-  leaderlessReplication,
+  documentEdit,
+  leaderlessTestConfig,
   openLeaderlessDatabase,
   openTestDatabases,
-  write,
+  readBodyValue,
+  replicatedRevision,
+  writeDocument,
 } from '../../../test/support/memory-database.ts';
 import type { Revision } from '../../document/graph/revision.ts';
-import { mergeLeaves } from '../../document/merge/merge-leaves.ts';
-import type { Stamp } from '../../document/stamp.ts';
-import { readHistory } from '../../document/synced-document.ts';
-import { digest128 } from '../../runtime/digest.ts';
+import { mergeConflictingLeaves } from '../../document/merge/merge-leaves.ts';
+import type { HlcStamp } from '../../document/stamp.ts';
+import { parseRevisionHistory } from '../../document/synced-document.ts';
+import { sha256Digest128 } from '../../runtime/digest.ts';
 import { createMemoryStore } from '../../store/memory-store.ts';
 import type { Database } from '../database.ts';
 import type { ReplicatedRevision } from '../model.ts';
-import { applyTogether } from '../writing/apply.ts';
+import { applyReplicatedRevisions } from '../writing/apply.ts';
 
 const [a, b, c, d] = ['a', 'b', 'c', 'd'].map((digit) => digit.repeat(32)) as [string, string, string, string];
-const at = (ms: number): Stamp => ({ ms, counter: 0, node: 'n9' });
+const at = (ms: number): HlcStamp => ({ ms, counter: 0, node: 'n9' });
 
 function conflictsOf(database: Database, id: string): readonly Revision[] {
   const outcome = database.read(id, { conflicts: true });
@@ -41,8 +41,8 @@ async function toldBy(database: Database): Promise<ReplicatedRevision[]> {
 }
 
 describe('last-write-wins', () => {
-  const early = { ...arrival('x', 2, [b, a], { by: 'early' }), stamp: at(5) };
-  const late = { ...arrival('x', 2, [c, a], { by: 'late' }), stamp: at(7) };
+  const early = { ...replicatedRevision('x', 2, [b, a], { by: 'early' }), stamp: at(5) };
+  const late = { ...replicatedRevision('x', 2, [c, a], { by: 'late' }), stamp: at(7) };
 
   it('settles what an arrival makes a conflict, in the same turn, and after a crash it is there', async () => {
     const store = createMemoryStore();
@@ -51,7 +51,7 @@ describe('last-write-wins', () => {
     await database.insert([early]);
     for (const isCrashed of [false, true]) {
       const one = isCrashed ? await openLeaderlessDatabase({ store: store.crash() }) : database;
-      expect(bodyValue(one, 'x')).toEqual({ by: 'late' });
+      expect(readBodyValue(one, 'x')).toEqual({ by: 'late' });
       expect(conflictsOf(one, 'x')).toEqual([]);
       const { rows } = await collectChanges(one.changes({ since: '0', style: 'all_docs' }));
       expect(rows).toMatchObject([{ id: 'x', deleted: false }]);
@@ -78,17 +78,17 @@ describe('last-write-wins', () => {
       [at(1), 'found'],
     ] as const) {
       const database = await openLeaderlessDatabase({ resolver: 'last-write-wins' });
-      await database.insert([late, { ...arrival('x', 4, [d, b, b, a], {}, true), stamp }]);
+      await database.insert([late, { ...replicatedRevision('x', 4, [d, b, b, a], {}, true), stamp }]);
       expect(database.read('x').kind).toBe(kind);
     }
   });
 
   it('leaves a write on the winner alone', async () => {
     const database = await openLeaderlessDatabase({ resolver: 'last-write-wins' });
-    const first = await write(database, 'x', { n: 1 });
-    const second = await write(database, 'x', { n: 2 }, first);
+    const first = await writeDocument(database, 'x', { n: 1 });
+    const second = await writeDocument(database, 'x', { n: 2 }, first);
     expect(database.read('x')).toMatchObject({ document: { revision: second } });
-    expect(await database.edit([edit('x', { n: 3 }, first)])).toMatchObject([{ error: { status: 409 } }]);
+    expect(await database.edit([documentEdit('x', { n: 3 }, first)])).toMatchObject([{ error: { status: 409 } }]);
   });
 
   it('ends with one and the same revision wherever branches meet, in whatever order', async () => {
@@ -99,11 +99,11 @@ describe('last-write-wins', () => {
         const opened = [0, 1, 2].map(() => openLeaderlessDatabase({ resolver: 'last-write-wins' }));
         const replicas = await Promise.all(opened);
         for (const [index, ms] of times.entries()) {
-          const revision = arrival('x', 1, [`${index}`.repeat(32)], { index });
+          const revision = replicatedRevision('x', 1, [`${index}`.repeat(32)], { index });
           await replicas[index % 3]!.insert([{ ...revision, stamp: at(ms) }]);
         }
-        const inTurn = [...meet, ...[0, 1, 2, 0, 1, 2].map((one) => [one, (one + 1) % 3] as const)];
-        for (const [one, other] of inTurn) {
+        const exchanges = [...meet, ...[0, 1, 2, 0, 1, 2].map((one) => [one, (one + 1) % 3] as const)];
+        for (const [one, other] of exchanges) {
           await replicas[one]!.insert(await toldBy(replicas[other]!));
           await replicas[other]!.insert(await toldBy(replicas[one]!));
         }
@@ -119,21 +119,21 @@ describe('last-write-wins', () => {
 });
 
 describe('merge', () => {
-  const root = arrival('x', 1, [a], { n: 1, m: 1 });
+  const root = replicatedRevision('x', 1, [a], { n: 1, m: 1 });
 
   it('puts together what branches changed in different fields since their common ancestor', async () => {
     const database = await openLeaderlessDatabase({ resolver: 'merge' });
-    await database.insert([root, arrival('x', 2, [b, a], { n: 2, m: 1 })]);
-    await database.insert([arrival('x', 2, [c, a], { n: 1, m: 2 })]);
-    expect([bodyValue(database, 'x'), conflictsOf(database, 'x')]).toEqual([{ n: 2, m: 2 }, []]);
+    await database.insert([root, replicatedRevision('x', 2, [b, a], { n: 2, m: 1 })]);
+    await database.insert([replicatedRevision('x', 2, [c, a], { n: 1, m: 2 })]);
+    expect([readBodyValue(database, 'x'), conflictsOf(database, 'x')]).toEqual([{ n: 2, m: 2 }, []]);
   });
 
   it('keeps siblings that changed the same field, and those whose ancestor is not kept any more', async () => {
     const database = await openLeaderlessDatabase({ resolver: 'merge' });
-    await database.insert([root, arrival('x', 2, [b, a], { n: 2, m: 1 })]);
-    await database.insert([arrival('x', 2, [c, a], { n: 3, m: 1 })]);
+    await database.insert([root, replicatedRevision('x', 2, [b, a], { n: 2, m: 1 })]);
+    await database.insert([replicatedRevision('x', 2, [c, a], { n: 3, m: 1 })]);
     expect(conflictsOf(database, 'x')).toEqual([`2-${b}`]);
-    await database.insert([arrival('y', 2, [b, a], { n: 2 }), arrival('y', 2, [c, a], { m: 2 })]);
+    await database.insert([replicatedRevision('y', 2, [b, a], { n: 2 }), replicatedRevision('y', 2, [c, a], { m: 2 })]);
     expect(conflictsOf(database, 'y')).toEqual([`2-${b}`]);
   });
 });
@@ -141,7 +141,7 @@ describe('merge', () => {
 describe('siblings', () => {
   it('are kept by a database that has no rule', async () => {
     const database = await openLeaderlessDatabase({ resolver: 'siblings' });
-    await database.insert([arrival('x', 1, [a], { n: 1 }), arrival('x', 1, [b], { n: 1 })]);
+    await database.insert([replicatedRevision('x', 1, [a], { n: 1 }), replicatedRevision('x', 1, [b], { n: 1 })]);
     expect(conflictsOf(database, 'x')).toEqual([`1-${a}`]);
   });
 });
@@ -151,24 +151,24 @@ describe('siblings that are too much for a turn', () => {
 
   it('are merged afterwards, into the revision that the rule makes of them', async () => {
     const database = await openLeaderlessDatabase({ resolver: 'merge' });
-    const root = arrival('x', 1, [a], many);
+    const root = replicatedRevision('x', 1, [a], many);
     const sides = [b, c].map((id, ms) => ({
-      ...arrival('x', 2, [id, a], { ...many, [id]: 1 }),
+      ...replicatedRevision('x', 2, [id, a], { ...many, [id]: 1 }),
       stamp: at(ms),
     }));
     await database.insert([root, ...sides]);
     expect(conflictsOf(database, 'x')).toHaveLength(1);
-    await database.conflictsSettled();
+    await database.whenConflictsResolved();
     const leaves = sides.map((side) => ({ ...side, attachments: [] }));
     const all = [...leaves, { ...root, attachments: [] }];
     const names = all
       .map(({ revision }) => revision)
       .sort()
       .reverse();
-    const graph = readHistory(names.join(`<${root.revision} `));
+    const graph = parseRevisionHistory(names.join(`<${root.revision} `));
     const contentOf = (wanted: string) => all.find(({ revision }) => revision === wanted);
-    const history = { graph, contentOf, marksOf: () => undefined, digest: digest128 };
-    const merge = mergeLeaves({ rule: 'merge', leaves, history, neverEnds: true });
+    const history = { graph, contentOf, fieldVersionsOf: () => undefined, digest: sha256Digest128 };
+    const merge = mergeConflictingLeaves({ rule: 'merge', leaves, history, neverEnds: true });
     const { revision, stamp } = merge.kind === 'merged' ? merge.revision : expect.unreachable();
     expect(database.read('x', { conflicts: true })).toMatchObject({
       document: { revision, stamp, conflicts: undefined },
@@ -179,22 +179,22 @@ describe('siblings that are too much for a turn', () => {
     const database = await openLeaderlessDatabase({ resolver: 'last-write-wins' });
     const pad = 'x'.repeat(4_000_000);
     const sides = [...'12345678'].map((digit, ms) => ({
-      ...arrival('x', 2, [digit.repeat(32), a], { digit, pad }, kind === 'deleted' && ms === 0),
+      ...replicatedRevision('x', 2, [digit.repeat(32), a], { digit, pad }, kind === 'deleted' && ms === 0),
       stamp: at(10 - ms),
     }));
     await database.insert(sides);
     expect(conflictsOf(database, 'x')).not.toEqual([]);
-    await database.conflictsSettled();
+    await database.whenConflictsResolved();
     expect([database.read('x').kind, conflictsOf(database, 'x')]).toEqual([kind, []]);
-    if (kind === 'found') expect(bodyValue(database, 'x')).toMatchObject({ digit: '1' });
+    if (kind === 'found') expect(readBodyValue(database, 'x')).toMatchObject({ digit: '1' });
   });
 });
 
 describe('siblings that may not be merged at once', () => {
   const sides = [
-    arrival('x', 1, [a], { left: 0, right: 0 }),
-    arrival('x', 2, [b, a], { left: 1, right: 0 }),
-    arrival('x', 2, [c, a], { left: 0, right: 1 }),
+    replicatedRevision('x', 1, [a], { left: 0, right: 0 }),
+    replicatedRevision('x', 2, [b, a], { left: 1, right: 0 }),
+    replicatedRevision('x', 2, [c, a], { left: 0, right: 1 }),
   ];
 
   it('are merged when the replica has bootstrapped', async () => {
@@ -203,15 +203,15 @@ describe('siblings that may not be merged at once', () => {
     databases.holdMergesWhile(() => isBootstrapping);
     const database = await databases.create('carts', {
       incarnation: 'f00',
-      replication: leaderlessReplication('merge'),
+      replication: leaderlessTestConfig('merge'),
     });
     await database.insert(sides);
-    await database.conflictsSettled();
+    await database.whenConflictsResolved();
     expect(conflictsOf(database, 'x')).toHaveLength(1);
     isBootstrapping = false;
-    databases.settleConflicts();
-    await database.conflictsSettled();
-    expect(bodyValue(database, 'x')).toEqual({ left: 1, right: 1 });
+    databases.resolveConflicts();
+    await database.whenConflictsResolved();
+    expect(readBodyValue(database, 'x')).toEqual({ left: 1, right: 1 });
   });
 
   it.each([
@@ -219,9 +219,9 @@ describe('siblings that may not be merged at once', () => {
     ['are merged if it has none', {}, { left: 1, right: 1 }],
   ])('because their batch has a design document %s', async (_, design, shown) => {
     const database = await openLeaderlessDatabase({ resolver: 'merge' });
-    const arrivals = [...sides, arrival('_design/rules', 1, [d], design)];
-    await database.submit((turn) => applyTogether(turn, arrivals, database.applySettings()));
-    await database.conflictsSettled();
-    expect(bodyValue(database, 'x')).toEqual(shown);
+    const arrivals = [...sides, replicatedRevision('_design/rules', 1, [d], design)];
+    await database.submit((batch) => applyReplicatedRevisions(batch, arrivals, database.applySettings()));
+    await database.whenConflictsResolved();
+    expect(readBodyValue(database, 'x')).toEqual(shown);
   });
 });

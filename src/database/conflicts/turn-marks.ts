@@ -4,138 +4,172 @@
  */
 
 import { randomUUID } from 'node:crypto';
-import { type Digest, generationOf, type Revision, revisionOf } from '../../document/graph/revision.ts';
+import { type DigestFunction, formatRevisionId, generationOf, type Revision } from '../../document/graph/revision.ts';
 import {
+  findRevisionNode,
   indexOfRevision,
   isInConflict,
-  isLeaf,
-  nodeOf,
+  isLeafRevision,
   type RevisionGraph,
 } from '../../document/graph/revision-graph.ts';
-import { hasDerivedForm } from '../../document/graph/tree-projection.ts';
-import { Runs } from '../../document/merge/edit-marks.ts';
-import { type Content, markOf } from '../../document/merge/marks.ts';
-import { type History, marksOfBrought, marksOfOwn, outlinedMarks } from '../../document/merge/traced-marks.ts';
-import type { Stamp } from '../../document/stamp.ts';
+import { looksLikeDerivedTombstone } from '../../document/graph/tree-projection.ts';
+import { FieldWriteIdAllocator } from '../../document/merge/edit-marks.ts';
+import { type RevisionBodyAndAttachments, writeIdOfRevision } from '../../document/merge/marks.ts';
+import {
+  type DocumentHistory,
+  fieldVersionsAfterCompaction,
+  fieldVersionsForLocalEdit,
+  fieldVersionsForReplicated,
+} from '../../document/merge/traced-marks.ts';
+import type { HlcStamp } from '../../document/stamp.ts';
 import type { ReplicatedRevision } from '../model.ts';
-import type { Head } from '../storage/records.ts';
-import { recordOf } from '../writing/edited-revision.ts';
-import type { Turn } from '../writing/turn.ts';
-import { costOf, turnCostMax } from '../writing/turn-cost.ts';
+import type { DocumentHead } from '../storage/records.ts';
+import { readRevisionBodyInBatch } from '../writing/edited-revision.ts';
+import type { WriteBatch } from '../writing/turn.ts';
+import { writeBatchCostMax, writeCostWeights } from '../writing/turn-cost.ts';
 
 /** The latest revisions of a document that keep an outline through a compaction. */
 const outlinesMax = 200;
-const markingCostMax = 3 * turnCostMax;
+const versioningCostMax = 3 * writeBatchCostMax;
 const colon = 58;
 /** So many merges in a row are followed back to the edit that they continue. */
 const mergesInRowMax = 16;
 
-const runs = new Runs(randomUUID());
+const writeIds = new FieldWriteIdAllocator(randomUUID());
 
 /** A revision that is not stored yet, in the graph that has it. */
 interface Grown {
-  readonly head: Head | undefined;
+  readonly head: DocumentHead | undefined;
   readonly graph: RevisionGraph;
   readonly revision: Revision;
-  readonly record: Content;
+  readonly record: RevisionBodyAndAttachments;
 }
 
-export function historyInTurn(turn: Turn, head: Head, digest: Digest): History {
-  const contentOf = (revision: Revision) => recordOf(turn, head, revision);
-  return { graph: head.graph, digest, contentOf, marksOf: (revision) => turn.marks(head.id, revision) };
+export function documentHistoryInBatch(batch: WriteBatch, head: DocumentHead, digest: DigestFunction): DocumentHistory {
+  const contentOf = (revision: Revision) => readRevisionBodyInBatch(batch, head, revision);
+  return {
+    graph: head.graph,
+    digest,
+    contentOf,
+    fieldVersionsOf: (revision) => batch.fieldVersionsOf(head.id, revision),
+  };
 }
 
-export function marksOfEdit(turn: Turn, grown: Grown, digest: Digest): string | undefined {
-  return withinBudget(turn, grown, digest, (history) => marksOfOwn(history, grown.revision, { digest, runs }));
+export function fieldVersionsForNewEdit(batch: WriteBatch, grown: Grown, digest: DigestFunction): string | undefined {
+  return withinBudget(batch, grown, digest, (history) =>
+    fieldVersionsForLocalEdit(history, grown.revision, { digest, runs: writeIds }),
+  );
 }
 
 /** The marks of a revision that a client has brought without any. */
-export function marksOfArrival(turn: Turn, grown: Grown, digest: Digest): string | undefined {
-  if (hasDerivedForm(grown.revision)) return undefined;
-  return withinBudget(turn, grown, digest, (history) => marksOfBrought(history, grown.revision, runs));
+export function fieldVersionsForIncomingRevision(
+  batch: WriteBatch,
+  grown: Grown,
+  digest: DigestFunction,
+): string | undefined {
+  if (looksLikeDerivedTombstone(grown.revision)) return undefined;
+  return withinBudget(batch, grown, digest, (history) => fieldVersionsForReplicated(history, grown.revision, writeIds));
 }
 
 /**
  * The side that merges have made of a revision, while they only gave it the changes of other sides. CouchDB's way to settle a conflict
  * is to write the winner and then to delete the other revisions that were read, which must still work after the first step.
  */
-export function continuedSide(turn: Turn, { graph, id }: Head, base: Revision, digest: Digest): Revision | undefined {
-  if (!turn.keepsMarks || !isInConflict(graph)) return undefined;
+export function findSideContinuingRevision(
+  batch: WriteBatch,
+  { graph, id }: DocumentHead,
+  base: Revision,
+  digest: DigestFunction,
+): Revision | undefined {
+  if (!batch.keepsFieldVersions || !isInConflict(graph)) return undefined;
   return graph.leaves.slice(0, mergesInRowMax).find(({ deleted, revision: leaf }) => {
     const steps = generationOf(leaf) - generationOf(base);
-    const marks = !deleted && steps > 0 && steps <= mergesInRowMax ? turn.marks(id, leaf) : undefined;
+    const fieldVersions =
+      !deleted && steps > 0 && steps <= mergesInRowMax ? batch.fieldVersionsOf(id, leaf) : undefined;
     let next: Revision | undefined = leaf;
-    for (let left = steps; left > 0 && next && marks?.includes(markOf(next, digest)) === false; left--)
-      next = nodeOf(graph, next)?.parents[0];
+    for (
+      let left = steps;
+      left > 0 && next && fieldVersions?.includes(writeIdOfRevision(next, digest)) === false;
+      left--
+    )
+      next = findRevisionNode(graph, next)?.parents[0];
     return next === base;
   })?.revision;
 }
 
 /** A device's merge writes nothing itself. It keeps the author of the side that it continues, as the merge of a node does. */
-export function stampOfSide(
-  turn: Turn,
-  head: Head | undefined,
-  { from, marks, path }: ReplicatedRevision,
-  digest: Digest,
-): Stamp | undefined {
-  if (!head || !from || marks === undefined) return undefined;
+export function hlcStampOfDeviceMerge(
+  batch: WriteBatch,
+  head: DocumentHead | undefined,
+  { from, marks: fieldVersions, path }: ReplicatedRevision,
+  digest: DigestFunction,
+): HlcStamp | undefined {
+  if (!head || !from || fieldVersions === undefined) return undefined;
   for (const [back, id] of path.ids.slice(0, mergesInRowMax).entries()) {
-    const revision = revisionOf(path.start - back, id);
-    const stored = back > 0 ? recordOf(turn, head, revision) : undefined;
-    if (stored !== undefined || marks.includes(markOf(revision, digest))) return stored?.stamp;
+    const revision = formatRevisionId(path.start - back, id);
+    const stored = back > 0 ? readRevisionBodyInBatch(batch, head, revision) : undefined;
+    if (stored !== undefined || fieldVersions.includes(writeIdOfRevision(revision, digest))) return stored?.stamp;
   }
   return undefined;
 }
 
 /** Whether a compaction keeps the marks of a revision. */
-export function needsMarks(graph: RevisionGraph, revision: Revision): boolean {
-  const place = indexOfRevision(graph.nodes, revision);
-  return place >= 0 && (place < outlinesMax || isLeaf(graph, revision));
+export function compactionKeepsFieldVersions(graph: RevisionGraph, revision: Revision): boolean {
+  const index = indexOfRevision(graph.nodes, revision);
+  return index >= 0 && (index < outlinesMax || isLeafRevision(graph, revision));
 }
 
 /** Puts outlines in the place of contents that a compaction is about to remove. */
-export function keepOutlines(turn: Turn, head: Head, revisions: readonly Revision[], digest: Digest): void {
-  const history = historyInTurn(turn, head, digest);
-  const costMax = turn.cost + markingCostMax;
+export function keepCompactedFieldVersions(
+  batch: WriteBatch,
+  head: DocumentHead,
+  revisions: readonly Revision[],
+  digest: DigestFunction,
+): void {
+  const history = documentHistoryInBatch(batch, head, digest);
+  const costMax = batch.cost + versioningCostMax;
   for (const revision of revisions) {
-    const content = needsMarks(head.graph, revision) && turn.cost < costMax ? history.contentOf(revision) : undefined;
-    const cost = content && costOfMarking(content);
-    const fits = cost !== undefined && cost < markingCostMax;
-    if (fits) turn.spend(cost);
-    turn.setMarks(head.id, revision, fits ? outlinedMarks(history, revision) : undefined);
+    const content =
+      compactionKeepsFieldVersions(head.graph, revision) && batch.cost < costMax
+        ? history.contentOf(revision)
+        : undefined;
+    const cost = content && costOfVersioning(content);
+    const fits = cost !== undefined && cost < versioningCostMax;
+    if (fits) batch.spend(cost);
+    batch.setFieldVersions(head.id, revision, fits ? fieldVersionsAfterCompaction(history, revision) : undefined);
   }
 }
 
 /** Work that would read too much has no result, because marks from a part of the history would tell less than none. */
 function withinBudget(
-  turn: Turn,
+  batch: WriteBatch,
   { graph, head, record, revision }: Grown,
-  digest: Digest,
-  work: (history: History) => string | undefined,
+  digest: DigestFunction,
+  work: (history: DocumentHistory) => string | undefined,
 ): string | undefined {
-  if (!turn.keepsMarks || head === undefined || generationOf(revision) === 1) return undefined;
-  const stored = historyInTurn(turn, head, digest);
+  if (!batch.keepsFieldVersions || head === undefined || generationOf(revision) === 1) return undefined;
+  const stored = documentHistoryInBatch(batch, head, digest);
   let cost = 0;
   const contentOf = (each: Revision) => {
-    if (cost > markingCostMax) return undefined;
+    if (cost > versioningCostMax) return undefined;
     const content = each === revision ? record : stored.contentOf(each);
-    cost += content === undefined ? 0 : costOfMarking(content);
-    return cost > markingCostMax ? undefined : content;
+    cost += content === undefined ? 0 : costOfVersioning(content);
+    return cost > versioningCostMax ? undefined : content;
   };
-  const marksOf = (each: Revision) => {
-    const marks = stored.marksOf(each);
-    cost += costOf.document + (marks?.length ?? 0) * costOf.markedByte;
-    return marks;
+  const fieldVersionsOf = (each: Revision) => {
+    const fieldVersions = stored.fieldVersionsOf(each);
+    cost += writeCostWeights.document + (fieldVersions?.length ?? 0) * writeCostWeights.versionedByte;
+    return fieldVersions;
   };
-  const marks = work({ graph, digest, contentOf, marksOf });
-  turn.spend(Math.min(cost, markingCostMax));
-  return cost > markingCostMax ? undefined : marks;
+  const fieldVersions = work({ graph, digest, contentOf, fieldVersionsOf });
+  batch.spend(Math.min(cost, versioningCostMax));
+  return cost > versioningCostMax ? undefined : fieldVersions;
 }
 
 /** Each member has a colon. Counting stops when the cost is too high anyway. */
-function costOfMarking({ attachments, body }: Content): number {
-  let cost = body.length * costOf.markedByte + attachments.length * costOf.markedMember;
-  for (let at = body.indexOf(colon); at >= 0 && cost <= markingCostMax; at = body.indexOf(colon, at + 1))
-    cost += costOf.markedMember;
+function costOfVersioning({ attachments, body }: RevisionBodyAndAttachments): number {
+  let cost = body.length * writeCostWeights.versionedByte + attachments.length * writeCostWeights.versionedField;
+  for (let at = body.indexOf(colon); at >= 0 && cost <= versioningCostMax; at = body.indexOf(colon, at + 1))
+    cost += writeCostWeights.versionedField;
   return cost;
 }

@@ -1,20 +1,22 @@
 import { describe, expect, it, onTestFinished, vi } from 'vitest';
 import {
-  arrival,
-  collect,
+  collectBatches,
   collectChanges,
-  edit,
+  documentEdit,
   openTestDatabase,
-  write,
+  replicatedRevision,
+  writeDocument,
 } from '../../../test/support/memory-database.ts';
 import { createMemoryStore } from '../../store/memory-store.ts';
 import type { Database } from '../database.ts';
 import type { ChangesQuery } from '../model.ts';
-import { CommitSignal } from './changes.ts';
+import { CommitNotifier } from './changes.ts';
 
 async function filled(count: number): Promise<Database> {
   const database = await openTestDatabase();
-  await database.edit(Array.from({ length: count }, (_, n) => edit(`doc-${String(n).padStart(5, '0')}`, { n })));
+  await database.edit(
+    Array.from({ length: count }, (_, n) => documentEdit(`doc-${String(n).padStart(5, '0')}`, { n })),
+  );
   return database;
 }
 
@@ -26,14 +28,14 @@ describe('The changes feed', () => {
   it('has each document once, at its latest change', async () => {
     const database = await filled(3);
     const first = await database.read('doc-00000');
-    await write(database, 'doc-00000', { again: true }, first.kind === 'found' ? first.document.revision : '');
+    await writeDocument(database, 'doc-00000', { again: true }, first.kind === 'found' ? first.document.revision : '');
     const { rows } = await read(database);
     expect(rows.map((row) => row.id)).toEqual(['doc-00001', 'doc-00002', 'doc-00000']);
   });
 
   it('lets others through while a filter looks at documents', async () => {
     const database = await filled(500);
-    let inTurn = 0;
+    let inTick = 0;
     let most = 0;
     // The clock moves only by the work of the filter.
     let nowMs = performance.now();
@@ -41,13 +43,13 @@ describe('The changes feed', () => {
     onTestFinished(() => clock.mockRestore());
     const matches = (): boolean => {
       nowMs += 0.25;
-      if (inTurn === 0) {
+      if (inTick === 0) {
         setImmediate(() => {
-          inTurn = 0;
+          inTick = 0;
         });
       }
-      inTurn += 1;
-      most = Math.max(most, inTurn);
+      inTick += 1;
+      most = Math.max(most, inTick);
       return false;
     };
     expect((await read(database, { filter: { kind: 'matcher', matches }, tenant: 'user:anna' })).rows).toEqual([]);
@@ -58,7 +60,7 @@ describe('The changes feed', () => {
   it('claims nothing of another feed for places before what can be read already and is not counted yet', async () => {
     const store = createMemoryStore();
     const database = await openTestDatabase(store);
-    await database.edit(['a', 'b', 'c'].map((id) => edit(id, {})));
+    await database.edit(['a', 'b', 'c'].map((id) => documentEdit(id, {})));
     const other = '88aa'.repeat(4);
     const { commit } = store;
     const noting = new Promise((resolve) => {
@@ -70,7 +72,7 @@ describe('The changes feed', () => {
         await new Promise(setImmediate);
       };
     });
-    await database.edit([edit('late', {})]);
+    await database.edit([documentEdit('late', {})]);
     await noting;
     const { rows } = await read(database, { limit: 10 });
     expect(rows.map(({ sequence }) => sequence.includes(other))).toEqual([false, false, false, true]);
@@ -86,7 +88,7 @@ describe('The changes feed', () => {
     it('when a change can be read already and is not counted yet', async () => {
       const store = createMemoryStore();
       const database = await openTestDatabase(store);
-      const first = await write(database, 'a', {});
+      const first = await writeDocument(database, 'a', {});
       const { commit } = store;
       let reading: ReturnType<typeof read> | undefined;
       store.commit = async (...work) => {
@@ -94,7 +96,7 @@ describe('The changes feed', () => {
         reading ??= read(database, query);
         await new Promise(setImmediate);
       };
-      const second = await write(database, 'a', { n: 1 }, first);
+      const second = await writeDocument(database, 'a', { n: 1 }, first);
       expect((await reading)?.rows).toMatchObject([
         { id: 'a', revisions: [second], sequence: database.currentSequence() },
       ]);
@@ -103,13 +105,13 @@ describe('The changes feed', () => {
     it.each(['kept', 'compacted'])('when one changes during the read, and its old content is %s', async (fate) => {
       const store = createMemoryStore();
       const database = await openTestDatabase(store);
-      const first = await write(database, 'a', {});
-      await database.edit(Array.from({ length: 70 }, (_, n) => edit(`doc-${n}`, {})));
+      const first = await writeDocument(database, 'a', {});
+      await database.edit(Array.from({ length: 70 }, (_, n) => documentEdit(`doc-${n}`, {})));
       const scan = store.scan.bind(store);
       let second = first;
       vi.spyOn(store, 'scan').mockImplementationOnce(async function* (...given) {
         const chunks = scan(...given);
-        second = await write(database, 'a', { n: 1 }, first);
+        second = await writeDocument(database, 'a', { n: 1 }, first);
         if (fate === 'compacted') database.compact();
         await expect.poll(async () => (await database.info()).compactRunning).toBe(false);
         yield* chunks;
@@ -148,7 +150,7 @@ describe('The changes feed', () => {
   it('holds a few heavy documents at a time, and every batch can be gone on from', async () => {
     const database = await openTestDatabase();
     const text = 'x'.repeat(30_000);
-    await database.edit(Array.from({ length: 12 }, (_, n) => edit(`doc-${n}`, { text })));
+    await database.edit(Array.from({ length: 12 }, (_, n) => documentEdit(`doc-${n}`, { text })));
     const seen: number[] = [];
     const query = { since: '0', style: 'main_only', includeDocuments: true } as const;
     for await (const { rows, lastSequence, pending } of database.changes(query)) {
@@ -168,7 +170,7 @@ describe('The changes feed', () => {
   it('lists every leaf on request, also of a document with more leaves than a change repeats', async () => {
     const database = await openTestDatabase();
     const branches = Array.from({ length: 70 }, (_, n) =>
-      arrival('x', 2, [String(n).padStart(32, '0'), 'a'.repeat(32)]),
+      replicatedRevision('x', 2, [String(n).padStart(32, '0'), 'a'.repeat(32)]),
     );
     await database.insert(branches);
     const [row] = (await read(database, { style: 'all_docs' })).rows;
@@ -190,7 +192,7 @@ describe('The changes feed', () => {
 
   it('carries the documents of tombstones too', async () => {
     const database = await openTestDatabase();
-    await database.insert([arrival('x', 1, ['a'.repeat(32)], { why: 'gone' }, true)]);
+    await database.insert([replicatedRevision('x', 1, ['a'.repeat(32)], { why: 'gone' }, true)]);
     const [row] = (await read(database, { includeDocuments: true })).rows;
     expect(row).toMatchObject({ deleted: true, document: { deleted: true } });
   });
@@ -206,7 +208,7 @@ describe('The changes feed', () => {
       signal: stop.signal,
     })) {
       seen.push(...batch.rows.map((row) => row.id));
-      if (batch.rows.length === 0 && seen.length === 1) void write(database, 'later', {});
+      if (batch.rows.length === 0 && seen.length === 1) void writeDocument(database, 'later', {});
       if (seen.includes('later')) stop.abort();
     }
     expect(seen).toEqual(['doc-00000', 'later']);
@@ -217,7 +219,7 @@ describe('The list of all documents', () => {
   it('is in the order of ids, in the stretch and direction asked for', async () => {
     const database = await filled(10);
     const ids = async (query: Parameters<Database['allDocuments']>[0]) =>
-      (await collect(database.allDocuments(query))).map((row) => Number(row.id.slice(4)));
+      (await collectBatches(database.allDocuments(query))).map((row) => Number(row.id.slice(4)));
     expect(await ids({ startKey: 'doc-00003', endKey: 'doc-00005' })).toEqual([3, 4, 5]);
     expect(await ids({ startKey: 'doc-00003', endKey: 'doc-00005', inclusiveEnd: false })).toEqual([3, 4]);
     expect(await ids({ startKey: 'doc-00005', endKey: 'doc-00003', descending: true })).toEqual([5, 4, 3]);
@@ -231,7 +233,7 @@ describe('The list of all documents', () => {
 
   it('answers keys in their order, deleted and unknown ones too', async () => {
     const database = await filled(2);
-    await database.insert([arrival('gone', 1, ['a'.repeat(32)], {}, true)]);
+    await database.insert([replicatedRevision('gone', 1, ['a'.repeat(32)], {}, true)]);
     const rows = database.allDocumentsByIds(['gone', 'doc-00001', 'nobody']);
     expect(rows.map((row) => row && [row.id, row.deleted])).toEqual([['gone', true], ['doc-00001', false], undefined]);
   });
@@ -239,7 +241,7 @@ describe('The list of all documents', () => {
 
 describe('a commit', () => {
   it('wakes the feeds of clients in their time slices, and those of the node at once', async () => {
-    const commits = new CommitSignal();
+    const commits = new CommitNotifier();
     const woken: string[] = [];
     const client = commits.next(undefined, 'user:anna').then(() => woken.push('client'));
     const own = commits.next(undefined, undefined).then(() => woken.push('own'));

@@ -7,27 +7,32 @@
  */
 
 import type { Revision } from '../../document/graph/revision.ts';
-import { treeLeaves } from '../../document/graph/tree-projection.ts';
+import { revisionTreeLeavesOf } from '../../document/graph/tree-projection.ts';
 import { failure } from '../../errors/errors.ts';
-import type { Chapter } from '../../replication/chapters.ts';
+import type { FeedChapter } from '../../replication/chapters.ts';
 import {
-  formatPosition,
-  namedPositions,
-  type Position,
-  parsePosition,
-  resumeFrom,
+  type FeedPosition,
+  feedPositionsInToken,
+  formatFeedPosition,
+  parseSinceToken,
+  resumeSequenceOf,
 } from '../../replication/position.ts';
-import { inNextSlice, type Tenant, yieldIfDue } from '../../runtime/time-slices.ts';
-import { unlessLost } from '../../store/changed-on-disk.ts';
-import { keyKinds, numberOf } from '../../store/keys.ts';
-import type { Entry } from '../../store/store.ts';
+import { queueForNextTimeSlice, type Tenant, yieldIfTimeSliceOver } from '../../runtime/time-slices.ts';
+import { readUnlessDamaged } from '../../store/changed-on-disk.ts';
+import { databaseKeyKinds, trailingNumberOfKey } from '../../store/keys.ts';
+import type { StoreEntry } from '../../store/store.ts';
 import type { ChangeRow, ChangesBatch, ChangesFilter, ChangesQuery, DocumentRevision } from '../model.ts';
-import type { ReadContext } from '../reading/reads.ts';
-import { endScan, headOf, openRevisions, readListed } from '../reading/reads.ts';
-import type { ChangeRecord } from '../storage/records.ts';
-import { decodeChange } from '../storage/records.ts';
-import { BUCKET_SPAN } from '../writing/turn.ts';
-import { joinPlaces, type OtherFeeds } from './other-feeds.ts';
+import type { DatabaseScanContext } from '../reading/reads.ts';
+import {
+  closeUnreadStoreScan,
+  iterateOpenRevisions,
+  readDocumentHead,
+  readRevisionListedInFeed,
+} from '../reading/reads.ts';
+import type { ChangesFeedRecord } from '../storage/records.ts';
+import { decodeChangesFeedRecord } from '../storage/records.ts';
+import { sequencesPerCountBucket } from '../writing/turn.ts';
+import { mergeFeedPositions, type PeerFeedPositionTracker } from './other-feeds.ts';
 
 /** A batch with this many bytes of documents is passed on, because a slow reader keeps it in memory for long. */
 const batchBytesMax = 65_536;
@@ -35,56 +40,56 @@ const batchBytesMax = 65_536;
 const filteredAtOnce = 100;
 const filteredBytesMax = 262_144;
 /** A reader so near the end gets its entries by their keys, because a scan goes to another thread and back. */
-const nearPlacesMax = 64;
+const pointReadsMax = 64;
 /** The chunk of a scan is unpacked when it arrives, outside any time slice. So chunks are small where crowds may read. */
 const sharedChunkBytes = 16_384;
 
-export interface ChangesContext extends ReadContext {
+export interface ChangesFeedContext extends DatabaseScanContext {
   /** The position of the newest committed change. */
-  readonly position: () => Position;
+  readonly position: () => FeedPosition;
   /** A commit that the store shows already, although {@link position} does not count it yet. */
-  readonly uncounted: () => ComingCommit | undefined;
+  readonly uncounted: () => InFlightCommit | undefined;
   /** The position of a place in the form for readers. */
-  readonly positionAt: (place: number) => Position;
+  readonly positionAt: (place: number) => FeedPosition;
   readonly buckets: ReadonlyMap<number, number>;
   /** Absent in a single-leader database, whose replicas count alike. */
-  readonly otherFeeds: OtherFeeds | undefined;
-  readonly commits: Pick<CommitSignal, 'mustGoOn' | 'next'>;
+  readonly otherFeeds: PeerFeedPositionTracker | undefined;
+  readonly commits: Pick<CommitNotifier, 'throwIfEnded' | 'next'>;
 }
 
-export interface ComingCommit {
+export interface InFlightCommit {
   /** The place of its last change. */
   readonly place: number;
   readonly stored: Promise<void>;
 }
 
 /** The start of a feed for a reader that gives `since`. */
-export interface FeedStart {
+export interface ChangesFeedStart {
   readonly place: number;
   /** The places that the reader has reached in the feeds of other replicas, as its token says. */
-  readonly others: readonly Position[];
+  readonly others: readonly FeedPosition[];
 }
 
 /**
  * @param continued adds the places of this feed that stand for places of former ones
  * @throws TercetError bad_request for a `since` that is no token
  */
-export function startOf(
+export function resolveChangesFeedStart(
   since: string,
-  now: Position,
-  chapters: readonly Chapter[],
-  continued: (named: readonly Position[]) => readonly Position[],
-): FeedStart {
-  const token = parsePosition(since);
+  now: FeedPosition,
+  chapters: readonly FeedChapter[],
+  continued: (named: readonly FeedPosition[]) => readonly FeedPosition[],
+): ChangesFeedStart {
+  const token = parseSinceToken(since);
   switch (token.kind) {
     case 'beginning':
       return { place: 0, others: [] };
     case 'now':
       return { place: now.place, others: [] };
     case 'position': {
-      const named = namedPositions(token);
+      const named = feedPositionsInToken(token);
       const others = named.filter(({ incarnation }) => incarnation !== now.incarnation);
-      return { place: resumeFrom(continued(named), now, chapters), others };
+      return { place: resumeSequenceOf(continued(named), now, chapters), others };
     }
     case 'malformed':
       throw failure('bad_request', "Malformed sequence supplied in 'since' parameter.");
@@ -92,35 +97,35 @@ export function startOf(
 }
 
 /** Reads the feed from `start` on; see {@link ChangesQuery}. */
-export async function* changes(
-  context: ChangesContext,
+export async function* readChangesFeed(
+  context: ChangesFeedContext,
   query: ChangesQuery,
-  start: FeedStart,
+  start: ChangesFeedStart,
 ): AsyncIterable<ChangesBatch> {
   const reader = new FeedReader(context, query, start);
-  const patience = query.patience ?? query.signal;
+  const waitSignal = query.patience ?? query.signal;
   while (query.signal?.aborted !== true) {
     // Checked before reading, because the time limit applies to waiting, not to finding rows that exist.
-    const isLastLook = patience?.aborted === true;
+    const isLastRead = waitSignal?.aborted === true;
     yield* reader.catchUp();
-    if (reader.finished || isLastLook || query.live !== true || query.descending === true) return;
-    if (context.position().place === reader.place) await context.commits.next(patience, query.tenant);
+    if (reader.finished || isLastRead || query.live !== true || query.descending === true) return;
+    if (context.position().place === reader.place) await context.commits.next(waitSignal, query.tenant);
   }
 }
 
 type Matches = Extract<ChangesFilter, { readonly kind: 'matcher' }>['matches'];
 type FilterFunction = Extract<ChangesFilter, { readonly kind: 'function' }>['passes'];
 
-type Chunks = Iterable<readonly Entry[]> | AsyncIterable<readonly Entry[]>;
+type Chunks = Iterable<readonly StoreEntry[]> | AsyncIterable<readonly StoreEntry[]>;
 
 async function release(chunks: Chunks): Promise<void> {
-  if (Symbol.asyncIterator in chunks) await endScan(chunks);
+  if (Symbol.asyncIterator in chunks) await closeUnreadStoreScan(chunks);
 }
 
 /** A row whose leaves the filter function has not judged yet. */
 interface Candidate {
   readonly place: number;
-  readonly record: ChangeRecord;
+  readonly record: ChangesFeedRecord;
   readonly revisions: readonly Revision[];
 }
 
@@ -128,15 +133,15 @@ class FeedReader {
   /** The last sequence that was read. */
   place: number;
   finished = false;
-  readonly #context: ChangesContext;
+  readonly #context: ChangesFeedContext;
   readonly #query: ChangesQuery;
-  readonly #tokens: Tokens;
+  readonly #tokens: SequenceTokenFormatter;
   #left: number;
 
-  constructor(context: ChangesContext, query: ChangesQuery, start: FeedStart) {
+  constructor(context: ChangesFeedContext, query: ChangesQuery, start: ChangesFeedStart) {
     this.#context = context;
     this.#query = query;
-    this.#tokens = new Tokens(context, start);
+    this.#tokens = new SequenceTokenFormatter(context, start);
     this.#left = query.limit ?? Number.POSITIVE_INFINITY;
     this.place = start.place;
   }
@@ -174,7 +179,7 @@ class FeedReader {
     }
     this.finished = this.#left <= 0;
     // A descending feed cannot be continued, so nothing is pending.
-    const pending = descending ? 0 : await pendingAfter(this.#context, this.place);
+    const pending = descending ? 0 : await countChangesAfter(this.#context, this.place);
     yield this.#batch([], pending);
   }
 
@@ -182,21 +187,21 @@ class FeedReader {
     const { keys, store } = this.#context;
     const { descending = false, includeDocuments, tenant } = this.#query;
     // Scans pace a crowd that reads large documents. Without them it leaves garbage faster than V8 collects it.
-    const mayRush = !descending && includeDocuments !== true;
-    if (mayRush && end - this.place <= Math.min(nearPlacesMax, this.#left)) return [this.#entriesUpTo(end)];
-    const keyAfter = (place: number) => keys.ofNumber(keyKinds.sequence, place + 1);
-    return store.scan(keys.range(keyKinds.sequence, keyAfter(this.place), keyAfter(end)), {
+    const mayReadByKey = !descending && includeDocuments !== true;
+    if (mayReadByKey && end - this.place <= Math.min(pointReadsMax, this.#left)) return [this.#entriesUpTo(end)];
+    const keyAfter = (place: number) => keys.ofNumber(databaseKeyKinds.sequence, place + 1);
+    return store.scan(keys.range(databaseKeyKinds.sequence, keyAfter(this.place), keyAfter(end)), {
       reverse: descending,
       ...this.#scanLimit(),
       ...(tenant !== undefined && { chunkBytes: sharedChunkBytes }),
     });
   }
 
-  #entriesUpTo(end: number): readonly Entry[] {
+  #entriesUpTo(end: number): readonly StoreEntry[] {
     const { keys, store } = this.#context;
-    const entries: Entry[] = [];
+    const entries: StoreEntry[] = [];
     for (let place = this.place + 1; place <= end; place++) {
-      const key = keys.ofNumber(keyKinds.sequence, place);
+      const key = keys.ofNumber(databaseKeyKinds.sequence, place);
       const value = store.get(key);
       if (value !== undefined) entries.push({ key, value });
     }
@@ -210,15 +215,15 @@ class FeedReader {
   }
 
   /** The rows of some entries, in batches of bounded size, because a slow reader holds one batch in memory. */
-  async *#batchesOf(entries: readonly Entry[]): AsyncIterable<ChangeRow[]> {
+  async *#batchesOf(entries: readonly StoreEntry[]): AsyncIterable<ChangeRow[]> {
     const { filter, tenant } = this.#query;
     let rows: ChangeRow[] = [];
     let bytes = 0;
     for (const { key, value } of entries) {
-      const place = numberOf(key);
-      const pause = tenant === undefined ? undefined : yieldIfDue(tenant);
+      const place = trailingNumberOfKey(key);
+      const pause = tenant === undefined ? undefined : yieldIfTimeSliceOver(tenant);
       if (pause !== undefined) await pause;
-      const record = decodeChange(value);
+      const record = decodeChangesFeedRecord(value);
       const row =
         filter?.kind === 'matcher' ? await this.#matchedRow(place, record, filter.matches) : this.#row(place, record);
       this.place = place;
@@ -236,7 +241,7 @@ class FeedReader {
   }
 
   /** Like {@link #batchesOf}, with a function that decides which leaves a row names. */
-  async *#filtered(entries: readonly Entry[], passes: FilterFunction): AsyncIterable<ChangeRow[]> {
+  async *#filtered(entries: readonly StoreEntry[], passes: FilterFunction): AsyncIterable<ChangeRow[]> {
     let next = 0;
     while (next < entries.length && this.#left > 0) {
       const candidates: Candidate[] = [];
@@ -244,9 +249,9 @@ class FeedReader {
       let bytes = 0;
       for (; next < entries.length && documents.length < filteredAtOnce && bytes < filteredBytesMax; next++) {
         const { key, value } = entries[next]!;
-        const record = decodeChange(value);
+        const record = decodeChangesFeedRecord(value);
         const leaves = this.#leafDocuments(record);
-        candidates.push({ place: numberOf(key), record, revisions: leaves.map(({ revision }) => revision) });
+        candidates.push({ place: trailingNumberOfKey(key), record, revisions: leaves.map(({ revision }) => revision) });
         for (const leaf of leaves) {
           documents.push(leaf);
           bytes += leaf.body.byteLength;
@@ -274,23 +279,24 @@ class FeedReader {
     return rows;
   }
 
-  #leafDocuments(record: ChangeRecord): readonly DocumentRevision[] {
+  #leafDocuments(record: ChangesFeedRecord): readonly DocumentRevision[] {
     const { id, winner } = record;
-    const shown = this.#document(id, winner)?.revision;
-    if (shown === undefined) return [];
-    const leaves = this.#query.style === 'all_docs' ? [...new Set([shown, ...this.#leaves(record)])] : [shown];
-    const opened = [...openRevisions(this.#context, id, leaves, { path: true })];
+    const listedWinner = this.#document(id, winner)?.revision;
+    if (listedWinner === undefined) return [];
+    const leaves =
+      this.#query.style === 'all_docs' ? [...new Set([listedWinner, ...this.#leaves(record)])] : [listedWinner];
+    const opened = [...iterateOpenRevisions(this.#context, id, leaves, { path: true })];
     return opened.flatMap((leaf) => (leaf.kind === 'found' ? [leaf.document] : []));
   }
 
-  async #matchedRow(place: number, record: ChangeRecord, matches: Matches): Promise<ChangeRow | undefined> {
+  async #matchedRow(place: number, record: ChangesFeedRecord, matches: Matches): Promise<ChangeRow | undefined> {
     const document = this.#document(record.id, record.winner);
     if (document === undefined) return undefined;
     const row = this.#row(place, record, document);
     return (await matches(document)) ? row : undefined;
   }
 
-  #row(place: number, record: ChangeRecord, known?: DocumentRevision): ChangeRow | undefined {
+  #row(place: number, record: ChangesFeedRecord, known?: DocumentRevision): ChangeRow | undefined {
     const { filter, includeDocuments, style } = this.#query;
     const { id, deleted, winner } = record;
     if (filter?.kind === 'ids' && !filter.ids.has(id)) return undefined;
@@ -305,35 +311,35 @@ class FeedReader {
 
   #document(id: string, winner: Revision): DocumentRevision | undefined {
     const { conflicts = false, live } = this.#query;
-    return readListed(this.#context, id, winner, { conflicts, skipsReplaced: live === true });
+    return readRevisionListedInFeed(this.#context, id, winner, { conflicts, skipsReplaced: live === true });
   }
 
-  #leaves(record: ChangeRecord): readonly Revision[] {
+  #leaves(record: ChangesFeedRecord): readonly Revision[] {
     if (record.leaves !== undefined) return record.leaves;
-    const head = headOf(this.#context, record.id);
+    const head = readDocumentHead(this.#context, record.id);
     if (head === undefined) return [record.winner];
-    return treeLeaves(head.graph, this.#context.digest).map((leaf) => leaf.revision);
+    return revisionTreeLeavesOf(head.graph, this.#context.digest).map((leaf) => leaf.revision);
   }
 
   #batch(rows: readonly ChangeRow[], pending: number | undefined): ChangesBatch {
     // The records of a retired replica are being deleted, and a row whose document is gone would have been left out.
-    this.#context.commits.mustGoOn();
+    this.#context.commits.throwIfEnded();
     return { rows, lastSequence: this.#tokens.at(this.place), pending };
   }
 }
 
 /** Makes the tokens for one reader. The part about other replicas' feeds rarely changes, so it is built only when it does. */
-class Tokens {
-  readonly #positionAt: ChangesContext['positionAt'];
-  readonly #otherFeeds: OtherFeeds | undefined;
-  readonly #start: FeedStart;
+class SequenceTokenFormatter {
+  readonly #positionAt: ChangesFeedContext['positionAt'];
+  readonly #otherFeeds: PeerFeedPositionTracker | undefined;
+  readonly #start: ChangesFeedStart;
   /** The text after the own place. It is valid from place `#from` up to, but not including, `#to`. */
-  #ending = '';
+  #suffix = '';
   #from = 0;
   #to = Number.POSITIVE_INFINITY;
   #version = 0;
 
-  constructor({ otherFeeds, positionAt }: ChangesContext, start: FeedStart) {
+  constructor({ otherFeeds, positionAt }: ChangesFeedContext, start: ChangesFeedStart) {
     this.#positionAt = positionAt;
     this.#otherFeeds = otherFeeds;
     this.#start = start;
@@ -343,13 +349,13 @@ class Tokens {
   at(place: number): string {
     const feeds = this.#otherFeeds;
     const isCurrent = place >= this.#from && place < this.#to && this.#version === (feeds?.version ?? 0);
-    if (!isCurrent && feeds !== undefined) this.#look(feeds, place);
-    return `${formatPosition(this.#positionAt(place))}${this.#ending}`;
+    if (!isCurrent && feeds !== undefined) this.#rebuildSuffix(feeds, place);
+    return `${formatFeedPosition(this.#positionAt(place))}${this.#suffix}`;
   }
 
-  #look(feeds: OtherFeeds, place: number): void {
-    const others = joinPlaces(feeds.seenAt(place), this.#start.others);
-    this.#ending = others.map((other) => `~${formatPosition(other)}`).join('');
+  #rebuildSuffix(feeds: PeerFeedPositionTracker, place: number): void {
+    const others = mergeFeedPositions(feeds.seenAt(place), this.#start.others);
+    this.#suffix = others.map((other) => `~${formatFeedPosition(other)}`).join('');
     this.#from = place;
     this.#to = feeds.nextAfter(place);
     this.#version = feeds.version;
@@ -357,39 +363,42 @@ class Tokens {
 }
 
 /** The number of documents whose latest change is after `place`. Whole buckets come from memory, the rest is counted. */
-export async function pendingAfter(
-  context: Pick<ChangesContext, 'buckets' | 'keys' | 'position' | 'store'>,
+export async function countChangesAfter(
+  context: Pick<ChangesFeedContext, 'buckets' | 'keys' | 'position' | 'store'>,
   place: number,
 ): Promise<number> {
   const { keys, store } = context;
   if (place >= context.position().place) return 0;
-  const bucket = Math.floor(place / BUCKET_SPAN);
+  const bucket = Math.floor(place / sequencesPerCountBucket);
   let pending = 0;
-  const bucketEnd = Math.floor(context.position().place / BUCKET_SPAN);
+  const bucketEnd = Math.floor(context.position().place / sequencesPerCountBucket);
   for (let later = bucket + 1; later <= bucketEnd; later++) pending += context.buckets.get(later) ?? 0;
   const range = keys.range(
-    keyKinds.sequence,
-    keys.ofNumber(keyKinds.sequence, place + 1),
-    keys.ofNumber(keyKinds.sequence, (bucket + 1) * BUCKET_SPAN),
+    databaseKeyKinds.sequence,
+    keys.ofNumber(databaseKeyKinds.sequence, place + 1),
+    keys.ofNumber(databaseKeyKinds.sequence, (bucket + 1) * sequencesPerCountBucket),
   );
   for await (const entries of store.scan(range, { keysOnly: true })) pending += entries.length;
   return pending;
 }
 
-/** The number of entries of the by-sequence index in each {@link BUCKET_SPAN} sequences, for `pending`. */
-export async function readBuckets(context: ReadContext, lastSequence: number): Promise<Map<number, number>> {
-  const last = Math.floor(lastSequence / BUCKET_SPAN);
-  const few = last < FEW_BUCKETS_MAX ? unlessLost(() => bucketsThrough(context, last)) : undefined;
+/** The number of entries of the by-sequence index in each {@link sequencesPerCountBucket} sequences, for `pending`. */
+export async function readChangeCountBuckets(
+  context: DatabaseScanContext,
+  lastSequence: number,
+): Promise<Map<number, number>> {
+  const last = Math.floor(lastSequence / sequencesPerCountBucket);
+  const few = last < FEW_BUCKETS_MAX ? readUnlessDamaged(() => bucketsThrough(context, last)) : undefined;
   return few ?? scanBuckets(context);
 }
 
 /** Up to this many buckets are read faster by their keys than by a scan. */
 const FEW_BUCKETS_MAX = 32;
 
-function bucketsThrough({ keys, store }: ReadContext, last: number): Map<number, number> {
+function bucketsThrough({ keys, store }: DatabaseScanContext, last: number): Map<number, number> {
   const buckets = new Map<number, number>();
   for (let bucket = 0; bucket <= last; bucket++) {
-    const value = store.get(keys.ofNumber(keyKinds.bucket, bucket));
+    const value = store.get(keys.ofNumber(databaseKeyKinds.bucket, bucket));
     if (value !== undefined) buckets.set(bucket, countIn(value));
   }
   return buckets;
@@ -399,26 +408,26 @@ function countIn(bucket: Uint8Array): number {
   return new DataView(bucket.buffer, bucket.byteOffset).getUint16(0);
 }
 
-async function scanBuckets(context: ReadContext): Promise<Map<number, number>> {
+async function scanBuckets(context: DatabaseScanContext): Promise<Map<number, number>> {
   const { keys, store } = context;
   const buckets = new Map<number, number>();
   let areLost = false;
   const onLost = () => {
     areLost = true;
   };
-  for await (const entries of store.scan(keys.range(keyKinds.bucket), { onLost })) {
+  for await (const entries of store.scan(keys.range(databaseKeyKinds.bucket), { onLost })) {
     for (const { key, value } of entries) {
-      buckets.set(numberOf(key), countIn(value));
+      buckets.set(trailingNumberOfKey(key), countIn(value));
     }
   }
   return areLost ? countBuckets(context) : buckets;
 }
 
-async function countBuckets({ keys, store }: ReadContext): Promise<Map<number, number>> {
+async function countBuckets({ keys, store }: DatabaseScanContext): Promise<Map<number, number>> {
   const buckets = new Map<number, number>();
-  for await (const entries of store.scan(keys.range(keyKinds.sequence), { keysOnly: true })) {
+  for await (const entries of store.scan(keys.range(databaseKeyKinds.sequence), { keysOnly: true })) {
     for (const { key } of entries) {
-      const bucket = Math.floor(numberOf(key) / BUCKET_SPAN);
+      const bucket = Math.floor(trailingNumberOfKey(key) / sequencesPerCountBucket);
       buckets.set(bucket, (buckets.get(bucket) ?? 0) + 1);
     }
   }
@@ -426,7 +435,7 @@ async function countBuckets({ keys, store }: ReadContext): Promise<Map<number, n
 }
 
 /** Wakes live feeds after a commit, and ends them when their database is deleted. */
-export class CommitSignal {
+export class CommitNotifier {
   readonly #waiters = new Set<() => void>();
   #ended: Error | undefined;
 
@@ -436,15 +445,15 @@ export class CommitSignal {
    */
   next(signal: AbortSignal | undefined, tenant: Tenant | undefined): Promise<void> {
     return new Promise((resolve, reject) => {
-      const goOn = () => {
+      const resume = () => {
         signal?.removeEventListener('abort', wake);
         if (this.#ended === undefined) resolve();
         else reject(this.#ended);
       };
       const wake = () => {
         if (!this.#waiters.delete(wake)) return;
-        if (tenant === undefined) goOn();
-        else inNextSlice(tenant, goOn);
+        if (tenant === undefined) resume();
+        else queueForNextTimeSlice(tenant, resume);
       };
       this.#waiters.add(wake);
       signal?.addEventListener('abort', wake);
@@ -453,7 +462,7 @@ export class CommitSignal {
   }
 
   /** @throws the cause of {@link end} */
-  mustGoOn(): void {
+  throwIfEnded(): void {
     if (this.#ended !== undefined) throw this.#ended;
   }
 

@@ -7,26 +7,26 @@
  * So any replica can tell that it gave a place only after a device had been there.
  */
 
-import { type Chapter, chapterAt, withChapter } from '../../replication/chapters.ts';
-import type { Visit } from '../../replication/visits.ts';
-import { unlessLost } from '../../store/changed-on-disk.ts';
-import { keyKinds } from '../../store/keys.ts';
-import type { Operation } from '../../store/store.ts';
+import { appendFeedChapter, type FeedChapter, feedChapterAt } from '../../replication/chapters.ts';
+import type { DeviceReplicaVisit } from '../../replication/visits.ts';
+import { readUnlessDamaged } from '../../store/changed-on-disk.ts';
+import { databaseKeyKinds } from '../../store/keys.ts';
+import type { StoreOperation } from '../../store/store.ts';
 import type { DatabaseContext } from '../context.ts';
 
 /** A chapter that begins once its operation is durable. */
 interface NextChapter {
-  readonly operation: Operation;
+  readonly operation: StoreOperation;
   readonly begin: () => void;
 }
 
 /** Chapters of earlier builds have no time. */
-type DatedChapter = Chapter & { readonly ms?: number };
+type DatedChapter = FeedChapter & { readonly ms?: number };
 type ChaptersContext = Pick<DatabaseContext, 'clock' | 'isLogged' | 'keys' | 'random' | 'store'>;
 
-const none: readonly Chapter[] = [];
+const none: readonly FeedChapter[] = [];
 
-export class FeedChapters {
+export class ReplicaFeedChapters {
   readonly #context: ChaptersContext;
   readonly #openedMs: number;
   #all: readonly DatedChapter[];
@@ -41,22 +41,22 @@ export class FeedChapters {
   }
 
   /** The chapters that tokens name. */
-  get all(): readonly Chapter[] {
+  get all(): readonly FeedChapter[] {
     return this.#context.isLogged === true ? none : this.#all;
   }
 
   /** A visit now. It is later than every chapter, also when the clock was set back. */
-  visit(feed: string, place: number): Visit {
+  visit(feed: string, place: number): DeviceReplicaVisit {
     return {
       feed,
       place,
-      chapter: this.#context.isLogged === true ? undefined : chapterAt(this.#coming ?? this.#all, place),
+      chapter: this.#context.isLogged === true ? undefined : feedChapterAt(this.#coming ?? this.#all, place),
       ms: this.#all.reduce((latest, { ms = 0 }) => Math.max(latest, ms), this.#context.clock.now()),
     };
   }
 
   /** Whether a run that began after the visit has given one of the visited places. */
-  hasRewritten(visit: Visit): boolean {
+  hasRewritten(visit: DeviceReplicaVisit): boolean {
     return this.#all.some(({ after, ms = 0 }) => ms > visit.ms && after < visit.place);
   }
 
@@ -65,20 +65,20 @@ export class FeedChapters {
     const { keys, random } = this.#context;
     if (this.#isBegun) return undefined;
     const begun: DatedChapter = { name: random.hex(4), after, ms: this.#openedMs };
-    const all = withChapter(this.#all, begun);
+    const all = appendFeedChapter(this.#all, begun);
     this.#coming = all;
     const value = Buffer.from(JSON.stringify(all));
     const begin = () => {
       this.#all = all;
       this.#isBegun = true;
     };
-    return { operation: { kind: 'put', key: keys.single(keyKinds.chapters), value }, begin };
+    return { operation: { kind: 'put', key: keys.single(databaseKeyKinds.chapters), value }, begin };
   }
 
   #read(): readonly DatedChapter[] {
     const { keys, random, store } = this.#context;
-    const all = unlessLost((): readonly Chapter[] => {
-      const record = store.get(keys.single(keyKinds.chapters));
+    const all = readUnlessDamaged((): readonly FeedChapter[] => {
+      const record = store.get(keys.single(databaseKeyKinds.chapters));
       return record === undefined ? [] : JSON.parse(Buffer.from(record).toString());
     });
     // Without the names of chapters, a reader's place may be one that the disk has lost. So all readers start from the

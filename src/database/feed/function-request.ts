@@ -1,11 +1,11 @@
 /** The description of a changes request that filter functions get: CouchDB's `req`. */
 
-import { userContext } from '../admission/validation.ts';
+import { toCouchUserContext } from '../admission/validation.ts';
 import type { Database } from '../database.ts';
-import type { Author } from '../model.ts';
+import type { WriteAuthor } from '../model.ts';
 
-export interface FeedRequest {
-  readonly author: Author;
+export interface ChangesHttpRequest {
+  readonly author: WriteAuthor;
   readonly method: string;
   readonly path: readonly string[];
   /** The path and the query as they are on the request line, still encoded. */
@@ -20,7 +20,7 @@ export interface FeedRequest {
 /** Parameters whose JSON is parsed for the functions. The others stay text. */
 const jsonParameters: ReadonlySet<string> = new Set(['key', 'startkey', 'endkey']);
 
-export async function functionRequest(database: Database, request: FeedRequest): Promise<object> {
+export async function buildFilterFunctionRequest(database: Database, request: ChangesHttpRequest): Promise<object> {
   const { author, body = 'undefined', headers, method, path, peer, query, rawPath } = request;
   const info = await database.info();
   return {
@@ -46,7 +46,7 @@ export async function functionRequest(database: Database, request: FeedRequest):
     peer,
     form: {},
     cookie: {},
-    userCtx: userContext(database.name, author),
+    userCtx: toCouchUserContext(database.name, author),
     secObj: database.security(),
   };
 }

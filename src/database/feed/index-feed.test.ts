@@ -3,17 +3,17 @@ import {
   openLeaderlessDatabase,
   openTestDatabase,
   openTestDatabases,
-  write,
+  writeDocument,
 } from '../../../test/support/memory-database.ts';
 import { createMemoryStore, type MemoryStore } from '../../store/memory-store.ts';
-import type { Operation, Store } from '../../store/store.ts';
+import type { KeyValueStore, StoreOperation } from '../../store/store.ts';
 import type { Database } from '../database.ts';
-import type { IndexFeed } from './index-feed.ts';
+import type { IndexUpdateFeed } from './index-feed.ts';
 
 /** A store that runs a function between a scan and the reading of its first chunk. */
 function interruptibleStore(): { readonly store: MemoryStore; during: (() => Promise<unknown>) | undefined } {
   const inner = createMemoryStore();
-  const scan: Store['scan'] = (range, options) => {
+  const scan: KeyValueStore['scan'] = (range, options) => {
     const chunks = inner.scan(range, options);
     return (async function* () {
       const { during } = interruption;
@@ -36,7 +36,7 @@ function interruptibleStore(): { readonly store: MemoryStore; during: (() => Pro
   return interruption;
 }
 
-async function contents(feed: IndexFeed): Promise<Readonly<Record<string, string | undefined>>> {
+async function contents(feed: IndexUpdateFeed): Promise<Readonly<Record<string, string | undefined>>> {
   const found: Record<string, string | undefined> = {};
   for await (const { document, id } of feed.changes) found[id] = document && Buffer.from(document.body).toString();
   return found;
@@ -45,10 +45,10 @@ async function contents(feed: IndexFeed): Promise<Readonly<Record<string, string
 it('shows a document as it was when the feed began, although it changed since', async () => {
   const interruptible = interruptibleStore();
   const database = await openTestDatabase(interruptible.store);
-  const first = await write(database, 'a', { n: 1 });
-  await write(database, 'b', {});
+  const first = await writeDocument(database, 'a', { n: 1 });
+  await writeDocument(database, 'b', {});
   const feed = database.feed.indexFeed(undefined);
-  interruptible.during = () => write(database, 'a', { n: 2 }, first);
+  interruptible.during = () => writeDocument(database, 'a', { n: 2 }, first);
   expect(await contents(feed)).toEqual({ a: '{"n":1}', b: '{}' });
   expect(await contents(database.feed.indexFeed(feed.end))).toEqual({ a: '{"n":2}' });
   expect(database.feed.hasAll(feed.end)).toBe(false);
@@ -57,8 +57,8 @@ it('shows a document as it was when the feed began, although it changed since', 
 
 it('names documents that were purged since', async () => {
   const database = await openTestDatabase();
-  const revision = await write(database, 'a', {});
-  await write(database, 'b', {});
+  const revision = await writeDocument(database, 'a', {});
+  await writeDocument(database, 'b', {});
   const { end } = database.feed.indexFeed(undefined);
   await database.purge(new Map([['a', [revision]]]));
   expect(database.feed.hasAll(end)).toBe(false);
@@ -72,17 +72,17 @@ it('begins anew for an index that is ahead of what the disk kept', async () => {
     return databases.has('notes') ? databases.get('notes') : databases.create('notes');
   };
   const database = await opened(store);
-  await write(database, 'a', {});
-  const operations: Operation[] = [];
+  await writeDocument(database, 'a', {});
+  const operations: StoreOperation[] = [];
   for await (const entries of store.scan({ from: new Uint8Array(), to: Uint8Array.of(0xff) }))
     for (const { key, value } of entries) operations.push({ kind: 'put', key, value });
   const forgetful = createMemoryStore();
   await forgetful.commit(operations);
-  await write(database, 'lost', {});
+  await writeDocument(database, 'lost', {});
   const { end } = database.feed.indexFeed(undefined);
 
   const back = await opened(forgetful);
-  for (const id of ['x', 'y', 'z']) await write(back, id, {});
+  for (const id of ['x', 'y', 'z']) await writeDocument(back, id, {});
   const feed = back.feed.indexFeed(end);
   expect(feed.isAnew).toBe(true);
   expect(Object.keys(await contents(feed))).toEqual(['a', 'x', 'y', 'z']);
@@ -90,8 +90,8 @@ it('begins anew for an index that is ahead of what the disk kept', async () => {
 
 it('begins anew for an index that did not see a deletion before it was forgotten', async () => {
   const database = await openLeaderlessDatabase();
-  const first = await write(database, 'a', {});
-  await write(database, 'b', {});
+  const first = await writeDocument(database, 'a', {});
+  await writeDocument(database, 'b', {});
   const seen = database.feed.indexFeed(undefined).end;
   const [deleted] = await database.edit([
     { id: 'a', base: first, deleted: true, body: Buffer.from('{}'), attachments: [] },

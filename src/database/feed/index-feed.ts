@@ -10,15 +10,20 @@
  * 2. The feed names only places that the database has counted, so the next feed can continue from there.
  */
 
-import { type Chapter, chapterAt, isWithin } from '../../replication/chapters.ts';
-import { keyKinds, numberOf } from '../../store/keys.ts';
+import { type FeedChapter, feedChapterAt, isPositionInFeed } from '../../replication/chapters.ts';
+import { databaseKeyKinds, trailingNumberOfKey } from '../../store/keys.ts';
 import type { DocumentRevision } from '../model.ts';
-import { endScan, type ReadContext, readDocument, readListed } from '../reading/reads.ts';
-import { type ChangeRecord, decodeChange } from '../storage/records.ts';
-import { readVanished, vanishedSince } from './vanished.ts';
+import {
+  closeUnreadStoreScan,
+  type DatabaseScanContext,
+  readDocument,
+  readRevisionListedInFeed,
+} from '../reading/reads.ts';
+import { type ChangesFeedRecord, decodeChangesFeedRecord } from '../storage/records.ts';
+import { purgedDocumentIdsSince, readRemovedDocumentsRecord } from './vanished.ts';
 
 /** The progress of an index through a database's changes. */
-export interface IndexedPlace {
+export interface IndexFeedPosition {
   /** The place in the changes feed. */
   readonly place: number;
   /** The chapter of the feed to which the place belongs: see replication/chapters.ts. */
@@ -27,68 +32,71 @@ export interface IndexedPlace {
   readonly purged: number;
 }
 
-export interface IndexChange {
+export interface IndexFeedChange {
   readonly id: string;
   /** Undefined when the document is deleted or purged. */
   readonly document: DocumentRevision | undefined;
   /** The place of the index after this change and all before it. */
-  readonly through: IndexedPlace;
+  readonly through: IndexFeedPosition;
 }
 
-export interface IndexFeed {
+export interface IndexUpdateFeed {
   /** Whether the index must be emptied first, because the changes that it missed are no longer known. */
   readonly isAnew: boolean;
   /** The place where the feed begins. */
   readonly from: number;
   /** The place of the index after the last change. */
-  readonly end: IndexedPlace;
+  readonly end: IndexFeedPosition;
   /** Must be read, because it holds a snapshot. */
-  readonly changes: AsyncIterable<IndexChange>;
+  readonly changes: AsyncIterable<IndexFeedChange>;
 }
 
-export interface IndexFeedContext extends ReadContext {
-  readonly chapters: readonly Chapter[];
+export interface IndexUpdateFeedContext extends DatabaseScanContext {
+  readonly chapters: readonly FeedChapter[];
   /** The place of the newest counted change. */
   readonly place: number;
 }
 
-export function indexedNow(context: IndexFeedContext): IndexedPlace {
-  return placeIn(context, context.place, readVanished(context).purged);
+export function latestIndexFeedPosition(context: IndexUpdateFeedContext): IndexFeedPosition {
+  return positionAt(context, context.place, readRemovedDocumentsRecord(context).purged);
 }
 
-function placeIn({ chapters }: IndexFeedContext, place: number, purged: number): IndexedPlace {
-  return { place, purged, chapter: chapterAt(chapters, place) };
+function positionAt({ chapters }: IndexUpdateFeedContext, place: number, purged: number): IndexFeedPosition {
+  return { place, purged, chapter: feedChapterAt(chapters, place) };
 }
 
 /** Whether an index at one place has everything up to another place of the same feed. */
-export function hasReached(index: IndexedPlace | undefined, wanted: IndexedPlace): boolean {
+export function hasIndexReachedPosition(index: IndexFeedPosition | undefined, wanted: IndexFeedPosition): boolean {
   return index !== undefined && index.place >= wanted.place && index.purged >= wanted.purged;
 }
 
 /** @param seen the place of the index; undefined when it is empty */
-export function indexFeed(context: IndexFeedContext, seen: IndexedPlace | undefined): IndexFeed {
+export function openIndexUpdateFeed(
+  context: IndexUpdateFeedContext,
+  seen: IndexFeedPosition | undefined,
+): IndexUpdateFeed {
   const { chapters, keys, place, store } = context;
-  const vanished = readVanished(context);
-  const isOfThisFeed = seen !== undefined && isWithin(chapters, seen, place);
-  const missed = isOfThisFeed ? vanishedSince(vanished, seen) : undefined;
+  const removed = readRemovedDocumentsRecord(context);
+  const isOfThisFeed = seen !== undefined && isPositionInFeed(chapters, seen, place);
+  const missed = isOfThisFeed ? purgedDocumentIdsSince(removed, seen) : undefined;
   const isAnew = seen !== undefined && missed === undefined;
   const from = seen === undefined || isAnew ? 0 : seen.place;
   // The range has no upper limit, because a document that has just changed may be behind the last counted place.
-  const { to } = keys.range(keyKinds.sequence);
-  const entries = store.scan({ from: keys.ofNumber(keyKinds.sequence, from + 1), to });
-  if (from > 0 && readVanished(context).forgottenPlace > from) {
+  const { to } = keys.range(databaseKeyKinds.sequence);
+  const entries = store.scan({ from: keys.ofNumber(databaseKeyKinds.sequence, from + 1), to });
+  if (from > 0 && readRemovedDocumentsRecord(context).forgottenPlace > from) {
     // A deletion was forgotten right before the scan, so the scan lacks it.
-    void endScan(entries);
-    return indexFeed(context, seen);
+    void closeUnreadStoreScan(entries);
+    return openIndexUpdateFeed(context, seen);
   }
-  const through = (at: number) => placeIn(context, at, vanished.purged);
-  async function* changes(): AsyncGenerator<IndexChange> {
+  const through = (at: number) => positionAt(context, at, removed.purged);
+  async function* changes(): AsyncGenerator<IndexFeedChange> {
     // A purged document that was written again exists now, and comes again at its new place.
     for (const id of new Set(missed)) yield { id, document: documentNow(context, id), through: through(from) };
     for await (const chunk of entries) {
       for (const { key, value } of chunk) {
-        const record = decodeChange(value);
-        const at = Math.min(numberOf(key), place);
+        const record = decodeChangesFeedRecord(value);
+        const at = Math.min(trailingNumberOfKey(key), place);
         yield { id: record.id, document: documentOf(context, record), through: through(at) };
       }
     }
@@ -97,13 +105,13 @@ export function indexFeed(context: IndexFeedContext, seen: IndexedPlace | undefi
 }
 
 /** The document as it was when its entry was read. */
-function documentOf(context: ReadContext, { deleted, id, leaves, winner }: ChangeRecord) {
+function documentOf(context: DatabaseScanContext, { deleted, id, leaves, winner }: ChangesFeedRecord) {
   if (deleted) return undefined;
-  const then = readListed(context, id, winner, { conflicts: leaves?.length !== 1 });
+  const then = readRevisionListedInFeed(context, id, winner, { conflicts: leaves?.length !== 1 });
   return then?.deleted === false ? then : undefined;
 }
 
-function documentNow(context: ReadContext, id: string): DocumentRevision | undefined {
+function documentNow(context: DatabaseScanContext, id: string): DocumentRevision | undefined {
   const now = readDocument(context, id, { conflicts: true });
   return now.kind === 'found' ? now.document : undefined;
 }

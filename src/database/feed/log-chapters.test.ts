@@ -1,9 +1,14 @@
 import { expect, it } from 'vitest';
-import { collectChanges, write } from '../../../test/support/memory-database.ts';
-import { applyInBatches, openReplica, TestLog, type TestReplica } from '../../../test/support/scripted-log.ts';
-import { transfer } from '../../../test/support/state-transfer.ts';
-import { decodeCommand, encodeCommand } from '../../log/catalog/commands.ts';
-import type { CommittedEntry } from '../../log/group/group.ts';
+import { collectChanges, writeDocument } from '../../../test/support/memory-database.ts';
+import {
+  applyEntriesInBatches,
+  openScriptedFollower,
+  type ScriptedLogReplica,
+  ScriptedRaftLog,
+} from '../../../test/support/scripted-log.ts';
+import { transferSnapshot } from '../../../test/support/state-transfer.ts';
+import { decodeRaftCommand, encodeRaftCommand } from '../../log/catalog/commands.ts';
+import type { CommittedLogEntry } from '../../log/group/group.ts';
 import type { AckSettings } from '../model.ts';
 
 const ack: AckSettings = { policy: 'semi-sync', followers: 'majority', onTimeout: 'block', timeoutMs: 1_000 };
@@ -11,34 +16,38 @@ const ack: AckSettings = { policy: 'semi-sync', followers: 'majority', onTimeout
 const ids = 'wxyz';
 
 /** The entries of a log that creates a database, and writes one document after the other. */
-async function loggedEntries(): Promise<readonly CommittedEntry[]> {
-  const log = new TestLog();
+async function loggedEntries(): Promise<readonly CommittedLogEntry[]> {
+  const log = new ScriptedRaftLog();
   const leader = await log.openLeader();
   await leader.cluster.createDatabase('ledger', { strategy: 'single-leader', ack });
-  for (const id of ids) await write(leader.databases.get('ledger'), id, {});
-  await log.settled();
+  for (const id of ids) await writeDocument(leader.databases.get('ledger'), id, {});
+  await log.whenApplied();
   return log.entries;
 }
 
 /** @param chapters one for each write; `-` for a write that names none, as those of earlier releases */
-async function replicaOf(entries: readonly CommittedEntry[], chapters: string, batch = 1): Promise<TestReplica> {
+async function replicaOf(
+  entries: readonly CommittedLogEntry[],
+  chapters: string,
+  batch = 1,
+): Promise<ScriptedLogReplica> {
   const names = [...chapters];
   const renamed = entries.slice(0, entries.length - ids.length + names.length).map((entry) => {
-    const command = decodeCommand(entry.data);
+    const command = decodeRaftCommand(entry.data);
     if (command.kind !== 'write') return entry;
     const [{ chapter: _, ...unnamed }, chapter] = [command, names.shift()!];
-    return { ...entry, data: encodeCommand(chapter === '-' ? unnamed : { ...unnamed, chapter }) };
+    return { ...entry, data: encodeRaftCommand(chapter === '-' ? unnamed : { ...unnamed, chapter }) };
   });
-  const replica = await openReplica();
-  await applyInBatches(replica, renamed, [batch]);
+  const replica = await openScriptedFollower();
+  await applyEntriesInBatches(replica, renamed, [batch]);
   return replica;
 }
 
-function sequencesOf({ databases }: TestReplica): readonly string[] {
+function sequencesOf({ databases }: ScriptedLogReplica): readonly string[] {
   return [1, 2, 3, 4].map((place) => databases.get('ledger').feed.sequenceAt(place));
 }
 
-async function idsSince({ databases }: TestReplica, since: string): Promise<string> {
+async function idsSince({ databases }: ScriptedLogReplica, since: string): Promise<string> {
   const { rows } = await collectChanges(databases.get('ledger').changes({ since, style: 'main_only' }));
   return rows.map(({ id }) => id).join('');
 }
@@ -64,7 +73,7 @@ it('replicas give the same sequences, in whatever batches they apply the log, an
     await replicaOf(entries, '1-23', entries.length),
     await replicaOf(entries, '1'),
   ];
-  await transfer({ from: single, to: behind });
+  await transferSnapshot({ from: single, to: behind });
   expect(sequencesOf(single).map((sequence) => sequence.split('~')[1])).toEqual(['c1', 'c1', 'c2', 'c3']);
   for (const replica of [together, behind]) expect(sequencesOf(replica)).toEqual(sequencesOf(single));
 });

@@ -10,49 +10,51 @@
  *    first write, and so leaves no list that lacks the later chapters.
  */
 
-import { type Chapter, chapterAt, isWithin, withChapter } from '../../replication/chapters.ts';
-import type { Position } from '../../replication/position.ts';
-import { unlessLost } from '../../store/changed-on-disk.ts';
-import { keyKinds } from '../../store/keys.ts';
-import type { Operation } from '../../store/store.ts';
+import { appendFeedChapter, type FeedChapter, feedChapterAt, isPositionInFeed } from '../../replication/chapters.ts';
+import type { FeedPosition } from '../../replication/position.ts';
+import { readUnlessDamaged } from '../../store/changed-on-disk.ts';
+import { databaseKeyKinds } from '../../store/keys.ts';
+import type { StoreOperation } from '../../store/store.ts';
 import type { DatabaseContext } from '../context.ts';
 
 type Records = Pick<DatabaseContext, 'keys' | 'store'>;
 
-export class LogChapters {
-  readonly #all: readonly Chapter[];
+export class LeaderTermFeedChapters {
+  readonly #all: readonly FeedChapter[];
 
-  private constructor(all: readonly Chapter[]) {
+  private constructor(all: readonly FeedChapter[]) {
     this.#all = all;
   }
 
   /** @param present the chapter that the counters name */
-  static read({ keys, store }: Records, present: string | undefined): LogChapters {
-    if (present === undefined) return new LogChapters([]);
-    const record = unlessLost(() => store.get(keys.single(keyKinds.logChapters)));
+  static read({ keys, store }: Records, present: string | undefined): LeaderTermFeedChapters {
+    if (present === undefined) return new LeaderTermFeedChapters([]);
+    const record = readUnlessDamaged(() => store.get(keys.single(databaseKeyKinds.logChapters)));
     // If the disk has lost the record, the readers of earlier chapters begin again.
-    return new LogChapters(record ? JSON.parse(Buffer.from(record).toString()) : [{ name: present, after: 0 }]);
+    return new LeaderTermFeedChapters(
+      record ? JSON.parse(Buffer.from(record).toString()) : [{ name: present, after: 0 }],
+    );
   }
 
-  with(begun: Chapter): LogChapters {
-    return new LogChapters(withChapter(this.#all, begun));
+  with(begun: FeedChapter): LeaderTermFeedChapters {
+    return new LeaderTermFeedChapters(appendFeedChapter(this.#all, begun));
   }
 
-  operation({ keys }: Records): Operation {
+  operation({ keys }: Records): StoreOperation {
     return {
       kind: 'put',
-      key: keys.single(keyKinds.logChapters),
+      key: keys.single(databaseKeyKinds.logChapters),
       value: Buffer.from(JSON.stringify(this.#all)),
     };
   }
 
   at(place: number): string | undefined {
-    return chapterAt(this.#all, place);
+    return feedChapterAt(this.#all, place);
   }
 
   /** Whether the feed has given this place to another change than the one that its reader saw. */
-  hasRewritten({ logChapter: chapter, place }: Position): boolean {
+  hasRewritten({ logChapter: chapter, place }: FeedPosition): boolean {
     if (chapter === undefined || this.at(place) === undefined) return false;
-    return !isWithin(this.#all, { chapter, place }, place);
+    return !isPositionInFeed(this.#all, { chapter, place }, place);
   }
 }

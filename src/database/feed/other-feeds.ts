@@ -15,83 +15,83 @@
  * a feed, it continues from its earlier place, because tokens keep the places that they once named.
  */
 
-import { otherPositionsMax, type Position } from '../../replication/position.ts';
+import { type FeedPosition, positionsPerTokenMax } from '../../replication/position.ts';
 
 /**
  * The number of notes for one replica. When there are more, only every second one is kept, so a reader that is far
  * behind repeats a little more.
  */
-const notesMax = 400;
+const mappingsMax = 400;
 /** A short feed has fewer notes, because a node may have very many small databases. */
-const notesMin = 8;
-const changesPerNote = 16;
+const mappingsMin = 8;
+const changesPerMapping = 16;
 /** A few runs of each replica. */
 const chaptersMax = 32;
 
-interface Note {
+interface Mapping {
   readonly here: number;
-  readonly there: Position;
+  readonly there: FeedPosition;
   /** The number of this note among all notes about the replica. */
   readonly number: number;
 }
 
-interface Notes {
+interface Mappings {
   /** The notes whose number is a multiple of `distance`, and the newest one. */
-  readonly kept: readonly Note[];
+  readonly kept: readonly Mapping[];
   readonly distance: number;
 }
 
-export class OtherFeeds {
+export class PeerFeedPositionTracker {
   /** Notes by incarnation. Both places grow from note to note. */
-  readonly #notes = new Map<string, Notes>();
+  readonly #mappings = new Map<string, Mappings>();
   /** The furthest place of each chapter, the latest first. A feed that was put back gives lower places, which make no note. */
-  #furthest: readonly Position[] = [];
+  #furthest: readonly FeedPosition[] = [];
   /** Counts the changes, so that readers know when to look again. */
   version = 0;
 
   /** Notes that everything up to `there` is durable here, while the own feed is at `here`. */
-  note(here: number, there: Position): void {
+  record(here: number, there: FeedPosition): void {
     const { incarnation } = there;
     if (!this.includes(there))
       this.#furthest = [there, ...this.#furthest.filter((each) => !isOfChapter(each, there))].slice(0, chaptersMax);
-    const { distance, kept } = this.#notes.get(incarnation) ?? { distance: 1, kept: [] };
+    const { distance, kept } = this.#mappings.get(incarnation) ?? { distance: 1, kept: [] };
     const last = kept.at(-1);
     if (last !== undefined && last.there.place >= there.place) return;
     const isReplaced = last !== undefined && (last.here === here || last.number % distance !== 0);
     const earlier = isReplaced ? kept.slice(0, -1) : kept;
-    const notes = [...earlier, { here, there, number: (last?.number ?? -1) + 1 }];
-    const isFull = notes.length > Math.min(notesMax, notesMin + here / changesPerNote);
+    const mappings = [...earlier, { here, there, number: (last?.number ?? -1) + 1 }];
+    const isFull = mappings.length > Math.min(mappingsMax, mappingsMin + here / changesPerMapping);
     const wider = isFull ? distance * 2 : distance;
-    this.#notes.set(incarnation, {
+    this.#mappings.set(incarnation, {
       distance: wider,
-      kept: isFull ? notes.filter(({ number }, at) => number % wider === 0 || at === notes.length - 1) : notes,
+      kept: isFull ? mappings.filter(({ number }, at) => number % wider === 0 || at === mappings.length - 1) : mappings,
     });
     this.version += 1;
   }
 
   /** The places in other feeds up to which a reader has seen everything, when it has read up to `place` here. */
-  seenAt(place: number): Position[] {
-    return [...this.#notes.values()].flatMap(({ kept }) => kept.findLast(({ here }) => here <= place)?.there ?? []);
+  seenAt(place: number): FeedPosition[] {
+    return [...this.#mappings.values()].flatMap(({ kept }) => kept.findLast(({ here }) => here <= place)?.there ?? []);
   }
 
   /** The place up to which everything of another feed is here. */
   reachedIn(incarnation: string): number | undefined {
-    return this.#notes.get(incarnation)?.kept.at(-1)?.there.place;
+    return this.#mappings.get(incarnation)?.kept.at(-1)?.there.place;
   }
 
   /** Whether everything up to this place of this chapter is known to be here. */
-  includes(position: Position): boolean {
+  includes(position: FeedPosition): boolean {
     return this.#furthest.some((each) => isOfChapter(each, position) && each.place >= position.place);
   }
 
   /** The first place after this one at which {@link seenAt} gives another result. */
   nextAfter(place: number): number {
-    const next = [...this.#notes.values()].map(({ kept }) => kept.find(({ here }) => here > place)?.here);
+    const next = [...this.#mappings.values()].map(({ kept }) => kept.find(({ here }) => here > place)?.here);
     return Math.min(...next.map((here) => here ?? Number.POSITIVE_INFINITY), Number.POSITIVE_INFINITY);
   }
 }
 
-function isOfChapter(one: Position, other: Position): boolean {
+function isOfChapter(one: FeedPosition, other: FeedPosition): boolean {
   return one.incarnation === other.incarnation && one.chapter === other.chapter;
 }
 
@@ -99,11 +99,14 @@ function isOfChapter(one: Position, other: Position): boolean {
  * Joins two lists of places of one reader. For each feed the further place counts. Places in feeds of this cluster's
  * replicas come first.
  */
-export function joinPlaces(known: readonly Position[], named: readonly Position[]): readonly Position[] {
-  const furthest = new Map<string, Position>();
+export function mergeFeedPositions(
+  known: readonly FeedPosition[],
+  named: readonly FeedPosition[],
+): readonly FeedPosition[] {
+  const furthest = new Map<string, FeedPosition>();
   for (const position of [...known, ...named]) {
     const other = furthest.get(position.incarnation);
     if (other === undefined || other.place < position.place) furthest.set(position.incarnation, position);
   }
-  return [...furthest.values()].slice(0, otherPositionsMax);
+  return [...furthest.values()].slice(0, positionsPerTokenMax);
 }

@@ -1,22 +1,30 @@
 /** Asks the store which changes readers can see, for the position of an answer. */
 
 import { TercetError } from '../../errors/errors.ts';
-import { keyKinds } from '../../store/keys.ts';
-import type { DocumentContext } from '../reading/reads.ts';
-import { decodeHeadSummary } from '../storage/records.ts';
-import type { Counters } from '../writing/turn.ts';
+import { databaseKeyKinds } from '../../store/keys.ts';
+import type { DocumentReadContext } from '../reading/reads.ts';
+import { decodeDocumentHeadSummary } from '../storage/records.ts';
+import type { DatabaseCounters } from '../writing/turn.ts';
 
-export function mayShowPlace({ keys, store }: DocumentContext, place: number): boolean {
-  return mayHold(store, keys.single(keyKinds.counters), (record) => {
-    return (JSON.parse(Buffer.from(record).toString()) as Counters).lastSequence >= place;
+export function maySequenceBeVisible({ keys, store }: DocumentReadContext, place: number): boolean {
+  return mayHold(store, keys.single(databaseKeyKinds.counters), (record) => {
+    return (JSON.parse(Buffer.from(record).toString()) as DatabaseCounters).lastSequence >= place;
   });
 }
 
-export function mayShowChange({ keys, store }: DocumentContext, id: string, after: number): boolean {
-  return mayHold(store, keys.ofText(keyKinds.head, id), (record) => decodeHeadSummary(record).sequence > after);
+export function mayDocumentChangeBeVisible({ keys, store }: DocumentReadContext, id: string, after: number): boolean {
+  return mayHold(
+    store,
+    keys.ofText(databaseKeyKinds.head, id),
+    (record) => decodeDocumentHeadSummary(record).sequence > after,
+  );
 }
 
-function mayHold(store: DocumentContext['store'], key: Uint8Array, holds: (record: Uint8Array) => boolean): boolean {
+function mayHold(
+  store: DocumentReadContext['store'],
+  key: Uint8Array,
+  holds: (record: Uint8Array) => boolean,
+): boolean {
   try {
     const record = store.get(key);
     return record !== undefined && holds(record);

@@ -6,14 +6,14 @@
  * or when it has not seen a deletion that was forgotten since.
  */
 
-import { isLost } from '../../store/changed-on-disk.ts';
-import { keyKinds } from '../../store/keys.ts';
-import type { DocumentContext } from '../reading/reads.ts';
+import { isDamagedDataError } from '../../store/changed-on-disk.ts';
+import { databaseKeyKinds } from '../../store/keys.ts';
+import type { DocumentReadContext } from '../reading/reads.ts';
 
 const idsMax = 1_000;
 const beyondAll = 1_000_000_000_000;
 
-export interface Vanished {
+export interface RemovedDocumentsRecord {
   /** The number of documents that were purged so far. */
   readonly purged: number;
   /** The ids of the last purged documents, oldest first. */
@@ -22,28 +22,34 @@ export interface Vanished {
   readonly forgottenPlace: number;
 }
 
-export interface VanishedDocument {
+export interface PurgedOrForgottenDocument {
   readonly id: string;
   readonly deleted: boolean;
   readonly sequence: number;
 }
 
-export function readVanished({ keys, store }: Pick<DocumentContext, 'keys' | 'store'>): Vanished {
+export function readRemovedDocumentsRecord({
+  keys,
+  store,
+}: Pick<DocumentReadContext, 'keys' | 'store'>): RemovedDocumentsRecord {
   try {
-    const record = store.get(keys.single(keyKinds.vanished));
+    const record = store.get(keys.single(databaseKeyKinds.vanished));
     if (record === undefined) return { purged: 0, ids: [], forgottenPlace: 0 };
-    return JSON.parse(Buffer.from(record).toString()) as Vanished;
+    return JSON.parse(Buffer.from(record).toString()) as RemovedDocumentsRecord;
   } catch (error) {
-    if (!isLost(error)) throw error;
+    if (!isDamagedDataError(error)) throw error;
     // No index has reached such a number, so every index is built again.
     return { purged: beyondAll, ids: [], forgottenPlace: 0 };
   }
 }
 
-export function withVanished(before: Vanished, documents: readonly VanishedDocument[]): Uint8Array {
+export function appendRemovedDocuments(
+  before: RemovedDocumentsRecord,
+  documents: readonly PurgedOrForgottenDocument[],
+): Uint8Array {
   const purged = documents.filter(({ deleted }) => !deleted).map(({ id }) => id);
   const forgotten = documents.filter(({ deleted }) => deleted).map(({ sequence }) => sequence);
-  const now: Vanished = {
+  const now: RemovedDocumentsRecord = {
     purged: before.purged + purged.length,
     ids: [...before.ids, ...purged].slice(-idsMax),
     forgottenPlace: forgotten.reduce((highest, place) => Math.max(highest, place), before.forgottenPlace),
@@ -56,8 +62,8 @@ export function withVanished(before: Vanished, documents: readonly VanishedDocum
  * @param seen the number of purged documents that it knows, and the place up to which it has followed the feed
  * @returns undefined when the index has missed a change that is no longer known
  */
-export function vanishedSince(
-  { forgottenPlace, ids, purged }: Vanished,
+export function purgedDocumentIdsSince(
+  { forgottenPlace, ids, purged }: RemovedDocumentsRecord,
   seen: { readonly purged: number; readonly place: number },
 ): readonly string[] | undefined {
   const missed = purged - seen.purged;

@@ -1,15 +1,15 @@
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
-import { arrival, openLeaderlessDatabase, write } from '../../../test/support/memory-database.ts';
-import { bucketOf, idDigestOf } from '../../leaderless/core/hash-buckets.ts';
-import { digest128 } from '../../runtime/digest.ts';
+import { openLeaderlessDatabase, replicatedRevision, writeDocument } from '../../../test/support/memory-database.ts';
+import { hashDocumentId, merkleBucketOf } from '../../leaderless/core/hash-buckets.ts';
+import { sha256Digest128 } from '../../runtime/digest.ts';
 import { createMemoryStore, type MemoryStore } from '../../store/memory-store.ts';
-import type { Operation } from '../../store/store.ts';
+import type { StoreOperation } from '../../store/store.ts';
 import type { Database } from '../database.ts';
-import { decodePlacedIds, encodePlacedIds, waitingMax } from './bucket-ids.ts';
+import { decodeBucketedIds, encodeBucketedIds, pendingBucketedIdsMax } from './bucket-ids.ts';
 
 const digest = 'a'.repeat(32);
-const bucketOfId = (id: string) => bucketOf(idDigestOf(id, digest128));
+const bucketOfId = (id: string) => merkleBucketOf(hashDocumentId(id, sha256Digest128));
 
 async function idsBeside(database: Database, id: string): Promise<string[]> {
   const entries = (await database.leaderless?.tree.entries(bucketOfId(id))) ?? [];
@@ -28,7 +28,9 @@ async function recordsOf(store: MemoryStore, kind: string) {
 async function openedLarge(): Promise<{ readonly store: MemoryStore; readonly database: Database }> {
   const store = createMemoryStore();
   const database = await openLeaderlessDatabase({ store });
-  const arrivals = Array.from({ length: waitingMax + 1 }, (_, n) => arrival(`doc-${n}`, 1, [digest]));
+  const arrivals = Array.from({ length: pendingBucketedIdsMax + 1 }, (_, n) =>
+    replicatedRevision(`doc-${n}`, 1, [digest]),
+  );
   await database.insert(arrivals.slice(1));
   expect(await recordsOf(store, 'i')).toHaveLength(0);
   await database.insert(arrivals.slice(0, 1));
@@ -44,13 +46,13 @@ describe('the ids of a bucket', () => {
       id: fc.oneof(fc.string({ minLength: 1 }), fc.string({ minLength: 100, maxLength: 20_000 })),
     });
     fc.assert(
-      fc.property(fc.array(placed, { maxLength: 5 }), fc.nat(9), (ids, room) => {
+      fc.property(fc.array(placed, { maxLength: 5 }), fc.nat(9), (ids, headerBytes) => {
         const told = ids.filter(({ id }) => id.isWellFormed());
-        const bytes = encodePlacedIds(told, room);
-        expect(decodePlacedIds(bytes, room)).toEqual(told);
+        const bytes = encodeBucketedIds(told, headerBytes);
+        expect(decodeBucketedIds(bytes, headerBytes)).toEqual(told);
         const [first] = told;
         const alike = told.filter(({ bucket }) => bucket === first?.bucket);
-        expect(decodePlacedIds(bytes, room, first?.bucket)).toEqual(alike);
+        expect(decodeBucketedIds(bytes, headerBytes, first?.bucket)).toEqual(alike);
       }),
     );
   });
@@ -58,35 +60,35 @@ describe('the ids of a bucket', () => {
   it('are found wherever they are kept, and no more once a document is gone', async () => {
     const { store, database } = await openedLarge();
     expect(await idsBeside(database, 'doc-7')).toContain('doc-7');
-    await write(database, 'late', {});
+    await writeDocument(database, 'late', {});
     expect(await idsBeside(database, 'late')).toContain('late');
     await database.purge(new Map([['doc-7', [`1-${digest}`]]]));
     expect(await idsBeside(database, 'doc-7')).not.toContain('doc-7');
     const isNamed = async () => {
       const records = await recordsOf(store, 'i');
-      return records.some(({ value }) => decodePlacedIds(value, 0).some(({ id }) => id === 'doc-7'));
+      return records.some(({ value }) => decodeBucketedIds(value, 0).some(({ id }) => id === 'doc-7'));
     };
     expect(await isNamed()).toBe(true);
     database.compact();
     await expect.poll(async () => (await database.info()).compactRunning).toBe(false);
     expect(await isNamed()).toBe(false);
     expect(await idsBeside(database, 'doc-8')).toContain('doc-8');
-    await database.insert([arrival('doc-7', 1, [digest])]);
+    await database.insert([replicatedRevision('doc-7', 1, [digest])]);
     expect(await idsBeside(database, 'doc-7')).toContain('doc-7');
   });
 
   it('are understood as earlier builds wrote them, with their deltas', async () => {
     const store = createMemoryStore();
     const database = await openLeaderlessDatabase({ store });
-    await write(database, 'old-1', {});
-    await write(database, 'old-2', {});
+    await writeDocument(database, 'old-1', {});
+    await writeDocument(database, 'old-2', {});
     const roots = database.leaderless?.tree.sums(0, [0]);
-    const operations: Operation[] = [];
+    const operations: StoreOperation[] = [];
     for (const { key, value } of await recordsOf(store, 'j')) {
       const bytes = Buffer.from(value);
       const sums = bytes.subarray(4, 4 + 18 * bytes.readUInt32BE());
       operations.push({ kind: 'delete', key }, { kind: 'put', key: ofKind(key, 'd', key.subarray(6)), value: sums });
-      for (const { bucket, id } of decodePlacedIds(bytes, 4 + sums.length)) {
+      for (const { bucket, id } of decodeBucketedIds(bytes, 4 + sums.length)) {
         const place = Buffer.concat([Uint8Array.of(bucket >>> 8, bucket), Buffer.from(id)]);
         operations.push({ kind: 'put', key: ofKind(key, 'i', place), value: new Uint8Array(0) });
       }
@@ -96,7 +98,7 @@ describe('the ids of a bucket', () => {
     const again = await openLeaderlessDatabase({ store: store.crash() });
     expect(again.leaderless?.tree.sums(0, [0])).toEqual(roots);
     expect(await idsBeside(again, 'old-1')).toEqual(['old-1']);
-    await write(again, 'new', {});
+    await writeDocument(again, 'new', {});
     for (const id of ['old-1', 'old-2', 'new']) expect(await idsBeside(again, id)).toEqual([id]);
   });
 });

@@ -2,25 +2,25 @@
 
 import { describe, expect, it } from 'vitest';
 import {
-  arrival,
-  bodyValue,
   collectChanges,
-  edit,
+  documentEdit,
   openLeaderlessDatabase,
-  revisionOf,
-  write,
+  readBodyValue,
+  replicatedRevision,
+  writeDocument,
+  writtenRevisionOf,
 } from '../../../test/support/memory-database.ts';
 import type { Revision } from '../../document/graph/revision.ts';
 import { systemClock } from '../../runtime/system-clock.ts';
 import { createMemoryStore } from '../../store/memory-store.ts';
 import type { Database } from '../database.ts';
 import type { ReplicatedRevision } from '../model.ts';
-import type { LeaderlessPart } from './leaderless.ts';
+import type { LeaderlessReplicaState } from './leaderless.ts';
 
 const a = 'a'.repeat(32);
 const b = 'b'.repeat(32);
 
-function partOf(database: Database): LeaderlessPart {
+function partOf(database: Database): LeaderlessReplicaState {
   if (database.leaderless === undefined) throw new Error('the database is not leaderless');
   return database.leaderless;
 }
@@ -38,8 +38,8 @@ async function gravesIn(database: Database, id: string) {
 
 /** Writes a document and deletes it. Returns its two revisions, the live one first. */
 async function died(database: Database, id: string): Promise<readonly [Revision, Revision]> {
-  const live = await write(database, id, { was: 'alive' });
-  return [live, revisionOf((await database.edit([edit(id, {}, live, true)]))[0])];
+  const live = await writeDocument(database, id, { was: 'alive' });
+  return [live, writtenRevisionOf((await database.edit([documentEdit(id, {}, live, true)]))[0])];
 }
 
 async function forget(database: Database, id: string, ...leaves: readonly Revision[]): Promise<string[]> {
@@ -60,7 +60,7 @@ describe('a tombstone that is forgotten', () => {
     const store = createMemoryStore();
     const database = await openLeaderlessDatabase({ store });
     const [, tombstone] = await died(database, 'x');
-    await write(database, 'y', {});
+    await writeDocument(database, 'y', {});
     const root = await rootOf(database);
     expect(await forget(database, 'x', tombstone)).toEqual(['x']);
     expect(database.read('x')).toEqual({ kind: 'missing' });
@@ -77,9 +77,9 @@ describe('a tombstone that is forgotten', () => {
   it('stays when somebody wrote meanwhile, or knows more of it than who decided', async () => {
     const database = await openLeaderlessDatabase();
     const [live, tombstone] = await died(database, 'x');
-    await database.insert([arrival('x', 2, [b, a], {}, true)]);
+    await database.insert([replicatedRevision('x', 2, [b, a], {}, true)]);
     expect(await forget(database, 'x', tombstone)).toEqual([]);
-    await write(database, 'y', {});
+    await writeDocument(database, 'y', {});
     expect(await forget(database, 'y', live)).toEqual([]);
     expect(await forget(database, 'unknown', live)).toEqual([]);
     expect(await forget(database, 'x', tombstone, `2-${b}` as Revision)).toEqual(['x']);
@@ -93,11 +93,11 @@ describe('how old a deletion is', () => {
   it('is told by its latest tombstone, not by those that a grave gave back', async () => {
     const database = await openLeaderlessDatabase();
     const [, tombstone] = await died(database, 'x');
-    await database.insert([arrival('x', 1, [b], {}, true)]);
+    await database.insert([replicatedRevision('x', 1, [b], {}, true)]);
     expect((await partOf(database).tombstones(query)).dead).toMatchObject([{ deletedAtMs: undefined }]);
     await forget(database, 'x', tombstone, `1-${b}` as Revision);
-    const anew = await write(database, 'x', { anew: true });
-    await database.edit([edit('x', {}, anew, true)]);
+    const anew = await writeDocument(database, 'x', { anew: true });
+    await database.edit([documentEdit('x', {}, anew, true)]);
     const { dead } = await partOf(database).tombstones(query);
     expect(dead).toMatchObject([{ id: 'x', deletedAtMs: expect.any(Number) }]);
     expect(dead[0]!.leaves).toHaveLength(2);
@@ -116,11 +116,11 @@ describe('a client that was away while a document died', () => {
 
   it('does not bring it back with its old copy, which is known, nor with edits of that', async () => {
     const { store, database, live, digests } = await grave();
-    const copy = arrival('x', 1, [digests[1]!], { was: 'alive' });
+    const copy = replicatedRevision('x', 1, [digests[1]!], { was: 'alive' });
     expect(await database.insert([copy])).toEqual([]);
     expect(partOf(database).counts()).toMatchObject({ graves: 1, quarantined: 0 });
-    const other = arrival('x', 2, [a, digests[1]!], { phone: false });
-    const edited = arrival('x', 2, [b, digests[1]!], { phone: true });
+    const other = replicatedRevision('x', 2, [a, digests[1]!], { phone: false });
+    const edited = replicatedRevision('x', 2, [b, digests[1]!], { phone: true });
     const asked = new Map([['x', [live, edited.revision]]]);
     expect(database.revisionsDifference(asked).get('x')).toEqual({
       missing: [edited.revision],
@@ -141,34 +141,34 @@ describe('a client that was away while a document died', () => {
   it('is not asked for the tombstone again, and may bring it', async () => {
     const { database, tombstone, digests } = await grave();
     expect(database.revisionsDifference(new Map([['x', [tombstone]]])).size).toBe(0);
-    expect(await database.insert([arrival('x', 2, digests, {}, true)])).toEqual([]);
+    expect(await database.insert([replicatedRevision('x', 2, digests, {}, true)])).toEqual([]);
     expect(database.read('x')).toEqual({ kind: 'missing' });
   });
 
   it('is believed when it went on from the tombstone, or deletes too', async () => {
     const { database, digests } = await grave();
-    expect(await database.insert([arrival('x', 3, [b, ...digests], { anew: true })])).toEqual([]);
-    expect(bodyValue(database, 'x')).toEqual({ anew: true });
+    expect(await database.insert([replicatedRevision('x', 3, [b, ...digests], { anew: true })])).toEqual([]);
+    expect(readBodyValue(database, 'x')).toEqual({ anew: true });
     expect(partOf(database).counts().graves).toBe(0);
     const other = await grave();
-    expect(await other.database.insert([arrival('x', 2, [b, digests[1]!], {}, true)])).toEqual([]);
+    expect(await other.database.insert([replicatedRevision('x', 2, [b, digests[1]!], {}, true)])).toEqual([]);
     expect(other.database.read('x')).toEqual({ kind: 'deleted' });
   });
 
   it('may write the document anew: that revision goes on from the tombstone wherever it comes', async () => {
     const { database, live, tombstone } = await grave();
     const other = await grave();
-    expect(await database.edit([edit('x', {}, undefined, true)])).toMatchObject([{ error: { status: 409 } }]);
-    expect(await database.edit([edit('x', {}, `1-${a}`)])).toMatchObject([{ error: { status: 409 } }]);
-    const revision = await write(database, 'x', { anew: 1 });
+    expect(await database.edit([documentEdit('x', {}, undefined, true)])).toMatchObject([{ error: { status: 409 } }]);
+    expect(await database.edit([documentEdit('x', {}, `1-${a}`)])).toMatchObject([{ error: { status: 409 } }]);
+    const revision = await writeDocument(database, 'x', { anew: 1 });
     expect(revision).toMatch(/^3-/);
     const ids = [revision, tombstone, live].map((each) => each.slice(2));
     expect(toldBy(database, 'x')).toMatchObject([{ path: { ids } }]);
     expect(await other.database.insert(toldBy(database, 'x'))).toEqual([]);
     expect(await rootOf(other.database)).toBe(await rootOf(database));
-    const again = revisionOf((await database.edit([edit('x', {}, revision, true)]))[0]);
+    const again = writtenRevisionOf((await database.edit([documentEdit('x', {}, revision, true)]))[0]);
     expect(await forget(database, 'x', again)).toEqual(['x']);
-    expect(await write(database, 'x', {}, again)).toMatch(/^5-/);
+    expect(await writeDocument(database, 'x', {}, again)).toMatch(/^5-/);
   });
 });
 
@@ -179,13 +179,13 @@ describe('a document that was written anew on its grave', () => {
     const away = await openLeaderlessDatabase();
     let last: Revision | undefined;
     for (let edits = 0; edits < 4; edits += 1) {
-      last = await write(database, 'x', { edits }, last);
+      last = await writeDocument(database, 'x', { edits }, last);
       if (edits === 2) await away.insert(toldBy(database, 'x'));
     }
-    const tombstone = revisionOf((await database.edit([edit('x', {}, last, true)]))[0]);
+    const tombstone = writtenRevisionOf((await database.edit([documentEdit('x', {}, last, true)]))[0]);
     await forget(database, 'x', tombstone);
     const graves = await gravesIn(database, 'x');
-    const revision = await write(database, 'x', { anew: true });
+    const revision = await writeDocument(database, 'x', { anew: true });
     return { database, away, graves, revision, tombstone };
   }
 
@@ -203,7 +203,7 @@ describe('a document that was written anew on its grave', () => {
 
   it('is told by a grave what it supersedes, if it came without its way back', async () => {
     const { database, away, graves, revision, tombstone } = await writtenAnew();
-    await away.insert([arrival('x', 6, [revision.slice(2), tombstone.slice(2)], { anew: true })]);
+    await away.insert([replicatedRevision('x', 6, [revision.slice(2), tombstone.slice(2)], { anew: true })]);
     expect(toldBy(away, 'x')).toHaveLength(2);
     expect(await partOf(away).bury(graves)).toBe(0);
     expect(toldBy(away, 'x')).toMatchObject([{ revision }]);
@@ -216,7 +216,7 @@ describe('quarantine', () => {
     const database = await openLeaderlessDatabase();
     const [live, tombstone] = await died(database, 'x');
     await forget(database, 'x', tombstone);
-    const old = arrival('x', 2, [b, live.slice(2)], { phone: true });
+    const old = replicatedRevision('x', 2, [b, live.slice(2)], { phone: true });
     await database.insert([old]);
     return { database, old, named: { id: 'x', revision: old.revision } };
   }
@@ -224,14 +224,14 @@ describe('quarantine', () => {
   it('lets a revision join that is accepted, and others then believe it too', async () => {
     const [here, there] = [await waiting(), await waiting()];
     const [outcome] = await partOf(here.database).acceptQuarantined([here.named]);
-    expect(revisionOf(outcome)).toMatch(/^3-/);
-    expect(bodyValue(here.database, 'x')).toEqual({ phone: true });
+    expect(writtenRevisionOf(outcome)).toMatch(/^3-/);
+    expect(readBodyValue(here.database, 'x')).toEqual({ phone: true });
     expect(partOf(here.database).counts()).toMatchObject({ graves: 0, quarantined: 0, quarantinedBytes: 0 });
     expect(here.database.read('x', { conflicts: true, deletedConflicts: true })).toMatchObject({
-      document: { revision: revisionOf(outcome) },
+      document: { revision: writtenRevisionOf(outcome) },
     });
     expect(await there.database.insert(toldBy(here.database, 'x'))).toEqual([]);
-    expect(bodyValue(there.database, 'x')).toEqual({ phone: true });
+    expect(readBodyValue(there.database, 'x')).toEqual({ phone: true });
     expect(partOf(there.database).counts()).toMatchObject({ graves: 0, quarantined: 0 });
     expect(await rootOf(there.database)).toBe(await rootOf(here.database));
     expect(await partOf(here.database).acceptQuarantined([here.named])).toMatchObject([
@@ -241,19 +241,19 @@ describe('quarantine', () => {
 
   it('accepts what is many generations behind the tombstone', async () => {
     const [here, there] = [await openLeaderlessDatabase(), await openLeaderlessDatabase()];
-    const old = arrival('x', 1, [a], { phone: true });
+    const old = replicatedRevision('x', 1, [a], { phone: true });
     for (const database of [here, there]) {
       let [, tombstone] = await died(database, 'x');
-      const again = await write(database, 'x', {}, tombstone);
-      tombstone = revisionOf((await database.edit([edit('x', {}, again, true)]))[0]);
+      const again = await writeDocument(database, 'x', {}, tombstone);
+      tombstone = writtenRevisionOf((await database.edit([documentEdit('x', {}, again, true)]))[0]);
       await forget(database, 'x', tombstone);
       await database.insert([old]);
     }
     const [outcome] = await partOf(here).acceptQuarantined([old]);
-    expect(revisionOf(outcome)).toMatch(/^5-/);
-    expect(bodyValue(here, 'x')).toEqual({ phone: true });
+    expect(writtenRevisionOf(outcome)).toMatch(/^5-/);
+    expect(readBodyValue(here, 'x')).toEqual({ phone: true });
     expect(await there.insert(toldBy(here, 'x'))).toEqual([]);
-    expect(bodyValue(there, 'x')).toEqual({ phone: true });
+    expect(readBodyValue(there, 'x')).toEqual({ phone: true });
     expect(await rootOf(there)).toBe(await rootOf(here));
   });
 
@@ -274,9 +274,9 @@ describe('quarantine', () => {
 
   it('accepts also where the document was written anew meanwhile: as a branch', async () => {
     const { database, named } = await waiting();
-    const anew = await write(database, 'x', { anew: true });
+    const anew = await writeDocument(database, 'x', { anew: true });
     const [outcome] = await partOf(database).acceptQuarantined([named]);
-    expect(revisionOf(outcome)).toBe(named.revision);
+    expect(writtenRevisionOf(outcome)).toBe(named.revision);
     expect(database.read('x', { conflicts: true })).toMatchObject({
       document: { revision: anew, conflicts: [named.revision] },
     });
@@ -294,14 +294,14 @@ describe('quarantine', () => {
     })();
     const blob = await database.storeBlob(content, 1e9);
     const attachments = [{ kind: 'stored', name: 'f', contentType: 'text/plain', blob }] as const;
-    const old = { ...arrival('x', 1, [b]), attachments };
+    const old = { ...replicatedRevision('x', 1, [b]), attachments };
     expect(await database.insert([old])).toMatchObject([{ error: { status: 403 } }]);
     now += 4_000_000;
     database.compact();
     await expect.poll(async () => (await database.info()).compactRunning).toBe(false);
     const [outcome] = await partOf(database).acceptQuarantined([old]);
     expect(database.read('x')).toMatchObject({
-      document: { revision: revisionOf(outcome), attachments: [{ name: 'f' }] },
+      document: { revision: writtenRevisionOf(outcome), attachments: [{ name: 'f' }] },
     });
   });
 });
@@ -314,7 +314,7 @@ describe('graves that another replica has', () => {
     const graves = await gravesIn(full, 'x');
     expect(await partOf(wiped).bury(graves)).toBe(0);
     expect(await rootOf(wiped)).toBe(await rootOf(full));
-    expect(await wiped.insert([arrival('x', 1, [b])])).toMatchObject([{ error: { status: 403 } }]);
+    expect(await wiped.insert([replicatedRevision('x', 1, [b])])).toMatchObject([{ error: { status: 403 } }]);
     expect(await partOf(wiped).bury(graves)).toBe(0);
     expect(partOf(wiped).counts().graves).toBe(1);
   });
@@ -322,8 +322,11 @@ describe('graves that another replica has', () => {
   it('bury what is dead here as well, and send what is alive to quarantine', async () => {
     const [full, stale] = [await openLeaderlessDatabase(), await openLeaderlessDatabase()];
     for (const id of ['alive', 'dead']) await forget(full, id, (await died(full, id))[1]);
-    await stale.insert([arrival('alive', 1, [a], { old: 1 }), arrival('alive', 2, [b, a], { old: 2 })]);
-    await stale.insert([arrival('dead', 1, [a], {}, true)]);
+    await stale.insert([
+      replicatedRevision('alive', 1, [a], { old: 1 }),
+      replicatedRevision('alive', 2, [b, a], { old: 2 }),
+    ]);
+    await stale.insert([replicatedRevision('dead', 1, [a], {}, true)]);
     const graves = [...(await gravesIn(full, 'alive')), ...(await gravesIn(full, 'dead'))];
     expect(await partOf(stale).bury(graves)).toBe(0);
     expect([stale.read('alive').kind, stale.read('dead').kind]).toEqual(['missing', 'missing']);
@@ -339,10 +342,10 @@ describe('graves that another replica has', () => {
     const [live, tombstone] = await died(full, 'x');
     await slow.insert(toldBy(full, 'x'));
     await forget(full, 'x', tombstone);
-    const old = arrival('x', 2, [b, live.slice(2)], { phone: true });
+    const old = replicatedRevision('x', 2, [b, live.slice(2)], { phone: true });
     expect(await full.insert([old])).toMatchObject([{ error: { status: 403 } }]);
     expect(await slow.insert([old])).toEqual([]);
-    expect(bodyValue(slow, 'x')).toEqual({ phone: true });
+    expect(readBodyValue(slow, 'x')).toEqual({ phone: true });
     await partOf(slow).bury(await gravesIn(full, 'x'));
     expect(slow.read('x')).toEqual({ kind: 'missing' });
     expect(partOf(slow).counts()).toMatchObject({ graves: 1, quarantined: 1 });
@@ -355,9 +358,9 @@ describe('graves that another replica has', () => {
     await ahead.insert(toldBy(full, 'x'));
     await forget(full, 'x', tombstone);
     const graves = await gravesIn(full, 'x');
-    await write(ahead, 'x', { anew: true }, tombstone);
+    await writeDocument(ahead, 'x', { anew: true }, tombstone);
     expect(await partOf(ahead).bury(graves)).toBe(0);
-    expect(bodyValue(ahead, 'x')).toEqual({ anew: true });
+    expect(readBodyValue(ahead, 'x')).toEqual({ anew: true });
     expect(live).toMatch(/^1-/);
   });
 });

@@ -6,28 +6,28 @@
  * forgotten document brings its tombstones back into the feed, and joins them.
  */
 
-import { decodeGraph, encodeGraph } from '../../document/graph/graph-codec.ts';
-import type { Digest, Revision } from '../../document/graph/revision.ts';
+import { decodeRevisionGraph, encodeRevisionGraph } from '../../document/graph/graph-codec.ts';
+import type { DigestFunction, Revision } from '../../document/graph/revision.ts';
 import type { RevisionGraph } from '../../document/graph/revision-graph.ts';
-import { tombstonesGraph } from '../../leaderless/core/graves.ts';
-import { idDigestOf } from '../../leaderless/core/hash-buckets.ts';
-import type { DatabaseKeys } from '../../store/keys.ts';
-import type { Operation, Store } from '../../store/store.ts';
+import { graphFromTombstones } from '../../leaderless/core/graves.ts';
+import { hashDocumentId } from '../../leaderless/core/hash-buckets.ts';
+import type { DatabaseKeyBuilder } from '../../store/keys.ts';
+import type { KeyValueStore, StoreOperation } from '../../store/store.ts';
 
 /** An encoded graph begins with its version, which is lower than any digit that a revision can begin with. */
 const versionMax = 0x2f;
 
 /** Earlier builds wrote only the tombstones, separated by commas. */
-export function decodeGrave(bytes: Uint8Array): RevisionGraph {
-  if (bytes[0]! <= versionMax) return decodeGraph(bytes);
+export function decodeGraveRecord(bytes: Uint8Array): RevisionGraph {
+  if (bytes[0]! <= versionMax) return decodeRevisionGraph(bytes);
   const text = Buffer.from(bytes.buffer, bytes.byteOffset, bytes.byteLength).toString('latin1');
-  return tombstonesGraph(text.split(',') as Revision[]);
+  return graphFromTombstones(text.split(',') as Revision[]);
 }
 
 interface GravesContext {
-  readonly store: Store;
-  readonly keys: DatabaseKeys;
-  readonly digest: Digest;
+  readonly store: KeyValueStore;
+  readonly keys: DatabaseKeyBuilder;
+  readonly digest: DigestFunction;
 }
 
 interface GraveChange {
@@ -36,7 +36,7 @@ interface GraveChange {
 }
 
 /** The graves of a database as one turn sees them. */
-export class TurnGraves {
+export class WriteBatchGraves {
   /** The graves that the turn has read or changed, by the digest of the id. */
   readonly changes = new Map<string, GraveChange>();
   /** The number of changes; see Turn.mutations. */
@@ -54,7 +54,7 @@ export class TurnGraves {
   idDigest(id: string): string {
     let digest = this.#idDigests.get(id);
     if (digest === undefined) {
-      digest = idDigestOf(id, this.#context.digest);
+      digest = hashDocumentId(id, this.#context.digest);
       this.#idDigests.set(id, digest);
     }
     return digest;
@@ -78,13 +78,15 @@ export class TurnGraves {
   }
 
   /** Adds the operations to the batch, and returns the number of graves after it. */
-  finish(operations: Operation[]): number {
+  finish(operations: StoreOperation[]): number {
     let count = this.#count;
     for (const [idDigest, { committed, graph }] of this.changes) {
       if (graph === committed) continue;
       count += (graph === undefined ? 0 : 1) - (committed === undefined ? 0 : 1);
       const key = this.#context.keys.grave(idDigest);
-      operations.push(graph === undefined ? { kind: 'delete', key } : { kind: 'put', key, value: encodeGraph(graph) });
+      operations.push(
+        graph === undefined ? { kind: 'delete', key } : { kind: 'put', key, value: encodeRevisionGraph(graph) },
+      );
     }
     return count;
   }
@@ -94,7 +96,7 @@ export class TurnGraves {
     if (change === undefined) {
       const { keys, store } = this.#context;
       const record = store.get(keys.grave(idDigest));
-      const committed = record === undefined ? undefined : decodeGrave(record);
+      const committed = record === undefined ? undefined : decodeGraveRecord(record);
       change = { committed, graph: committed };
       this.changes.set(idDigest, change);
     }

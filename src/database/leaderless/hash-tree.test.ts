@@ -1,29 +1,34 @@
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import {
-  arrival,
-  edit,
+  documentEdit,
   openLeaderlessDatabase,
   openTestDatabase,
-  write,
+  replicatedRevision,
+  writeDocument,
 } from '../../../test/support/memory-database.ts';
 import { failure } from '../../errors/errors.ts';
-import type { BucketEntry } from '../../leaderless/core/bucket-entries.ts';
-import { bucketOf, contributionOf, idDigestOf, Sums } from '../../leaderless/core/hash-buckets.ts';
-import { digest128 } from '../../runtime/digest.ts';
+import type { MerkleBucketEntry } from '../../leaderless/core/bucket-entries.ts';
+import {
+  documentMerkleHash,
+  hashDocumentId,
+  MerkleSumArray,
+  merkleBucketOf,
+} from '../../leaderless/core/hash-buckets.ts';
+import { sha256Digest128 } from '../../runtime/digest.ts';
 import { createMemoryStore } from '../../store/memory-store.ts';
 import type { Database } from '../database.ts';
-import type { HashTree } from './hash-tree.ts';
+import type { MerkleTree } from './hash-tree.ts';
 
 const ids = ['a', 'b', 'c', 'ü'];
 const digests = ['a', 'b', 'c', 'd'].map((digit) => digit.repeat(32));
 
 /** Makes revisions, newest first. A revision's digest depends on its ancestors, as real digests do. */
 function pathOf(choices: readonly number[]): readonly string[] {
-  return choices.map((_, place) => digest128(Buffer.from(choices.slice(place).join())));
+  return choices.map((_, place) => sha256Digest128(Buffer.from(choices.slice(place).join())));
 }
 
-function treeOf(database: Database): HashTree {
+function treeOf(database: Database): MerkleTree {
   if (database.leaderless === undefined) throw new Error('the database has no hash tree');
   return database.leaderless.tree;
 }
@@ -35,18 +40,18 @@ async function rootOf(database: Database): Promise<string> {
 
 /** The root computed from the documents alone, without the records of the hash tree. */
 async function rootFromScratch(database: Database): Promise<string> {
-  const sums = new Sums(1);
+  const sums = new MerkleSumArray(1);
   const feed = database.changes({ since: '0', style: 'all_docs' });
   for await (const { rows } of feed) {
     for (const { id, revisions } of rows) {
-      sums.add(0, contributionOf(idDigestOf(id, digest128), revisions, digest128));
+      sums.add(0, documentMerkleHash(hashDocumentId(id, sha256Digest128), revisions, sha256Digest128));
     }
   }
   return sums.hex(0);
 }
 
-async function entriesOf(database: Database, bucketIds: readonly string[]): Promise<BucketEntry[]> {
-  const buckets = new Set(bucketIds.map((id) => bucketOf(idDigestOf(id, digest128))));
+async function entriesOf(database: Database, bucketIds: readonly string[]): Promise<MerkleBucketEntry[]> {
+  const buckets = new Set(bucketIds.map((id) => merkleBucketOf(hashDocumentId(id, sha256Digest128))));
   const entries = [];
   for (const bucket of buckets) entries.push(...(await treeOf(database).entries(bucket)));
   return entries;
@@ -96,12 +101,12 @@ class History {
       case 'edit': {
         const now = database.read(one.id, { path: true });
         const base = now.kind === 'found' ? now.document.revision : undefined;
-        await database.edit([edit(one.id, { n: one.n }, base, one.deleted && base !== undefined)]);
+        await database.edit([documentEdit(one.id, { n: one.n }, base, one.deleted && base !== undefined)]);
         return;
       }
       case 'insert': {
         const path = pathOf(one.path);
-        await database.insert([arrival(one.id, path.length, path, {}, one.path.length === 3)]);
+        await database.insert([replicatedRevision(one.id, path.length, path, {}, one.path.length === 3)]);
         return;
       }
       case 'purge': {
@@ -116,7 +121,7 @@ class History {
         return;
       case 'refused': {
         this.#isRefusing = true;
-        await expect(database.edit([edit('refused', {})])).rejects.toMatchObject({ status: 507 });
+        await expect(database.edit([documentEdit('refused', {})])).rejects.toMatchObject({ status: 507 });
         this.#isRefusing = false;
         return;
       }
@@ -151,7 +156,7 @@ describe('the hash tree of a leaderless database', () => {
       fc.asyncProperty(fc.array(revision, { maxLength: 10 }), fc.infiniteStream(fc.nat()), async (all, order) => {
         const arrivals = all.map((one) => {
           const path = pathOf(one.path);
-          return arrival(one.id, path.length, path);
+          return replicatedRevision(one.id, path.length, path);
         });
         const shuffled = arrivals
           .map((value) => ({ value, place: order.next().value as number }))
@@ -168,10 +173,10 @@ describe('the hash tree of a leaderless database', () => {
 
   it('leads from the root to the one bucket that differs', async () => {
     const [left, right] = [await openLeaderlessDatabase(), await openLeaderlessDatabase()];
-    const same = Array.from({ length: 50 }, (_, n) => arrival(`doc-${n}`, 1, [digests[0]!]));
+    const same = Array.from({ length: 50 }, (_, n) => replicatedRevision(`doc-${n}`, 1, [digests[0]!]));
     await left.insert(same);
     await right.insert(same);
-    await right.insert([arrival('doc-7', 2, [digests[1]!, digests[0]!])]);
+    await right.insert([replicatedRevision('doc-7', 2, [digests[1]!, digests[0]!])]);
     let [index] = [0];
     for (let level = 1; level <= 4; level++) {
       const children = Array.from({ length: 16 }, (_, child) => index * 16 + child);
@@ -181,7 +186,7 @@ describe('the hash tree of a leaderless database', () => {
       expect(differing).toHaveLength(1);
       index = differing[0]!;
     }
-    expect(index).toBe(bucketOf(idDigestOf('doc-7', digest128)));
+    expect(index).toBe(merkleBucketOf(hashDocumentId('doc-7', sha256Digest128)));
     expect(await treeOf(right).entries(index)).toEqual([
       { kind: 'document', id: 'doc-7', leaves: [`2-${digests[1]}`] },
     ]);
@@ -212,14 +217,14 @@ describe('the hash tree of a leaderless database', () => {
         records += entries.filter(({ key }) => key[5] === kind).length;
       return records;
     };
-    const turns = 4_096;
-    for (let n = 0; n < turns; n++) await write(database, `doc-${n}`, { n });
-    expect([await recordsOf(0x6a), await recordsOf(0x74)]).toEqual([turns, 0]);
+    const batches = 4_096;
+    for (let n = 0; n < batches; n++) await writeDocument(database, `doc-${n}`, { n });
+    expect([await recordsOf(0x6a), await recordsOf(0x74)]).toEqual([batches, 0]);
     for (const deltas of [1, 2, 3]) {
       store = store.crash();
       database = await openLeaderlessDatabase({ store });
       expect(await rootOf(database)).toBe(await rootFromScratch(database));
-      await write(database, `later-${deltas}`, {});
+      await writeDocument(database, `later-${deltas}`, {});
       expect(await rootOf(database)).toBe(await rootFromScratch(database));
       expect(await recordsOf(0x6a)).toBe(deltas);
       expect(await recordsOf(0x74)).toBeGreaterThan(200);
@@ -229,7 +234,7 @@ describe('the hash tree of a leaderless database', () => {
   it('is not kept by a database that is not leaderless', async () => {
     const store = createMemoryStore();
     const database = await openTestDatabase(store);
-    await write(database, 'x', {});
+    await writeDocument(database, 'x', {});
     expect(database.leaderless).toBeUndefined();
     let keys = 0;
     for await (const entries of store.scan({ from: Uint8Array.of(0x44), to: Uint8Array.of(0x45) }))

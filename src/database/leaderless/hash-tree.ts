@@ -12,76 +12,79 @@
  * The levels above are computed from the sums when they are compared. bucket-ids.ts lists the documents of a bucket.
  */
 
-import type { Digest, Revision } from '../../document/graph/revision.ts';
-import { treeLeaves } from '../../document/graph/tree-projection.ts';
+import type { DigestFunction, Revision } from '../../document/graph/revision.ts';
+import { revisionTreeLeavesOf } from '../../document/graph/tree-projection.ts';
 import { failure } from '../../errors/errors.ts';
-import type { BucketEntry } from '../../leaderless/core/bucket-entries.ts';
-import { BucketSums } from '../../leaderless/core/bucket-sums.ts';
-import { graveOf } from '../../leaderless/core/graves.ts';
+import type { MerkleBucketEntry } from '../../leaderless/core/bucket-entries.ts';
+import { MerkleBucketSums } from '../../leaderless/core/bucket-sums.ts';
+import { createDocumentGrave } from '../../leaderless/core/graves.ts';
 import {
-  bucketCount,
-  bucketOf,
-  contributionOf,
-  fanOut,
-  idDigestOf,
-  Sums,
-  sumBytes,
+  documentMerkleHash,
+  hashDocumentId,
+  MerkleSumArray,
+  merkleBucketCount,
+  merkleBucketOf,
+  merkleSumBytes,
+  merkleTreeFanOut,
 } from '../../leaderless/core/hash-buckets.ts';
-import { unlessLost } from '../../store/changed-on-disk.ts';
-import type { DatabaseKeys } from '../../store/keys.ts';
-import { graveIdDigestOf, keyKinds, numberOf } from '../../store/keys.ts';
-import type { Operation, Store } from '../../store/store.ts';
-import { decodeHead } from '../storage/records.ts';
+import { readUnlessDamaged } from '../../store/changed-on-disk.ts';
+import type { DatabaseKeyBuilder } from '../../store/keys.ts';
+import { databaseKeyKinds, idDigestOfGraveKey, trailingNumberOfKey } from '../../store/keys.ts';
+import type { KeyValueStore, StoreOperation } from '../../store/store.ts';
+import { decodeDocumentHead } from '../storage/records.ts';
 import {
-  BucketIds,
-  type EncodedIds,
-  encodedIds,
-  encodePlacedIds,
-  gather,
-  type PlacedId,
-  waitingMax,
+  type BucketedDocumentId,
+  type EncodedBucketedIds,
+  encodeBucketedIds,
+  MerkleBucketIdIndex,
+  pendingBucketedIdsMax,
+  sliceEncodedBucketedIds,
+  writeBucketIdRecords,
 } from './bucket-ids.ts';
-import { decodeGrave } from './graves.ts';
+import { decodeGraveRecord } from './graves.ts';
 
-export interface HashTreeContext {
-  readonly store: Store;
-  readonly keys: DatabaseKeys;
-  readonly digest: Digest;
+export interface MerkleTreeContext {
+  readonly store: KeyValueStore;
+  readonly keys: DatabaseKeyBuilder;
+  readonly digest: DigestFunction;
 }
 
 /** The number of buckets in one part. */
 const partBuckets = 256;
-const deltaEntryBytes = 2 + sumBytes;
+const deltaEntryBytes = 2 + merkleSumBytes;
 /** The bytes before the sums of a delta, which hold their number. */
 const countBytes = 4;
 /** After this many deltas they are folded, because opening reads them all. */
 const deltasMax = 4_096;
 /** The initial room for changed sums, which is enough for most turns. */
-const placesFirst = 32;
+const initialSlots = 32;
 /** Up to this many deltas are read faster by their keys than by a scan. */
 const fewDeltasMax = 64;
 /** Holds a sum on its way between a record and a tree. */
-const oneSum = new Sums(1);
-const noSums = new Sums(0);
-const noIds: EncodedIds = { bytes: new Uint8Array(0), count: 0 };
+const oneSum = new MerkleSumArray(1);
+const noSums = new MerkleSumArray(0);
+const noIds: EncodedBucketedIds = { bytes: new Uint8Array(0), count: 0 };
 
 /** A set of parts, with one bit for each. */
 type Parts = bigint;
-const partBits: readonly Parts[] = Array.from({ length: bucketCount / partBuckets }, (_, part) => 1n << BigInt(part));
+const partBits: readonly Parts[] = Array.from(
+  { length: merkleBucketCount / partBuckets },
+  (_, part) => 1n << BigInt(part),
+);
 
-export class HashTree {
-  readonly #context: HashTreeContext;
-  readonly #sums: BucketSums;
+export class MerkleTree {
+  readonly #context: MerkleTreeContext;
+  readonly #sums: MerkleBucketSums;
   #stale: Parts;
-  readonly #ids: BucketIds;
+  readonly #ids: MerkleBucketIdIndex;
   #earlierDeltas: readonly Uint8Array[];
 
-  /** Use {@link openHashTree}. */
-  constructor(context: HashTreeContext, { earlierDeltas, ids, stale, sums }: OpenedSums) {
+  /** Use {@link openMerkleTree}. */
+  constructor(context: MerkleTreeContext, { earlierDeltas, ids, stale, sums }: OpenedSums) {
     this.#context = context;
     this.#sums = sums;
     this.#stale = stale;
-    this.#ids = new BucketIds(context, ids);
+    this.#ids = new MerkleBucketIdIndex(context, ids);
     this.#earlierDeltas = earlierDeltas;
   }
 
@@ -91,23 +94,23 @@ export class HashTree {
    */
   sums(level: number, indexes: readonly number[]): string[] {
     const known = level >= 0 && level <= 4 && Number.isInteger(level);
-    const isNode = (index: number) => Number.isInteger(index) && index >= 0 && index < fanOut ** level;
+    const isNode = (index: number) => Number.isInteger(index) && index >= 0 && index < merkleTreeFanOut ** level;
     if (!known || !indexes.every(isNode)) throw failure('bad_request', 'The Merkle tree has no such node.');
     return indexes.map((index) => this.#sums.hex(level, index));
   }
 
   /** The entries of a bucket now: documents in the order of their ids, then graves in the order of their digests. */
-  async entries(bucket: number): Promise<BucketEntry[]> {
+  async entries(bucket: number): Promise<MerkleBucketEntry[]> {
     const { keys, store } = this.#context;
-    const entries: BucketEntry[] = [];
+    const entries: MerkleBucketEntry[] = [];
     for (const id of await this.#ids.of(bucket)) {
       // A document that the disk lost has no entry until a copy replaces it.
-      const head = unlessLost(() => store.get(keys.ofText(keyKinds.head, id)));
+      const head = readUnlessDamaged(() => store.get(keys.ofText(databaseKeyKinds.head, id)));
       if (head !== undefined) entries.push({ kind: 'document', id, leaves: this.#treeLeavesOf(id, head) });
     }
     for await (const part of store.scan(keys.gravesOf(bucket))) {
       for (const { key, value } of part)
-        entries.push({ kind: 'grave', ...graveOf(graveIdDigestOf(key), decodeGrave(value)) });
+        entries.push({ kind: 'grave', ...createDocumentGrave(idDigestOfGraveKey(key), decodeGraveRecord(value)) });
     }
     return entries;
   }
@@ -115,26 +118,26 @@ export class HashTree {
   /** The id of a document of this replica, found by its digest. */
   async idOf(idDigest: string): Promise<string | undefined> {
     const { digest, keys, store } = this.#context;
-    const ids = await this.#ids.of(bucketOf(idDigest));
-    const id = ids.find((each) => idDigestOf(each, digest) === idDigest);
-    return id === undefined || unlessLost(() => store.get(keys.ofText(keyKinds.head, id))) === undefined
+    const ids = await this.#ids.of(merkleBucketOf(idDigest));
+    const id = ids.find((each) => hashDocumentId(each, digest) === idDigest);
+    return id === undefined || readUnlessDamaged(() => store.get(keys.ofText(databaseKeyKinds.head, id))) === undefined
       ? undefined
       : id;
   }
 
   /** Includes derived tombstones. They tell a replica that lacks a merge which branches it ended. */
   #treeLeavesOf(id: string, record: Uint8Array): readonly Revision[] {
-    const { graph } = decodeHead(id, record);
-    return treeLeaves(graph, this.#context.digest).map((leaf) => leaf.revision);
+    const { graph } = decodeDocumentHead(id, record);
+    return revisionTreeLeavesOf(graph, this.#context.digest).map((leaf) => leaf.revision);
   }
 
   /** The committed sums, for a turn. */
-  get committed(): Pick<BucketSums, 'copyTo'> {
+  get committed(): Pick<MerkleBucketSums, 'copyTo'> {
     return this.#sums;
   }
 
   /** A copy that stays unchanged while writes go on. */
-  copyOfSums(): Sums {
+  copyOfSums(): MerkleSumArray {
     return this.#sums.all();
   }
 
@@ -144,7 +147,7 @@ export class HashTree {
   }
 
   /** The ids in the deltas, for a turn. */
-  get ids(): Pick<BucketIds, 'waiting' | 'waitingCount'> {
+  get ids(): Pick<MerkleBucketIdIndex, 'waiting' | 'waitingCount'> {
     return this.#ids;
   }
 
@@ -154,15 +157,15 @@ export class HashTree {
   }
 
   /** Takes over the changes of a turn that is durable now. */
-  adopt({ areIdsGathered, came, isFolded, places, sums }: SumsChange): void {
-    if (places.size === 0) return;
-    this.#ids.adopt(came, areIdsGathered);
+  adopt({ areIdsFlushed, addedIds, isFolded, slots, sums }: MerkleTreeChange): void {
+    if (slots.size === 0) return;
+    this.#ids.adopt(addedIds, areIdsFlushed);
     if (isFolded) {
       this.#stale = 0n;
       this.#earlierDeltas = [];
     }
-    for (const [bucket, place] of places) {
-      this.#sums.set(bucket, sums, place);
+    for (const [bucket, slot] of slots) {
+      this.#sums.set(bucket, sums, slot);
       if (!isFolded) this.#stale |= partOf(bucket);
     }
   }
@@ -172,52 +175,55 @@ export class HashTree {
  * Reads the sums, but no documents.
  * @param deltas what the counters of the database say; undefined: nothing was ever written
  */
-export async function openHashTree(context: HashTreeContext, deltas: Deltas | undefined): Promise<HashTree> {
+export async function openMerkleTree(
+  context: MerkleTreeContext,
+  deltas: MerkleDeltaRange | undefined,
+): Promise<MerkleTree> {
   const opened = new OpenedSums();
   const few = deltas === undefined ? [] : fewDeltas(context, deltas);
   if (few === undefined) await opened.scan(context);
   else for (const delta of few) opened.readDelta(delta);
-  return new HashTree(context, opened);
+  return new MerkleTree(context, opened);
 }
 
 /**
  * The deltas of a small tree that was never folded, which are all of its records. Reading them by their keys costs a fraction of
  * three scans. Undefined for any other tree.
  */
-function fewDeltas({ keys, store }: HashTreeContext, { first, next }: Deltas): Uint8Array[] | undefined {
+function fewDeltas({ keys, store }: MerkleTreeContext, { first, next }: MerkleDeltaRange): Uint8Array[] | undefined {
   if (first !== 0 || next > fewDeltasMax) return undefined;
   const found = Array.from({ length: next }, (_, number) =>
-    unlessLost(() => store.get(keys.ofNumber(keyKinds.hashDelta, number))),
+    readUnlessDamaged(() => store.get(keys.ofNumber(databaseKeyKinds.merkleDelta, number))),
   );
   return found.every((delta) => delta !== undefined) ? found : undefined;
 }
 
 /** The records of a tree, as far as they were read. */
 class OpenedSums {
-  readonly sums = new BucketSums();
+  readonly sums = new MerkleBucketSums();
   /** Parts that differ from their records on disk. */
   stale: Parts = 0n;
   /** The ids in the deltas. */
-  readonly ids: EncodedIds[] = [];
+  readonly ids: EncodedBucketedIds[] = [];
   /** Keys of deltas of earlier builds. */
   readonly earlierDeltas: Uint8Array[] = [];
 
-  async scan({ keys, store }: HashTreeContext): Promise<void> {
+  async scan({ keys, store }: MerkleTreeContext): Promise<void> {
     // Sums that the disk lost are computed again right after opening: see mending.ts.
     const onLost = () => {};
-    for await (const entries of store.scan(keys.range(keyKinds.hashPart), { onLost })) {
+    for await (const entries of store.scan(keys.range(databaseKeyKinds.merklePart), { onLost })) {
       for (const { key, value } of entries) {
-        const first = numberOf(key) * partBuckets;
-        for (let index = 0; index < partBuckets; index++) this.#readSum(first + index, value, index * sumBytes);
+        const first = trailingNumberOfKey(key) * partBuckets;
+        for (let index = 0; index < partBuckets; index++) this.#readSum(first + index, value, index * merkleSumBytes);
       }
     }
-    for await (const entries of store.scan(keys.range(keyKinds.earlierHashDelta), { onLost })) {
+    for await (const entries of store.scan(keys.range(databaseKeyKinds.legacyMerkleDelta), { onLost })) {
       for (const { key, value } of entries) {
         this.earlierDeltas.push(key);
         this.#readChanged(value, 0, value.length);
       }
     }
-    for await (const entries of store.scan(keys.range(keyKinds.hashDelta), { onLost })) {
+    for await (const entries of store.scan(keys.range(databaseKeyKinds.merkleDelta), { onLost })) {
       for (const { value } of entries) this.readDelta(value);
     }
   }
@@ -226,7 +232,7 @@ class OpenedSums {
     const count = new DataView(delta.buffer, delta.byteOffset).getUint32(0);
     const idsStart = countBytes + count * deltaEntryBytes;
     this.#readChanged(delta, countBytes, idsStart);
-    this.ids.push(encodedIds(delta, idsStart));
+    this.ids.push(sliceEncodedBucketedIds(delta, idsStart));
   }
 
   #readChanged(delta: Uint8Array, start: number, end: number): void {
@@ -244,35 +250,35 @@ class OpenedSums {
 }
 
 /** The changes of a turn to the sums. */
-export interface SumsChange {
+export interface MerkleTreeChange {
   /** Bucket → the index of its new sum in `sums`. */
-  readonly places: ReadonlyMap<number, number>;
-  readonly sums: Sums;
+  readonly slots: ReadonlyMap<number, number>;
+  readonly sums: MerkleSumArray;
   /** Whether all parts are equal to their records now. */
   readonly isFolded: boolean;
   /** The ids of documents that are new. */
-  readonly came: EncodedIds;
+  readonly addedIds: EncodedBucketedIds;
   /** Whether no id is left in a delta now. */
-  readonly areIdsGathered: boolean;
+  readonly areIdsFlushed: boolean;
 }
 
 /** The numbers of the deltas that are not folded: from `first` up to, but not including, `next`. */
-export interface Deltas {
+export interface MerkleDeltaRange {
   readonly first: number;
   readonly next: number;
 }
 
 /** The sums that one turn changes. */
-export class TurnSums {
-  readonly #tree: HashTree;
-  readonly #digest: Digest;
-  readonly #places = new Map<number, number>();
-  readonly #came: PlacedId[] = [];
+export class MerkleTreeBatchUpdate {
+  readonly #tree: MerkleTree;
+  readonly #digest: DigestFunction;
+  readonly #slots = new Map<number, number>();
+  readonly #addedIds: BucketedDocumentId[] = [];
   /** Allocated on first use, because most turns only find out what a write would do. */
   #sums = noSums;
-  #room = 0;
+  #capacity = 0;
 
-  constructor(tree: HashTree, digest: Digest) {
+  constructor(tree: MerkleTree, digest: DigestFunction) {
     this.#tree = tree;
     this.#digest = digest;
   }
@@ -283,108 +289,108 @@ export class TurnSums {
    */
   replace(idDigest: string, before: readonly Revision[] | undefined, now: readonly Revision[] | undefined): void {
     if (before === undefined && now === undefined) return;
-    const place = this.#placeOf(bucketOf(idDigest));
-    if (before !== undefined) this.#sums.subtract(place, contributionOf(idDigest, before, this.#digest));
-    if (now !== undefined) this.#sums.add(place, contributionOf(idDigest, now, this.#digest));
+    const slot = this.#slotOf(merkleBucketOf(idDigest));
+    if (before !== undefined) this.#sums.subtract(slot, documentMerkleHash(idDigest, before, this.#digest));
+    if (now !== undefined) this.#sums.add(slot, documentMerkleHash(idDigest, now, this.#digest));
   }
 
   /** Records the id of a new document. Its leaves go to {@link replace}. */
-  come(idDigest: string, id: string): void {
-    this.#came.push({ bucket: bucketOf(idDigest), id });
+  addNewId(idDigest: string, id: string): void {
+    this.#addedIds.push({ bucket: merkleBucketOf(idDigest), id });
   }
 
   /** Records an id that may be missing in the index. A repeated id does no harm. */
-  nameAgain(idDigest: string, id: string): void {
-    this.#placeOf(bucketOf(idDigest));
-    this.come(idDigest, id);
+  reindexId(idDigest: string, id: string): void {
+    this.#slotOf(merkleBucketOf(idDigest));
+    this.addNewId(idDigest, id);
   }
 
   /** Adds 32 hex digits to a wrong sum. The sum is written even when the digits are zeros. */
   correct(bucket: number, by: string): void {
-    const place = this.#placeOf(bucket);
-    this.#sums.add(place, by);
+    const slot = this.#slotOf(bucket);
+    this.#sums.add(slot, by);
   }
 
   /**
-   * Adds the operations to the batch. Returns the change for {@link HashTree.adopt}, which needs it once the batch is
+   * Adds the operations to the batch. Returns the change for {@link MerkleTree.adopt}, which needs it once the batch is
    * durable.
    */
   finish(
-    keys: DatabaseKeys,
-    { first, next }: Deltas,
-    operations: Operation[],
-  ): { readonly change: SumsChange; readonly deltas: Deltas } {
-    const [places, sums, count] = [this.#places, this.#sums, this.#came.length];
-    if (places.size === 0) {
-      const change = { places, sums, isFolded: false, came: noIds, areIdsGathered: false };
+    keys: DatabaseKeyBuilder,
+    { first, next }: MerkleDeltaRange,
+    operations: StoreOperation[],
+  ): { readonly change: MerkleTreeChange; readonly deltas: MerkleDeltaRange } {
+    const [slots, sums, count] = [this.#slots, this.#sums, this.#addedIds.length];
+    if (slots.size === 0) {
+      const change = { slots, sums, isFolded: false, addedIds: noIds, areIdsFlushed: false };
       return { change, deltas: { first, next } };
     }
-    const sumsBytes = countBytes + places.size * deltaEntryBytes;
-    const delta = encodePlacedIds(this.#came, sumsBytes);
-    const came = { bytes: delta.subarray(sumsBytes), count };
-    const key = keys.ofNumber(keyKinds.hashDelta, next);
+    const sumsBytes = countBytes + slots.size * deltaEntryBytes;
+    const delta = encodeBucketedIds(this.#addedIds, sumsBytes);
+    const addedIds = { bytes: delta.subarray(sumsBytes), count };
+    const key = keys.ofNumber(databaseKeyKinds.merkleDelta, next);
     const { waitingCount } = this.#tree.ids;
-    const areIdsGathered = waitingCount + count > waitingMax;
-    if (next - first < deltasMax && !areIdsGathered) {
+    const areIdsFlushed = waitingCount + count > pendingBucketedIdsMax;
+    if (next - first < deltasMax && !areIdsFlushed) {
       this.#writeSums(delta);
       operations.push({ kind: 'put', key, value: delta });
-      const change = { places, sums, isFolded: false, came, areIdsGathered };
+      const change = { slots, sums, isFolded: false, addedIds, areIdsFlushed };
       return { change, deltas: { first, next: next + 1 } };
     }
     this.#fold(keys, operations);
     for (let number = first; number < next; number++) {
-      operations.push({ kind: 'delete', key: keys.ofNumber(keyKinds.hashDelta, number) });
+      operations.push({ kind: 'delete', key: keys.ofNumber(databaseKeyKinds.merkleDelta, number) });
     }
-    for (const earlier of this.#tree.earlierDeltas) operations.push({ kind: 'delete', key: earlier });
-    const ids = [this.#tree.ids.waiting, came];
-    if (areIdsGathered) gather(ids, { keys, number: next }, operations);
+    for (const legacyKey of this.#tree.earlierDeltas) operations.push({ kind: 'delete', key: legacyKey });
+    const ids = [this.#tree.ids.waiting, addedIds];
+    if (areIdsFlushed) writeBucketIdRecords(ids, { keys, number: next }, operations);
     else {
       const none = new Uint8Array(countBytes);
       operations.push({ kind: 'put', key, value: Buffer.concat([none, ...ids.map(({ bytes }) => bytes)]) });
     }
     const deltas = { first: next, next: next + 1 };
-    return { change: { places, sums, isFolded: true, came, areIdsGathered }, deltas };
+    return { change: { slots, sums, isFolded: true, addedIds, areIdsFlushed }, deltas };
   }
 
-  #placeOf(bucket: number): number {
-    const known = this.#places.get(bucket);
+  #slotOf(bucket: number): number {
+    const known = this.#slots.get(bucket);
     if (known !== undefined) return known;
-    const place = this.#places.size;
-    if (place === this.#room) {
-      this.#room = Math.max(placesFirst, this.#room * 4);
-      this.#sums = this.#sums.grownTo(this.#room);
+    const slot = this.#slots.size;
+    if (slot === this.#capacity) {
+      this.#capacity = Math.max(initialSlots, this.#capacity * 4);
+      this.#sums = this.#sums.grownTo(this.#capacity);
     }
-    this.#tree.committed.copyTo(this.#sums, place, bucket);
-    this.#places.set(bucket, place);
-    return place;
+    this.#tree.committed.copyTo(this.#sums, slot, bucket);
+    this.#slots.set(bucket, slot);
+    return slot;
   }
 
   /** Writes a delta: u32 number of sums · u16 bucket · sum, for each bucket · ids */
   #writeSums(delta: Buffer): void {
-    delta.writeUInt32BE(this.#places.size);
+    delta.writeUInt32BE(this.#slots.size);
     let at = countBytes;
-    for (const [bucket, place] of this.#places) {
+    for (const [bucket, slot] of this.#slots) {
       delta[at] = bucket >>> 8;
       delta[at + 1] = bucket;
-      this.#sums.write(place, delta, at + 2);
+      this.#sums.write(slot, delta, at + 2);
       at += deltaEntryBytes;
     }
   }
 
-  #fold(keys: DatabaseKeys, operations: Operation[]): void {
+  #fold(keys: DatabaseKeyBuilder, operations: StoreOperation[]): void {
     let parts = this.#tree.stale;
-    for (const bucket of this.#places.keys()) parts |= partOf(bucket);
+    for (const bucket of this.#slots.keys()) parts |= partOf(bucket);
     for (const [part, bit] of partBits.entries()) {
       if ((parts & bit) === 0n) continue;
-      const value = new Uint8Array(partBuckets * sumBytes);
+      const value = new Uint8Array(partBuckets * merkleSumBytes);
       for (let index = 0; index < partBuckets; index++) {
         const bucket = part * partBuckets + index;
-        const place = this.#places.get(bucket);
-        if (place === undefined) this.#tree.committed.copyTo(oneSum, 0, bucket);
-        else oneSum.copy(0, this.#sums, place);
-        oneSum.write(0, value, index * sumBytes);
+        const slot = this.#slots.get(bucket);
+        if (slot === undefined) this.#tree.committed.copyTo(oneSum, 0, bucket);
+        else oneSum.copy(0, this.#sums, slot);
+        oneSum.write(0, value, index * merkleSumBytes);
       }
-      operations.push({ kind: 'put', key: keys.ofNumber(keyKinds.hashPart, part), value });
+      operations.push({ kind: 'put', key: keys.ofNumber(databaseKeyKinds.merklePart, part), value });
     }
   }
 }

@@ -3,25 +3,25 @@
  * it becomes durable in the turn's batch.
  */
 
-import type { Digest, Revision } from '../../document/graph/revision.ts';
+import type { DigestFunction, Revision } from '../../document/graph/revision.ts';
 import type { RevisionGraph } from '../../document/graph/revision-graph.ts';
 import {
-  beforeAllStamps,
-  compareStampTimes,
-  laterStampTime,
-  nextStampTime,
-  type Stamp,
-  type StampTime,
+  compareHlcTimes,
+  earliestHlcTime,
+  type HlcStamp,
+  type HlcTime,
+  laterHlcTime,
+  nextHlcTime,
 } from '../../document/stamp.ts';
 import type { LeaderlessSettings } from '../../leaderless/core/leaderless-settings.ts';
-import type { DatabaseKeys } from '../../store/keys.ts';
-import type { Operation, Store } from '../../store/store.ts';
-import type { LeaderlessCorrection } from '../repair/recount.ts';
-import type { Head } from '../storage/records.ts';
-import type { Counters } from '../writing/turn.ts';
-import { TurnGraves } from './graves.ts';
-import { type Deltas, type HashTree, type SumsChange, TurnSums } from './hash-tree.ts';
-import { TurnQuarantine } from './quarantine.ts';
+import type { DatabaseKeyBuilder } from '../../store/keys.ts';
+import type { KeyValueStore, StoreOperation } from '../../store/store.ts';
+import type { LeaderlessCounterCorrection } from '../repair/recount.ts';
+import type { DocumentHead } from '../storage/records.ts';
+import type { DatabaseCounters } from '../writing/turn.ts';
+import { WriteBatchGraves } from './graves.ts';
+import { type MerkleDeltaRange, type MerkleTree, MerkleTreeBatchUpdate, type MerkleTreeChange } from './hash-tree.ts';
+import { WriteBatchQuarantine } from './quarantine.ts';
 
 /** Counters of databases that are leaderless, or once were. */
 export interface LeaderlessCounters {
@@ -29,9 +29,9 @@ export interface LeaderlessCounters {
    * The time of the highest stamp made or seen here. New stamps are above it, even when the clock goes back or the node
    * restarts.
    */
-  readonly seen: StampTime;
+  readonly seen: HlcTime;
   /** The deltas of the hash tree. */
-  readonly deltas: Deltas;
+  readonly deltas: MerkleDeltaRange;
   /**
    * The number of documents that were removed since the last compaction. The hash tree's index may still name them.
    * Absent: none.
@@ -45,8 +45,8 @@ export interface LeaderlessCounters {
   readonly isTreeStale?: true | undefined;
 }
 
-const NO_COUNTS: LeaderlessCounters = {
-  seen: beforeAllStamps,
+const emptyCounters: LeaderlessCounters = {
+  seen: earliestHlcTime,
   deltas: { first: 0, next: 0 },
   graves: 0,
   quarantined: 0,
@@ -54,19 +54,19 @@ const NO_COUNTS: LeaderlessCounters = {
 };
 
 /** The counters with which a replica goes on whose database may have had another strategy before. */
-export function countersAfterSwitch(counters: Counters, isLeaderless: boolean): Counters {
-  const { lastSequence, leaderless, seen = beforeAllStamps } = counters;
-  if (!isLeaderless) return leaderless ? { ...counters, seen: laterStampTime(seen, leaderless.seen) } : counters;
+export function countersAfterStrategySwitch(counters: DatabaseCounters, isLeaderless: boolean): DatabaseCounters {
+  const { lastSequence, leaderless, seen = earliestHlcTime } = counters;
+  if (!isLeaderless) return leaderless ? { ...counters, seen: laterHlcTime(seen, leaderless.seen) } : counters;
   if (lastSequence === 0) return counters;
-  const own: LeaderlessCounters = leaderless ?? { ...NO_COUNTS, isTreeStale: true };
-  return { ...counters, leaderless: { ...own, seen: laterStampTime(own.seen, seen) } };
+  const own: LeaderlessCounters = leaderless ?? { ...emptyCounters, isTreeStale: true };
+  return { ...counters, leaderless: { ...own, seen: laterHlcTime(own.seen, seen) } };
 }
 
-export interface LeaderlessTurnContext {
-  readonly store: Store;
-  readonly keys: DatabaseKeys;
-  readonly digest: Digest;
-  readonly tree: HashTree;
+export interface LeaderlessBatchContext {
+  readonly store: KeyValueStore;
+  readonly keys: DatabaseKeyBuilder;
+  readonly digest: DigestFunction;
+  readonly tree: MerkleTree;
   /** The name of this node, for the stamps that it makes. */
   readonly node: string;
   readonly nowMs: () => number;
@@ -74,41 +74,41 @@ export interface LeaderlessTurnContext {
   readonly resolver: () => LeaderlessSettings['resolver'];
 }
 
-export interface LeaderlessResult {
+export interface LeaderlessBatchResult {
   readonly counters: LeaderlessCounters;
-  /** The changes for {@link HashTree.adopt}. */
-  readonly sums: SumsChange;
+  /** The changes for {@link MerkleTree.adopt}. */
+  readonly sums: MerkleTreeChange;
   /** Whether the clock or the number of strays has changed. The turn must then be stored even if nothing else changes. */
-  readonly isNews: boolean;
+  readonly mustBeStored: boolean;
 }
 
-export class LeaderlessTurn {
+export class LeaderlessWriteBatch {
   /** Ids of documents whose siblings were too much for this turn. */
   readonly putOff = new Set<string>();
-  readonly graves: TurnGraves;
-  readonly #context: LeaderlessTurnContext;
+  readonly graves: WriteBatchGraves;
+  readonly #context: LeaderlessBatchContext;
   readonly #counters: LeaderlessCounters;
-  readonly #sums: TurnSums;
+  readonly #sums: MerkleTreeBatchUpdate;
   /** Digests of ids whose new leaves are already in the sums. */
   readonly #accounted = new Set<string>();
   /** Ids of documents whose siblings are settled later; undefined when they are settled at once. */
-  #unsettled: Set<string> | undefined;
-  #seen: StampTime;
+  #unresolved: Set<string> | undefined;
+  #seen: HlcTime;
   #strays: number;
-  #quarantine: TurnQuarantine | undefined;
+  #quarantine: WriteBatchQuarantine | undefined;
   #nowMs: number | undefined;
   #mutations = 0;
   #gravesMissed = 0;
   #isTreeStale: true | undefined;
 
-  constructor(context: LeaderlessTurnContext, counters: LeaderlessCounters = NO_COUNTS) {
+  constructor(context: LeaderlessBatchContext, counters: LeaderlessCounters = emptyCounters) {
     this.#context = context;
     this.#counters = counters;
     this.#strays = counters.strays ?? 0;
     this.#seen = counters.seen;
     this.#isTreeStale = counters.isTreeStale;
-    this.graves = new TurnGraves(context, counters.graves);
-    this.#sums = new TurnSums(context.tree, context.digest);
+    this.graves = new WriteBatchGraves(context, counters.graves);
+    this.#sums = new MerkleTreeBatchUpdate(context.tree, context.digest);
   }
 
   /** The present rule for siblings. */
@@ -117,27 +117,27 @@ export class LeaderlessTurn {
   }
 
   /** Runs work without settling siblings. Returns the ids of the documents that have to be settled afterwards. */
-  withSiblingsLeft<Result>(work: () => Result): {
+  withResolutionDeferred<Result>(work: () => Result): {
     readonly result: Result;
-    readonly unsettled: ReadonlySet<string>;
+    readonly unresolved: ReadonlySet<string>;
   } {
-    const unsettled = new Set<string>();
-    this.#unsettled = unsettled;
+    const unresolved = new Set<string>();
+    this.#unresolved = unresolved;
     try {
-      return { result: work(), unsettled };
+      return { result: work(), unresolved };
     } finally {
-      this.#unsettled = undefined;
+      this.#unresolved = undefined;
     }
   }
 
   /** Whether the siblings of a document are settled later. If so, its id is recorded. */
-  leavesSiblings(id: string): boolean {
-    this.#unsettled?.add(id);
-    return this.#unsettled !== undefined;
+  defersResolution(id: string): boolean {
+    this.#unresolved?.add(id);
+    return this.#unresolved !== undefined;
   }
 
-  get quarantine(): TurnQuarantine {
-    this.#quarantine ??= new TurnQuarantine(this.#context, this.#counters);
+  get quarantine(): WriteBatchQuarantine {
+    this.#quarantine ??= new WriteBatchQuarantine(this.#context, this.#counters);
     return this.#quarantine;
   }
 
@@ -153,30 +153,30 @@ export class LeaderlessTurn {
   }
 
   /** A stamp above all that were made or seen here. */
-  newStamp(): Stamp {
-    this.#seen = nextStampTime(this.#seen, this.nowMs());
+  newStamp(): HlcStamp {
+    this.#seen = nextHlcTime(this.#seen, this.nowMs());
     const { counter, ms } = this.#seen;
     return { ms, counter, node: this.#context.node };
   }
 
-  see(stamp: Stamp): void {
-    this.#seen = laterStampTime(this.#seen, stamp);
+  see(stamp: HlcStamp): void {
+    this.#seen = laterHlcTime(this.#seen, stamp);
   }
 
   /** Updates sums and counters for a document that changed, came or went. Must be called before the turn ends. */
-  replaced(id: string, before: Head | undefined, now: Head | undefined): void {
+  replaced(id: string, before: DocumentHead | undefined, now: DocumentHead | undefined): void {
     const idDigest = this.graves.idDigest(id);
     const grave = this.graves.changes.get(idDigest);
     const leavesBefore = leavesOf(before?.graph ?? grave?.committed);
     const leavesNow = leavesOf(now?.graph ?? grave?.graph);
     this.#sums.replace(idDigest, leavesBefore, leavesNow);
     if (this.graves.changes.size > 0) this.#accounted.add(idDigest);
-    if (before === undefined && now !== undefined) this.#sums.come(idDigest, id);
+    if (before === undefined && now !== undefined) this.#sums.addNewId(idDigest, id);
     if (before !== undefined && now === undefined) this.#strays += 1;
   }
 
   /** Corrects the counters and sums; see recount.ts. */
-  correct({ graves, quarantined, quarantinedBytes, sums }: LeaderlessCorrection): void {
+  correct({ graves, quarantined, quarantinedBytes, sums }: LeaderlessCounterCorrection): void {
     this.#mutations += 1;
     this.#gravesMissed += graves;
     this.#isTreeStale = undefined;
@@ -185,33 +185,33 @@ export class LeaderlessTurn {
   }
 
   /** Records ids again that the hash tree's index may have lost. */
-  nameAgain(ids: readonly string[]): void {
+  reindexIds(ids: readonly string[]): void {
     this.#mutations += 1;
-    for (const id of ids) this.#sums.nameAgain(this.graves.idDigest(id), id);
+    for (const id of ids) this.#sums.reindexId(this.graves.idDigest(id), id);
   }
 
   /** Resets the counter for a compaction that removes the strays. Returns how many there were. */
-  countStraysAnew(): number {
+  resetStrayCount(): number {
     const strays = this.#strays;
     if (strays > 0) this.#mutations += 1;
     this.#strays = 0;
     return strays;
   }
 
-  finish(operations: Operation[]): LeaderlessResult {
+  finish(operations: StoreOperation[]): LeaderlessBatchResult {
     const { keys } = this.#context;
     const graves = this.graves.finish(operations) + this.#gravesMissed;
     for (const [idDigest, { committed, graph }] of this.graves.changes) {
       if (graph !== committed && !this.#accounted.has(idDigest))
         this.#sums.replace(idDigest, leavesOf(committed), leavesOf(graph));
     }
-    const isNews =
-      compareStampTimes(this.#seen, this.#counters.seen) > 0 || this.#strays !== (this.#counters.strays ?? 0);
+    const mustBeStored =
+      compareHlcTimes(this.#seen, this.#counters.seen) > 0 || this.#strays !== (this.#counters.strays ?? 0);
     const { change: sums, deltas } = this.#sums.finish(keys, this.#counters.deltas, operations);
     const { quarantined, quarantinedBytes } = this.#quarantine?.finish(operations) ?? this.#counters;
     const [seen, strays, isTreeStale] = [this.#seen, this.#strays, this.#isTreeStale];
     const counters = { seen, deltas, strays, graves, quarantined, quarantinedBytes, isTreeStale };
-    return { counters, sums, isNews };
+    return { counters, sums, mustBeStored };
   }
 }
 

@@ -10,10 +10,10 @@
 
 import type { AttachmentStub, RevisionPath } from '../../document/document.ts';
 import type { Revision } from '../../document/graph/revision.ts';
-import type { Stamp } from '../../document/stamp.ts';
-import type { DatabaseKeys } from '../../store/keys.ts';
-import { after, bodyKeyParts, keyKinds } from '../../store/keys.ts';
-import type { Operation, Store } from '../../store/store.ts';
+import type { HlcStamp } from '../../document/stamp.ts';
+import type { DatabaseKeyBuilder } from '../../store/keys.ts';
+import { databaseKeyKinds, parseRevisionKey, successorKey } from '../../store/keys.ts';
+import type { KeyValueStore, StoreOperation } from '../../store/store.ts';
 
 const QUARANTINE_REVISIONS_MAX = 10_000;
 const QUARANTINE_BYTES_MAX = 67_108_864;
@@ -26,7 +26,7 @@ export interface QuarantinedRevision {
   readonly body: Uint8Array;
   readonly attachments: readonly AttachmentStub[];
   readonly parents?: readonly Revision[] | undefined;
-  readonly stamp?: Stamp | undefined;
+  readonly stamp?: HlcStamp | undefined;
   readonly marks?: string | undefined;
   /** The wall-clock time of its arrival, in milliseconds. */
   readonly sinceMs: number;
@@ -34,12 +34,12 @@ export interface QuarantinedRevision {
 
 type Header = Omit<QuarantinedRevision, 'id' | 'revision' | 'body'>;
 
-export interface QuarantineContext {
-  readonly store: Store;
-  readonly keys: DatabaseKeys;
+export interface QuarantineStoreContext {
+  readonly store: KeyValueStore;
+  readonly keys: DatabaseKeyBuilder;
 }
 
-function encodeQuarantined({ id, revision, body, ...header }: QuarantinedRevision): Uint8Array {
+function encodeQuarantinedRevision({ id, revision, body, ...header }: QuarantinedRevision): Uint8Array {
   const text = Buffer.from(JSON.stringify(header satisfies Header));
   const bytes = Buffer.allocUnsafe(4 + text.length + body.length);
   bytes.writeUInt32BE(text.length);
@@ -48,24 +48,24 @@ function encodeQuarantined({ id, revision, body, ...header }: QuarantinedRevisio
   return bytes;
 }
 
-export function decodeQuarantined(key: Uint8Array, record: Uint8Array): QuarantinedRevision {
+export function decodeQuarantinedRevision(key: Uint8Array, record: Uint8Array): QuarantinedRevision {
   const bytes = Buffer.from(record.buffer, record.byteOffset, record.byteLength);
   const end = 4 + bytes.readUInt32BE();
-  const { id, revision } = bodyKeyParts(key);
+  const { id, revision } = parseRevisionKey(key);
   const header = JSON.parse(bytes.toString('utf8', 4, end)) as Header;
   return { id, revision: revision as Revision, ...header, body: bytes.subarray(end) };
 }
 
 /** At most `limit` revisions, in the order of ids and revisions; after `start` if it is given. */
-export async function listQuarantine(
-  { keys, store }: QuarantineContext,
+export async function listQuarantinedRevisions(
+  { keys, store }: QuarantineStoreContext,
   limit: number,
   start?: { readonly id: string; readonly revision: string },
 ): Promise<QuarantinedRevision[]> {
-  const from = start && after(keys.quarantined(start.id, start.revision));
+  const from = start && successorKey(keys.quarantined(start.id, start.revision));
   const listed: QuarantinedRevision[] = [];
-  for await (const entries of store.scan(keys.range(keyKinds.quarantine, from), { limit })) {
-    for (const { key, value } of entries) listed.push(decodeQuarantined(key, value));
+  for await (const entries of store.scan(keys.range(databaseKeyKinds.quarantine, from), { limit })) {
+    for (const { key, value } of entries) listed.push(decodeQuarantinedRevision(key, value));
   }
   return listed;
 }
@@ -82,14 +82,14 @@ interface Change {
 }
 
 /** The changes of one turn to quarantine. */
-export class TurnQuarantine {
-  readonly #context: QuarantineContext;
+export class WriteBatchQuarantine {
+  readonly #context: QuarantineStoreContext;
   readonly #changes = new Map<string, Change>();
   #count: number;
   #bytes: number;
   #mutations = 0;
 
-  constructor(context: QuarantineContext, counters: QuarantineCounters) {
+  constructor(context: QuarantineStoreContext, counters: QuarantineCounters) {
     this.#context = context;
     this.#count = counters.quarantined;
     this.#bytes = counters.quarantinedBytes;
@@ -111,14 +111,14 @@ export class TurnQuarantine {
 
   get(id: string, revision: string): QuarantinedRevision | undefined {
     const { key, record } = this.#change(id, revision);
-    return record === undefined ? undefined : decodeQuarantined(key, record);
+    return record === undefined ? undefined : decodeQuarantinedRevision(key, record);
   }
 
   /** Adds a revision unless it is there already. False when there is no room. */
   add(revision: QuarantinedRevision): boolean {
     const change = this.#change(revision.id, revision.revision);
     if (change.record !== undefined) return true;
-    const record = encodeQuarantined(revision);
+    const record = encodeQuarantinedRevision(revision);
     const fits = this.#count < QUARANTINE_REVISIONS_MAX && this.#bytes + record.length <= QUARANTINE_BYTES_MAX;
     if (fits) this.#set(change, record);
     return fits;
@@ -132,7 +132,7 @@ export class TurnQuarantine {
     return true;
   }
 
-  finish(operations: Operation[]): QuarantineCounters {
+  finish(operations: StoreOperation[]): QuarantineCounters {
     for (const { key, committed, record } of this.#changes.values()) {
       if (record === committed) continue;
       operations.push(record === undefined ? { kind: 'delete', key } : { kind: 'put', key, value: record });

@@ -6,16 +6,16 @@
  * held back, so no leaf is forgotten.
  */
 
-import { type Revision, revisionOf } from '../../document/graph/revision.ts';
-import { treeLeaves } from '../../document/graph/tree-projection.ts';
+import { formatRevisionId, type Revision } from '../../document/graph/revision.ts';
+import { revisionTreeLeavesOf } from '../../document/graph/tree-projection.ts';
 import type { TercetError } from '../../errors/errors.ts';
-import { changedOnDisk, isLost } from '../../store/changed-on-disk.ts';
-import { keyKinds, textOf } from '../../store/keys.ts';
-import { type LocalDocument, localDocuments } from '../local-documents.ts';
+import { damagedValueError, isDamagedDataError } from '../../store/changed-on-disk.ts';
+import { databaseKeyKinds, documentIdOfKey } from '../../store/keys.ts';
+import { type LocalDocument, scanLocalDocuments } from '../local-documents.ts';
 import type { DocumentRevision } from '../model.ts';
-import { decodeHead, type Head } from '../storage/records.ts';
-import { idRange } from './all-documents.ts';
-import { endScan, openIn, openRevisions, type ReadContext } from './reads.ts';
+import { type DocumentHead, decodeDocumentHead } from '../storage/records.ts';
+import { documentIdKeyRange } from './all-documents.ts';
+import { closeUnreadStoreScan, type DatabaseScanContext, iterateOpenRevisions, openRevisionFromHead } from './reads.ts';
 
 export interface DatabaseSnapshot {
   /** The leaves of each document come one after the other. Design documents come first, so a restore has their rules early. */
@@ -27,28 +27,28 @@ export interface DatabaseSnapshot {
 }
 
 /** @param onLost hears of each document that the disk has damaged, which is then left out. Without it, reading throws. */
-export function snapshotOf(
-  context: ReadContext,
+export function takeDatabaseSnapshot(
+  context: DatabaseScanContext,
   release: () => void,
   onLost?: (error: TercetError) => void,
 ): DatabaseSnapshot {
-  const { from, to } = context.keys.range(keyKinds.head);
-  const designs = idRange(context.keys, keyKinds.head, {
+  const { from, to } = context.keys.range(databaseKeyKinds.head);
+  const designs = documentIdKeyRange(context.keys, databaseKeyKinds.head, {
     startKey: '_design/',
     endKey: '_design0',
     inclusiveEnd: false,
   });
   const unread = [designs, { from, to: designs.from }, { from: designs.to, to }].map((range) =>
-    context.store.scan(range, onLost && { onLost: ({ key }) => onLost(changedOnDisk(key)) }),
+    context.store.scan(range, onLost && { onLost: ({ key }) => onLost(damagedValueError(key)) }),
   );
   async function* documents() {
     for (let heads = unread.shift(); heads !== undefined; heads = unread.shift()) {
       for await (const chunk of heads) {
         for (const { key, value } of chunk) {
           try {
-            yield* leavesOf(context, decodeHead(textOf(key), value));
+            yield* leavesOf(context, decodeDocumentHead(documentIdOfKey(key), value));
           } catch (error) {
-            if (onLost === undefined || !isLost(error)) throw error;
+            if (onLost === undefined || !isDamagedDataError(error)) throw error;
             onLost(error as TercetError);
           }
         }
@@ -58,34 +58,35 @@ export function snapshotOf(
   const reading = documents();
   return {
     documents: reading,
-    localDocuments: localDocuments(context, {}),
+    localDocuments: scanLocalDocuments(context, {}),
     async close() {
       release();
       await reading.return();
-      await Promise.all(unread.splice(0).map(endScan));
+      await Promise.all(unread.splice(0).map(closeUnreadStoreScan));
     },
   };
 }
 
 /** The leaves of the tree, with the tombstones that end merged branches. Without these, a merged side would return as a conflict. */
-function* leavesOf(context: ReadContext, head: Head): Generator<DocumentRevision> {
+function* leavesOf(context: DatabaseScanContext, head: DocumentHead): Generator<DocumentRevision> {
   const { graph, id } = head;
-  const leaves = treeLeaves(graph, context.digest);
+  const leaves = revisionTreeLeavesOf(graph, context.digest);
   /** A document may have a thousand merged branches, so the path of each ends where it meets an earlier one. */
-  const given = new Set<Revision>();
-  const wanted = (areEnds: boolean) =>
-    leaves.filter(({ derivedFrom }) => (derivedFrom !== undefined) === areEnds).map(({ revision }) => revision);
-  for (const areEnds of leaves.length > graph.leaves.length ? [false, true] : [false]) {
-    const options = { path: true, pathUntil: areEnds ? given : undefined };
-    for (const revision of wanted(areEnds)) {
+  const emitted = new Set<Revision>();
+  const wanted = (areDerived: boolean) =>
+    leaves.filter(({ derivedFrom }) => (derivedFrom !== undefined) === areDerived).map(({ revision }) => revision);
+  for (const areDerived of leaves.length > graph.leaves.length ? [false, true] : [false]) {
+    const options = { path: true, pathUntil: areDerived ? emitted : undefined };
+    for (const revision of wanted(areDerived)) {
       // The present head may have forgotten the leaf, after more edits than its history keeps. But it has the body of a leaf that
       // has become the winner.
-      const then = openIn(context, head, revision, options);
-      const [leaf] = then.kind === 'found' ? [then] : openRevisions(context, id, [revision], options);
+      const then = openRevisionFromHead(context, head, revision, options);
+      const [leaf] = then.kind === 'found' ? [then] : iterateOpenRevisions(context, id, [revision], options);
       // A losing leaf that was purged in the meantime is left out.
       if (leaf?.kind !== 'found') continue;
       const { ids, start } = leaf.document.path!;
-      if (leaves.length > 1) for (const [back, digest] of ids.entries()) given.add(revisionOf(start - back, digest));
+      if (leaves.length > 1)
+        for (const [back, digest] of ids.entries()) emitted.add(formatRevisionId(start - back, digest));
       yield leaf.document;
     }
   }

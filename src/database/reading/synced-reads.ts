@@ -1,21 +1,25 @@
 /** Reads a document in the form for devices. */
 
 import type { Revision } from '../../document/graph/revision.ts';
-import { authorOf } from '../../document/stamp.ts';
-import { goneDocument, type SyncedDocument, syncedDocument } from '../../document/synced-document.ts';
-import type { DocumentContext } from './reads.ts';
-import { headOf, horizonIn, marksOf, recordIn } from './reads.ts';
+import { parseStampAuthor } from '../../document/stamp.ts';
+import { buildSyncedDocument, removedSyncedDocument, type SyncedDocument } from '../../document/synced-document.ts';
+import type { DocumentReadContext } from './reads.ts';
+import { branchCutoffGenerationOf, fieldVersionsOfRevision, readDocumentHead, readRevisionBody } from './reads.ts';
 
 const decoder = new TextDecoder();
 
-export function readSynced(context: DocumentContext, id: string, generations?: number): SyncedDocument {
-  const head = headOf(context, id);
-  if (head === undefined) return goneDocument(id);
+export function readDocumentForDeviceSync(
+  context: DocumentReadContext,
+  id: string,
+  generations?: number,
+): SyncedDocument {
+  const head = readDocumentHead(context, id);
+  if (head === undefined) return removedSyncedDocument(id);
   const versionOf = (rev: Revision) => {
-    const record = recordIn(context, head, rev);
+    const record = readRevisionBody(context, head, rev);
     if (record === undefined) return undefined;
     const { attachments, body, stamp } = record;
-    const author = stamp && authorOf(stamp);
+    const author = stamp && parseStampAuthor(stamp);
     return {
       rev,
       body: decoder.decode(body),
@@ -23,8 +27,8 @@ export function readSynced(context: DocumentContext, id: string, generations?: n
       node: author?.node,
       user: author?.user,
       ms: stamp?.ms,
-      marks: marksOf(context, id, rev),
+      marks: fieldVersionsOfRevision(context, id, rev),
     };
   };
-  return syncedDocument(id, head.graph, versionOf, generations, horizonIn(context, head.graph));
+  return buildSyncedDocument(id, head.graph, versionOf, generations, branchCutoffGenerationOf(context, head.graph));
 }

@@ -1,32 +1,37 @@
 import { describe, expect, it } from 'vitest';
-import { arrival, bodyValue, edit, openLeaderlessDatabase } from '../../../test/support/memory-database.ts';
+import {
+  documentEdit,
+  openLeaderlessDatabase,
+  readBodyValue,
+  replicatedRevision,
+} from '../../../test/support/memory-database.ts';
 import type { Revision } from '../../document/graph/revision.ts';
-import { digest128 } from '../../runtime/digest.ts';
+import { sha256Digest128 } from '../../runtime/digest.ts';
 import type { Database } from '../database.ts';
-import { applyEdit, applyTogether } from '../writing/apply.ts';
-import { type WholeRevision, wholeRevisionsInTurn } from './whole-documents.ts';
+import { applyDocumentEdit, applyReplicatedRevisions } from '../writing/apply.ts';
+import { type FullRevision, readFullRevisionsInBatch } from './whole-documents.ts';
 
 const [root, here, there, merge] = ['a', 'b', 'c', 'd'].map((digit) => digit.repeat(32)) as [
   ...[string, string, string, string],
 ];
-const ours = arrival('x', 2, [here, root], { by: 'us' });
-const theirs = arrival('x', 2, [there, root], { by: 'them' });
+const ours = replicatedRevision('x', 2, [here, root], { by: 'us' });
+const theirs = replicatedRevision('x', 2, [there, root], { by: 'them' });
 const merged = {
-  ...arrival('x', 3, [merge, here, root], { by: 'both' }),
+  ...replicatedRevision('x', 3, [merge, here, root], { by: 'both' }),
   parents: [`2-${here}`, `2-${there}`] as Revision[],
 };
 
 /** The revisions of an edit, in the form for the other replicas. */
-async function sentBy(database: Database, base: string, isDeleted: boolean): Promise<readonly WholeRevision[]> {
-  return database.submit((turn) => {
-    const outcome = applyEdit(turn, edit('x', {}, base, isDeleted), database.applySettings());
+async function sentBy(database: Database, base: string, isDeleted: boolean): Promise<readonly FullRevision[]> {
+  return database.submit((batch) => {
+    const outcome = applyDocumentEdit(batch, documentEdit('x', {}, base, isDeleted), database.applySettings());
     if (outcome.kind === 'failed') throw outcome.error;
-    return wholeRevisionsInTurn(turn, 'x', outcome.revision, digest128);
+    return readFullRevisionsInBatch(batch, 'x', outcome.revision, sha256Digest128);
   });
 }
 
-async function join(database: Database, revisions: readonly WholeRevision[]): Promise<void> {
-  await database.submit((turn) => applyTogether(turn, revisions, database.applySettings()));
+async function join(database: Database, revisions: readonly FullRevision[]): Promise<void> {
+  await database.submit((batch) => applyReplicatedRevisions(batch, revisions, database.applySettings()));
 }
 
 function shownLeaves(database: Database): readonly string[] {
@@ -45,7 +50,7 @@ describe('What a turn has made, on its way to another replica', () => {
     expect(sent).toHaveLength(2);
     await join(target, sent);
     expect(target.read('x')).toEqual({ kind: 'deleted' });
-    expect(bodyValue(target, 'x')).toBeUndefined();
+    expect(readBodyValue(target, 'x')).toBeUndefined();
   });
 
   it('says so no more where the merge is known, and leaves of both are the same', async () => {
@@ -61,14 +66,14 @@ describe('What a turn has made, on its way to another replica', () => {
   it.each(['as it is sent', 'in another order'])(
     'is not merged once more with what a merge before it has taken in, where nobody has heard of the merge, %s',
     async (order) => {
-      const first = arrival('x', 1, [root], {});
+      const first = replicatedRevision('x', 1, [root], {});
       const source = await openLeaderlessDatabase({ resolver: 'merge' });
       await source.insert([first, ours, merged, theirs]);
       const target = await openLeaderlessDatabase({ resolver: 'merge' });
       await target.insert([first, theirs]);
       const sent = await sentBy(source, `3-${merge}`, false);
       await join(target, order === 'as it is sent' ? sent : sent.toReversed());
-      expect(bodyValue(target, 'x')).toEqual(bodyValue(source, 'x'));
+      expect(readBodyValue(target, 'x')).toEqual(readBodyValue(source, 'x'));
       expect(shownLeaves(target)).toEqual(shownLeaves(source));
     },
   );

@@ -5,58 +5,76 @@
  */
 
 import type { AttachmentStub } from '../../document/document.ts';
-import { type Digest, digestOf, generationOf, type Revision, revisionOf } from '../../document/graph/revision.ts';
-import { nodeOf, type RevisionGraph } from '../../document/graph/revision-graph.ts';
-import { pathOf, pathOfDerived } from '../../document/graph/revision-path.ts';
-import { derivedTombstone, mergedParentOf, treeLeaves } from '../../document/graph/tree-projection.ts';
-import type { Stamp } from '../../document/stamp.ts';
-import { keyKinds } from '../../store/keys.ts';
+import {
+  type DigestFunction,
+  formatRevisionId,
+  generationOf,
+  type Revision,
+  revisionDigestOf,
+} from '../../document/graph/revision.ts';
+import { findRevisionNode, type RevisionGraph } from '../../document/graph/revision-graph.ts';
+import { derivedTombstonePathOf, revisionPathOf } from '../../document/graph/revision-path.ts';
+import {
+  derivedTombstoneIdOf,
+  parentOfDerivedTombstone,
+  revisionTreeLeavesOf,
+} from '../../document/graph/tree-projection.ts';
+import type { HlcStamp } from '../../document/stamp.ts';
+import { databaseKeyKinds } from '../../store/keys.ts';
 import type { AttachmentEdit, DocumentRevision, ReplicatedRevision } from '../model.ts';
-import { decodeHead, decodeSoleLeaf, type Head } from '../storage/records.ts';
-import { recordOf } from '../writing/edited-revision.ts';
-import type { Turn } from '../writing/turn.ts';
-import { type DocumentContext, marksOf, type OpenOptions, openRevisions } from './reads.ts';
+import { type DocumentHead, decodeDocumentHead, decodeSoleLeafRevision } from '../storage/records.ts';
+import { readRevisionBodyInBatch } from '../writing/edited-revision.ts';
+import type { WriteBatch } from '../writing/turn.ts';
+import {
+  type DocumentReadContext,
+  fieldVersionsOfRevision,
+  iterateOpenRevisions,
+  type OpenRevisionsOptions,
+} from './reads.ts';
 
 /**
  * A complete revision, except for the contents of its attachments, which it names by their digests. Code that makes one
  * should write all members in one literal: objects that are built from parts cost several times as much, and so does
  * every access to them.
  */
-export interface WholeRevision extends Omit<ReplicatedRevision, 'parents' | 'stamp'> {
+export interface FullRevision extends Omit<ReplicatedRevision, 'parents' | 'stamp'> {
   readonly attachments: readonly Extract<AttachmentEdit, { kind: 'stored' }>[];
   /** All parents of a merge. */
   readonly parents?: readonly Revision[] | undefined;
-  readonly stamp?: Stamp | undefined;
+  readonly stamp?: HlcStamp | undefined;
 }
 
 /**
  * The leaves in no particular order; none when the document never existed. Derived tombstones may be left out, because
  * they follow from the other leaves.
  */
-export function leafRevisions(context: DocumentContext, id: string): readonly Revision[] {
-  const record = context.store.get(context.keys.ofText(keyKinds.head, id));
+export function readLeafRevisionIds(context: DocumentReadContext, id: string): readonly Revision[] {
+  const record = context.store.get(context.keys.ofText(databaseKeyKinds.head, id));
   if (record === undefined) return [];
-  const sole = decodeSoleLeaf(record);
+  const sole = decodeSoleLeafRevision(record);
   if (sole !== undefined) return [sole];
-  return decodeHead(id, record).graph.leaves.map((leaf) => leaf.revision);
+  return decodeDocumentHead(id, record).graph.leaves.map((leaf) => leaf.revision);
 }
 
-/** The leaves that {@link wholeDocument} gives for `all`. */
-export function shownLeaves(context: DocumentContext, id: string): readonly Revision[] {
-  const record = context.store.get(context.keys.ofText(keyKinds.head, id));
+/** The leaves that {@link readFullLeafRevisions} gives for `all`. */
+export function readTreeLeafRevisionIds(context: DocumentReadContext, id: string): readonly Revision[] {
+  const record = context.store.get(context.keys.ofText(databaseKeyKinds.head, id));
   if (record === undefined) return [];
-  return treeLeaves(decodeHead(id, record).graph, context.digest).map(({ revision }) => revision);
+  return revisionTreeLeavesOf(decodeDocumentHead(id, record).graph, context.digest).map(({ revision }) => revision);
 }
 
 /** All leaves, or the leaves that came from the given revisions. */
-export function wholeDocument(
-  context: DocumentContext,
+export function readFullLeafRevisions(
+  context: DocumentReadContext,
   id: string,
   wanted: 'all' | readonly string[],
-  { last, pathUntil }: Pick<OpenOptions, 'last' | 'pathUntil'> = {},
-): readonly WholeRevision[] {
-  return [...openRevisions(context, id, wanted, { path: true, latest: true, last, pathUntil })].flatMap((leaf) =>
-    leaf.kind === 'found' ? [wholeRevision(leaf.document, marksOf(context, id, leaf.document.revision))] : [],
+  { last, pathUntil }: Pick<OpenRevisionsOptions, 'last' | 'pathUntil'> = {},
+): readonly FullRevision[] {
+  return [...iterateOpenRevisions(context, id, wanted, { path: true, latest: true, last, pathUntil })].flatMap(
+    (leaf) =>
+      leaf.kind === 'found'
+        ? [toFullRevision(leaf.document, fieldVersionsOfRevision(context, id, leaf.document.revision))]
+        : [],
   );
 }
 
@@ -65,25 +83,25 @@ export function wholeDocument(
  * not know such a merge would show the merged branches as live siblings of the new revision, or merge them with it if a
  * rule settles siblings. Empty when the body of an ordinary revision is not stored.
  */
-export function wholeRevisionsInTurn(
-  turn: Turn,
+export function readFullRevisionsInBatch(
+  batch: WriteBatch,
   id: string,
   revision: Revision,
-  digest: Digest,
-): readonly WholeRevision[] {
-  const head = turn.head(id);
+  digest: DigestFunction,
+): readonly FullRevision[] {
+  const head = batch.head(id);
   if (head === undefined) return [];
   const { graph } = head;
-  const made = wholeRevisionInTurn(turn, head, revision);
+  const made = readFullRevisionInBatch(batch, head, revision);
   if (made === undefined) {
     // A derived tombstone is not stored, but other replicas need the history of the branch that it ends.
-    const merged = mergedParentOf(graph, revision, digest);
-    return merged === undefined ? [] : [endOfBranch(graph, id, merged, digest)];
+    const merged = parentOfDerivedTombstone(graph, revision, digest);
+    return merged === undefined ? [] : [branchTombstone(graph, id, merged, digest)];
   }
   if (graph.nodes.length === 1) return [made];
   // Nodes are in falling order, so a short look at the first ones is enough for most histories.
   const hasMerge = graph.nodes.slice(0, recentNodes).some(({ parents }) => parents.length > 1);
-  return hasMerge ? [...endedBranches(graph, made, digest), made] : [made];
+  return hasMerge ? [...mergedBranchTombstones(graph, made, digest), made] : [made];
 }
 
 /** How many nodes are searched for a merge, and how many revisions back from the new one. */
@@ -93,33 +111,33 @@ const recentNodes = 32;
  * The derived tombstones of the merges on the path of `made`. The path of each tombstone is sent too, so merges on these
  * paths are included. The parents of `made` itself are sent with it.
  */
-function endedBranches(graph: RevisionGraph, made: WholeRevision, digest: Digest): WholeRevision[] {
+function mergedBranchTombstones(graph: RevisionGraph, made: FullRevision, digest: DigestFunction): FullRevision[] {
   const treeParents = new Set(graph.nodes.map(({ parents }) => parents[0]));
-  const ends = new Map<Revision, WholeRevision>();
-  const ways = [made.path];
-  for (const { start, ids } of ways) {
+  const tombstones = new Map<Revision, FullRevision>();
+  const paths = [made.path];
+  for (const { start, ids } of paths) {
     const merged = ids.slice(1, recentNodes).flatMap((each, back) => {
-      const parents = nodeOf(graph, revisionOf(start - 1 - back, each))?.parents.slice(1) ?? [];
-      return parents.filter((parent) => !treeParents.has(parent) && !ends.has(parent));
+      const parents = findRevisionNode(graph, formatRevisionId(start - 1 - back, each))?.parents.slice(1) ?? [];
+      return parents.filter((parent) => !treeParents.has(parent) && !tombstones.has(parent));
     });
     for (const parent of merged) {
-      const end = endOfBranch(graph, made.id, parent, digest);
-      ends.set(parent, end);
-      if (ends.size < recentNodes) ways.push(end.path);
+      const tombstone = branchTombstone(graph, made.id, parent, digest);
+      tombstones.set(parent, tombstone);
+      if (tombstones.size < recentNodes) paths.push(tombstone.path);
     }
   }
-  return [...ends.values()];
+  return [...tombstones.values()];
 }
 
-function endOfBranch(graph: RevisionGraph, id: string, parent: Revision, digest: Digest): WholeRevision {
-  const revision = derivedTombstone(parent, digest);
+function branchTombstone(graph: RevisionGraph, id: string, parent: Revision, digest: DigestFunction): FullRevision {
+  const revision = derivedTombstoneIdOf(parent, digest);
   return {
     id,
     revision,
     deleted: true,
     body: emptyBody,
     attachments: [],
-    path: pathOfDerived(graph, revision, parent),
+    path: derivedTombstonePathOf(graph, revision, parent),
     parents: undefined,
     stamp: undefined,
     marks: undefined,
@@ -128,27 +146,27 @@ function endOfBranch(graph: RevisionGraph, id: string, parent: Revision, digest:
 
 const emptyBody = new TextEncoder().encode('{}');
 
-function wholeRevisionInTurn(turn: Turn, head: Head, revision: Revision): WholeRevision | undefined {
-  const node = nodeOf(head.graph, revision);
-  const record = node && recordOf(turn, head, revision);
+function readFullRevisionInBatch(batch: WriteBatch, head: DocumentHead, revision: Revision): FullRevision | undefined {
+  const node = findRevisionNode(head.graph, revision);
+  const record = node && readRevisionBodyInBatch(batch, head, revision);
   if (node === undefined || record === undefined) return undefined;
   const { body, stamp } = record;
   const { deleted } = node;
-  const attachments = record.attachments.map(storedAttachment);
+  const attachments = record.attachments.map(stubToStoredAttachment);
   const parents = node.parents.length > 1 ? node.parents : undefined;
-  const path = pathOf(head.graph, revision);
-  const marks = turn.keepsMarks ? turn.marks(head.id, revision) : undefined;
-  return { id: head.id, revision, deleted, body, attachments, path, parents, stamp, marks };
+  const path = revisionPathOf(head.graph, revision);
+  const fieldVersions = batch.keepsFieldVersions ? batch.fieldVersionsOf(head.id, revision) : undefined;
+  return { id: head.id, revision, deleted, body, attachments, path, parents, stamp, marks: fieldVersions };
 }
 
-export function wholeRevision(document: DocumentRevision, marks?: string): WholeRevision {
+export function toFullRevision(document: DocumentRevision, fieldVersions?: string): FullRevision {
   const { body, deleted, id, parents, revision, stamp } = document;
-  const attachments = document.attachments.map(storedAttachment);
-  const path = document.path ?? { start: generationOf(revision), ids: [digestOf(revision)] };
-  return { id, revision, deleted, body, attachments, path, parents, stamp, marks };
+  const attachments = document.attachments.map(stubToStoredAttachment);
+  const path = document.path ?? { start: generationOf(revision), ids: [revisionDigestOf(revision)] };
+  return { id, revision, deleted, body, attachments, path, parents, stamp, marks: fieldVersions };
 }
 
-export function storedAttachment(stub: AttachmentStub): WholeRevision['attachments'][number] {
+export function stubToStoredAttachment(stub: AttachmentStub): FullRevision['attachments'][number] {
   const { name, contentType, blob, digest, length, revpos } = stub;
   return { kind: 'stored', name, contentType, revpos, blob: { blob, digest, length } };
 }

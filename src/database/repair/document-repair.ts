@@ -12,53 +12,58 @@
 
 import { TercetError } from '../../errors/errors.ts';
 import { BackgroundTask } from '../../runtime/background-task.ts';
-import type { Log } from '../../runtime/log.ts';
+import type { Logger } from '../../runtime/log.ts';
 import type { Clock } from '../../runtime/ports.ts';
-import { unlessAborted } from '../../runtime/within.ts';
-import { databaseNumberOf } from '../../store/keys.ts';
-import type { Store } from '../../store/store.ts';
+import { awaitUnlessAborted } from '../../runtime/within.ts';
+import { databaseNumberOfKey } from '../../store/keys.ts';
+import type { KeyValueStore } from '../../store/store.ts';
 import type { Database } from '../database.ts';
 import type { Databases } from '../databases.ts';
-import type { Replication } from '../model.ts';
-import { type Copies, type CopySource, type Damaged, revisionsIn } from './mending.ts';
+import type { DatabaseReplicationConfig } from '../model.ts';
+import {
+  type DamagedDocument,
+  type PeerDocumentCopies,
+  type RepairCopyFetcher,
+  revisionIdsWithAncestors,
+} from './mending.ts';
 
 export interface DocumentRepairOptions {
   readonly databases: Databases;
-  readonly store: Pick<Store, 'damage' | 'health'>;
+  readonly store: Pick<KeyValueStore, 'damage' | 'health'>;
   /** Undefined when this repair does not handle databases that are replicated like this. */
-  readonly copiesFor: (replication: Replication) => CopySource | undefined;
+  readonly copiesFor: (replication: DatabaseReplicationConfig) => RepairCopyFetcher | undefined;
   /** Fetches a local document from the other nodes. Returns the nodes that did not answer. */
   readonly catchUpLocal: (database: Database, id: string) => Promise<readonly string[]>;
   readonly clock: Clock;
-  readonly log: Log;
+  readonly log: Logger;
   readonly onDefect: (error: unknown) => void;
 }
 
-const lookMs = 1_000;
+const checkIntervalMs = 1_000;
 /** After this many looks, documents that were given up are tried again, because another node may have them now. */
-const looksPerTry = 60;
+const checksPerRetry = 60;
 /** The number of documents that are fetched, and held in memory, together. */
 const documentsTogether = 20;
 
-export class DocumentRepair extends BackgroundTask {
+export class DocumentRepairTask extends BackgroundTask {
   readonly #options: DocumentRepairOptions;
   /** Messages that were logged already. A later try with the same result is not logged again. */
-  readonly #told = new Set<string>();
-  #looks = 0;
+  readonly #logged = new Set<string>();
+  #checks = 0;
 
   constructor(options: DocumentRepairOptions) {
     const { clock, onDefect } = options;
-    super({ clock, run: () => this.#repair(), onFailure: onDefect, pace: { beatMs: lookMs } });
+    super({ clock, run: () => this.#repair(), onFailure: onDefect, pace: { beatMs: checkIntervalMs } });
     this.#options = options;
   }
 
   /** Checks once every database with damage. */
   async #repair(): Promise<void> {
     const { databases, store } = this.#options;
-    this.#looks += 1;
+    this.#checks += 1;
     const { keys } = store.damage();
     if (keys.length === 0 || store.health().kind === 'read_only') return;
-    const numbers = new Set(keys.map(databaseNumberOf));
+    const numbers = new Set(keys.map(databaseNumberOfKey));
     for (const name of databases.names()) {
       if (this.isClosed || !databases.has(name) || !numbers.has(databases.numberOf(name))) continue;
       const copiesOf = this.#options.copiesFor(databases.replication(name));
@@ -68,93 +73,93 @@ export class DocumentRepair extends BackgroundTask {
       } catch (error) {
         // The database was deleted, or the disk refuses. Any other error is a defect.
         if (!(error instanceof TercetError)) throw error;
-        this.#tell('warn', { database: name, err: error }, `${name}: the damage by the disk cannot be repaired now`);
+        this.#logOnce('warn', { database: name, err: error }, `${name}: the damage by the disk cannot be repaired now`);
       }
     }
   }
 
-  async #repairDatabase(database: Database, copiesOf: CopySource): Promise<void> {
-    const { documents: found, locals } = await database.mending.look();
-    for (const { id, isGivenUp } of found) if (isGivenUp) this.#tellGivenUp(database, id);
-    const mayTryAll = this.#looks % looksPerTry === 0;
+  async #repairDatabase(database: Database, copiesOf: RepairCopyFetcher): Promise<void> {
+    const { documents: found, locals } = await database.repairer.look();
+    for (const { id, isGivenUp } of found) if (isGivenUp) this.#logGivenUp(database, id);
+    const mayTryAll = this.#checks % checksPerRetry === 0;
     const documents = found.filter(({ isGivenUp }) => !isGivenUp || mayTryAll);
     for (let at = 0; at < documents.length && !this.isClosed; at += documentsTogether) {
       const damaged = documents.slice(at, at + documentsTogether);
-      const copies = await unlessAborted(this.signal, () => copiesOf(database, damaged, this.signal));
+      const copies = await awaitUnlessAborted(this.signal, () => copiesOf(database, damaged, this.signal));
       if (copies === undefined) return;
-      for (const each of damaged) await this.#end(database, each, copies);
+      for (const each of damaged) await this.#applyDecision(database, each, copies);
     }
     for (const id of locals) await this.#repairLocal(database, id);
   }
 
-  async #end(database: Database, damaged: Damaged, copies: Copies): Promise<void> {
+  async #applyDecision(database: Database, damaged: DamagedDocument, copies: PeerDocumentCopies): Promise<void> {
     const { id } = damaged;
-    const about = { database: database.name, document: id };
-    const end = endOf(damaged, copies);
-    switch (end.kind) {
+    const fields = { database: database.name, document: id };
+    const decision = decideDocumentRepair(damaged, copies);
+    switch (decision.kind) {
       case 'mend': {
-        const { missing, salvaged } = await database.mending.mend(id, copies.revisions.get(id) ?? []);
-        this.#options.log.warn(about, 'a document that the disk damaged was fetched from another node');
+        const { missing, salvaged } = await database.repairer.mend(id, copies.revisions.get(id) ?? []);
+        this.#options.log.warn(fields, 'a document that the disk damaged was fetched from another node');
         if (salvaged.length > 0)
           this.#options.log.warn(
-            { ...about, revisions: salvaged },
+            { ...fields, revisions: salvaged },
             'revisions of the repaired document that only this node had were kept',
           );
         if (missing.length > 0)
           this.#options.log.error(
-            { ...about, revisions: missing },
+            { ...fields, revisions: missing },
             'revisions of the repaired document that only this node had are lost',
           );
         return;
       }
       case 'forget':
-        return database.mending.forget(id, copies.forgotten.get(id) ?? []);
+        return database.repairer.forget(id, copies.forgotten.get(id) ?? []);
       case 'wait':
-        return this.#tell('warn', { ...about, silent: copies.silent }, 'a damaged document waits for other nodes');
+        return this.#logOnce('warn', { ...fields, silent: copies.silent }, 'a damaged document waits for other nodes');
       case 'give_up':
-        database.mending.giveUp(id);
-        return this.#tellGivenUp(database, id);
+        database.repairer.giveUp(id);
+        return this.#logGivenUp(database, id);
     }
   }
 
-  #tellGivenUp({ name }: Database, document: string): void {
+  #logGivenUp({ name }: Database, document: string): void {
     const text =
       'no node has a copy of a document that the disk damaged: restore it from a backup, write it again, or purge it';
-    this.#tell('error', { database: name, document }, text);
+    this.#logOnce('error', { database: name, document }, text);
   }
 
   async #repairLocal(database: Database, id: string): Promise<void> {
     const silent = await this.#options.catchUpLocal(database, id);
     if (silent.length > 0) return;
-    if (!(await database.mending.dropLocal(id))) return;
-    const about = { database: database.name, document: id };
-    this.#options.log.error(about, 'no node has a copy of a local document that the disk damaged: it was deleted');
+    if (!(await database.repairer.dropLocal(id))) return;
+    const fields = { database: database.name, document: id };
+    this.#options.log.error(fields, 'no node has a copy of a local document that the disk damaged: it was deleted');
   }
 
-  #tell(level: 'warn' | 'error', about: About, text: string): void {
-    const name = JSON.stringify([about.database, about.document, text]);
-    if (this.#told.has(name)) return;
-    this.#told.add(name);
-    this.#options.log[level](about, text);
+  #logOnce(level: 'warn' | 'error', fields: LogFields, text: string): void {
+    const name = JSON.stringify([fields.database, fields.document, text]);
+    if (this.#logged.has(name)) return;
+    this.#logged.add(name);
+    this.#options.log[level](fields, text);
   }
 }
 
-interface About extends Readonly<Record<string, unknown>> {
+interface LogFields extends Readonly<Record<string, unknown>> {
   readonly database: string;
   readonly document?: string;
 }
 
-export interface End {
+export interface DocumentRepairDecision {
   readonly kind: 'mend' | 'wait' | 'forget' | 'give_up';
 }
 
 /** The end for a damaged document; the header of this file explains them. */
-export function endOf(
-  { id, isWhole, leaves }: Pick<Damaged, 'id' | 'isWhole' | 'leaves'>,
-  { forgotten, revisions, silent }: Copies,
-): End {
+export function decideDocumentRepair(
+  { id, isWhole, leaves }: Pick<DamagedDocument, 'id' | 'isWhole' | 'leaves'>,
+  { forgotten, revisions, silent }: PeerDocumentCopies,
+): DocumentRepairDecision {
   const copies = revisions.get(id) ?? [];
-  const known = revisionsIn(copies);
+  const known = revisionIdsWithAncestors(copies);
   const hasAll = leaves?.every((leaf) => known.has(leaf)) === true;
   if (copies.length > 0 && hasAll) return { kind: 'mend' };
   // A node that does not answer may have the missing revisions.

@@ -2,21 +2,27 @@
 
 import { describe, expect, test } from 'vitest';
 import {
-  arrival,
-  bodyValue,
-  collect,
+  collectBatches,
   collectChanges,
-  edit,
+  documentEdit,
   openLeaderlessDatabase,
   openTestDatabases,
-  write,
+  readBodyValue,
+  replicatedRevision,
+  writeDocument,
 } from '../../../test/support/memory-database.ts';
-import { digest128 } from '../../runtime/digest.ts';
-import { DatabaseKeys, databaseNumberOf, keyKinds, keyName, kindOf } from '../../store/keys.ts';
+import { sha256Digest128 } from '../../runtime/digest.ts';
+import {
+  DatabaseKeyBuilder,
+  databaseKeyKindOf,
+  databaseKeyKinds,
+  databaseNumberOfKey,
+  storeKeyToString,
+} from '../../store/keys.ts';
 import { createMemoryStore, type MemoryStore } from '../../store/memory-store.ts';
 import type { Database } from '../database.ts';
 import type { ReplicatedRevision } from '../model.ts';
-import { wholeDocument } from '../reading/whole-documents.ts';
+import { readFullLeafRevisions } from '../reading/whole-documents.ts';
 
 const strategies = ['multi-leader', 'leaderless'] as const;
 const everything = { from: Uint8Array.of(0), to: Uint8Array.of(0xff) };
@@ -30,17 +36,17 @@ async function open(strategy: (typeof strategies)[number], store: MemoryStore): 
 
 /** Writes a document with a conflict, one with a history, a deleted one, an attachment, and a local document. */
 async function fill(database: Database): Promise<void> {
-  const first = await write(database, 'edited', { n: 1 });
-  await write(database, 'edited', { n: 2 }, first);
+  const first = await writeDocument(database, 'edited', { n: 1 });
+  await writeDocument(database, 'edited', { n: 2 }, first);
   await database.insert([
-    arrival('conflict', 2, [digests[0]!, digests[1]!], { side: 'left' }),
-    arrival('conflict', 2, [digests[2]!, digests[1]!], { side: 'right' }),
+    replicatedRevision('conflict', 2, [digests[0]!, digests[1]!], { side: 'left' }),
+    replicatedRevision('conflict', 2, [digests[2]!, digests[1]!], { side: 'right' }),
   ]);
-  const gone = await write(database, 'gone', {});
-  await database.edit([edit('gone', {}, gone, true)]);
+  const gone = await writeDocument(database, 'gone', {});
+  await database.edit([documentEdit('gone', {}, gone, true)]);
   const blob = await database.storeBlob(bytes(), 1_000);
   const photo = { kind: 'stored', name: 'photo', contentType: 'image/png', blob } as const;
-  await database.edit([{ ...edit('photo', { of: 'a cat' }), attachments: [photo] }]);
+  await database.edit([{ ...documentEdit('photo', { of: 'a cat' }), attachments: [photo] }]);
   await database.writeLocal('_local/checkpoint', undefined, Buffer.from('{}'));
 }
 
@@ -53,7 +59,7 @@ async function shown(database: Database) {
   const { rows } = await collectChanges(database.changes({ since: '0', style: 'all_docs' }));
   const { deletedDocumentCount, documentCount, externalBytes, openConflicts } = await database.info();
   const documents = ['edited', 'conflict', 'gone', 'photo'].map((id) => copiesOf(database, id));
-  const content = await collect(parts(database.readBlob(attachmentOf(documents.flat()))));
+  const content = await collectBatches(parts(database.readBlob(attachmentOf(documents.flat()))));
   const { pending } = await collectChanges(database.changes({ since: '0', style: 'main_only', limit: 1 }));
   return {
     counts: [documentCount, deletedDocumentCount, externalBytes, openConflicts],
@@ -77,18 +83,20 @@ function attachmentOf(documents: readonly ReplicatedRevision[]): string {
 }
 
 function copiesOf(database: Database, id: string): ReplicatedRevision[] {
-  const { keys, store } = database.inTurn;
-  return wholeDocument({ keys, store, digest: digest128 }, id, 'all').map(({ stamp: _, ...rest }) => rest);
+  const { keys, store } = database.batchContext;
+  return readFullLeafRevisions({ keys, store, digest: sha256Digest128 }, id, 'all').map(
+    ({ stamp: _, ...rest }) => rest,
+  );
 }
 
 async function keysIn(store: MemoryStore): Promise<Uint8Array[]> {
-  const entries = await collect(store.scan(everything, { keysOnly: true }));
+  const entries = await collectBatches(store.scan(everything, { keysOnly: true }));
   return entries.map(({ key }) => key);
 }
 
 async function copyOf(store: MemoryStore): Promise<MemoryStore> {
   const copy = createMemoryStore();
-  const entries = await collect(store.scan(everything));
+  const entries = await collectBatches(store.scan(everything));
   await copy.commit(entries.map((entry) => ({ kind: 'put', ...entry })));
   return copy;
 }
@@ -96,12 +104,12 @@ async function copyOf(store: MemoryStore): Promise<MemoryStore> {
 /** Repairs the damage as the node does: see database/repair/document-repair.ts. */
 async function repair(database: Database, other: Database): Promise<void> {
   for (let look = 0; look < 3; look++) {
-    const { documents, locals } = await database.mending.look();
+    const { documents, locals } = await database.repairer.look();
     for (const { id } of documents) {
       if (id === 'photo') await database.blobs.store(bytes(), 1_000);
-      await database.mending.mend(id, copiesOf(other, id));
+      await database.repairer.mend(id, copiesOf(other, id));
     }
-    for (const id of locals) await database.mending.dropLocal(id);
+    for (const id of locals) await database.repairer.dropLocal(id);
   }
 }
 
@@ -111,27 +119,27 @@ describe.each(strategies)('a %s database', (strategy) => {
     const healthy = await open(strategy, store);
     await fill(healthy);
     const expected = await shown(healthy);
-    const number = databaseNumberOf(healthy.inTurn.keys.single(keyKinds.counters));
-    const own = (await keysIn(store)).filter((key) => databaseNumberOf(key) === number);
-    const kinds = new Set(own.map(kindOf));
+    const number = databaseNumberOfKey(healthy.batchContext.keys.single(databaseKeyKinds.counters));
+    const own = (await keysIn(store)).filter((key) => databaseNumberOfKey(key) === number);
+    const kinds = new Set(own.map(databaseKeyKindOf));
     expect(kinds.size).toBeGreaterThan(strategy === 'leaderless' ? 8 : 7);
     const later = await open(strategy, await copyOf(store));
-    await write(later, 'later', { n: 3 });
+    await writeDocument(later, 'later', { n: 3 });
     const rootLater = later.leaderless?.tree.sums(0, [0]);
     // Repairing the hash tree takes a while, so one value of each kind must be enough.
-    const oneOfEach = [...new Map(own.map((key) => [kindOf(key), key])).values()];
+    const oneOfEach = [...new Map(own.map((key) => [databaseKeyKindOf(key), key])).values()];
     for (const isOpen of [false, true]) {
       const losable = isOpen || strategy === 'leaderless' ? oneOfEach : own;
-      for (const key of losable.filter((each) => kindOf(each) !== keyKinds.settings)) {
+      for (const key of losable.filter((each) => databaseKeyKindOf(each) !== databaseKeyKinds.settings)) {
         const copy = await copyOf(store);
         let database = isOpen ? await open(strategy, copy) : undefined;
-        copy.spoil(key);
+        copy.corrupt(key);
         database ??= await open(strategy, copy);
         await repair(database, healthy);
-        expect(copy.damage().keys.map(keyName)).toEqual([]);
-        expect(await shown(database), keyName(key)).toEqual(expected);
+        expect(copy.damage().keys.map(storeKeyToString)).toEqual([]);
+        expect(await shown(database), storeKeyToString(key)).toEqual(expected);
         // New writes build on the recomputed records, also after a restart.
-        await write(database, 'later', { n: 3 });
+        await writeDocument(database, 'later', { n: 3 });
         const reopened = await open(strategy, copy.crash());
         expect(await reopened.info()).toMatchObject({ documentCount: expected.counts[0]! + 1 });
         expect(reopened.leaderless?.tree.sums(0, [0])).toEqual(rootLater);
@@ -143,13 +151,13 @@ describe.each(strategies)('a %s database', (strategy) => {
     const store = createMemoryStore();
     const database = await open(strategy, store);
     await fill(database);
-    store.spoil(database.inTurn.keys.ofText(keyKinds.head, 'edited'));
-    const { documents } = await database.mending.look();
+    store.corrupt(database.batchContext.keys.ofText(databaseKeyKinds.head, 'edited'));
+    const { documents } = await database.repairer.look();
     expect(documents).toMatchObject([{ id: 'edited', isWhole: true, isGivenUp: false }]);
     expect(() => database.read('edited')).toThrow(/damaged_data/);
-    const arrived = arrival('edited', 1, [digests[0]!]);
+    const arrived = replicatedRevision('edited', 1, [digests[0]!]);
     expect(await database.insert([arrived])).toMatchObject([{ error: { code: 'damaged_data' } }]);
-    const rows = await collect(database.allDocuments({ showsLost: true }));
+    const rows = await collectBatches(database.allDocuments({ showsLost: true }));
     expect(rows.map(({ error, id }) => [id, error?.code])).toEqual([
       ['conflict', undefined],
       ['edited', 'damaged_data'],
@@ -165,13 +173,13 @@ describe.each(strategies)('a %s database', (strategy) => {
   test('takes a copy written by somebody, or a purge, where nobody else has the document', async () => {
     const store = createMemoryStore();
     const database = await open(strategy, store);
-    const revision = await write(database, 'one', { n: 1 });
-    await write(database, 'two', { n: 1 });
-    for (const id of ['one', 'two']) store.spoil(database.inTurn.keys.ofText(keyKinds.head, id));
-    await database.mending.look();
-    for (const id of ['one', 'two']) database.mending.giveUp(id);
-    expect(await database.insert([arrival('one', 1, [digests[0]!], { n: 7 })])).toEqual([]);
-    expect(bodyValue(database, 'one')).toEqual({ n: 7 });
+    const revision = await writeDocument(database, 'one', { n: 1 });
+    await writeDocument(database, 'two', { n: 1 });
+    for (const id of ['one', 'two']) store.corrupt(database.batchContext.keys.ofText(databaseKeyKinds.head, id));
+    await database.repairer.look();
+    for (const id of ['one', 'two']) database.repairer.giveUp(id);
+    expect(await database.insert([replicatedRevision('one', 1, [digests[0]!], { n: 7 })])).toEqual([]);
+    expect(readBodyValue(database, 'one')).toEqual({ n: 7 });
     const { purged } = await database.purge(new Map([['two', [revision]]]));
     expect(purged).toEqual(new Map([['two', [revision]]]));
     expect(database.read('two')).toEqual({ kind: 'missing' });
@@ -184,29 +192,31 @@ test('leaves that only this replica had are joined where their bytes are readabl
   const store = createMemoryStore();
   const database = await open('multi-leader', store);
   await database.insert([
-    arrival('one', 2, [digests[2]!, digests[1]!], { side: 'winner' }),
-    arrival('one', 2, [digests[0]!, digests[1]!], { side: 'conflict' }),
+    replicatedRevision('one', 2, [digests[2]!, digests[1]!], { side: 'winner' }),
+    replicatedRevision('one', 2, [digests[0]!, digests[1]!], { side: 'conflict' }),
   ]);
-  store.spoil(database.inTurn.keys.ofText(keyKinds.head, 'one'));
-  const { documents } = await database.mending.look();
+  store.corrupt(database.batchContext.keys.ofText(databaseKeyKinds.head, 'one'));
+  const { documents } = await database.repairer.look();
   expect(documents).toMatchObject([{ leaves: [`2-${digests[2]}`, `2-${digests[0]}`] }]);
-  const outcome = await database.mending.mend('one', [arrival('one', 1, [digests[1]!], { side: 'base' })]);
+  const outcome = await database.repairer.mend('one', [replicatedRevision('one', 1, [digests[1]!], { side: 'base' })]);
   expect(outcome).toEqual({ salvaged: [`2-${digests[0]}`], missing: [`2-${digests[2]}`] });
-  expect(bodyValue(database, 'one')).toEqual({ side: 'conflict' });
+  expect(readBodyValue(database, 'one')).toEqual({ side: 'conflict' });
 });
 
 test('a sequence is never given twice, whatever was purged last', async () => {
   const store = createMemoryStore();
   const database = await open('multi-leader', store);
-  const revision = await write(database, 'one', {});
+  const revision = await writeDocument(database, 'one', {});
   await database.purge(new Map([['one', [revision]]]));
   const read = database.currentSequence();
   const copy = store.crash();
-  copy.spoil(
-    new DatabaseKeys(databaseNumberOf(database.inTurn.keys.single(keyKinds.counters))!).single(keyKinds.counters),
+  copy.corrupt(
+    new DatabaseKeyBuilder(databaseNumberOfKey(database.batchContext.keys.single(databaseKeyKinds.counters))!).single(
+      databaseKeyKinds.counters,
+    ),
   );
   const reopened = await open('multi-leader', copy);
-  await write(reopened, 'two', {});
+  await writeDocument(reopened, 'two', {});
   const { rows } = await collectChanges(reopened.changes({ since: read, style: 'main_only' }));
   expect(rows.map(({ id }) => id)).toEqual(['two']);
 });

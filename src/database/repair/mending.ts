@@ -8,52 +8,63 @@
  * Revisions that only this replica had are joined too, if their bytes are readable.
  */
 
-import { markUnstored } from '../../document/graph/graph-trimming.ts';
-import { deriveRevision, digestOf, generationOf, type Revision } from '../../document/graph/revision.ts';
-import { isLeaf, nodeOf } from '../../document/graph/revision-graph.ts';
-import { tombstonesGraph } from '../../leaderless/core/graves.ts';
-import { unlessLost } from '../../store/changed-on-disk.ts';
+import { flagBodiesCompacted } from '../../document/graph/graph-trimming.ts';
+import { deriveRevisionId, generationOf, type Revision, revisionDigestOf } from '../../document/graph/revision.ts';
+import { findRevisionNode, isLeafRevision } from '../../document/graph/revision-graph.ts';
+import { graphFromTombstones } from '../../leaderless/core/graves.ts';
+import { readUnlessDamaged } from '../../store/changed-on-disk.ts';
 import {
-  blobOf,
-  bodyKeyParts,
-  chunkSetOf,
-  databaseNumberOf,
-  keyKinds,
-  keyName,
-  kindOf,
-  textOf,
+  blobDigestOfKey,
+  chunkSetIdOfKey,
+  databaseKeyKindOf,
+  databaseKeyKinds,
+  databaseNumberOfKey,
+  documentIdOfKey,
+  parseRevisionKey,
+  storeKeyToString,
 } from '../../store/keys.ts';
-import type { Entry } from '../../store/store.ts';
+import type { StoreEntry } from '../../store/store.ts';
 import type { DatabaseContext } from '../context.ts';
 import type { Database } from '../database.ts';
-import { applyBurial } from '../leaderless/forgetting.ts';
+import { applyPeerGrave } from '../leaderless/forgetting.ts';
 import type { ReplicatedRevision } from '../model.ts';
-import { endScan } from '../reading/reads.ts';
-import { storedAttachment } from '../reading/whole-documents.ts';
-import { type BodyRecord, decodeBody, decodeHead, decodeHeadBody } from '../storage/records.ts';
-import { applyTogether } from '../writing/apply.ts';
-import type { LostDocument } from '../writing/turn.ts';
-import { type Books, type LostHead, type Recount, recount, scanForRecount } from './recount.ts';
+import { closeUnreadStoreScan } from '../reading/reads.ts';
+import { stubToStoredAttachment } from '../reading/whole-documents.ts';
+import {
+  decodeDocumentHead,
+  decodeRevisionBody,
+  decodeWinnerBody,
+  type RevisionBodyRecord,
+} from '../storage/records.ts';
+import { applyReplicatedRevisions } from '../writing/apply.ts';
+import type { DamagedDocumentState } from '../writing/turn.ts';
+import {
+  type DamagedDocumentHead,
+  type DatabaseRecountResult,
+  type RecountBaseline,
+  recountDatabase,
+  scanRecordsForRecount,
+} from './recount.ts';
 
 /** A document of which some parts must come from another replica. */
-export interface Damaged {
+export interface DamagedDocument {
   readonly id: string;
   /** The leaves that cannot be read here; undefined when they are unknown. */
   readonly leaves: readonly Revision[] | undefined;
   /** Whether the whole document is lost. Otherwise some leaves are, or contents of attachments. */
   readonly isWhole: boolean;
-  /** Whether no replica has the lost parts; see {@link Mending.giveUp}. */
+  /** Whether no replica has the lost parts; see {@link ReplicaRepairer.giveUp}. */
   readonly isGivenUp: boolean;
 }
 
-export interface Findings {
-  readonly documents: readonly Damaged[];
+export interface DamageScanResult {
+  readonly documents: readonly DamagedDocument[];
   /** The ids of lost local documents. */
   readonly locals: readonly string[];
 }
 
 /** Copies of documents from other replicas. */
-export interface Copies {
+export interface PeerDocumentCopies {
   /** The revisions of each document. The contents of their attachments are stored here already. */
   readonly revisions: ReadonlyMap<string, readonly ReplicatedRevision[]>;
   /** Documents that every replica has forgotten as deleted, with their tombstones. */
@@ -62,18 +73,26 @@ export interface Copies {
   readonly silent: readonly string[];
 }
 
-export type CopySource = (database: Database, damaged: readonly Damaged[], signal: AbortSignal) => Promise<Copies>;
+export type RepairCopyFetcher = (
+  database: Database,
+  damaged: readonly DamagedDocument[],
+  signal: AbortSignal,
+) => Promise<PeerDocumentCopies>;
 
 /** The source for a database that no other node has. */
-export const noCopies: CopySource = async () => ({ revisions: new Map(), forgotten: new Map(), silent: [] });
+export const emptyRepairCopyFetcher: RepairCopyFetcher = async () => ({
+  revisions: new Map(),
+  forgotten: new Map(),
+  silent: [],
+});
 
 /** The fate of leaves that no copy had. */
-export interface OwnLeaves {
+export interface RevisionSalvageResult {
   readonly salvaged: readonly Revision[];
   readonly missing: readonly Revision[];
 }
 
-interface Lost extends LostDocument, Damaged {
+interface DamagedDocumentEntry extends DamagedDocumentState, DamagedDocument {
   /** Revisions that are readable here and may exist nowhere else. */
   readonly salvaged: readonly ReplicatedRevision[];
 }
@@ -83,45 +102,45 @@ interface Lost extends LostDocument, Damaged {
  * compared.
  */
 const dispensable: ReadonlySet<number | undefined> = new Set([
-  keyKinds.counters,
-  keyKinds.bucket,
-  keyKinds.hashPart,
-  keyKinds.hashDelta,
-  keyKinds.earlierHashDelta,
-  keyKinds.bucketIds,
-  keyKinds.grave,
-  keyKinds.quarantine,
-  keyKinds.purge,
-  keyKinds.compacted,
-  keyKinds.chapters,
-  keyKinds.logChapters,
-  keyKinds.formerFeeds,
-  keyKinds.conflict,
-  keyKinds.contested,
-  keyKinds.whole,
-  keyKinds.marks,
+  databaseKeyKinds.counters,
+  databaseKeyKinds.bucket,
+  databaseKeyKinds.merklePart,
+  databaseKeyKinds.merkleDelta,
+  databaseKeyKinds.legacyMerkleDelta,
+  databaseKeyKinds.bucketIds,
+  databaseKeyKinds.grave,
+  databaseKeyKinds.quarantine,
+  databaseKeyKinds.purge,
+  databaseKeyKinds.compacted,
+  databaseKeyKinds.chapters,
+  databaseKeyKinds.logChapters,
+  databaseKeyKinds.formerFeeds,
+  databaseKeyKinds.conflict,
+  databaseKeyKinds.contested,
+  databaseKeyKinds.caughtUp,
+  databaseKeyKinds.fieldVersions,
 ]);
 const naming: ReadonlySet<number | undefined> = new Set([
-  keyKinds.bucketIds,
-  keyKinds.hashDelta,
-  keyKinds.earlierHashDelta,
+  databaseKeyKinds.bucketIds,
+  databaseKeyKinds.merkleDelta,
+  databaseKeyKinds.legacyMerkleDelta,
 ]);
-const sealBytes = 4;
+const checksumBytes = 4;
 const listedTogether = 250;
 /** The length of `{}`. */
 const emptyBytes = 2;
 
-export class Mending {
+export class ReplicaRepairer {
   readonly #context: DatabaseContext;
   readonly #database: Database;
-  readonly #lost = new Map<string, Lost>();
+  readonly #lost = new Map<string, DamagedDocumentEntry>();
   #recounting: Promise<unknown> = Promise.resolve();
   /** Names of the lost keys that were handled already. */
   #known: ReadonlySet<string> = new Set();
   /** Chunk set → the blob that it belongs to, for chunk sets with a lost chunk. */
   #owners: ReadonlyMap<string, string> = new Map();
   /** Document → the lost blobs that it names. */
-  #naming: ReadonlyMap<string, readonly string[]> = new Map();
+  #lostBlobsByDocument: ReadonlyMap<string, readonly string[]> = new Map();
 
   constructor(context: DatabaseContext, database: Database) {
     this.#context = context;
@@ -129,24 +148,24 @@ export class Mending {
   }
 
   /** The damaged documents, for turns. */
-  get lost(): ReadonlyMap<string, LostDocument> {
+  get lost(): ReadonlyMap<string, DamagedDocumentState> {
     return this.#lost;
   }
 
   /** Repairs everything that can be repaired without other replicas, and returns the rest. Calls must not overlap. */
-  async look(): Promise<Findings> {
+  async look(): Promise<DamageScanResult> {
     const lostKeys = this.#lostKeys();
-    const isNews = lostKeys.some((key) => !this.#known.has(keyName(key)));
-    if (isNews) await this.#recount(lostKeys);
-    if (isNews || lostKeys.length !== this.#known.size) {
+    const hasNewDamage = lostKeys.some((key) => !this.#known.has(storeKeyToString(key)));
+    if (hasNewDamage) await this.#recount(lostKeys);
+    if (hasNewDamage || lostKeys.length !== this.#known.size) {
       this.#owners = await this.#ownersOfChunks(lostKeys);
-      this.#naming = await this.#namingAny(this.#lostBlobs(lostKeys));
+      this.#lostBlobsByDocument = await this.#findDocumentsWithBlobs(this.#lostBlobs(lostKeys));
     }
     const blobs = this.#lostBlobs(lostKeys);
     this.#database.blobs.noteLost(blobs);
     const leaves = await this.#lostLeaves(lostKeys);
     const partly = new Set(leaves.keys());
-    for (const [id, named] of this.#naming) if (named.some((blob) => blobs.has(blob))) partly.add(id);
+    for (const [id, named] of this.#lostBlobsByDocument) if (named.some((blob) => blobs.has(blob))) partly.add(id);
     for (const [id, { isWhole }] of this.#lost)
       if (isWhole ? this.#isReadable(id) : !partly.has(id)) this.#lost.delete(id);
     for (const id of partly) {
@@ -162,8 +181,8 @@ export class Mending {
         salvaged: [],
       });
     }
-    this.#known = new Set(lostKeys.map(keyName));
-    const locals = lostKeys.filter((key) => kindOf(key) === keyKinds.local).map(textOf);
+    this.#known = new Set(lostKeys.map(storeKeyToString));
+    const locals = lostKeys.filter((key) => databaseKeyKindOf(key) === databaseKeyKinds.local).map(documentIdOfKey);
     return { documents: [...this.#lost.values()], locals };
   }
 
@@ -180,20 +199,20 @@ export class Mending {
   }
 
   /** Replaces the lost parts of a document by copies. The contents of attachments must be stored here already. */
-  async mend(id: string, copies: readonly ReplicatedRevision[]): Promise<OwnLeaves> {
+  async mend(id: string, copies: readonly ReplicatedRevision[]): Promise<RevisionSalvageResult> {
     const lost = this.#lost.get(id);
     if (lost === undefined) return { salvaged: [], missing: [] };
-    const known = revisionsIn(copies);
+    const known = revisionIdsWithAncestors(copies);
     const own = lost.salvaged.filter(({ revision }) => !known.has(revision));
-    await this.#database.submit((turn) => {
-      turn.replaceLost(id);
-      const outcomes = applyTogether(turn, [...copies, ...own], this.#database.applySettings());
+    await this.#database.submit((batch) => {
+      batch.replaceLost(id);
+      const outcomes = applyReplicatedRevisions(batch, [...copies, ...own], this.#database.applySettings());
       // If one copy fails, nothing is stored. Otherwise the others would replace the failed revision.
       for (const outcome of outcomes) if (outcome.kind === 'failed') throw outcome.error;
     });
     const salvaged = own.map(({ revision }) => revision);
     const missing = (lost.leaves ?? []).filter((leaf) => !known.has(leaf) && !salvaged.includes(leaf));
-    if (lost.isWhole) this.#settled(id);
+    if (lost.isWhole) this.#clearDamage(id);
     // The parts that the copies lack will not come any more.
     else this.giveUp(id);
     return { salvaged, missing };
@@ -207,37 +226,37 @@ export class Mending {
 
   /** Records that a lost document is deleted and forgotten. */
   async forget(id: string, tombstones: readonly Revision[]): Promise<void> {
-    await this.#database.submit((turn) => {
-      turn.replaceLost(id);
-      if (turn.leaderless === undefined) return;
-      const idDigest = turn.leaderless.graves.idDigest(id);
-      applyBurial(turn, { id: undefined, idDigest, graph: tombstonesGraph(tombstones) });
+    await this.#database.submit((batch) => {
+      batch.replaceLost(id);
+      if (batch.leaderless === undefined) return;
+      const idDigest = batch.leaderless.graves.idDigest(id);
+      applyPeerGrave(batch, { id: undefined, idDigest, graph: graphFromTombstones(tombstones) });
     });
-    this.#settled(id);
+    this.#clearDamage(id);
   }
 
   /** Deletes a local document that is still lost. Returns whether it was. */
   dropLocal(id: string): Promise<boolean> {
     const { keys, store } = this.#context;
-    const key = keys.ofText(keyKinds.local, id);
-    return this.#database.submit((turn) => {
-      const isStillLost = unlessLost(() => [store.get(key)]) === undefined;
-      if (isStillLost) turn.add({ kind: 'delete', key });
+    const key = keys.ofText(databaseKeyKinds.local, id);
+    return this.#database.submit((batch) => {
+      const isStillLost = readUnlessDamaged(() => [store.get(key)]) === undefined;
+      if (isStillLost) batch.add({ kind: 'delete', key });
       return isStillLost;
     });
   }
 
   /** Removes the document from the lists, so that a later loss is handled again. */
-  #settled(id: string): void {
+  #clearDamage(id: string): void {
     this.#lost.delete(id);
-    const name = keyName(this.#context.keys.ofText(keyKinds.head, id));
+    const name = storeKeyToString(this.#context.keys.ofText(databaseKeyKinds.head, id));
     this.#known = new Set([...this.#known].filter((each) => each !== name));
   }
 
   #lostKeys(): readonly Uint8Array[] {
     const { keys, store } = this.#context;
-    const number = databaseNumberOf(keys.single(keyKinds.counters));
-    return store.damage().keys.filter((key) => databaseNumberOf(key) === number);
+    const number = databaseNumberOfKey(keys.single(databaseKeyKinds.counters));
+    return store.damage().keys.filter((key) => databaseNumberOfKey(key) === number);
   }
 
   /** Recounts run one after the other, because each one adds the differences that it found to the counters. */
@@ -249,74 +268,76 @@ export class Mending {
 
   async #recountAlone(lostKeys: readonly Uint8Array[]): Promise<void> {
     const { digest, keys } = this.#context;
-    const books = await this.#books();
-    const isStale = books.counters.leaderless?.isTreeStale === true;
-    const areIdsLost = books.sums !== undefined && (isStale || lostKeys.some((key) => naming.has(kindOf(key))));
+    const baseline = await this.#readBaseline();
+    const isStale = baseline.counters.leaderless?.isTreeStale === true;
+    const areIdsLost =
+      baseline.sums !== undefined && (isStale || lostKeys.some((key) => naming.has(databaseKeyKindOf(key))));
     const onIds = async (ids: readonly string[]) => {
-      if (ids.length > 0) await this.#database.submit((turn) => turn.leaderless?.nameAgain(ids));
+      if (ids.length > 0) await this.#database.submit((batch) => batch.leaderless?.reindexIds(ids));
     };
-    const found = await recount({ keys, digest, lostKeys, ...(areIdsLost && { onIds }) }, books);
-    if (lostKeys.length === 0 && books.lost.length > 0) return;
-    for (const lost of found.lostHeads) await this.#noteLost(lost);
-    const isListed = (key: Uint8Array) => kindOf(key) === keyKinds.conflict;
-    const useless = lostKeys.filter((key) => dispensable.has(kindOf(key)) && !isListed(key));
+    const found = await recountDatabase({ keys, digest, lostKeys, ...(areIdsLost && { onIds }) }, baseline);
+    if (lostKeys.length === 0 && baseline.lost.length > 0) return;
+    for (const lost of found.lostHeads) await this.#recordLostHead(lost);
+    const isListed = (key: Uint8Array) => databaseKeyKindOf(key) === databaseKeyKinds.conflict;
+    const useless = lostKeys.filter((key) => dispensable.has(databaseKeyKindOf(key)) && !isListed(key));
     const doomed = [...found.strayChanges, ...useless];
     await this.#listConflicts({
       ...found,
       strayConflicts: [...found.strayConflicts, ...lostKeys.filter(isListed)],
     });
-    await this.#database.submit((turn) => {
-      for (const key of doomed) turn.add({ kind: 'delete', key });
+    await this.#database.submit((batch) => {
+      for (const key of doomed) batch.add({ kind: 'delete', key });
       for (const { id, sequence } of found.unlisted) {
-        if (turn.head(id)?.sequence === sequence) turn.listAgain(id);
+        if (batch.head(id)?.sequence === sequence) batch.restoreChangeEntry(id);
       }
-      turn.correct(found.correction);
+      batch.correct(found.correction);
     });
   }
 
   /** Updates the list of conflicts in parts, because a database may have as many conflicts as documents. */
-  async #listConflicts({ strayConflicts, unlistedConflicts }: Recount): Promise<void> {
+  async #listConflicts({ strayConflicts, unlistedConflicts }: DatabaseRecountResult): Promise<void> {
     for (let at = 0; at < strayConflicts.length; at += listedTogether) {
       const strays = strayConflicts.slice(at, at + listedTogether);
-      await this.#database.submit((turn) => {
-        for (const key of strays) turn.add({ kind: 'delete', key });
+      await this.#database.submit((batch) => {
+        for (const key of strays) batch.add({ kind: 'delete', key });
       });
     }
     for (let at = 0; at < unlistedConflicts.length; at += listedTogether) {
       const ids = unlistedConflicts.slice(at, at + listedTogether);
-      await this.#database.submit((turn) => {
-        for (const id of ids) turn.listConflictAgain(id);
+      await this.#database.submit((batch) => {
+        for (const id of ids) batch.restoreConflictEntry(id);
       });
     }
   }
 
   /** Reads the counters and starts the scan within a turn. No write is unfinished then, so both show the same moment. */
-  async #books(): Promise<Books> {
-    let books: Books | undefined;
+  async #readBaseline(): Promise<RecountBaseline> {
+    let baseline: RecountBaseline | undefined;
     await this.#database.submit(() => {
       // A turn may run again. The scan of the first run must then end.
-      if (books !== undefined) void endScan(books.scan);
-      const lost: Entry[] = [];
+      if (baseline !== undefined) void closeUnreadStoreScan(baseline.scan);
+      const lost: StoreEntry[] = [];
       const { counters, feed, leaderless } = this.#database;
-      const scan = scanForRecount(this.#context, lost);
-      books = { counters, buckets: new Map(feed.buckets), sums: leaderless?.tree.copyOfSums(), scan, lost };
+      const scan = scanRecordsForRecount(this.#context, lost);
+      baseline = { counters, buckets: new Map(feed.buckets), sums: leaderless?.tree.copyOfSums(), scan, lost };
     });
-    return books!;
+    return baseline!;
   }
 
-  async #noteLost({ bytes, id, leaves }: LostHead): Promise<void> {
+  async #recordLostHead({ bytes, id, leaves }: DamagedDocumentHead): Promise<void> {
     const { keys, store } = this.#context;
     const bodies: Revision[] = [];
     const salvaged = [...this.#salvagedWinner(id, bytes)];
     const scan = store.scan(keys.bodiesOf(id), {
-      onLost: ({ key }) => bodies.push(bodyKeyParts(key).revision as Revision),
+      onLost: ({ key }) => bodies.push(parseRevisionKey(key).revision as Revision),
     });
     for await (const entries of scan) {
       for (const { key, value } of entries) {
-        const revision = bodyKeyParts(key).revision as Revision;
+        const revision = parseRevisionKey(key).revision as Revision;
         bodies.push(revision);
         // Other bodies may belong to revisions that were replaced.
-        if (leaves?.includes(revision) === true) salvaged.push(salvagedRevision({ id, revision }, decodeBody(value)));
+        if (leaves?.includes(revision) === true)
+          salvaged.push(salvagedRevision({ id, revision }, decodeRevisionBody(value)));
       }
     }
     const before = this.#lost.get(id);
@@ -331,14 +352,17 @@ export class Mending {
    * content.
    */
   #salvagedWinner(id: string, bytes: Uint8Array): readonly ReplicatedRevision[] {
-    for (const end of [bytes.length, bytes.length - sealBytes]) {
+    for (const end of [bytes.length, bytes.length - checksumBytes]) {
       try {
-        const head = decodeHead(id, bytes.subarray(0, end));
-        const node = nodeOf(head.graph, head.winner);
+        const head = decodeDocumentHead(id, bytes.subarray(0, end));
+        const node = findRevisionNode(head.graph, head.winner);
         if (node === undefined) continue;
         const { deleted, parents } = node;
         const attachmentDigests = head.attachments.map((stub) => [stub.name, stub.blob] as const);
-        const derived = deriveRevision({ parents, deleted, body: head.body, attachmentDigests }, this.#context.digest);
+        const derived = deriveRevisionId(
+          { parents, deleted, body: head.body, attachmentDigests },
+          this.#context.digest,
+        );
         if (derived === head.winner) return [salvagedRevision({ id, revision: derived, deleted, parents }, head)];
       } catch {
         // Bytes that cannot be decoded have nothing to recover.
@@ -349,14 +373,14 @@ export class Mending {
 
   #isReadable(id: string): boolean {
     const { keys, store } = this.#context;
-    return unlessLost(() => [store.get(keys.ofText(keyKinds.head, id))]) !== undefined;
+    return readUnlessDamaged(() => [store.get(keys.ofText(databaseKeyKinds.head, id))]) !== undefined;
   }
 
   /** Leaves whose body is lost although the head is readable, by document. */
   async #lostLeaves(lostKeys: readonly Uint8Array[]): Promise<ReadonlyMap<string, readonly Revision[]>> {
     const found = new Map<string, Revision[]>();
-    for (const key of lostKeys.filter((each) => kindOf(each) === keyKinds.body)) {
-      const { id, revision } = bodyKeyParts(key) as { readonly id: string; readonly revision: Revision };
+    for (const key of lostKeys.filter((each) => databaseKeyKindOf(each) === databaseKeyKinds.body)) {
+      const { id, revision } = parseRevisionKey(key) as { readonly id: string; readonly revision: Revision };
       if (!this.#isReadable(id)) continue;
       const isLeafStill = this.#lost.get(id)?.leaves?.includes(revision) === true;
       if (isLeafStill || (await this.#needsBody(id, revision))) found.set(id, [...(found.get(id) ?? []), revision]);
@@ -366,56 +390,59 @@ export class Mending {
 
   /** Whether the revision is a leaf that needs its body. Otherwise the body is marked as forgotten, as by a compaction. */
   #needsBody(id: string, revision: Revision): Promise<boolean> {
-    return this.#database.submit((turn) => {
-      const head = turn.head(id);
-      if (head !== undefined && head.winner !== revision && isLeaf(head.graph, revision)) return true;
-      turn.setBody(id, revision, undefined);
+    return this.#database.submit((batch) => {
+      const head = batch.head(id);
+      if (head !== undefined && head.winner !== revision && isLeafRevision(head.graph, revision)) return true;
+      batch.setBody(id, revision, undefined);
       if (head === undefined) return false;
-      const graph = markUnstored(head.graph, (node) => node.revision !== revision);
-      if (graph !== head.graph) turn.keepSequence(id, { ...head, graph });
+      const graph = flagBodiesCompacted(head.graph, (node) => node.revision !== revision);
+      if (graph !== head.graph) batch.keepSequence(id, { ...head, graph });
       return false;
     });
   }
 
   /** Blobs of which the record or a chunk is lost. */
   #lostBlobs(lostKeys: readonly Uint8Array[]): ReadonlySet<string> {
-    const chunkSets = lostKeys.filter((key) => kindOf(key) === keyKinds.chunk).map(chunkSetOf);
+    const chunkSets = lostKeys.filter((key) => databaseKeyKindOf(key) === databaseKeyKinds.chunk).map(chunkSetIdOfKey);
     const owners = chunkSets.map((chunkSet) => this.#owners.get(chunkSet)).filter((blob) => blob !== undefined);
-    return new Set([...lostKeys.filter((key) => kindOf(key) === keyKinds.blob).map(blobOf), ...owners]);
+    return new Set([
+      ...lostKeys.filter((key) => databaseKeyKindOf(key) === databaseKeyKinds.blob).map(blobDigestOfKey),
+      ...owners,
+    ]);
   }
 
   /** Finds the blobs of lost chunks. Lost chunks without a blob are deleted, unless a record of a blob is lost too. */
   async #ownersOfChunks(lostKeys: readonly Uint8Array[]): Promise<ReadonlyMap<string, string>> {
-    const chunks = lostKeys.filter((key) => kindOf(key) === keyKinds.chunk);
+    const chunks = lostKeys.filter((key) => databaseKeyKindOf(key) === databaseKeyKinds.chunk);
     if (chunks.length === 0) return new Map();
-    const owners = await this.#database.blobs.ownersOf(new Set(chunks.map(chunkSetOf)));
-    const strays = chunks.filter((key) => !owners.has(chunkSetOf(key)));
-    const areRecordsLost = lostKeys.some((key) => kindOf(key) === keyKinds.blob);
+    const owners = await this.#database.blobs.ownersOf(new Set(chunks.map(chunkSetIdOfKey)));
+    const strays = chunks.filter((key) => !owners.has(chunkSetIdOfKey(key)));
+    const areRecordsLost = lostKeys.some((key) => databaseKeyKindOf(key) === databaseKeyKinds.blob);
     if (strays.length > 0 && !areRecordsLost)
       await this.#context.store.commit(strays.map((key) => ({ kind: 'delete', key })));
     return owners;
   }
 
   /** The documents with attachments that have these contents, each with the blobs that it names. */
-  async #namingAny(blobs: ReadonlySet<string>): Promise<ReadonlyMap<string, readonly string[]>> {
+  async #findDocumentsWithBlobs(blobs: ReadonlySet<string>): Promise<ReadonlyMap<string, readonly string[]>> {
     const naming = new Map<string, readonly string[]>();
     if (blobs.size === 0) return naming;
     const { keys, store } = this.#context;
-    const note = (id: string, { attachments }: BodyRecord) => {
+    const collect = (id: string, { attachments }: RevisionBodyRecord) => {
       const named = attachments.map(({ blob }) => blob).filter((blob) => blobs.has(blob));
       if (named.length > 0) naming.set(id, [...(naming.get(id) ?? []), ...named]);
     };
     const onLost = () => {};
-    for await (const entries of store.scan(keys.range(keyKinds.head), { onLost }))
-      for (const { key, value } of entries) note(textOf(key), decodeHeadBody(value));
-    for await (const entries of store.scan(keys.range(keyKinds.body), { onLost }))
-      for (const { key, value } of entries) note(bodyKeyParts(key).id, decodeBody(value));
+    for await (const entries of store.scan(keys.range(databaseKeyKinds.head), { onLost }))
+      for (const { key, value } of entries) collect(documentIdOfKey(key), decodeWinnerBody(value));
+    for await (const entries of store.scan(keys.range(databaseKeyKinds.body), { onLost }))
+      for (const { key, value } of entries) collect(parseRevisionKey(key).id, decodeRevisionBody(value));
     return naming;
   }
 }
 
 /** All revisions that these copies know: the revisions themselves and their ancestors. */
-export function revisionsIn(copies: readonly Pick<ReplicatedRevision, 'path'>[]): ReadonlySet<string> {
+export function revisionIdsWithAncestors(copies: readonly Pick<ReplicatedRevision, 'path'>[]): ReadonlySet<string> {
   return new Set(copies.flatMap(({ path }) => path.ids.map((id, back) => `${path.start - back}-${id}`)));
 }
 
@@ -425,7 +452,7 @@ export function revisionsIn(copies: readonly Pick<ReplicatedRevision, 'path'>[])
  */
 function salvagedRevision(
   named: Pick<ReplicatedRevision, 'id' | 'revision' | 'parents'> & { readonly deleted?: boolean },
-  { attachments, body, stamp }: BodyRecord,
+  { attachments, body, stamp }: RevisionBodyRecord,
 ): ReplicatedRevision {
   const { deleted = body.length <= emptyBytes, parents = [], ...rest } = named;
   const generation = generationOf(named.revision);
@@ -436,8 +463,8 @@ function salvagedRevision(
     body,
     deleted,
     stamp,
-    path: { start: generation, ids: ids.map(digestOf) },
+    path: { start: generation, ids: ids.map(revisionDigestOf) },
     ...(parents.length > 1 && { parents }),
-    attachments: attachments.map(storedAttachment),
+    attachments: attachments.map(stubToStoredAttachment),
   };
 }

@@ -9,39 +9,57 @@
  *     counted 7 documents │ noted 8 at that moment │ two are written meanwhile: 10 │ the turn makes it 9
  */
 
-import type { Digest, Revision } from '../../document/graph/revision.ts';
+import type { DigestFunction, Revision } from '../../document/graph/revision.ts';
 import { isInConflict } from '../../document/graph/revision-graph.ts';
-import { bucketCount, bucketOf, contributionOf, idDigestOf, Sums } from '../../leaderless/core/hash-buckets.ts';
-import type { DatabaseKeys } from '../../store/keys.ts';
-import { graveIdDigestOf, keyKinds, kindOf, numberOf, textOf } from '../../store/keys.ts';
-import type { Entry, Store } from '../../store/store.ts';
-import { decodeGrave } from '../leaderless/graves.ts';
-import { decodeChange, decodeHead, decodeHeadBody, decodeHeadSummary, decodeSoleLeaf } from '../storage/records.ts';
-import { BUCKET_SPAN, type Counters } from '../writing/turn.ts';
+import {
+  documentMerkleHash,
+  hashDocumentId,
+  MerkleSumArray,
+  merkleBucketCount,
+  merkleBucketOf,
+} from '../../leaderless/core/hash-buckets.ts';
+import type { DatabaseKeyBuilder } from '../../store/keys.ts';
+import {
+  databaseKeyKindOf,
+  databaseKeyKinds,
+  documentIdOfKey,
+  idDigestOfGraveKey,
+  trailingNumberOfKey,
+} from '../../store/keys.ts';
+import type { KeyValueStore, StoreEntry } from '../../store/store.ts';
+import { decodeGraveRecord } from '../leaderless/graves.ts';
+import {
+  decodeChangesFeedRecord,
+  decodeDocumentHead,
+  decodeDocumentHeadSummary,
+  decodeSoleLeafRevision,
+  decodeWinnerBody,
+} from '../storage/records.ts';
+import { type DatabaseCounters, sequencesPerCountBucket } from '../writing/turn.ts';
 
 /** The recorded numbers, as of the moment at which the scan began. */
-export interface Books {
-  readonly counters: Counters;
+export interface RecountBaseline {
+  readonly counters: DatabaseCounters;
   readonly buckets: ReadonlyMap<number, number>;
   /** The sums of the hash tree, if there is one. */
-  readonly sums: Sums | undefined;
-  /** The entries to count; see {@link scanForRecount}. */
-  readonly scan: AsyncIterable<readonly Entry[]>;
+  readonly sums: MerkleSumArray | undefined;
+  /** The entries to count; see {@link scanRecordsForRecount}. */
+  readonly scan: AsyncIterable<readonly StoreEntry[]>;
   /** Lost entries. The scan adds them. */
-  readonly lost: readonly Entry[];
+  readonly lost: readonly StoreEntry[];
 }
 
-export interface Correction {
+export interface CounterCorrection {
   readonly documents: number;
   readonly openConflicts: number;
   readonly tombstones: number;
   readonly bodyBytes: number;
   /** Bucket of the pending index → the difference to its recorded number; 0 when only its record is lost. */
   readonly buckets: ReadonlyMap<number, number>;
-  readonly leaderless?: LeaderlessCorrection | undefined;
+  readonly leaderless?: LeaderlessCounterCorrection | undefined;
 }
 
-export interface LeaderlessCorrection {
+export interface LeaderlessCounterCorrection {
   readonly graves: number;
   readonly quarantined: number;
   readonly quarantinedBytes: number;
@@ -49,7 +67,7 @@ export interface LeaderlessCorrection {
   readonly sums: ReadonlyMap<number, string>;
 }
 
-export interface LostHead {
+export interface DamagedDocumentHead {
   readonly id: string;
   /** The leaves according to the changes feed; undefined when that entry is lost too. */
   readonly leaves: readonly Revision[] | undefined;
@@ -57,9 +75,9 @@ export interface LostHead {
   readonly bytes: Uint8Array;
 }
 
-export interface Recount {
-  readonly correction: Correction;
-  readonly lostHeads: readonly LostHead[];
+export interface DatabaseRecountResult {
+  readonly correction: CounterCorrection;
+  readonly lostHeads: readonly DamagedDocumentHead[];
   /** Documents whose entry in the changes feed is lost. */
   readonly unlisted: readonly { readonly id: string; readonly sequence: number }[];
   /** Keys of entries in the changes feed without a document. */
@@ -71,8 +89,8 @@ export interface Recount {
 }
 
 interface RecountContext {
-  readonly keys: DatabaseKeys;
-  readonly digest: Digest;
+  readonly keys: DatabaseKeyBuilder;
+  readonly digest: DigestFunction;
   /** The keys of all values that are known to be lost. */
   readonly lostKeys: readonly Uint8Array[];
   /** Called with the ids of documents, some at a time. */
@@ -82,28 +100,35 @@ interface RecountContext {
 const none = '0'.repeat(32);
 
 /** Scans from quarantine to the changes: one snapshot, without the bodies and attachment contents. */
-export function scanForRecount(
-  { keys, store }: { readonly keys: DatabaseKeys; readonly store: Store },
-  lost: Entry[],
-): AsyncIterable<readonly Entry[]> {
-  const range = { from: keys.range(keyKinds.quarantine).from, to: keys.range(keyKinds.sequence).to };
+export function scanRecordsForRecount(
+  { keys, store }: { readonly keys: DatabaseKeyBuilder; readonly store: KeyValueStore },
+  lost: StoreEntry[],
+): AsyncIterable<readonly StoreEntry[]> {
+  const range = { from: keys.range(databaseKeyKinds.quarantine).from, to: keys.range(databaseKeyKinds.sequence).to };
   return store.scan(range, { onLost: (entry) => lost.push(entry) });
 }
 
-export async function recount(context: RecountContext, books: Books): Promise<Recount> {
-  const count = new Count(context, books);
-  for await (const entries of books.scan) {
+export async function recountDatabase(
+  context: RecountContext,
+  baseline: RecountBaseline,
+): Promise<DatabaseRecountResult> {
+  const count = new Recounter(context, baseline);
+  for await (const entries of baseline.scan) {
     for (const entry of entries) count.add(entry);
-    await context.onIds?.(entries.filter(({ key }) => kindOf(key) === keyKinds.head).map(({ key }) => textOf(key)));
+    await context.onIds?.(
+      entries
+        .filter(({ key }) => databaseKeyKindOf(key) === databaseKeyKinds.head)
+        .map(({ key }) => documentIdOfKey(key)),
+    );
   }
   return count.result();
 }
 
-class Count {
+class Recounter {
   readonly #context: RecountContext;
-  readonly #books: Books;
+  readonly #baseline: RecountBaseline;
   readonly #buckets = new Map<number, number>();
-  readonly #sums: Sums | undefined;
+  readonly #sums: MerkleSumArray | undefined;
   readonly #lostChanges: Map<number, Uint8Array>;
   readonly #unlisted: { readonly id: string; readonly sequence: number }[] = [];
   readonly #strayChanges: Uint8Array[] = [];
@@ -120,47 +145,47 @@ class Count {
   #quarantined = 0;
   #quarantinedBytes = 0;
 
-  constructor(context: RecountContext, books: Books) {
+  constructor(context: RecountContext, baseline: RecountBaseline) {
     this.#context = context;
-    this.#books = books;
-    this.#sums = books.sums && new Sums(bucketCount);
-    const changes = context.lostKeys.filter((key) => kindOf(key) === keyKinds.sequence);
-    this.#lostChanges = new Map(changes.map((key) => [numberOf(key), key]));
+    this.#baseline = baseline;
+    this.#sums = baseline.sums && new MerkleSumArray(merkleBucketCount);
+    const changes = context.lostKeys.filter((key) => databaseKeyKindOf(key) === databaseKeyKinds.sequence);
+    this.#lostChanges = new Map(changes.map((key) => [trailingNumberOfKey(key), key]));
   }
 
-  add(entry: Entry): void {
-    switch (kindOf(entry.key)) {
-      case keyKinds.head:
-        return this.#addHead(textOf(entry.key), entry.value);
-      case keyKinds.conflict:
+  add(entry: StoreEntry): void {
+    switch (databaseKeyKindOf(entry.key)) {
+      case databaseKeyKinds.head:
+        return this.#addHead(documentIdOfKey(entry.key), entry.value);
+      case databaseKeyKinds.conflict:
         // The scan reads heads before this list, so all conflicts are known here.
-        if (!this.#conflicts.delete(numberOf(entry.key))) this.#strayConflicts.push(entry.key);
+        if (!this.#conflicts.delete(trailingNumberOfKey(entry.key))) this.#strayConflicts.push(entry.key);
         return;
-      case keyKinds.sequence:
+      case databaseKeyKinds.sequence:
         return this.#addChange(entry);
-      case keyKinds.grave: {
-        const { leaves } = decodeGrave(entry.value);
+      case databaseKeyKinds.grave: {
+        const { leaves } = decodeGraveRecord(entry.value);
         this.#graves += 1;
         return this.#contribute(
-          graveIdDigestOf(entry.key),
+          idDigestOfGraveKey(entry.key),
           leaves.map((leaf) => leaf.revision),
         );
       }
-      case keyKinds.quarantine:
+      case databaseKeyKinds.quarantine:
         this.#quarantined += 1;
         this.#quarantinedBytes += entry.value.length;
     }
   }
 
-  result(): Recount {
-    const { buckets, counters, lost } = this.#books;
-    const heads = lost.filter(({ key }) => kindOf(key) === keyKinds.head);
-    const noted = new Set([...buckets.keys(), ...this.#buckets.keys()]);
-    const wrong = [...noted].map((bucket): [number, number] => [
+  result(): DatabaseRecountResult {
+    const { buckets, counters, lost } = this.#baseline;
+    const heads = lost.filter(({ key }) => databaseKeyKindOf(key) === databaseKeyKinds.head);
+    const recorded = new Set([...buckets.keys(), ...this.#buckets.keys()]);
+    const wrong = [...recorded].map((bucket): [number, number] => [
       bucket,
       (this.#buckets.get(bucket) ?? 0) - (buckets.get(bucket) ?? 0),
     ]);
-    const isRecordLost = this.#isLost(keyKinds.bucket);
+    const isRecordLost = this.#isLost(databaseKeyKinds.bucket);
     return {
       correction: {
         documents: this.#documents - counters.documents,
@@ -171,7 +196,7 @@ class Count {
         leaderless: this.#leaderless(),
       },
       lostHeads: heads.map(({ key, value }) => {
-        const id = textOf(key);
+        const id = documentIdOfKey(key);
         return { id, leaves: this.#leaves.get(id), bytes: value };
       }),
       unlisted: this.#unlisted,
@@ -182,55 +207,57 @@ class Count {
   }
 
   #addHead(id: string, value: Uint8Array): void {
-    const { deleted, sequence } = decodeHeadSummary(value);
+    const { deleted, sequence } = decodeDocumentHeadSummary(value);
     if (deleted) this.#tombstones += 1;
     else this.#documents += 1;
-    this.#bodyBytes += decodeHeadBody(value).body.length;
+    this.#bodyBytes += decodeWinnerBody(value).body.length;
     if (this.#lostChanges.delete(sequence)) {
       this.#unlisted.push({ id, sequence });
       this.#list(sequence);
     }
-    const sole = decodeSoleLeaf(value);
-    const graph = sole === undefined ? decodeHead(id, value).graph : undefined;
+    const sole = decodeSoleLeafRevision(value);
+    const graph = sole === undefined ? decodeDocumentHead(id, value).graph : undefined;
     if (graph !== undefined && isInConflict(graph)) {
       this.#openConflicts += 1;
       this.#conflicts.set(sequence, id);
     }
     if (this.#sums === undefined) return;
     const leaves = graph === undefined ? [sole!] : graph.leaves.map((leaf) => leaf.revision);
-    this.#contribute(idDigestOf(id, this.#context.digest), leaves);
+    this.#contribute(hashDocumentId(id, this.#context.digest), leaves);
   }
 
   /** The scan reads heads before changes, so all lost heads are known here. */
-  #addChange({ key, value }: Entry): void {
+  #addChange({ key, value }: StoreEntry): void {
     this.#lostIds ??= new Set(
-      this.#books.lost.filter((entry) => kindOf(entry.key) === keyKinds.head).map((entry) => textOf(entry.key)),
+      this.#baseline.lost
+        .filter((entry) => databaseKeyKindOf(entry.key) === databaseKeyKinds.head)
+        .map((entry) => documentIdOfKey(entry.key)),
     );
-    if (this.#lostIds.size === 0) return this.#list(numberOf(key));
-    const { id, leaves } = decodeChange(value);
-    if (!this.#lostIds.has(id)) return this.#list(numberOf(key));
+    if (this.#lostIds.size === 0) return this.#list(trailingNumberOfKey(key));
+    const { id, leaves } = decodeChangesFeedRecord(value);
+    if (!this.#lostIds.has(id)) return this.#list(trailingNumberOfKey(key));
     this.#leaves.set(id, leaves);
     this.#strayChanges.push(key);
   }
 
   #list(sequence: number): void {
-    const bucket = Math.floor(sequence / BUCKET_SPAN);
+    const bucket = Math.floor(sequence / sequencesPerCountBucket);
     this.#buckets.set(bucket, (this.#buckets.get(bucket) ?? 0) + 1);
   }
 
   #contribute(idDigest: string, leaves: readonly Revision[]): void {
-    this.#sums?.add(bucketOf(idDigest), contributionOf(idDigest, leaves, this.#context.digest));
+    this.#sums?.add(merkleBucketOf(idDigest), documentMerkleHash(idDigest, leaves, this.#context.digest));
   }
 
-  #leaderless(): LeaderlessCorrection | undefined {
-    const { counters, sums: noted } = this.#books;
+  #leaderless(): LeaderlessCounterCorrection | undefined {
+    const { counters, sums: recorded } = this.#baseline;
     const sums = this.#sums;
-    if (sums === undefined || noted === undefined) return undefined;
-    const { hashDelta, hashPart, earlierHashDelta } = keyKinds;
-    const areRecordsLost = [hashDelta, hashPart, earlierHashDelta].some((kind) => this.#isLost(kind));
+    if (sums === undefined || recorded === undefined) return undefined;
+    const { merkleDelta, merklePart, legacyMerkleDelta } = databaseKeyKinds;
+    const areRecordsLost = [merkleDelta, merklePart, legacyMerkleDelta].some((kind) => this.#isLost(kind));
     const wrong = new Map<number, string>();
-    for (let bucket = 0; bucket < bucketCount; bucket++) {
-      sums.subtract(bucket, noted.hex(bucket));
+    for (let bucket = 0; bucket < merkleBucketCount; bucket++) {
+      sums.subtract(bucket, recorded.hex(bucket));
       const by = sums.hex(bucket);
       if (by !== none || areRecordsLost) wrong.set(bucket, by);
     }
@@ -244,6 +271,6 @@ class Count {
   }
 
   #isLost(kind: number): boolean {
-    return this.#context.lostKeys.some((key) => kindOf(key) === kind);
+    return this.#context.lostKeys.some((key) => databaseKeyKindOf(key) === kind);
   }
 }

@@ -1,5 +1,10 @@
 import { describe, expect, it } from 'vitest';
-import { bodyOf, edit, openTestDatabase, revisionOf } from '../../../test/support/memory-database.ts';
+import {
+  documentEdit,
+  encodeTestBody,
+  openTestDatabase,
+  writtenRevisionOf,
+} from '../../../test/support/memory-database.ts';
 import { systemClock } from '../../runtime/system-clock.ts';
 import { createMemoryStore } from '../../store/memory-store.ts';
 import type { Database } from '../database.ts';
@@ -63,18 +68,22 @@ describe('Attachments', () => {
   it('stay when an edit keeps them, and go when it does not', async () => {
     const database = await openTestDatabase();
     const blob = await database.storeBlob(streamOf(Buffer.from('hello')), 1e9);
-    const first = revisionOf((await database.edit([{ ...edit('x', {}), attachments: [attach(blob)] }]))[0]);
-    const keeping = { ...edit('x', { n: 2 }, first), attachments: [{ kind: 'keep', name: 'file' }] as const };
-    const second = revisionOf((await database.edit([keeping]))[0]);
+    const first = writtenRevisionOf(
+      (await database.edit([{ ...documentEdit('x', {}), attachments: [attach(blob)] }]))[0],
+    );
+    const keeping = { ...documentEdit('x', { n: 2 }, first), attachments: [{ kind: 'keep', name: 'file' }] as const };
+    const second = writtenRevisionOf((await database.edit([keeping]))[0]);
     const read = database.read('x');
     expect(read).toMatchObject({ document: { attachments: [{ name: 'file', revpos: 1, length: 5 }] } });
-    await database.edit([edit('x', {}, second)]);
+    await database.edit([documentEdit('x', {}, second)]);
     expect(database.read('x')).toMatchObject({ document: { attachments: [] } });
   });
 
   it('refuse a stub of something that is not there', async () => {
     const database = await openTestDatabase();
-    const [outcome] = await database.edit([{ ...edit('x', {}), attachments: [{ kind: 'keep', name: 'file' }] }]);
+    const [outcome] = await database.edit([
+      { ...documentEdit('x', {}), attachments: [{ kind: 'keep', name: 'file' }] },
+    ]);
     expect(outcome).toMatchObject({ kind: 'failed', error: { status: 412, error: 'missing_stub' } });
   });
 
@@ -83,7 +92,9 @@ describe('Attachments', () => {
     const database = await openTestDatabase(undefined, { ...systemClock, monotonic: () => now });
     const kept = await database.storeBlob(streamOf(Buffer.from('kept')), 1e9);
     const pinned = await database.storeBlob(streamOf(Buffer.from('pinned')), 1e9);
-    await database.edit([{ id: 'x', base: undefined, deleted: false, body: bodyOf({}), attachments: [attach(kept)] }]);
+    await database.edit([
+      { id: 'x', base: undefined, deleted: false, body: encodeTestBody({}), attachments: [attach(kept)] },
+    ]);
     await compacted(database);
     expect((await contentOf(database, kept.blob)).toString()).toBe('kept');
     expect((await contentOf(database, pinned.blob)).toString()).toBe('pinned');

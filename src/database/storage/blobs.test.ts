@@ -2,9 +2,9 @@
 
 import { expect, test } from 'vitest';
 import { systemRandom } from '../../runtime/system-random.ts';
-import { DatabaseKeys } from '../../store/keys.ts';
+import { DatabaseKeyBuilder } from '../../store/keys.ts';
 import { createMemoryStore } from '../../store/memory-store.ts';
-import { Blobs } from './blobs.ts';
+import { AttachmentBlobStore } from './blobs.ts';
 
 const hourMs = 3_600_000;
 
@@ -12,15 +12,15 @@ async function* content(text: string): AsyncGenerator<Uint8Array> {
   yield Buffer.from(text);
 }
 
-async function textOf(blobs: Blobs, blob: string): Promise<string> {
+async function textOf(blobs: AttachmentBlobStore, blob: string): Promise<string> {
   const parts: Uint8Array[] = [];
   for await (const part of blobs.read(blob)) parts.push(part);
   return Buffer.concat(parts).toString();
 }
 
-const stored = (blobs: Blobs) => blobs.store(content('new'), 100);
+const stored = (blobs: AttachmentBlobStore) => blobs.store(content('new'), 100);
 
-const installed = async (blobs: Blobs) => {
+const installed = async (blobs: AttachmentBlobStore) => {
   const reference = { blob: 'b0', digest: 'md5-new', length: 3 };
   await blobs.installChunk('c0', 0, Buffer.from('new'));
   await blobs.installRecord(reference, 'c0');
@@ -40,7 +40,7 @@ test.each([
     },
   });
   const clock = { now: () => now, monotonic: () => now, after: () => () => {} };
-  const blobs = new Blobs({ store, keys: new DatabaseKeys(1), clock, random: systemRandom });
+  const blobs = new AttachmentBlobStore({ store, keys: new DatabaseKeyBuilder(1), clock, random: systemRandom });
   const unnamed = await blobs.store(content('unnamed'), 100);
   now += 2 * hourMs;
   const answerOnce = async () => {

@@ -11,12 +11,12 @@
 
 import type { Hash } from 'node:crypto';
 import { createHash } from 'node:crypto';
-import { failure, noDatabase, type TercetError } from '../../errors/errors.ts';
-import type { Clock, Random } from '../../runtime/ports.ts';
-import { unlessLost } from '../../store/changed-on-disk.ts';
-import type { DatabaseKeys } from '../../store/keys.ts';
-import { blobOf, chunkSetOf, keyKinds } from '../../store/keys.ts';
-import type { Operation, Store } from '../../store/store.ts';
+import { databaseNotFoundError, failure, type TercetError } from '../../errors/errors.ts';
+import type { Clock, RandomSource } from '../../runtime/ports.ts';
+import { readUnlessDamaged } from '../../store/changed-on-disk.ts';
+import type { DatabaseKeyBuilder } from '../../store/keys.ts';
+import { blobDigestOfKey, chunkSetIdOfKey, databaseKeyKinds } from '../../store/keys.ts';
+import type { KeyValueStore, StoreOperation } from '../../store/store.ts';
 import type { BlobReference } from '../model.ts';
 
 const CHUNK_BYTES = 262_144;
@@ -33,7 +33,7 @@ const COMMITS_IN_FLIGHT_MAX = 4;
 const PIECES_MAX = 1_000;
 const DELETES_PER_BATCH = 1_000;
 /** At most what the record of a content takes, with its key and that of a chunk. */
-export const BLOB_RECORD_BYTES = 200;
+export const blobRecordBytesMax = 200;
 
 interface BlobRecord {
   readonly digest: string;
@@ -41,11 +41,11 @@ interface BlobRecord {
   readonly chunkSet: string;
 }
 
-/** A stream, or a content that {@link Blobs.arriving} has taken already. */
-export type BlobContent = AsyncIterable<Uint8Array> | ArrivingContent;
+/** A stream, or a content that {@link AttachmentBlobStore.arriving} has taken already. */
+export type BlobContent = AsyncIterable<Uint8Array> | IncomingBlob;
 
 /** The size of a database, as contents meet it. */
-export interface ContentRoom {
+export interface BlobQuotaReservation {
   /** Counts bytes before they are written. @throws TercetError `quota_exceeded` */
   take(bytes: number): Promise<void>;
   /** Lets a content count as named, because a write is about to name it. */
@@ -54,19 +54,19 @@ export interface ContentRoom {
   end(bytes: number, outcome: { readonly isKept: boolean }): void;
 }
 
-export interface BlobContext {
-  readonly store: Store;
-  readonly keys: DatabaseKeys;
+export interface BlobStoreContext {
+  readonly store: KeyValueStore;
+  readonly keys: DatabaseKeyBuilder;
   readonly clock: Clock;
-  readonly random: Random;
+  readonly random: RandomSource;
   /** Whether writes come from a log. Its entries may name contents that have no name here yet. */
   readonly isLogged?: boolean;
   /** Called with the bytes of each content that has arrived. */
   readonly onStored?: (bytes: number) => void;
 }
 
-export class Blobs {
-  readonly #context: BlobContext;
+export class AttachmentBlobStore {
+  readonly #context: BlobStoreContext;
   /** Blob → the end of its pin, in monotonic milliseconds. */
   readonly #pins = new Map<string, number>();
   readonly #uploads = new Set<string>();
@@ -88,36 +88,36 @@ export class Blobs {
   #totalBytes: number | undefined;
   #contentChanges = 0;
 
-  constructor(context: BlobContext) {
+  constructor(context: BlobStoreContext) {
     this.#context = context;
   }
 
   /** @throws TercetError too_large, quota_exceeded; not_found once the database is deleted */
-  async store(content: BlobContent, bytesMax: number, room?: ContentRoom): Promise<BlobReference> {
-    if (content instanceof ArrivingContent) return content.keep();
-    const arriving = this.arriving(bytesMax, room);
+  async store(content: BlobContent, bytesMax: number, quota?: BlobQuotaReservation): Promise<BlobReference> {
+    if (content instanceof IncomingBlob) return content.keep();
+    const arriving = this.arriving(bytesMax, quota);
     try {
       for await (const bytes of content) await arriving.write(bytes);
       return await arriving.keep();
     } finally {
-      await arriving.settle();
+      await arriving.close();
     }
   }
 
   /** Takes a content before it is known whether it will be used. The caller must settle it in the end. */
-  arriving(bytesMax: number, room?: ContentRoom): ArrivingContent {
+  arriving(bytesMax: number, quota?: BlobQuotaReservation): IncomingBlob {
     const chunkSet = this.#context.random.hex(8);
     this.#uploads.add(chunkSet);
-    const content = new ArrivingContent(new Upload(this.#context, chunkSet, bytesMax), {
-      room,
-      mustBeWanted: () => this.#mustBeOpen(),
-      finish: (uploaded) => this.#finishInTurn(uploaded),
+    const content = new IncomingBlob(new Upload(this.#context, chunkSet, bytesMax), {
+      quota,
+      throwIfRetired: () => this.#mustBeOpen(),
+      finish: (uploaded) => this.#finishExclusively(uploaded),
       release: () => {
         this.#uploadEnded(chunkSet);
-        this.#storing.delete(content.settled);
+        this.#storing.delete(content.closed);
       },
     });
-    this.#storing.add(content.settled);
+    this.#storing.add(content.closed);
     return content;
   }
 
@@ -126,7 +126,7 @@ export class Blobs {
   }
 
   /** Ends uploads. Resolves when none is left, so that nothing is written after the whole database has been swept. */
-  async retire(refusal: TercetError = noDatabase()): Promise<void> {
+  async retire(refusal: TercetError = databaseNotFoundError()): Promise<void> {
     this.#refusal = refusal;
     await Promise.allSettled([...this.#storing]);
   }
@@ -155,10 +155,10 @@ export class Blobs {
   async ownersOf(chunkSets: ReadonlySet<string>): Promise<ReadonlyMap<string, string>> {
     const { keys, store } = this.#context;
     const owners = new Map<string, string>();
-    for await (const entries of store.scan(keys.range(keyKinds.blob), { onLost: () => {} })) {
+    for await (const entries of store.scan(keys.range(databaseKeyKinds.blob), { onLost: () => {} })) {
       for (const { key, value } of entries) {
         const { chunkSet } = decode(value);
-        if (chunkSets.has(chunkSet)) owners.set(chunkSet, blobOf(key));
+        if (chunkSets.has(chunkSet)) owners.set(chunkSet, blobDigestOfKey(key));
       }
     }
     return owners;
@@ -189,7 +189,7 @@ export class Blobs {
     const key = keys.chunk(chunkSet, index);
     this.#uploads.add(chunkSet);
     // The chunk may be here already: on the replica that cut it, and when a log is applied again after a crash.
-    if (unlessLost(() => store.get(key)) === undefined) await store.commit([{ kind: 'put', key, value }]);
+    if (readUnlessDamaged(() => store.get(key)) === undefined) await store.commit([{ kind: 'put', key, value }]);
   }
 
   async installRecord({ blob, digest, length }: BlobReference, chunkSet: string): Promise<void> {
@@ -198,14 +198,14 @@ export class Blobs {
     const record: BlobRecord = { digest, length, chunkSet };
     try {
       // The record may be here already: on the replica that stored it, and when a log is applied again after a crash.
-      if (this.#wholeRecord(blob)?.chunkSet === chunkSet && !this.#doomed.has(blob)) return;
+      if (this.#intactRecord(blob)?.chunkSet === chunkSet && !this.#doomed.has(blob)) return;
       const value = Buffer.from(JSON.stringify(record));
       const isNew = this.#isUnknown(blob);
       const replaced = this.#replacedChunks(blob, chunkSet);
       await store.commit([...replaced, { kind: 'put', key: keys.blob(blob), value }]);
       this.#restored(blob);
       this.#contentsChanged(isNew ? length : undefined);
-      this.#context.onStored?.(BLOB_RECORD_BYTES + length);
+      this.#context.onStored?.(blobRecordBytesMax + length);
     } finally {
       this.#uploadEnded(chunkSet);
     }
@@ -231,7 +231,7 @@ export class Blobs {
     const { keys, store } = this.#context;
     const changes = this.#contentChanges;
     let bytes = 0;
-    for await (const entries of store.scan(keys.range(keyKinds.blob))) {
+    for await (const entries of store.scan(keys.range(databaseKeyKinds.blob))) {
       for (const { value } of entries) bytes += decode(value).length;
     }
     // Contents came or went while this was counting, so the sum is not cached.
@@ -242,7 +242,7 @@ export class Blobs {
   /** Whether there is no record of the blob. False also when the disk lost its record, because its length was counted. */
   #isUnknown(blob: string): boolean {
     const { keys, store } = this.#context;
-    const found = unlessLost(() => [store.get(keys.blob(blob))]);
+    const found = readUnlessDamaged(() => [store.get(keys.blob(blob))]);
     return found !== undefined && found[0] === undefined;
   }
 
@@ -259,9 +259,9 @@ export class Blobs {
     this.#namedInSweep = new Set();
     const before = this.#unnamedSince;
     this.#unnamedSince = new Map();
-    const isRipe = (content: string) => this.#isRipe(content, before);
+    const mayDelete = (content: string) => this.#mayDelete(content, before);
     try {
-      await this.#sweepChunks(await this.#sweepRecords(await findNamed(), isRipe), isRipe);
+      await this.#sweepChunks(await this.#sweepRecords(await findNamed(), mayDelete), mayDelete);
     } finally {
       this.#doomed.clear();
       this.#finishedInSweep = undefined;
@@ -270,7 +270,7 @@ export class Blobs {
   }
 
   /** Whether a content that has no name now may be deleted. */
-  #isRipe(content: string, before: ReadonlyMap<string, number>): boolean {
+  #mayDelete(content: string, before: ReadonlyMap<string, number>): boolean {
     if (this.#context.isLogged !== true) return true;
     const now = this.#context.clock.monotonic();
     const since = before.get(content) ?? now;
@@ -279,15 +279,18 @@ export class Blobs {
   }
 
   /** Deletes the records of blobs without a name. Returns the chunk sets of the others. */
-  async #sweepRecords(named: ReadonlySet<string>, isRipe: (content: string) => boolean): Promise<ReadonlySet<string>> {
+  async #sweepRecords(
+    named: ReadonlySet<string>,
+    mayDelete: (content: string) => boolean,
+  ): Promise<ReadonlySet<string>> {
     const { clock, keys, store } = this.#context;
     for (const [blob, until] of this.#pins) if (until < clock.monotonic()) this.#pins.delete(blob);
     const chunkSets = new Set<string>();
     const doomed: string[] = [];
-    for await (const entries of store.scan(keys.range(keyKinds.blob))) {
+    for await (const entries of store.scan(keys.range(databaseKeyKinds.blob))) {
       for (const { key, value } of entries) {
-        const blob = blobOf(key);
-        if (named.has(blob) || this.#pins.has(blob) || !isRipe(blob)) chunkSets.add(decode(value).chunkSet);
+        const blob = blobDigestOfKey(key);
+        if (named.has(blob) || this.#pins.has(blob) || !mayDelete(blob)) chunkSets.add(decode(value).chunkSet);
         else doomed.push(blob);
       }
     }
@@ -305,15 +308,15 @@ export class Blobs {
     return chunkSets;
   }
 
-  async #sweepChunks(named: ReadonlySet<string>, isRipe: (content: string) => boolean): Promise<void> {
+  async #sweepChunks(named: ReadonlySet<string>, mayDelete: (content: string) => boolean): Promise<void> {
     const { keys, store } = this.#context;
     const uploading = new Set(this.#uploads);
     let doomed: Uint8Array[] = [];
-    for await (const entries of store.scan(keys.range(keyKinds.chunk), { keysOnly: true })) {
+    for await (const entries of store.scan(keys.range(databaseKeyKinds.chunk), { keysOnly: true })) {
       for (const { key } of entries) {
-        const chunkSet = chunkSetOf(key);
+        const chunkSet = chunkSetIdOfKey(key);
         const alive = named.has(chunkSet) || uploading.has(chunkSet) || this.#finishedInSweep?.has(chunkSet);
-        if (alive !== true && isRipe(chunkSet)) doomed.push(key);
+        if (alive !== true && mayDelete(chunkSet)) doomed.push(key);
       }
       await this.#delete(doomed);
       doomed = [];
@@ -321,7 +324,7 @@ export class Blobs {
   }
 
   /** Equal contents take turns. Otherwise each would keep its chunks, and only the last would have a record. */
-  async #finishInTurn(uploaded: Uploaded): Promise<BlobReference> {
+  async #finishExclusively(uploaded: Uploaded): Promise<BlobReference> {
     const finish = () => this.#finish(uploaded);
     const finishing = this.#finishing.get(uploaded.blob)?.then(finish, finish) ?? finish();
     this.#finishing.set(uploaded.blob, finishing);
@@ -334,7 +337,7 @@ export class Blobs {
     const { clock, keys, store } = this.#context;
     const { chunkSet } = record;
     this.#pins.set(blob, clock.monotonic() + PIN_MS);
-    const existing = this.#doomed.has(blob) ? undefined : this.#wholeRecord(blob);
+    const existing = this.#doomed.has(blob) ? undefined : this.#intactRecord(blob);
     if (existing === undefined) {
       const value = Buffer.from(JSON.stringify(record));
       const isNew = this.#isUnknown(blob);
@@ -346,7 +349,7 @@ export class Blobs {
       const count = Math.ceil(record.length / CHUNK_BYTES) - lastChunk.length;
       await this.#delete(Array.from({ length: count }, (_, index) => keys.chunk(chunkSet, index)));
     }
-    this.#context.onStored?.(BLOB_RECORD_BYTES + record.length);
+    this.#context.onStored?.(blobRecordBytesMax + record.length);
     return { blob, digest: record.digest, length: record.length };
   }
 
@@ -357,13 +360,13 @@ export class Blobs {
     }
   }
 
-  #wholeRecord(blob: string): BlobRecord | undefined {
+  #intactRecord(blob: string): BlobRecord | undefined {
     return this.#lost.has(blob) ? undefined : this.#record(blob);
   }
 
   /** Deletes the remains of a content that the disk lost. If its record is lost too, a compaction finds them. */
-  #replacedChunks(blob: string, chunkSet: string): readonly Operation[] {
-    const before = this.#lost.has(blob) ? unlessLost(() => this.#record(blob)) : undefined;
+  #replacedChunks(blob: string, chunkSet: string): readonly StoreOperation[] {
+    const before = this.#lost.has(blob) ? readUnlessDamaged(() => this.#record(blob)) : undefined;
     if (before === undefined || before.chunkSet === chunkSet) return [];
     return Array.from({ length: Math.ceil(before.length / CHUNK_BYTES) }, (_, index) => ({
       kind: 'delete',
@@ -385,43 +388,43 @@ export class Blobs {
 interface Uploaded {
   readonly blob: string;
   readonly record: BlobRecord;
-  readonly lastChunk: readonly Operation[];
+  readonly lastChunk: readonly StoreOperation[];
 }
 
-interface ArrivalContext {
-  readonly room: ContentRoom | undefined;
+interface IncomingBlobContext {
+  readonly quota: BlobQuotaReservation | undefined;
   /** @throws TercetError not_found once the database is deleted */
-  readonly mustBeWanted: () => void;
+  readonly throwIfRetired: () => void;
   readonly finish: (uploaded: Uploaded) => Promise<BlobReference>;
   readonly release: () => void;
 }
 
 /** A content whose chunks are written as they arrive. It belongs to the database only after `keep`. */
-export class ArrivingContent {
+export class IncomingBlob {
   /** Resolves once the content has been kept or discarded. */
-  readonly settled: Promise<void>;
+  readonly closed: Promise<void>;
   readonly #upload: Upload;
-  readonly #context: ArrivalContext;
-  #settle: () => void = () => {};
+  readonly #context: IncomingBlobContext;
+  #resolveClosed: () => void = () => {};
   #uploaded: Uploaded | undefined;
   #kept: Promise<BlobReference> | undefined;
   #taken = 0;
   length = 0;
 
-  constructor(upload: Upload, context: ArrivalContext) {
+  constructor(upload: Upload, context: IncomingBlobContext) {
     this.#upload = upload;
     this.#context = context;
-    this.settled = new Promise((resolve) => {
-      this.#settle = resolve;
+    this.closed = new Promise((resolve) => {
+      this.#resolveClosed = resolve;
     });
   }
 
   /** A refused content leaves the disk at once. @throws TercetError too_large, quota_exceeded, not_found */
   async write(bytes: Uint8Array): Promise<void> {
     try {
-      await this.#context.room?.take(bytes.length);
+      await this.#context.quota?.take(bytes.length);
       this.#taken += bytes.length;
-      this.#context.mustBeWanted();
+      this.#context.throwIfRetired();
       this.length += bytes.length;
       await this.#upload.write(bytes);
     } catch (cause) {
@@ -447,36 +450,36 @@ export class ArrivingContent {
   }
 
   async #keep(): Promise<BlobReference> {
-    const { finish, mustBeWanted, room } = this.#context;
+    const { finish, throwIfRetired, quota } = this.#context;
     const uploaded = this.#uploaded ?? (await this.#upload.end());
-    mustBeWanted();
-    room?.hold(uploaded.blob);
+    throwIfRetired();
+    quota?.hold(uploaded.blob);
     const reference = await finish(uploaded);
-    room?.end(this.#taken, { isKept: true });
+    quota?.end(this.#taken, { isKept: true });
     return reference;
   }
 
   async #discard(): Promise<void> {
     await this.#upload.discard();
-    this.#context.room?.end(this.#taken, { isKept: false });
+    this.#context.quota?.end(this.#taken, { isKept: false });
     this.#taken = 0;
   }
 
   /** Must be called at the end. Deletes the chunks unless the content was kept. */
-  async settle(): Promise<void> {
+  async close(): Promise<void> {
     const isKept = await this.#kept?.then(
       () => true,
       () => false,
     );
     if (isKept !== true) await this.#discard();
     this.#context.release();
-    this.#settle();
+    this.#resolveClosed();
   }
 }
 
 /** A content that is arriving. It is cut into chunks, digested, and written with a few commits at a time. */
 class Upload {
-  readonly #context: BlobContext;
+  readonly #context: BlobStoreContext;
   readonly #chunkSet: string;
   readonly #bytesMax: number;
   readonly #sha256: Hash = createHash('sha256');
@@ -487,7 +490,7 @@ class Upload {
   #length = 0;
   #chunks = 0;
 
-  constructor(context: BlobContext, chunkSet: string, bytesMax: number) {
+  constructor(context: BlobStoreContext, chunkSet: string, bytesMax: number) {
     this.#context = context;
     this.#chunkSet = chunkSet;
     this.#bytesMax = bytesMax;
@@ -531,7 +534,7 @@ class Upload {
   /** Deletes the chunks of an unfinished upload. If the disk refuses even that, a compaction finds them. */
   async discard(): Promise<void> {
     await Promise.allSettled(this.#commits);
-    const operations: Operation[] = Array.from({ length: this.#chunks }, (_, index) => ({
+    const operations: StoreOperation[] = Array.from({ length: this.#chunks }, (_, index) => ({
       kind: 'delete',
       key: this.#context.keys.chunk(this.#chunkSet, index),
     }));
@@ -548,7 +551,7 @@ class Upload {
   }
 
   /** Takes a chunk, or the rest, out of the buffer. */
-  #nextChunk(): Operation {
+  #nextChunk(): StoreOperation {
     const all = this.#buffered.length === 1 ? this.#buffered[0]! : Buffer.concat(this.#buffered);
     const value = all.subarray(0, CHUNK_BYTES);
     const rest = all.subarray(CHUNK_BYTES);
@@ -561,8 +564,8 @@ class Upload {
 }
 
 /** The bytes that a content takes together with its record. */
-export function contentBytes(record: Uint8Array): number {
-  return BLOB_RECORD_BYTES + decode(record).length;
+export function storedBlobBytes(record: Uint8Array): number {
+  return blobRecordBytesMax + decode(record).length;
 }
 
 function decode(bytes: Uint8Array): BlobRecord {

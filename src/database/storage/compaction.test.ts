@@ -1,9 +1,14 @@
 /** What a compaction forgets, when it is due, and the figures that show what it would free. */
 
 import { describe, expect, it } from 'vitest';
-import { bodyValue, openTestDatabase, openTestDatabases, write } from '../../../test/support/memory-database.ts';
+import {
+  openTestDatabase,
+  openTestDatabases,
+  readBodyValue,
+  writeDocument,
+} from '../../../test/support/memory-database.ts';
 import { failure } from '../../errors/errors.ts';
-import { digest128 } from '../../runtime/digest.ts';
+import { sha256Digest128 } from '../../runtime/digest.ts';
 import { systemClock } from '../../runtime/system-clock.ts';
 import { systemRandom } from '../../runtime/system-random.ts';
 import { createMemoryStore } from '../../store/memory-store.ts';
@@ -21,7 +26,7 @@ function historyOf(database: Database, id: string): readonly string[] | undefine
 
 async function writeAgainAndAgain(database: Database, id: string, times: number): Promise<string[]> {
   const revisions: string[] = [];
-  for (let n = 0; n < times; n += 1) revisions.push(await write(database, id, { n }, revisions.at(-1)));
+  for (let n = 0; n < times; n += 1) revisions.push(await writeDocument(database, id, { n }, revisions.at(-1)));
   return revisions;
 }
 
@@ -36,7 +41,7 @@ describe('a compaction', () => {
     database.compact();
     await compacted(database);
     expect(historyOf(database, 'a')).toHaveLength(2);
-    expect(bodyValue(database, 'a')).toEqual({ n: 4 });
+    expect(readBodyValue(database, 'a')).toEqual({ n: 4 });
     // The oldest known revision is no conflict when it arrives again.
     const difference = database.revisionsDifference(new Map([['a', revisions]]));
     expect(difference.get('a')?.missing).toEqual(revisions.slice(0, 3));
@@ -49,7 +54,7 @@ describe('a compaction', () => {
     const [other] = await writeAgainAndAgain(database, 'b', 2);
     database.compact();
     await compacted(database);
-    expect([bodyValue(database, 'a', first), bodyValue(database, 'b', other)]).toEqual([undefined, undefined]);
+    expect([readBodyValue(database, 'a', first), readBodyValue(database, 'b', other)]).toEqual([undefined, undefined]);
   });
 
   it('that is asked for while one fails follows it', async () => {
@@ -61,7 +66,7 @@ describe('a compaction', () => {
     });
     const databases = await openDatabases({
       store,
-      digest: digest128,
+      digest: sha256Digest128,
       clock: systemClock,
       random: systemRandom,
       node: 'n1',
@@ -75,7 +80,7 @@ describe('a compaction', () => {
     database.compact();
     database.compact();
     await compacted(database);
-    expect(bodyValue(database, 'a', first)).toBeUndefined();
+    expect(readBodyValue(database, 'a', first)).toBeUndefined();
   });
 
   it('that was asked for is done by a replica that was killed on it, and once', async () => {
@@ -83,7 +88,7 @@ describe('a compaction', () => {
     // In this test, the first life does not end with its store, as it would with its process.
     const databases = await openDatabases({
       store,
-      digest: digest128,
+      digest: sha256Digest128,
       clock: systemClock,
       random: systemRandom,
       node: 'n1',
@@ -96,7 +101,7 @@ describe('a compaction', () => {
     const reopened = (await openTestDatabases(killed)).get('test');
     expect((await reopened.info()).compactRunning).toBe(true);
     await compacted(reopened);
-    expect(bodyValue(reopened, 'a', first)).toBeUndefined();
+    expect(readBodyValue(reopened, 'a', first)).toBeUndefined();
     const again = (await openTestDatabases(killed.crash())).get('test');
     expect((await again.info()).compactRunning).toBe(false);
   });
@@ -111,11 +116,11 @@ describe('the sizes of a database', () => {
     await database.storeBlob(content(), 10_000);
     expect((await database.info()).externalBytes).toBe(5_000);
     const text = 'x'.repeat(10_000);
-    const first = await write(database, 'a', { text });
+    const first = await writeDocument(database, 'a', { text });
     const before = await database.info();
     expect(before.activeBytes).toBe(before.fileBytes);
     expect(before.externalBytes).toBeGreaterThan(15_000);
-    await write(database, 'a', { text: `${text}!` }, first);
+    await writeDocument(database, 'a', { text: `${text}!` }, first);
     const after = await database.info();
     expect(after.fileBytes - after.activeBytes).toBeGreaterThan(9_000);
     database.compact();

@@ -14,27 +14,27 @@
  */
 
 import type { Revision } from '../../document/graph/revision.ts';
-import { unlessLost } from '../../store/changed-on-disk.ts';
-import { bodyKeyParts, keyKinds, kindOf, textOf } from '../../store/keys.ts';
-import type { Entry } from '../../store/store.ts';
-import { needsMarks } from '../conflicts/turn-marks.ts';
+import { readUnlessDamaged } from '../../store/changed-on-disk.ts';
+import { databaseKeyKindOf, databaseKeyKinds, documentIdOfKey, parseRevisionKey } from '../../store/keys.ts';
+import type { StoreEntry } from '../../store/store.ts';
+import { compactionKeepsFieldVersions } from '../conflicts/turn-marks.ts';
 import type { DatabaseContext } from '../context.ts';
-import { stretchesIn, tidied } from '../leaderless/bucket-ids.ts';
-import { decodeQuarantined } from '../leaderless/quarantine.ts';
-import type { ReadContext } from '../reading/reads.ts';
+import { pruneBucketIdRecords, scanBucketIdRecords } from '../leaderless/bucket-ids.ts';
+import { decodeQuarantinedRevision } from '../leaderless/quarantine.ts';
+import type { DatabaseScanContext } from '../reading/reads.ts';
 import type { DatabaseSettings } from '../settings.ts';
-import { type ApplySettings, applyCompaction } from '../writing/apply.ts';
-import type { Counters, Turn } from '../writing/turn.ts';
-import { inTurns, whileRoom } from '../writing/turn-cost.ts';
-import type { Writer } from '../writing/writer.ts';
-import type { Blobs } from './blobs.ts';
-import { type BodyRecord, decodeBody, decodeHeadBody, decodeNodeCount } from './records.ts';
+import { compactDocument, type WriteApplySettings } from '../writing/apply.ts';
+import type { DatabaseCounters, WriteBatch } from '../writing/turn.ts';
+import { processInWriteBatches, takeUntilBatchFull } from '../writing/turn-cost.ts';
+import type { DatabaseBatchWriter } from '../writing/writer.ts';
+import type { AttachmentBlobStore } from './blobs.ts';
+import { decodeRevisionBody, decodeRevisionCount, decodeWinnerBody, type RevisionBodyRecord } from './records.ts';
 
-const DOCUMENTS_PER_TURN = 200;
+const DOCUMENTS_PER_BATCH = 200;
 /** With fewer superseded bytes, a compaction would cost more than it frees. */
 const SUPERSEDED_BYTES_MIN = 33_554_432;
 
-export function isCompactionDue(counters: Counters): boolean {
+export function isCompactionDue(counters: DatabaseCounters): boolean {
   return counters.supersededBytes >= Math.max(SUPERSEDED_BYTES_MIN, counters.bodyBytes);
 }
 
@@ -43,25 +43,25 @@ interface CompactedRecord {
 }
 
 /** Whether a requested compaction has not been completed on this replica. */
-export function isCompactionOwed(
-  { keys, store }: ReadContext,
+export function isRequestedCompactionPending(
+  { keys, store }: DatabaseScanContext,
   { compactions }: Pick<DatabaseSettings, 'compactions'>,
 ): boolean {
-  const record = unlessLost(() => store.get(keys.single(keyKinds.compacted)));
+  const record = readUnlessDamaged(() => store.get(keys.single(databaseKeyKinds.compacted)));
   const done = record && (JSON.parse(Buffer.from(record).toString()) as CompactedRecord);
   return compactions !== done?.compactions;
 }
 
 interface CompactionContext extends DatabaseContext {
-  readonly settings: () => ApplySettings & DatabaseSettings;
-  readonly writer: Writer;
-  readonly blobs: Blobs;
+  readonly settings: () => WriteApplySettings & DatabaseSettings;
+  readonly writer: DatabaseBatchWriter;
+  readonly blobs: AttachmentBlobStore;
   /** Returns true after the database was deleted or closed. Compaction then stops where it is. */
   readonly stopped: () => boolean;
 }
 
 /** Runs the compactions of one replica: one at a time, and none while somebody holds its records (record-holds.ts). */
-export class Compactor {
+export class DatabaseCompactor {
   running: Promise<void> | undefined;
   readonly #context: CompactionContext;
   #isRequested = false;
@@ -99,28 +99,28 @@ export class Compactor {
 
 async function compactDatabase(context: CompactionContext): Promise<void> {
   const { compactions } = context.settings();
-  await context.writer.submit((turn) => turn.countSupersededAnew());
+  await context.writer.submit((batch) => batch.resetSupersededBytes());
   await forgetOldBodies(context);
   if (context.isLogged !== true) await shortenHistories(context);
-  await forgetStrayMarks(context);
+  await forgetStrayFieldVersions(context);
   if (context.stopped()) return;
   await context.blobs.sweep(() => namedBlobs(context));
   await forgetStrayIds(context);
   const { keys, store } = context;
-  for (const kind of [keyKinds.body, keyKinds.chunk]) await store.reclaim(keys.range(kind));
-  if (context.stopped() || !isCompactionOwed(context, { compactions })) return;
+  for (const kind of [databaseKeyKinds.body, databaseKeyKinds.chunk]) await store.reclaim(keys.range(kind));
+  if (context.stopped() || !isRequestedCompactionPending(context, { compactions })) return;
   const record: CompactedRecord = { compactions };
   const value = Buffer.from(JSON.stringify(record));
-  await store.commit([{ kind: 'put', key: keys.single(keyKinds.compacted), value }]);
+  await store.commit([{ kind: 'put', key: keys.single(databaseKeyKinds.compacted), value }]);
 }
 
 async function forgetOldBodies(context: CompactionContext): Promise<void> {
   const { keys, store } = context;
   let ids = new Set<string>();
-  for await (const entries of store.scan(keys.range(keyKinds.body), { keysOnly: true })) {
+  for await (const entries of store.scan(keys.range(databaseKeyKinds.body), { keysOnly: true })) {
     for (const { key } of entries) {
-      ids.add(bodyKeyParts(key).id);
-      if (ids.size < DOCUMENTS_PER_TURN) continue;
+      ids.add(parseRevisionKey(key).id);
+      if (ids.size < DOCUMENTS_PER_BATCH) continue;
       await compactDocuments(context, ids);
       ids = new Set();
     }
@@ -131,36 +131,37 @@ async function forgetOldBodies(context: CompactionContext): Promise<void> {
 
 async function shortenHistories(context: CompactionContext): Promise<void> {
   const { keys, settings, store } = context;
-  for await (const entries of store.scan(keys.range(keyKinds.head))) {
+  for await (const entries of store.scan(keys.range(databaseKeyKinds.head))) {
     const { revisionsLimit } = settings();
-    const long = entries.filter(({ value }) => decodeNodeCount(value) > revisionsLimit);
-    await compactDocuments(context, new Set(long.map(({ key }) => textOf(key))));
+    const long = entries.filter(({ value }) => decodeRevisionCount(value) > revisionsLimit);
+    await compactDocuments(context, new Set(long.map(({ key }) => documentIdOfKey(key))));
     if (context.stopped()) return;
   }
 }
 
 async function compactDocuments(context: CompactionContext, ids: ReadonlySet<string>): Promise<void> {
   if (ids.size === 0 || context.stopped()) return;
-  await inTurns([...ids], (rest) =>
-    context.writer.submit((turn) => {
+  await processInWriteBatches([...ids], (rest) =>
+    context.writer.submit((batch) => {
       const own = context.settings();
       const settings = context.isLogged === true ? { ...own, revisionsLimit: Number.POSITIVE_INFINITY } : own;
-      return Array.from(whileRoom(turn, rest), (id) => applyCompaction(turn, id, settings));
+      return Array.from(takeUntilBatchFull(batch, rest), (id) => compactDocument(batch, id, settings));
     }),
   );
 }
 
 /** Deletes the marks of old revisions and of those that have left their graph, and all marks under a rule that needs none. */
-async function forgetStrayMarks({ keys, stopped, store, writer }: CompactionContext): Promise<void> {
-  const forget = (turn: Turn, { key }: Entry) => {
-    const { id, revision } = bodyKeyParts(key) as { readonly id: string; readonly revision: Revision };
-    const head = turn.keepsMarks ? turn.head(id) : undefined;
-    if (head === undefined || !needsMarks(head.graph, revision)) turn.setMarks(id, revision, undefined);
+async function forgetStrayFieldVersions({ keys, stopped, store, writer }: CompactionContext): Promise<void> {
+  const forget = (batch: WriteBatch, { key }: StoreEntry) => {
+    const { id, revision } = parseRevisionKey(key) as { readonly id: string; readonly revision: Revision };
+    const head = batch.keepsFieldVersions ? batch.head(id) : undefined;
+    if (head === undefined || !compactionKeepsFieldVersions(head.graph, revision))
+      batch.setFieldVersions(id, revision, undefined);
   };
-  for await (const entries of store.scan(keys.range(keyKinds.marks), { keysOnly: true })) {
+  for await (const entries of store.scan(keys.range(databaseKeyKinds.fieldVersions), { keysOnly: true })) {
     if (stopped()) return;
-    await inTurns(entries, (rest) =>
-      writer.submit((turn) => Array.from(whileRoom(turn, rest), (entry) => forget(turn, entry))),
+    await processInWriteBatches(entries, (rest) =>
+      writer.submit((batch) => Array.from(takeUntilBatchFull(batch, rest), (entry) => forget(batch, entry))),
     );
   }
 }
@@ -171,13 +172,13 @@ async function forgetStrayMarks({ keys, stopped, store, writer }: CompactionCont
  */
 async function forgetStrayIds(context: CompactionContext): Promise<void> {
   const { keys, store, writer } = context;
-  const strays = await writer.submit((turn) => turn.leaderless?.countStraysAnew() ?? 0);
+  const strays = await writer.submit((batch) => batch.leaderless?.resetStrayCount() ?? 0);
   if (strays === 0) return;
-  const isThere = (id: string) => store.get(keys.ofText(keyKinds.head, id)) !== undefined;
-  for await (const stretch of stretchesIn(context)) {
+  const exists = (id: string) => store.get(keys.ofText(databaseKeyKinds.head, id)) !== undefined;
+  for await (const span of scanBucketIdRecords(context)) {
     if (context.stopped()) return;
-    await writer.submit((turn) => {
-      for (const operation of tidied(stretch, keys, isThere)) turn.add(operation);
+    await writer.submit((batch) => {
+      for (const operation of pruneBucketIdRecords(span, keys, exists)) batch.add(operation);
     });
   }
 }
@@ -189,17 +190,17 @@ async function forgetStrayIds(context: CompactionContext): Promise<void> {
  */
 async function namedBlobs({ keys, store }: CompactionContext): Promise<ReadonlySet<string>> {
   const named = new Set<string>();
-  const heads = keys.range(keyKinds.head);
-  const both = { from: keys.range(keyKinds.body).from, to: heads.to };
+  const heads = keys.range(databaseKeyKinds.head);
+  const both = { from: keys.range(databaseKeyKinds.body).from, to: heads.to };
   for await (const entries of store.scan(both)) {
-    for (const entry of entries) for (const { blob } of attachmentsIn(entry)) named.add(blob);
+    for (const entry of entries) for (const { blob } of attachmentStubsOfStoreEntry(entry)) named.add(blob);
   }
   return named;
 }
 
-export function attachmentsIn({ key, value }: Entry): BodyRecord['attachments'] {
-  const kind = kindOf(key);
-  if (kind === keyKinds.body) return decodeBody(value).attachments;
-  if (kind === keyKinds.head) return decodeHeadBody(value).attachments;
-  return kind === keyKinds.quarantine ? decodeQuarantined(key, value).attachments : [];
+export function attachmentStubsOfStoreEntry({ key, value }: StoreEntry): RevisionBodyRecord['attachments'] {
+  const kind = databaseKeyKindOf(key);
+  if (kind === databaseKeyKinds.body) return decodeRevisionBody(value).attachments;
+  if (kind === databaseKeyKinds.head) return decodeWinnerBody(value).attachments;
+  return kind === databaseKeyKinds.quarantine ? decodeQuarantinedRevision(key, value).attachments : [];
 }

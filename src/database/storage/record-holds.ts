@@ -3,7 +3,7 @@
  * stored. So it lasts when a switch gives the records to a successor, and when their database is replaced or deleted.
  */
 
-export class RecordHolds {
+export class CompactionHolds {
   readonly #held = new Map<number, { holds: number; readonly waiting: Set<() => void> }>();
 
   /** Returns the function that ends the hold. */

@@ -11,14 +11,14 @@
  */
 
 import type { AttachmentStub } from '../../document/document.ts';
-import { countNodes } from '../../document/graph/graph-codec.ts';
-import { LargeGraphs } from '../../document/graph/large-graphs.ts';
+import { countEncodedRevisions } from '../../document/graph/graph-codec.ts';
+import { LargeRevisionGraphCache } from '../../document/graph/large-graphs.ts';
 import type { Revision } from '../../document/graph/revision.ts';
 import type { RevisionGraph } from '../../document/graph/revision-graph.ts';
-import type { Stamp } from '../../document/stamp.ts';
-import { readU48, writeU48 } from '../../store/keys.ts';
-import { isLong } from '../../store/long-values.ts';
-import type { Operation } from '../../store/store.ts';
+import type { HlcStamp } from '../../document/stamp.ts';
+import { readUint48BE, writeUint48BE } from '../../store/keys.ts';
+import { isLargeStoreValue } from '../../store/long-values.ts';
+import type { StoreOperation } from '../../store/store.ts';
 
 const FORMAT = 1;
 const HEAD_FIXED_BYTES = 17;
@@ -29,10 +29,10 @@ const BODY_STAMPED = 0x8000_0000;
 const STAMP_FIXED_BYTES = 9;
 const LEAVES_LEFT_OUT = 2;
 /** A change of a document with more leaves does not list them. Readers take them from the head. */
-export const changeLeavesMax = 64;
+export const changeRecordLeavesMax = 64;
 
 /** A document's current state, decoded except for its body. */
-export interface Head extends BodyRecord {
+export interface DocumentHead extends RevisionBodyRecord {
   readonly id: string;
   /** 0 for a head that is not stored yet. */
   readonly sequence: number;
@@ -42,32 +42,32 @@ export interface Head extends BodyRecord {
 }
 
 /** The parts of a head that lists need, which are cheap to read. */
-export interface HeadSummary {
+export interface DocumentHeadSummary {
   readonly winner: Revision;
   readonly deleted: boolean;
   readonly sequence: number;
 }
 
 /** The stored parts of one revision, without its place in the graph. */
-export interface BodyRecord {
+export interface RevisionBodyRecord {
   readonly attachments: readonly AttachmentStub[];
   readonly body: Uint8Array;
   /** Absent in single-leader databases. */
-  readonly stamp?: Stamp | undefined;
+  readonly stamp?: HlcStamp | undefined;
 }
 
-export interface ChangeRecord {
+export interface ChangesFeedRecord {
   readonly id: string;
   readonly deleted: boolean;
-  /** The winner first; undefined when there are more than {@link changeLeavesMax}. */
+  /** The winner first; undefined when there are more than {@link changeRecordLeavesMax}. */
   readonly leaves: readonly Revision[] | undefined;
   readonly winner: Revision;
 }
 
-const largeGraphs = new LargeGraphs();
+const largeGraphs = new LargeRevisionGraphCache();
 const NO_ATTACHMENTS: readonly AttachmentStub[] = [];
 
-export function putHead(key: Uint8Array, head: Head): Operation {
+export function putDocumentHeadOperation(key: Uint8Array, head: DocumentHead): StoreOperation {
   const graph = largeGraphs.encode(head.graph);
   const attachments = encodeAttachments(head.attachments);
   const stampBytes = stampLengthOf(head.stamp);
@@ -79,7 +79,7 @@ export function putHead(key: Uint8Array, head: Head): Operation {
   bytes[0] = FORMAT;
   bytes[1] =
     (head.deleted ? DELETED : 0) | (stampBytes > 0 ? STAMPED : 0) | (head.graph.leaves.length === 1 ? SOLE_LEAF : 0);
-  writeU48(bytes, 2, head.sequence);
+  writeUint48BE(bytes, 2, head.sequence);
   bytes[8] = winnerLength;
   bytes.writeUInt32BE(graph.length, 9);
   bytes.writeUInt32BE(attachments.length, 13);
@@ -94,43 +94,43 @@ export function putHead(key: Uint8Array, head: Head): Operation {
 
 /** A long body is not copied into the record. The store appends it as the tail of the value. */
 function withTail(body: Uint8Array): { readonly body: Uint8Array; readonly tail: Uint8Array | undefined } {
-  return isLong(body) ? { body: EMPTY, tail: body } : { body, tail: undefined };
+  return isLargeStoreValue(body) ? { body: EMPTY, tail: body } : { body, tail: undefined };
 }
 
-export function decodeHead(id: string, record: Uint8Array): Head {
+export function decodeDocumentHead(id: string, record: Uint8Array): DocumentHead {
   const bytes = asBuffer(record);
   const { stamp, graphStart } = headStamp(bytes);
   const attachmentsStart = graphStart + bytes.readUInt32BE(9);
   const bodyStart = attachmentsStart + bytes.readUInt32BE(13);
-  const { deleted, sequence, winner } = decodeHeadSummary(bytes);
+  const { deleted, sequence, winner } = decodeDocumentHeadSummary(bytes);
   const graph = largeGraphs.decode(bytes.subarray(graphStart, attachmentsStart));
   const attachments = decodeAttachments(bytes.subarray(attachmentsStart, bodyStart));
   return { id, sequence, graph, winner, deleted, attachments, body: bytes.subarray(bodyStart), stamp };
 }
 
-export function decodeHeadSummary(record: Uint8Array): HeadSummary {
+export function decodeDocumentHeadSummary(record: Uint8Array): DocumentHeadSummary {
   const bytes = asBuffer(record);
   if (bytes[0] !== FORMAT) throw new Error(`a document's head has the unknown format ${bytes[0]}`);
   return {
     winner: bytes.toString('latin1', HEAD_FIXED_BYTES, HEAD_FIXED_BYTES + bytes[8]!) as Revision,
     deleted: (bytes[1]! & DELETED) !== 0,
-    sequence: readU48(bytes, 2),
+    sequence: readUint48BE(bytes, 2),
   };
 }
 
 /** The number of nodes in the graph of a head. */
-export function decodeNodeCount(record: Uint8Array): number {
+export function decodeRevisionCount(record: Uint8Array): number {
   const bytes = asBuffer(record);
-  return countNodes(bytes, headStamp(bytes).graphStart);
+  return countEncodedRevisions(bytes, headStamp(bytes).graphStart);
 }
 
 /** The only leaf of a document. Undefined when it has several, or when an earlier build wrote the head. */
-export function decodeSoleLeaf(record: Uint8Array): Revision | undefined {
-  return (record[1]! & SOLE_LEAF) === 0 ? undefined : decodeHeadSummary(record).winner;
+export function decodeSoleLeafRevision(record: Uint8Array): Revision | undefined {
+  return (record[1]! & SOLE_LEAF) === 0 ? undefined : decodeDocumentHeadSummary(record).winner;
 }
 
 /** The winner's attachments and body, without decoding the graph: the hot path of reads. */
-export function decodeHeadBody(record: Uint8Array): BodyRecord {
+export function decodeWinnerBody(record: Uint8Array): RevisionBodyRecord {
   const bytes = asBuffer(record);
   const { stamp, graphStart } = headStamp(bytes);
   const attachmentsStart = graphStart + bytes.readUInt32BE(9);
@@ -139,7 +139,7 @@ export function decodeHeadBody(record: Uint8Array): BodyRecord {
   return { attachments, body: bytes.subarray(bodyStart), stamp };
 }
 
-export function putBody(key: Uint8Array, record: BodyRecord): Operation {
+export function putRevisionBodyOperation(key: Uint8Array, record: RevisionBodyRecord): StoreOperation {
   const attachments = encodeAttachments(record.attachments);
   const stampBytes = stampLengthOf(record.stamp);
   const { body, tail } = withTail(record.body);
@@ -151,7 +151,7 @@ export function putBody(key: Uint8Array, record: BodyRecord): Operation {
   return { kind: 'put', key, value: bytes, tail };
 }
 
-export function decodeBody(record: Uint8Array): BodyRecord {
+export function decodeRevisionBody(record: Uint8Array): RevisionBodyRecord {
   const bytes = asBuffer(record);
   const lengths = bytes.readUInt32BE(0);
   const isStamped = lengths >= BODY_STAMPED;
@@ -163,7 +163,7 @@ export function decodeBody(record: Uint8Array): BodyRecord {
 }
 
 /** @param leaves best first, so the first one is the winner; for a document with too many leaves only the winner */
-export function encodeChange(
+export function encodeChangesFeedRecord(
   id: string,
   deleted: boolean,
   leaves: readonly Revision[] | { readonly winner: Revision },
@@ -186,7 +186,7 @@ export function encodeChange(
   return bytes;
 }
 
-export function decodeChange(record: Uint8Array): ChangeRecord {
+export function decodeChangesFeedRecord(record: Uint8Array): ChangesFeedRecord {
   const bytes = asBuffer(record);
   const leaves: Revision[] = [];
   let at = 3;
@@ -207,21 +207,21 @@ export function decodeChange(record: Uint8Array): ChangeRecord {
 const EMPTY = new Uint8Array(0);
 
 /** A head's stamp, and where its graph begins. */
-function headStamp(bytes: Buffer): { readonly stamp: Stamp | undefined; readonly graphStart: number } {
+function headStamp(bytes: Buffer): { readonly stamp: HlcStamp | undefined; readonly graphStart: number } {
   const at = HEAD_FIXED_BYTES + bytes[8]!;
   if ((bytes[1]! & STAMPED) === 0) return { stamp: undefined, graphStart: at };
   return { stamp: decodeStamp(bytes, at), graphStart: at + stampLength(bytes, at) };
 }
 
-function stampLengthOf(stamp: Stamp | undefined): number {
+function stampLengthOf(stamp: HlcStamp | undefined): number {
   return stamp === undefined ? 0 : STAMP_FIXED_BYTES + stamp.node.length;
 }
 
 /** Returns the offset of the next byte. */
-function writeStamp(bytes: Uint8Array, start: number, stamp: Stamp | undefined): number {
+function writeStamp(bytes: Uint8Array, start: number, stamp: HlcStamp | undefined): number {
   if (stamp === undefined) return start;
   const { counter, ms, node } = stamp;
-  writeU48(bytes, start, ms);
+  writeUint48BE(bytes, start, ms);
   bytes[start + 6] = counter >>> 8;
   bytes[start + 7] = counter;
   bytes[start + 8] = node.length;
@@ -231,10 +231,10 @@ function writeStamp(bytes: Uint8Array, start: number, stamp: Stamp | undefined):
   return at + node.length;
 }
 
-function decodeStamp(bytes: Buffer, at: number): Stamp {
+function decodeStamp(bytes: Buffer, at: number): HlcStamp {
   const nameStart = at + STAMP_FIXED_BYTES;
   return {
-    ms: readU48(bytes, at),
+    ms: readUint48BE(bytes, at),
     counter: bytes.readUInt16BE(at + 6),
     node: bytes.toString('latin1', nameStart, nameStart + bytes[at + 8]!),
   };

@@ -1,22 +1,22 @@
 import { describe, expect, it } from 'vitest';
 import {
-  arrival,
-  collect,
+  collectBatches,
   openLeaderlessDatabase,
   openTestDatabase,
-  write,
+  replicatedRevision,
+  writeDocument,
 } from '../../../test/support/memory-database.ts';
 import type { Revision } from '../../document/graph/revision.ts';
-import { keyKinds, kindOf } from '../../store/keys.ts';
+import { databaseKeyKindOf, databaseKeyKinds } from '../../store/keys.ts';
 import { createMemoryStore } from '../../store/memory-store.ts';
 import type { Database } from '../database.ts';
 
-const marked = (...digests: string[]) => ({
-  ...arrival('tea', digests.length, digests),
+const versioned = (...digests: string[]) => ({
+  ...replicatedRevision('tea', digests.length, digests),
   marks: `["${digests[0]}"]`,
 });
-const marksOf = (database: Database, revision: string) =>
-  database.preview((turn) => turn.marks('tea', revision as Revision));
+const fieldVersionsOf = (database: Database, revision: string) =>
+  database.preview((batch) => batch.fieldVersionsOf('tea', revision as Revision));
 
 async function merging(): Promise<Database> {
   const database = await openTestDatabase();
@@ -24,8 +24,8 @@ async function merging(): Promise<Database> {
   return database;
 }
 
-async function countMarks({ inTurn: { keys, store } }: Database): Promise<number> {
-  return (await collect(store.scan(keys.range(keyKinds.marks)))).length;
+async function countFieldVersions({ batchContext: { keys, store } }: Database): Promise<number> {
+  return (await collectBatches(store.scan(keys.range(databaseKeyKinds.fieldVersions)))).length;
 }
 
 async function compact(database: Database): Promise<void> {
@@ -36,48 +36,48 @@ async function compact(database: Database): Promise<void> {
 describe('stored marks', () => {
   it('are kept under the rules that merge', async () => {
     const database = await openTestDatabase();
-    const kept = [database.keepsMarks];
+    const kept = [database.keepsFieldVersions];
     for (const rule of ['merge', 'text', 'last-write-wins'] as const) {
       await database.setResolver(rule);
-      kept.push(database.keepsMarks);
+      kept.push(database.keepsFieldVersions);
     }
     for (const resolver of ['merge', 'siblings'] as const)
-      kept.push((await openLeaderlessDatabase({ resolver })).keepsMarks);
+      kept.push((await openLeaderlessDatabase({ resolver })).keepsFieldVersions);
     expect(kept).toEqual([false, true, true, false, true, false]);
   });
 
   it('outlive the body, and go when their revision is stemmed or purged', async () => {
     const database = await merging();
     await database.setRevisionsLimit(2);
-    await database.insert([marked('b', 'a'), marked('c', 'b', 'a')]);
+    await database.insert([versioned('b', 'a'), versioned('c', 'b', 'a')]);
     await compact(database);
-    expect(await countMarks(database)).toBe(2);
-    await database.insert([marked('d', 'c', 'b', 'a')]);
-    expect([marksOf(database, '2-b'), marksOf(database, '4-d')]).toEqual([undefined, '["d"]']);
+    expect(await countFieldVersions(database)).toBe(2);
+    await database.insert([versioned('d', 'c', 'b', 'a')]);
+    expect([fieldVersionsOf(database, '2-b'), fieldVersionsOf(database, '4-d')]).toEqual([undefined, '["d"]']);
     await database.purge(new Map([['tea', ['4-d']]]));
-    expect(await countMarks(database)).toBe(0);
+    expect(await countFieldVersions(database)).toBe(0);
   });
 
   it('are taken by a known leaf only when it has none', async () => {
     const database = await merging();
-    await database.insert([arrival('tea', 2, ['b', 'a'])]);
+    await database.insert([replicatedRevision('tea', 2, ['b', 'a'])]);
     const { place } = database;
-    await database.insert([marked('b', 'a'), { ...marked('b', 'a'), marks: '[]' }]);
-    expect([marksOf(database, '2-b'), database.place]).toEqual(['["b"]', place]);
+    await database.insert([versioned('b', 'a'), { ...versioned('b', 'a'), marks: '[]' }]);
+    expect([fieldVersionsOf(database, '2-b'), database.place]).toEqual(['["b"]', place]);
   });
 
   it('are swept by a compaction when their revision is gone, or the rule does not merge', async () => {
     const database = await merging();
-    await database.insert([marked('b', 'a')]);
-    await database.submit((turn) => {
-      turn.setMarks('tea', '2-gone' as Revision, '[]');
-      turn.setMarks('gone', '2-b' as Revision, '[]');
+    await database.insert([versioned('b', 'a')]);
+    await database.submit((batch) => {
+      batch.setFieldVersions('tea', '2-gone' as Revision, '[]');
+      batch.setFieldVersions('gone', '2-b' as Revision, '[]');
     });
     await compact(database);
-    expect(await countMarks(database)).toBe(1);
+    expect(await countFieldVersions(database)).toBe(1);
     await database.setResolver('keep');
     await compact(database);
-    expect(await countMarks(database)).toBe(0);
+    expect(await countFieldVersions(database)).toBe(0);
   });
 
   it('cost a database with another rule nothing', async () => {
@@ -87,18 +87,18 @@ describe('stored marks', () => {
     const [get, commit] = [store.get.bind(store), store.commit.bind(store)];
     const kinds: (number | undefined)[] = [];
     store.get = (key) => {
-      kinds.push(kindOf(key));
+      kinds.push(databaseKeyKindOf(key));
       return get(key);
     };
     store.commit = (operations, options) => {
-      kinds.push(...operations.map(({ key }) => kindOf(key)));
+      kinds.push(...operations.map(({ key }) => databaseKeyKindOf(key)));
       return commit(operations, options);
     };
     let base: Revision | undefined;
-    for (let cups = 0; cups < 5; cups++) base = await write(database, 'tea', { cups }, base);
+    for (let cups = 0; cups < 5; cups++) base = await writeDocument(database, 'tea', { cups }, base);
     database.readOpenRevisions('tea', 'all', { path: true });
     database.readSynced('tea');
-    expect(kinds).toContain(keyKinds.body);
-    expect(kinds).not.toContain(keyKinds.marks);
+    expect(kinds).toContain(databaseKeyKinds.body);
+    expect(kinds).not.toContain(databaseKeyKinds.fieldVersions);
   });
 });

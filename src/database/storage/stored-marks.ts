@@ -7,17 +7,17 @@
  */
 
 import type { Revision } from '../../document/graph/revision.ts';
-import { unlessLost } from '../../store/changed-on-disk.ts';
-import type { DatabaseKeys } from '../../store/keys.ts';
-import type { Store } from '../../store/store.ts';
+import { readUnlessDamaged } from '../../store/changed-on-disk.ts';
+import type { DatabaseKeyBuilder } from '../../store/keys.ts';
+import type { KeyValueStore } from '../../store/store.ts';
 
 const decoder = new TextDecoder();
 
-export function readMarks(
-  { keys, store }: { readonly keys: DatabaseKeys; readonly store: Pick<Store, 'get'> },
+export function readFieldVersionsRecord(
+  { keys, store }: { readonly keys: DatabaseKeyBuilder; readonly store: Pick<KeyValueStore, 'get'> },
   id: string,
   revision: Revision,
 ): string | undefined {
-  const record = unlessLost(() => store.get(keys.marks(id, revision)));
+  const record = readUnlessDamaged(() => store.get(keys.fieldVersions(id, revision)));
   return record && decoder.decode(record);
 }

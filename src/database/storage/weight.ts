@@ -1,21 +1,21 @@
 /** Adds up what a database has in the store, before compression: all keys and values, and the contents of attachments. */
 
-import { blobOf, keyKinds, kindOf } from '../../store/keys.ts';
-import type { Operation } from '../../store/store.ts';
+import { blobDigestOfKey, databaseKeyKindOf, databaseKeyKinds } from '../../store/keys.ts';
+import type { StoreOperation } from '../../store/store.ts';
 import type { DatabaseContext } from '../context.ts';
-import { contentBytes } from './blobs.ts';
-import { attachmentsIn } from './compaction.ts';
+import { storedBlobBytes } from './blobs.ts';
+import { attachmentStubsOfStoreEntry } from './compaction.ts';
 
-export interface Weight {
+export interface DatabaseStorageUsage {
   /** Everything but the contents without a name. */
   readonly kept: number;
   readonly unnamed: number;
   /** The part of `kept` that local documents have. */
-  readonly local: number;
+  readonly writeLocalIfFits: number;
 }
 
 /** At most what a batch adds to the weight. */
-export function bytesPut(operations: readonly Operation[]): number {
+export function bytesWrittenByOperations(operations: readonly StoreOperation[]): number {
   let bytes = 0;
   for (const each of operations)
     if (each.kind === 'put') bytes += each.key.length + each.value.length + (each.tail?.length ?? 0);
@@ -23,25 +23,26 @@ export function bytesPut(operations: readonly Operation[]): number {
 }
 
 /** Reads one snapshot, which is taken at the call. @param held contents that count as named */
-export async function weigh(
+export async function measureStorageUsage(
   { keys, range, store }: Pick<DatabaseContext, 'keys' | 'range' | 'store'>,
   held: ReadonlySet<string>,
-): Promise<Weight> {
+): Promise<DatabaseStorageUsage> {
   const unnamed = new Map<string, number>();
-  let [all, local] = [0, 0];
+  let [all, writeLocalIfFits] = [0, 0];
   // Only chunks lie before the records of contents. A value that the disk lost must not stop all writes.
-  const records = { from: keys.range(keyKinds.blob).from, to: range.to };
+  const records = { from: keys.range(databaseKeyKinds.blob).from, to: range.to };
   for await (const entries of store.scan(records, { onLost: () => {} })) {
     for (const entry of entries) {
       const { key, value } = entry;
-      const kind = kindOf(key);
-      const bytes = kind === keyKinds.blob ? contentBytes(value) : key.length + value.length;
+      const kind = databaseKeyKindOf(key);
+      const bytes = kind === databaseKeyKinds.blob ? storedBlobBytes(value) : key.length + value.length;
       all += bytes;
-      if (kind === keyKinds.local) local += bytes;
-      else if (kind === keyKinds.blob && !held.has(blobOf(key))) unnamed.set(blobOf(key), bytes);
-      else if (unnamed.size > 0) for (const { blob } of attachmentsIn(entry)) unnamed.delete(blob);
+      if (kind === databaseKeyKinds.local) writeLocalIfFits += bytes;
+      else if (kind === databaseKeyKinds.blob && !held.has(blobDigestOfKey(key)))
+        unnamed.set(blobDigestOfKey(key), bytes);
+      else if (unnamed.size > 0) for (const { blob } of attachmentStubsOfStoreEntry(entry)) unnamed.delete(blob);
     }
   }
   const unnamedBytes = [...unnamed.values()].reduce((sum, bytes) => sum + bytes, 0);
-  return { kept: all - unnamedBytes, unnamed: unnamedBytes, local };
+  return { kept: all - unnamedBytes, unnamed: unnamedBytes, writeLocalIfFits };
 }

@@ -18,85 +18,89 @@ import {
   snapshot,
 } from 'yjs';
 import { commonAncestor } from '../../document/graph/ancestors.ts';
-import { decodeGraph } from '../../document/graph/graph-codec.ts';
+import { decodeRevisionGraph } from '../../document/graph/graph-codec.ts';
 import { generationOf, type Revision } from '../../document/graph/revision.ts';
-import { emptyGraph, nodeOf, type RevisionGraph } from '../../document/graph/revision-graph.ts';
-import { isDerivedTombstone, mergedParentOf, treeLeaves } from '../../document/graph/tree-projection.ts';
+import { emptyRevisionGraph, findRevisionNode, type RevisionGraph } from '../../document/graph/revision-graph.ts';
+import {
+  isDerivedTombstone,
+  parentOfDerivedTombstone,
+  revisionTreeLeavesOf,
+} from '../../document/graph/tree-projection.ts';
 import { canonicalStoredJson } from '../../document/json/canonical-json.ts';
-import { readJsonText } from '../../document/json/json-text.ts';
+import { parseLosslessJson } from '../../document/json/json-text.ts';
 import type { JsonObject } from '../../document/json/json-values.ts';
-import { type EditSteps, editSteps } from '../../document/text/edit-steps.ts';
-import { followed, shortenLineEnds } from '../../document/text/followed-text.ts';
-import { mendJoin } from '../../document/text/joined-text.ts';
-import { addVersion } from '../../document/text/live-history.ts';
+import { type SplitYjsUpdate, splitYjsUpdates } from '../../document/text/edit-steps.ts';
+import { normalizeLineEndings, reconcileEditorText } from '../../document/text/followed-text.ts';
+import { repairTextMergeSeams } from '../../document/text/joined-text.ts';
+import { addTextHistoryVersion } from '../../document/text/live-history.ts';
 import {
-  addEdits,
-  copyOf,
-  emptyText,
-  hasAllOf,
-  openState,
-  openText,
-  plainTextOf,
-  type TextRevision,
-  textWith,
+  cloneYjsDoc,
+  createEmptyYjsDoc,
+  decodeStoredYjsState,
+  mergeYjsDocInto,
+  plainTextOfBody,
+  type RevisionWithJsonBody,
+  textAtYjsSnapshot,
+  yjsDocIncludes,
+  yjsDocOfRevision,
 } from '../../document/text/live-text.ts';
-import { certainMerge, withoutText } from '../../document/text/merged-text.ts';
-import { takeBackGuesses } from '../../document/text/returning-text.ts';
-import { ancestryOf } from '../../document/text/text-ancestry.ts';
+import { omitTextFields, tryMergeSharedTexts } from '../../document/text/merged-text.ts';
+import { revertStaleInferredEdits } from '../../document/text/returning-text.ts';
+import { findTextMergeAncestry } from '../../document/text/text-ancestry.ts';
 import {
-  guessesOf,
-  keepSources,
-  noteGuess,
-  noteShownGuess,
-  noteSources,
-  shownGuessesBeyond,
-  sourcesOf,
+  broadcastInferredEditsSince,
+  inferredEditKeysOf,
+  recordBroadcastInferredEdit,
+  recordInferredEdit,
+  recordTextSourceRevisions,
+  retainTextSourceRevisions,
+  textSourceRevisionsOf,
 } from '../../document/text/text-sources.ts';
-import { editsBeyond, editsOfAll, sharedBy } from '../../document/text/text-states.ts';
+import { intersectYjsSnapshots, subtractYjsSnapshot, unionYjsSnapshots } from '../../document/text/text-states.ts';
 import { assert } from '../../errors/errors.ts';
-import { digest128 as digest } from '../../runtime/digest.ts';
-import type { Needs } from '../conflicts/merge-sides.ts';
-import type { BodyRecord } from '../storage/records.ts';
+import { sha256Digest128 as digest } from '../../runtime/digest.ts';
+import type { MergeNeedsAncestors } from '../conflicts/merge-sides.ts';
+import type { RevisionBodyRecord } from '../storage/records.ts';
 
-export interface PageAndDocument {
+export interface LiveDocumentLoadInput {
   /** All edits of the page. */
-  readonly page: Uint8Array;
+  readonly liveState: Uint8Array;
   /** The leaves that the page has taken in, and the snapshot of the edits that stand for them. */
-  readonly taken: readonly Revision[];
-  readonly takenState: Uint8Array | undefined;
+  readonly loadedLeaves: readonly Revision[];
+  readonly loadedSnapshot: Uint8Array | undefined;
   /** The last revision that the page has shown alone. Its editors are on that side of a conflict. */
   readonly own: Revision | undefined;
   /** Undefined for a document that was never written. */
   readonly graph: Uint8Array | undefined;
   /** The leaves, and the ancestors that were asked for; undefined for one that is not stored. */
-  readonly records: ReadonlyMap<Revision, BodyRecord | undefined>;
+  readonly records: ReadonlyMap<Revision, RevisionBodyRecord | undefined>;
   readonly isLastWriteWins: boolean;
 }
 
-export interface StoredEdits {
+export interface LiveDocumentLoadResult {
   readonly kind: 'edits';
   /** The edits that the page lacks. Undefined when their values are nested too deeply. */
-  readonly edits: EditSteps | undefined;
+  readonly edits: SplitYjsUpdate | undefined;
   /** The snapshot of the edits that stand for the document. */
   readonly state: Uint8Array;
   /** The leaves that are not deleted, the winner first. */
   readonly sides: readonly Revision[];
   /** The leaves whose text the page has with these edits. */
-  readonly shown: readonly Revision[];
+  readonly visibleLeaves: readonly Revision[];
 }
 
 /** Turns what is stored into further edits of the page. */
-export function storedEdits(given: PageAndDocument): StoredEdits | Needs {
+export function computeEditsFromStorage(input: LiveDocumentLoadInput): LiveDocumentLoadResult | MergeNeedsAncestors {
   try {
-    return new Reading(given).edits();
+    return new StoredEditsReader(input).edits();
   } catch (error) {
-    if (error instanceof Lacking) return { kind: 'needs', revisions: [error.revision] };
+    if (error instanceof MissingAncestorError) return { kind: 'needs', revisions: [error.revision] };
     throw error;
   }
 }
 
 /** Ends a reading that has come to an ancestor whose content it was not given. */
-class Lacking extends Error {
+class MissingAncestorError extends Error {
   readonly revision: Revision;
 
   constructor(revision: Revision) {
@@ -105,97 +109,98 @@ class Lacking extends Error {
   }
 }
 
-class Reading {
-  readonly #given: PageAndDocument;
+class StoredEditsReader {
+  readonly #input: LiveDocumentLoadInput;
   readonly #graph: RevisionGraph;
   readonly #state: Snapshot | undefined;
-  #pageDoc: Doc | undefined;
+  #openedLiveDoc: Doc | undefined;
 
-  constructor(given: PageAndDocument) {
-    this.#given = given;
-    this.#graph = given.graph === undefined ? emptyGraph : decodeGraph(given.graph);
-    this.#state = given.takenState && decodeSnapshot(given.takenState);
+  constructor(input: LiveDocumentLoadInput) {
+    this.#input = input;
+    this.#graph = input.graph === undefined ? emptyRevisionGraph : decodeRevisionGraph(input.graph);
+    this.#state = input.loadedSnapshot && decodeSnapshot(input.loadedSnapshot);
   }
 
-  edits(): StoredEdits {
+  edits(): LiveDocumentLoadResult {
     const sides = this.#stored(this.#graph.leaves.filter(({ deleted }) => !deleted));
     const merged = sides.length > 1 ? this.#merged(sides) : undefined;
     const isApart = sides.length > 1 && merged === undefined;
     const live = isApart ? [this.#ownSide(sides)] : sides;
     // A deletion takes away the text that there was. What others type at the same time stays.
-    const leaves = live.length > 0 ? live : this.#stored(treeLeaves(this.#graph, digest));
-    const stored = this.#broughtText(leaves) ?? this.#textOf(leaves, merged, isApart);
+    const leaves = live.length > 0 ? live : this.#stored(revisionTreeLeavesOf(this.#graph, digest));
+    const stored = this.#relayedText(leaves) ?? this.#textOf(leaves, merged, isApart);
     // A text that comes from the editors of this page has the line ends that they want.
-    if (!hasAllOf(this.#page, stored)) shortenLineEnds(stored);
+    if (!yjsDocIncludes(this.#liveDoc, stored)) normalizeLineEndings(stored);
     return {
       kind: 'edits',
-      edits: editSteps([encodeStateAsUpdate(stored, encodeStateVector(this.#page))]),
+      edits: splitYjsUpdates([encodeStateAsUpdate(stored, encodeStateVector(this.#liveDoc))]),
       state: encodeSnapshot(snapshot(stored)),
       sides: sides.map(({ revision }) => revision),
-      shown: leaves.map(({ revision }) => revision),
+      visibleLeaves: leaves.map(({ revision }) => revision),
     };
   }
 
   /** A reading that ends early does not need the page. */
-  get #page(): Doc {
-    this.#pageDoc ??= opened(this.#given.page);
-    return this.#pageDoc;
+  get #liveDoc(): Doc {
+    this.#openedLiveDoc ??= openYjsDoc(this.#input.liveState);
+    return this.#openedLiveDoc;
   }
 
   /** The text of these leaves as further edits of the page, with notes of the edits that had to be guessed. */
-  #textOf(leaves: readonly TextRevision[], merged: Doc | undefined, isApart: boolean): Doc {
+  #textOf(leaves: readonly RevisionWithJsonBody[], merged: Doc | undefined, isApart: boolean): Doc {
     const state = this.#state;
     const revisions = leaves.map(({ revision }) => revision);
     const text = merged ?? this.#united(leaves);
-    const states = leaves.flatMap(({ body }) => openState(body) ?? []);
-    const former = state !== undefined && this.#isContinuedBy(leaves) ? copyOf(this.#page, state) : undefined;
+    const states = leaves.flatMap(({ body }) => decodeStoredYjsState(body) ?? []);
+    const former = state !== undefined && this.#isContinuedBy(leaves) ? cloneYjsDoc(this.#liveDoc, state) : undefined;
     const origins = former === undefined ? states : [former, ...states];
-    const known = editsOfAll(origins.map((each) => snapshot(each)));
-    const guesses = new Set(origins.flatMap((each) => [...guessesOf(each)]));
-    const stored = former === undefined ? text : followed(former, { text, states }, digest);
-    const edits = editsBeyond(snapshot(stored), known);
+    const known = unionYjsSnapshots(origins.map((each) => snapshot(each)));
+    const inferredEdits = new Set(origins.flatMap((each) => [...inferredEditKeysOf(each)]));
+    const stored = former === undefined ? text : reconcileEditorText(former, { text, states }, digest);
+    const edits = subtractYjsSnapshot(snapshot(stored), known);
     // A merge has noted its own guess.
-    noteGuess(stored, merged === undefined ? known : editsOfAll([known, snapshot(merged)]), digest);
-    const news = [...guessesOf(stored)].filter((key) => !guesses.has(key)).sort();
-    if (edits !== undefined && news.length > 0) noteShownGuess(stored, { edits, revisions }, news, digest);
-    if (isApart) keepSources(stored, [...revisions, ...sourcesOf(text)]);
-    noteSources(stored, sourcesOf(text), digest);
+    recordInferredEdit(stored, merged === undefined ? known : unionYjsSnapshots([known, snapshot(merged)]), digest);
+    const newKeys = [...inferredEditKeysOf(stored)].filter((key) => !inferredEdits.has(key)).sort();
+    if (edits !== undefined && newKeys.length > 0)
+      recordBroadcastInferredEdit(stored, { edits, revisions }, newKeys, digest);
+    if (isApart) retainTextSourceRevisions(stored, [...revisions, ...textSourceRevisionsOf(text)]);
+    recordTextSourceRevisions(stored, textSourceRevisionsOf(text), digest);
     return stored;
   }
 
   /** The stored text as it was, if editors have brought the guess of another node for these leaves. A second guess would double it. */
-  #broughtText(leaves: readonly TextRevision[]): Doc | undefined {
+  #relayedText(leaves: readonly RevisionWithJsonBody[]): Doc | undefined {
     const state = this.#state;
     if (state === undefined) return undefined;
-    const brought = shownGuessesBeyond(this.#page, state).flatMap(({ revisions }) => revisions);
-    const news = leaves.filter(({ revision }) => !this.#given.taken.includes(revision));
-    const isBrought = ({ body, revision }: TextRevision) =>
-      brought.includes(revision) && hasAllOf(this.#page, openState(body) ?? emptyText());
-    return news.length > 0 && news.every(isBrought) ? copyOf(this.#page, state) : undefined;
+    const relayed = broadcastInferredEditsSince(this.#liveDoc, state).flatMap(({ revisions }) => revisions);
+    const newLeaves = leaves.filter(({ revision }) => !this.#input.loadedLeaves.includes(revision));
+    const isRelayed = ({ body, revision }: RevisionWithJsonBody) =>
+      relayed.includes(revision) && yjsDocIncludes(this.#liveDoc, decodeStoredYjsState(body) ?? createEmptyYjsDoc());
+    return newLeaves.length > 0 && newLeaves.every(isRelayed) ? cloneYjsDoc(this.#liveDoc, state) : undefined;
   }
 
   /** The side on which the editors are; the winner for a page that has just opened. */
-  #ownSide(sides: readonly TextRevision[]): TextRevision {
-    const { own } = this.#given;
-    const text = this.#state && textWith(this.#page, this.#state);
-    const isOwn = ({ body, revision }: TextRevision) =>
-      own === undefined ? plainTextOf(body) === text : commonAncestor(this.#graph, [own, revision]) === own;
+  #ownSide(sides: readonly RevisionWithJsonBody[]): RevisionWithJsonBody {
+    const { own } = this.#input;
+    const text = this.#state && textAtYjsSnapshot(this.#liveDoc, this.#state);
+    const isOwn = ({ body, revision }: RevisionWithJsonBody) =>
+      own === undefined ? plainTextOfBody(body) === text : commonAncestor(this.#graph, [own, revision]) === own;
     return sides.find(isOwn) ?? sides[0]!;
   }
 
   /** The text of a conflict. Undefined where the rule `text` gives up. */
-  #merged(sides: readonly TextRevision[]): Doc | undefined {
+  #merged(sides: readonly RevisionWithJsonBody[]): Doc | undefined {
     const live = sides.map(({ revision }) => revision);
     const bodyOf = (revision: Revision) => this.#read(revision)?.body;
     const bodies = sides.map(({ body }) => body);
-    return certainMerge(bodies, ancestryOf(this.#graph, live, bodyOf), live, digest);
+    return tryMergeSharedTexts(bodies, findTextMergeAncestry(this.#graph, live, bodyOf), live, digest);
   }
 
   /** The text of one side, or of tombstones. Every revision is an edit of its own, so it enters the page once. */
-  #united(leaves: readonly TextRevision[]): Doc {
-    const all = emptyText();
+  #united(leaves: readonly RevisionWithJsonBody[]): Doc {
+    const all = createEmptyYjsDoc();
     const sources = { digest, parentOf: (revision: Revision) => this.#parentOf(revision) };
-    for (const leaf of leaves) addEdits(all, openText(leaf, sources));
+    for (const leaf of leaves) mergeYjsDocInto(all, yjsDocOfRevision(leaf, sources));
     return all;
   }
 
@@ -203,63 +208,72 @@ class Reading {
    * Whether these leaves were made of the revisions that the page has taken in. The leaves of an old replica were not. Nor is a
    * merge by last-write-wins, which drops words that nobody has deleted.
    */
-  #isContinuedBy(leaves: readonly TextRevision[]): boolean {
-    const [graph, { isLastWriteWins, taken }] = [this.#graph, this.#given];
-    if (taken.length === 0) return true;
-    if (taken.some((revision) => nodeOf(graph, revision) === undefined)) return false;
+  #isContinuedBy(leaves: readonly RevisionWithJsonBody[]): boolean {
+    const [graph, { isLastWriteWins, loadedLeaves }] = [this.#graph, this.#input];
+    if (loadedLeaves.length === 0) return true;
+    if (loadedLeaves.some((revision) => findRevisionNode(graph, revision) === undefined)) return false;
     const isMerged = graph.nodes.some(
-      ({ parents, revision }) => parents.length > 1 && generationOf(revision) > generationOf(taken[0]!),
+      ({ parents, revision }) => parents.length > 1 && generationOf(revision) > generationOf(loadedLeaves[0]!),
     );
     if (isMerged && isLastWriteWins) return false;
-    return taken.some((former) => leaves.some(({ revision }) => commonAncestor(graph, [former, revision]) === former));
+    return loadedLeaves.some((former) =>
+      leaves.some(({ revision }) => commonAncestor(graph, [former, revision]) === former),
+    );
   }
 
-  #parentOf(revision: Revision): TextRevision | undefined {
-    const parent = nodeOf(this.#graph, revision)?.parents[0] ?? mergedParentOf(this.#graph, revision, digest);
+  #parentOf(revision: Revision): RevisionWithJsonBody | undefined {
+    const parent =
+      findRevisionNode(this.#graph, revision)?.parents[0] ?? parentOfDerivedTombstone(this.#graph, revision, digest);
     return parent && this.#read(parent);
   }
 
-  #stored(all: readonly { readonly revision: Revision }[]): readonly TextRevision[] {
+  #stored(all: readonly { readonly revision: Revision }[]): readonly RevisionWithJsonBody[] {
     return all.flatMap(({ revision }) => this.#read(revision) ?? []);
   }
 
-  #read(revision: Revision): TextRevision | undefined {
-    const { records } = this.#given;
-    const node = nodeOf(this.#graph, revision);
-    if (node?.stored === true && !records.has(revision)) throw new Lacking(revision);
+  #read(revision: Revision): RevisionWithJsonBody | undefined {
+    const { records } = this.#input;
+    const node = findRevisionNode(this.#graph, revision);
+    if (node?.stored === true && !records.has(revision)) throw new MissingAncestorError(revision);
     const record = records.get(revision);
-    if (record !== undefined) return { revision, body: parsed(record.body) };
+    if (record !== undefined) return { revision, body: parseBody(record.body) };
     const isDerived = node === undefined && isDerivedTombstone(this.#graph, revision, digest);
     return isDerived ? { revision, body: {} } : undefined;
   }
 }
 
-interface Reunion {
+interface ReconnectInput {
   /** All edits of the page, and snapshots of it before and after it took the edits that were made apart. */
-  readonly page: Uint8Array;
+  readonly liveState: Uint8Array;
   readonly before: Uint8Array;
   readonly after: Uint8Array;
   /** The state vector that the sender has told, and the snapshot of the edits that it has sent then. */
   readonly known: Uint8Array;
-  readonly reach: Uint8Array;
+  readonly sentSnapshot: Uint8Array;
   /** Whether the sender has guesses for revisions that the page has, too. */
   readonly isOutdated: boolean;
 }
 
 /** The edits that take back an editor's outdated guesses, or mend the places where the edits of both sides meet. */
-export function reunionEdits({ after, isOutdated, known, page, ...given }: Reunion): EditSteps {
-  const [before, reach] = [decodeSnapshot(given.before), decodeSnapshot(given.reach)];
-  const theirs = createSnapshot(reach.ds, decodeStateVector(known));
+export function computeReconnectRepairEdits({
+  after,
+  isOutdated,
+  known,
+  liveState,
+  ...input
+}: ReconnectInput): SplitYjsUpdate {
+  const [before, sentSnapshot] = [decodeSnapshot(input.before), decodeSnapshot(input.sentSnapshot)];
+  const theirs = createSnapshot(sentSnapshot.ds, decodeStateVector(known));
   // The person may have typed since the editor told its state.
-  const editor = editsOfAll([theirs, reach]);
-  return editsOf(copyOf(opened(page), decodeSnapshot(after)), (doc) => {
-    if (!isOutdated || !takeBackGuesses(doc, before, editor, digest))
-      mendJoin(doc, [before, sharedBy(editor, snapshot(doc))], digest);
+  const editor = unionYjsSnapshots([theirs, sentSnapshot]);
+  return editsOf(cloneYjsDoc(openYjsDoc(liveState), decodeSnapshot(after)), (doc) => {
+    if (!isOutdated || !revertStaleInferredEdits(doc, before, editor, digest))
+      repairTextMergeSeams(doc, [before, intersectYjsSnapshots(editor, snapshot(doc))], digest);
   });
 }
 
 interface NewVersion {
-  readonly page: Uint8Array;
+  readonly liveState: Uint8Array;
   /** The number under which the page writes its versions. */
   readonly client: number;
   readonly timeMs: number;
@@ -268,45 +282,51 @@ interface NewVersion {
 }
 
 /** The edits that add a version to the history. */
-export function versionEdits({ by, client, names, page, timeMs }: NewVersion): EditSteps {
-  return editsOf(opened(page), (doc) => {
+export function computeHistoryVersionEdits({ by, client, names, liveState, timeMs }: NewVersion): SplitYjsUpdate {
+  return editsOf(openYjsDoc(liveState), (doc) => {
     doc.clientID = client;
-    addVersion(doc, { by, timeMs, nameOf: (author) => names.get(author) });
+    addTextHistoryVersion(doc, { by, timeMs, nameOf: (author) => names.get(author) });
   });
 }
 
-function editsOf(doc: Doc, change: (doc: Doc) => void): EditSteps {
+function editsOf(doc: Doc, change: (doc: Doc) => void): SplitYjsUpdate {
   const updates: Uint8Array[] = [];
   doc.on('update', (update: Uint8Array) => updates.push(update));
   change(doc);
-  const steps = editSteps(updates);
+  const steps = splitYjsUpdates(updates);
   assert(steps !== undefined, 'Yjs can read the edits that it has written');
   return steps;
 }
 
 /** Whether the state in a body has every edit of the page. */
-export function hasPage({ body, page }: Readonly<Record<'body' | 'page', Uint8Array>>): boolean {
-  const stored = openState(parsed(body));
-  return stored !== undefined && hasAllOf(stored, opened(page));
+export function bodyIncludesLiveEdits({
+  body,
+  liveState,
+}: Readonly<Record<'body' | 'liveState', Uint8Array>>): boolean {
+  const stored = decodeStoredYjsState(parseBody(body));
+  return stored !== undefined && yjsDocIncludes(stored, openYjsDoc(liveState));
 }
 
 /** The first side with the text of the page, and whether there are several sides, which differ in their texts alone. */
-export function pageBody({ sides, text }: Readonly<{ sides: readonly BodyRecord[]; text: JsonObject }>) {
-  const bodies = sides.map(({ body }) => parsed(body));
-  const besideText = ({ attachments }: BodyRecord, at: number) =>
-    canonicalStoredJson([withoutText(bodies[at]!), attachments.map(({ blob, name }) => [name, blob])]);
+export function buildLiveDocumentBody({
+  sides,
+  text,
+}: Readonly<{ sides: readonly RevisionBodyRecord[]; text: JsonObject }>) {
+  const bodies = sides.map(({ body }) => parseBody(body));
+  const besideText = ({ attachments }: RevisionBodyRecord, at: number) =>
+    canonicalStoredJson([omitTextFields(bodies[at]!), attachments.map(({ blob, name }) => [name, blob])]);
   return {
     body: new TextEncoder().encode(canonicalStoredJson({ ...bodies[0], ...text })),
     areMergeable: sides.length > 1 && new Set(sides.map(besideText)).size === 1,
   };
 }
 
-function opened(update: Uint8Array): Doc {
-  const doc = emptyText();
+function openYjsDoc(update: Uint8Array): Doc {
+  const doc = createEmptyYjsDoc();
   applyUpdate(doc, update);
   return doc;
 }
 
-function parsed(body: Uint8Array): JsonObject {
-  return readJsonText(body) as JsonObject;
+function parseBody(body: Uint8Array): JsonObject {
+  return parseLosslessJson(body) as JsonObject;
 }

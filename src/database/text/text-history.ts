@@ -1,13 +1,13 @@
 /** The history of a document's text, as `GET /{db}/_collaborate/{id}` shows it. */
 
-import { readJsonText } from '../../document/json/json-text.ts';
+import { parseLosslessJson } from '../../document/json/json-text.ts';
 import type { JsonObject } from '../../document/json/json-values.ts';
-import { changesBetween, textAt, type Version, versionsOf } from '../../document/text/live-history.ts';
-import { openBody } from '../../document/text/live-text.ts';
-import { clashesOf } from '../../document/text/text-clashes.ts';
-import { digest128 } from '../../runtime/digest.ts';
+import { diffTextVersions, listTextVersions, textAtVersion, type Version } from '../../document/text/live-history.ts';
+import { yjsDocOfBody } from '../../document/text/live-text.ts';
+import { listConcurrentLineEdits } from '../../document/text/text-clashes.ts';
+import { sha256Digest128 } from '../../runtime/digest.ts';
 
-export interface HistoryQuestion {
+export interface TextHistoryRequest {
   readonly id: string;
   readonly rev: string;
   readonly body: Uint8Array;
@@ -16,30 +16,30 @@ export interface HistoryQuestion {
   readonly from: number | undefined;
 }
 
-export type ShownHistory =
+export type TextHistoryResponse =
   | { readonly kind: 'shown'; readonly json: Uint8Array }
   | { readonly kind: 'no_such_version'; readonly versions: number };
 
-export function showTextHistory({ body, from, id, rev, to }: HistoryQuestion): ShownHistory {
-  const doc = openBody(readJsonText(body) as JsonObject, digest128);
-  const versions = versionsOf(doc);
+export function renderTextHistory({ body, from, id, rev, to }: TextHistoryRequest): TextHistoryResponse {
+  const doc = yjsDocOfBody(parseLosslessJson(body) as JsonObject, sha256Digest128);
+  const versions = listTextVersions(doc);
   if (to === undefined) {
-    const clashes = [...clashesOf(doc)].map(([key, { sides }]) => ({ key, sides }));
-    return shown({ id, rev, versions: versions.map(shownVersion), clashes });
+    const clashes = [...listConcurrentLineEdits(doc)].map(([key, { sides }]) => ({ key, sides }));
+    return toResponse({ id, rev, versions: versions.map(toPublicVersion), clashes });
   }
   const version = versions[to - 1];
   if (version === undefined || (from ?? 0) > to) return { kind: 'no_such_version', versions: versions.length };
-  return shown({
-    ...shownVersion(version, to - 1),
-    text: textAt(doc, to),
-    ...(from !== undefined && { since: from, changes: changesBetween(doc, from, to) }),
+  return toResponse({
+    ...toPublicVersion(version, to - 1),
+    text: textAtVersion(doc, to),
+    ...(from !== undefined && { since: from, changes: diffTextVersions(doc, from, to) }),
   });
 }
 
-function shown(answer: object): ShownHistory {
-  return { kind: 'shown', json: new TextEncoder().encode(`${JSON.stringify(answer)}\n`) };
+function toResponse(body: object): TextHistoryResponse {
+  return { kind: 'shown', json: new TextEncoder().encode(`${JSON.stringify(body)}\n`) };
 }
 
-function shownVersion({ by, timeMs }: Version, index: number): object {
+function toPublicVersion({ by, timeMs }: Version, index: number): object {
   return { version: index + 1, ...(timeMs !== undefined && { time: new Date(timeMs).toISOString() }), by };
 }

@@ -5,29 +5,34 @@
  *     edit ──► turn: too much ──► a thread makes the state ──► turn: written
  */
 
-import { mayGetState } from '../../document/text/live-text.ts';
+import { mayNeedCrdtState } from '../../document/text/live-text.ts';
 import type { TercetError } from '../../errors/errors.ts';
-import { doJob, type TextEdit } from '../conflicts/merge-jobs.ts';
-import { inPlaceWeightMax, isBeyondBudget, runJob, textWeight } from '../conflicts/merge-queue.ts';
+import { executeMergeJob, type TextEditJobInput } from '../conflicts/merge-jobs.ts';
+import {
+  inlineMergeWeightMax,
+  isMergeBudgetError,
+  scheduleMergeJob,
+  textMergeWeightPerByte,
+} from '../conflicts/merge-queue.ts';
 import type { DocumentEdit } from '../model.ts';
-import type { Turn } from '../writing/turn.ts';
-import { unjudgedError } from '../writing/unjudged.ts';
+import type { WriteBatch } from '../writing/turn.ts';
+import { validationPendingError } from '../writing/unjudged.ts';
 
 /** The weight of the texts that each turn has worked on. */
-const spent = new WeakMap<Turn, number>();
+const spent = new WeakMap<WriteBatch, number>();
 /** The replaced bodies of the edits that wait are in memory. Beyond this size, further edits wait for the next round. */
 const waitingBytesMax = 16_000_000;
 
-type Made = Uint8Array | TercetError;
+type BodyOrError = Uint8Array | TercetError;
 
 /** The states of the edits of one request. */
-export class TextStates {
+export class CrdtStatePreparer {
   /** The error of an edit whose state could not be made. */
   refusal: TercetError | undefined;
   readonly #database: string;
   /** By the id of the document, the body of the edit, and then everything else that the state depends on. */
-  #made: Map<string, Map<Uint8Array, Map<string, Made>>> | undefined;
-  readonly #wanted: { readonly id: string; readonly key: string; readonly edit: TextEdit }[] = [];
+  #made: Map<string, Map<Uint8Array, Map<string, BodyOrError>>> | undefined;
+  readonly #wanted: { readonly id: string; readonly key: string; readonly edit: TextEditJobInput }[] = [];
   #wantedBytes = 0;
 
   constructor(database: string) {
@@ -40,41 +45,41 @@ export class TextStates {
   }
 
   /** The body with its state, or the error with which the edit leaves the turn. */
-  bodyOf(turn: Turn, { base, id }: Pick<DocumentEdit, 'base' | 'id'>, edit: TextEdit): Made {
+  bodyOf(batch: WriteBatch, { base, id }: Pick<DocumentEdit, 'base' | 'id'>, edit: TextEditJobInput): BodyOrError {
     const key = `${base} ${edit.before !== undefined} ${edit.writer}`;
     const made = this.#made?.get(id)?.get(edit.edited)?.get(key);
     if (made !== undefined) return made;
     // The texts of a request are written in their order.
-    const inTurn = this.areWanted ? undefined : withStateInTurn(turn, edit);
-    if (inTurn !== undefined) return inTurn;
+    const inline = this.areWanted ? undefined : tryAttachCrdtStateInline(batch, edit);
+    if (inline !== undefined) return inline;
     if (this.#wantedBytes < waitingBytesMax) {
       this.#wanted.push({ id, key, edit });
       this.#wantedBytes += edit.before?.length ?? 0;
     }
-    return unjudgedError;
+    return validationPendingError;
   }
 
   /** Makes the states of the edits that were sent back. @param left the documents that are not written yet */
   async prepare(left: readonly string[]): Promise<void> {
-    const all = new Map(left.map((id) => [id, this.#made?.get(id) ?? new Map<Uint8Array, Map<string, Made>>()]));
+    const all = new Map(left.map((id) => [id, this.#made?.get(id) ?? new Map<Uint8Array, Map<string, BodyOrError>>()]));
     this.#made = all;
     this.#wantedBytes = 0;
     for (const { edit, id, key } of this.#wanted.splice(0)) {
       const ofDocument = all.get(id);
       if (ofDocument === undefined) continue;
-      const made = ofDocument.get(edit.edited) ?? new Map<string, Made>();
+      const made = ofDocument.get(edit.edited) ?? new Map<string, BodyOrError>();
       ofDocument.set(edit.edited, made);
       if (!made.has(key)) made.set(key, await this.#make(edit));
     }
   }
 
-  async #make(edit: TextEdit): Promise<Made> {
+  async #make(edit: TextEditJobInput): Promise<BodyOrError> {
     try {
       const tenant = `database:${this.#database}` as const;
       const read = () => ({ input: edit, weight: weightOf(edit) });
-      return await runJob({ tenant, name: 'withState', read });
+      return await scheduleMergeJob({ tenant, name: 'attachCrdtState', read });
     } catch (error) {
-      if (!isBeyondBudget(error)) throw error;
+      if (!isMergeBudgetError(error)) throw error;
       this.refusal = error;
       return error;
     }
@@ -82,15 +87,18 @@ export class TextStates {
 }
 
 /** Undefined when the turn cannot afford the state. */
-export function withStateInTurn(turn: Turn, edit: TextEdit): Uint8Array | undefined {
-  const weight = (spent.get(turn) ?? 0) + weightOf(edit);
-  if (weight > inPlaceWeightMax) return undefined;
-  spent.set(turn, weight);
-  return doJob({ name: 'withState', input: edit });
+export function tryAttachCrdtStateInline(batch: WriteBatch, edit: TextEditJobInput): Uint8Array | undefined {
+  const weight = (spent.get(batch) ?? 0) + weightOf(edit);
+  if (weight > inlineMergeWeightMax) return undefined;
+  spent.set(batch, weight);
+  return executeMergeJob({ name: 'attachCrdtState', input: edit });
 }
 
 /** Copies each edit only when it is taken, so that the taker can pause within a long list. */
-export function* withStates(edits: readonly DocumentEdit[], states: TextStates): Iterable<DocumentEdit> {
+export function* attachCrdtPreparerToEdits(
+  edits: readonly DocumentEdit[],
+  states: CrdtStatePreparer,
+): Iterable<DocumentEdit> {
   // A spread that adds a member would give each copy a hidden class of its own, and make every reader of edits slow.
   for (const { attachments, author, base, body, deleted, id, idempotencyKey, passed, sides, user } of edits) {
     const own = { id, base, deleted, body, attachments, user, idempotencyKey, author, passed, sides, states };
@@ -98,13 +106,13 @@ export function* withStates(edits: readonly DocumentEdit[], states: TextStates):
   }
 }
 
-export function isTextEdit({ always, before, edited }: TextEdit): boolean {
-  return mayGetState(edited, before, always, (body, name) =>
+export function editMayNeedCrdtState({ always, before, edited }: TextEditJobInput): boolean {
+  return mayNeedCrdtState(edited, before, always, (body, name) =>
     Buffer.from(body.buffer, body.byteOffset, body.length).includes(name as Buffer),
   );
 }
 
 /** One comparison of texts takes half as long as a merge. */
-function weightOf({ before, edited }: TextEdit): number {
-  return ((edited.length + (before?.length ?? 0)) * textWeight) / 2;
+function weightOf({ before, edited }: TextEditJobInput): number {
+  return ((edited.length + (before?.length ?? 0)) * textMergeWeightPerByte) / 2;
 }

@@ -1,24 +1,24 @@
 import { describe, expect, it } from 'vitest';
 import {
-  arrival,
-  bodyValue,
   openLeaderlessDatabase,
   openTestDatabases,
-  write,
+  readBodyValue,
+  replicatedRevision,
+  writeDocument,
 } from '../../../test/support/memory-database.ts';
-import { digestOf, generationOf, type Revision } from '../../document/graph/revision.ts';
-import { derivedTombstone } from '../../document/graph/tree-projection.ts';
-import { readHistory } from '../../document/synced-document.ts';
-import { partHere } from '../../leaderless/messages/holding.ts';
-import { digest128 } from '../../runtime/digest.ts';
+import { generationOf, type Revision, revisionDigestOf } from '../../document/graph/revision.ts';
+import { derivedTombstoneIdOf } from '../../document/graph/tree-projection.ts';
+import { parseRevisionHistory } from '../../document/synced-document.ts';
+import { readLocalDocumentPart } from '../../leaderless/messages/holding.ts';
+import { sha256Digest128 } from '../../runtime/digest.ts';
 import type { Database } from '../database.ts';
 import type { ReplicatedRevision } from '../model.ts';
-import { wholeRevision } from '../reading/whole-documents.ts';
-import type { ConflictResolver } from '../settings.ts';
+import { toFullRevision } from '../reading/whole-documents.ts';
+import type { ConflictResolverSetting } from '../settings.ts';
 
 const limit = 50;
 
-async function openNode(name: string, resolver: ConflictResolver = 'merge'): Promise<Database> {
+async function openNode(name: string, resolver: ConflictResolverSetting = 'merge'): Promise<Database> {
   const database = await (await openTestDatabases(undefined, undefined, undefined, name)).create('lists');
   await database.setResolver(resolver);
   await database.setRevisionsLimit(limit);
@@ -28,7 +28,9 @@ async function openNode(name: string, resolver: ConflictResolver = 'merge'): Pro
 function leavesOf(database: Database): ReplicatedRevision[] {
   return database
     .readOpenRevisions('one', 'all', { path: true })
-    .flatMap((leaf) => (leaf.kind === 'found' ? wholeRevision(leaf.document, database.marksOf(leaf.document)) : []));
+    .flatMap((leaf) =>
+      leaf.kind === 'found' ? toFullRevision(leaf.document, database.fieldVersionsOf(leaf.document)) : [],
+    );
 }
 
 /** The leaves that a node would fetch from another one. */
@@ -43,7 +45,7 @@ function newsFor(to: Database, from: Database): ReplicatedRevision[] {
 async function copyAround(nodes: readonly Database[]): Promise<number> {
   const news = nodes.map((to, at) => newsFor(to, nodes[(at + 1) % nodes.length]!));
   await Promise.all(nodes.map((node, at) => node.insert(news[at]!)));
-  await Promise.all(nodes.map((node) => node.conflictsSettled()));
+  await Promise.all(nodes.map((node) => node.whenConflictsResolved()));
   return news.flat().length;
 }
 
@@ -58,23 +60,28 @@ function winnerAt(database: Database) {
 }
 
 async function change(database: Database, members: object): Promise<void> {
-  await write(database, 'one', { ...(bodyValue(database, 'one') as object), ...members }, winnerAt(database).revision);
+  await writeDocument(
+    database,
+    'one',
+    { ...(readBodyValue(database, 'one') as object), ...members },
+    winnerAt(database).revision,
+  );
 }
 
 function endOf({ id, path, revision }: ReplicatedRevision): ReplicatedRevision {
-  const end = derivedTombstone(revision, digest128);
-  return arrival(id, generationOf(end), [digestOf(end), ...path.ids], {}, true);
+  const end = derivedTombstoneIdOf(revision, sha256Digest128);
+  return replicatedRevision(id, generationOf(end), [revisionDigestOf(end), ...path.ids], {}, true);
 }
 
 /** A line of edits with an ended side beside each, as a node sees it that copies faster writers. */
 function busyHistory(generations: number) {
   const line = ['root'];
-  const revisions = [arrival('one', 1, ['root'], { n: 0 })];
+  const revisions = [replicatedRevision('one', 1, ['root'], { n: 0 })];
   const sides: ReplicatedRevision[] = [];
   for (let generation = 2; generation <= generations; generation++) {
-    sides.push(arrival('one', generation, [`side${generation}`, ...line], { n: -generation }));
+    sides.push(replicatedRevision('one', generation, [`side${generation}`, ...line], { n: -generation }));
     line.unshift(`line${generation}`);
-    revisions.push(endOf(sides.at(-1)!), arrival('one', generation, [...line], { n: 0 }));
+    revisions.push(endOf(sides.at(-1)!), replicatedRevision('one', generation, [...line], { n: 0 }));
   }
   return { revisions, sides };
 }
@@ -82,7 +89,7 @@ function busyHistory(generations: number) {
 describe('a busy document', () => {
   it('stops growing, and ends as one leaf with the last value of each writer', async () => {
     const nodes = await Promise.all(['n1', 'n2', 'n3'].map((name) => openNode(name)));
-    await write(nodes[0]!, 'one', {});
+    await writeDocument(nodes[0]!, 'one', {});
     await untilQuiet(nodes);
     /** Every write reads and stores the graph, and every copy compares the leaves. */
     const most = [0, 1, 2].map(() => ({ revisions: 0, leaves: 0 }));
@@ -99,7 +106,7 @@ describe('a busy document', () => {
     const { revision } = winnerAt(nodes[0]!);
     for (const node of nodes) expect(winnerAt(node)).toMatchObject({ revision, conflicts: undefined });
     expect(winnerAt(nodes[0]!).path?.ids.length).toBeGreaterThanOrEqual(limit);
-    expect(bodyValue(nodes[0]!, 'one')).toEqual({ of0: 95, of1: 95, of2: 95 });
+    expect(readBodyValue(nodes[0]!, 'one')).toEqual({ of0: 95, of1: 95, of2: 95 });
   });
 
   it('keeps all branches where no rule would settle a side that comes back', async () => {
@@ -124,19 +131,20 @@ describe('a busy document', () => {
     const { revisions, sides } = busyHistory(200);
     await database.insert(revisions);
     await database.insert([sides[120]!]);
-    await database.conflictsSettled();
-    expect(bodyValue(database, 'one')).toEqual({ n: 0 });
+    await database.whenConflictsResolved();
+    expect(readBodyValue(database, 'one')).toEqual({ n: 0 });
   });
 
   it('gives a device a history without gaps, and a short one also during a conflict', async () => {
     const database = await openNode('n1');
     await database.insert(busyHistory(200).revisions);
-    const generations = (history: string) => readHistory(history).nodes.map(({ revision }) => generationOf(revision));
+    const generations = (history: string) =>
+      parseRevisionHistory(history).nodes.map(({ revision }) => generationOf(revision));
     const whole = generations(database.readSynced('one').history);
     const oldest = whole.at(-1)!;
     expect(whole.filter((generation) => generation === oldest)).toHaveLength(3);
     await database.setResolver('keep');
-    await database.insert([arrival('one', 195, ['other', 'line194'])]);
+    await database.insert([replicatedRevision('one', 195, ['other', 'line194'])]);
     const { cut, history, sides } = database.readSynced('one', 20);
     expect([cut, generations(history).at(-1), sides]).toEqual([175, 176, 2]);
   });
@@ -145,14 +153,14 @@ describe('a busy document', () => {
     const [from, to] = [await openLeaderlessDatabase(), await openLeaderlessDatabase()];
     const { revisions, sides } = busyHistory(100);
     await from.insert(revisions);
-    const told = partHere(from, 'one', new Set<Revision>()).revisions;
+    const told = readLocalDocumentPart(from, 'one', new Set<Revision>()).revisions;
     expect(told.flatMap(({ path }) => path.ids).length).toBeLessThan(2 * from.countRevisions('one'));
     await to.insert([...sides, ...told]);
     expect(to.readSynced('one').history).toBe(from.readSynced('one').history);
 
-    const side = arrival('one', 100, ['merged', 'line99']);
+    const side = replicatedRevision('one', 100, ['merged', 'line99']);
     const parents = [winnerAt(to).revision, side.revision];
-    await to.insert([side, { ...arrival('one', 101, ['merge', 'line100']), parents }]);
+    await to.insert([side, { ...replicatedRevision('one', 101, ['merge', 'line100']), parents }]);
     const { place } = to;
     await to.insert([endOf(side)]);
     expect(to.place).toBe(place);

@@ -14,32 +14,32 @@
  */
 
 import type { AttachmentStub } from '../../document/document.ts';
-import type { Digest, Revision } from '../../document/graph/revision.ts';
-import { deriveRevision, generationMax, generationOf } from '../../document/graph/revision.ts';
-import { nodeOf } from '../../document/graph/revision-graph.ts';
+import type { DigestFunction, Revision } from '../../document/graph/revision.ts';
+import { deriveRevisionId, generationOf, revisionGenerationMax } from '../../document/graph/revision.ts';
+import { findRevisionNode } from '../../document/graph/revision-graph.ts';
 import { failure, TercetError } from '../../errors/errors.ts';
 import type { AttachmentEdit, DocumentEdit, EditOutcome, KeptAttachment } from '../model.ts';
-import type { BodyRecord, Head } from '../storage/records.ts';
-import { isTextEdit, withStateInTurn } from '../text/text-states.ts';
-import type { Turn } from './turn.ts';
-import { unjudgedError } from './unjudged.ts';
+import type { DocumentHead, RevisionBodyRecord } from '../storage/records.ts';
+import { editMayNeedCrdtState, tryAttachCrdtStateInline } from '../text/text-states.ts';
+import type { WriteBatch } from './turn.ts';
+import { validationPendingError } from './unjudged.ts';
 
 /** A creation may have replaced a tombstone. At most this many tombstones with a child are tried as its base. */
 const RESURRECTIONS_MAX = 16;
 
-interface EditOver {
+interface EditWithBase {
   readonly edit: DocumentEdit;
   readonly base: Revision | undefined;
 }
 
-export interface EditSettings {
-  readonly digest: Digest;
+export interface DocumentEditSettings {
+  readonly digest: DigestFunction;
   /** See DatabaseSettings. */
   readonly mergesText?: boolean | undefined;
   readonly resolver?: string | undefined;
 }
 
-export type EditedRevision =
+export type EditedRevisionOutcome =
   | {
       readonly kind: 'made';
       readonly revision: Revision;
@@ -51,48 +51,51 @@ export type EditedRevision =
   | { readonly kind: 'failed'; readonly error: TercetError };
 
 /** @param edit is made over `base`, which is in the graph of `head` */
-export function editedRevision(
-  turn: Turn,
-  head: Head | undefined,
-  { edit, base }: EditOver,
-  { digest, mergesText = false, resolver }: EditSettings,
-): EditedRevision {
+export function buildRevisionFromEdit(
+  batch: WriteBatch,
+  head: DocumentHead | undefined,
+  { edit, base }: EditWithBase,
+  { digest, mergesText = false, resolver }: DocumentEditSettings,
+): EditedRevisionOutcome {
   const generation = base === undefined ? 1 : generationOf(base) + 1;
-  if (generation > generationMax) return { kind: 'failed', error: lastGeneration() };
-  const before = head !== undefined && base !== undefined ? recordOf(turn, head, base) : undefined;
+  if (generation > revisionGenerationMax) return { kind: 'failed', error: lastGenerationError() };
+  const before = head !== undefined && base !== undefined ? readRevisionBodyInBatch(batch, head, base) : undefined;
   const others = edit.sides?.filter((side) => side !== base) ?? [];
-  const find = edit.attachments.length === 0 ? () => undefined : stubFinder(turn, head, { before, generation, others });
-  const attachments = settleAttachments(turn, edit.attachments, generation, find);
-  if (attachments.kind === 'missing') return { kind: 'failed', error: missingStub(attachments.stub) };
+  const find =
+    edit.attachments.length === 0 ? () => undefined : stubFinder(batch, head, { before, generation, others });
+  const attachments = resolveAttachmentStubs(batch, edit.attachments, generation, find);
+  if (attachments.kind === 'missing') return { kind: 'failed', error: missingAttachmentStubError(attachments.stub) };
   const { stubs } = attachments;
   const parents = base === undefined ? [] : [base, ...others];
   const { deleted } = edit;
   // Where the later edit wins, equal edits on two nodes need a time each. No key of a client has a tab.
-  const isTimed = (turn.leaderless ?? { resolver }).resolver === 'last-write-wins';
-  const idempotencyKey = edit.idempotencyKey ?? (isTimed ? `\t${turn.node}` : undefined);
+  const isTimed = (batch.leaderless ?? { resolver }).resolver === 'last-write-wins';
+  const idempotencyKey = edit.idempotencyKey ?? (isTimed ? `\t${batch.node}` : undefined);
   // An edit with a key makes the same revision on every node.
-  const writer = mergesText ? `${base} ${idempotencyKey ?? turn.node}` : undefined;
+  const writer = mergesText ? `${base} ${idempotencyKey ?? batch.node}` : undefined;
   const text = { edited: edit.body, before: before?.body, always: mergesText, writer };
   const body =
-    deleted || !isTextEdit(text)
+    deleted || !editMayNeedCrdtState(text)
       ? edit.body
-      : (edit.states?.bodyOf(turn, { id: edit.id, base }, text) ?? withStateInTurn(turn, text) ?? unjudgedError);
+      : (edit.states?.bodyOf(batch, { id: edit.id, base }, text) ??
+        tryAttachCrdtStateInline(batch, text) ??
+        validationPendingError);
   if (body instanceof TercetError) return { kind: 'failed', error: body };
   const attachmentDigests = stubs.map((stub) => [stub.name, stub.blob] as const);
-  const revision = deriveRevision({ parents, deleted, body, attachmentDigests, idempotencyKey }, digest);
+  const revision = deriveRevisionId({ parents, deleted, body, attachmentDigests, idempotencyKey }, digest);
   return { kind: 'made', revision, parents, stubs, body };
 }
 
 /** Finds a kept attachment in the base. A merge may take it from another side, and it is then new on the base's branch. */
 function stubFinder(
-  turn: Turn,
-  head: Head | undefined,
+  batch: WriteBatch,
+  head: DocumentHead | undefined,
   {
     before,
     generation,
     others,
   }: {
-    readonly before: BodyRecord | undefined;
+    readonly before: RevisionBodyRecord | undefined;
     readonly others: readonly Revision[];
     readonly generation: number;
   },
@@ -108,7 +111,7 @@ function stubFinder(
     const kept = revpos === undefined || named?.revpos === revpos ? named : undefined;
     if (head === undefined || (kept !== undefined && kept.digest === digest)) return kept;
     while (unread.length > 0 && !ofOthers.has(keyOf(name, digest)))
-      for (const stub of recordOf(turn, head, unread.pop()!)?.attachments ?? [])
+      for (const stub of readRevisionBodyInBatch(batch, head, unread.pop()!)?.attachments ?? [])
         for (const key of [keyOf(stub.name, stub.digest), keyOf(stub.name)])
           if (!ofOthers.has(key)) ofOthers.set(key, stub);
     const other = ofOthers.get(keyOf(name, digest));
@@ -117,24 +120,24 @@ function stubFinder(
 }
 
 /** The answer for an edit that was done before. Undefined when it was not, or when it has no key. */
-export function repeatedEdit(
-  turn: Turn,
-  head: Head,
+export function findIdempotentEditOutcome(
+  batch: WriteBatch,
+  head: DocumentHead,
   edit: DocumentEdit,
-  settings: EditSettings,
+  settings: DocumentEditSettings,
 ): EditOutcome | undefined {
   if (edit.idempotencyKey === undefined) return undefined;
   const { graph } = head;
   for (const base of edit.base === undefined ? basesOfCreation(head) : [edit.base]) {
-    if (base !== undefined && nodeOf(graph, base) === undefined) continue;
-    const made = editedRevision(turn, head, { edit, base }, settings);
-    if (made.kind === 'failed' && made.error === unjudgedError) return { ...made, id: edit.id };
-    if (made.kind === 'failed' || nodeOf(graph, made.revision) === undefined) continue;
+    if (base !== undefined && findRevisionNode(graph, base) === undefined) continue;
+    const made = buildRevisionFromEdit(batch, head, { edit, base }, settings);
+    if (made.kind === 'failed' && made.error === validationPendingError) return { ...made, id: edit.id };
+    if (made.kind === 'failed' || findRevisionNode(graph, made.revision) === undefined) continue;
     const { revision } = made;
     // A lost leader made the revision, and other writes overtook it before it came back. It is in the history, but the
     // document has never shown it.
-    const end = endOfOvertaken(revision, { body: made.body, attachments: made.stubs }, settings.digest);
-    if (end !== head.winner && nodeOf(graph, end) !== undefined)
+    const tombstone = lateRevisionTombstoneId(revision, { body: made.body, attachments: made.stubs }, settings.digest);
+    if (tombstone !== head.winner && findRevisionNode(graph, tombstone) !== undefined)
       return { kind: 'failed', id: edit.id, error: failure('conflict') };
     return { kind: 'written', id: edit.id, revision };
   }
@@ -142,43 +145,51 @@ export function repeatedEdit(
 }
 
 /** The tombstone that keeps the content of an overtaken revision; see late-revision.ts. */
-export function endOfOvertaken(revision: Revision, { attachments, body }: BodyRecord, digest: Digest): Revision {
+export function lateRevisionTombstoneId(
+  revision: Revision,
+  { attachments, body }: RevisionBodyRecord,
+  digest: DigestFunction,
+): Revision {
   const attachmentDigests = attachments.map(({ name, blob }) => [name, blob] as const);
-  return deriveRevision({ parents: [revision], deleted: true, body, attachmentDigests }, digest);
+  return deriveRevisionId({ parents: [revision], deleted: true, body, attachmentDigests }, digest);
 }
 
 /** The possible bases of a write without `_rev`: none, or a tombstone that has a child. */
-function basesOfCreation({ graph }: Head): readonly (Revision | undefined)[] {
+function basesOfCreation({ graph }: DocumentHead): readonly (Revision | undefined)[] {
   const bases = new Set<Revision | undefined>([undefined]);
   for (const { parents } of graph.nodes) {
     const [parent] = parents;
-    if (parent !== undefined && nodeOf(graph, parent)?.deleted === true) bases.add(parent);
+    if (parent !== undefined && findRevisionNode(graph, parent)?.deleted === true) bases.add(parent);
     if (bases.size > RESURRECTIONS_MAX) break;
   }
   return [...bases];
 }
 
 /** The attachments and body of a revision; undefined when only its id is known. */
-export function recordOf(turn: Turn, head: Head, revision: Revision): BodyRecord | undefined {
+export function readRevisionBodyInBatch(
+  batch: WriteBatch,
+  head: DocumentHead,
+  revision: Revision,
+): RevisionBodyRecord | undefined {
   if (revision === head.winner) return head;
-  return nodeOf(head.graph, revision)?.stored === true ? turn.body(head.id, revision) : undefined;
+  return findRevisionNode(head.graph, revision)?.stored === true ? batch.body(head.id, revision) : undefined;
 }
 
-export type SettledAttachments =
+export type ResolvedAttachmentStubs =
   | { readonly kind: 'settled'; readonly stubs: readonly AttachmentStub[] }
   | { readonly kind: 'missing'; readonly stub: Pick<KeptAttachment, 'name' | 'revpos'> };
 
 /** @param find returns an attachment of an earlier revision */
-export function settleAttachments(
-  turn: Turn,
+export function resolveAttachmentStubs(
+  batch: WriteBatch,
   edits: readonly AttachmentEdit[],
   generation: number,
   find: (stub: KeptAttachment) => AttachmentStub | undefined,
-): SettledAttachments {
+): ResolvedAttachmentStubs {
   const stubs: AttachmentStub[] = [];
   for (const edit of edits) {
     const stub = edit.kind === 'keep' ? find(edit) : storedStub(edit, generation);
-    if (stub === undefined || !turn.willNameBlob(stub.blob)) return { kind: 'missing', stub: edit };
+    if (stub === undefined || !batch.willNameBlob(stub.blob)) return { kind: 'missing', stub: edit };
     stubs.push(stub);
   }
   // The revision's digest covers the attachments, so their order must not depend on the writer.
@@ -191,7 +202,7 @@ function storedStub(edit: Extract<AttachmentEdit, { kind: 'stored' }>, generatio
   return { name, contentType, ...blob, revpos: edit.revpos ?? generation };
 }
 
-export function missingStub({ name, revpos }: Pick<KeptAttachment, 'name' | 'revpos'>): TercetError {
+export function missingAttachmentStubError({ name, revpos }: Pick<KeptAttachment, 'name' | 'revpos'>): TercetError {
   const which = revpos === undefined ? '' : ` with revpos ${revpos}`;
   return failure(
     'missing_stub',
@@ -199,6 +210,6 @@ export function missingStub({ name, revpos }: Pick<KeptAttachment, 'name' | 'rev
   );
 }
 
-function lastGeneration(): TercetError {
+function lastGenerationError(): TercetError {
   return failure('bad_request', 'The revision has the highest generation there is.');
 }

@@ -15,52 +15,65 @@
  */
 
 import type { Revision } from '../../document/graph/revision.ts';
-import { digestOf, generationMax, generationOf } from '../../document/graph/revision.ts';
+import { generationOf, revisionDigestOf, revisionGenerationMax } from '../../document/graph/revision.ts';
 import type { RevisionGraph } from '../../document/graph/revision-graph.ts';
-import { emptyGraph, isLeaf, nodeOf, winnerOf } from '../../document/graph/revision-graph.ts';
+import {
+  emptyRevisionGraph,
+  findRevisionNode,
+  isLeafRevision,
+  winningLeafOf,
+} from '../../document/graph/revision-graph.ts';
 import { assert } from '../../errors/errors.ts';
 import type { EditOutcome, ReplicatedRevision } from '../model.ts';
-import { type ApplySettings, applyReplicated } from './apply.ts';
-import { endOfOvertaken, recordOf } from './edited-revision.ts';
-import type { Turn } from './turn.ts';
+import { applyReplicatedRevision, type WriteApplySettings } from './apply.ts';
+import { lateRevisionTombstoneId, readRevisionBodyInBatch } from './edited-revision.ts';
+import type { WriteBatch } from './turn.ts';
 
 /** With this header a node tells that the revisions of its request are late. */
-export const lateHeader = 'tercet-late';
+export const lateRevisionsHeader = 'tercet-late';
 
-export interface LateOutcome {
+export interface LateRevisionOutcome {
   readonly outcome: EditOutcome;
   /** The tombstone that keeps the content of an overtaken revision; undefined when it was not overtaken. */
   readonly keptBy: ReplicatedRevision | undefined;
 }
 
-export function applyLate(turn: Turn, arrival: ReplicatedRevision, settings: ApplySettings): LateOutcome {
-  const before = turn.head(arrival.id)?.graph ?? emptyGraph;
-  const outcome = applyReplicated(turn, arrival, settings);
-  const after = turn.head(arrival.id)?.graph ?? emptyGraph;
+export function applyLateRevision(
+  batch: WriteBatch,
+  arrival: ReplicatedRevision,
+  settings: WriteApplySettings,
+): LateRevisionOutcome {
+  const before = batch.head(arrival.id)?.graph ?? emptyRevisionGraph;
+  const outcome = applyReplicatedRevision(batch, arrival, settings);
+  const after = batch.head(arrival.id)?.graph ?? emptyRevisionGraph;
   const isOvertaken = outcome.kind === 'written' && wasOvertaken(before, after, arrival.revision);
   // A revision of the last generation cannot have a child. Only a malicious replicator can make such a revision.
-  if (!isOvertaken || generationOf(arrival.revision) >= generationMax) return { outcome, keptBy: undefined };
-  const keptBy = tombstoneOn(turn, arrival, settings);
-  const closed = applyReplicated(turn, keptBy, settings);
+  if (!isOvertaken || generationOf(arrival.revision) >= revisionGenerationMax) return { outcome, keptBy: undefined };
+  const keptBy = tombstoneOn(batch, arrival, settings);
+  const closed = applyReplicatedRevision(batch, keptBy, settings);
   return closed.kind === 'failed' ? { outcome: closed, keptBy: undefined } : { outcome, keptBy };
 }
 
 /** Whether a live revision is new and starts a branch, or displaces a winner from which it was not made. */
 function wasOvertaken(before: RevisionGraph, after: RevisionGraph, revision: Revision): boolean {
-  const winner = winnerOf(before);
-  if (winner === undefined || isLeaf(before, revision) || !isLeaf(after, revision)) return false;
-  if (nodeOf(after, revision)?.deleted !== false) return false;
+  const winner = winningLeafOf(before);
+  if (winner === undefined || isLeafRevision(before, revision) || !isLeafRevision(after, revision)) return false;
+  if (findRevisionNode(after, revision)?.deleted !== false) return false;
   const isNewBranch = after.leaves.length > before.leaves.length;
-  return isNewBranch || (winnerOf(after)?.revision === revision && isLeaf(after, winner.revision));
+  return isNewBranch || (winningLeafOf(after)?.revision === revision && isLeafRevision(after, winner.revision));
 }
 
-function tombstoneOn(turn: Turn, arrival: ReplicatedRevision, { digest }: ApplySettings): ReplicatedRevision {
+function tombstoneOn(
+  batch: WriteBatch,
+  arrival: ReplicatedRevision,
+  { digest }: WriteApplySettings,
+): ReplicatedRevision {
   const { id, revision, path, body } = arrival;
-  const head = turn.head(id);
-  const record = head === undefined ? undefined : recordOf(turn, head, revision);
+  const head = batch.head(id);
+  const record = head === undefined ? undefined : readRevisionBodyInBatch(batch, head, revision);
   assert(record !== undefined, 'what has just arrived has a body');
-  const tombstone = endOfOvertaken(revision, { body, attachments: record.attachments }, digest);
-  const ids = [digestOf(tombstone), ...path.ids];
+  const tombstone = lateRevisionTombstoneId(revision, { body, attachments: record.attachments }, digest);
+  const ids = [revisionDigestOf(tombstone), ...path.ids];
   return {
     ...arrival,
     parents: undefined,

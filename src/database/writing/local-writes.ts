@@ -3,31 +3,35 @@
 import type { Revision } from '../../document/graph/revision.ts';
 import { parseRevision } from '../../document/graph/revision.ts';
 import { TercetError } from '../../errors/errors.ts';
-import type { DatabaseKeys } from '../../store/keys.ts';
-import { keyKinds } from '../../store/keys.ts';
-import type { Store } from '../../store/store.ts';
-import { idsToMerge, mergeArrived, togetherWhileRoom } from '../conflicts/siblings.ts';
+import type { DatabaseKeyBuilder } from '../../store/keys.ts';
+import { databaseKeyKinds } from '../../store/keys.ts';
+import type { KeyValueStore } from '../../store/store.ts';
+import {
+  idsToMergeAfterReplication,
+  mergeReplicatedConflict,
+  takeDocumentsUntilBatchFull,
+} from '../conflicts/siblings.ts';
 import type { Database } from '../database.ts';
-import { applyLocal } from '../local-documents.ts';
+import { applyLocalDocumentUpdate } from '../local-documents.ts';
 import type { BlobReference, DocumentEdit, EditOutcome, PurgeOutcome, ReplicatedRevision } from '../model.ts';
 import type { DatabaseSettings } from '../settings.ts';
-import { decodeSettings, encodeSettings } from '../settings.ts';
+import { decodeDatabaseSettings, encodeDatabaseSettings } from '../settings.ts';
 import type { BlobContent } from '../storage/blobs.ts';
-import { forgetPurges, recordPurge } from '../storage/purge-records.ts';
-import type { ApplySettings } from './apply.ts';
-import { applyEdits, applyPurge, applyTogether } from './apply.ts';
-import type { Turn } from './turn.ts';
-import { costOf, inTurns } from './turn-cost.ts';
-import type { LocalWrite, WriteOptions, Writes } from './writes.ts';
+import { recordPurge, trimPurgeRecords } from '../storage/purge-records.ts';
+import type { WriteApplySettings } from './apply.ts';
+import { applyDocumentEdits, applyReplicatedRevisions, purgeDocumentRevisions } from './apply.ts';
+import type { WriteBatch } from './turn.ts';
+import { processInWriteBatches, writeCostWeights } from './turn-cost.ts';
+import type { DatabaseWriteOptions, DatabaseWritePath, LocalDocumentUpdate } from './writes.ts';
 
 /** The parts of the database that writes within a turn need. */
-export interface InTurnContext {
-  readonly keys: DatabaseKeys;
-  readonly store: Store;
-  readonly settings: () => ApplySettings & DatabaseSettings;
+export interface BatchStorageContext {
+  readonly keys: DatabaseKeyBuilder;
+  readonly store: KeyValueStore;
+  readonly settings: () => WriteApplySettings & DatabaseSettings;
 }
 
-export class LocalWrites implements Writes {
+export class LocalStoreWritePath implements DatabaseWritePath {
   readonly #database: Database;
 
   constructor(database: Database) {
@@ -35,32 +39,36 @@ export class LocalWrites implements Writes {
   }
 
   edit(edits: readonly DocumentEdit[]): Promise<EditOutcome[]> {
-    return this.#inParts(edits, (turn, part) => applyEdits(turn, part, this.#database.applySettings()));
+    return this.#writeInBatches(edits, (batch, part) =>
+      applyDocumentEdits(batch, part, this.#database.applySettings()),
+    );
   }
 
   insert(revisions: readonly ReplicatedRevision[]): Promise<EditOutcome[]> {
-    return this.#inParts(revisions, (turn, part) => {
+    return this.#writeInBatches(revisions, (batch, part) => {
       const settings = this.#database.applySettings();
-      const outcomes = applyTogether(turn, part, settings);
-      for (const id of idsToMerge(turn, outcomes)) mergeArrived(turn, id, settings);
+      const outcomes = applyReplicatedRevisions(batch, part, settings);
+      for (const id of idsToMergeAfterReplication(batch, outcomes)) mergeReplicatedConflict(batch, id, settings);
       return outcomes;
     });
   }
 
   purge(request: ReadonlyMap<string, readonly string[]>): Promise<PurgeOutcome> {
-    return this.#database.submitPastGate((turn) => purgeInTurn(turn, request, this.#database.inTurn));
+    return this.#database.submitPastGate((batch) => applyPurgeRequest(batch, request, this.#database.batchContext));
   }
 
-  writeLocal(write: LocalWrite): Promise<string> {
-    return this.#database.submitPastGate((turn) => applyLocal(turn, this.#database.inTurn, write));
+  writeLocal(write: LocalDocumentUpdate): Promise<string> {
+    return this.#database.submitPastGate((batch) =>
+      applyLocalDocumentUpdate(batch, this.#database.batchContext, write),
+    );
   }
 
   async changeSettings(change: Partial<DatabaseSettings>): Promise<void> {
-    await this.#database.submitPastGate((turn) => changeSettingsInTurn(turn, change, this.#database.inTurn));
+    await this.#database.submitPastGate((batch) => applySettingsChange(batch, change, this.#database.batchContext));
   }
 
-  storeBlob(content: BlobContent, bytesMax: number, { room }: WriteOptions): Promise<BlobReference> {
-    return this.#database.blobs.store(content, bytesMax, room);
+  storeBlob(content: BlobContent, bytesMax: number, { quota }: DatabaseWriteOptions): Promise<BlobReference> {
+    return this.#database.blobs.store(content, bytesMax, quota);
   }
 
   flush(): Promise<void> {
@@ -68,19 +76,19 @@ export class LocalWrites implements Writes {
   }
 
   /** When the disk refuses only some turns, their writes fail one by one, because a single error could not report both. */
-  async #inParts<Write extends AnyWrite>(
+  async #writeInBatches<Write extends AnyWrite>(
     writes: readonly Write[],
-    apply: (turn: Turn, part: Iterable<Write>) => EditOutcome[],
+    apply: (batch: WriteBatch, part: Iterable<Write>) => EditOutcome[],
   ): Promise<EditOutcome[]> {
     let refusal: TercetError | undefined;
     let isAnyStored = false;
-    const outcomes = await inTurns(writes, async (rest) => {
+    const outcomes = await processInWriteBatches(writes, async (rest) => {
       let taken = rest.length;
       try {
-        const stored = await this.#database.submitPastGate((turn) => {
+        const stored = await this.#database.submitPastGate((batch) => {
           const made = apply(
-            turn,
-            togetherWhileRoom(turn, paidByBytes(turn, rest), ({ id }) => id),
+            batch,
+            takeDocumentsUntilBatchFull(batch, chargingForBytes(batch, rest), ({ id }) => id),
           );
           taken = made.length;
           return made;
@@ -101,39 +109,39 @@ export class LocalWrites implements Writes {
 type AnyWrite = Pick<DocumentEdit, 'body' | 'id'>;
 
 /** No entry of a log and no frame bounds the bytes of these writes, so the turn has to. */
-function* paidByBytes<Write extends AnyWrite>(turn: Turn, writes: readonly Write[]): Generator<Write> {
+function* chargingForBytes<Write extends AnyWrite>(batch: WriteBatch, writes: readonly Write[]): Generator<Write> {
   for (const write of writes) {
     yield write;
-    turn.spend(write.body.length * costOf.byte);
+    batch.spend(write.body.length * writeCostWeights.byte);
   }
 }
 
-export function purgeInTurn(
-  turn: Turn,
+export function applyPurgeRequest(
+  batch: WriteBatch,
   request: ReadonlyMap<string, readonly string[]>,
-  context: InTurnContext,
+  context: BatchStorageContext,
 ): PurgeOutcome {
   const purged = new Map<string, readonly Revision[]>();
   for (const [id, texts] of request) {
     const wanted = texts.map((text) => parseRevision(text)).filter((revision) => revision !== undefined);
-    const revisions = applyPurge(turn, id, wanted);
+    const revisions = purgeDocumentRevisions(batch, id, wanted);
     purged.set(id, revisions);
     if (revisions.length === 0) continue;
-    recordPurge(turn, context.keys, { id, revisions }, context.settings().purgedInfosLimit);
+    recordPurge(batch, context.keys, { id, revisions }, context.settings().purgedInfosLimit);
   }
   return purged;
 }
 
-export function changeSettingsInTurn(
-  turn: Turn,
+export function applySettingsChange(
+  batch: WriteBatch,
   change: Partial<DatabaseSettings>,
-  { keys, store }: InTurnContext,
+  { keys, store }: BatchStorageContext,
 ): void {
-  const key = keys.single(keyKinds.settings);
-  const pending = turn.added(key);
+  const key = keys.single(databaseKeyKinds.settings);
+  const pending = batch.added(key);
   const current = pending?.kind === 'put' ? pending.value : store.get(key);
-  const before = decodeSettings(current);
+  const before = decodeDatabaseSettings(current);
   const now = { ...before, ...change };
-  turn.add({ kind: 'put', key, value: encodeSettings(now) });
-  forgetPurges(turn, keys, { before: before.purgedInfosLimit, now: now.purgedInfosLimit });
+  batch.add({ kind: 'put', key, value: encodeDatabaseSettings(now) });
+  trimPurgeRecords(batch, keys, { before: before.purgedInfosLimit, now: now.purgedInfosLimit });
 }

@@ -1,17 +1,17 @@
 /** Tries a transaction on the documents of a turn. replication/transaction.ts decides, and this file gives it the facts. */
 
 import { generationOf, type Revision } from '../../document/graph/revision.ts';
-import { nodeOf } from '../../document/graph/revision-graph.ts';
+import { findRevisionNode } from '../../document/graph/revision-graph.ts';
 import { failure, type TercetError } from '../../errors/errors.ts';
-import { decideTransaction, type WriteTrace } from '../../replication/transaction.ts';
+import { decideTransaction, type RetriedWriteStatus } from '../../replication/transaction.ts';
 import type { DocumentEdit } from '../model.ts';
-import type { Head } from '../storage/records.ts';
-import { type ApplySettings, applyEdits } from './apply.ts';
-import { editedRevision, repeatedEdit } from './edited-revision.ts';
-import type { Turn } from './turn.ts';
-import { isUnjudged } from './unjudged.ts';
+import type { DocumentHead } from '../storage/records.ts';
+import { applyDocumentEdits, type WriteApplySettings } from './apply.ts';
+import { buildRevisionFromEdit, findIdempotentEditOutcome } from './edited-revision.ts';
+import type { WriteBatch } from './turn.ts';
+import { isValidationPending } from './unjudged.ts';
 
-export interface Transaction {
+export interface MultiDocumentTransaction {
   /** The winners that the client has seen. Undefined: the document was absent or deleted. */
   readonly reads: ReadonlyMap<string, Revision | undefined>;
   /** Each is of another document, and none of a design document. Their idempotency keys cover the whole transaction. */
@@ -26,60 +26,64 @@ export type TransactionOutcome =
   | { readonly kind: 'unjudged' };
 
 /** The caller throws the turn away, because it may hold a part of the edits. */
-export function tryTransaction(turn: Turn, { edits, reads }: Transaction, settings: ApplySettings): TransactionOutcome {
-  const traces = edits.map((edit) => traceOf(turn, edit, settings));
-  const current = (id: string) => turn.liveWinner(id);
+export function tryTransactionInBatch(
+  batch: WriteBatch,
+  { edits, reads }: MultiDocumentTransaction,
+  settings: WriteApplySettings,
+): TransactionOutcome {
+  const traces = edits.map((edit) => retryStatusOf(batch, edit, settings));
+  const current = (id: string) => batch.liveWinner(id);
   const decision = decideTransaction({ reads, current, traces });
   switch (decision.kind) {
     case 'commit':
-      return applyAll(turn, edits, settings);
+      return applyAll(batch, edits, settings);
     case 'conflict':
       return conflictAt(decision.id);
     case 'unknown':
-      return forgotten('whether the transaction was made');
+      return historyTooShort('whether the transaction was made');
     case 'repeated': {
-      const revisions = edits.flatMap((edit) => earlierRevision(turn, edit, settings) ?? []);
-      if (revisions.length < edits.length) return forgotten('all revisions that the transaction has made');
+      const revisions = edits.flatMap((edit) => earlierRevision(batch, edit, settings) ?? []);
+      if (revisions.length < edits.length) return historyTooShort('all revisions that the transaction has made');
       return { kind: 'repeated', revisions };
     }
   }
 }
 
-function applyAll(turn: Turn, edits: readonly DocumentEdit[], settings: ApplySettings): TransactionOutcome {
+function applyAll(batch: WriteBatch, edits: readonly DocumentEdit[], settings: WriteApplySettings): TransactionOutcome {
   const revisions: Revision[] = [];
-  for (const outcome of applyEdits(turn, edits, settings)) {
+  for (const outcome of applyDocumentEdits(batch, edits, settings)) {
     if (outcome.kind === 'written') revisions.push(outcome.revision);
     else if (outcome.error.code === 'conflict') return conflictAt(outcome.id);
-    else if (!isUnjudged(outcome)) return outcome;
+    else if (!isValidationPending(outcome)) return outcome;
   }
   return revisions.length < edits.length ? { kind: 'unjudged' } : { kind: 'written', revisions };
 }
 
-function traceOf(turn: Turn, edit: DocumentEdit, settings: ApplySettings): WriteTrace {
-  const head = turn.head(edit.id);
+function retryStatusOf(batch: WriteBatch, edit: DocumentEdit, settings: WriteApplySettings): RetriedWriteStatus {
+  const head = batch.head(edit.id);
   if (head === undefined || edit.idempotencyKey === undefined) return 'not_made';
-  if (repeatedEdit(turn, head, edit, settings)?.kind === 'written') return 'made';
+  if (findIdempotentEditOutcome(batch, head, edit, settings)?.kind === 'written') return 'made';
   return isForgotten(head, edit) ? 'forgotten' : 'not_made';
 }
 
 /** Whether stemming or compaction has removed the facts by which the revision of the edit would be recognised. */
-function isForgotten({ deleted, graph }: Head, { attachments, base }: DocumentEdit): boolean {
+function isForgotten({ deleted, graph }: DocumentHead, { attachments, base }: DocumentEdit): boolean {
   const beginsAfter = (generation: number) => graph.nodes.every(({ revision }) => generationOf(revision) > generation);
   // A deleted document may be created again, however long its history is.
   if (base === undefined) return !deleted && beginsAfter(1);
-  const node = nodeOf(graph, base);
+  const node = findRevisionNode(graph, base);
   if (node === undefined) return beginsAfter(generationOf(base));
   return !node.stored && attachments.some(({ kind }) => kind === 'keep');
 }
 
 /** The revision of an edit that is known to be made. It follows from the edit, even if the history has been stemmed since. */
-function earlierRevision(turn: Turn, edit: DocumentEdit, settings: ApplySettings): Revision | undefined {
-  const head = turn.head(edit.id);
+function earlierRevision(batch: WriteBatch, edit: DocumentEdit, settings: WriteApplySettings): Revision | undefined {
+  const head = batch.head(edit.id);
   const { base } = edit;
   const found =
     base === undefined
-      ? head && repeatedEdit(turn, head, edit, settings)
-      : editedRevision(turn, head, { edit, base }, settings);
+      ? head && findIdempotentEditOutcome(batch, head, edit, settings)
+      : buildRevisionFromEdit(batch, head, { edit, base }, settings);
   return found?.kind === 'failed' ? undefined : found?.revision;
 }
 
@@ -88,7 +92,7 @@ function conflictAt(id: string): TransactionOutcome {
   return { kind: 'failed', error: failure('conflict', reason) };
 }
 
-function forgotten(what: string): TransactionOutcome {
+function historyTooShort(what: string): TransactionOutcome {
   const reason = `The documents have changed, and their histories are too short to tell ${what}.`;
   return { kind: 'failed', error: failure('write_outcome_unknown', reason) };
 }

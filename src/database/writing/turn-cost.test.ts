@@ -1,19 +1,19 @@
 import { afterEach, describe, expect, it, vi } from 'vitest';
 import {
-  arrival,
-  edit,
+  documentEdit,
   openLeaderlessDatabase,
   openTestDatabase,
-  revisionOf,
+  replicatedRevision,
+  writtenRevisionOf,
 } from '../../../test/support/memory-database.ts';
-import { applyInBatches, openReplica, TestLog } from '../../../test/support/scripted-log.ts';
+import { applyEntriesInBatches, openScriptedFollower, ScriptedRaftLog } from '../../../test/support/scripted-log.ts';
 import { limits } from '../../config/config.ts';
 import type { Database } from '../database.ts';
-import type { AttachmentEdit, Author, EditOutcome } from '../model.ts';
-import { Turn } from './turn.ts';
+import type { AttachmentEdit, EditOutcome, WriteAuthor } from '../model.ts';
+import { WriteBatch } from './turn.ts';
 
-const user: Author = { name: 'ulla', roles: [], isAdmin: false };
-const admin: Author = { name: 'anna', roles: ['_admin'], isAdmin: true };
+const user: WriteAuthor = { name: 'ulla', roles: [], isAdmin: false };
+const admin: WriteAuthor = { name: 'anna', roles: ['_admin'], isAdmin: true };
 const ack = { policy: 'semi-sync', followers: 'majority', onTimeout: 'block', timeoutMs: 1_000 } as const;
 
 function times<Item>(length: number, make: (at: number) => Item): Item[] {
@@ -21,9 +21,9 @@ function times<Item>(length: number, make: (at: number) => Item): Item[] {
 }
 
 /** A branch that shares no revision with a branch of another name. */
-function branch(id: string, name: string, length: number, author?: Author) {
+function branch(id: string, name: string, length: number, author?: WriteAuthor) {
   return {
-    ...arrival(
+    ...replicatedRevision(
       id,
       length,
       times(length, (back) => `${name}x${length - back}`),
@@ -37,10 +37,10 @@ function limitsOf(outcomes: readonly EditOutcome[]): (string | undefined)[] {
 }
 
 /** The most revisions that the graphs have which one turn has written, or tried out. */
-async function revisionsOfLargestTurn(work: () => Promise<unknown>): Promise<number> {
-  const counts = new Map<Turn, number>();
-  const { setHead } = Turn.prototype;
-  vi.spyOn(Turn.prototype, 'setHead').mockImplementation(function (this: Turn, id, head) {
+async function revisionsOfLargestBatch(work: () => Promise<unknown>): Promise<number> {
+  const counts = new Map<WriteBatch, number>();
+  const { setHead } = WriteBatch.prototype;
+  vi.spyOn(WriteBatch.prototype, 'setHead').mockImplementation(function (this: WriteBatch, id, head) {
     counts.set(this, (counts.get(this) ?? 0) + (head?.graph.nodes.length ?? 0));
     setHead.call(this, id, head);
   });
@@ -53,32 +53,34 @@ afterEach(() => vi.restoreAllMocks());
 
 describe('Writes of many documents with long histories', () => {
   const histories = times(80, (at) => branch(`d${at}`, 'a', 1_000, user));
-  const edits = histories.map(({ id, revision }) => ({ ...edit(id, {}, revision), author: user }));
+  const edits = histories.map(({ id, revision }) => ({ ...documentEdit(id, {}, revision), author: user }));
   const allWritten = edits.map(() => 'written');
 
   async function writeAll(database: Database): Promise<void> {
     expect(await database.insert(histories)).toEqual([]);
     const outcomes = await database.edit(edits);
     expect(outcomes.map(({ id }) => id)).toEqual(edits.map(({ id }) => id));
-    const singles = outcomes.map((outcome) => database.edit([edit(outcome.id, {}, revisionOf(outcome))]));
+    const singles = outcomes.map((outcome) =>
+      database.edit([documentEdit(outcome.id, {}, writtenRevisionOf(outcome))]),
+    );
     expect(limitsOf((await Promise.all(singles)).flat())).toEqual(allWritten);
   }
 
   it('are cut into turns by their cost', async () => {
     const database = await openTestDatabase();
-    expect(await revisionsOfLargestTurn(() => writeAll(database))).toBeLessThan(40_000);
+    expect(await revisionsOfLargestBatch(() => writeAll(database))).toBeLessThan(40_000);
   });
 
   it('are checked by a leader, and applied by a follower, in turns of a bounded cost', async () => {
-    const log = new TestLog();
+    const log = new ScriptedRaftLog();
     const leader = await log.openLeader();
     await leader.cluster.createDatabase('ledger', { strategy: 'single-leader', ack });
     const ledger = leader.databases.get('ledger');
-    const follower = await openReplica();
-    const largest = await revisionsOfLargestTurn(async () => {
+    const follower = await openScriptedFollower();
+    const largest = await revisionsOfLargestBatch(async () => {
       await writeAll(ledger);
-      await log.settled();
-      await applyInBatches(follower, log.entries, [1_000]);
+      await log.whenApplied();
+      await applyEntriesInBatches(follower, log.entries, [1_000]);
     });
     expect(largest).toBeLessThan(40_000);
     expect(follower.databases.get('ledger').currentSequence()).toBe(ledger.currentSequence());
@@ -115,7 +117,7 @@ describe('The graph of a document', () => {
   it('takes edits of users that do not enlarge it, deletions, and more once `_revs_limit` is lower', async () => {
     const database = await openFull();
     const write = async (base: string, deleted = false) =>
-      limitsOf(await database.edit([{ ...edit('x', {}, base, deleted), author: user }]));
+      limitsOf(await database.edit([{ ...documentEdit('x', {}, base, deleted), author: user }]));
     expect(await write('1000-b0x1000')).toEqual(['written']);
     await database.setRevisionsLimit(limits.revisionsLimitMax);
     expect(await write('1000-b1x1000')).toEqual(['documentRevisionsMax']);
@@ -127,7 +129,7 @@ describe('The graph of a document', () => {
   it('takes conflicting edits of 9,000 devices', async () => {
     const database = await openTestDatabase();
     await database.insert([branch('x', 'a', 999, user)]);
-    const sides = times(9_000, (at) => ({ ...arrival('x', 1_000, [`side${at}`, 'ax999']), author: user }));
+    const sides = times(9_000, (at) => ({ ...replicatedRevision('x', 1_000, [`side${at}`, 'ax999']), author: user }));
     expect(await database.insert(sides)).toEqual([]);
   });
 });
@@ -148,10 +150,12 @@ describe('The attachments of a document', () => {
       blob,
     });
     const attachments = times(limits.documentAttachmentsMax + 1, stored);
-    const outcomes = await database.edit([user, admin].map((author) => ({ ...edit('x', {}), attachments, author })));
+    const outcomes = await database.edit(
+      [user, admin].map((author) => ({ ...documentEdit('x', {}), attachments, author })),
+    );
     expect(limitsOf(outcomes)).toEqual(['documentAttachmentsMax', 'written']);
     const stubs = attachments.map(({ name }): AttachmentEdit => ({ kind: 'keep', name }));
-    const child = { ...arrival('x', 2, ['b', revisionOf(outcomes[1]).slice(2)]), author: user };
+    const child = { ...replicatedRevision('x', 2, ['b', writtenRevisionOf(outcomes[1]).slice(2)]), author: user };
     const failed = await database.insert([
       { ...child, attachments: [...stubs, stored(-1)] },
       { ...child, attachments: stubs },

@@ -6,13 +6,13 @@
  * writes are always cut alike.
  */
 
-import { onceBegun } from '../../errors/errors.ts';
-import type { Turn } from './turn.ts';
+import { toUnknownOutcomeError } from '../../errors/errors.ts';
+import type { WriteBatch } from './turn.ts';
 
 /** A turn takes no further task after this cost, and a task no further write. */
-export const turnCostMax = 16_000;
+export const writeBatchCostMax = 16_000;
 
-export const costOf = {
+export const writeCostWeights = {
   /** Looking at a document, or changing it, however small it is. */
   document: 8,
   attachment: 8,
@@ -20,8 +20,8 @@ export const costOf = {
   /** A byte of one side of a merge, for each side. */
   mergedByte: 1 / 6,
   /** A byte and a member of a revision that is compared with another one for its marks. */
-  markedByte: 1 / 16,
-  markedMember: 12,
+  versionedByte: 1 / 16,
+  versionedField: 12,
   /** An id is a part of several keys. */
   idCharacter: 1 / 40,
   /** A revision of a graph that is read and stored, or of a path that arrives. */
@@ -36,15 +36,15 @@ export const costOf = {
  * Gives items until the work on them has filled a turn, and at least one. The caller works on each before it takes the next.
  * @param belongsTo whether an item must be in the same turn as the one before it
  */
-export function* whileRoom<Item>(
-  turn: Turn,
+export function* takeUntilBatchFull<Item>(
+  batch: WriteBatch,
   items: Iterable<Item>,
   belongsTo?: (item: Item, before: Item) => boolean,
 ): Generator<Item> {
-  const full = turn.cost + turnCostMax;
+  const full = batch.cost + writeBatchCostMax;
   let before: Item | undefined;
   for (const item of items) {
-    if (before !== undefined && turn.cost >= full && belongsTo?.(item, before) !== true) return;
+    if (before !== undefined && batch.cost >= full && belongsTo?.(item, before) !== true) return;
     before = item;
     yield item;
   }
@@ -54,18 +54,18 @@ export function* whileRoom<Item>(
  * Works through items in as many turns as they need, in their order.
  * @param takeSome works on the first items of the rest, and resolves with one result for each of these
  */
-export async function inTurns<Item, Result>(
+export async function processInWriteBatches<Item, Result>(
   items: readonly Item[],
   takeSome: (rest: readonly Item[]) => Promise<readonly Result[]>,
 ): Promise<Result[]> {
   const results: Result[] = [];
   try {
     do {
-      const rest = items.slice(results.length, results.length + turnCostMax / costOf.document);
+      const rest = items.slice(results.length, results.length + writeBatchCostMax / writeCostWeights.document);
       for (const result of await takeSome(rest)) results.push(result);
     } while (results.length < items.length);
   } catch (cause) {
-    throw results.length > 0 ? onceBegun(cause) : cause;
+    throw results.length > 0 ? toUnknownOutcomeError(cause) : cause;
   }
   return results;
 }

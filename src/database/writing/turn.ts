@@ -7,48 +7,48 @@
  * of a turn before its batch is durable.
  */
 
-import type { Digest, Revision } from '../../document/graph/revision.ts';
+import type { DigestFunction, Revision } from '../../document/graph/revision.ts';
 import { isInConflict } from '../../document/graph/revision-graph.ts';
-import { mayHaveMoreLeaves, treeLeaves } from '../../document/graph/tree-projection.ts';
+import { mayExceedLeafCount, revisionTreeLeavesOf } from '../../document/graph/tree-projection.ts';
 import {
-  type Author,
-  beforeAllStamps,
-  laterStampTime,
-  nextStampTime,
-  type Stamp,
-  type StampTime,
-  stampedAuthor,
+  earliestHlcTime,
+  formatStampAuthor,
+  type HlcStamp,
+  type HlcTime,
+  laterHlcTime,
+  nextHlcTime,
+  type StampAuthor,
 } from '../../document/stamp.ts';
-import { isLost } from '../../store/changed-on-disk.ts';
-import type { DatabaseKeys } from '../../store/keys.ts';
-import { keyKinds, keyName } from '../../store/keys.ts';
-import type { Operation, Store } from '../../store/store.ts';
-import { conflictKey, listed } from '../conflicts/conflict-list.ts';
-import type { ConflictPolicy, ConflictRules } from '../conflicts/conflict-policy.ts';
-import { LogChapters } from '../feed/log-chapters.ts';
-import { readVanished, withVanished } from '../feed/vanished.ts';
-import { TurnGraves } from '../leaderless/graves.ts';
-import type { LeaderlessCounters, LeaderlessResult, LeaderlessTurn } from '../leaderless/leaderless-turn.ts';
-import type { JudgedWrite, ValidationFunctions } from '../model.ts';
-import type { Correction } from '../repair/recount.ts';
-import type { BodyRecord, Head } from '../storage/records.ts';
+import { isDamagedDataError } from '../../store/changed-on-disk.ts';
+import type { DatabaseKeyBuilder } from '../../store/keys.ts';
+import { databaseKeyKinds, storeKeyToString } from '../../store/keys.ts';
+import type { KeyValueStore, StoreOperation } from '../../store/store.ts';
+import { conflictListKeyOf, conflictListMarkerValue } from '../conflicts/conflict-list.ts';
+import type { ConflictPolicySelector, ConflictResolutionPolicy } from '../conflicts/conflict-policy.ts';
+import { LeaderTermFeedChapters } from '../feed/log-chapters.ts';
+import { appendRemovedDocuments, readRemovedDocumentsRecord } from '../feed/vanished.ts';
+import { WriteBatchGraves } from '../leaderless/graves.ts';
+import type { LeaderlessBatchResult, LeaderlessCounters, LeaderlessWriteBatch } from '../leaderless/leaderless-turn.ts';
+import type { ValidatableWrite, ValidationFunctions } from '../model.ts';
+import type { CounterCorrection } from '../repair/recount.ts';
+import type { DocumentHead, RevisionBodyRecord } from '../storage/records.ts';
 import {
-  changeLeavesMax,
-  decodeBody,
-  decodeHead,
-  decodeHeadSummary,
-  encodeChange,
-  putBody,
-  putHead,
+  changeRecordLeavesMax,
+  decodeDocumentHead,
+  decodeDocumentHeadSummary,
+  decodeRevisionBody,
+  encodeChangesFeedRecord,
+  putDocumentHeadOperation,
+  putRevisionBodyOperation,
 } from '../storage/records.ts';
-import { readMarks } from '../storage/stored-marks.ts';
-import { costOf } from './turn-cost.ts';
+import { readFieldVersionsRecord } from '../storage/stored-marks.ts';
+import { writeCostWeights } from './turn-cost.ts';
 
 /** The number of sequences that share one entry of the pending index. */
-export const BUCKET_SPAN = 256;
+export const sequencesPerCountBucket = 256;
 
 /** The counters of a database. They are one record, which every batch writes. */
-export interface Counters {
+export interface DatabaseCounters {
   readonly lastSequence: number;
   readonly documents: number;
   readonly tombstones: number;
@@ -70,12 +70,12 @@ export interface Counters {
   /** Absent in databases that were never leaderless. */
   readonly leaderless?: LeaderlessCounters | undefined;
   /** The time of the highest stamp made or seen, for a database that is neither leaderless nor written by a log. */
-  readonly seen?: StampTime | undefined;
+  readonly seen?: HlcTime | undefined;
   /** Marks have arrived although the database has no rule that needs them: its devices merge by a rule of their own. */
   readonly hasMarks?: boolean | undefined;
 }
 
-export const NO_COUNTS: Counters = {
+export const emptyDatabaseCounters: DatabaseCounters = {
   lastSequence: 0,
   documents: 0,
   tombstones: 0,
@@ -87,9 +87,9 @@ export const NO_COUNTS: Counters = {
   areConflictsListed: true,
 };
 
-export interface TurnResult {
-  readonly operations: readonly Operation[];
-  readonly counters: Counters;
+export interface FinishedWriteBatch {
+  readonly operations: readonly StoreOperation[];
+  readonly counters: DatabaseCounters;
   /** The number of entries in each bucket that the turn changed. */
   readonly buckets: ReadonlyMap<number, number>;
   /** The settings record, when the turn writes it. */
@@ -97,83 +97,83 @@ export interface TurnResult {
   /** Design documents that the turn changes. */
   readonly designs: readonly string[];
   /** The changed sums of the hash tree, in a leaderless database. */
-  readonly sums?: LeaderlessResult['sums'] | undefined;
-  /** See LeaderlessTurn. */
+  readonly sums?: LeaderlessBatchResult['sums'] | undefined;
+  /** See LeaderlessWriteBatch. */
   readonly putOff?: ReadonlySet<string> | undefined;
   /** Whether a document has got an entry in one of the lists of conflict-list.ts. */
-  readonly hasListed?: boolean | undefined;
+  readonly hasListedConflict?: boolean | undefined;
 }
 
-export interface TurnContext {
-  readonly store: Store;
-  readonly keys: DatabaseKeys;
-  readonly digest: Digest;
-  readonly counters: Counters;
+export interface WriteBatchContext {
+  readonly store: KeyValueStore;
+  readonly keys: DatabaseKeyBuilder;
+  readonly digest: DigestFunction;
+  readonly counters: DatabaseCounters;
   readonly bucketCount: (bucket: number) => number;
   /** See Blobs.willBeNamed. */
   readonly willNameBlob: (blob: string) => boolean;
   /** Present in turns of leaderless databases. */
-  readonly leaderless?: LeaderlessTurn | undefined;
+  readonly leaderless?: LeaderlessWriteBatch | undefined;
   /** The node and the clock for new stamps. Absent in a database that makes none. */
   readonly stamping?: { readonly node: string; readonly nowMs: () => number } | undefined;
-  /** See {@link Turn.keepsMarks}. */
-  readonly keepsMarks?: boolean;
-  /** See {@link Turn.forgetsBranches}. */
+  /** See {@link WriteBatch.keepsFieldVersions}. */
+  readonly keepsFieldVersions?: boolean;
+  /** See {@link WriteBatch.forgetsBranches}. */
   readonly forgetsBranches?: boolean;
   /** Documents of which the disk lost the head or a leaf, by id. */
-  readonly lost?: ReadonlyMap<string, LostDocument> | undefined;
+  readonly lost?: ReadonlyMap<string, DamagedDocumentState> | undefined;
   /** The functions of the committed design documents. Undefined when there are none. */
   readonly validation?: ValidationFunctions | undefined;
-  /** See {@link Turn.policy}. */
-  readonly conflictRules?: ConflictRules;
+  /** See {@link WriteBatch.policy}. */
+  readonly policySelector?: ConflictPolicySelector;
 }
 
 /** A document that the disk damaged; see mending.ts. */
-export interface LostDocument {
+export interface DamagedDocumentState {
   /** The revisions whose bodies have records of their own, when the head is lost. */
   readonly bodies: readonly Revision[];
   /** Whether no replica has the document. A revision that is joined then replaces it. */
   readonly isGivenUp: boolean;
 }
 
-export class Turn {
+export class WriteBatch {
   /** The part of the turn that only leaderless databases have. */
-  readonly leaderless: LeaderlessTurn | undefined;
+  readonly leaderless: LeaderlessWriteBatch | undefined;
   /** Present in a database that is leaderless, or has graves from such a time. */
-  readonly graves: TurnGraves | undefined;
-  readonly #context: TurnContext;
+  readonly graves: WriteBatchGraves | undefined;
+  readonly #context: WriteBatchContext;
   /** The changed documents, in the order of their latest change; undefined for a purged one. */
-  readonly #heads = new Map<string, Head | undefined>();
+  readonly #heads = new Map<string, DocumentHead | undefined>();
   /** The committed state of the documents that the turn has read. */
-  readonly #committed = new Map<string, Head | undefined>();
+  readonly #committed = new Map<string, DocumentHead | undefined>();
   readonly #rewritten = new Set<string>();
-  readonly #bodies = new Map<string, { key: Uint8Array; record: BodyRecord | undefined }>();
-  readonly #operations: Operation[] = [];
-  readonly #added = new Map<string, Operation>();
+  readonly #bodies = new Map<string, { key: Uint8Array; record: RevisionBodyRecord | undefined }>();
+  readonly #operations: StoreOperation[] = [];
+  readonly #added = new Map<string, StoreOperation>();
   readonly #designs = new Set<string>();
-  #marks: Map<string, { key: Uint8Array; text: string | undefined }> | undefined;
-  #hasMarks: true | undefined;
+  #fieldVersions: Map<string, { key: Uint8Array; text: string | undefined }> | undefined;
+  #hasFieldVersions: true | undefined;
   #areFunctionsKnown = true;
-  #hasListed = false;
+  #hasListedConflict = false;
   #lastSequence: number;
   #purgeSequence: number;
   #supersededBytes: number;
   #lastEntry: number | undefined;
   #logChapter: string | undefined;
   /** Undefined unless this turn has begun a chapter. */
-  #logChapters: LogChapters | undefined;
-  #seen: StampTime | undefined;
+  #logChapters: LeaderTermFeedChapters | undefined;
+  #seen: HlcTime | undefined;
   #bytes = 0;
   #cost = 0;
-  #dearestRead = 0;
+  #largestReadCost = 0;
   #mutations = 0;
-  #correction: Correction | undefined;
+  #correction: CounterCorrection | undefined;
 
-  constructor(context: TurnContext) {
+  constructor(context: WriteBatchContext) {
     this.#context = context;
     this.leaderless = context.leaderless;
     const graves = context.counters.leaderless?.graves ?? 0;
-    this.graves = context.leaderless?.graves ?? (graves > 0 ? new TurnGraves(context, graves) : undefined);
+    this.graves = context.leaderless?.graves ?? (graves > 0 ? new WriteBatchGraves(context, graves) : undefined);
     this.#lastSequence = context.counters.lastSequence;
     this.#purgeSequence = context.counters.purgeSequence;
     this.#supersededBytes = context.counters.supersededBytes;
@@ -192,7 +192,7 @@ export class Turn {
    * and each write of a large document would read and store it again.
    */
   get cost(): number {
-    return this.#cost - this.#dearestRead;
+    return this.#cost - this.#largestReadCost;
   }
 
   /** Counts work that reading and setting heads and bodies does not show. */
@@ -205,15 +205,15 @@ export class Turn {
     return this.#mutations + (this.leaderless?.mutations ?? 0);
   }
 
-  head(id: string): Head | undefined {
+  head(id: string): DocumentHead | undefined {
     if (this.#heads.has(id)) return this.#heads.get(id);
     if (!this.#committed.has(id)) {
-      const record = this.#context.store.get(this.#context.keys.ofText(keyKinds.head, id));
-      const head = record === undefined ? undefined : decodeHead(id, record);
+      const record = this.#context.store.get(this.#context.keys.ofText(databaseKeyKinds.head, id));
+      const head = record === undefined ? undefined : decodeDocumentHead(id, record);
       this.#committed.set(id, head);
-      const graphCost = (head?.graph.nodes.length ?? 0) * costOf.revision;
-      this.#cost += graphCost + costOfRecord(head) + Math.floor(id.length * costOf.idCharacter);
-      this.#dearestRead = Math.max(this.#dearestRead, graphCost);
+      const graphCost = (head?.graph.nodes.length ?? 0) * writeCostWeights.revision;
+      this.#cost += graphCost + costOfRecord(head) + Math.floor(id.length * writeCostWeights.idCharacter);
+      this.#largestReadCost = Math.max(this.#largestReadCost, graphCost);
     }
     return this.#committed.get(id);
   }
@@ -221,13 +221,13 @@ export class Turn {
   /** The winner of a document that is not deleted. This is cheaper than {@link head}, because it needs no graph. */
   liveWinner(id: string): Revision | undefined {
     const isRead = this.#heads.has(id) || this.#committed.has(id);
-    const record = isRead ? undefined : this.#context.store.get(this.#context.keys.ofText(keyKinds.head, id));
-    const head = isRead ? this.head(id) : record && decodeHeadSummary(record);
+    const record = isRead ? undefined : this.#context.store.get(this.#context.keys.ofText(databaseKeyKinds.head, id));
+    const head = isRead ? this.head(id) : record && decodeDocumentHeadSummary(record);
     return head?.deleted === false ? head.winner : undefined;
   }
 
   /** Like {@link head}, for joining a revision. A document that no replica has is removed first. */
-  headToJoin(id: string): Head | undefined {
+  headToJoin(id: string): DocumentHead | undefined {
     if (this.#context.lost?.get(id)?.isGivenUp === true) this.replaceLost(id);
     return this.head(id);
   }
@@ -238,7 +238,7 @@ export class Turn {
     if (lost === undefined || !this.#isLost(id)) return false;
     this.#committed.set(id, undefined);
     for (const revision of lost.bodies) this.setBody(id, revision, undefined);
-    this.add({ kind: 'delete', key: this.#context.keys.ofText(keyKinds.head, id) });
+    this.add({ kind: 'delete', key: this.#context.keys.ofText(databaseKeyKinds.head, id) });
     return true;
   }
 
@@ -248,23 +248,23 @@ export class Turn {
   }
 
   /** A stamp for a new revision, above all stamps that were made or seen here. Undefined when the database has no stamps. */
-  newStamp({ deletes, isBringer = false, user }: Partial<Omit<Author, 'node'>> = {}): Stamp | undefined {
+  newStamp({ deletes, isArrivalTime = false, user }: Partial<Omit<StampAuthor, 'node'>> = {}): HlcStamp | undefined {
     if (this.leaderless !== undefined) {
       const stamp = this.leaderless.newStamp();
       if (deletes === undefined) return stamp;
-      return { ...stamp, node: stampedAuthor({ node: stamp.node, user: undefined, isBringer, deletes }) };
+      return { ...stamp, node: formatStampAuthor({ node: stamp.node, user: undefined, isArrivalTime, deletes }) };
     }
     const { stamping } = this.#context;
     if (stamping === undefined) return undefined;
-    this.#seen = nextStampTime(this.#seen ?? beforeAllStamps, stamping.nowMs());
+    this.#seen = nextHlcTime(this.#seen ?? earliestHlcTime, stamping.nowMs());
     const { counter, ms } = this.#seen;
-    return { ms, counter, node: stampedAuthor({ node: stamping.node, user, isBringer, deletes }) };
+    return { ms, counter, node: formatStampAuthor({ node: stamping.node, user, isArrivalTime, deletes }) };
   }
 
-  seeStamp(stamp: Stamp): void {
+  seeStamp(stamp: HlcStamp): void {
     if (this.leaderless !== undefined) this.leaderless.see(stamp);
     else if (this.#context.stamping !== undefined)
-      this.#seen = laterStampTime(this.#seen ?? beforeAllStamps, { ms: stamp.ms, counter: stamp.counter });
+      this.#seen = laterHlcTime(this.#seen ?? earliestHlcTime, { ms: stamp.ms, counter: stamp.counter });
   }
 
   /** Whether the disk lost a part of the document. */
@@ -277,13 +277,13 @@ export class Turn {
       this.head(id);
       return false;
     } catch (error) {
-      if (isLost(error)) return true;
+      if (isDamagedDataError(error)) return true;
       throw error;
     }
   }
 
   /** Corrects the counters and indexes. */
-  correct(correction: Correction): void {
+  correct(correction: CounterCorrection): void {
     this.#mutations += 1;
     this.#correction = correction;
     if (correction.leaderless !== undefined) this.leaderless?.correct(correction.leaderless);
@@ -300,33 +300,33 @@ export class Turn {
   }
 
   /** Whether the functions that are in force now have passed this write; see validation.ts. */
-  isJudged({ author, id, passed }: JudgedWrite & { readonly id: string }): boolean {
-    if (author === undefined || isDesignId(id)) return true;
+  isValidated({ author, id, passed }: ValidatableWrite & { readonly id: string }): boolean {
+    if (author === undefined || isDesignDocId(id)) return true;
     return passed === this.#context.validation && this.#areFunctionsKnown;
   }
 
   /** How this turn may resolve conflicts from now on. Undefined: they stay. */
-  get policy(): ConflictPolicy | undefined {
-    return this.#context.conflictRules?.inForce(this.#areFunctionsKnown);
+  get policy(): ConflictResolutionPolicy | undefined {
+    return this.#context.policySelector?.inForce(this.#areFunctionsKnown);
   }
 
   /** Records that a design document is about to change, so the functions that will decide are not known yet. */
-  expectOtherFunctions(): void {
+  expectValidationChange(): void {
     this.#areFunctionsKnown = false;
   }
 
   /** The body of a stored revision that is not the winner. */
-  body(id: string, revision: Revision): BodyRecord | undefined {
+  body(id: string, revision: Revision): RevisionBodyRecord | undefined {
     const key = this.#context.keys.body(id, revision);
     const pending = this.#bodies.get(bodyName(id, revision));
     if (pending !== undefined) return pending.record;
     const record = this.#context.store.get(key);
-    const body = record === undefined ? undefined : decodeBody(record);
+    const body = record === undefined ? undefined : decodeRevisionBody(record);
     this.#cost += costOfRecord(body);
     return body;
   }
 
-  setBody(id: string, revision: Revision, record: BodyRecord | undefined): void {
+  setBody(id: string, revision: Revision, record: RevisionBodyRecord | undefined): void {
     this.#mutations += 1;
     this.#bodies.set(bodyName(id, revision), { key: this.#context.keys.body(id, revision), record });
     this.#supersededBytes += record?.body.length ?? 0;
@@ -334,8 +334,8 @@ export class Turn {
   }
 
   /** Whether the rule of the database merges, so that its revisions have marks; see stored-marks.ts. */
-  get keepsMarks(): boolean {
-    return this.#context.keepsMarks === true || this.#hasMarks === true;
+  get keepsFieldVersions(): boolean {
+    return this.#context.keepsFieldVersions === true || this.#hasFieldVersions === true;
   }
 
   /** Whether old branches are forgotten; see old-branches.ts. In a log each entry says this, so that all replicas do alike. */
@@ -343,18 +343,18 @@ export class Turn {
     return this.#context.forgetsBranches === true;
   }
 
-  marks(id: string, revision: Revision): string | undefined {
-    const pending = this.#marks?.get(bodyName(id, revision));
-    const text = pending === undefined ? readMarks(this.#context, id, revision) : pending.text;
-    this.#cost += (text?.length ?? 0) * costOf.byte;
+  fieldVersionsOf(id: string, revision: Revision): string | undefined {
+    const pending = this.#fieldVersions?.get(bodyName(id, revision));
+    const text = pending === undefined ? readFieldVersionsRecord(this.#context, id, revision) : pending.text;
+    this.#cost += (text?.length ?? 0) * writeCostWeights.byte;
     return text;
   }
 
-  setMarks(id: string, revision: Revision, text: string | undefined): void {
+  setFieldVersions(id: string, revision: Revision, text: string | undefined): void {
     this.#mutations += 1;
-    if (text !== undefined && !this.keepsMarks) this.#hasMarks = true;
-    this.#marks ??= new Map();
-    this.#marks.set(bodyName(id, revision), { key: this.#context.keys.marks(id, revision), text });
+    if (text !== undefined && !this.keepsFieldVersions) this.#hasFieldVersions = true;
+    this.#fieldVersions ??= new Map();
+    this.#fieldVersions.set(bodyName(id, revision), { key: this.#context.keys.fieldVersions(id, revision), text });
     this.#bytes += 64 + (text?.length ?? 0);
   }
 
@@ -362,12 +362,12 @@ export class Turn {
    * Replaces a document's head, or removes the document (`undefined`). Each call uses a new sequence, even when the same
    * document changes again later in the turn. So replicas that apply one log in different batches count alike.
    */
-  setHead(id: string, head: Head | undefined): void {
+  setHead(id: string, head: DocumentHead | undefined): void {
     this.#mutations += 1;
     this.head(id); // Reads the committed head, which the counters and the old index entry need.
-    if (isDesignId(id)) {
+    if (isDesignDocId(id)) {
       this.#designs.add(id);
-      this.expectOtherFunctions();
+      this.expectValidationChange();
     }
     this.#lastSequence += 1;
     this.#heads.delete(id);
@@ -378,11 +378,11 @@ export class Turn {
       this.#heads.set(id, { id, sequence, graph, winner, deleted, attachments, body, stamp });
     }
     this.#bytes += 128 + (head?.body.length ?? 0);
-    this.#cost += (head?.graph.nodes.length ?? 0) * costOf.passedRevision;
+    this.#cost += (head?.graph.nodes.length ?? 0) * writeCostWeights.passedRevision;
   }
 
   /** Stores a head without a change of the document: no new sequence, and no row in the changes feed. */
-  keepSequence(id: string, head: Head): void {
+  keepSequence(id: string, head: DocumentHead): void {
     this.#mutations += 1;
     if (this.#heads.has(id)) this.#heads.set(id, head);
     else {
@@ -393,7 +393,7 @@ export class Turn {
   }
 
   /** Restores the row of the changes feed for a document that the turn does not change. */
-  listAgain(id: string): void {
+  restoreChangeEntry(id: string): void {
     const head = this.head(id);
     if (head !== undefined && !this.#heads.has(id)) this.add(this.#changeOf(head));
   }
@@ -402,26 +402,26 @@ export class Turn {
    * Restores the document's entry in the list of conflicts, if it is in conflict. A document that the turn changes gets
    * its entry at the end.
    */
-  listConflictAgain(id: string): void {
+  restoreConflictEntry(id: string): void {
     const head = this.head(id);
     if (head === undefined || this.#heads.has(id)) return;
-    const key = conflictKey(this.#context.keys, head);
+    const key = conflictListKeyOf(this.#context.keys, head);
     if (key === undefined) return;
-    this.add({ kind: 'put', key, value: listed });
-    this.#hasListed = true;
+    this.add({ kind: 'put', key, value: conflictListMarkerValue });
+    this.#hasListedConflict = true;
   }
 
   /** Adds an operation that is not about a document: for local documents, settings, purge records. */
-  add(operation: Operation): void {
+  add(operation: StoreOperation): void {
     this.#mutations += 1;
     this.#operations.push(operation);
-    this.#added.set(keyName(operation.key), operation);
+    this.#added.set(storeKeyToString(operation.key), operation);
     this.#bytes += operation.key.length + (operation.kind === 'put' ? operation.value.length : 0);
   }
 
   /** The operation that this turn has already added for a key. */
-  added(key: Uint8Array): Operation | undefined {
-    return this.#added.get(keyName(key));
+  added(key: Uint8Array): StoreOperation | undefined {
+    return this.#added.get(storeKeyToString(key));
   }
 
   /**
@@ -437,14 +437,14 @@ export class Turn {
   /** Gives the next places of the feed to this chapter of the log. */
   enterChapter(name: string): void {
     if (name === this.#logChapter) return;
-    const before = this.#logChapters ?? LogChapters.read(this.#context, this.#logChapter);
+    const before = this.#logChapters ?? LeaderTermFeedChapters.read(this.#context, this.#logChapter);
     this.#logChapters = before.with({ name, after: this.#lastSequence });
     this.#logChapter = name;
     this.#mutations += 1;
   }
 
   /** Resets the counter of superseded bytes, because a compaction is deleting them. */
-  countSupersededAnew(): void {
+  resetSupersededBytes(): void {
     this.#mutations += 1;
     this.#supersededBytes = 0;
   }
@@ -460,28 +460,28 @@ export class Turn {
     return this.#purgeSequence;
   }
 
-  finish(): TurnResult {
+  finish(): FinishedWriteBatch {
     const { keys } = this.#context;
     const operations = [...this.#operations];
-    const tally = new Tally(this.#context.counters, this.#context.bucketCount);
-    if (this.#correction !== undefined) tally.correct(this.#correction);
+    const counterUpdater = new CounterUpdater(this.#context.counters, this.#context.bucketCount);
+    if (this.#correction !== undefined) counterUpdater.correct(this.#correction);
     for (const { key, record } of this.#bodies.values()) {
       if (record === undefined) operations.push({ kind: 'delete', key });
-      else operations.push(putBody(key, record));
+      else operations.push(putRevisionBodyOperation(key, record));
     }
-    for (const { key, text } of this.#marks?.values() ?? []) {
+    for (const { key, text } of this.#fieldVersions?.values() ?? []) {
       operations.push(text === undefined ? { kind: 'delete', key } : { kind: 'put', key, value: Buffer.from(text) });
     }
-    for (const [id, head] of this.#heads) this.#finishHead(id, head, tally, operations);
+    for (const [id, head] of this.#heads) this.#finishHead(id, head, counterUpdater, operations);
     for (const id of this.#rewritten) this.#finishRewritten(id, operations);
-    this.#tellVanished(operations);
+    this.#recordRemovedDocuments(operations);
     if (this.#logChapters !== undefined) operations.push(this.#logChapters.operation(this.#context));
     const leaderless = this.leaderless?.finish(operations);
     const { areConflictsCounted, areConflictsListed, bodyBytes, documents, openConflicts, tombstones } =
-      tally.counters();
+      counterUpdater.counters();
     const [lastSequence, purgeSequence] = [this.#lastSequence, this.#purgeSequence];
     const supersededBytes = this.#supersededBytes;
-    const counters: Counters = {
+    const counters: DatabaseCounters = {
       lastSequence,
       documents,
       tombstones,
@@ -493,25 +493,25 @@ export class Turn {
       areConflictsListed,
       lastEntry: this.#lastEntry,
       logChapter: this.#logChapter,
-      leaderless: leaderless?.counters ?? this.#finishFormer(operations),
+      leaderless: leaderless?.counters ?? this.#finishFormerLeaderless(operations),
       seen: this.#seen,
-      hasMarks: this.#hasMarks ?? this.#context.counters.hasMarks,
+      hasMarks: this.#hasFieldVersions ?? this.#context.counters.hasMarks,
     };
     const settings = this.#settingsWritten();
-    const nothing =
+    const isEmpty =
       operations.length === 0 &&
       this.#correction === undefined &&
       counters.supersededBytes === this.#context.counters.supersededBytes &&
-      leaderless?.isNews !== true;
-    const { buckets } = tally;
+      leaderless?.mustBeStored !== true;
+    const { buckets } = counterUpdater;
     const designs = [...this.#designs];
-    if (nothing) return { operations, counters, buckets, settings, designs };
+    if (isEmpty) return { operations, counters, buckets, settings, designs };
     for (const [bucket, count] of buckets) {
-      const key = keys.ofNumber(keyKinds.bucket, bucket);
+      const key = keys.ofNumber(databaseKeyKinds.bucket, bucket);
       operations.push(count === 0 ? { kind: 'delete', key } : { kind: 'put', key, value: u16(count) });
     }
     const counterBytes = Buffer.from(JSON.stringify(counters));
-    operations.push({ kind: 'put', key: keys.single(keyKinds.counters), value: counterBytes });
+    operations.push({ kind: 'put', key: keys.single(databaseKeyKinds.counters), value: counterBytes });
     return {
       operations,
       counters,
@@ -520,90 +520,95 @@ export class Turn {
       designs,
       sums: leaderless?.sums,
       putOff: this.leaderless?.putOff,
-      hasListed: this.#hasListed,
+      hasListedConflict: this.#hasListedConflict,
     };
   }
 
   /** A database that was leaderless keeps these counters for its graves, and for the day when it is leaderless again. */
-  #finishFormer(operations: Operation[]): LeaderlessCounters | undefined {
+  #finishFormerLeaderless(operations: StoreOperation[]): LeaderlessCounters | undefined {
     const former = this.#context.counters.leaderless;
     return former && { ...former, graves: this.graves?.finish(operations) ?? 0, isTreeStale: true };
   }
 
   #settingsWritten(): Uint8Array | undefined {
-    const operation = this.added(this.#context.keys.single(keyKinds.settings));
+    const operation = this.added(this.#context.keys.single(databaseKeyKinds.settings));
     return operation?.kind === 'put' ? operation.value : undefined;
   }
 
-  #tellVanished(operations: Operation[]): void {
-    const documents: Head[] = [];
+  #recordRemovedDocuments(operations: StoreOperation[]): void {
+    const documents: DocumentHead[] = [];
     for (const [id, head] of this.#heads) {
       const before = head === undefined ? this.#committed.get(id) : undefined;
       if (before !== undefined) documents.push(before);
     }
     if (documents.length === 0) return;
-    const before = readVanished(this.#context);
-    const key = this.#context.keys.single(keyKinds.vanished);
-    operations.push({ kind: 'put', key, value: withVanished(before, documents) });
+    const before = readRemovedDocumentsRecord(this.#context);
+    const key = this.#context.keys.single(databaseKeyKinds.vanished);
+    operations.push({ kind: 'put', key, value: appendRemovedDocuments(before, documents) });
   }
 
-  #finishRewritten(id: string, operations: Operation[]): void {
+  #finishRewritten(id: string, operations: StoreOperation[]): void {
     const head = this.#committed.get(id);
     if (head === undefined || this.#heads.has(id)) return;
-    const key = this.#context.keys.ofText(keyKinds.head, id);
-    operations.push(putHead(key, head));
+    const key = this.#context.keys.ofText(databaseKeyKinds.head, id);
+    operations.push(putDocumentHeadOperation(key, head));
   }
 
-  #finishHead(id: string, head: Head | undefined, tally: Tally, operations: Operation[]): void {
+  #finishHead(
+    id: string,
+    head: DocumentHead | undefined,
+    counterUpdater: CounterUpdater,
+    operations: StoreOperation[],
+  ): void {
     const { keys } = this.#context;
     const before = this.#committed.get(id);
-    const headKey = keys.ofText(keyKinds.head, id);
-    tally.replace(before, head);
+    const headKey = keys.ofText(databaseKeyKinds.head, id);
+    counterUpdater.replace(before, head);
     this.leaderless?.replaced(id, before, head);
     if (before !== undefined) {
-      operations.push({ kind: 'delete', key: keys.ofNumber(keyKinds.sequence, before.sequence) });
-      const place = conflictKey(keys, before);
-      if (place !== undefined) operations.push({ kind: 'delete', key: place });
+      operations.push({ kind: 'delete', key: keys.ofNumber(databaseKeyKinds.sequence, before.sequence) });
+      const listKey = conflictListKeyOf(keys, before);
+      if (listKey !== undefined) operations.push({ kind: 'delete', key: listKey });
     }
     if (head === undefined) {
       if (before !== undefined) operations.push({ kind: 'delete', key: headKey });
       return;
     }
-    operations.push(putHead(headKey, head));
+    operations.push(putDocumentHeadOperation(headKey, head));
     operations.push(this.#changeOf(head));
-    const place = conflictKey(keys, head);
-    if (place === undefined) return;
-    operations.push({ kind: 'put', key: place, value: listed });
-    this.#hasListed = true;
+    const listKey = conflictListKeyOf(keys, head);
+    if (listKey === undefined) return;
+    operations.push({ kind: 'put', key: listKey, value: conflictListMarkerValue });
+    this.#hasListedConflict = true;
   }
 
   /** A document's entry in the by-sequence index. */
-  #changeOf({ deleted, graph, id, sequence, winner }: Head): Operation {
+  #changeOf({ deleted, graph, id, sequence, winner }: DocumentHead): StoreOperation {
     const { keys, digest } = this.#context;
-    const isWide = mayHaveMoreLeaves(graph, changeLeavesMax);
+    const isWide = mayExceedLeafCount(graph, changeRecordLeavesMax);
     const isSimple = isWide || graph.nodes.length === 1;
-    const leaves = isSimple ? [winner] : treeLeaves(graph, digest).map((leaf) => leaf.revision);
-    const value = encodeChange(id, deleted, isWide ? { winner } : leaves);
-    return { kind: 'put', key: keys.ofNumber(keyKinds.sequence, sequence), value };
+    const leaves = isSimple ? [winner] : revisionTreeLeavesOf(graph, digest).map((leaf) => leaf.revision);
+    const value = encodeChangesFeedRecord(id, deleted, isWide ? { winner } : leaves);
+    return { kind: 'put', key: keys.ofNumber(databaseKeyKinds.sequence, sequence), value };
   }
 }
 
 /** Updates the counters and the pending index when documents change places in the by-sequence index. */
-class Tally {
+class CounterUpdater {
   readonly buckets = new Map<number, number>();
   readonly #bucketCount: (bucket: number) => number;
-  #counters: { -readonly [name in keyof Counters]: Counters[name] } & { openConflicts: number };
+  #counters: { -readonly [name in keyof DatabaseCounters]: DatabaseCounters[name] } & { openConflicts: number };
 
-  constructor(counters: Counters, bucketCount: (bucket: number) => number) {
+  constructor(counters: DatabaseCounters, bucketCount: (bucket: number) => number) {
     this.#counters = { areConflictsCounted: false, ...counters, openConflicts: counters.openConflicts ?? 0 };
     this.#bucketCount = bucketCount;
   }
 
-  counters(): Counters {
+  counters(): DatabaseCounters {
     return this.#counters;
   }
 
-  correct({ bodyBytes, buckets, documents, openConflicts, tombstones }: Correction): void {
+  correct({ bodyBytes, buckets, documents, openConflicts, tombstones }: CounterCorrection): void {
     this.#counters.openConflicts += openConflicts;
     this.#counters.areConflictsCounted = true;
     this.#counters.areConflictsListed = true;
@@ -614,29 +619,33 @@ class Tally {
   }
 
   /** Counts a document's new head instead of the old one. */
-  replace(before: Head | undefined, now: Head | undefined): void {
+  replace(before: DocumentHead | undefined, now: DocumentHead | undefined): void {
     if (before !== undefined) this.#count(before, -1);
     if (now !== undefined) this.#count(now, 1);
   }
 
-  #count(head: Head, step: 1 | -1): void {
+  #count(head: DocumentHead, step: 1 | -1): void {
     const counters = this.#counters;
     if (head.deleted) counters.tombstones += step;
     else counters.documents += step;
     if (isInConflict(head.graph)) counters.openConflicts += step;
     counters.bodyBytes += step * head.body.length;
-    const bucket = Math.floor(head.sequence / BUCKET_SPAN);
+    const bucket = Math.floor(head.sequence / sequencesPerCountBucket);
     this.buckets.set(bucket, (this.buckets.get(bucket) ?? this.#bucketCount(bucket)) + step);
   }
 }
 
-export function isDesignId(id: string): boolean {
+export function isDesignDocId(id: string): boolean {
   return id.startsWith('_design/');
 }
 
-function costOfRecord(record: BodyRecord | undefined): number {
+function costOfRecord(record: RevisionBodyRecord | undefined): number {
   if (record === undefined) return 0;
-  return costOf.document + record.attachments.length * costOf.attachment + record.body.length * costOf.byte;
+  return (
+    writeCostWeights.document +
+    record.attachments.length * writeCostWeights.attachment +
+    record.body.length * writeCostWeights.byte
+  );
 }
 
 function bodyName(id: string, revision: Revision): string {

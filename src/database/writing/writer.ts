@@ -5,16 +5,16 @@
  * state. So a write is never checked against data that a crash could remove, and one fsync stores many writes.
  */
 
-import { type Tenant, yieldIfDue } from '../../runtime/time-slices.ts';
-import { atTurnEnd } from '../../runtime/turn-end.ts';
-import type { CommitOptions } from '../../store/store.ts';
-import type { Turn, TurnResult } from './turn.ts';
-import { turnCostMax } from './turn-cost.ts';
+import { type Tenant, yieldIfTimeSliceOver } from '../../runtime/time-slices.ts';
+import { runAtEndOfTick } from '../../runtime/turn-end.ts';
+import type { StoreCommitOptions } from '../../store/store.ts';
+import type { FinishedWriteBatch, WriteBatch } from './turn.ts';
+import { writeBatchCostMax } from './turn-cost.ts';
 
 /** A turn ends when its batch has this many bytes, so that no batch blocks the event loop or the disk for long. */
-const TURN_BYTES_MAX = 4_000_000;
+const batchBytesMax = 4_000_000;
 
-type Work = (turn: Turn) => void;
+type Work = (batch: WriteBatch) => void;
 
 interface Task {
   /**
@@ -24,44 +24,44 @@ interface Task {
   readonly run: Work;
   readonly resolve: () => void;
   readonly reject: (cause: unknown) => void;
-  readonly options: CommitOptions;
+  readonly options: StoreCommitOptions;
 }
 
-export interface WriterHost {
+export interface BatchWriterContext {
   readonly tenant: () => Tenant;
-  readonly begin: () => Turn;
+  readonly begin: () => WriteBatch;
   /** Makes the turn durable and then visible. */
-  readonly commit: (result: TurnResult, options: CommitOptions) => Promise<void>;
+  readonly commit: (result: FinishedWriteBatch, options: StoreCommitOptions) => Promise<void>;
 }
 
-function isFull({ bytes, cost }: Turn): boolean {
-  return bytes >= TURN_BYTES_MAX || cost >= turnCostMax;
+function isFull({ bytes, cost }: WriteBatch): boolean {
+  return bytes >= batchBytesMax || cost >= writeBatchCostMax;
 }
 
-export class Writer {
-  readonly #host: WriterHost;
+export class DatabaseBatchWriter {
+  readonly #context: BatchWriterContext;
   #waiting: Task[] = [];
   #running: Promise<void> | undefined;
   #wasFull = false;
 
-  constructor(host: WriterHost) {
-    this.#host = host;
+  constructor(context: BatchWriterContext) {
+    this.#context = context;
   }
 
   /** Runs `work` in one of the next turns. Resolves with its result when the turn is durable. */
-  submit<Result>(work: (turn: Turn) => Result, options: CommitOptions = {}): Promise<Result> {
+  submit<Result>(work: (batch: WriteBatch) => Result, options: StoreCommitOptions = {}): Promise<Result> {
     return new Promise<Result>((resolve, reject) => {
       let result: Result;
       this.#waiting.push({
-        run: (turn) => {
-          result = work(turn);
+        run: (batch) => {
+          result = work(batch);
         },
         resolve: () => resolve(result),
         reject,
         options,
       });
       // A turn starts after the current batch of socket events, so that requests that arrive together are written together.
-      this.#running ??= new Promise((done) => atTurnEnd(() => void this.#drain().finally(done)));
+      this.#running ??= new Promise((done) => runAtEndOfTick(() => void this.#drain().finally(done)));
     });
   }
 
@@ -74,23 +74,23 @@ export class Writer {
     try {
       while (this.#waiting.length > 0) {
         // A turn that stores nothing does not wait for the disk, and the disk lets the turns of many databases go on at once.
-        const pause = this.#wasFull ? yieldIfDue(this.#host.tenant()) : undefined;
+        const pause = this.#wasFull ? yieldIfTimeSliceOver(this.#context.tenant()) : undefined;
         if (pause !== undefined) await pause;
-        await this.#turn();
+        await this.#writeNextBatch();
       }
     } finally {
       this.#running = undefined;
     }
   }
 
-  async #turn(): Promise<void> {
-    const { tasks, turn } = this.#gather();
-    this.#wasFull = isFull(turn);
+  async #writeNextBatch(): Promise<void> {
+    const { tasks, batch } = this.#buildBatch();
+    this.#wasFull = isFull(batch);
     // A task that failed may have moved the clock of stamps. That alone is not worth a commit, whose patience would have no end.
     if (tasks.length === 0) return;
     try {
-      const patienceMs = Math.min(...tasks.map(({ options }) => options.patienceMs ?? 0));
-      await this.#host.commit(turn.finish(), { patienceMs });
+      const delayMsMax = Math.min(...tasks.map(({ options }) => options.delayMsMax ?? 0));
+      await this.#context.commit(batch.finish(), { delayMsMax });
     } catch (cause) {
       for (const task of tasks) task.reject(cause);
       return;
@@ -99,28 +99,28 @@ export class Writer {
   }
 
   /** Runs waiting tasks until the turn is full. A task that fails leaves no changes in the turn. */
-  #gather(): { readonly turn: Turn; readonly tasks: readonly Task[] } {
-    let turn = this.#host.begin();
+  #buildBatch(): { readonly batch: WriteBatch; readonly tasks: readonly Task[] } {
+    let batch = this.#context.begin();
     let tasks: Task[] = [];
     let taken = 0;
-    while (taken < this.#waiting.length && (taken === 0 || !isFull(turn))) {
+    while (taken < this.#waiting.length && (taken === 0 || !isFull(batch))) {
       const task = this.#waiting[taken]!;
-      const before = turn.mutations;
+      const before = batch.mutations;
       try {
-        task.run(turn);
+        task.run(batch);
         tasks.push(task);
         taken += 1;
       } catch (cause) {
         task.reject(cause);
         this.#waiting.splice(taken, 1);
-        if (turn.mutations === before) continue;
+        if (batch.mutations === before) continue;
         // The task failed after changing something. The others run again without it, on a new turn.
-        turn = this.#host.begin();
+        batch = this.#context.begin();
         tasks = [];
         taken = 0;
       }
     }
     this.#waiting = this.#waiting.slice(taken);
-    return { turn, tasks };
+    return { batch, tasks };
   }
 }

@@ -1,8 +1,8 @@
 /** Tells a node when edits were made. Their ages say this also on a device whose clock is wrong; see document/stamp.ts. */
 
-import type { OfferedRevision } from './offers.ts';
+import type { PushOfferRevision } from './offers.ts';
 
 /** Undefined for a revision of somebody else, whose time is that of a node's clock, and for the end of a side, which must not win. */
-export function ageOf({ deleted, endsAll, isOwn, ms }: OfferedRevision, nowMs: number): number | undefined {
+export function editAgeMsOf({ deleted, endsAll, isOwn, ms }: PushOfferRevision, nowMs: number): number | undefined {
   return isOwn && (endsAll || !deleted) ? nowMs - ms! : undefined;
 }

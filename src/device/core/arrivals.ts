@@ -3,68 +3,96 @@
  * A short history that does not reach the device's own would look like a conflict: the entry then becomes stale, and waits for all.
  */
 
-import { lineageOf } from '../../document/graph/ancestors.ts';
-import { withoutRevisions } from '../../document/graph/graph-trimming.ts';
+import { revisionWithAncestors } from '../../document/graph/ancestors.ts';
+import { purgeLeafRevisions } from '../../document/graph/graph-trimming.ts';
 import { generationOf, type Revision } from '../../document/graph/revision.ts';
-import { isLeaf, nodeOf, type RevisionGraph, union } from '../../document/graph/revision-graph.ts';
-import { readHistory, type SyncedDocument, sidesOf } from '../../document/synced-document.ts';
-import { type Entry, forgotten, type HeldVersion, isUnsent, versionIn, type Writing, withGraph } from './entry.ts';
-import { merged } from './merges.ts';
+import {
+  findRevisionNode,
+  isLeafRevision,
+  type RevisionGraph,
+  unionRevisionGraphs,
+} from '../../document/graph/revision-graph.ts';
+import { liveLeafRevisionsOf, parseRevisionHistory, type SyncedDocument } from '../../document/synced-document.ts';
+import {
+  clearEntryRevisions,
+  type DeviceDocumentEntry,
+  type DeviceDocumentVersion,
+  type DeviceWriteContext,
+  findDocumentVersion,
+  hasUnsentRevisions,
+  replaceRevisionGraph,
+} from './entry.ts';
+import { resolveDeviceConflict } from './merges.ts';
 
-export function receive(entry: Entry, arrival: SyncedDocument, writing: Writing): Entry {
-  const { cut, history } = arrival;
-  if (history === '') return isUnsent(entry) ? { ...entry, isStale: true } : forgotten(entry);
-  if (entry.sequence === undefined && entry.history === '' && !cut) return arrival;
-  const theirs = readHistory(history);
-  const joined = union(readHistory(entry.history), theirs);
-  const unknownThere = sidesOf(joined).filter((side) => !nodeOf(theirs, side) && !entry.unsent?.includes(side));
-  const outOfReach = unknownThere.filter((side) => generationOf(side) <= (cut ?? stemmedThrough(theirs)));
-  const hasGap = () => theirs.nodes.some(({ parents }) => parents.some((parent) => !nodeOf(joined, parent)));
+export function applyPulledDocument(
+  entry: DeviceDocumentEntry,
+  pulled: SyncedDocument,
+  context: DeviceWriteContext,
+): DeviceDocumentEntry {
+  const { cut, history } = pulled;
+  if (history === '') return hasUnsentRevisions(entry) ? { ...entry, isStale: true } : clearEntryRevisions(entry);
+  if (entry.sequence === undefined && entry.history === '' && !cut) return pulled;
+  const theirs = parseRevisionHistory(history);
+  const joined = unionRevisionGraphs(parseRevisionHistory(entry.history), theirs);
+  const unknownThere = liveLeafRevisionsOf(joined).filter(
+    (side) => !findRevisionNode(theirs, side) && !entry.unsent?.includes(side),
+  );
+  const outOfReach = unknownThere.filter((side) => generationOf(side) <= (cut ?? lastStemmedGeneration(theirs)));
+  const hasGap = () => theirs.nodes.some(({ parents }) => parents.some((parent) => !findRevisionNode(joined, parent)));
   if (cut && (outOfReach.length > 0 || hasGap())) return { ...entry, isStale: true };
   // The log of a single-leader database takes a merge first, and the ends of its sides afterwards.
   const isThere = (revision: Revision) =>
-    nodeOf(theirs, revision) && !nodeOf(joined, revision)?.parents.some((parent) => isLeaf(theirs, parent));
+    findRevisionNode(theirs, revision) &&
+    !findRevisionNode(joined, revision)?.parents.some((parent) => isLeafRevision(theirs, parent));
   const next = {
     ...entry,
-    versions: joinedVersions(entry, arrival, theirs),
+    versions: joinedVersions(entry, pulled, theirs),
     unsent: entry.unsent?.filter((revision) => !isThere(revision)),
-    refused: entry.refused?.filter(({ rev }) => !nodeOf(theirs, rev)),
+    refused: entry.refused?.filter(({ rev }) => !findRevisionNode(theirs, rev)),
     isStale: cut ? entry.isStale : undefined,
   };
-  const known = withGraph(next, withoutRevisions(joined, outOfReach));
-  const isOver = known.sides < 2 && arrival.sides < 2 && unknownThere.length === 0 && !isUnsent(known);
-  return merged(isOver ? { ...known, isParty: undefined } : known, writing);
+  const known = replaceRevisionGraph(next, purgeLeafRevisions(joined, outOfReach));
+  const isOver = known.sides < 2 && pulled.sides < 2 && unknownThere.length === 0 && !hasUnsentRevisions(known);
+  return resolveDeviceConflict(isOver ? { ...known, isParty: undefined } : known, context);
 }
 
 /** The generations that the node has forgotten. An old leaf that it does not name is among the winner's ancestors. */
-export function stemmedThrough(graph: RevisionGraph): number {
-  const known = lineageOf(graph, graph.leaves[0]!.revision);
+export function lastStemmedGeneration(graph: RevisionGraph): number {
+  const known = revisionWithAncestors(graph, graph.leaves[0]!.revision);
   return generationOf(graph.nodes.findLast(({ revision }) => known.has(revision))!.revision) - 1;
 }
 
-function joinedVersions(entry: Entry, { versions }: SyncedDocument, theirs: RevisionGraph): HeldVersion[] {
+function joinedVersions(
+  entry: DeviceDocumentEntry,
+  { versions }: SyncedDocument,
+  theirs: RevisionGraph,
+): DeviceDocumentVersion[] {
   // A node knows an attachment by a digest that it computes itself. With this digest the content need not be sent again.
   const stubs = versions.flatMap(({ attachments = [] }) => attachments);
   const held = entry.versions.map((version) => ({
     ...version,
-    draft: nodeOf(theirs, version.rev) ? undefined : version.draft,
+    draft: findRevisionNode(theirs, version.rev) ? undefined : version.draft,
     attachments: version.attachments?.map(
       (own) => stubs.find(({ blob, name }) => blob === own.blob && name === own.name) ?? own,
     ),
   }));
-  return [...held, ...versions.filter(({ rev }) => !versionIn(entry, rev))];
+  return [...held, ...versions.filter(({ rev }) => !findDocumentVersion(entry, rev))];
 }
 
 /** Joins an entry of another replica on this device. Its unsent revisions stay unsent, unless they are known here. */
-export function adopt(entry: Entry, other: Entry): Entry {
-  const ours = readHistory(entry.history);
-  const isNew = (revision: Revision) => !nodeOf(ours, revision) && !entry.refused?.some(({ rev }) => rev === revision);
-  const theirs = readHistory(other.history);
+export function importDocumentEntry(entry: DeviceDocumentEntry, other: DeviceDocumentEntry): DeviceDocumentEntry {
+  const ours = parseRevisionHistory(entry.history);
+  const isNew = (revision: Revision) =>
+    !findRevisionNode(ours, revision) && !entry.refused?.some(({ rev }) => rev === revision);
+  const theirs = parseRevisionHistory(other.history);
   const next = {
     ...entry,
     versions: [...other.versions, ...entry.versions],
     unsent: [...(entry.unsent ?? []), ...(other.unsent?.filter(isNew) ?? [])],
     refused: [...(entry.refused ?? []), ...(other.refused?.filter(({ rev }) => isNew(rev)) ?? [])],
   };
-  return withGraph(next, theirs.leaves.some(({ revision }) => isNew(revision)) ? union(ours, theirs) : ours);
+  return replaceRevisionGraph(
+    next,
+    theirs.leaves.some(({ revision }) => isNew(revision)) ? unionRevisionGraphs(ours, theirs) : ours,
+  );
 }

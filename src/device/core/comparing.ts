@@ -18,43 +18,57 @@
  */
 
 import { generationOf, type Revision } from '../../document/graph/revision.ts';
-import { graphOf, nodeOf, type RevisionGraph } from '../../document/graph/revision-graph.ts';
-import { hasDerivedForm } from '../../document/graph/tree-projection.ts';
-import { readHistory, type SyncedDocument, type Traces, writeHistory } from '../../document/synced-document.ts';
-import { stemmedThrough } from './arrivals.ts';
-import { type Entry, historyOfLeaf, versionIn, withGraph, withLost } from './entry.ts';
+import { buildRevisionGraph, findRevisionNode, type RevisionGraph } from '../../document/graph/revision-graph.ts';
+import { looksLikeDerivedTombstone } from '../../document/graph/tree-projection.ts';
+import {
+  formatRevisionHistory,
+  parseRevisionHistory,
+  type RemovedDocumentInfo,
+  type SyncedDocument,
+} from '../../document/synced-document.ts';
+import { lastStemmedGeneration } from './arrivals.ts';
+import {
+  type DeviceDocumentEntry,
+  encodeLeafHistory,
+  findDocumentVersion,
+  replaceRevisionGraph,
+  requeueLostRevisions,
+} from './entry.ts';
 
 const loss = { error: 'lost', reason: 'The node does not have this version.' };
 
 /** The entry with only the revisions that the node will get. `receive` then adds those that the node has. */
-export function compared(entry: Entry, { history, known, purged, sides }: SyncedDocument & Traces): Entry {
-  const [ours, theirs] = [readHistory(entry.history), readHistory(history || (known ?? ''))];
-  const stemmed = theirs.nodes.length > 0 ? stemmedThrough(theirs) : 0;
-  const lacks = (revision: Revision) => !nodeOf(theirs, revision) && generationOf(revision) > stemmed;
+export function reconcileLostRevisions(
+  entry: DeviceDocumentEntry,
+  { history, known, purged, sides }: SyncedDocument & RemovedDocumentInfo,
+): DeviceDocumentEntry {
+  const [ours, theirs] = [parseRevisionHistory(entry.history), parseRevisionHistory(history || (known ?? ''))];
+  const stemmed = theirs.nodes.length > 0 ? lastStemmedGeneration(theirs) : 0;
+  const lacks = (revision: Revision) => !findRevisionNode(theirs, revision) && generationOf(revision) > stemmed;
   const own: Revision[] = [];
   const refused = [...(entry.refused ?? [])];
   const isBehindLost = (rev: Revision) => entry.refused?.some(({ history }) => history?.split(' ').includes(rev));
   for (const leaf of purged === 'yes' ? [] : ours.leaves) {
     const { deleted, revision: rev } = leaf;
     if (entry.unsent?.includes(rev) || !lacks(rev) || isBehindLost(rev)) continue;
-    const version = versionIn(entry, rev);
+    const version = findDocumentVersion(entry, rev);
     if (version?.isOwn && !purged) own.push(rev);
     // A deletion matters only while the node shows the document.
-    else if (!deleted || (sides > 0 && !hasDerivedForm(rev))) {
-      const history = historyOfLeaf(ours, leaf);
+    else if (!deleted || (sides > 0 && !looksLikeDerivedTombstone(rev))) {
+      const history = encodeLeafHistory(ours, leaf);
       const base = (history.split(' ').slice(1) as Revision[]).find((each) => !lacks(each));
       refused.push({ rev, body: '{}', ...version, deleted, base, history, ...loss });
     }
   }
-  const next = withLost({ ...entry, refused }, own);
+  const next = requeueLostRevisions({ ...entry, refused }, own);
   const graph = pathsOf(ours, new Set(next.unsent), stemmed);
-  return history ? { ...next, history: writeHistory(graph.nodes) } : withGraph(next, graph);
+  return history ? { ...next, history: formatRevisionHistory(graph.nodes) } : replaceRevisionGraph(next, graph);
 }
 
 /** A path names one parent of each ancestor, so a lost merge does not end its other sides at the node. */
 function pathsOf({ nodes }: RevisionGraph, own: ReadonlySet<Revision>, stemmed: number): RevisionGraph {
   const needed = new Set<Revision | undefined>(own);
-  return graphOf(
+  return buildRevisionGraph(
     nodes.flatMap((node) => {
       const { parents, revision } = node;
       if (generationOf(revision) <= stemmed) return node;

@@ -1,16 +1,33 @@
 /** Makes revisions on a device, with the same ids that a node would give them. */
 
 import type { AttachmentStub } from '../../document/document.ts';
-import { type Digest, deriveRevision, normalizedParents, type Revision } from '../../document/graph/revision.ts';
-import { graphOf, isLeaf, nodeOf, type RevisionGraph, union } from '../../document/graph/revision-graph.ts';
+import {
+  type DigestFunction,
+  deriveRevisionId,
+  normalizeRevisionParents,
+  type Revision,
+} from '../../document/graph/revision.ts';
+import {
+  buildRevisionGraph,
+  findRevisionNode,
+  isLeafRevision,
+  type RevisionGraph,
+  unionRevisionGraphs,
+} from '../../document/graph/revision-graph.ts';
 import { canonicalJson } from '../../document/json/canonical-json.ts';
 import type { JsonObject } from '../../document/json/json-values.ts';
 import type { ResolvableLeaf } from '../../document/merge/resolve.ts';
-import type { History } from '../../document/merge/traced-marks.ts';
-import { readHistory, type Version } from '../../document/synced-document.ts';
-import { type Entry, type HeldVersion, versionIn, type Writing, withGraph } from './entry.ts';
+import type { DocumentHistory } from '../../document/merge/traced-marks.ts';
+import { parseRevisionHistory, type SyncedRevision } from '../../document/synced-document.ts';
+import {
+  type DeviceDocumentEntry,
+  type DeviceDocumentVersion,
+  type DeviceWriteContext,
+  findDocumentVersion,
+  replaceRevisionGraph,
+} from './entry.ts';
 
-export interface Edit {
+export interface DeviceEdit {
   readonly parents: readonly Revision[];
   readonly body: string;
   readonly deleted?: boolean | undefined;
@@ -20,78 +37,89 @@ export interface Edit {
   readonly replaces?: Revision | undefined;
 }
 
-export interface Edited {
-  readonly entry: Entry;
+export interface DeviceEditResult {
+  readonly entry: DeviceDocumentEntry;
   readonly rev: Revision;
 }
 
 /** As on a node that has the default limit. */
 const depthMax = 256;
 
-export const bytesOf = (text: string): Uint8Array => new TextEncoder().encode(text);
-export const textOf = (bytes: Uint8Array): string => new TextDecoder().decode(bytes);
+export const encodeUtf8 = (text: string): Uint8Array => new TextEncoder().encode(text);
+export const decodeUtf8 = (bytes: Uint8Array): string => new TextDecoder().decode(bytes);
 
 /** The canonical text of a document's own members. */
-export function bodyOf(document: JsonObject): string {
-  const members = Object.entries(document).filter(([name, value]) => name[0] !== '_' && value !== undefined);
-  return canonicalJson(Object.fromEntries(members), depthMax);
+export function canonicalBodyOf(document: JsonObject): string {
+  const fields = Object.entries(document).filter(([name, value]) => name[0] !== '_' && value !== undefined);
+  return canonicalJson(Object.fromEntries(fields), depthMax);
 }
 
 /** The parents of an edit that names `base`. Undefined: another edit came first. */
-export function parentsFor(entry: Entry, base: string | undefined): readonly Revision[] | undefined {
-  const graph = readHistory(entry.history);
-  if (base !== undefined) return isLeaf(graph, base as Revision) ? [base as Revision] : undefined;
+export function parentRevisionsForEdit(
+  entry: DeviceDocumentEntry,
+  base: string | undefined,
+): readonly Revision[] | undefined {
+  const graph = parseRevisionHistory(entry.history);
+  if (base !== undefined) return isLeafRevision(graph, base as Revision) ? [base as Revision] : undefined;
   return entry.sides > 0 ? undefined : graph.leaves.slice(0, 1).map(({ revision }) => revision);
 }
 
-export function edit(entry: Entry, wanted: Edit, writing: Writing): Edited {
+export function applyDeviceEdit(
+  entry: DeviceDocumentEntry,
+  wanted: DeviceEdit,
+  context: DeviceWriteContext,
+): DeviceEditResult {
   const { attachments = [], deleted = false, parents } = wanted;
-  const { digest, rule, writer } = writing;
-  let body = bytesOf(wanted.body);
+  const { digest, rule, writer } = context;
+  let body = encodeUtf8(wanted.body);
   if (typeof rule === 'object' && !deleted) {
-    const before = versionIn(entry, parents[0])?.body;
+    const before = findDocumentVersion(entry, parents[0])?.body;
     const options = { digest, always: true, writer: `${parents[0]} ${writer}` };
-    body = rule.withState(body, before === undefined ? undefined : bytesOf(before), options);
+    body = rule.attachCrdtState(body, before === undefined ? undefined : encodeUtf8(before), options);
   }
   const attachmentDigests = attachments.map(({ blob, name }) => [name, blob] as const);
   // A node checks the id of a revision with several parents, and could not with a key.
-  const idempotencyKey = writing.isTimed && parents.length < 2 ? writer : undefined;
-  const rev = deriveRevision({ parents, deleted, body, attachmentDigests, idempotencyKey }, digest);
-  return { entry: withOwn(entry, rev, { ...wanted, body: textOf(body) }, writing), rev };
+  const idempotencyKey = context.isTimed && parents.length < 2 ? writer : undefined;
+  const rev = deriveRevisionId({ parents, deleted, body, attachmentDigests, idempotencyKey }, digest);
+  return { entry: addUnsentRevision(entry, rev, { ...wanted, body: decodeUtf8(body) }, context), rev };
 }
 
 /** Adds a revision that was made here. A merge brings its marks, and the author of the side that it continues. */
-export function withOwn(
-  entry: Entry,
+export function addUnsentRevision(
+  entry: DeviceDocumentEntry,
   rev: Revision,
-  made: Edit,
-  writing: Writing,
-  ofMerge?: Partial<HeldVersion>,
-): Entry {
+  made: DeviceEdit,
+  context: DeviceWriteContext,
+  ofMerge?: Partial<DeviceDocumentVersion>,
+): DeviceDocumentEntry {
   const { attachments, body, deleted = false, draft, parents } = made;
-  const { digest, ms, rule, user } = writing;
-  const before = readHistory(entry.history);
-  if (nodeOf(before, rev)) return entry;
-  const node = { revision: rev, parents: normalizedParents(parents), deleted, stored: false };
-  const graph = union(before, graphOf([node]));
+  const { digest, ms, rule, user } = context;
+  const before = parseRevisionHistory(entry.history);
+  if (findRevisionNode(before, rev)) return entry;
+  const node = { revision: rev, parents: normalizeRevisionParents(parents), deleted, stored: false };
+  const graph = unionRevisionGraphs(before, buildRevisionGraph([node]));
   const endsAll = graph.leaves[0]!.deleted || undefined;
-  const version: HeldVersion = { rev, body, attachments, user, ms, isOwn: true, draft, endsAll };
-  const history = historyOf({ ...entry, versions: [...entry.versions, version] }, graph, digest);
+  const version: DeviceDocumentVersion = { rev, body, attachments, user, ms, isOwn: true, draft, endsAll };
+  const history = buildMergeHistory({ ...entry, versions: [...entry.versions, version] }, graph, digest);
   const added = ofMerge ?? {
-    marks: rule && writing.merger?.marksOfOwn(history, rev, { ...writing, replaces: made.replaces }),
+    marks: rule && context.merger?.fieldVersionsForLocalEdit(history, rev, { ...context, replaces: made.replaces }),
   };
   const versions = [...entry.versions, { ...version, ...added }];
-  return withGraph({ ...entry, versions, isParty: true, unsent: [rev, ...(entry.unsent ?? [])] }, graph);
+  return replaceRevisionGraph({ ...entry, versions, isParty: true, unsent: [rev, ...(entry.unsent ?? [])] }, graph);
 }
 
-export function historyOf(entry: Entry, graph: RevisionGraph, digest: Digest): History {
+export function buildMergeHistory(
+  entry: DeviceDocumentEntry,
+  graph: RevisionGraph,
+  digest: DigestFunction,
+): DocumentHistory {
   const contentOf = (revision: Revision) => {
-    const version = versionIn(entry, revision);
-    return version && leafOf(version);
+    const version = findDocumentVersion(entry, revision);
+    return version && toResolvableLeaf(version);
   };
-  return { graph, digest, contentOf, marksOf: (revision) => versionIn(entry, revision)?.marks };
+  return { graph, digest, contentOf, fieldVersionsOf: (revision) => findDocumentVersion(entry, revision)?.marks };
 }
 
-export function leafOf({ attachments = [], body, rev }: Version): ResolvableLeaf {
-  return { revision: rev, deleted: false, body: bytesOf(body), attachments, stamp: undefined };
+export function toResolvableLeaf({ attachments = [], body, rev }: SyncedRevision): ResolvableLeaf {
+  return { revision: rev, deleted: false, body: encodeUtf8(body), attachments, stamp: undefined };
 }

@@ -7,24 +7,24 @@
  * 3. The versions from which unsent revisions come are kept: they are the base of a merge, and readers see them after a refusal.
  */
 
-import { lineageOf } from '../../document/graph/ancestors.ts';
-import { stem, withoutRevisions } from '../../document/graph/graph-trimming.ts';
-import { horizonOf, withoutOldBranches } from '../../document/graph/old-branches.ts';
-import { type Digest, generationOf, type Revision, revisionOf } from '../../document/graph/revision.ts';
+import { revisionWithAncestors } from '../../document/graph/ancestors.ts';
+import { purgeLeafRevisions, stemRevisionGraph } from '../../document/graph/graph-trimming.ts';
+import { forgetOldMergedBranches, oldBranchCutoffGeneration } from '../../document/graph/old-branches.ts';
+import { type DigestFunction, formatRevisionId, generationOf, type Revision } from '../../document/graph/revision.ts';
 import type { RevisionGraph, RevisionNode } from '../../document/graph/revision-graph.ts';
-import { latestLeavesOf, pathOf } from '../../document/graph/revision-path.ts';
+import { descendantLeavesOf, revisionPathOf } from '../../document/graph/revision-path.ts';
 import {
-  baseOfSides,
-  readHistory,
+  conflictAncestorOf,
+  formatRevisionHistory,
+  liveLeafRevisionsOf,
+  parseRevisionHistory,
   type SyncedDocument,
-  sidesOf,
-  type Version,
-  writeHistory,
+  type SyncedRevision,
 } from '../../document/synced-document.ts';
-import type { TextRule } from '../../document/text/text-rule.ts';
-import type { Merger } from './merger.ts';
+import type { TextMergeRule } from '../../document/text/text-rule.ts';
+import type { FieldMerger } from './merger.ts';
 
-export interface HeldVersion extends Version {
+export interface DeviceDocumentVersion extends SyncedRevision {
   readonly isOwn?: boolean | undefined;
   /** A deletion that left no side here: it was meant for the document, and not for one side of a conflict. */
   readonly endsAll?: boolean | undefined;
@@ -34,7 +34,7 @@ export interface HeldVersion extends Version {
   readonly isLost?: boolean;
 }
 
-export interface RefusedVersion extends HeldVersion {
+export interface RefusedDocumentVersion extends DeviceDocumentVersion {
   readonly deleted: boolean;
   /** The newest ancestor that a node has. */
   readonly base: Revision | undefined;
@@ -46,10 +46,10 @@ export interface RefusedVersion extends HeldVersion {
   readonly history?: string;
 }
 
-export interface Entry extends SyncedDocument {
-  readonly versions: readonly HeldVersion[];
+export interface DeviceDocumentEntry extends SyncedDocument {
+  readonly versions: readonly DeviceDocumentVersion[];
   readonly unsent?: readonly Revision[] | undefined;
-  readonly refused?: readonly RefusedVersion[] | undefined;
+  readonly refused?: readonly RefusedDocumentVersion[] | undefined;
   /** An edit of this device may be part of a conflict: no node has shown it in a document with a single side yet. */
   readonly isParty?: boolean | undefined;
   /** The device has to ask a node for the whole document. */
@@ -63,9 +63,9 @@ export interface Entry extends SyncedDocument {
 }
 
 /** The circumstances of a change. */
-export interface Writing {
-  readonly digest: Digest;
-  readonly rule: 'merge' | TextRule | undefined;
+export interface DeviceWriteContext {
+  readonly digest: DigestFunction;
+  readonly rule: 'merge' | TextMergeRule | undefined;
   readonly user: string | undefined;
   readonly ms: number;
   /** Differs between all tabs and devices. */
@@ -73,9 +73,9 @@ export interface Writing {
   /** See SyncOpening. */
   readonly isTimed?: boolean | undefined;
   /** Undefined while it is not loaded. Edits then have no marks, as those of PouchDB, and the nodes merge them. */
-  readonly merger: Merger | undefined;
+  readonly merger: FieldMerger | undefined;
   /** The members of a version in the shape in which the program shows them. */
-  readonly shown?: ((id: string, version: Version) => string) | undefined;
+  readonly upgradedBodyOf?: ((id: string, version: SyncedRevision) => string) | undefined;
 }
 
 /** As on a node that has the default setting. */
@@ -85,40 +85,47 @@ const branchesLimit = 250;
 /** A side that arrives late often comes from one of the last versions. */
 const recentVersions = 3;
 
-export function versionIn({ versions }: Entry, revision: string | undefined): HeldVersion | undefined {
+export function findDocumentVersion(
+  { versions }: DeviceDocumentEntry,
+  revision: string | undefined,
+): DeviceDocumentVersion | undefined {
   return versions.find(({ rev }) => rev === revision);
 }
 
-export function sidesIn({ sides, versions }: Entry): readonly HeldVersion[] {
+export function liveLeafVersionsOf({ sides, versions }: DeviceDocumentEntry): readonly DeviceDocumentVersion[] {
   return versions.slice(0, sides);
 }
 
 /** The side on which a person goes on who saw this revision: one that came from it, and the own one if there are several. */
-export function sideAfter(entry: Entry, seen: string | undefined): HeldVersion | undefined {
-  const sides = sidesIn(entry);
-  const heirs = sides.length > 1 && seen ? latestLeavesOf(readHistory(entry.history), seen as Revision) : [];
-  const following = sides.filter(({ rev }) => heirs.some(({ revision }) => revision === rev));
+export function findDescendantLeaf(
+  entry: DeviceDocumentEntry,
+  seen: string | undefined,
+): DeviceDocumentVersion | undefined {
+  const sides = liveLeafVersionsOf(entry);
+  const descendants =
+    sides.length > 1 && seen ? descendantLeavesOf(parseRevisionHistory(entry.history), seen as Revision) : [];
+  const following = sides.filter(({ rev }) => descendants.some(({ revision }) => revision === rev));
   const choice = following.length > 0 ? following : sides;
   return choice.find(({ isOwn }) => isOwn) ?? choice[0];
 }
 
-export function isUnsent(entry: Entry): boolean {
+export function hasUnsentRevisions(entry: DeviceDocumentEntry): boolean {
   return Boolean(entry.unsent?.length);
 }
 
 /** Whether the device has the only copy of an edit. */
-export function isIrreplaceable(entry: Entry): boolean {
-  return isUnsent(entry) || Boolean(entry.refused?.length);
+export function hasOnlyCopyOfEdit(entry: DeviceDocumentEntry): boolean {
+  return hasUnsentRevisions(entry) || Boolean(entry.refused?.length);
 }
 
 /** A leaf and its first parents, as a history. */
-export function historyOfLeaf(graph: RevisionGraph, { deleted, revision }: RevisionNode): string {
-  const { ids, start } = pathOf(graph, revision);
-  return (deleted ? '!' : '') + ids.map((digest, back) => revisionOf(start - back, digest)).join(' ');
+export function encodeLeafHistory(graph: RevisionGraph, { deleted, revision }: RevisionNode): string {
+  const { ids, start } = revisionPathOf(graph, revision);
+  return (deleted ? '!' : '') + ids.map((digest, back) => formatRevisionId(start - back, digest)).join(' ');
 }
 
 /** The unsent revisions that a node needs with their content, oldest first. The others are only names in their paths. */
-export function revisionsToSend({ leaves, nodes }: RevisionGraph, { unsent }: Entry): RevisionNode[] {
+export function revisionsToSend({ leaves, nodes }: RevisionGraph, { unsent }: DeviceDocumentEntry): RevisionNode[] {
   const own = new Set(unsent);
   const needed = new Set(leaves.map(({ revision }) => revision));
   for (const { parents, revision } of nodes)
@@ -127,29 +134,32 @@ export function revisionsToSend({ leaves, nodes }: RevisionGraph, { unsent }: En
 }
 
 /** The entry with another graph, and with only the versions that it needs. Of two versions of one revision the later one counts. */
-export function withGraph(entry: Entry, grown: RevisionGraph): Entry {
+export function replaceRevisionGraph(entry: DeviceDocumentEntry, grown: RevisionGraph): DeviceDocumentEntry {
   const known = new Map(entry.versions.map((version) => [version.rev, version]));
   const own = new Set(entry.unsent);
-  const unreadable = sidesOf(grown).filter((side) => !known.has(side));
-  const readable = withoutRevisions(grown, unreadable);
+  const unreadable = liveLeafRevisionsOf(grown).filter((side) => !known.has(side));
+  const readable = purgeLeafRevisions(grown, unreadable);
   const horizon = [...own].reduce(
     (least, revision) => Math.min(least, generationOf(revision) - 2),
-    horizonOf(readable, branchesLimit),
+    oldBranchCutoffGeneration(readable, branchesLimit),
   );
-  const graph = stem(horizon > 0 ? withoutOldBranches(readable, horizon) : readable, revisionsLimit + own.size);
-  const sides = sidesOf(graph);
+  const graph = stemRevisionGraph(
+    horizon > 0 ? forgetOldMergedBranches(readable, horizon) : readable,
+    revisionsLimit + own.size,
+  );
+  const sides = liveLeafRevisionsOf(graph);
   const unsent = graph.nodes.filter(({ revision }) => own.has(revision));
   const recent = graph.nodes.filter(({ revision }) => sides.length > 0 && known.has(revision));
   const kept = new Set([
     // The live leaves come first. The version of a tombstone tells that the deletion was made here.
     ...graph.leaves.map(({ revision }) => revision),
-    ...baseOfSides(graph),
+    ...conflictAncestorOf(graph),
     ...unsent.flatMap(({ parents }) => parents.filter((parent) => !own.has(parent))),
     ...[...revisionsToSend(graph, entry), ...recent.slice(0, recentVersions)].map(({ revision }) => revision),
   ]);
   return {
     ...entry,
-    history: writeHistory(graph.nodes),
+    history: formatRevisionHistory(graph.nodes),
     sides: sides.length,
     refused: entry.refused?.filter(({ isContinued }) => !isContinued || unsent.length > 0),
     versions: [...kept].flatMap((revision) => known.get(revision) ?? []),
@@ -158,7 +168,7 @@ export function withGraph(entry: Entry, grown: RevisionGraph): Entry {
 }
 
 /** Makes revisions unsent that a node had once. */
-export function withLost(entry: Entry, revisions: readonly Revision[]): Entry {
+export function requeueLostRevisions(entry: DeviceDocumentEntry, revisions: readonly Revision[]): DeviceDocumentEntry {
   return {
     ...entry,
     versions: entry.versions.map((version) =>
@@ -169,21 +179,21 @@ export function withLost(entry: Entry, revisions: readonly Revision[]): Entry {
 }
 
 /** The unsent revisions that no node is known to have had. The others are only sent again. */
-export function neverTaken({ history, unsent, versions }: Entry): Revision[] | undefined {
+export function neverAcknowledgedRevisions({ history, unsent, versions }: DeviceDocumentEntry): Revision[] | undefined {
   if (!unsent) return undefined;
-  const graph = readHistory(history);
+  const graph = parseRevisionHistory(history);
   const taken = versions
     .filter(({ isLost, rev }) => isLost || !unsent.includes(rev))
-    .map(({ rev }) => lineageOf(graph, rev));
+    .map(({ rev }) => revisionWithAncestors(graph, rev));
   return unsent.filter((revision) => !taken.some((lineage) => lineage.has(revision)));
 }
 
 /** The entry waits for a node to confirm it. No comparison has this number. */
-export function doubted(entry: Entry): Entry {
+export function flagEntryUnconfirmed(entry: DeviceDocumentEntry): DeviceDocumentEntry {
   return { ...entry, isStale: true, comparison: -1 };
 }
 
 /** The entry without the revisions that the nodes have. */
-export function forgotten({ id, refused, saves }: Entry): Entry {
+export function clearEntryRevisions({ id, refused, saves }: DeviceDocumentEntry): DeviceDocumentEntry {
   return { id, history: '', sides: 0, versions: [], refused, saves };
 }

@@ -6,33 +6,33 @@
  */
 
 import type { Revision } from '../../document/graph/revision.ts';
-import { derivedTombstone } from '../../document/graph/tree-projection.ts';
+import { derivedTombstoneIdOf } from '../../document/graph/tree-projection.ts';
 import type { MergeRevision } from '../../document/merge/resolve.ts';
-import { readHistory } from '../../document/synced-document.ts';
-import { historyOf, leafOf, textOf, withOwn } from './edits.ts';
-import { type Entry, sidesIn, versionIn, type Writing } from './entry.ts';
+import { parseRevisionHistory } from '../../document/synced-document.ts';
+import { addUnsentRevision, buildMergeHistory, decodeUtf8, toResolvableLeaf } from './edits.ts';
+import { type DeviceDocumentEntry, type DeviceWriteContext, findDocumentVersion, liveLeafVersionsOf } from './entry.ts';
 
-export function merged(entry: Entry, writing: Writing): Entry {
-  const { digest, merger, rule } = writing;
-  const sides = sidesIn(entry);
+export function resolveDeviceConflict(entry: DeviceDocumentEntry, context: DeviceWriteContext): DeviceDocumentEntry {
+  const { digest, merger, rule } = context;
+  const sides = liveLeafVersionsOf(entry);
   const isConcerned = entry.isParty || sides.some(({ isOwn }) => isOwn);
   if (!rule || !merger || sides.length < 2 || !isConcerned) return entry;
-  const history = historyOf(entry, readHistory(entry.history), digest);
-  const end = (before: Entry, side: Revision) => {
+  const history = buildMergeHistory(entry, parseRevisionHistory(entry.history), digest);
+  const end = (before: DeviceDocumentEntry, side: Revision) => {
     const tombstone = { parents: [side], deleted: true, body: '{}' };
-    return withOwn(before, derivedTombstone(side, digest), tombstone, writing, {});
+    return addUnsentRevision(before, derivedTombstoneIdOf(side, digest), tombstone, context, {});
   };
-  const add = (before: Entry, { body, marks, ...merge }: MergeRevision) => {
-    const parents = merge.parents.map((parent) => versionIn(before, parent)!);
+  const add = (before: DeviceDocumentEntry, { body, marks: fieldVersions, ...merge }: MergeRevision) => {
+    const parents = merge.parents.map((parent) => findDocumentVersion(before, parent)!);
     const { ms, node, user } = parents[0]!;
-    const more = { marks, ms, node, user, isOwn: parents.some(({ isOwn }) => isOwn) };
-    return withOwn(before, merge.revision, { ...merge, body: textOf(body) }, writing, more);
+    const more = { marks: fieldVersions, ms, node, user, isOwn: parents.some(({ isOwn }) => isOwn) };
+    return addUnsentRevision(before, merge.revision, { ...merge, body: decodeUtf8(body) }, context, more);
   };
-  for (const some of rule === 'merge' ? [sides] : rule.choicesOfSides(sides)) {
-    const settlement = merger.mergeLeaves({ rule, history, leaves: some.map(leafOf) });
-    let next = settlement.kind === 'ended' ? settlement.revisions.reduce(end, entry) : entry;
-    if (settlement.kind === 'merged') next = [settlement.revision, ...(settlement.further ?? [])].reduce(add, entry);
-    if (next !== entry) return merged(next, writing);
+  for (const some of rule === 'merge' ? [sides] : rule.candidateSideSetsToMerge(sides)) {
+    const resolution = merger.mergeLeaves({ rule, history, leaves: some.map(toResolvableLeaf) });
+    let next = resolution.kind === 'ended' ? resolution.revisions.reduce(end, entry) : entry;
+    if (resolution.kind === 'merged') next = [resolution.revision, ...(resolution.further ?? [])].reduce(add, entry);
+    if (next !== entry) return resolveDeviceConflict(next, context);
   }
   return entry;
 }

@@ -6,68 +6,74 @@
  * until each has passed or has failed alone.
  */
 
-import { type Entry, isUnsent } from './entry.ts';
-import type { Offer, Refusal } from './offers.ts';
-import { pauseMsAfter } from './pace.ts';
-import { lengthOf } from './pages.ts';
+import { type DeviceDocumentEntry, hasUnsentRevisions } from './entry.ts';
+import type { PushOffer, PushRefusal } from './offers.ts';
+import { syncBackOffMs } from './pace.ts';
+import { estimateEntryLength } from './pages.ts';
 
-interface Delay extends Refusal {
+interface Delay extends PushRefusal {
   readonly id: string;
   /** A later edit may have mended the cause, and goes in front. */
   readonly key: string;
   /** The greatest number of documents in its next request. */
-  readonly company: number;
+  readonly rowsMax: number;
   /** It failed with others, and goes again without a pause. */
   readonly isSuspect: boolean;
 }
 
 const documentsMax = 1_000;
 const lengthMax = 500_000;
-const frontLengthMax = 2_000_000;
+const foregroundLengthMax = 2_000_000;
 /** A browser has six connections to a host. */
-const asideMax = 2;
+const backgroundRequestsMax = 2;
 
 /** Stands for the unsent revisions of a document. */
-export function keyOf({ id, unsent }: Entry | Offer): string {
+export function unsentRevisionsKey({ id, unsent }: DeviceDocumentEntry | PushOffer): string {
   return `${unsent} ${id}`;
 }
 
-export class Outbox {
+export class PushOutbox {
   /** The oldest failure first. */
   readonly delays = new Map<string, Delay>();
   /** The ids of each request that is on its way aside. */
-  readonly aside = new Set<readonly string[]>();
+  readonly background = new Set<readonly string[]>();
   restsUntilMs = 0;
   #failures = 0;
 
   /** The entries of the next request in front, and of the next one aside. */
-  next(entries: readonly Entry[], ms: number): [front: Entry[], aside: Entry[]] {
-    const away = new Set([...this.aside].flat());
+  next(
+    entries: readonly DeviceDocumentEntry[],
+    ms: number,
+  ): [front: DeviceDocumentEntry[], aside: DeviceDocumentEntry[]] {
+    const inFlight = new Set([...this.background].flat());
     const fresh = new Map(
-      entries.filter((entry) => isUnsent(entry) && !away.has(entry.id)).map((entry) => [entry.id, entry]),
+      entries.filter((entry) => hasUnsentRevisions(entry) && !inFlight.has(entry.id)).map((entry) => [entry.id, entry]),
     );
-    const due: Entry[] = [];
-    let company = documentsMax;
+    const due: DeviceDocumentEntry[] = [];
+    let rowsMax = documentsMax;
     for (const { id, key, ...delay } of this.delays.values()) {
       const entry = fresh.get(id);
-      if (!entry && !away.has(id)) this.delays.delete(id);
-      if (!entry || keyOf(entry) !== key) continue;
+      if (!entry && !inFlight.has(id)) this.delays.delete(id);
+      if (!entry || unsentRevisionsKey(entry) !== key) continue;
       fresh.delete(id);
       if (!delay.isSuspect && ms < this.restsUntilMs) continue;
-      if (due.length < Math.min(company, delay.company)) {
+      if (due.length < Math.min(rowsMax, delay.rowsMax)) {
         due.push(entry);
-        company = Math.min(company, delay.company);
+        rowsMax = Math.min(rowsMax, delay.rowsMax);
       }
     }
     const oldestFirst = [...fresh.values()].sort((a, b) => a.sequence! - b.sequence!);
-    const large = oldestFirst.find((entry) => weightOf(entry) > frontLengthMax);
-    const front = oldestFirst.filter((entry) => weightOf(entry) <= frontLengthMax);
-    return [someOf(front), this.aside.size >= asideMax ? [] : large ? [large] : someOf(due)];
+    const large = oldestFirst.find((entry) => offerBytesOf(entry) > foregroundLengthMax);
+    const foreground = oldestFirst.filter((entry) => offerBytesOf(entry) <= foregroundLengthMax);
+    return [
+      takeBatch(foreground),
+      this.background.size >= backgroundRequestsMax ? [] : large ? [large] : takeBatch(due),
+    ];
   }
 
   /** @param isWhole the request has failed, and not a row of its answer */
-  failed(offers: readonly Offer[], { error, reason }: Refusal, isWhole: boolean): void {
-    const company = isWhole ? Math.ceil(offers.length / 2) : documentsMax;
+  failed(offers: readonly PushOffer[], { error, reason }: PushRefusal, isWhole: boolean): void {
+    const rowsMax = isWhole ? Math.ceil(offers.length / 2) : documentsMax;
     for (const offer of offers) {
       const { id } = offer;
       this.delays.delete(id);
@@ -75,36 +81,36 @@ export class Outbox {
         id,
         error,
         reason,
-        key: keyOf(offer),
-        company,
+        key: unsentRevisionsKey(offer),
+        rowsMax,
         isSuspect: isWhole && offers.length > 1,
       });
     }
   }
 
   /** A request has ended. A deletion in it may have made room in a full database. */
-  ended(offers: readonly Offer[], ms: number): void {
+  ended(offers: readonly PushOffer[], ms: number): void {
     const hasFailed = offers.some(({ id }) => this.delays.get(id)?.isSuspect === false);
-    if (hasFailed && ms >= this.restsUntilMs) this.restsUntilMs = ms + pauseMsAfter(this.#failures++);
+    if (hasFailed && ms >= this.restsUntilMs) this.restsUntilMs = ms + syncBackOffMs(this.#failures++);
     const hasDeleted = !hasFailed && offers.some(({ revisions }) => revisions.some(({ deleted }) => deleted));
     if (hasDeleted || this.delays.size === 0) this.restsUntilMs = this.#failures = 0;
   }
 }
 
 /** Deletions always go along, because they make room in a full database. */
-function someOf(entries: readonly Entry[]): Entry[] {
+function takeBatch(entries: readonly DeviceDocumentEntry[]): DeviceDocumentEntry[] {
   let length = 0;
   return entries.slice(0, documentsMax).filter((entry) => {
-    const hasRoom = length === 0 || length + weightOf(entry) < lengthMax;
-    length += weightOf(entry);
-    return hasRoom || !entry.sides;
+    const fits = length === 0 || length + offerBytesOf(entry) < lengthMax;
+    length += offerBytesOf(entry);
+    return fits || !entry.sides;
   });
 }
 
 /** About the bytes of its offer. */
-function weightOf(entry: Entry): number {
+function offerBytesOf(entry: DeviceDocumentEntry): number {
   const stubs = entry.versions.flatMap(({ attachments = [] }) => attachments);
   // An attachment has no `revpos` until a node has shown it.
   const contents = new Map(stubs.map(({ blob, length, revpos }) => [blob, revpos ? 0 : length]));
-  return [...contents.values()].reduce((sum, length) => sum + length, lengthOf(entry));
+  return [...contents.values()].reduce((sum, length) => sum + length, estimateEntryLength(entry));
 }

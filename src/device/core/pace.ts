@@ -7,9 +7,9 @@
  * 2. Work that fails is wished again. It rests until `wake`.
  */
 
-export type Work = 'pull' | 'push';
+export type SyncDirection = 'pull' | 'push';
 
-export interface Trouble {
+export interface SyncFailure {
   /** `syncing`: a node has answered, but could not serve the request, its answer broke off, or it lags behind the device. */
   readonly state: 'offline' | 'signed-out' | 'denied' | 'full' | 'syncing';
   readonly reason: string;
@@ -19,87 +19,94 @@ export interface Trouble {
 }
 
 interface Lane {
-  readonly isWished: boolean;
+  readonly isRequested: boolean;
   readonly isResting?: boolean;
-  readonly trouble?: Trouble | undefined;
+  readonly failure?: SyncFailure | undefined;
 }
 
-export interface Pace extends Readonly<Record<Work, Lane>> {
-  readonly running?: Work | undefined;
-  readonly last?: Work;
+export interface SyncSchedule extends Readonly<Record<SyncDirection, Lane>> {
+  readonly running?: SyncDirection | undefined;
+  readonly last?: SyncDirection;
   readonly failures: number;
 }
 
-export type PaceEvent =
-  | { readonly kind: 'wish'; readonly work: Work }
+export type SyncScheduleEvent =
+  | { readonly kind: 'wish'; readonly work: SyncDirection }
   | {
       readonly kind: 'ended';
-      readonly trouble?: Trouble | undefined;
+      readonly failure?: SyncFailure | undefined;
       readonly hasProgressed?: boolean;
       readonly hasToken?: boolean;
     }
   /** The pause is over, the network is back, or the person has signed in. */
   | { readonly kind: 'wake' };
 
-export interface PaceStep {
-  readonly pace: Pace;
-  readonly start?: Work | undefined;
+export interface SyncScheduleStep {
+  readonly schedule: SyncSchedule;
+  readonly start?: SyncDirection | undefined;
   readonly wakeAfterMs?: number | undefined;
 }
 
-export const firstPace: Pace = { pull: { isWished: true }, push: { isWished: true }, failures: 0 };
+export const initialSyncSchedule: SyncSchedule = {
+  pull: { isRequested: true },
+  push: { isRequested: true },
+  failures: 0,
+};
 
 const pauseMsMin = 25;
 const pauseMsMax = 5_000;
 
-export function pauseMsAfter(failures: number): number {
+export function syncBackOffMs(failures: number): number {
   return Math.min(pauseMsMax, pauseMsMin * 2 ** failures);
 }
 
-export function stepPace(before: Pace, event: PaceEvent): PaceStep {
-  const pace = recorded(before, event);
+export function stepSyncSchedule(before: SyncSchedule, event: SyncScheduleEvent): SyncScheduleStep {
+  const schedule = applyEvent(before, event);
   // Wrong credentials are not tried again by themselves: the node would lock the person out. A provider may have a token again later.
-  const mayPass = event.kind === 'ended' && event.trouble && (event.hasToken || event.trouble.state !== 'signed-out');
-  const wakeAfterMs = mayPass ? pauseMsAfter(pace.failures - 1) : undefined;
-  const start = nextWork(pace);
-  if (start === undefined) return { pace, wakeAfterMs };
+  const isRetryable =
+    event.kind === 'ended' && event.failure && (event.hasToken || event.failure.state !== 'signed-out');
+  const wakeAfterMs = isRetryable ? syncBackOffMs(schedule.failures - 1) : undefined;
+  const start = nextWork(schedule);
+  if (start === undefined) return { schedule, wakeAfterMs };
   return {
-    pace: { ...pace, running: start, [start]: { ...pace[start], isWished: false } },
+    schedule: { ...schedule, running: start, [start]: { ...schedule[start], isRequested: false } },
     start,
     wakeAfterMs,
   };
 }
 
-function recorded(pace: Pace, event: PaceEvent): Pace {
+function applyEvent(schedule: SyncSchedule, event: SyncScheduleEvent): SyncSchedule {
   switch (event.kind) {
     case 'wish':
-      return { ...pace, [event.work]: { ...pace[event.work], isWished: true } };
+      return { ...schedule, [event.work]: { ...schedule[event.work], isRequested: true } };
     case 'wake':
       return {
-        ...pace,
-        pull: { ...pace.pull, isWished: true, isResting: false },
-        push: { ...pace.push, isResting: false },
+        ...schedule,
+        pull: { ...schedule.pull, isRequested: true, isResting: false },
+        push: { ...schedule.push, isResting: false },
       };
     case 'ended': {
-      const { trouble } = event;
-      const last = pace.running!;
-      const lane = trouble ? { isWished: true, isResting: true, trouble } : { isWished: pace[last].isWished };
-      const next = { ...pace, running: undefined, last, [last]: lane };
-      const earlier = event.hasProgressed || !troubleOf(next) ? 0 : pace.failures;
-      return { ...next, failures: earlier + Number(Boolean(trouble)) };
+      const { failure } = event;
+      const last = schedule.running!;
+      const lane = failure
+        ? { isRequested: true, isResting: true, failure }
+        : { isRequested: schedule[last].isRequested };
+      const next = { ...schedule, running: undefined, last, [last]: lane };
+      const earlier = event.hasProgressed || !syncFailureOf(next) ? 0 : schedule.failures;
+      return { ...next, failures: earlier + Number(Boolean(failure)) };
     }
   }
 }
 
-function nextWork({ last, pull, push, running }: Pace): Work | undefined {
+function nextWork({ last, pull, push, running }: SyncSchedule): SyncDirection | undefined {
   if (running) return undefined;
-  const mayPull = pull.isWished && !pull.isResting;
+  const mayPull = pull.isRequested && !pull.isResting;
   // An offer seals the saves of drafts, so none is made while no node answers.
-  const mayPush = push.isWished && !push.isResting && /full|syncing/.test(pull.trouble?.state ?? 'full');
+  const mayPush = push.isRequested && !push.isResting && /full|syncing/.test(pull.failure?.state ?? 'full');
   if (mayPush && (last === 'pull' || !mayPull)) return 'push';
   return mayPull ? 'pull' : undefined;
 }
 
-export function troubleOf({ pull, push }: Pace): Trouble | undefined {
-  return pull.trouble ?? push.trouble;
+export function syncFailureOf({ pull, push }: SyncSchedule): SyncFailure | undefined {
+  return pull.failure ?? push.failure;
 }

@@ -7,11 +7,11 @@
  * its last one. A page that is half outdated, or small and the last one, moves its entries into the new page and goes.
  */
 
-import { goneDocument, type SyncOpening } from '../../document/synced-document.ts';
-import { type Entry, isIrreplaceable } from './entry.ts';
+import { removedSyncedDocument, type SyncResponseHeader } from '../../document/synced-document.ts';
+import { type DeviceDocumentEntry, hasOnlyCopyOfEdit } from './entry.ts';
 
 /** Every page has these, so entries and the position that they lead to are stored together. */
-export interface Facts extends Partial<Pick<SyncOpening, 'instance' | 'isTimed' | 'rule'>> {
+export interface DeviceSyncMetadata extends Partial<Pick<SyncResponseHeader, 'instance' | 'isTimed' | 'rule'>> {
   readonly sequence: number;
   readonly position?: string | undefined;
   readonly isFilled?: boolean;
@@ -23,28 +23,28 @@ export interface Facts extends Partial<Pick<SyncOpening, 'instance' | 'isTimed' 
   readonly takenFrom?: number | undefined;
 }
 
-export interface Page {
+export interface DeviceStoragePage {
   readonly number: number;
   /** Changes when the replica is emptied or lost. */
   readonly epoch: string;
-  readonly facts: Facts;
+  readonly facts: DeviceSyncMetadata;
   /** The entries, as JSON. */
   readonly text: string;
 }
 
-export interface Change {
-  readonly entries?: readonly Entry[];
-  readonly facts?: Partial<Facts>;
+export interface DeviceReplicaChange {
+  readonly entries?: readonly DeviceDocumentEntry[];
+  readonly facts?: Partial<DeviceSyncMetadata>;
   /** Removes all other entries and facts. */
   readonly isFresh?: boolean;
 }
 
-export interface Rewrite {
-  readonly added: readonly (readonly [Page, readonly Entry[]])[];
+export interface StoragePageRewrite {
+  readonly added: readonly (readonly [DeviceStoragePage, readonly DeviceDocumentEntry[]])[];
   readonly removed: readonly number[];
 }
 
-interface Shelved {
+interface PageContents {
   readonly number: number;
   readonly size: number;
   /** The entries that no later page has. */
@@ -54,86 +54,88 @@ interface Shelved {
 const pageLength = 131_072;
 const smallPageLength = 16_384;
 
-export class Pages {
-  readonly entries = new Map<string, Entry>();
+export class PagedReplicaState {
+  readonly entries = new Map<string, DeviceDocumentEntry>();
   /** The few entries that are unsent, refused, stale or in conflict. */
-  readonly open = new Map<string, Entry>();
-  last: Page | undefined;
-  readonly #pages = new Map<number, Shelved>();
-  readonly #homes = new Map<string, Shelved>();
+  readonly pending = new Map<string, DeviceDocumentEntry>();
+  last: DeviceStoragePage | undefined;
+  readonly #pages = new Map<number, PageContents>();
+  readonly #pageById = new Map<string, PageContents>();
 
-  get facts(): Facts {
+  get facts(): DeviceSyncMetadata {
     return this.last?.facts ?? { sequence: 0 };
   }
 
-  entry(id: string): Entry {
-    return this.entries.get(id) ?? goneDocument(id);
+  entry(id: string): DeviceDocumentEntry {
+    return this.entries.get(id) ?? removedSyncedDocument(id);
   }
 
   /** Takes the next page, and gives the ids that have changed. */
-  take(page: Page, entries: readonly Entry[] = JSON.parse(page.text)): string[] {
+  apply(page: DeviceStoragePage, entries: readonly DeviceDocumentEntry[] = JSON.parse(page.text)): string[] {
     const { number } = page;
-    const shelved = { number, size: entries.length, ids: new Set<string>() };
+    const contents = { number, size: entries.length, ids: new Set<string>() };
     const changed: string[] = [];
     for (const entry of entries) {
       const { id } = entry;
-      const home = this.#homes.get(id);
-      if (home?.ids.delete(id) && home.ids.size === 0) this.#pages.delete(home.number);
-      this.#homes.set(id, shelved);
-      shelved.ids.add(id);
+      const latestPage = this.#pageById.get(id);
+      if (latestPage?.ids.delete(id) && latestPage.ids.size === 0) this.#pages.delete(latestPage.number);
+      this.#pageById.set(id, contents);
+      contents.ids.add(id);
       if (this.entries.get(id)?.sequence === entry.sequence) continue;
       changed.push(id);
       this.entries.set(id, entry);
-      if (isIrreplaceable(entry) || entry.isStale || entry.sides > 1) this.open.set(id, entry);
-      else this.open.delete(id);
+      if (hasOnlyCopyOfEdit(entry) || entry.isStale || entry.sides > 1) this.pending.set(id, entry);
+      else this.pending.delete(id);
     }
-    if (entries.length > 0) this.#pages.set(number, shelved);
+    if (entries.length > 0) this.#pages.set(number, contents);
     this.last = page;
     return changed;
   }
 
   /** The writes that store a change. Nothing changes here until the added pages are taken. */
-  plan({ entries = [], facts: news, isFresh }: Change, newEpoch: string): Rewrite {
+  plan({ entries = [], facts: changedFacts, isFresh }: DeviceReplicaChange, newEpoch: string): StoragePageRewrite {
     const { last } = this;
     let { sequence } = this.facts;
-    const written = new Map<string, Entry>(entries.map((entry) => [entry.id, { ...entry, sequence: ++sequence }]));
+    const written = new Map<string, DeviceDocumentEntry>(
+      entries.map((entry) => [entry.id, { ...entry, sequence: ++sequence }]),
+    );
     const removed = new Set(isFresh ? this.#pages.keys() : this.#outdatedBy(written.keys()));
     if (last && last.text.length < smallPageLength) removed.add(last.number);
     for (const number of isFresh ? [] : removed)
       for (const id of this.#pages.get(number)?.ids ?? []) if (!written.has(id)) written.set(id, this.entry(id));
-    const facts = { ...(!isFresh && this.facts), ...news, sequence };
+    const facts = { ...(!isFresh && this.facts), ...changedFacts, sequence };
     const epoch = last && !isFresh ? last.epoch : newEpoch;
-    const added = inPages(written.values()).map(
+    const added = splitIntoPages(written.values()).map(
       (some, at) => [{ number: (last?.number ?? 0) + 1 + at, epoch, facts, text: JSON.stringify(some) }, some] as const,
     );
     return { added, removed: [...removed] };
   }
 
   #outdatedBy(ids: Iterable<string>): number[] {
-    const left = new Map<Shelved, number>();
+    const left = new Map<PageContents, number>();
     for (const id of ids) {
-      const home = this.#homes.get(id);
-      if (home) left.set(home, (left.get(home) ?? home.ids.size) - 1);
+      const latestPage = this.#pageById.get(id);
+      if (latestPage) left.set(latestPage, (left.get(latestPage) ?? latestPage.ids.size) - 1);
     }
     return [...left].filter(([{ size }, count]) => 2 * count <= size).map(([{ number }]) => number);
   }
 }
 
 /** The approximate length of an entry as JSON. */
-export function lengthOf({ history, id, versions }: Entry): number {
+export function estimateEntryLength({ history, id, versions }: DeviceDocumentEntry): number {
   return versions.reduce((sum, { body }) => sum + body.length, id.length + history.length + 100);
 }
 
-function inPages(entries: Iterable<Entry>): Entry[][] {
-  const pages: Entry[][] = [[]];
+function splitIntoPages(entries: Iterable<DeviceDocumentEntry>): DeviceDocumentEntry[][] {
+  const pages: DeviceDocumentEntry[][] = [[]];
   let length = 0;
   for (const entry of entries) {
-    if (length > 0 && length + lengthOf(entry) > pageLength) {
+    if (length > 0 && length + estimateEntryLength(entry) > pageLength) {
       pages.push([]);
       length = 0;
     }
     pages.at(-1)!.push(entry);
-    length += lengthOf(entry);
+    length += estimateEntryLength(entry);
   }
   return pages;
 }

@@ -3,21 +3,21 @@
  * offers them to the next node, too. And while the device stays, that node needs no path beyond them.
  */
 
-import { digestOf, type Revision } from '../../document/graph/revision.ts';
-import { type Offer, unsentAgain } from './offers.ts';
-import type { Change, Pages } from './pages.ts';
+import { type Revision, revisionDigestOf } from '../../document/graph/revision.ts';
+import { type PushOffer, requeuePushedRevisions } from './offers.ts';
+import type { DeviceReplicaChange, PagedReplicaState } from './pages.ts';
 
 const keptMs = 60_000;
 const revisionsMax = 100;
 /** Behind one address there may be several nodes, of which one lags a little. */
 const spareAncestors = 100;
 
-export class Receipts {
+export class PushReceipts {
   #node: string | undefined;
-  readonly #taken = new Map<string, { readonly revisions: readonly Revision[]; readonly ms: number }>();
+  readonly #acknowledged = new Map<string, { readonly revisions: readonly Revision[]; readonly ms: number }>();
 
-  add(offers: readonly Offer[], ms: number): void {
-    const all = this.#taken;
+  add(offers: readonly PushOffer[], ms: number): void {
+    const all = this.#acknowledged;
     for (const { id, revisions } of offers) {
       const earlier = all.get(id)?.revisions.slice(-revisionsMax) ?? [];
       all.delete(id);
@@ -30,28 +30,28 @@ export class Receipts {
   }
 
   /** The change that is due before {@link moveTo} this node, if there is one. */
-  doubted(node: string | undefined): ((pages: Pages) => Change) | undefined {
-    if (node === this.#node || this.#taken.size === 0) return undefined;
+  resend(node: string | undefined): ((pages: PagedReplicaState) => DeviceReplicaChange) | undefined {
+    if (node === this.#node || this.#acknowledged.size === 0) return undefined;
     return (pages) => ({
-      entries: [...this.#taken].map(([id, { revisions }]) => unsentAgain(pages.entry(id), revisions)),
+      entries: [...this.#acknowledged].map(([id, { revisions }]) => requeuePushedRevisions(pages.entry(id), revisions)),
     });
   }
 
   /** The line broke. The node may come back with less than it took, and another one may answer at its address. */
-  doubt(): void {
+  forgetNode(): void {
     this.#node = undefined;
   }
 
   moveTo(node: string | undefined): void {
-    if (node !== this.#node) this.#taken.clear();
+    if (node !== this.#node) this.#acknowledged.clear();
     this.#node = node;
   }
 
-  shortened(offer: Offer): Offer {
-    const known = this.#taken.get(offer.id)?.revisions.at(-1);
+  shortened(offer: PushOffer): PushOffer {
+    const known = this.#acknowledged.get(offer.id)?.revisions.at(-1);
     const revisions = offer.revisions.map((revision) => {
       const { ids, start } = revision.path;
-      const at = known ? ids.indexOf(digestOf(known)) : -1;
+      const at = known ? ids.indexOf(revisionDigestOf(known)) : -1;
       return at < 0 ? revision : { ...revision, path: { start, ids: ids.slice(0, at + spareAncestors) } };
     });
     return { ...offer, revisions };

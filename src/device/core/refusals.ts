@@ -1,26 +1,30 @@
 /** Brings back a version that stands aside: a node has refused it, or has lost it. */
 
 import type { Revision } from '../../document/graph/revision.ts';
-import { adopt } from './arrivals.ts';
-import { edit } from './edits.ts';
-import type { Entry, Writing } from './entry.ts';
-import { merged } from './merges.ts';
-import { dismissed } from './offers.ts';
+import { importDocumentEntry } from './arrivals.ts';
+import { applyDeviceEdit } from './edits.ts';
+import type { DeviceDocumentEntry, DeviceWriteContext } from './entry.ts';
+import { resolveDeviceConflict } from './merges.ts';
+import { dismissRefusedVersion } from './offers.ts';
 
-export function retried(entry: Entry, rev: Revision, writing: Writing): Entry {
+export function retryRefusedVersion(
+  entry: DeviceDocumentEntry,
+  rev: Revision,
+  context: DeviceWriteContext,
+): DeviceDocumentEntry {
   const refused = entry.refused?.find((each) => each.rev === rev);
   if (!refused) return entry;
-  const rest = dismissed(entry, rev);
+  const rest = dismissRefusedVersion(entry, rev);
   const { base, history, ...version } = refused;
   // A lost revision keeps its id, so several devices can bring it back without a conflict.
   const again = history
-    ? adopt(rest, {
+    ? importDocumentEntry(rest, {
         id: entry.id,
         history,
         sides: 0,
         versions: [{ ...version, isOwn: true, isLost: true }],
         unsent: [rev],
       })
-    : edit(rest, { ...refused, parents: base ? [base] : [] }, writing).entry;
-  return merged(again, writing);
+    : applyDeviceEdit(rest, { ...refused, parents: base ? [base] : [] }, context).entry;
+  return resolveDeviceConflict(again, context);
 }

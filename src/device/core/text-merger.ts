@@ -1,8 +1,8 @@
 /** All that the rule `text` needs. It includes the merger, so that a bundler makes one download of the code that both share. */
 
-import { textRule } from '../../document/text/text-rule.ts';
-import { type Merger, mergerOf } from './merger.ts';
+import { textMergeRule } from '../../document/text/text-rule.ts';
+import { createFieldMerger, type FieldMerger } from './merger.ts';
 
-export function textMergerOf(writer: string): readonly [Merger, typeof textRule] {
-  return [mergerOf(writer), textRule];
+export function createTextMerger(writer: string): readonly [FieldMerger, typeof textMergeRule] {
+  return [createFieldMerger(writer), textMergeRule];
 }

@@ -1,23 +1,27 @@
 /** Takes over the revisions of another replica, such as a PouchDB. */
 
 import { parseRevision, type Revision } from '../../document/graph/revision.ts';
-import { adopt } from '../core/arrivals.ts';
-import type { Entry } from '../core/entry.ts';
-import { merged } from '../core/merges.ts';
+import { importDocumentEntry } from '../core/arrivals.ts';
+import type { DeviceDocumentEntry } from '../core/entry.ts';
+import { resolveDeviceConflict } from '../core/merges.ts';
 import type { ForeignRevision } from '../ports/shapes.ts';
-import type { Replica } from '../storage/replica.ts';
-import { incomingOf, storeContents } from './writes.ts';
+import type { DeviceReplica } from '../storage/replica.ts';
+import { parseDocumentWrite, storeAttachmentContents } from './writes.ts';
 
-export async function adoptAll(replica: Replica, revisions: readonly ForeignRevision[], isOwn: boolean): Promise<void> {
-  const others: Entry[] = [];
+export async function importForeignRevisions(
+  replica: DeviceReplica,
+  revisions: readonly ForeignRevision[],
+  isOwn: boolean,
+): Promise<void> {
+  const others: DeviceDocumentEntry[] = [];
   for (const revision of revisions) {
-    const incoming = incomingOf(revision);
+    const incoming = parseDocumentWrite(revision);
     const { body, deleted, id } = incoming;
     const { _rev, _revisions } = revision;
     const path = (_revisions?.ids.map((digest, back) => `${_revisions.start - back}-${digest}`) ?? [
       _rev,
     ]) as Revision[];
-    const attachments = await storeContents(replica, incoming);
+    const attachments = await storeAttachmentContents(replica, incoming);
     if (path[0] !== _rev || !path.every(parseRevision) || attachments.length < incoming.attachments.length)
       throw new TypeError(`"${id}" needs a history and its attachments.`);
     const versions = [{ rev: path[0], body, attachments, isOwn }];
@@ -29,9 +33,10 @@ export async function adoptAll(replica: Replica, revisions: readonly ForeignRevi
       unsent: isOwn ? path : [],
     });
   }
-  await replica.change((pages, writing) => {
-    const changed = new Map<string, Entry>();
-    for (const other of others) changed.set(other.id, adopt(changed.get(other.id) ?? pages.entry(other.id), other));
-    return { entries: [...changed.values()].map((entry) => merged(entry, writing)) };
+  await replica.change((pages, context) => {
+    const changed = new Map<string, DeviceDocumentEntry>();
+    for (const other of others)
+      changed.set(other.id, importDocumentEntry(changed.get(other.id) ?? pages.entry(other.id), other));
+    return { entries: [...changed.values()].map((entry) => resolveDeviceConflict(entry, context)) };
   });
 }

@@ -1,43 +1,43 @@
 /** The changes feed of a replica. */
 
-import { callTakes, feedOptions } from '../../client/options.ts';
+import { checkCallOptions, feedOptionNames } from '../../client/options.ts';
 import type { Change, ChangesOptions } from '../../client/shapes.ts';
-import { readHistory } from '../../document/synced-document.ts';
-import { sidesIn } from '../core/entry.ts';
-import { matcherOf } from './matching.ts';
-import type { OpenDatabase } from './open-database.ts';
-import { watch } from './watching.ts';
+import { parseRevisionHistory } from '../../document/synced-document.ts';
+import { liveLeafVersionsOf } from '../core/entry.ts';
+import { compileDeviceSelector } from './matching.ts';
+import type { OpenDeviceDatabase } from './open-database.ts';
+import { watchChangedDocumentIds } from './watching.ts';
 
 /** Sequences and checkpoints are those of this device. */
-export async function* followChanges<Body>(
-  database: OpenDatabase<Body>,
+export async function* followDeviceChanges<Body>(
+  database: OpenDeviceDatabase<Body>,
   options: ChangesOptions,
 ): AsyncIterable<Change<Body>> {
-  callTakes(options, feedOptions);
+  checkCallOptions(options, feedOptionNames);
   const { checkpoint, includeDocuments, live, selector, signal } = options;
-  const matches = await matcherOf(selector);
+  const matches = await compileDeviceSelector(selector);
   const replica = await database.loaded();
   const { notes } = replica.options.storage;
   const key = `checkpoint ${replica.space}${checkpoint}`;
   let since = (checkpoint && notes.get(key)) || (options.since ?? '');
   let left = options.limit ?? Number.POSITIVE_INFINITY;
-  for await (const [pages, ids] of watch(database, { signal })) {
+  for await (const [pages, ids] of watchChangedDocumentIds(database, { signal })) {
     const ending = `-${pages.last?.epoch}`;
     if (since === 'now') since = pages.facts.sequence + ending;
-    const place = since.endsWith(ending) ? Number.parseInt(since, 10) : 0;
-    const entries = [...ids].map((id) => pages.entry(id)).filter(({ sequence = 0 }) => sequence > place);
+    const sinceSequence = since.endsWith(ending) ? Number.parseInt(since, 10) : 0;
+    const entries = [...ids].map((id) => pages.entry(id)).filter(({ sequence = 0 }) => sequence > sinceSequence);
     for (const entry of entries.sort((a, b) => a.sequence! - b.sequence!)) {
       if (left <= 0 || signal?.aborted) return;
       const { id } = entry;
-      const [winner] = sidesIn(entry);
+      const [winner] = liveLeafVersionsOf(entry);
       const document = winner && database.documentOf(id, winner);
-      const rev = winner?.rev ?? readHistory(entry.history).leaves[0]?.revision;
+      const rev = winner?.rev ?? parseRevisionHistory(entry.history).leaves[0]?.revision;
       const doc = document ?? ({ _id: id, _rev: rev, _deleted: true } as unknown as NonNullable<typeof document>);
       since = entry.sequence + ending;
       if (matches(doc)) {
         left -= 1;
-        const shown = includeDocuments !== false && { document, ...(includeDocuments && { doc }) };
-        yield { seq: since, id, changes: rev ? [{ rev }] : [], ...(!winner && { deleted: true }), ...shown };
+        const documentFields = includeDocuments !== false && { document, ...(includeDocuments && { doc }) };
+        yield { seq: since, id, changes: rev ? [{ rev }] : [], ...(!winner && { deleted: true }), ...documentFields };
       }
       if (checkpoint) notes.set(key, since);
     }

@@ -1,32 +1,32 @@
 /** The conflicts that no rule has settled, in the form that the client gives them. */
 
 import type { Call, Conflict } from '../../client/shapes.ts';
-import { writeFieldPath } from '../../document/json/field-paths.ts';
-import { differences, type FieldValue } from '../../document/merge/differences.ts';
-import { baseOfSides, readHistory, type Version } from '../../document/synced-document.ts';
-import { type Entry, sidesIn, versionIn } from '../core/entry.ts';
-import type { OpenDatabase } from './open-database.ts';
-import { watch } from './watching.ts';
+import { formatFieldPath } from '../../document/json/field-paths.ts';
+import { diffDocumentFields, type FieldValueOrMissing } from '../../document/merge/differences.ts';
+import { conflictAncestorOf, parseRevisionHistory, type SyncedRevision } from '../../document/synced-document.ts';
+import { type DeviceDocumentEntry, findDocumentVersion, liveLeafVersionsOf } from '../core/entry.ts';
+import type { OpenDeviceDatabase } from './open-database.ts';
+import { watchChangedDocumentIds } from './watching.ts';
 
 /** The latest conflict first. */
-export async function* followConflicts<Body>(
-  database: OpenDatabase<Body>,
+export async function* followDeviceConflicts<Body>(
+  database: OpenDeviceDatabase<Body>,
   call: Call,
 ): AsyncIterable<readonly Conflict<Body>[]> {
-  let shown: Map<Entry, Conflict<Body>> | undefined;
-  for await (const [{ open }] of watch(database, call)) {
-    const entries = [...open.values()].filter(({ sides }) => sides > 1).sort((a, b) => b.sequence! - a.sequence!);
-    if (shown?.size === entries.length && entries.every((entry) => shown?.has(entry))) continue;
-    shown = new Map(entries.map((entry) => [entry, shown?.get(entry) ?? conflictOf(database, entry)]));
-    yield [...shown.values()];
+  let previous: Map<DeviceDocumentEntry, Conflict<Body>> | undefined;
+  for await (const [{ pending }] of watchChangedDocumentIds(database, call)) {
+    const entries = [...pending.values()].filter(({ sides }) => sides > 1).sort((a, b) => b.sequence! - a.sequence!);
+    if (previous?.size === entries.length && entries.every((entry) => previous?.has(entry))) continue;
+    previous = new Map(entries.map((entry) => [entry, previous?.get(entry) ?? conflictOf(database, entry)]));
+    yield [...previous.values()];
   }
 }
 
-function conflictOf<Body>(database: OpenDatabase<Body>, entry: Entry): Conflict<Body> {
+function conflictOf<Body>(database: OpenDeviceDatabase<Body>, entry: DeviceDocumentEntry): Conflict<Body> {
   const { id } = entry;
-  const sides = sidesIn(entry);
-  const base = versionIn(entry, baseOfSides(readHistory(entry.history))[0]);
-  const shown = ({ kind, ...field }: FieldValue) => field;
+  const sides = liveLeafVersionsOf(entry);
+  const base = findDocumentVersion(entry, conflictAncestorOf(parseRevisionHistory(entry.history))[0]);
+  const toPublicValue = ({ kind, ...field }: FieldValueOrMissing) => field;
   return {
     id,
     sides: sides.map((side) => {
@@ -39,15 +39,17 @@ function conflictOf<Body>(database: OpenDatabase<Body>, entry: Entry): Conflict<
       return { rev, document: database.documentOf(id, side), ...origin };
     }),
     ancestor: base && database.documentOf(id, base),
-    differences: [...differences(base ? compared(base) : {}, sides.map(compared))].map(({ before, path, values }) => ({
-      field: writeFieldPath(path),
-      ancestor: shown(before),
-      sides: values.map(shown),
-    })),
+    differences: [...diffDocumentFields(base ? toComparable(base) : {}, sides.map(toComparable))].map(
+      ({ before, path, values }) => ({
+        field: formatFieldPath(path),
+        ancestor: toPublicValue(before),
+        sides: values.map(toPublicValue),
+      }),
+    ),
   };
 }
 
-function compared({ attachments = [], body }: Version) {
+function toComparable({ attachments = [], body }: SyncedRevision) {
   return {
     ...JSON.parse(body),
     _attachments: Object.fromEntries(attachments.map(({ digest, name }) => [name, digest])),

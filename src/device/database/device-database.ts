@@ -1,35 +1,35 @@
 /** The calls that only a device has. shapes.ts describes them. */
 
-import { hasStatus, isPassing, refusal } from '../../client/client-errors.ts';
-import { callTakes, takeOnly } from '../../client/options.ts';
+import { hasHttpStatus, invalidCallError, isTransientError } from '../../client/client-errors.ts';
+import { checkCallOptions, checkOptionNames } from '../../client/options.ts';
 import type { Call } from '../../client/shapes.ts';
-import { pause } from '../../client/waiting.ts';
+import { abortableSleep } from '../../client/waiting.ts';
 import { parseRevision, type Revision } from '../../document/graph/revision.ts';
-import { readHistory } from '../../document/synced-document.ts';
-import { isUnsent, sideAfter, versionIn } from '../core/entry.ts';
-import { dismissed, withoutUnsent } from '../core/offers.ts';
-import { browser } from '../ports/browser.ts';
+import { parseRevisionHistory } from '../../document/synced-document.ts';
+import { findDescendantLeaf, findDocumentVersion, hasUnsentRevisions } from '../core/entry.ts';
+import { discardUnsentRevisions, dismissRefusedVersion } from '../core/offers.ts';
+import { browserGlobals } from '../ports/browser.ts';
 import type { DeviceDatabase, Permission, SyncStatus } from '../ports/shapes.ts';
-import type { Link } from '../sync/link.ts';
-import { deadlineMsDefault, documentCalls } from './document-calls.ts';
-import { OpenDraft } from './draft.ts';
-import { checkedBody, checkedRefused, checkId } from './input.ts';
-import { type OpenDatabase, signedOut } from './open-database.ts';
-import type { SharingCalls } from './sharing.ts';
+import type { DeviceSyncLink } from '../sync/link.ts';
+import { createDeviceDocumentCalls, deviceDeadlineMsDefault } from './document-calls.ts';
+import { DocumentDraft } from './draft.ts';
+import { checkDeviceDocumentId, checkRefusedEditArgument, serializeCheckedBody } from './input.ts';
+import { type OpenDeviceDatabase, signedOutError } from './open-database.ts';
+import type { DatabaseSharingCalls } from './sharing.ts';
 
 /** A person waits for this answer before typing. */
 const permissionMs = 3_000;
 
-export function deviceDatabase<Body extends object>(database: OpenDatabase<Body>): DeviceDatabase<Body> {
+export function createDeviceDatabase<Body extends object>(database: OpenDeviceDatabase<Body>): DeviceDatabase<Body> {
   let status = database.status();
-  let hasAsked = false;
+  let hasRequestedPersistence = false;
   database.subscribe(() => {
     const next = database.status();
     if (!isSame(next, status)) status = next;
     // Some browsers ask the person, so this waits until there is something to lose.
-    if (next.unsent === 0 || hasAsked) return;
-    hasAsked = true;
-    browser.navigator?.storage?.persist?.().catch(database.link.replica.options.onFault);
+    if (next.unsent === 0 || hasRequestedPersistence) return;
+    hasRequestedPersistence = true;
+    browserGlobals.navigator?.storage?.persist?.().catch(database.link.replica.options.onFault);
   });
 
   const flush = () => Promise.all([...database.flushes].map((flush) => flush()));
@@ -43,8 +43,8 @@ export function deviceDatabase<Body extends object>(database: OpenDatabase<Body>
   }
 
   async function until(holds: () => boolean, call: Call = {}): Promise<void> {
-    callTakes(call);
-    const { deadlineMs = deadlineMsDefault, signal } = call;
+    checkCallOptions(call);
+    const { deadlineMs = deviceDeadlineMsDefault, signal } = call;
     const endMs = Date.now() + deadlineMs;
     const { replica } = database.link;
     await upToDate();
@@ -58,31 +58,32 @@ export function deviceDatabase<Body extends object>(database: OpenDatabase<Body>
     const listen = (wake: () => void) => {
       stop = database.subscribe(() => isOver() && wake());
     };
-    if (!isOver()) await pause(deadlineMs, signal, listen).finally(() => stop());
+    if (!isOver()) await abortableSleep(deadlineMs, signal, listen).finally(() => stop());
     if (hasHeld) return;
-    if (!isReplaced()) throw database.obstacle();
+    if (!isReplaced()) throw database.blockerError();
     // Edits of nobody go to the person who signs in. Those of a person wait for that person.
-    if (replica.options.user !== undefined && replica.open().some(isUnsent)) throw signedOut('unknown');
+    if (replica.options.user !== undefined && replica.pending().some(hasUnsentRevisions))
+      throw signedOutError('unknown');
     return until(holds, { signal, deadlineMs: endMs - Date.now() });
   }
 
   /** A call whose code comes on demand. */
-  function later<Name extends keyof SharingCalls>(name: Name): SharingCalls[Name] {
+  function lazyCall<Name extends keyof DatabaseSharingCalls>(name: Name): DatabaseSharingCalls[Name] {
     return (async (...given: never[]) => {
-      database.checkNotLeft();
+      database.checkNotDisposed();
       const call: (...given: never[]) => unknown = (await database.sharing()).callsOf(database as never)[name];
       return call(...given);
     }) as never;
   }
 
   return {
-    ...documentCalls(database),
-    invite: later('invite'),
-    withdraw: later('withdraw'),
-    people: later('people'),
-    setRight: later('setRight'),
-    leave: later('leave'),
-    move: later('move'),
+    ...createDeviceDocumentCalls(database),
+    invite: lazyCall('invite'),
+    withdraw: lazyCall('withdraw'),
+    people: lazyCall('people'),
+    setRight: lazyCall('setRight'),
+    leave: lazyCall('leave'),
+    move: lazyCall('move'),
     get name() {
       return database.name;
     },
@@ -90,89 +91,96 @@ export function deviceDatabase<Body extends object>(database: OpenDatabase<Body>
       return status;
     },
     subscribe(listener) {
-      let told = status;
+      let lastNotified = status;
       return database.subscribe(() => {
-        if (told === status) return;
-        told = status;
+        if (lastNotified === status) return;
+        lastNotified = status;
         listener();
       });
     },
     sent: (call) => until(() => status.unsent === 0, call),
     synced: (call) => until(() => status.state === 'synced', call),
     async *liveConflicts(call = {}) {
-      yield* (await database.onDemand()).followConflicts(database, call);
+      yield* (await database.onDemand()).followDeviceConflicts(database, call);
     },
 
     async mayWrite(document) {
-      database.checkNotLeft();
-      return askPermission(database.link, document);
+      database.checkNotDisposed();
+      return fetchWritePermission(database.link, document);
     },
 
     async adopt(revisions, options) {
-      takeOnly(options, 'unsent');
+      checkOptionNames(options, 'unsent');
       const store = database.writer();
-      const { adoptAll } = await database.onDemand();
-      await store((replica) => adoptAll(replica, revisions, options?.unsent ?? true));
+      const { importForeignRevisions } = await database.onDemand();
+      await store((replica) => importForeignRevisions(replica, revisions, options?.unsent ?? true));
     },
 
     draft(id) {
-      checkId(id);
-      return new OpenDraft(database, id);
+      checkDeviceDocumentId(id);
+      return new DocumentDraft(database, id);
     },
 
-    async save(seen, members) {
+    async save(seen, fields) {
       const { _id: id } = seen;
-      checkId(id);
-      if (seen._rev !== undefined && !parseRevision(seen._rev)) throw refusal('Invalid rev format');
+      checkDeviceDocumentId(id);
+      if (seen._rev !== undefined && !parseRevision(seen._rev)) throw invalidCallError('Invalid rev format');
       const saving = {
         id,
         rev: seen._rev as Revision,
-        seen: checkedBody(seen),
-        wanted: checkedBody({ ...seen, ...members }),
+        seen: serializeCheckedBody(seen),
+        wanted: serializeCheckedBody({ ...seen, ...fields }),
       };
       const store = database.writer();
       await database.check(saving.wanted);
       const { entry, rev } = await store((replica) => replica.save(saving));
-      return database.documentOf(id, sideAfter(entry, rev)!);
+      return database.documentOf(id, findDescendantLeaf(entry, rev)!);
     },
 
     async dismiss(refused) {
-      const { id, rev } = checkedRefused(refused);
-      await database.writer()((replica) => replica.changeEntry(id, (entry) => ({ entry: dismissed(entry, rev) })));
+      const { id, rev } = checkRefusedEditArgument(refused);
+      await database.writer()((replica) =>
+        replica.changeEntry(id, (entry) => ({ entry: dismissRefusedVersion(entry, rev) })),
+      );
     },
 
     async retry(refused) {
-      const { id, rev } = checkedRefused(refused);
+      const { id, rev } = checkRefusedEditArgument(refused);
       const store = database.writer();
-      const { retried } = await database.onDemand();
+      const { retryRefusedVersion } = await database.onDemand();
       await store((replica) =>
-        replica.changeEntry(id, (entry, writing) => ({ entry: retried(entry, rev as Revision, writing) })),
+        replica.changeEntry(id, (entry, context) => ({ entry: retryRefusedVersion(entry, rev as Revision, context) })),
       );
     },
 
     async unsentEdits() {
       return (await upToDate())
-        .open()
-        .filter(isUnsent)
+        .pending()
+        .filter(hasUnsentRevisions)
         .map((entry) => {
-          const { deleted, revision: rev } = readHistory(entry.history).leaves[0]!;
-          return database.shownWithDeletion(entry.id, { rev, body: '{}', ...versionIn(entry, rev), deleted });
+          const { deleted, revision: rev } = parseRevisionHistory(entry.history).leaves[0]!;
+          return database.documentOrTombstoneOf(entry.id, {
+            rev,
+            body: '{}',
+            ...findDocumentVersion(entry, rev),
+            deleted,
+          });
         });
     },
 
     async discard(id) {
-      checkId(id);
+      checkDeviceDocumentId(id);
       const store = database.writer();
       await flush();
       await store((replica) =>
         replica.change((pages) =>
-          isUnsent(pages.entry(id)) ? { entries: [withoutUnsent(pages.entry(id))] } : undefined,
+          hasUnsentRevisions(pages.entry(id)) ? { entries: [discardUnsentRevisions(pages.entry(id))] } : undefined,
         ),
       );
     },
 
     async close() {
-      await flush().finally(() => database.leave());
+      await flush().finally(() => database.dispose());
     },
     forget: () => database.forget(),
   };
@@ -187,7 +195,7 @@ function isSame<Body>({ refused, ...rest }: SyncStatus<Body>, other: SyncStatus<
   );
 }
 
-async function askPermission({ nodes, path, replica }: Link, doc: object): Promise<Permission> {
+async function fetchWritePermission({ nodes, path, replica }: DeviceSyncLink, doc: object): Promise<Permission> {
   const { storage, user } = replica.options;
   const key = `refusal ${replica.space}`;
   let reason = storage.notes.get(key);
@@ -198,9 +206,9 @@ async function askPermission({ nodes, path, replica }: Link, doc: object): Promi
       silenceMs: permissionMs,
     }));
   } catch (error) {
-    if (hasStatus(error, 403)) ({ reason } = error);
+    if (hasHttpStatus(error, 403)) ({ reason } = error);
     // Edits can wait for a network, for a sign-in, and for the database.
-    else if (!isPassing(error) && ![401, 404].some((status) => hasStatus(error, status))) throw error;
+    else if (!isTransientError(error) && ![401, 404].some((status) => hasHttpStatus(error, status))) throw error;
   }
   storage.notes.set(key, reason);
   return reason === undefined ? { allowed: true } : { allowed: false, reason };

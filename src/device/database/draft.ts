@@ -7,38 +7,38 @@ import { randomHex } from '../../client/random-names.ts';
 import type { Id } from '../../client/shapes.ts';
 import { onAbort } from '../../client/waiting.ts';
 import type { Revision } from '../../document/graph/revision.ts';
-import { sideAfter } from '../core/entry.ts';
-import type { Save } from '../core/saves.ts';
-import { onPage } from '../ports/browser.ts';
-import { Listeners } from '../ports/listeners.ts';
+import { findDescendantLeaf } from '../core/entry.ts';
+import type { DraftSave } from '../core/saves.ts';
+import { onWindowEvents } from '../ports/browser.ts';
+import { ChangeEmitter } from '../ports/listeners.ts';
 import type { Draft } from '../ports/shapes.ts';
-import type { Replica } from '../storage/replica.ts';
-import { checkedBody } from './input.ts';
-import { notedSaves, noteSaves } from './noted-saves.ts';
-import type { OpenDatabase } from './open-database.ts';
+import type { DeviceReplica } from '../storage/replica.ts';
+import { serializeCheckedBody } from './input.ts';
+import { journalDraftSaves, readJournaledDraftSaves } from './noted-saves.ts';
+import type { OpenDeviceDatabase } from './open-database.ts';
 
 const saveMs = 400;
 
-export class OpenDraft<Body> extends Listeners implements Draft<Body> {
+export class DocumentDraft<Body> extends ChangeEmitter implements Draft<Body> {
   value: (Body & { readonly _id: Id }) | undefined;
   error: Error | undefined;
   readonly ready: Promise<void>;
-  readonly #database: OpenDatabase<Body>;
+  readonly #database: OpenDeviceDatabase<Body>;
   readonly #id: Id;
   readonly #name = randomHex(8);
   readonly #open = new AbortController();
-  readonly #saves: Save[] = [];
-  #replica: Replica;
+  readonly #saves: DraftSave[] = [];
+  #replica: DeviceReplica;
   /** `value` as it was at the last save, and the revision from which it comes. */
   #seen: this['value'] | undefined;
   #rev: Revision | undefined;
   #number = 0;
-  #turn: Promise<unknown>;
+  #lastSave: Promise<unknown>;
   #timer: ReturnType<typeof setTimeout> | undefined;
 
-  constructor(database: OpenDatabase<Body>, id: Id) {
+  constructor(database: OpenDeviceDatabase<Body>, id: Id) {
     super();
-    database.checkNotLeft();
+    database.checkNotDisposed();
     this.#database = database;
     this.#id = id;
     this.#replica = database.link.replica;
@@ -49,27 +49,27 @@ export class OpenDraft<Body> extends Listeners implements Draft<Body> {
       database.subscribe((ids) => ids.includes(id) && this.#follow()),
     );
     // When a tab is closed, WebKit may end its process before `pagehide`.
-    onPage(['beforeunload', 'pagehide', 'visibilitychange'], signal, () => this.#note());
+    onWindowEvents(['beforeunload', 'pagehide', 'visibilitychange'], signal, () => this.#journal());
     this.ready = database.loaded().then(() => this.#begin());
-    this.#turn = Promise.allSettled([this.ready]);
+    this.#lastSave = Promise.allSettled([this.ready]);
   }
 
   get isSaved(): boolean {
     return this.value === this.#seen && this.#saves.length === 0;
   }
 
-  change(members: Partial<Body>): void {
-    this.#database.checkNotLeft();
-    checkedBody(members);
+  change(fields: Partial<Body>): void {
+    this.#database.checkNotDisposed();
+    serializeCheckedBody(fields);
     if (this.value === undefined) this.#replica = this.#database.link.replica;
-    this.value = { ...this.value, ...members, _id: this.#id } as this['value'];
-    if (this.#timer === undefined) this.#saveInRhythm();
-    this.tell();
+    this.value = { ...this.value, ...fields, _id: this.#id } as this['value'];
+    if (this.#timer === undefined) this.#savePeriodically();
+    this.notify();
   }
 
   readonly flush = (): Promise<void> => {
-    const saving = this.#turn.then(() => this.#save());
-    this.#turn = Promise.allSettled([saving]).then(() => undefined);
+    const saving = this.#lastSave.then(() => this.#save());
+    this.#lastSave = Promise.allSettled([saving]).then(() => undefined);
     return saving;
   };
 
@@ -82,31 +82,31 @@ export class OpenDraft<Body> extends Listeners implements Draft<Body> {
   /** On a device that is still full, the text of an earlier draft is only in the notes. This draft goes on with it. */
   #begin(): void {
     this.#follow();
-    for (const [saves, remove] of notedSaves(this.#replica)) {
+    for (const [saves, remove] of readJournaledDraftSaves(this.#replica)) {
       if (saves[0]?.id !== this.#id || !this.isSaved) continue;
       this.#saves.push(...saves);
       this.#rev = saves[0].rev;
       this.value = { ...JSON.parse(saves.at(-1)!.wanted), _id: this.#id };
       this.#seen = this.value;
       remove();
-      this.#saveInRhythm();
-      this.tell();
+      this.#savePeriodically();
+      this.notify();
     }
   }
 
-  #saveInRhythm(): void {
+  #savePeriodically(): void {
     this.#timer = undefined;
     if (this.isSaved || this.#database.isClosed) return;
-    this.#timer = setTimeout(() => this.#saveInRhythm(), saveMs);
+    this.#timer = setTimeout(() => this.#savePeriodically(), saveMs);
     // The save before this one is slow, as when a frozen tab holds the storage.
-    if (this.#saves.length > 0 && !this.error) this.#note();
+    if (this.#saves.length > 0 && !this.error) this.#journal();
     this.flush().catch(this.#replica.options.onFault);
   }
 
   async #save(): Promise<void> {
     if (this.isSaved) return;
     try {
-      await this.#gather();
+      await this.#queueChanges();
       for (const _ of [...this.#saves]) await this.#saveFirst();
       this.error = undefined;
     } catch (error) {
@@ -116,9 +116,9 @@ export class OpenDraft<Body> extends Listeners implements Draft<Body> {
       if (first && last) this.#saves.splice(0, this.#saves.length, { ...last, rev: first.rev, seen: first.seen });
       throw error;
     } finally {
-      noteSaves(this.#replica, this.#name, this.#saves);
+      journalDraftSaves(this.#replica, this.#name, this.#saves);
       this.#follow();
-      this.tell();
+      this.notify();
     }
   }
 
@@ -131,32 +131,32 @@ export class OpenDraft<Body> extends Listeners implements Draft<Body> {
   }
 
   /** Turns the changes into a save, unless the schema refuses them. That happens at once, unless the schema is asynchronous. */
-  async #gather(): Promise<void> {
+  async #queueChanges(): Promise<void> {
     const [before, value] = [this.#seen, this.value];
     if (value === before) return;
-    const [seen, wanted] = [checkedBody(before ?? {}), checkedBody(value)];
+    const [seen, wanted] = [serializeCheckedBody(before ?? {}), serializeCheckedBody(value)];
     const checking = this.#database.check(wanted);
     if (checking) await checking;
-    if (this.#seen !== before) return this.#gather();
+    if (this.#seen !== before) return this.#queueChanges();
     this.#saves.push({ id: this.#id, rev: this.#rev, seen, wanted, step: [this.#name, ++this.#number] });
     this.#seen = value;
   }
 
-  #note(): void {
-    this.#gather().catch(this.#replica.options.onFault);
-    noteSaves(this.#replica, this.#name, this.#saves);
+  #journal(): void {
+    this.#queueChanges().catch(this.#replica.options.onFault);
+    journalDraftSaves(this.#replica, this.#name, this.#saves);
   }
 
   #follow(): void {
     if (!this.isSaved) return;
     this.#replica = this.#database.link.replica;
     const entry = this.#replica.pages.entry(this.#id);
-    const side = entry.refused?.find(({ rev }) => rev === this.#rev) ?? sideAfter(entry, this.#rev);
+    const side = entry.refused?.find(({ rev }) => rev === this.#rev) ?? findDescendantLeaf(entry, this.#rev);
     const document = side && this.#database.documentOf(this.#id, side);
     this.#rev = side?.rev;
     if (JSON.stringify(document) === JSON.stringify(this.value)) return;
     this.value = document;
     this.#seen = this.value;
-    this.tell();
+    this.notify();
   }
 }

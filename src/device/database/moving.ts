@@ -1,53 +1,53 @@
 /** Moves a document to another database. The original goes only when a node has taken the copy, so no failure loses both. */
 
-import { ConflictError, RequestError, refusal } from '../../client/client-errors.ts';
-import { callTakes } from '../../client/options.ts';
+import { ConflictError, invalidCallError, RequestError } from '../../client/client-errors.ts';
+import { checkCallOptions } from '../../client/options.ts';
 import type { Call } from '../../client/shapes.ts';
 import type { Revision } from '../../document/graph/revision.ts';
-import { readStoredJson } from '../../document/json/stored-json.ts';
-import type { Version } from '../../document/synced-document.ts';
-import { bodyOf } from '../core/edits.ts';
-import { sidesIn } from '../core/entry.ts';
-import { contentOf } from '../sync/contents.ts';
-import { checkId } from './input.ts';
-import type { OpenDatabase, Shared } from './open-database.ts';
-import { type Incoming, writeAll } from './writes.ts';
+import { parseStoredJson } from '../../document/json/stored-json.ts';
+import type { SyncedRevision } from '../../document/synced-document.ts';
+import { canonicalBodyOf } from '../core/edits.ts';
+import { liveLeafVersionsOf } from '../core/entry.ts';
+import { loadAttachmentContent } from '../sync/contents.ts';
+import { checkDeviceDocumentId } from './input.ts';
+import type { DeviceComponents, OpenDeviceDatabase } from './open-database.ts';
+import { type IncomingDocumentWrite, writeDeviceDocuments } from './writes.ts';
 
 interface Move {
   readonly id: string;
-  readonly from: OpenDatabase<unknown>;
+  readonly from: OpenDeviceDatabase<unknown>;
   /** What `database` has given the program. */
   readonly target: unknown;
-  readonly opened: Shared['opened'];
+  readonly opened: DeviceComponents['opened'];
 }
 
-export async function move({ from, id, opened, target }: Move, call: Call): Promise<void> {
-  checkId(id);
-  callTakes(call);
+export async function moveDocumentToDatabase({ from, id, opened, target }: Move, call: Call): Promise<void> {
+  checkDeviceDocumentId(id);
+  checkCallOptions(call);
   const [to, calls] = [...opened].find(([, each]) => each === target) ?? [];
-  if (!to || !calls || to === from) throw refusal('The target must be another open database of this device.');
+  if (!to || !calls || to === from) throw invalidCallError('The target must be another open database of this device.');
   const [storeCopy, storeDeletion] = [to.writer(), from.writer()];
   const [source, replica] = [await from.loaded(), await to.loaded()];
   // The target may have this id at the nodes.
   await calls.synced(call);
   for (let copied: Revision | undefined; ; ) {
     await Promise.all([...from.flushes].map((flush) => flush()));
-    const [original, ...others] = sidesIn(source.pages.entry(id));
+    const [original, ...others] = liveLeafVersionsOf(source.pages.entry(id));
     if (!original) throw new RequestError(404, 'not_found', `There is no "${id}".`, 'did_not_happen');
     if (others.length > 0) throw conflict(`Resolve the conflict of "${id}" first.`);
-    const [present] = sidesIn(replica.pages.entry(id));
+    const [present] = liveLeafVersionsOf(replica.pages.entry(id));
     // An equal document is the copy of a move that broke off.
-    if (present && essenceOf(present) === essenceOf(original)) copied = present.rev;
+    if (present && contentFingerprint(present) === contentFingerprint(original)) copied = present.rev;
     else {
       const body = presentBody(original);
       await to.check(body);
-      const attachments: Incoming['attachments'][number][] = [];
+      const attachments: IncomingDocumentWrite['attachments'][number][] = [];
       for (const stub of original.attachments ?? []) {
-        const data = await contentOf(from.link, id, stub, call);
+        const data = await loadAttachmentContent(from.link, id, stub, call);
         attachments.push([stub.name, { content_type: stub.contentType, data }]);
       }
       const [written] = await storeCopy(() =>
-        writeAll(replica, [{ id, base: copied, body, deleted: false, attachments }]),
+        writeDeviceDocuments(replica, [{ id, base: copied, body, deleted: false, attachments }]),
       );
       if ('failure' in written!) throw conflict(`The target has another "${id}".`);
       copied = written!.rev as Revision;
@@ -64,17 +64,17 @@ export async function move({ from, id, opened, target }: Move, call: Call): Prom
     await Promise.all([...from.flushes].map((flush) => flush()));
     const deletion = { id, base: original.rev, body: '{}', deleted: true, attachments: [] };
     // It fails if the original has changed meanwhile, and the next round copies that change.
-    if ('rev' in (await storeDeletion(() => writeAll(source, [deletion])))[0]!) return;
+    if ('rev' in (await storeDeletion(() => writeDeviceDocuments(source, [deletion])))[0]!) return;
   }
 }
 
 /** The state of a shared text has all deleted words, which the readers of the target must not see. */
-function presentBody({ body }: Version): string {
-  const members = readStoredJson(body);
-  return typeof members.text === 'string' ? bodyOf({ ...members, yjs: undefined }) : body;
+function presentBody({ body }: SyncedRevision): string {
+  const fields = parseStoredJson(body);
+  return typeof fields.text === 'string' ? canonicalBodyOf({ ...fields, yjs: undefined }) : body;
 }
 
-function essenceOf(version: Version): string {
+function contentFingerprint(version: SyncedRevision): string {
   const files = version.attachments?.map(({ blob, name }) => `${blob} ${name}`) ?? [];
   return JSON.stringify([presentBody(version), files.sort()]);
 }

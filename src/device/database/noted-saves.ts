@@ -1,9 +1,9 @@
 /** Saves of drafts that could not wait for the replica, because the tab was closing or the device was full. Other tabs take them up. */
 
-import type { Save } from '../core/saves.ts';
-import type { Replica } from '../storage/replica.ts';
+import type { DraftSave } from '../core/saves.ts';
+import type { DeviceReplica } from '../storage/replica.ts';
 
-export function noteSaves({ options, space }: Replica, draft: string, saves: readonly Save[]): void {
+export function journalDraftSaves({ options, space }: DeviceReplica, draft: string, saves: readonly DraftSave[]): void {
   try {
     options.storage.notes.set(`saves ${space}${draft}`, saves.length > 0 ? JSON.stringify(saves) : undefined);
   } catch (error) {
@@ -12,7 +12,10 @@ export function noteSaves({ options, space }: Replica, draft: string, saves: rea
 }
 
 /** The saves of each draft, with a function that removes them from the notes unless they have changed. */
-export function* notedSaves({ options, space }: Replica): Iterable<readonly [Save[], () => void]> {
+export function* readJournaledDraftSaves({
+  options,
+  space,
+}: DeviceReplica): Iterable<readonly [DraftSave[], () => void]> {
   const { notes } = options.storage;
   for (const key of [...notes.keys()]) {
     const text = key.startsWith(`saves ${space}`) && notes.get(key);
@@ -20,8 +23,8 @@ export function* notedSaves({ options, space }: Replica): Iterable<readonly [Sav
   }
 }
 
-export async function takeUpNotedSaves(replica: Replica): Promise<void> {
-  for (const [saves, remove] of notedSaves(replica)) {
+export async function replayJournaledDraftSaves(replica: DeviceReplica): Promise<void> {
+  for (const [saves, remove] of readJournaledDraftSaves(replica)) {
     await replica.saveAll(saves);
     remove();
   }

@@ -1,85 +1,85 @@
 /** A database that a program has opened: the replica of the present user, its sync, and the documents as readers see them. */
 
-import { NoAnswerError, RequestError, refusal } from '../../client/client-errors.ts';
-import { databasePath } from '../../client/paths.ts';
+import { invalidCallError, NoAnswerError, RequestError } from '../../client/client-errors.ts';
+import { databaseUrlPath } from '../../client/paths.ts';
 import { checkBySchema } from '../../client/schema.ts';
 import type { Doc } from '../../client/shapes.ts';
-import { nobody, partsOf } from '../../client/shared-names.ts';
+import { anonymousCreatorHash, parseSharedDatabaseName } from '../../client/shared-names.ts';
 import { onAbort } from '../../client/waiting.ts';
-import type { Version } from '../../document/synced-document.ts';
-import { isUnsent, type RefusedVersion } from '../core/entry.ts';
-import { keyOf } from '../core/outbox.ts';
-import type { retried } from '../core/refusals.ts';
-import { onPage } from '../ports/browser.ts';
-import { Listeners } from '../ports/listeners.ts';
+import type { SyncedRevision } from '../../document/synced-document.ts';
+import { hasUnsentRevisions, type RefusedDocumentVersion } from '../core/entry.ts';
+import { unsentRevisionsKey } from '../core/outbox.ts';
+import type { retryRefusedVersion } from '../core/refusals.ts';
+import { onWindowEvents } from '../ports/browser.ts';
+import { ChangeEmitter } from '../ports/listeners.ts';
 import type { DatabaseOptions, DeviceDatabase, Refused, SyncStatus } from '../ports/shapes.ts';
 import { StorageFullError } from '../ports/storage.ts';
-import { clear, handOver } from '../storage/owners.ts';
-import { Replica, type ReplicaOptions } from '../storage/replica.ts';
-import type { Link, SyncOnDemand } from '../sync/link.ts';
-import type { Nodes } from '../sync/nodes.ts';
-import { keepInSync, nobodySignedIn, type Standing } from '../sync/syncing.ts';
-import type { Tabs } from '../sync/tabs.ts';
-import type { adoptAll } from './adopting.ts';
-import type { followChanges } from './changes.ts';
-import type { followConflicts } from './conflicts.ts';
-import { checkedBody } from './input.ts';
-import type { compileQuery } from './matching.ts';
-import { createIfNew, nameFor, takeOver } from './new-databases.ts';
-import { takeUpNotedSaves } from './noted-saves.ts';
-import type { Sharing } from './sharing.ts';
+import { clearDeviceReplica, transferAnonymousEdits } from '../storage/owners.ts';
+import { DeviceReplica, type DeviceReplicaOptions } from '../storage/replica.ts';
+import type { DeviceSyncLink, LazySyncCode } from '../sync/link.ts';
+import type { DeviceHttpClient } from '../sync/nodes.ts';
+import { notSignedInFailure, type SyncLoopStatus, startSyncLoop } from '../sync/syncing.ts';
+import type { BrowserTabCoordinator } from '../sync/tabs.ts';
+import type { importForeignRevisions } from './adopting.ts';
+import type { followDeviceChanges } from './changes.ts';
+import type { followDeviceConflicts } from './conflicts.ts';
+import { serializeCheckedBody } from './input.ts';
+import type { compileDeviceQuery } from './matching.ts';
+import { claimAnonymousDatabase, createDatabaseIfPending, databaseNameForUser } from './new-databases.ts';
+import { replayJournaledDraftSaves } from './noted-saves.ts';
+import type { DeviceDatabaseSharing } from './sharing.ts';
 
 /** The parts that all databases of a device share. */
-export interface Shared extends Omit<ReplicaOptions, 'database' | 'user'> {
-  readonly nodes: Nodes;
-  readonly tabs: Tabs;
+export interface DeviceComponents extends Omit<DeviceReplicaOptions, 'database' | 'user'> {
+  readonly nodes: DeviceHttpClient;
+  readonly tabs: BrowserTabCoordinator;
   /** The open databases of this tab, each with the object that the program has. */
-  readonly opened: Map<OpenDatabase<unknown>, DeviceDatabase<object>>;
-  readonly onDemand: () => Promise<OnDemand>;
-  readonly sharing: () => Promise<Sharing>;
+  readonly opened: Map<OpenDeviceDatabase<unknown>, DeviceDatabase<object>>;
+  readonly onDemand: () => Promise<LazyDeviceCode>;
+  readonly sharing: () => Promise<DeviceDatabaseSharing>;
 }
 
 /** See on-demand.ts. */
-export interface OnDemand extends SyncOnDemand {
-  readonly adoptAll: typeof adoptAll;
-  readonly followChanges: typeof followChanges;
-  readonly followConflicts: typeof followConflicts;
-  readonly compileQuery: typeof compileQuery;
-  readonly retried: typeof retried;
-  readonly Sharing: typeof Sharing;
+export interface LazyDeviceCode extends LazySyncCode {
+  readonly importForeignRevisions: typeof importForeignRevisions;
+  readonly followDeviceChanges: typeof followDeviceChanges;
+  readonly followDeviceConflicts: typeof followDeviceConflicts;
+  readonly compileDeviceQuery: typeof compileDeviceQuery;
+  readonly retryRefusedVersion: typeof retryRefusedVersion;
+  readonly DeviceDatabaseSharing: typeof DeviceDatabaseSharing;
 }
 
-export type Writer = <Result>(write: (replica: Replica) => Promise<Result>) => Promise<Result>;
+export type DeviceWriteRunner = <Result>(write: (replica: DeviceReplica) => Promise<Result>) => Promise<Result>;
 
-export function signedOut(outcome: RequestError['writeOutcome']): RequestError {
+export function signedOutError(outcome: RequestError['writeOutcome']): RequestError {
   return new RequestError(401, 'unauthorized', 'Signed out.', outcome);
 }
 
 /** Listeners hear the ids that have changed, which are none when only the status has. */
-export class OpenDatabase<Body> extends Listeners<readonly string[]> {
+export class OpenDeviceDatabase<Body> extends ChangeEmitter<readonly string[]> {
   /** Save the open drafts, and wait for the writes that are being stored. */
   readonly flushes = new Set<() => Promise<unknown>>();
-  readonly onDemand: Shared['onDemand'];
-  readonly sharing: Shared['sharing'];
+  readonly onDemand: DeviceComponents['onDemand'];
+  readonly sharing: DeviceComponents['sharing'];
   /** As the program gave it. */
   readonly givenName: string;
   /** At the nodes, for the present user. */
   name!: string;
-  link!: Link;
+  link!: DeviceSyncLink;
   isClosed = false;
-  readonly #shared: Shared;
+  readonly #components: DeviceComponents;
   readonly #options: DatabaseOptions<Body>;
-  readonly #refused = new WeakMap<RefusedVersion, Refused<Body>>();
-  #isLeft = false;
-  #standing!: Standing;
+  readonly #refused = new WeakMap<RefusedDocumentVersion, Refused<Body>>();
+  #isDisposed = false;
+  #loopStatus!: SyncLoopStatus;
   #loading: Promise<void> | undefined;
   #running: AbortController | undefined;
 
-  constructor(shared: Shared, name: string, options: DatabaseOptions<Body>) {
+  constructor(components: DeviceComponents, name: string, options: DatabaseOptions<Body>) {
     super();
-    this.#shared = shared;
-    this.onDemand = shared.onDemand;
-    this.sharing = shared.sharing;
+    this.#components = components;
+    this.onDemand = components.onDemand;
+    this.sharing = components.sharing;
     this.givenName = name;
     this.#options = options;
     this.start();
@@ -87,9 +87,9 @@ export class OpenDatabase<Body> extends Listeners<readonly string[]> {
 
   /** Begins again, for the present user. */
   start(): void {
-    const { nodes, onFault, tabs } = this.#shared;
-    this.name = nameFor(nodes.user, this.givenName);
-    const former: Replica | undefined = this.link?.replica;
+    const { nodes, onFault, tabs } = this.#components;
+    this.name = databaseNameForUser(nodes.user, this.givenName);
+    const former: DeviceReplica | undefined = this.link?.replica;
     const replica = former && former.options.user === nodes.user ? former : this.#replicaOf(nodes.user);
     this.#running?.abort();
     this.#running = new AbortController();
@@ -100,66 +100,67 @@ export class OpenDatabase<Body> extends Listeners<readonly string[]> {
       nodes,
       signal,
       onDemand: this.onDemand,
-      createIfNew: partsOf(this.name) && (() => createIfNew({ ...replica.options, nodes, signal })),
-      path: databasePath(this.name),
+      createIfNew:
+        parseSharedDatabaseName(this.name) && (() => createDatabaseIfPending({ ...replica.options, nodes, signal })),
+      path: databaseUrlPath(this.name),
     };
     const catchUp = () => replica.catchUp().catch(onFault);
     onAbort(
       signal,
-      replica.subscribe((ids) => this.tell(ids)),
+      replica.subscribe((ids) => this.notify(ids)),
     );
     onAbort(
       signal,
       tabs.subscribe(({ kind, space }) => kind === 'written' && space === replica.space && catchUp()),
     );
-    onPage(['pageshow', 'visibilitychange'], signal, () =>
+    onWindowEvents(['pageshow', 'visibilitychange'], signal, () =>
       catchUp()
-        .then(() => takeUpNotedSaves(replica))
+        .then(() => replayJournaledDraftSaves(replica))
         .catch(onFault),
     );
-    this.#standing = { state: 'connecting' };
+    this.#loopStatus = { state: 'connecting' };
     this.#loading = undefined;
     this.loaded().catch(onFault);
-    this.tell([...(former?.pages.entries.keys() ?? [])]);
+    this.notify([...(former?.pages.entries.keys() ?? [])]);
   }
 
   /** Ends the sync and the live queries. Reads and writes go on, as they do on a closed device. */
   close(): void {
     this.isClosed = true;
     this.#running?.abort();
-    this.tell([]);
+    this.notify([]);
   }
 
   /** Closes it and refuses further calls, because the device may open another object on the same replica. */
-  leave(): void {
-    this.#isLeft = true;
-    this.#standing = { state: 'offline', reason: 'closed' };
+  dispose(): void {
+    this.#isDisposed = true;
+    this.#loopStatus = { state: 'offline', reason: 'closed' };
     this.close();
   }
 
   /** @throws RequestError 400 `closed` */
-  checkNotLeft(): void {
-    if (this.#isLeft) throw refusal('The database is closed.', 'closed');
+  checkNotDisposed(): void {
+    if (this.#isDisposed) throw invalidCallError('The database is closed.', 'closed');
   }
 
   async forget(): Promise<void> {
-    this.checkNotLeft();
+    this.checkNotDisposed();
     const { replica } = this.link;
-    const { notes } = this.#shared.storage;
-    this.leave();
+    const { notes } = this.#components.storage;
+    this.dispose();
     // A later write would bring its document back. Loading writes too, when it takes up edits.
     await Promise.allSettled([this.#loading, ...[...this.flushes].map((flush) => flush())]);
-    await clear(replica, () => false);
+    await clearDeviceReplica(replica, () => false);
     for (const key of [...notes.keys()]) if (key.includes(replica.space)) notes.set(key, undefined);
   }
 
   /** The present replica, once it is in memory. After a failure the next call tries again. */
-  async loaded(): Promise<Replica> {
-    this.checkNotLeft();
+  async loaded(): Promise<DeviceReplica> {
+    this.checkNotDisposed();
     const { link } = this;
     this.#loading ??= this.#load(link).catch((error) => {
       this.#loading = undefined;
-      this.#show({ state: 'offline', reason: error.message });
+      this.#setLoopStatus({ state: 'offline', reason: error.message });
       throw error;
     });
     await this.#loading;
@@ -170,12 +171,12 @@ export class OpenDatabase<Body> extends Listeners<readonly string[]> {
    * Gives the function by which a call stores its write, for the person who is signed in now. Closing, forgetting and signing out
    * wait for a write that is being stored, and refuse one that is still with the program, as in its schema.
    */
-  writer(): Writer {
+  writer(): DeviceWriteRunner {
     const { user } = this.link.replica.options;
     return (write) => {
       const writing = this.loaded().then((replica) => {
         // Edits of nobody go to the person who signs in.
-        if (user !== undefined && user !== replica.options.user) throw signedOut('did_not_happen');
+        if (user !== undefined && user !== replica.options.user) throw signedOutError('did_not_happen');
         return write(replica);
       });
       const flush = () => Promise.allSettled([writing]);
@@ -190,7 +191,7 @@ export class OpenDatabase<Body> extends Listeners<readonly string[]> {
     return schema && checkBySchema(schema, JSON.parse(body));
   }
 
-  documentOf(id: string, { attachments, body, rev }: Version): Doc<Body> {
+  documentOf(id: string, { attachments, body, rev }: SyncedRevision): Doc<Body> {
     const document = { _id: id, _rev: rev, ...JSON.parse(body) };
     if (attachments?.length)
       document._attachments = Object.fromEntries(
@@ -202,18 +203,21 @@ export class OpenDatabase<Body> extends Listeners<readonly string[]> {
     return this.#options.upgrade?.(document) ?? document;
   }
 
-  shownWithDeletion(id: string, version: Version & { readonly deleted: boolean }): Refused<Body>['document'] {
+  documentOrTombstoneOf(
+    id: string,
+    version: SyncedRevision & { readonly deleted: boolean },
+  ): Refused<Body>['document'] {
     return { ...this.documentOf(id, version), ...(version.deleted && { _deleted: true }) };
   }
 
   /** The reason why the sync has not come to its end. */
-  obstacle(): Error {
+  blockerError(): Error {
     const {
       delayed: [edit],
       reason,
       state,
     } = this.status();
-    const { error, status } = this.#standing;
+    const { error, status } = this.#loopStatus;
     if (this.link.replica.lost) return this.link.replica.lost;
     if (status) return new RequestError(status, error!, reason!, 'unknown');
     if (state === 'full') return new StorageFullError();
@@ -228,27 +232,27 @@ export class OpenDatabase<Body> extends Listeners<readonly string[]> {
 
   status(): SyncStatus<Body> {
     const { replica } = this.link;
-    const { node, state } = this.#standing;
-    const answered = new Set(this.#standing.answered);
-    const open = replica.open();
-    const unsent = open.filter((entry) => isUnsent(entry) && !answered.has(keyOf(entry))).length;
-    const delayed = this.#standing.delayed?.filter(({ id }) => isUnsent(replica.pages.entry(id))) ?? [];
-    const reason = this.#standing.reason ?? delayed[0]?.reason;
+    const { node, state } = this.#loopStatus;
+    const answered = new Set(this.#loopStatus.answered);
+    const open = replica.pending();
+    const unsent = open.filter((entry) => hasUnsentRevisions(entry) && !answered.has(unsentRevisionsKey(entry))).length;
+    const delayed = this.#loopStatus.delayed?.filter(({ id }) => hasUnsentRevisions(replica.pages.entry(id))) ?? [];
+    const reason = this.#loopStatus.reason ?? delayed[0]?.reason;
     const { isFilled = false, position, refillsFrom } = replica.pages.facts;
     const differs = unsent > 0 || refillsFrom !== undefined || open.some(({ isStale }) => isStale);
     const isBusy = state === 'synced' ? differs || !isFilled : state === 'connecting' && position && !isFilled;
     const refused = open.flatMap(({ id, refused = [] }) =>
       refused.map((version) => {
         const { error, reason, rev } = version;
-        const shown = this.#refused.get(version) ?? {
+        const publicRefused = this.#refused.get(version) ?? {
           id,
           rev,
-          document: this.shownWithDeletion(id, version),
+          document: this.documentOrTombstoneOf(id, version),
           error,
           reason,
         };
-        this.#refused.set(version, shown);
-        return shown;
+        this.#refused.set(version, publicRefused);
+        return publicRefused;
       }),
     );
     return {
@@ -262,54 +266,56 @@ export class OpenDatabase<Body> extends Listeners<readonly string[]> {
     };
   }
 
-  async #load(link: Link): Promise<void> {
-    const { onFault, tabs } = this.#shared;
+  async #load(link: DeviceSyncLink): Promise<void> {
+    const { onFault, tabs } = this.#components;
     const { replica } = link;
     await replica.catchUp();
     // A full device must still show its documents.
-    await this.#takeUpEdits(replica).catch(onFault);
+    await this.#recoverEdits(replica).catch(onFault);
     if (link.signal.aborted) return;
     // The nodes get such a database only at a sign-in, and under another name.
-    if (partsOf(this.name)?.maker === nobody) return this.#show(nobodySignedIn);
-    const turns = tabs.takeTurns({
+    if (parseSharedDatabaseName(this.name)?.creator === anonymousCreatorHash)
+      return this.#setLoopStatus(notSignedInFailure);
+    const syncing = tabs.runInOneTab({
       space: replica.space,
       signal: link.signal,
       isAble: () => !replica.lost,
-      show: (standing) => this.#show(standing),
+      onStatus: (loopStatus) => this.#setLoopStatus(loopStatus),
       work(signal, show) {
         // A slow draft notes its saves. If every tab took them up, the storage would get slower still.
-        const takeUp = () => takeUpNotedSaves(replica).catch(onFault);
-        onPage(['storage'], signal, takeUp);
-        void takeUp();
-        keepInSync({ ...link, signal }, show);
+        const replay = () => replayJournaledDraftSaves(replica).catch(onFault);
+        onWindowEvents(['storage'], signal, replay);
+        void replay();
+        startSyncLoop({ ...link, signal }, show);
       },
     });
-    turns.catch(onFault);
+    syncing.catch(onFault);
   }
 
-  async #takeUpEdits(replica: Replica): Promise<void> {
-    await takeUpNotedSaves(replica);
+  async #recoverEdits(replica: DeviceReplica): Promise<void> {
+    await replayJournaledDraftSaves(replica);
     if (replica.options.user === undefined) return;
-    this.#shared.storage.notes.set(databaseNote + this.name, '');
+    this.#components.storage.notes.set(openedDatabaseKeyPrefix + this.name, '');
     const from = this.#replicaOf(undefined);
-    await takeUpNotedSaves(from);
-    await handOver({ from, to: replica });
-    await takeOver(replica);
+    await replayJournaledDraftSaves(from);
+    await transferAnonymousEdits({ from, to: replica });
+    await claimAnonymousDatabase(replica);
   }
 
-  #replicaOf(user: string | undefined): Replica {
+  #replicaOf(user: string | undefined): DeviceReplica {
     const { resolver, upgrade } = this.#options;
-    const shown = upgrade && ((id: string, version: Version) => checkedBody(this.documentOf(id, version)));
-    return new Replica({ ...this.#shared, user, database: this.name, resolver, shown });
+    const upgradedBodyOf =
+      upgrade && ((id: string, version: SyncedRevision) => serializeCheckedBody(this.documentOf(id, version)));
+    return new DeviceReplica({ ...this.#components, user, database: this.name, resolver, upgradedBodyOf });
   }
 
-  #show(standing: Standing): void {
+  #setLoopStatus(loopStatus: SyncLoopStatus): void {
     // A page without a service worker must have all calls when the network goes.
-    if (standing.node && !this.#standing.node) this.onDemand().catch(this.#shared.onFault);
-    this.#standing = standing;
-    this.tell([]);
+    if (loopStatus.node && !this.#loopStatus.node) this.onDemand().catch(this.#components.onFault);
+    this.#loopStatus = loopStatus;
+    this.notify([]);
   }
 }
 
 /** Begins the key of a note for each database that a person has opened, in whichever tab. */
-export const databaseNote = 'database ';
+export const openedDatabaseKeyPrefix = 'database ';

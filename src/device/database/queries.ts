@@ -1,21 +1,21 @@
 /** Lists and queries over the entries in memory. */
 
-import { callTakes, listOptions, takeOnly } from '../../client/options.ts';
+import { checkCallOptions, checkOptionNames, listOptionNames } from '../../client/options.ts';
 import type { Call, Doc, Found, ListOptions, Query } from '../../client/shapes.ts';
-import { pause } from '../../client/waiting.ts';
+import { abortableSleep } from '../../client/waiting.ts';
 import { compareCodeUnits } from '../../query/code-units.ts';
-import { sidesIn } from '../core/entry.ts';
-import type { CompiledQuery, Key } from './matching.ts';
-import type { OpenDatabase } from './open-database.ts';
-import { watch } from './watching.ts';
+import { liveLeafVersionsOf } from '../core/entry.ts';
+import type { CompiledDeviceQuery, QuerySortKey } from './matching.ts';
+import type { OpenDeviceDatabase } from './open-database.ts';
+import { watchChangedDocumentIds } from './watching.ts';
 
 interface Row<Body> {
-  readonly key: Key;
+  readonly key: QuerySortKey;
   readonly document: Doc<Body>;
 }
 
 /** A query for all documents needs none of the code that comes on demand. */
-const byId: CompiledQuery = {
+const byId: CompiledDeviceQuery = {
   compare: ([a], [b]) => compareCodeUnits(a as string, b as string),
   keyOf: ({ _id }) => [_id],
 };
@@ -24,11 +24,11 @@ const pageSize = 200;
 /** A long search lets the page draw after this time. */
 const sliceMs = 12;
 
-export async function* listDocuments<Body>(
-  database: OpenDatabase<Body>,
+export async function* listDeviceDocuments<Body>(
+  database: OpenDeviceDatabase<Body>,
   options: ListOptions,
 ): AsyncIterable<Doc<Body>> {
-  callTakes(options, listOptions);
+  checkCallOptions(options, listOptionNames);
   const { descending, endKey, inclusiveEnd = true, limit, skip, startKey } = options;
   const compare = (a: string, b: string) => (descending ? -1 : 1) * compareCodeUnits(a, b);
   const entries = [...(await database.loaded()).pages.entries.values()].filter(
@@ -46,7 +46,11 @@ export async function* listDocuments<Body>(
   }
 }
 
-export function findDocuments<Body>(database: OpenDatabase<Body>, query: Query<Body>, call: Call): Found<Body> {
+export function findDeviceDocuments<Body>(
+  database: OpenDeviceDatabase<Body>,
+  query: Query<Body>,
+  call: Call,
+): Found<Body> {
   async function first(limit: number | undefined): Promise<readonly Row<Body>[]> {
     for await (const rows of matchingRows(database, query, call)) return rows.slice(0, limit);
     throw call.signal?.reason ?? new Error('The device is closed.');
@@ -63,29 +67,29 @@ export function findDocuments<Body>(database: OpenDatabase<Body>, query: Query<B
   };
 }
 
-export async function* followQuery<Body>(
-  database: OpenDatabase<Body>,
+export async function* followDeviceQuery<Body>(
+  database: OpenDeviceDatabase<Body>,
   query: Query<Body>,
   call: Call,
 ): AsyncIterable<readonly Doc<Body>[]> {
-  let shown: readonly Doc<Body>[] | undefined;
+  let previous: readonly Doc<Body>[] | undefined;
   for await (const rows of matchingRows(database, query, call)) {
     const documents = rows.slice(0, query.limit).map(({ document }) => document);
-    if (shown?.length === documents.length && shown.every((each, at) => each === documents[at])) continue;
-    shown = documents;
+    if (previous?.length === documents.length && previous.every((each, at) => each === documents[at])) continue;
+    previous = documents;
     yield documents;
   }
 }
 
 /** All rows in their order, again after each change. Only changed documents are parsed and compared again. */
 async function* matchingRows<Body>(
-  database: OpenDatabase<Body>,
+  database: OpenDeviceDatabase<Body>,
   query: Query<Body>,
   call: Call,
 ): AsyncIterable<readonly Row<Body>[]> {
-  takeOnly(query, 'selector sort limit after');
+  checkOptionNames(query, 'selector sort limit after');
   const isPlain = query.selector === undefined && !query.sort && !query.after;
-  const { compare, keyOf } = isPlain ? byId : await (await database.onDemand()).compileQuery(query);
+  const { compare, keyOf } = isPlain ? byId : await (await database.onDemand()).compileDeviceQuery(query);
   const present = new Map<string, Row<Body>>();
   const outdated = new Set<Row<Body>>();
   const added: Row<Body>[] = [];
@@ -95,10 +99,10 @@ async function* matchingRows<Body>(
     if (added.length > 0) rows = withRows(rows, added.splice(0), (a, b) => compare(a.key, b.key));
     outdated.clear();
   };
-  for await (const [pages, ids] of watch(database, call)) {
+  for await (const [pages, ids] of watchChangedDocumentIds(database, call)) {
     let sliceEnd = performance.now() + sliceMs;
     for (const id of ids) {
-      const [winner] = sidesIn(pages.entry(id));
+      const [winner] = liveLeafVersionsOf(pages.entry(id));
       const former = present.get(id);
       if (former?.document._rev === winner?.rev) continue;
       if (former && present.delete(id)) outdated.add(former);
@@ -110,7 +114,7 @@ async function* matchingRows<Body>(
       }
       if (performance.now() < sliceEnd) continue;
       sortIn();
-      await pause(0);
+      await abortableSleep(0);
       sliceEnd = performance.now() + sliceMs;
     }
     sortIn();

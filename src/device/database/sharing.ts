@@ -1,35 +1,43 @@
 /** The calls of shared databases on a device, for whoever is signed in. ports/shapes.ts describes them. */
 
-import { callTakes } from '../../client/options.ts';
-import { databasePath } from '../../client/paths.ts';
+import { checkCallOptions } from '../../client/options.ts';
+import { databaseUrlPath } from '../../client/paths.ts';
 import type { Call } from '../../client/shapes.ts';
-import { nobody, partsOf } from '../../client/shared-names.ts';
-import { invite, join, people, setRight, signedIn, unless, withdraw } from '../../client/sharing.ts';
+import { anonymousCreatorHash, parseSharedDatabaseName } from '../../client/shared-names.ts';
+import {
+  fetchDatabaseMembers,
+  ignoreHttpStatus,
+  redeemInvitation,
+  requestInvitation,
+  requestInvitationRemoval,
+  requestRightChange,
+  requireSignedInUser,
+} from '../../client/sharing.ts';
 import type { SharedDatabase } from '../../client/sharing-shapes.ts';
 import { onAbort } from '../../client/waiting.ts';
-import { Listeners } from '../ports/listeners.ts';
+import { ChangeEmitter } from '../ports/listeners.ts';
 import type { DeviceDatabase, Watched } from '../ports/shapes.ts';
-import { move } from './moving.ts';
-import { createIfNew } from './new-databases.ts';
-import type { OpenDatabase, Shared } from './open-database.ts';
-import { FollowedList } from './shared-list.ts';
+import { moveDocumentToDatabase } from './moving.ts';
+import { createDatabaseIfPending } from './new-databases.ts';
+import type { DeviceComponents, OpenDeviceDatabase } from './open-database.ts';
+import { SharedDatabaseListSync } from './shared-list.ts';
 
-export type SharingCalls = Pick<
+export type DatabaseSharingCalls = Pick<
   DeviceDatabase<object>,
   'invite' | 'leave' | 'move' | 'people' | 'setRight' | 'withdraw'
 >;
 
 /** Listeners hear when the list may have changed, and when the device closes. */
-export class Sharing extends Listeners {
-  readonly #shared: Shared;
+export class DeviceDatabaseSharing extends ChangeEmitter {
+  readonly #components: DeviceComponents;
   readonly #open: AbortSignal;
-  #list!: FollowedList;
+  #list!: SharedDatabaseListSync;
   #following: AbortController | undefined;
 
   /** @param device tells of each sign-in and sign-out */
-  constructor(shared: Shared, device: Watched, open: AbortSignal) {
+  constructor(components: DeviceComponents, device: Watched, open: AbortSignal) {
     super();
-    this.#shared = shared;
+    this.#components = components;
     this.#open = open;
     device.subscribe(() => this.#begin());
     onAbort(open, () => this.#begin());
@@ -37,32 +45,32 @@ export class Sharing extends Listeners {
   }
 
   /** Hears of each write of this tab to the storage. */
-  hearOf(space: string): void {
-    this.#list.hearOf(space);
+  onWritten(space: string): void {
+    this.#list.onWritten(space);
   }
 
   /** Asks for the list, which creates a new database or confirms a denial. */
-  wish(): void {
-    this.#list.wish();
+  requestRefresh(): void {
+    this.#list.requestRefresh();
   }
 
   /** Asks for the list when a node denies the database, and after each edit in that state. */
-  watch(database: OpenDatabase<unknown>): void {
+  watch(database: OpenDeviceDatabase<unknown>): void {
     let seen: number | false = false;
-    const look = () => {
+    const check = () => {
       const { state, unsent } = database.status();
       const now = state === 'denied' && unsent;
-      if (now !== false && now !== seen) this.wish();
+      if (now !== false && now !== seen) this.requestRefresh();
       seen = now;
     };
-    database.subscribe(look);
-    look();
+    database.subscribe(check);
+    check();
   }
 
   async *shared(template: string | undefined, call: Call = {}): AsyncIterable<readonly SharedDatabase[]> {
-    callTakes(call);
+    checkCallOptions(call);
     const { signal } = call;
-    let shown: string | undefined;
+    let lastText: string | undefined;
     let wake = () => {};
     const stops = [this.subscribe(() => wake()), onAbort(signal, () => wake())];
     try {
@@ -73,8 +81,8 @@ export class Sharing extends Listeners {
         const list = this.#list;
         const databases = (await list.databases())?.filter((each) => (template ?? each.template) === each.template);
         const text = JSON.stringify(databases);
-        if (databases && list === this.#list && text !== shown) {
-          shown = text;
+        if (databases && list === this.#list && text !== lastText) {
+          lastText = text;
           yield databases;
         }
         await woken;
@@ -86,58 +94,59 @@ export class Sharing extends Listeners {
 
   async join(code: string, call: Call = {}): Promise<string> {
     const list = this.#signedIn();
-    const { name, right } = await join(list.ask, code, call);
-    await list.note(name, right);
+    const { name, right } = await redeemInvitation(list.request, code, call);
+    await list.recordRight(name, right);
     await list.restart(name);
     return name;
   }
 
   async deleteDatabase(name: string, call: Call = {}): Promise<void> {
-    callTakes(call);
+    checkCallOptions(call);
     const list = this.#list;
-    if (partsOf(name)?.maker !== nobody)
-      await this.#signedIn().ask('DELETE', databasePath(name), call).catch(unless(404));
-    await list.note(name, undefined);
-    await list.clearAway(name, 'nothing');
+    if (parseSharedDatabaseName(name)?.creator !== anonymousCreatorHash)
+      await this.#signedIn().request('DELETE', databaseUrlPath(name), call).catch(ignoreHttpStatus(404));
+    await list.recordRight(name, undefined);
+    await list.clearDatabase(name, 'nothing');
   }
 
   /** Leaves all shared databases. */
   async leaveAll(): Promise<void> {
     const list = this.#signedIn();
-    await list.ask('DELETE', '/_shared', {});
+    await list.request('DELETE', '/_shared', {});
     for (const { name } of (await list.databases()) ?? []) {
-      await list.note(name, undefined);
-      await list.clearAway(name, 'nothing');
+      await list.recordRight(name, undefined);
+      await list.clearDatabase(name, 'nothing');
     }
   }
 
-  callsOf(database: OpenDatabase<unknown>): SharingCalls {
+  callsOf(database: OpenDeviceDatabase<unknown>): DatabaseSharingCalls {
     const { name } = database;
     /** The list of the person, once the nodes have the database. */
     const ready = async (call: Call) => {
       const list = this.#signedIn();
       // Loading takes over a database from before the sign-in.
       await database.loaded();
-      await createIfNew({ ...this.#shared, user: list.user, database: name, signal: call.signal });
+      await createDatabaseIfPending({ ...this.#components, user: list.user, database: name, signal: call.signal });
       return list;
     };
-    const changeRight: SharingCalls['setRight'] = async (person, right, call = {}) => {
+    const changeRight: DatabaseSharingCalls['setRight'] = async (person, right, call = {}) => {
       const list = await ready(call);
-      await setRight(list.ask, name, { person, right }, call);
-      if (person === list.user) await list.refresh().catch(this.#shared.onFault);
+      await requestRightChange(list.request, name, { person, right }, call);
+      if (person === list.user) await list.refresh().catch(this.#components.onFault);
     };
     return {
-      invite: async (options = {}) => invite((await ready(options)).ask, name, options),
-      withdraw: async (id, call = {}) => withdraw((await ready(call)).ask, name, id, call),
-      people: async (call = {}) => people((await ready(call)).ask, name, call),
+      invite: async (options = {}) => requestInvitation((await ready(options)).request, name, options),
+      withdraw: async (id, call = {}) => requestInvitationRemoval((await ready(call)).request, name, id, call),
+      people: async (call = {}) => fetchDatabaseMembers((await ready(call)).request, name, call),
       setRight: changeRight,
-      leave: async (call) => changeRight(signedIn(this.#list.user), 'none', call),
-      move: (id, target, call = {}) => move({ id, from: database, target, opened: this.#shared.opened }, call),
+      leave: async (call) => changeRight(requireSignedInUser(this.#list.user), 'none', call),
+      move: (id, target, call = {}) =>
+        moveDocumentToDatabase({ id, from: database, target, opened: this.#components.opened }, call),
     };
   }
 
-  #signedIn(): FollowedList {
-    signedIn(this.#list.user);
+  #signedIn(): SharedDatabaseListSync {
+    requireSignedInUser(this.#list.user);
     return this.#list;
   }
 
@@ -145,8 +154,8 @@ export class Sharing extends Listeners {
     this.#following?.abort();
     this.#following = new AbortController();
     if (this.#open.aborted) this.#following.abort();
-    this.#list = new FollowedList(this.#shared, this.#following.signal);
-    this.#list.subscribe(() => this.tell());
-    this.tell();
+    this.#list = new SharedDatabaseListSync(this.#components, this.#following.signal);
+    this.#list.subscribe(() => this.notify());
+    this.notify();
   }
 }

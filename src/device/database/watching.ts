@@ -1,18 +1,18 @@
 /** Loops that go on when the replica changes. */
 
-import { callTakes } from '../../client/options.ts';
+import { checkCallOptions } from '../../client/options.ts';
 import type { Call } from '../../client/shapes.ts';
 import { onAbort } from '../../client/waiting.ts';
-import type { Pages } from '../core/pages.ts';
-import type { OpenDatabase } from './open-database.ts';
+import type { PagedReplicaState } from '../core/pages.ts';
+import type { OpenDeviceDatabase } from './open-database.ts';
 
 /** Gives all ids, and from then on those that have changed since the loop last asked. */
-export async function* watch<Body>(
-  database: OpenDatabase<Body>,
+export async function* watchChangedDocumentIds<Body>(
+  database: OpenDeviceDatabase<Body>,
   call: Call,
-): AsyncIterable<readonly [Pages, Iterable<string>]> {
-  callTakes(call);
-  database.checkNotLeft();
+): AsyncIterable<readonly [PagedReplicaState, Iterable<string>]> {
+  checkCallOptions(call);
+  database.checkNotDisposed();
   const { signal } = call;
   let changed: Set<string> | undefined;
   let wake = () => {};

@@ -1,17 +1,17 @@
 /** Turns the documents that a program writes into changes of the replica. */
 
 import { RequestError } from '../../client/client-errors.ts';
-import { attachmentPath } from '../../client/paths.ts';
-import { ascendingId } from '../../client/random-names.ts';
+import { attachmentUrlPath } from '../../client/paths.ts';
+import { generateAscendingId } from '../../client/random-names.ts';
 import type { New, Written } from '../../client/shapes.ts';
 import type { AttachmentStub } from '../../document/document.ts';
 import type { Revision } from '../../document/graph/revision.ts';
-import { edit, parentsFor } from '../core/edits.ts';
-import { type Entry, sidesIn, versionIn } from '../core/entry.ts';
-import type { Replica } from '../storage/replica.ts';
-import { checkedBody, checkId, conflict } from './input.ts';
+import { applyDeviceEdit, parentRevisionsForEdit } from '../core/edits.ts';
+import { type DeviceDocumentEntry, findDocumentVersion, liveLeafVersionsOf } from '../core/entry.ts';
+import type { DeviceReplica } from '../storage/replica.ts';
+import { checkDeviceDocumentId, serializeCheckedBody, updateConflictError } from './input.ts';
 
-export interface Incoming {
+export interface IncomingDocumentWrite {
   readonly id: string;
   readonly base: string | undefined;
   readonly body: string;
@@ -28,13 +28,13 @@ interface GivenAttachment<Data> {
 type Outcome = Written | { readonly id: string; readonly failure: RequestError };
 
 /** Copies the document, so that the program may change it at once. */
-export function incomingOf(document: New<object>): Incoming {
-  const body = checkedBody(document);
-  const { _attachments, _deleted, _id: id = ascendingId(), _rev: base } = document;
-  checkId(id);
+export function parseDocumentWrite(document: New<object>): IncomingDocumentWrite {
+  const body = serializeCheckedBody(document);
+  const { _attachments, _deleted, _id: id = generateAscendingId(), _rev: base } = document;
+  checkDeviceDocumentId(id);
   const attachments = Object.entries<GivenAttachment<Blob | string>>({ ...(_attachments as object) }).map(
     ([name, { data, ...given }]) => {
-      attachmentPath(id, name);
+      attachmentUrlPath(id, name);
       const content = typeof data === 'string' ? Uint8Array.from(atob(data), (byte) => byte.charCodeAt(0)) : data;
       return [name, { ...given, data: content && new Blob([content]) }] as const;
     },
@@ -46,22 +46,22 @@ export function incomingOf(document: New<object>): Incoming {
  * Each document succeeds or fails alone.
  * @param sides those of the conflict that the only document settles
  */
-export async function writeAll(
-  replica: Replica,
-  documents: readonly Incoming[],
+export async function writeDeviceDocuments(
+  replica: DeviceReplica,
+  documents: readonly IncomingDocumentWrite[],
   sides?: readonly string[],
 ): Promise<Outcome[]> {
   const added: AttachmentStub[][] = [];
-  for (const document of documents) added.push(await storeContents(replica, document));
+  for (const document of documents) added.push(await storeAttachmentContents(replica, document));
   let outcomes: Outcome[] = [];
-  await replica.change((pages, writing) => {
-    const changed = new Map<string, Entry>();
+  await replica.change((pages, context) => {
+    const changed = new Map<string, DeviceDocumentEntry>();
     outcomes = documents.map((document, at) => {
       const { base, deleted, id } = document;
       const before = changed.get(id) ?? pages.entry(id);
-      const parents = sides ? seenSides(before, sides) : parentsFor(before, base);
-      if (!parents || (deleted && !base)) return { id, failure: conflict() };
-      const inherited = parents.flatMap((parent) => versionIn(before, parent)?.attachments ?? []);
+      const parents = sides ? seenSides(before, sides) : parentRevisionsForEdit(before, base);
+      if (!parents || (deleted && !base)) return { id, failure: updateConflictError() };
+      const inherited = parents.flatMap((parent) => findDocumentVersion(before, parent)?.attachments ?? []);
       const attachments: AttachmentStub[] = [];
       for (const [name, { digest }] of document.attachments) {
         const named = [...added[at]!, ...inherited].filter((stub) => stub.name === name);
@@ -73,7 +73,7 @@ export async function writeAll(
           };
         attachments.push(stub);
       }
-      const { entry, rev } = edit(before, { ...document, parents, attachments }, writing);
+      const { entry, rev } = applyDeviceEdit(before, { ...document, parents, attachments }, context);
       changed.set(id, entry);
       return { id, rev };
     });
@@ -82,12 +82,15 @@ export async function writeAll(
   return outcomes;
 }
 
-function seenSides(entry: Entry, seen: readonly string[]): readonly Revision[] | undefined {
-  const sides = sidesIn(entry).map(({ rev }) => rev);
+function seenSides(entry: DeviceDocumentEntry, seen: readonly string[]): readonly Revision[] | undefined {
+  const sides = liveLeafVersionsOf(entry).map(({ rev }) => rev);
   return String(sides.toSorted()) === String(seen.toSorted()) ? sides : undefined;
 }
 
-export async function storeContents({ files }: Replica, { attachments }: Incoming): Promise<AttachmentStub[]> {
+export async function storeAttachmentContents(
+  { files }: DeviceReplica,
+  { attachments }: IncomingDocumentWrite,
+): Promise<AttachmentStub[]> {
   const stubs: AttachmentStub[] = [];
   for (const [name, { content_type, data }] of attachments)
     if (data) stubs.push(await files.add(name, data, content_type));

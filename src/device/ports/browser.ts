@@ -3,44 +3,44 @@
  * `locks` and `storage`.
  */
 
-interface Asked<Result> {
+interface IndexedDbRequest<Result> {
   readonly result: Result;
   readonly error: Error;
-  readonly transaction: Transaction | null;
+  readonly transaction: IndexedDbTransaction | null;
   onsuccess: () => void;
   onerror: () => void;
   onupgradeneeded: () => void;
 }
 
-export interface ObjectStore {
-  getAll<Value>(range: unknown, limit?: number): Asked<Value[]>;
+export interface IndexedDbObjectStore {
+  getAll<Value>(range: unknown, limit?: number): IndexedDbRequest<Value[]>;
   put(value: unknown, key: unknown): void;
   delete(key: unknown): void;
 }
 
-export interface Transaction {
-  readonly db: Connection;
+export interface IndexedDbTransaction {
+  readonly db: IndexedDbConnection;
   readonly error: Error | null;
-  objectStore(name: string): ObjectStore;
+  objectStore(name: string): IndexedDbObjectStore;
   abort(): void;
   oncomplete: () => void;
   onabort: () => void;
 }
 
-export interface Connection {
+export interface IndexedDbConnection {
   createObjectStore(name: string): void;
   transaction(
     store: string,
     mode: 'readonly' | 'readwrite',
     options: { readonly durability: 'strict' | 'relaxed' },
-  ): Transaction;
+  ): IndexedDbTransaction;
   close(): void;
   onclose: () => void;
   onversionchange: () => void;
 }
 
 interface Browser extends Partial<Pick<EventTarget, 'addEventListener'>> {
-  readonly indexedDB?: { open(name: string, version: number): Asked<Connection> };
+  readonly indexedDB?: { open(name: string, version: number): IndexedDbRequest<IndexedDbConnection> };
   readonly IDBKeyRange: { bound(lower: unknown, upper: unknown): unknown };
   readonly localStorage?: {
     getItem(key: string): string | null;
@@ -60,9 +60,9 @@ interface Browser extends Partial<Pick<EventTarget, 'addEventListener'>> {
   };
 }
 
-export const browser = globalThis as unknown as Browser;
+export const browserGlobals = globalThis as unknown as Browser;
 
 /** Listens to events of the page until the signal aborts. */
-export function onPage(events: readonly string[], signal: AbortSignal, listener: () => void): void {
-  for (const event of events) browser.addEventListener?.(event, listener, { signal });
+export function onWindowEvents(events: readonly string[], signal: AbortSignal, listener: () => void): void {
+  for (const event of events) browserGlobals.addEventListener?.(event, listener, { signal });
 }

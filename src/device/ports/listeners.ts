@@ -1,16 +1,16 @@
 /** Tells others of changes. */
-export class Listeners<News = void> {
-  readonly #all = new Set<(news: News) => void>();
+export class ChangeEmitter<Payload = void> {
+  readonly #all = new Set<(payload: Payload) => void>();
 
-  readonly subscribe = (listener: (news: News) => void): (() => void) => {
+  readonly subscribe = (listener: (payload: Payload) => void): (() => void) => {
     this.#all.add(listener);
     return () => void this.#all.delete(listener);
   };
 
-  protected tell(news: News): void {
+  protected notify(payload: Payload): void {
     for (const listener of [...this.#all]) {
       try {
-        listener(news);
+        listener(payload);
       } catch (error) {
         // A fault of the app's listener must not look like a failed write.
         void Promise.reject(error);

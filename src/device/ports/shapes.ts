@@ -13,7 +13,7 @@ import type {
 } from '../../client/client.ts';
 import type { LooseSelector } from '../../client/selectors.ts';
 import type { TokenSource } from '../../client/tokens.ts';
-import type { SharedCalls } from './shared-calls.ts';
+import type { ClientCallsOnDevice } from './shared-calls.ts';
 import type { DeviceStorage } from './storage.ts';
 
 /** The URLs of the nodes. A function is asked again whenever none of them answers. */
@@ -181,7 +181,7 @@ export interface Draft<Body> extends Watched {
   /** The reason why the last save failed. The draft keeps its changes and tries again. */
   readonly error: Error | undefined;
   /** Sets fields of `value` at once; undefined removes one. The first change of a missing document creates it. */
-  change(members: Partial<Body>): void;
+  change(fields: Partial<Body>): void;
   /** Saves now. */
   flush(): Promise<void>;
   /** Saves, and stops following the document. */
@@ -201,7 +201,7 @@ export interface ForeignRevision {
  * The client's database, on this device. `live` has no limit of 1,000 and keeps the objects of unchanged documents, `sort` needs no
  * index, and design documents are left out. Listeners hear when `sync` changes.
  */
-export interface DeviceDatabase<Body extends object> extends SharedCalls<Body>, Watched {
+export interface DeviceDatabase<Body extends object> extends ClientCallsOnDevice<Body>, Watched {
   /** How the sync of this database stands. */
   readonly sync: SyncStatus<Body>;
   /**
@@ -217,7 +217,7 @@ export interface DeviceDatabase<Body extends object> extends SharedCalls<Body>, 
    * or they stand in a conflict. Gives the resulting document, or this side of the conflict.
    * @example await events.save(shownInDialog, { title });
    */
-  save(seen: Doc<Body>, members: Partial<Body>): Promise<Doc<Body>>;
+  save(seen: Doc<Body>, fields: Partial<Body>): Promise<Doc<Body>>;
   /**
    * Opens a document for a person who types into it. Close the draft when the person leaves the document.
    * @example const draft = memos.draft(id); field.oninput = () => draft.change({ text: field.value });

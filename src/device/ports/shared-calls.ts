@@ -38,7 +38,7 @@ interface LocalWrite extends WriteOptions {
   readonly w?: number;
 }
 
-export interface SharedCalls<Body extends object> extends Pick<Database<Body>, keyof Database<Body>> {
+export interface ClientCallsOnDevice<Body extends object> extends Pick<Database<Body>, keyof Database<Body>> {
   get(id: Id, options?: LocalRead): Promise<Doc<Body> | undefined>;
   put(document: New<Body> & { readonly _id: Id }, options?: LocalWrite): Promise<Written>;
   add(document: Body, options?: LocalWrite): Promise<Written>;

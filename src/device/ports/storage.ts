@@ -1,14 +1,14 @@
 /** The port to the place where a device keeps its data. A space is one database of one person. */
 
-import { TercetError, type WriteOutcome } from '../../client/client-errors.ts';
-import type { Page } from '../core/pages.ts';
+import { type FailedWriteOutcome, TercetError } from '../../client/client-errors.ts';
+import type { DeviceStoragePage } from '../core/pages.ts';
 
-export interface PageWrite {
-  readonly added: readonly Page[];
+export interface StoragePageWrite {
+  readonly added: readonly DeviceStoragePage[];
   readonly removed: readonly number[];
 }
 
-export interface PageRange {
+export interface StoragePageRange {
   readonly space: string;
   readonly from: number;
   readonly limit: number;
@@ -16,7 +16,7 @@ export interface PageRange {
   readonly access: 'read' | 'relaxed' | 'durable';
 }
 
-export interface StoredFile {
+export interface StoredAttachmentFile {
   /** The SHA-256 of the content. */
   readonly hash: string;
   readonly content: Blob;
@@ -24,7 +24,7 @@ export interface StoredFile {
 }
 
 /** Small texts that are written at once, even while a tab closes. */
-export interface Notes {
+export interface SynchronousKeyValueStore {
   get(key: string): string | undefined;
   /** Undefined removes the note. */
   set(key: string, text: string | undefined): void;
@@ -34,12 +34,15 @@ export interface Notes {
 /** Writes reject with {@link StorageFullError} when there is no room. A step that cannot end rejects with {@link StorageLostError}. */
 export interface DeviceStorage {
   /** Reads pages in their order, and writes what `decide` makes of them. No other write comes between the two. */
-  pages(range: PageRange, decide: (pages: readonly Page[]) => PageWrite | undefined): Promise<void>;
+  pages(
+    range: StoragePageRange,
+    decide: (pages: readonly DeviceStoragePage[]) => StoragePageWrite | undefined,
+  ): Promise<void>;
   /** All files of the space, or the one with this hash. */
-  files(space: string, hash?: string): Promise<readonly StoredFile[]>;
+  files(space: string, hash?: string): Promise<readonly StoredAttachmentFile[]>;
   /** Without a file, it removes the one with this hash. */
-  setFile(space: string, hash: string, file?: StoredFile): Promise<void>;
-  readonly notes: Notes;
+  setFile(space: string, hash: string, file?: StoredAttachmentFile): Promise<void>;
+  readonly notes: SynchronousKeyValueStore;
 }
 
 /** The device has no room for a write. Edits that it has stored are still sent. */
@@ -52,9 +55,9 @@ export class StorageFullError extends TercetError {
 /** The browser has taken the storage away from this page, or the storage does not answer. The app should offer to reload the page. */
 export class StorageLostError extends TercetError {
   override readonly name = 'StorageLostError';
-  readonly writeOutcome: WriteOutcome;
+  readonly writeOutcome: FailedWriteOutcome;
 
-  constructor(why: string, writeOutcome: WriteOutcome = 'did_not_happen') {
+  constructor(why: string, writeOutcome: FailedWriteOutcome = 'did_not_happen') {
     super(`This page cannot use its storage (${why}). Reload the page.`);
     this.writeOutcome = writeOutcome;
   }

@@ -1,28 +1,28 @@
 /** Pages and files in IndexedDB, notes in `localStorage`. */
 
-import type { Page } from '../core/pages.ts';
-import { browser, type ObjectStore } from '../ports/browser.ts';
-import { type DeviceStorage, StorageFullError, StorageLostError, type StoredFile } from '../ports/storage.ts';
-import { transactions } from './transactions.ts';
+import type { DeviceStoragePage } from '../core/pages.ts';
+import { browserGlobals, type IndexedDbObjectStore } from '../ports/browser.ts';
+import { type DeviceStorage, StorageFullError, StorageLostError, type StoredAttachmentFile } from '../ports/storage.ts';
+import { createIndexedDbRunner } from './transactions.ts';
 
 /** An array is a higher key than every number and every text. */
 const afterAll: readonly never[] = [];
 
 /** A file in a storage that takes no Blobs, as in a private window of WebKit. */
-interface FileAsBytes extends Omit<StoredFile, 'content'> {
+interface FileAsBytes extends Omit<StoredAttachmentFile, 'content'> {
   readonly content: ArrayBuffer;
   readonly type: string;
 }
 
-export function browserStorage(name: string): DeviceStorage {
-  const { IDBKeyRange: ranges } = browser;
+export function createBrowserStorage(name: string): DeviceStorage {
+  const { IDBKeyRange: ranges } = browserGlobals;
   const localStorage = allowedStorage();
   const prefix = `${name}/`;
-  const run = transactions(name);
+  const run = createIndexedDbRunner(name);
 
   return {
     async pages({ access, from, limit, space }, decide) {
-      const write = (found: Page[], store: ObjectStore) => {
+      const write = (found: DeviceStoragePage[], store: IndexedDbObjectStore) => {
         const { added = [], removed = [] } = decide(found) ?? {};
         for (const number of removed) store.delete([space, number]);
         for (const page of added) store.put(page, [space, page.number]);
@@ -37,12 +37,12 @@ export function browserStorage(name: string): DeviceStorage {
     },
     async files(space, hash) {
       const range = ranges.bound([space, hash ?? ''], [space, hash ?? afterAll]);
-      const found = await run<StoredFile | FileAsBytes>({ store: 'files', access: 'read', range });
+      const found = await run<StoredAttachmentFile | FileAsBytes>({ store: 'files', access: 'read', range });
       return found.map((file) => ('type' in file ? { ...file, content: new Blob([file.content], file) } : file));
     },
     async setFile(space, hash, file) {
       const key = [space, hash];
-      const set = (value?: StoredFile | FileAsBytes) =>
+      const set = (value?: StoredAttachmentFile | FileAsBytes) =>
         run({
           store: 'files',
           access: 'durable',
@@ -71,7 +71,7 @@ export function browserStorage(name: string): DeviceStorage {
 
 function allowedStorage() {
   try {
-    if (browser.indexedDB && browser.localStorage) return browser.localStorage;
+    if (browserGlobals.indexedDB && browserGlobals.localStorage) return browserGlobals.localStorage;
   } catch {
     throw new StorageLostError('the browser blocks cookies and data of this site');
   }

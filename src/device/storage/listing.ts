@@ -4,9 +4,9 @@
  */
 
 import type { SharedDatabase } from '../../client/sharing-shapes.ts';
-import type { ReplicaOptions } from './replica.ts';
+import type { DeviceReplicaOptions } from './replica.ts';
 
-export interface Listing {
+export interface StoredSharedListing {
   /** Counts the changes. A list of a node is dropped if this has moved since the device asked for it. */
   readonly turn: number;
   /** `new`: the nodes have to create it. */
@@ -17,21 +17,21 @@ export interface Listing {
   readonly doubted?: readonly string[];
 }
 
-export type ListingPlace = Pick<ReplicaOptions, 'onWritten' | 'storage' | 'user'>;
+export type SharedListingOptions = Pick<DeviceReplicaOptions, 'onWritten' | 'storage' | 'user'>;
 
-export function listingSpace(user: string | undefined): string {
+export function sharedListingStorageKey(user: string | undefined): string {
   return JSON.stringify([user, '_shared']);
 }
 
 /** Gives the listing. `decide` gives the rights that change, and no other tab writes in between. */
-export async function listingOf(
-  { onWritten, storage, user }: ListingPlace,
-  decide?: (listing: Listing) => Listing['rights'] | false,
-  more?: Pick<Listing, 'doubted' | 'mark'>,
-): Promise<Listing> {
-  const space = listingSpace(user);
-  let listing!: Listing;
-  let changed: Listing['rights'] | false | undefined;
+export async function readOrUpdateSharedListing(
+  { onWritten, storage, user }: SharedListingOptions,
+  decide?: (listing: StoredSharedListing) => StoredSharedListing['rights'] | false,
+  more?: Pick<StoredSharedListing, 'doubted' | 'mark'>,
+): Promise<StoredSharedListing> {
+  const space = sharedListingStorageKey(user);
+  let listing!: StoredSharedListing;
+  let changed: StoredSharedListing['rights'] | false | undefined;
   await storage.pages({ space, from: 0, limit: 1, access: decide ? 'durable' : 'read' }, ([page]) => {
     listing = page ? JSON.parse(page.text) : { turn: 0, rights: {} };
     changed = decide?.(listing);
@@ -47,6 +47,6 @@ export async function listingOf(
 }
 
 /** A program may call `newDatabase` with the same id at each start. That must not undo a deletion of which the device has not heard yet. */
-export function listAsNew(place: ListingPlace, name: string): Promise<Listing> {
-  return listingOf(place, ({ rights }) => (rights[name] ?? 'none') === 'none' && { [name]: 'new' });
+export function listDatabaseAsPending(options: SharedListingOptions, name: string): Promise<StoredSharedListing> {
+  return readOrUpdateSharedListing(options, ({ rights }) => (rights[name] ?? 'none') === 'none' && { [name]: 'new' });
 }

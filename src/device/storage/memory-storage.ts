@@ -1,13 +1,13 @@
-import type { Page } from '../core/pages.ts';
-import type { DeviceStorage, StoredFile } from '../ports/storage.ts';
+import type { DeviceStoragePage } from '../core/pages.ts';
+import type { DeviceStorage, StoredAttachmentFile } from '../ports/storage.ts';
 
 /**
  * A storage that lasts as long as the program, for tests and for programs outside a browser.
  * @example const tercet = openDevice(urls, { storage: memoryStorage() });
  */
 export function memoryStorage(): DeviceStorage {
-  const pages = new Map<string, readonly Page[]>();
-  const files = new Map<string, readonly StoredFile[]>();
+  const pages = new Map<string, readonly DeviceStoragePage[]>();
+  const files = new Map<string, readonly StoredAttachmentFile[]>();
   const notes = new Map<string, string>();
   return {
     async pages({ from, limit, space }, decide) {

@@ -4,75 +4,86 @@
  */
 
 import { randomHex } from '../../client/random-names.ts';
-import { digest128 } from '../../client/sha256.ts';
-import type { TextRule } from '../../document/text/text-rule.ts';
-import { adopt } from '../core/arrivals.ts';
-import { type Entry, isIrreplaceable, type Writing } from '../core/entry.ts';
-import type { Merger } from '../core/merger.ts';
-import { type Change, type Facts, type Page, Pages, type Rewrite } from '../core/pages.ts';
-import { type Save, save } from '../core/saves.ts';
-import { Listeners } from '../ports/listeners.ts';
-import { type DeviceStorage, type PageRange, StorageFullError, type StorageLostError } from '../ports/storage.ts';
-import { Files } from './files.ts';
+import { portableDigest128 } from '../../client/sha256.ts';
+import type { TextMergeRule } from '../../document/text/text-rule.ts';
+import { importDocumentEntry } from '../core/arrivals.ts';
+import { type DeviceDocumentEntry, type DeviceWriteContext, hasOnlyCopyOfEdit } from '../core/entry.ts';
+import type { FieldMerger } from '../core/merger.ts';
+import {
+  type DeviceReplicaChange,
+  type DeviceStoragePage,
+  type DeviceSyncMetadata,
+  PagedReplicaState,
+  type StoragePageRewrite,
+} from '../core/pages.ts';
+import { applyDraftSave, type DraftSave } from '../core/saves.ts';
+import { ChangeEmitter } from '../ports/listeners.ts';
+import {
+  type DeviceStorage,
+  StorageFullError,
+  type StorageLostError,
+  type StoragePageRange,
+} from '../ports/storage.ts';
+import { DeviceAttachmentStore } from './files.ts';
 
-export interface ReplicaOptions {
+export interface DeviceReplicaOptions {
   readonly storage: DeviceStorage;
   readonly user: string | undefined;
   readonly database: string;
-  readonly resolver?: Facts['rule'];
-  readonly shown?: Writing['shown'];
+  readonly resolver?: DeviceSyncMetadata['rule'];
+  readonly upgradedBodyOf?: DeviceWriteContext['upgradedBodyOf'];
   readonly author?: () => string | undefined;
   readonly onFault: (error: unknown) => void;
   /** Tells the other tabs. */
   readonly onWritten: (space: string) => void;
 }
 
-type Decide = (pages: Pages, writing: Writing) => Change | undefined;
+type Decide = (pages: PagedReplicaState, context: DeviceWriteContext) => DeviceReplicaChange | undefined;
 
 /** So many pages are parsed in a few milliseconds. */
 const limit = 8;
 
 /** Listeners hear the ids that have changed. */
-export class Replica extends Listeners<readonly string[]> {
-  readonly options: ReplicaOptions;
+export class DeviceReplica extends ChangeEmitter<readonly string[]> {
+  readonly options: DeviceReplicaOptions;
   readonly space: string;
-  readonly files: Files;
-  pages = new Pages();
+  readonly files: DeviceAttachmentStore;
+  pages = new PagedReplicaState();
   /** Whether the last write found no room. */
   isFull = false;
   /** The failure of the last step, if that found the storage lost. */
   lost: StorageLostError | undefined;
-  #turn: Promise<unknown> = Promise.resolve();
+  #lastChange: Promise<unknown> = Promise.resolve();
   #nextCatchUp: Promise<void> | undefined;
-  #merger: Merger | undefined;
+  #merger: FieldMerger | undefined;
   #hasSaves = false;
-  #textRule: TextRule | undefined;
+  #textRule: TextMergeRule | undefined;
   #changed: string[] = [];
   /** Edits that only the memory has, because the browser has deleted the storage. */
-  #rescued: readonly Entry[] = [];
+  #rescued: readonly DeviceDocumentEntry[] = [];
 
-  constructor(options: ReplicaOptions) {
+  constructor(options: DeviceReplicaOptions) {
     super();
     this.options = options;
     this.space = JSON.stringify([options.user, options.database]);
-    this.files = new Files(
+    this.files = new DeviceAttachmentStore(
       options.storage,
       this.space,
-      () => this.open(),
+      () => this.pending(),
       (error) => {
         this.lost = error;
-        this.tell([]);
+        this.notify([]);
       },
     );
   }
 
-  open(): Entry[] {
-    return [...this.pages.open.values()];
+  pending(): DeviceDocumentEntry[] {
+    return [...this.pages.pending.values()];
   }
 
   /** Reads what other tabs have written. Calls that wait for their turn share one read. */
   catchUp(): Promise<void> {
-    this.#nextCatchUp ??= this.#turn.then(() => {
+    this.#nextCatchUp ??= this.#lastChange.then(() => {
       this.#nextCatchUp = undefined;
       return this.change(() => undefined, 'read');
     });
@@ -80,47 +91,47 @@ export class Replica extends Listeners<readonly string[]> {
   }
 
   /** `decide` may run more than once. Its last run counts. */
-  change(decide: Decide, access: PageRange['access'] = 'durable'): Promise<void> {
-    const changing = this.#turn.then(async () => {
+  change(decide: Decide, access: StoragePageRange['access'] = 'durable'): Promise<void> {
+    const changing = this.#lastChange.then(async () => {
       try {
-        await this.files.withRoom(() => this.#change(decide, access));
+        await this.files.evictIfFull(() => this.#change(decide, access));
         this.lost = undefined;
       } catch (error) {
         this.isFull ||= error instanceof StorageFullError;
         throw error;
       } finally {
-        this.tell(this.#changed.splice(0));
+        this.notify(this.#changed.splice(0));
       }
     });
-    this.#turn = Promise.allSettled([changing]).then(() => undefined);
+    this.#lastChange = Promise.allSettled([changing]).then(() => undefined);
     return changing;
   }
 
   /** Changes one entry, and gives the result of `decide`. */
-  async changeEntry<Result extends { readonly entry: Entry }>(
+  async changeEntry<Result extends { readonly entry: DeviceDocumentEntry }>(
     id: string,
-    decide: (entry: Entry, writing: Writing) => Result,
+    decide: (entry: DeviceDocumentEntry, context: DeviceWriteContext) => Result,
   ): Promise<Result> {
     let result!: Result;
-    await this.change((pages, writing) => {
-      result = decide(pages.entry(id), writing);
+    await this.change((pages, context) => {
+      result = decide(pages.entry(id), context);
       return { entries: [result.entry] };
     });
     return result;
   }
 
   /** A save merges members also where the database has no rule. */
-  save(saving: Save): Promise<ReturnType<typeof save>> {
+  save(saving: DraftSave): Promise<ReturnType<typeof applyDraftSave>> {
     this.#hasSaves = true;
-    return this.changeEntry(saving.id, (entry, writing) => save(entry, saving, writing));
+    return this.changeEntry(saving.id, (entry, context) => applyDraftSave(entry, saving, context));
   }
 
   /** Stores the saves of one draft in one step, and writes nothing if the replica has them all. */
-  saveAll(saves: readonly Save[]): Promise<void> {
+  saveAll(saves: readonly DraftSave[]): Promise<void> {
     this.#hasSaves = true;
     return this.change((pages) => {
       const before = pages.entry(saves[0]!.id);
-      const after = saves.reduce((entry, saving) => save(entry, saving, this.writing()).entry, before);
+      const after = saves.reduce((entry, saving) => applyDraftSave(entry, saving, this.writeContext()).entry, before);
       return after === before ? undefined : { entries: [after] };
     });
   }
@@ -129,22 +140,22 @@ export class Replica extends Listeners<readonly string[]> {
   async loadRule(ofDatabase = this.pages.facts.rule): Promise<void> {
     const { onFault, resolver = ofDatabase } = this.options;
     if (!this.#textRule && resolver === 'text')
-      await import('../core/text-merger.ts').then(({ textMergerOf }) => {
-        [this.#merger, this.#textRule] = textMergerOf(randomHex(16));
+      await import('../core/text-merger.ts').then(({ createTextMerger }) => {
+        [this.#merger, this.#textRule] = createTextMerger(randomHex(16));
       }, onFault);
     if (!this.#merger && (resolver || this.#hasSaves))
-      await import('../core/merger.ts').then(({ mergerOf }) => {
-        this.#merger ??= mergerOf(randomHex(16));
+      await import('../core/merger.ts').then(({ createFieldMerger }) => {
+        this.#merger ??= createFieldMerger(randomHex(16));
       }, onFault);
   }
 
-  writing(ofDatabase = this.pages.facts.rule): Writing {
-    const { author, resolver = ofDatabase, shown, user } = this.options;
+  writeContext(ofDatabase = this.pages.facts.rule): DeviceWriteContext {
+    const { author, resolver = ofDatabase, upgradedBodyOf, user } = this.options;
     const rule = resolver === 'text' ? this.#textRule : resolver;
     return {
-      digest: digest128,
+      digest: portableDigest128,
       rule,
-      shown,
+      upgradedBodyOf,
       user: user ?? (author?.() || undefined),
       ms: Date.now(),
       writer: randomHex(8),
@@ -153,10 +164,10 @@ export class Replica extends Listeners<readonly string[]> {
     };
   }
 
-  async #change(decide: Decide, access: PageRange['access']): Promise<void> {
+  async #change(decide: Decide, access: StoragePageRange['access']): Promise<void> {
     if (access !== 'read') await this.loadRule();
     const rescue: Decide = (pages) => ({
-      entries: this.#rescued.map((entry) => adopt(pages.entry(entry.id), entry)),
+      entries: this.#rescued.map((entry) => importDocumentEntry(pages.entry(entry.id), entry)),
     });
     do {
       while (this.#rescued.length > 0) if (await this.#attempt(rescue, 'durable')) this.#rescued = [];
@@ -164,20 +175,20 @@ export class Replica extends Listeners<readonly string[]> {
   }
 
   /** False when there are more pages to read first. */
-  async #attempt(decide: Decide, access: PageRange['access']): Promise<boolean> {
+  async #attempt(decide: Decide, access: StoragePageRange['access']): Promise<boolean> {
     const { space } = this;
     let isCurrent = false;
-    let rewrite: Rewrite | undefined;
+    let rewrite: StoragePageRewrite | undefined;
     await this.options.storage.pages({ space, from: this.pages.last?.number ?? 0, limit, access }, (found) => {
       isCurrent = this.#read(found);
-      const change = isCurrent ? decide(this.pages, this.writing()) : undefined;
+      const change = isCurrent ? decide(this.pages, this.writeContext()) : undefined;
       rewrite = change && this.pages.plan(change, randomHex(8));
       return rewrite && { added: rewrite.added.map(([page]) => page), removed: rewrite.removed };
     });
     if (rewrite === undefined) return isCurrent;
     for (const [page, entries] of rewrite.added) {
       if (page.epoch !== this.pages.last?.epoch) this.#forget();
-      this.#changed.push(...this.pages.take(page, entries));
+      this.#changed.push(...this.pages.apply(page, entries));
     }
     this.isFull = false;
     this.options.onWritten(space);
@@ -185,19 +196,19 @@ export class Replica extends Listeners<readonly string[]> {
   }
 
   /** The last page is only ever replaced by a later one, so the storage was lost if it has none of them. */
-  #read(found: readonly Page[]): boolean {
+  #read(found: readonly DeviceStoragePage[]): boolean {
     const { last } = this.pages;
     if (last && found[0]?.epoch !== last.epoch) {
-      if (found.length === 0) this.#rescued = this.open().filter(isIrreplaceable);
+      if (found.length === 0) this.#rescued = this.pending().filter(hasOnlyCopyOfEdit);
       this.#forget();
       return false;
     }
-    for (const page of found) if (page.number > (last?.number ?? 0)) this.#changed.push(...this.pages.take(page));
+    for (const page of found) if (page.number > (last?.number ?? 0)) this.#changed.push(...this.pages.apply(page));
     return found.length < limit;
   }
 
   #forget(): void {
     this.#changed = [...this.#changed, ...this.pages.entries.keys()];
-    this.pages = new Pages();
+    this.pages = new PagedReplicaState();
   }
 }

@@ -9,16 +9,21 @@
  * 4. Every step ends.
  */
 
-import { pause } from '../../client/waiting.ts';
-import { browser, type Connection, type ObjectStore, type Transaction } from '../ports/browser.ts';
-import { type PageRange, StorageFullError, StorageLostError } from '../ports/storage.ts';
+import { abortableSleep } from '../../client/waiting.ts';
+import {
+  browserGlobals,
+  type IndexedDbConnection,
+  type IndexedDbObjectStore,
+  type IndexedDbTransaction,
+} from '../ports/browser.ts';
+import { StorageFullError, StorageLostError, type StoragePageRange } from '../ports/storage.ts';
 
-export interface Step<Value> {
+export interface IndexedDbOperation<Value> {
   readonly store: 'pages' | 'files';
-  readonly access: PageRange['access'];
+  readonly access: StoragePageRange['access'];
   readonly range: unknown;
   readonly limit?: number;
-  readonly write?: (found: Value[], store: ObjectStore) => void;
+  readonly write?: (found: Value[], store: IndexedDbObjectStore) => void;
 }
 
 const format = 1;
@@ -30,7 +35,7 @@ const writingTicksMax = 60;
 const interruptionsMax = 3;
 
 /** Each with the function that hears why it has failed. */
-const running = new Map<Transaction, (error: Error | null) => void>();
+const running = new Map<IndexedDbTransaction, (error: Error | null) => void>();
 let frozen: Promise<void> | undefined;
 
 function onPageHide({ persisted }: Event & { persisted?: boolean }): void {
@@ -40,23 +45,23 @@ function onPageHide({ persisted }: Event & { persisted?: boolean }): void {
       frozen = undefined;
       resolve();
     };
-    browser.addEventListener!('pageshow', thaw, { once: true });
+    browserGlobals.addEventListener!('pageshow', thaw, { once: true });
   });
   for (const [transaction] of running) abort(transaction);
 }
 
 /** Gives a function that runs steps in the database of this name. */
-export function transactions(name: string) {
-  let opening: Promise<Connection> | undefined;
-  browser.addEventListener?.('pagehide', onPageHide);
+export function createIndexedDbRunner(name: string) {
+  let opening: Promise<IndexedDbConnection> | undefined;
+  browserGlobals.addEventListener?.('pagehide', onPageHide);
 
   /** Browsers cut the connection of a page in the background, and when they clear its data. So a failed step gets a new one. */
-  return async function run<Value>(step: Step<Value>, failures = 0): Promise<Value[]> {
+  return async function run<Value>(operation: IndexedDbOperation<Value>, failures = 0): Promise<Value[]> {
     while (frozen) await frozen;
     opening ??= open(name);
     const used = opening;
     try {
-      return (await transact(used, step)) ?? (await run(step, failures));
+      return (await transact(used, operation)) ?? (await run(operation, failures));
     } catch (cause) {
       if (!(cause instanceof DOMException)) throw cause;
       if (cause.name === 'QuotaExceededError') throw new StorageFullError();
@@ -66,17 +71,17 @@ export function transactions(name: string) {
         throw new StorageLostError(
           cause.name === 'VersionError' ? 'a newer version of this app is open' : cause.message,
         );
-      if (failures > 0) await pause(failures * 100);
-      return run(step, failures + 1);
+      if (failures > 0) await abortableSleep(failures * 100);
+      return run(operation, failures + 1);
     }
   };
 }
 
-function open(name: string): Promise<Connection> {
+function open(name: string): Promise<IndexedDbConnection> {
   return new Promise((resolve, reject) => {
-    const request = browser.indexedDB!.open(name, format);
+    const request = browserGlobals.indexedDB!.open(name, format);
     // The creation of the stores is a transaction too (invariant 3). Its steps are repeated.
-    browser.addEventListener?.('pagehide', () => request.transaction && abort(request.transaction));
+    browserGlobals.addEventListener?.('pagehide', () => request.transaction && abort(request.transaction));
     request.onupgradeneeded = () => {
       for (const store of ['pages', 'files']) request.result.createObjectStore(store);
     };
@@ -96,10 +101,10 @@ function open(name: string): Promise<Connection> {
 
 /** Gives undefined when the page was frozen before the step could store anything. */
 function transact<Value>(
-  opening: Promise<Connection>,
-  { access, limit, range, store, write }: Step<Value>,
+  opening: Promise<IndexedDbConnection>,
+  { access, limit, range, store, write }: IndexedDbOperation<Value>,
 ): Promise<Value[] | undefined> {
-  let transaction: Transaction | undefined;
+  let transaction: IndexedDbTransaction | undefined;
   let timer: ReturnType<typeof setInterval>;
   let ticksLeft = waitingTicksMax;
   let hasWritten = false;
@@ -112,7 +117,7 @@ function transact<Value>(
       else reject(error ?? new DOMException('it aborts without a reason'));
     };
     timer = setInterval(() => --ticksLeft > 0 || lose('it does not answer, or another tab holds it'), tickMs);
-    const begin = (connection: Connection) => {
+    const begin = (connection: IndexedDbConnection) => {
       if (frozen || ticksLeft <= 0) return resolve(undefined);
       const durability = access === 'durable' ? 'strict' : 'relaxed';
       transaction = connection.transaction(store, access === 'read' ? 'readonly' : 'readwrite', {
@@ -146,7 +151,7 @@ function transact<Value>(
     });
 }
 
-function abort(transaction: Transaction): void {
+function abort(transaction: IndexedDbTransaction): void {
   try {
     transaction.abort();
     running.delete(transaction);

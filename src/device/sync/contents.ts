@@ -1,17 +1,17 @@
 /** Fetches the contents of attachments. */
 
-import { RequestError, unlessMissing } from '../../client/client-errors.ts';
-import { attachmentPath } from '../../client/paths.ts';
+import { RequestError, undefinedIfNotFound } from '../../client/client-errors.ts';
+import { attachmentUrlPath } from '../../client/paths.ts';
 import type { Transfer } from '../../client/shapes.ts';
-import { download } from '../../client/transfers.ts';
+import { readAttachmentDownload } from '../../client/transfers.ts';
 import type { AttachmentStub } from '../../document/document.ts';
-import { sidesIn } from '../core/entry.ts';
-import { cachedBytesMax, hashOf } from '../storage/files.ts';
-import type { Link } from './link.ts';
+import { liveLeafVersionsOf } from '../core/entry.ts';
+import { attachmentCacheBytesMax, sha256OfBlob } from '../storage/files.ts';
+import type { DeviceSyncLink } from './link.ts';
 
 /** The content from the device, or else from a node. @throws RequestError 404 when the node lacks it */
-export async function contentOf(
-  link: Link,
+export async function loadAttachmentContent(
+  link: DeviceSyncLink,
   id: string,
   { blob, name }: AttachmentStub,
   transfer: Transfer = {},
@@ -25,15 +25,15 @@ export async function contentOf(
   const holders = replica.pages
     .entry(id)
     .versions.filter(({ attachments }) => attachments?.some((stub) => stub.blob === blob));
-  const asking = { signal: transfer.signal ?? link.signal, silenceMs: transfer.deadlineMs };
+  const request = { signal: transfer.signal ?? link.signal, silenceMs: transfer.deadlineMs };
   // The node may lack these revisions or have compacted them. Its winner then often has the same content.
   for (const query of [...holders.map(({ rev }) => `?rev=${rev}`), '']) {
-    const content = await unlessMissing(
-      nodes.ask(`${path}/${attachmentPath(id, name)}${query}`, asking, (chunks, response) =>
-        download(chunks, response, transfer),
+    const content = await undefinedIfNotFound(
+      nodes.send(`${path}/${attachmentUrlPath(id, name)}${query}`, request, (chunks, response) =>
+        readAttachmentDownload(chunks, response, transfer),
       ),
     );
-    if (!content || (await hashOf(content)) !== blob) continue;
+    if (!content || (await sha256OfBlob(content)) !== blob) continue;
     if (!link.signal.aborted) await replica.files.keep(blob, content).catch(replica.options.onFault);
     return content;
   }
@@ -41,15 +41,15 @@ export async function contentOf(
 }
 
 /** A function that fetches the attachments of all documents that have changed since its last call, as far as they fit. */
-export function contentFetcher(link: Link): () => Promise<void> {
+export function createAttachmentPrefetcher(link: DeviceSyncLink): () => Promise<void> {
   const seen = new Set<string>();
   let [bytes, through] = [0, 0];
   return async () => {
     const { entries, facts } = link.replica.pages;
     for (const entry of facts.sequence === through ? [] : entries.values())
-      for (const stub of sidesIn(entry)[0]?.attachments ?? []) {
-        if (seen.has(stub.blob) || bytes + stub.length > cachedBytesMax) continue;
-        await unlessMissing(contentOf(link, entry.id, stub));
+      for (const stub of liveLeafVersionsOf(entry)[0]?.attachments ?? []) {
+        if (seen.has(stub.blob) || bytes + stub.length > attachmentCacheBytesMax) continue;
+        await undefinedIfNotFound(loadAttachmentContent(link, entry.id, stub));
         seen.add(stub.blob);
         bytes += stub.length;
       }

@@ -1,20 +1,20 @@
 import type { DatabaseOptions } from '../ports/shapes.ts';
-import type { Replica } from '../storage/replica.ts';
-import type { withoutLostContents } from './lost-contents.ts';
-import type { Nodes } from './nodes.ts';
+import type { DeviceReplica } from '../storage/replica.ts';
+import type { recoverFromLostAttachments } from './lost-contents.ts';
+import type { DeviceHttpClient } from './nodes.ts';
 
 /** A replica and the way to its database on the nodes. */
-export interface Link extends Pick<DatabaseOptions<unknown>, 'attachments' | 'create' | 'selector'> {
-  readonly replica: Replica;
-  readonly nodes: Nodes;
+export interface DeviceSyncLink extends Pick<DatabaseOptions<unknown>, 'attachments' | 'create' | 'selector'> {
+  readonly replica: DeviceReplica;
+  readonly nodes: DeviceHttpClient;
   /** The database's part of a URL. */
   readonly path: string;
   readonly signal: AbortSignal;
   /** Only of a shared database. Gives whether it has created it. */
   readonly createIfNew: (() => Promise<boolean>) | undefined;
-  readonly onDemand: () => Promise<SyncOnDemand>;
+  readonly onDemand: () => Promise<LazySyncCode>;
 }
 
-export interface SyncOnDemand {
-  readonly withoutLostContents: typeof withoutLostContents;
+export interface LazySyncCode {
+  readonly recoverFromLostAttachments: typeof recoverFromLostAttachments;
 }

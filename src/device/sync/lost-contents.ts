@@ -4,44 +4,48 @@
  * because its author may still have the content.
  */
 
-import { unlessMissing } from '../../client/client-errors.ts';
-import type { Entry, Writing } from '../core/entry.ts';
-import { type Offer, type Refusal, refuse } from '../core/offers.ts';
-import { retried } from '../core/refusals.ts';
-import { contentOf } from './contents.ts';
-import type { Link } from './link.ts';
+import { undefinedIfNotFound } from '../../client/client-errors.ts';
+import type { DeviceDocumentEntry, DeviceWriteContext } from '../core/entry.ts';
+import { applyPushRefusal, type PushOffer, type PushRefusal } from '../core/offers.ts';
+import { retryRefusedVersion } from '../core/refusals.ts';
+import { loadAttachmentContent } from './contents.ts';
+import type { DeviceSyncLink } from './link.ts';
 
 /** The change of an entry whose offer has got `missing_stub`. */
-export async function withoutLostContents(
-  link: Link,
+export async function recoverFromLostAttachments(
+  link: DeviceSyncLink,
   url: string,
-  offer: Offer,
-  refusal: Refusal,
-): Promise<(entry: Entry, writing: Writing) => Entry> {
+  offer: PushOffer,
+  refusal: PushRefusal,
+): Promise<(entry: DeviceDocumentEntry, context: DeviceWriteContext) => DeviceDocumentEntry> {
   const { nodes, path, replica, signal } = link;
   const { id, revisions, unsent } = offer;
   const lost = new Set<string>();
   for (const stub of revisions.flatMap(({ attachments = [] }) => attachments))
-    if (!(await unlessMissing(contentOf(link, id, stub)))) lost.add(stub.blob);
-  const offeredIn = ({ refused = [] }: Entry) => refused.filter(({ isLost, rev }) => !isLost && unsent.includes(rev));
-  const bases = offeredIn(refuse(replica.pages.entry(id), offer, refusal)).flatMap(({ base }) => base ?? []);
+    if (!(await undefinedIfNotFound(loadAttachmentContent(link, id, stub)))) lost.add(stub.blob);
+  const offeredIn = ({ refused = [] }: DeviceDocumentEntry) =>
+    refused.filter(({ isLost, rev }) => !isLost && unsent.includes(rev));
+  const bases = offeredIn(applyPushRefusal(replica.pages.entry(id), offer, refusal)).flatMap(({ base }) => base ?? []);
   const body = { [id]: bases };
   // A node that lacks the edit's base lags behind, and another node may have the content. Then the person decides.
   const isGone =
     lost.size > 0 &&
     bases.length > 0 &&
     !Object.hasOwn(await nodes.json(`${path}/_revs_diff`, { body, url, signal }), id);
-  return (before, writing) => {
-    const entry = refuse(before, offer, refusal);
+  return (before, context) => {
+    const entry = applyPushRefusal(before, offer, refusal);
     const offered = offeredIn(entry);
     const refused = entry.refused?.map((version) =>
       offered.includes(version)
         ? { ...version, attachments: version.attachments?.filter(({ blob }) => !lost.has(blob)) }
         : version,
     );
-    return (isGone ? offered : []).reduce<Entry>((next, { rev }) => retried(next, rev, writing), {
-      ...entry,
-      refused,
-    });
+    return (isGone ? offered : []).reduce<DeviceDocumentEntry>(
+      (next, { rev }) => retryRefusedVersion(next, rev, context),
+      {
+        ...entry,
+        refused,
+      },
+    );
   };
 }

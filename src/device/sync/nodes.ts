@@ -1,15 +1,23 @@
 /** The requests of a device. It stays with one node, and goes to the next one when that fails or falls silent. */
 
 import { NoAnswerError, type RequestError } from '../../client/client-errors.ts';
-import { failOver, leave, type Reader, type Route, textOf, type WholeReader, whole } from '../../client/failover.ts';
-import { News } from '../../client/news.ts';
-import { withToken } from '../../client/tokens.ts';
+import {
+  type FailoverRoute,
+  type FullResponseReader,
+  type ResponseStreamReader,
+  readFullResponse,
+  readResponseText,
+  requestWithFailover,
+  rotateFailedNode,
+} from '../../client/failover.ts';
+import { ChangeNotificationStream } from '../../client/news.ts';
+import { sendWithBearerToken } from '../../client/tokens.ts';
 import { onAbort } from '../../client/waiting.ts';
-import { baseUrl, basic } from '../../client/wire.ts';
+import { basicAuthorization, normalizeBaseUrl } from '../../client/wire.ts';
 import type { Addresses, DeviceOptions } from '../ports/shapes.ts';
-import { Places } from './places.ts';
+import { ConcurrencyLimiter } from './places.ts';
 
-export interface Asking {
+export interface DeviceRequestOptions {
   readonly method?: string;
   /** JSON, or a value that is sent as JSON. */
   readonly body?: Blob | object | undefined;
@@ -37,13 +45,13 @@ const positionsLengthMax = 150_000;
 /** A browser opens six connections to a host, and news and edits need theirs. */
 const pullsMax = 4;
 
-export class Nodes {
+export class DeviceHttpClient {
   /** The node that answered last. */
   url: string | undefined;
   user: string | undefined;
-  readonly pulls = new Places(pullsMax);
+  readonly pulls = new ConcurrencyLimiter(pullsMax);
   readonly #positions = new Map<string, () => string | undefined>();
-  readonly #news = new News({
+  readonly #notifications = new ChangeNotificationStream({
     open: ({ databases }, signal, read) => {
       // A node leaves out the first line of a database that has not changed since its position.
       let length = 0;
@@ -55,13 +63,13 @@ export class Nodes {
       const body = { databases, positions: Object.fromEntries(positions) };
       const { url } = this;
       const hasMoved = () => this.url !== url;
-      return this.#items(newsPath, { body, signal, silenceMs: newsSilenceMs }, async function* (...answer) {
+      return this.#stream(newsPath, { body, signal, silenceMs: newsSilenceMs }, async function* (...answer) {
         // Each database has to pull at a node that it has not asked yet.
         if (hasMoved()) yield* databases;
         yield* read(...answer);
       });
     },
-    outlasts: (error) => {
+    shouldReconnect: (error) => {
       this.#options.onFault?.(error);
       return true;
     },
@@ -100,17 +108,17 @@ export class Nodes {
   }
 
   #join(database: string, listener: () => void): () => void {
-    if (this.#device === undefined) return this.#news.listen(database, undefined, listener);
+    if (this.#device === undefined) return this.#notifications.listen(database, undefined, listener);
     const name = JSON.stringify([this.#device, this.user, this.url]);
     const joining = import('./shared-news.ts').then(
-      ({ sharedLine }) => {
+      ({ getCrossTabConnection }) => {
         // The line may have told of a change before this tab joined it.
         queueMicrotask(listener);
-        return sharedLine(this.#news, name).listen(database, listener);
+        return getCrossTabConnection(this.#notifications, name).listen(database, listener);
       },
       (error) => {
         this.#options.onFault?.(error);
-        return this.#news.listen(database, undefined, listener);
+        return this.#notifications.listen(database, undefined, listener);
       },
     );
     return () => void joining.then((leave) => leave());
@@ -119,7 +127,8 @@ export class Nodes {
   /** The present node first. */
   async urls(): Promise<readonly string[]> {
     const given = this.#addresses;
-    if (this.#urls.length === 0) this.#urls = [typeof given === 'function' ? await given() : given].flat().map(baseUrl);
+    if (this.#urls.length === 0)
+      this.#urls = [typeof given === 'function' ? await given() : given].flat().map(normalizeBaseUrl);
     return this.#urls;
   }
 
@@ -133,7 +142,7 @@ export class Nodes {
     const { credentials, fetch: send = fetch, token } = this.#options;
     const headers = new Headers(this.#options.headers);
     if (credentials && credentials.name === this.user)
-      headers.set('authorization', basic(credentials.name, credentials.password));
+      headers.set('authorization', basicAuthorization(credentials.name, credentials.password));
     // A replica without an owner must not fill with the data of a session that is still open.
     const hasSession = init.credentials !== 'omit' && (this.user !== undefined || url.endsWith('/_session'));
     if (hasSession && this.#cookies.size > 0)
@@ -144,7 +153,7 @@ export class Nodes {
         if (authorization) headers.set('authorization', authorization);
         return send(url, { ...init, headers, credentials: 'omit' });
       };
-      return hasSession && !headers.has('authorization') ? withToken(token, sendWith) : sendWith();
+      return hasSession && !headers.has('authorization') ? sendWithBearerToken(token, sendWith) : sendWith();
     }
     const response = await send(url, { credentials: hasSession ? 'include' : 'omit', ...init, headers });
     // Older browsers lack the method.
@@ -153,13 +162,13 @@ export class Nodes {
     return response;
   }
 
-  json<Answer>(path: string, asking: Asking): Promise<Answer> {
-    return this.ask(path, asking, async (chunks) => JSON.parse(await textOf(chunks)));
+  json<Answer>(path: string, options: DeviceRequestOptions): Promise<Answer> {
+    return this.send(path, options, async (chunks) => JSON.parse(await readResponseText(chunks)));
   }
 
   /** Tries each node once, until an answer begins. @throws RequestError, NoAnswerError, the errors of `read` */
-  ask<Result>(path: string, asking: Asking, read: WholeReader<Result>): Promise<Result> {
-    return whole((reader) => this.#items(path, asking, reader), read);
+  send<Result>(path: string, options: DeviceRequestOptions, read: FullResponseReader<Result>): Promise<Result> {
+    return readFullResponse((reader) => this.#stream(path, options, reader), read);
   }
 
   /** A program's own request. It may be a long poll, so only its signal ends the wait. */
@@ -169,23 +178,27 @@ export class Nodes {
     // A browser does not say whether a failed write has arrived. So a read finds a node first, and the write reports any failure.
     if (isWrite(init) && second && first !== this.url)
       await this.json('/_session', { signal }).catch((error) => this.#options.onFault?.(error));
-    return this.ask(path, { init, signal, silenceMs: Infinity }, async (_, response) => response);
+    return this.send(path, { init, signal, silenceMs: Infinity }, async (_, response) => response);
   }
 
-  async *#items<Item>(path: string, asking: Asking, read: Reader<Item>): AsyncIterable<Item> {
-    const { body: given, init, method = given ? 'POST' : 'GET', silenceMs = silenceMsDefault } = asking;
+  async *#stream<Item>(
+    path: string,
+    options: DeviceRequestOptions,
+    read: ResponseStreamReader<Item>,
+  ): AsyncIterable<Item> {
+    const { body: given, init, method = given ? 'POST' : 'GET', silenceMs = silenceMsDefault } = options;
     // Other calls move the device's list on meanwhile, and this call must still ask each node.
-    const nodes = asking.url ? [asking.url] : [...(await this.urls().catch(noAddress))];
+    const nodes = options.url ? [options.url] : [...(await this.urls().catch(noAddress))];
     let untried = nodes.length || noAddress('there is no address');
     const body = given instanceof Blob ? given : JSON.stringify(given);
     const own = { method, body, headers: { 'content-type': 'application/json' }, cache: 'no-store' as const };
     // The provider may have gone on to another person.
-    const { authorization, user = this.hasToken && !init && !authorization ? this.user : undefined } = asking;
+    const { authorization, user = this.hasToken && !init && !authorization ? this.user : undefined } = options;
     const query = user === undefined ? '' : `${path.includes('?') ? '&' : '?'}device_user=${encodeURIComponent(user)}`;
     let noToken: unknown;
     if (authorization !== undefined)
       Object.assign(own, { headers: { ...own.headers, authorization }, credentials: 'omit' });
-    const route: Route<string> = {
+    const route: FailoverRoute<string> = {
       nodes,
       readsRefusals: init !== undefined,
       send: async (url, signal) => {
@@ -197,16 +210,16 @@ export class Nodes {
         if (given && isPage && (response.ok || response.status === 405)) throw new TypeError('this is no node');
         return response;
       },
-      patienceMs: () => silenceMs + (body instanceof Blob ? body.size / slowBytesPerMs : 0),
+      timeoutMs: () => silenceMs + (body instanceof Blob ? body.size / slowBytesPerMs : 0),
       onFault: (error, url) => {
         if ((error as RequestError).error === 'no_token') noToken = error;
-        leave(this.#urls, url);
-        if (--untried === 0 && !asking.url) this.#urls = [];
+        rotateFailedNode(this.#urls, url);
+        if (--untried === 0 && !options.url) this.#urls = [];
       },
     };
     const write = init && isWrite(init) ? 'once' : 'idempotent';
-    yield* failOver({ signal: asking.signal, write }, route, (chunks, response) => {
-      if (response.ok && !asking.url) this.url = nodes[0];
+    yield* requestWithFailover({ signal: options.signal, write }, route, (chunks, response) => {
+      if (response.ok && !options.url) this.url = nodes[0];
       return read(chunks, response);
     });
   }

@@ -1,5 +1,5 @@
 /** Lets only some pieces of work run at a time. */
-export class Places {
+export class ConcurrencyLimiter {
   #free: number;
   readonly #waiting: (() => void)[] = [];
 
@@ -8,7 +8,7 @@ export class Places {
   }
 
   /** @param isUrgent goes before the work that waits already */
-  async take<Result>(work: () => Promise<Result>, isUrgent: boolean): Promise<Result> {
+  async run<Result>(work: () => Promise<Result>, isUrgent: boolean): Promise<Result> {
     if (--this.#free < 0) await new Promise<void>((go) => this.#waiting[isUrgent ? 'unshift' : 'push'](go));
     try {
       return await work();

@@ -1,15 +1,19 @@
 /** Writes the body of a device's `_bulk_docs`: its revisions, and in `device` what a node needs to know of them. */
 
-import { unlessMissing } from '../../client/client-errors.ts';
-import { ageOf } from '../core/ages.ts';
-import type { Offer, OfferedRevision } from '../core/offers.ts';
-import { contentOf } from './contents.ts';
-import type { Link } from './link.ts';
+import { undefinedIfNotFound } from '../../client/client-errors.ts';
+import { editAgeMsOf } from '../core/ages.ts';
+import type { PushOffer, PushOfferRevision } from '../core/offers.ts';
+import { loadAttachmentContent } from './contents.ts';
+import type { DeviceSyncLink } from './link.ts';
 
 /** A multiple of three, so that the pieces join to one base64 text. */
 const pieceBytes = 3 * 16_384;
 
-export async function requestBody(link: Link, offers: readonly Offer[], withAllContents: boolean): Promise<Blob> {
+export async function buildPushRequestBody(
+  link: DeviceSyncLink,
+  offers: readonly PushOffer[],
+  withAllContents: boolean,
+): Promise<Blob> {
   const { replica } = link;
   const merges = offers
     .flatMap(({ revisions }) => revisions.filter(({ parents }) => parents.length > 1))
@@ -21,16 +25,16 @@ export async function requestBody(link: Link, offers: readonly Offer[], withAllC
   for (const { id, revisions } of offers)
     for (const revision of revisions)
       documents.push(',', ...(await documentParts(link, id, revision, withAllContents)));
-  const { ms: nowMs, user: author } = replica.writing();
-  const ofEach = (fact: (revision: OfferedRevision) => unknown) =>
+  const { ms: nowMs, user: author } = replica.writeContext();
+  const ofEach = (fact: (revision: PushOfferRevision) => unknown) =>
     Object.fromEntries(
       offers.flatMap(({ id, revisions }) => revisions.map((each) => [`${each.rev} ${id}`, fact(each)])),
     );
   const device = {
     user: replica.options.user,
     author,
-    ages: ofEach((revision) => ageOf(revision, nowMs)),
-    marks: ofEach(({ marks }) => marks),
+    ages: ofEach((revision) => editAgeMsOf(revision, nowMs)),
+    marks: ofEach(({ marks: fieldVersions }) => fieldVersions),
     merges: Object.fromEntries(merges),
   };
   return new Blob([`{"new_edits":false,"device":${JSON.stringify(device)},"docs":[`, ...documents.slice(1), ']}']);
@@ -38,16 +42,17 @@ export async function requestBody(link: Link, offers: readonly Offer[], withAllC
 
 /** A large attachment would not fit into one string. */
 async function documentParts(
-  link: Link,
+  link: DeviceSyncLink,
   id: string,
-  revision: OfferedRevision,
+  revision: PushOfferRevision,
   withAllContents: boolean,
 ): Promise<(Blob | string)[]> {
   const { attachments = [], body, deleted, path } = revision;
   const named: (Blob | string)[] = [];
   for (const stub of attachments) {
     // An attachment has no `revpos` until a node has shown it.
-    const content = (withAllContents || stub.revpos === 0) && (await unlessMissing(contentOf(link, id, stub)));
+    const content =
+      (withAllContents || stub.revpos === 0) && (await undefinedIfNotFound(loadAttachmentContent(link, id, stub)));
     named.push(',', `${JSON.stringify(stub.name)}:`);
     if (content)
       named.push(`{"content_type":${JSON.stringify(stub.contentType)},"data":"`, await base64Of(content), '"}');

@@ -1,15 +1,16 @@
 /** Tabs that sync different databases still wait on one connection. A page loads this file once a node has answered. */
 
-import type { News } from '../../client/news.ts';
-import { SharedLine } from '../../client/shared-line.ts';
+import type { ChangeNotificationStream } from '../../client/news.ts';
+import { CrossTabConnection } from '../../client/shared-line.ts';
 
-const linesOfDevices = new WeakMap<News, Map<string, SharedLine>>();
+const connectionsByStream = new WeakMap<ChangeNotificationStream, Map<string, CrossTabConnection>>();
 
-/** The line of this name. It waits through `news` while this tab holds it. */
-export function sharedLine(news: News, name: string): SharedLine {
-  const lines = linesOfDevices.get(news) ?? new Map<string, SharedLine>();
-  const line =
-    lines.get(name) ?? new SharedLine(name, { listen: (database, tell) => news.listen(database, undefined, tell) });
-  linesOfDevices.set(news, lines.set(name, line));
-  return line;
+/** The line of this name. It waits through `notifications` while this tab holds it. */
+export function getCrossTabConnection(notifications: ChangeNotificationStream, name: string): CrossTabConnection {
+  const connections = connectionsByStream.get(notifications) ?? new Map<string, CrossTabConnection>();
+  const connection =
+    connections.get(name) ??
+    new CrossTabConnection(name, { listen: (database, notify) => notifications.listen(database, undefined, notify) });
+  connectionsByStream.set(notifications, connections.set(name, connection));
+  return connection;
 }

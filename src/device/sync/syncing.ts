@@ -1,18 +1,25 @@
 /** Keeps one replica in sync, in the tab that has the turn. core/pace.ts decides what happens next. */
 
-import { hasStatus, NoAnswerError, RequestError } from '../../client/client-errors.ts';
+import { hasHttpStatus, NoAnswerError, RequestError } from '../../client/client-errors.ts';
 import { onAbort } from '../../client/waiting.ts';
-import { isUnsent } from '../core/entry.ts';
-import { firstPace, type PaceEvent, stepPace, type Trouble, troubleOf, type Work } from '../core/pace.ts';
-import { onPage } from '../ports/browser.ts';
+import { hasUnsentRevisions } from '../core/entry.ts';
+import {
+  initialSyncSchedule,
+  type SyncDirection,
+  type SyncFailure,
+  type SyncScheduleEvent,
+  stepSyncSchedule,
+  syncFailureOf,
+} from '../core/pace.ts';
+import { onWindowEvents } from '../ports/browser.ts';
 import type { Delayed, SyncState } from '../ports/shapes.ts';
 import { StorageFullError } from '../ports/storage.ts';
-import { contentFetcher } from './contents.ts';
-import type { Link } from './link.ts';
-import { type Pulling, pull } from './pulling.ts';
-import { Pusher } from './pushing.ts';
+import { createAttachmentPrefetcher } from './contents.ts';
+import type { DeviceSyncLink } from './link.ts';
+import { type PullProgress, pullFromNode } from './pulling.ts';
+import { UnsentEditPusher } from './pushing.ts';
 
-export interface Standing extends Pick<Trouble, 'error' | 'status'> {
+export interface SyncLoopStatus extends Pick<SyncFailure, 'error' | 'status'> {
   readonly state: SyncState;
   readonly reason?: string | undefined;
   readonly node?: string | undefined;
@@ -21,7 +28,7 @@ export interface Standing extends Pick<Trouble, 'error' | 'status'> {
   readonly answered?: readonly string[];
 }
 
-export const nobodySignedIn: Trouble = {
+export const notSignedInFailure: SyncFailure = {
   state: 'signed-out',
   status: 401,
   error: 'unauthorized',
@@ -31,30 +38,31 @@ export const nobodySignedIn: Trouble = {
 const retryMsMin = 250;
 
 /** Runs until the link's signal aborts. */
-export function keepInSync(link: Link, show: (standing: Standing) => void): void {
+export function startSyncLoop(link: DeviceSyncLink, onStatus: (loopStatus: SyncLoopStatus) => void): void {
   const { nodes, replica, signal } = link;
   const { database, onFault } = replica.options;
-  const pusher = new Pusher(link, afterRequest);
+  const pusher = new UnsentEditPusher(link, afterRequest);
   const { outbox, receipts } = pusher;
-  const fetchContents = contentFetcher(link);
+  const fetchContents = createAttachmentPrefetcher(link);
   let fetching = Promise.resolve();
-  let pace = firstPace;
+  let schedule = initialSyncSchedule;
   let isBehind = true;
   let node: string | undefined;
-  let pulling: Pulling = { isResumed: true };
+  let progress: PullProgress = { isResumed: true };
   let timer: ReturnType<typeof setTimeout> | undefined;
   let retrying: typeof timer;
   let listening: { readonly url: string | undefined; stop(): void } | undefined;
   const wake = () => step({ kind: 'wake' });
-  const wishPull = () => step({ kind: 'wish', work: 'pull' });
-  const wishPush = () =>
-    (replica.open().some(isUnsent) || receipts.doubted(pusher.taker)) && step({ kind: 'wish', work: 'push' });
+  const requestPull = () => step({ kind: 'wish', work: 'pull' });
+  const requestPush = () =>
+    (replica.pending().some(hasUnsentRevisions) || receipts.resend(pusher.receiver)) &&
+    step({ kind: 'wish', work: 'push' });
 
-  function step(event: PaceEvent): void {
+  function step(event: SyncScheduleEvent): void {
     if (signal.aborted) return;
-    if (event.kind === 'ended' && noteMove()) wishPull();
-    const next = stepPace(pace, event);
-    pace = next.pace;
+    if (event.kind === 'ended' && detectNodeChange()) requestPull();
+    const next = stepSyncSchedule(schedule, event);
+    schedule = next.schedule;
     if (next.wakeAfterMs !== undefined) {
       clearTimeout(timer);
       timer = setTimeout(wake, next.wakeAfterMs * (0.5 + Math.random()));
@@ -62,52 +70,55 @@ export function keepInSync(link: Link, show: (standing: Standing) => void): void
     const work = next.start;
     if (work)
       run(work).then(
-        (trouble) => step({ kind: 'ended', trouble }),
+        (failure) => step({ kind: 'ended', failure }),
         (error) => fail(work, error),
       );
     if (event.kind !== 'ended') return;
     // The news must come from the node that the device pulls from.
-    if (pace.pull.trouble || listening?.url !== nodes.url) {
+    if (schedule.pull.failure || listening?.url !== nodes.url) {
       listening?.stop();
-      listening = pace.pull.trouble
+      listening = schedule.pull.failure
         ? undefined
         : {
             url: nodes.url,
-            stop: nodes.listen(database, signal, wishPull, () => replica.pages.facts.position),
+            stop: nodes.listen(database, signal, requestPull, () => replica.pages.facts.position),
           };
     }
-    tell();
+    reportStatus();
   }
 
-  function tell(): void {
+  function reportStatus(): void {
     const delayed = [...outbox.delays.values()].map(({ error, id, reason }) => ({ id, error, reason }));
     const answered = [...pusher.unstored.values()].flat();
-    show({ state: isBehind ? 'syncing' : 'synced', node, delayed, answered, ...troubleOf(pace) });
+    onStatus({ state: isBehind ? 'syncing' : 'synced', node, delayed, answered, ...syncFailureOf(schedule) });
   }
 
   /** Any request may move the device to another node. Only a whole pull there tells that the two show the same. */
-  function noteMove(): boolean {
+  function detectNodeChange(): boolean {
     if (node === nodes.url) return false;
     node = nodes.url;
-    isBehind = pulling.isResumed = true;
+    isBehind = progress.isResumed = true;
     return true;
   }
 
-  async function run(work: Work): Promise<Trouble | undefined> {
+  async function run(work: SyncDirection): Promise<SyncFailure | undefined> {
     if (work === 'push') {
-      await pusher.push(pulling.isResumed || node !== nodes.url);
+      await pusher.push(progress.isResumed || node !== nodes.url);
       clearTimeout(retrying);
       const restMs = outbox.restsUntilMs - Date.now();
-      if (outbox.delays.size > 0) retrying = setTimeout(wishPush, Math.max(restMs, retryMsMin));
+      if (outbox.delays.size > 0) retrying = setTimeout(requestPush, Math.max(restMs, retryMsMin));
       return undefined;
     }
-    pulling = { isResumed: pulling.isResumed };
-    const onAnswer = () => noteMove() && tell();
-    isBehind = await nodes.pulls.take(() => pull(link, pulling, onAnswer), replica.open().some(isUnsent));
-    wishPush();
-    if (isBehind) return void wishPull();
-    const { lag } = pulling;
-    pulling = { isResumed: false };
+    progress = { isResumed: progress.isResumed };
+    const onAnswer = () => detectNodeChange() && reportStatus();
+    isBehind = await nodes.pulls.run(
+      () => pullFromNode(link, progress, onAnswer),
+      replica.pending().some(hasUnsentRevisions),
+    );
+    requestPush();
+    if (isBehind) return void requestPull();
+    const { lag } = progress;
+    progress = { isResumed: false };
     if (link.attachments) fetching = fetching.then(fetchContents).catch(onFault);
     return lag ? { state: 'syncing', reason: lag, status: 503, error: 'service_unavailable' } : undefined;
   }
@@ -116,40 +127,41 @@ export function keepInSync(link: Link, show: (standing: Standing) => void): void
   function afterRequest(error: unknown): void {
     if (signal.aborted) return;
     if (error) onFault(error);
-    if (error || replica.open().some(({ isStale }) => isStale)) wishPull();
+    if (error || replica.pending().some(({ isStale }) => isStale)) requestPull();
     step({ kind: 'wish', work: 'push' });
   }
 
-  function fail(work: Work, error: unknown): void {
+  function fail(work: SyncDirection, error: unknown): void {
     if (!signal.aborted) onFault(error);
-    const reached = work === 'pull' ? pulling.reached : undefined;
+    const reached = work === 'pull' ? progress.reached : undefined;
     // The device sends no token before `signIn`, so the node's reason would mislead. A first sign-in may create the database.
-    const awaitsSignIn = nodes.hasToken && nodes.user === undefined && (hasStatus(error, 401) || hasStatus(error, 404));
-    const trouble = awaitsSignIn ? nobodySignedIn : troubleFrom(error, reached !== undefined);
-    if (trouble.state === 'offline') outbox.delays.clear();
+    const awaitsSignIn =
+      nodes.hasToken && nodes.user === undefined && (hasHttpStatus(error, 401) || hasHttpStatus(error, 404));
+    const failure = awaitsSignIn ? notSignedInFailure : failureFrom(error, reached !== undefined);
+    if (failure.state === 'offline') outbox.delays.clear();
     // Another node may have to begin again.
     if (reached === 'progress') nodes.stayAt();
-    else if (/offline|syncing/.test(trouble.state)) receipts.doubt();
-    pulling = { isResumed: true };
-    if (work === 'pull') wishPush();
+    else if (/offline|syncing/.test(failure.state)) receipts.forgetNode();
+    progress = { isResumed: true };
+    if (work === 'pull') requestPush();
     step({
       kind: 'ended',
-      trouble,
+      failure,
       hasProgressed: reached === 'progress',
       hasToken: nodes.hasToken && nodes.user !== undefined,
     });
   }
 
   const stop = replica.subscribe(() => {
-    wishPush();
+    requestPush();
     // The browser has deleted the storage, or the app has discarded an edit.
     if (
       !isBehind &&
-      (!replica.pages.facts.isFilled || replica.open().some((entry) => entry.isStale && !isUnsent(entry)))
+      (!replica.pages.facts.isFilled || replica.pending().some((entry) => entry.isStale && !hasUnsentRevisions(entry)))
     )
-      wishPull();
+      requestPull();
   });
-  onPage(['online', 'offline', 'visibilitychange'], signal, wake);
+  onWindowEvents(['online', 'offline', 'visibilitychange'], signal, wake);
   onAbort(signal, () => {
     stop();
     clearTimeout(timer);
@@ -158,7 +170,7 @@ export function keepInSync(link: Link, show: (standing: Standing) => void): void
   wake();
 }
 
-function troubleFrom(cause: unknown, hasAnswered: boolean): Trouble {
+function failureFrom(cause: unknown, hasAnswered: boolean): SyncFailure {
   if (cause instanceof RequestError) {
     const { error, reason, status } = cause;
     // A node names its error. A proxy that finds no node does not.

@@ -7,9 +7,9 @@
  */
 
 import { onAbort } from '../../client/waiting.ts';
-import { browser, onPage } from '../ports/browser.ts';
-import { Listeners } from '../ports/listeners.ts';
-import type { Standing } from './syncing.ts';
+import { browserGlobals, onWindowEvents } from '../ports/browser.ts';
+import { ChangeEmitter } from '../ports/listeners.ts';
+import type { SyncLoopStatus } from './syncing.ts';
 
 type Message =
   | { readonly kind: 'session'; readonly user: string | undefined; readonly space?: undefined }
@@ -17,26 +17,26 @@ type Message =
   | {
       readonly kind: 'standing';
       readonly space: string;
-      readonly standing: Standing;
+      readonly standing: SyncLoopStatus;
       readonly sinceMs: number;
     };
 
-interface Turn {
+interface SingleTabTask {
   readonly space: string;
   readonly signal: AbortSignal;
-  readonly show: (standing: Standing) => void;
+  readonly onStatus: (loopStatus: SyncLoopStatus) => void;
   /** A tab that has lost its storage falls silent, so that another one takes the turn. */
   readonly isAble: () => boolean;
   /** Syncs until its signal aborts. */
-  readonly work: (signal: AbortSignal, show: Turn['show']) => void;
+  readonly work: (signal: AbortSignal, show: SingleTabTask['onStatus']) => void;
 }
 
 /** A claim waits so long for an older one, before it asks a node. */
 const claimMs = 50;
 const answerMs = 1_000;
-const questionMs = 3_000;
+const probeIntervalMs = 3_000;
 
-export class Tabs extends Listeners<Message> {
+export class BrowserTabCoordinator extends ChangeEmitter<Message> {
   readonly #name: string | undefined;
   #channel: InstanceType<typeof BroadcastChannel> | undefined;
 
@@ -46,7 +46,7 @@ export class Tabs extends Listeners<Message> {
     this.#name = name;
     if (name === undefined) return;
     this.#channel = new BroadcastChannel(name);
-    this.#channel.onmessage = (event) => this.tell((event as { data: Message }).data);
+    this.#channel.onmessage = (event) => this.notify((event as { data: Message }).data);
   }
 
   post(message: Message): void {
@@ -58,42 +58,42 @@ export class Tabs extends Listeners<Message> {
     this.#channel = undefined;
   }
 
-  async takeTurns(turn: Turn): Promise<void> {
-    if (!this.#channel) return turn.work(turn.signal, turn.show);
-    const locks = browser.navigator?.locks;
+  async runInOneTab(task: SingleTabTask): Promise<void> {
+    if (!this.#channel) return task.work(task.signal, task.onStatus);
+    const locks = browserGlobals.navigator?.locks;
     let away: Promise<void> | undefined;
-    for (let steals = !locks; !turn.signal.aborted; await away) {
-      const [waiting, holding] = [new AbortController(), new AbortController()];
+    for (let steals = !locks; !task.signal.aborted; await away) {
+      const [waiting, held] = [new AbortController(), new AbortController()];
       const end = () => {
         waiting.abort();
-        holding.abort();
+        held.abort();
       };
       const leave = () => {
-        if (!locks && waiting.signal.aborted) this.post({ kind: 'farewell', space: turn.space });
+        if (!locks && waiting.signal.aborted) this.post({ kind: 'farewell', space: task.space });
         end();
       };
-      const ended = new Promise((resolve) => onAbort(holding.signal, () => resolve(undefined)));
+      const ended = new Promise((resolve) => onAbort(held.signal, () => resolve(undefined)));
       const hold = () => {
         waiting.abort();
-        if (!holding.signal.aborted) this.#hold({ ...turn, signal: holding.signal }, locks ? undefined : end);
+        if (!held.signal.aborted) this.#hold({ ...task, signal: held.signal }, locks ? undefined : end);
         return ended;
       };
-      const release = onAbort(turn.signal, leave);
+      const release = onAbort(task.signal, leave);
       // The browser may freeze the page for its Back button.
-      onPage(['pagehide'], holding.signal, () => {
-        away = new Promise((resolve) => onPage(['pageshow'], turn.signal, resolve));
+      onWindowEvents(['pagehide'], held.signal, () => {
+        away = new Promise((resolve) => onWindowEvents(['pageshow'], task.signal, resolve));
         steals = !locks;
         leave();
       });
       const steal = steals;
       steals = false;
-      this.#watchHolder({ ...turn, signal: waiting.signal }, !locks, () => {
+      this.#watchHolder({ ...task, signal: waiting.signal }, !locks, () => {
         steals = true;
         end();
       });
       try {
         const options = steal ? { steal } : { signal: waiting.signal };
-        await (locks?.request(`${this.#name} ${turn.space}`, options, hold) ?? (steal ? hold() : ended));
+        await (locks?.request(`${this.#name} ${task.space}`, options, hold) ?? (steal ? hold() : ended));
       } catch (error) {
         if ((error as Error).name !== 'AbortError') throw error;
       } finally {
@@ -104,10 +104,10 @@ export class Tabs extends Listeners<Message> {
   }
 
   /** @param giveWay for a turn that is only claimed */
-  #hold({ isAble, show, signal, space, work }: Turn, giveWay?: () => void): void {
+  #hold({ isAble, onStatus, signal, space, work }: SingleTabTask, giveWay?: () => void): void {
     const sinceMs = Date.now() + Math.random();
-    let standing: Standing = { state: 'connecting' };
-    const answer = () => isAble() && this.post({ kind: 'standing', space, standing, sinceMs });
+    let loopStatus: SyncLoopStatus = { state: 'connecting' };
+    const answer = () => isAble() && this.post({ kind: 'standing', space, standing: loopStatus, sinceMs });
     const stop = this.subscribe((message) => {
       if (message.space !== space) return;
       if (message.kind === 'question') answer();
@@ -115,8 +115,8 @@ export class Tabs extends Listeners<Message> {
     });
     const begin = () =>
       work(signal, (next) => {
-        standing = next;
-        show(next);
+        loopStatus = next;
+        onStatus(next);
         answer();
       });
     const timer = giveWay ? setTimeout(begin, claimMs) : void begin();
@@ -127,13 +127,13 @@ export class Tabs extends Listeners<Message> {
   }
 
   /** A lock passes to a hidden tab by itself, so that tab need not keep asking. */
-  #watchHolder({ show, signal, space }: Turn, asksWhenHidden: boolean, onSilence: () => void): void {
+  #watchHolder({ onStatus, signal, space }: SingleTabTask, probesWhenHidden: boolean, onSilence: () => void): void {
     let timer: ReturnType<typeof setTimeout> | undefined;
     const next = (step: () => void, ms: number) => {
       clearTimeout(timer);
-      if (asksWhenHidden || !browser.document?.hidden) timer = setTimeout(step, ms);
+      if (probesWhenHidden || !browserGlobals.document?.hidden) timer = setTimeout(step, ms);
     };
-    const ask = () => {
+    const probe = () => {
       this.post({ kind: 'question', space });
       next(onSilence, answerMs);
     };
@@ -141,15 +141,15 @@ export class Tabs extends Listeners<Message> {
       if (message.space !== space) return;
       if (message.kind === 'farewell') onSilence();
       if (message.kind !== 'standing') return;
-      show(message.standing);
+      onStatus(message.standing);
       // The tab that asks first spares the others their questions.
-      next(ask, questionMs * (0.5 + Math.random() / 2));
+      next(probe, probeIntervalMs * (0.5 + Math.random() / 2));
     });
-    onPage(['visibilitychange'], signal, ask);
+    onWindowEvents(['visibilitychange'], signal, probe);
     onAbort(signal, () => {
       stop();
       clearTimeout(timer);
     });
-    ask();
+    probe();
   }
 }

@@ -1,16 +1,16 @@
 import fc from 'fast-check';
 import { expect, it } from 'vitest';
 import type { Conflict } from '../../client/shapes.ts';
-import { addVersion } from '../../document/text/live-history.ts';
-import { copyOf, emptyText, storedText } from '../../document/text/live-text.ts';
+import { addTextHistoryVersion } from '../../document/text/live-history.ts';
+import { cloneYjsDoc, createEmptyYjsDoc, yjsDocToBodyFields } from '../../document/text/live-text.ts';
 import { mergeTexts, SharedText, type TextMembers } from './text.ts';
 
 function open(name: string, value?: TextMembers) {
   const listeners = new Set<() => void>();
   const draft = {
     value,
-    change(members: TextMembers) {
-      draft.value = members;
+    change(fields: TextMembers) {
+      draft.value = fields;
       for (const listener of listeners) listener();
     },
     subscribe(listener: () => void) {
@@ -48,11 +48,11 @@ it('follows a writer of plain text without doubling a word', () => {
 });
 
 it('goes on with a history that a node has written', () => {
-  const editor = emptyText();
+  const editor = createEmptyYjsDoc();
   editor.getText('text').insert(0, 'tea');
-  const node = copyOf(editor);
-  addVersion(node, { by: [], timeMs: 5, nameOf: () => 'Eve' });
-  const ann = open('Ann', storedText(node));
+  const node = cloneYjsDoc(editor);
+  addTextHistoryVersion(node, { by: [], timeMs: 5, nameOf: () => 'Eve' });
+  const ann = open('Ann', yjsDocToBodyFields(node));
   ann.replace('green tea');
   expect(ann.versions()).toEqual([{ by: ['Eve'], timeMs: 5 }, { by: ['Ann'] }]);
 });
@@ -183,7 +183,7 @@ it('puts a line break between two beginnings of a page', () => {
 it('has the words of people who begin at one place with the same key, whenever their letters are merged', () => {
   const words = ['apples', 'avocado', 'almond'];
   const counts = fc.tuple(...words.map(({ length }) => fc.integer({ min: 1, max: length })));
-  const property = fc.property(fc.array(counts, { maxLength: 3 }), (moments) => {
+  const property = fc.property(fc.array(counts, { maxLength: 3 }), (mergePoints) => {
     const { before } = apart('buy\n');
     const saves = words.map((word) => {
       const person = open(word, before);
@@ -194,7 +194,7 @@ it('has the words of people who begin at one place with the same key, whenever t
     });
     const merge = (sides: readonly unknown[]) =>
       mergeTexts({ sides: sides.map((document) => ({ document })) } as unknown as Conflict<unknown>);
-    const early = moments.map((typed) => merge(typed.map((count, at) => saves[at]![count - 1])));
+    const early = mergePoints.map((typed) => merge(typed.map((count, at) => saves[at]![count - 1])));
     const last = saves.map((each) => each.at(-1));
     const { text } = merge([...early, ...last])!;
     expect(text).toBe(merge(last)!.text);

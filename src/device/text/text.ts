@@ -10,30 +10,36 @@
  */
 
 import { applyUpdate, type Doc, encodeStateAsUpdate, encodeStateVector, snapshot } from 'yjs';
-import { digest128 } from '../../client/sha256.ts';
+import { portableDigest128 } from '../../client/sha256.ts';
 import type { Conflict } from '../../client/shapes.ts';
 import type { JsonObject } from '../../document/json/json-values.ts';
-import { followed, shortenLineEnds } from '../../document/text/followed-text.ts';
-import { type Change, changesBetween, textAt, type Version, versionsOf } from '../../document/text/live-history.ts';
+import { normalizeLineEndings, reconcileEditorText } from '../../document/text/followed-text.ts';
 import {
-  applyChanges,
-  changesOf,
-  copyOf,
-  emptyText,
-  hasAllOf,
-  hasSameText,
-  openBody,
-  openState,
-  plainTextOf,
-  sharedText,
-  storedText,
+  type Change,
+  diffTextVersions,
+  listTextVersions,
+  textAtVersion,
+  type Version,
+} from '../../document/text/live-history.ts';
+import {
+  applyDiffToYjsText,
+  cloneYjsDoc,
+  createEmptyYjsDoc,
+  decodeStoredYjsState,
+  diffYjsText,
+  hasSameTextFields,
+  plainTextOfBody,
+  plainTextOfYjsDoc,
+  yjsDocIncludes,
+  yjsDocOfBody,
+  yjsDocToBodyFields,
 } from '../../document/text/live-text.ts';
-import { hasTextOrNone, mergedText } from '../../document/text/merged-text.ts';
-import { type Clash, clashesOf } from '../../document/text/text-clashes.ts';
-import { textMember } from '../../document/text/text-pieces.ts';
-import { noteGuess, sourcesOf } from '../../document/text/text-sources.ts';
-import { editsOfAll } from '../../document/text/text-states.ts';
-import { Restoring, Signing } from './signing.ts';
+import { isTextFieldMergeable, mergeTextFields } from '../../document/text/merged-text.ts';
+import { type ConcurrentLineEdit, listConcurrentLineEdits } from '../../document/text/text-clashes.ts';
+import { yjsTextKey } from '../../document/text/text-pieces.ts';
+import { recordInferredEdit, textSourceRevisionsOf } from '../../document/text/text-sources.ts';
+import { unionYjsSnapshots } from '../../document/text/text-states.ts';
+import { TextAuthorshipRecorder, TextRestoreOrigin } from './signing.ts';
 
 export type { Change, Version };
 
@@ -45,7 +51,7 @@ export interface TextMembers {
 /** The part of a device's draft that a text needs. */
 export interface TextDraft {
   readonly value: TextMembers | undefined;
-  change(members: TextMembers): void;
+  change(fields: TextMembers): void;
   subscribe(listener: () => void): () => void;
 }
 
@@ -66,20 +72,20 @@ export interface TextOptions {
  */
 export class SharedText {
   /** The Yjs document, for a provider of live editing. */
-  readonly doc: Doc = emptyText();
+  readonly doc: Doc = createEmptyYjsDoc();
   /** Bind the editor to this. */
-  readonly shared = this.doc.getText(textMember);
+  readonly shared = this.doc.getText(yjsTextKey);
   readonly #draft: TextDraft;
   /** The members that the draft had last, and the edits of `doc` that stand for them. */
   #stored = { body: {} as JsonObject, state: snapshot(this.doc) };
 
   constructor(draft: TextDraft, { author, onVersion }: TextOptions) {
     this.#draft = draft;
-    const signing = new Signing(this.doc, author);
+    const authorship = new TextAuthorshipRecorder(this.doc, author);
     let isEdited = false;
     let isNewVersion = false;
     this.shared.observe((_, transaction) => {
-      if (transaction.local && signing.edited(transaction, this.#stored.state) === 'begins') isNewVersion = true;
+      if (transaction.local && authorship.edited(transaction, this.#stored.state) === 'begins') isNewVersion = true;
     });
     this.doc.on('afterTransaction', ({ changed, local }) => {
       isEdited ||= local && changed.size > 0;
@@ -102,24 +108,24 @@ export class SharedText {
    */
   get isGuessed(): boolean {
     const { body } = this.#stored;
-    return sharedText(openState(body) ?? emptyText()) !== plainTextOf(body);
+    return plainTextOfYjsDoc(decodeStoredYjsState(body) ?? createEmptyYjsDoc()) !== plainTextOfBody(body);
   }
 
   /** Notes of lines that two people changed apart. `doc.getMap('clashes').delete(key)` removes one. */
-  get clashes(): ReadonlyMap<string, Clash> {
-    return clashesOf(this.doc);
+  get clashes(): ReadonlyMap<string, ConcurrentLineEdit> {
+    return listConcurrentLineEdits(this.doc);
   }
 
   /** Oldest first. Other methods count them from 1. */
   versions(): readonly Version[] {
     // The history does not count a document's own number as an author.
-    return versionsOf(copyOf(this.doc));
+    return listTextVersions(cloneYjsDoc(this.doc));
   }
 
   /** The text of a version, with the words that people added and removed since an earlier one. 0 is the empty text. */
   changes({ since, version }: { readonly since: number; readonly version: number }): readonly Change[] {
     const joined: Change[] = [];
-    for (const next of changesBetween(this.doc, since, version)) {
+    for (const next of diffTextVersions(this.doc, since, version)) {
       const last = joined.at(-1);
       const continues = last !== undefined && last.change === next.change && last.by === next.by;
       joined.push(continues ? { ...next, text: joined.pop()!.text + next.text } : next);
@@ -131,14 +137,14 @@ export class SharedText {
   restore(version: number): void {
     const timeMs = this.versions()[version - 1]?.timeMs;
     if (timeMs === undefined) return;
-    const text = textAt(this.doc, version);
-    this.doc.transact(() => this.replace(text), new Restoring(timeMs));
+    const text = textAtVersion(this.doc, version);
+    this.doc.transact(() => this.replace(text), new TextRestoreOrigin(timeMs));
   }
 
   /** Changes only the words that differ, so the cursors and edits of others keep their places. */
   replace(text: string): void {
-    const changes = changesOf(this.doc, text.replace(/\r\n/g, '\n'));
-    this.doc.transact(() => applyChanges(this.doc, changes));
+    const changes = diffYjsText(this.doc, text.replace(/\r\n/g, '\n'));
+    this.doc.transact(() => applyDiffToYjsText(this.doc, changes));
   }
 
   /** Stops following the draft, which stays open. */
@@ -147,7 +153,7 @@ export class SharedText {
   }
 
   #store(): void {
-    const body = storedText(this.doc);
+    const body = yjsDocToBodyFields(this.doc);
     this.#stored = { body, state: snapshot(this.doc) };
     this.#draft.change(body);
   }
@@ -155,13 +161,15 @@ export class SharedText {
   #follow(): void {
     const body = this.#draft.value as JsonObject | undefined;
     // The text of a deleted document stays on the screen, and the next edit brings the document back.
-    if (body === undefined || hasSameText(body, this.#stored.body)) return;
-    const former = copyOf(this.doc, this.#stored.state);
-    const text = openBody(body, digest128);
-    const own = openState(body) ?? emptyText();
-    const next = hasAllOf(text, former) ? text : followed(former, { text, states: [own] }, digest128);
-    noteGuess(next, editsOfAll([this.#stored.state, snapshot(own)]), digest128);
-    shortenLineEnds(next);
+    if (body === undefined || hasSameTextFields(body, this.#stored.body)) return;
+    const former = cloneYjsDoc(this.doc, this.#stored.state);
+    const text = yjsDocOfBody(body, portableDigest128);
+    const own = decodeStoredYjsState(body) ?? createEmptyYjsDoc();
+    const next = yjsDocIncludes(text, former)
+      ? text
+      : reconcileEditorText(former, { text, states: [own] }, portableDigest128);
+    recordInferredEdit(next, unionYjsSnapshots([this.#stored.state, snapshot(own)]), portableDigest128);
+    normalizeLineEndings(next);
     this.#stored = { body, state: snapshot(next) };
     applyUpdate(this.doc, encodeStateAsUpdate(next, encodeStateVector(this.doc)), this);
   }
@@ -170,16 +178,17 @@ export class SharedText {
 /** The text with the edits of all sides, for resolving a conflict about other fields. Undefined when a person has to decide. */
 export function mergeTexts({ ancestor, sides }: Conflict<unknown>): TextMembers | undefined {
   const bodies = sides.map(({ document }): JsonObject => ({ ...document }));
-  if (!bodies.every(hasTextOrNone)) return undefined;
+  if (!bodies.every(isTextFieldMergeable)) return undefined;
   const base = { ...ancestor };
   // After a merge, the sides may share more than their one ancestor.
-  const sourcesIn = (body: JsonObject) => sourcesOf(openState(body) ?? emptyText()).length;
+  const sourcesIn = (body: JsonObject) =>
+    textSourceRevisionsOf(decodeStoredYjsState(body) ?? createEmptyYjsDoc()).length;
   // Without a state, only a child of the ancestor is sure to follow no merge.
   const generationIn = (body: JsonObject) => Number.parseInt(String(body._rev), 10);
   const followsNoMerge = (body: JsonObject) =>
-    openState(body) ? sourcesIn(body) <= sourcesIn(base) : generationIn(body) === generationIn(base) + 1;
+    decodeStoredYjsState(body) ? sourcesIn(body) <= sourcesIn(base) : generationIn(body) === generationIn(base) + 1;
   const isAll = ancestor !== undefined && bodies.every(followsNoMerge);
-  const text = isAll ? plainTextOf(base) : undefined;
-  const merged = mergedText(bodies, { bodies: [base], text }, digest128);
+  const text = isAll ? plainTextOfBody(base) : undefined;
+  const merged = mergeTextFields(bodies, { bodies: [base], text }, portableDigest128);
   return merged === 'conflict' ? undefined : merged;
 }

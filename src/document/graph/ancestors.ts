@@ -25,7 +25,7 @@ export function commonAncestor(graph: RevisionGraph, revisions: readonly Revisio
 }
 
 /** A revision and all its ancestors that the graph has. */
-export function lineageOf({ nodes }: RevisionGraph, revision: Revision): ReadonlySet<Revision> {
+export function revisionWithAncestors({ nodes }: RevisionGraph, revision: Revision): ReadonlySet<Revision> {
   const wanted = new Set([revision]);
   const known = new Set<Revision>();
   for (const node of nodes) {

@@ -22,10 +22,10 @@ const hexValues = Uint8Array.from({ length: 128 }, (_, code) => {
 const hexCodes = Uint8Array.from(hexDigits, (digit) => digit.charCodeAt(0));
 const latin1 = new TextDecoder('latin1');
 
-/** A shared buffer for small graphs, which are most. It can be shared because `written` copies the result. */
+/** A shared buffer for small graphs, which are most. It can be shared because `toBytes` copies the result. */
 const scratch = new Uint8Array(4_096);
 
-export class ByteWriter {
+export class RevisionGraphByteWriter {
   readonly #bytes: Uint8Array;
   #length = 0;
 
@@ -35,7 +35,7 @@ export class ByteWriter {
   }
 
   /** The position of the next byte. */
-  get place(): number {
+  get offset(): number {
     return this.#length;
   }
 
@@ -44,8 +44,8 @@ export class ByteWriter {
   }
 
   /** Sets bits of a byte that was written before. */
-  addBits(place: number, bits: number): void {
-    this.#bytes[place]! |= bits;
+  addBits(offset: number, bits: number): void {
+    this.#bytes[offset]! |= bits;
   }
 
   /** Writes a whole number from 0 to 2^53; numbers below 128 take one byte. */
@@ -71,25 +71,25 @@ export class ByteWriter {
   tryHex(text: string, from: number): boolean {
     if (text.length !== from + 32) return false;
     const bytes = this.#bytes;
-    let place = this.#length;
+    let offset = this.#length;
     for (let i = from; i < text.length; i += 2) {
       const high = hexValues[text.charCodeAt(i)]!;
       const low = hexValues[text.charCodeAt(i + 1)]!;
       if (high === notHex || low === notHex) return false;
-      bytes[place++] = (high << 4) | low;
+      bytes[offset++] = (high << 4) | low;
     }
-    this.#length = place;
+    this.#length = offset;
     return true;
   }
 
   /** A copy of exactly what was written. */
-  written(): Uint8Array {
+  toBytes(): Uint8Array {
     assert(this.#length <= this.#bytes.length, 'a graph takes no more bytes than reckoned');
     return this.#bytes.slice(0, this.#length);
   }
 }
 
-export class ByteReader {
+export class RevisionGraphByteReader {
   readonly #bytes: Uint8Array;
   #offset: number;
 
@@ -99,7 +99,7 @@ export class ByteReader {
   }
 
   /** The position of the next byte. */
-  get place(): number {
+  get offset(): number {
     return this.#offset;
   }
 
@@ -140,7 +140,7 @@ export class ByteReader {
   }
 
   /** Adds the next 16 bytes to `texts`, as hex digits. */
-  hexInto(texts: RevisionTexts): void {
+  hexInto(texts: RevisionIdStringBuilder): void {
     const end = this.#offset + 16;
     if (end > this.#bytes.length) throw new DamagedGraphError('bytes end too early');
     texts.hex(this.#bytes, this.#offset);
@@ -152,7 +152,7 @@ export class ByteReader {
  * Collects the texts of many revisions as character codes and makes all strings at once. Decoding once and cutting is
  * several times faster than building many small strings.
  */
-export class RevisionTexts {
+export class RevisionIdStringBuilder {
   readonly #codes: Uint8Array;
   readonly #starts: number[] = [];
   #length = 0;
@@ -176,13 +176,13 @@ export class RevisionTexts {
 
   hex(bytes: Uint8Array, offset: number): void {
     const codes = this.#codes;
-    let place = this.#length;
+    let at = this.#length;
     for (let i = offset; i < offset + 16; i++) {
       const value = bytes[i]!;
-      codes[place++] = hexCodes[value >> 4]!;
-      codes[place++] = hexCodes[value & 15]!;
+      codes[at++] = hexCodes[value >> 4]!;
+      codes[at++] = hexCodes[value & 15]!;
     }
-    this.#length = place;
+    this.#length = at;
   }
 
   /** All revisions in the order in which they were begun. */

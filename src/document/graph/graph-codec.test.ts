@@ -1,18 +1,18 @@
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { graphOfAll, graphs } from '../../../test/arbitraries/revision-graphs.ts';
-import { digest128 } from '../../runtime/digest.ts';
+import { sha256Digest128 } from '../../runtime/digest.ts';
 import { DamagedGraphError } from './graph-bytes.ts';
-import { decodeGraph, encodeGraph } from './graph-codec.ts';
-import { stem } from './graph-trimming.ts';
-import { type Revision, revisionOf } from './revision.ts';
-import { emptyGraph, type RevisionNode } from './revision-graph.ts';
+import { decodeRevisionGraph, encodeRevisionGraph } from './graph-codec.ts';
+import { stemRevisionGraph } from './graph-trimming.ts';
+import { formatRevisionId, type Revision } from './revision.ts';
+import { emptyRevisionGraph, type RevisionNode } from './revision-graph.ts';
 
 function chain(length: number): RevisionNode[] {
   const nodes: RevisionNode[] = [];
   for (let i = 1; i <= length; i++) {
     const before = nodes.at(-1);
-    const revision = revisionOf(i, digest128(Uint8Array.of(i)));
+    const revision = formatRevisionId(i, sha256Digest128(Uint8Array.of(i)));
     nodes.push({ revision, parents: before ? [before.revision] : [], deleted: false, stored: i === length });
   }
   return nodes;
@@ -21,7 +21,7 @@ function chain(length: number): RevisionNode[] {
 /** Either a graph or the error for damage; anything else fails the test. */
 function decodeDamaged(bytes: Uint8Array): 'graph' | 'damaged' {
   try {
-    decodeGraph(bytes);
+    decodeRevisionGraph(bytes);
     return 'graph';
   } catch (error) {
     if (error instanceof DamagedGraphError) return 'damaged';
@@ -33,8 +33,10 @@ describe('a graph as bytes', () => {
   it('comes back as it was', () => {
     fc.assert(
       fc.property(graphs, fc.integer({ min: 1, max: 4 }), (graph, limit) => {
-        expect(decodeGraph(encodeGraph(graph))).toEqual(graph);
-        expect(decodeGraph(encodeGraph(stem(graph, limit)))).toEqual(stem(graph, limit));
+        expect(decodeRevisionGraph(encodeRevisionGraph(graph))).toEqual(graph);
+        expect(decodeRevisionGraph(encodeRevisionGraph(stemRevisionGraph(graph, limit)))).toEqual(
+          stemRevisionGraph(graph, limit),
+        );
       }),
     );
   });
@@ -49,18 +51,19 @@ describe('a graph as bytes', () => {
       },
       { revision: '3-c' as Revision, parents: [], deleted: false, stored: true },
     ]);
-    expect(decodeGraph(encodeGraph(highest))).toEqual(highest);
-    expect(decodeGraph(encodeGraph(emptyGraph))).toEqual(emptyGraph);
+    expect(decodeRevisionGraph(encodeRevisionGraph(highest))).toEqual(highest);
+    expect(decodeRevisionGraph(encodeRevisionGraph(emptyRevisionGraph))).toEqual(emptyRevisionGraph);
   });
 
   it('may stand behind other bytes', () => {
     const graph = graphOfAll(chain(3));
-    expect(decodeGraph(new Uint8Array([7, 7, ...encodeGraph(graph)]), 2)).toEqual(graph);
+    expect(decodeRevisionGraph(new Uint8Array([7, 7, ...encodeRevisionGraph(graph)]), 2)).toEqual(graph);
   });
 
   it('takes 19 bytes for a first revision and 17 for each ancestor in a chain', () => {
-    expect(encodeGraph(graphOfAll(chain(1))).length).toBe(19);
-    const difference = encodeGraph(graphOfAll(chain(101))).length - encodeGraph(graphOfAll(chain(100))).length;
+    expect(encodeRevisionGraph(graphOfAll(chain(1))).length).toBe(19);
+    const difference =
+      encodeRevisionGraph(graphOfAll(chain(101))).length - encodeRevisionGraph(graphOfAll(chain(100))).length;
     expect(difference).toBe(17);
   });
 });
@@ -69,7 +72,7 @@ describe('damaged bytes', () => {
   it('are refused wherever they end too early or go on too long', () => {
     fc.assert(
       fc.property(graphs, fc.nat(), (graph, place) => {
-        const bytes = encodeGraph(graph);
+        const bytes = encodeRevisionGraph(graph);
         expect(decodeDamaged(bytes.subarray(0, place % bytes.length))).toBe('damaged');
         expect(decodeDamaged(new Uint8Array([...bytes, 0]))).toBe('damaged');
       }),
@@ -79,7 +82,7 @@ describe('damaged bytes', () => {
   it('never give another error than that of damage', () => {
     fc.assert(
       fc.property(graphs, fc.nat(), fc.integer({ min: 1, max: 255 }), (graph, place, bits) => {
-        const bytes = encodeGraph(graph);
+        const bytes = encodeRevisionGraph(graph);
         bytes[place % bytes.length]! ^= bits;
         expect(['graph', 'damaged']).toContain(decodeDamaged(bytes));
       }),
@@ -105,6 +108,6 @@ describe('damaged bytes', () => {
     ['a parent of the same generation', [1, 2, 22, 1, 1, 98, 6, 0, 1, 97]],
     ['a number without end', [1, ...new Uint8Array(9).fill(255)]],
   ])('are refused: %s', (_what, bytes) => {
-    expect(() => decodeGraph(Uint8Array.from(bytes))).toThrow(DamagedGraphError);
+    expect(() => decodeRevisionGraph(Uint8Array.from(bytes))).toThrow(DamagedGraphError);
   });
 });

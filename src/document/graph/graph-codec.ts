@@ -11,8 +11,13 @@
  * was stemmed is written as text. The leaves are not written, because they follow from the parents.
  */
 
-import { ByteReader, ByteWriter, DamagedGraphError, RevisionTexts } from './graph-bytes.ts';
-import { compareRevisions, generationMax, parseRevision, type Revision } from './revision.ts';
+import {
+  DamagedGraphError,
+  RevisionGraphByteReader,
+  RevisionGraphByteWriter,
+  RevisionIdStringBuilder,
+} from './graph-bytes.ts';
+import { compareRevisions, parseRevision, type Revision, revisionGenerationMax } from './revision.ts';
 import { indexOfRevision, type RevisionGraph, type RevisionNode } from './revision-graph.ts';
 
 const manyNodes = 1;
@@ -31,30 +36,30 @@ const flag = {
   all: 63,
 } as const;
 
-export function encodeGraph(graph: RevisionGraph): Uint8Array {
+export function encodeRevisionGraph(graph: RevisionGraph): Uint8Array {
   const { nodes } = graph;
   let bytesMax = 12;
   for (const node of nodes) bytesMax += bytesMaxOf(node);
-  const writer = new ByteWriter(bytesMax);
+  const writer = new RevisionGraphByteWriter(bytesMax);
   writer.byte(nodes.length === 1 ? oneNode : manyNodes);
   if (nodes.length !== 1) writer.number(nodes.length);
   const state: WriteState = { generation: 0, parent: undefined, parentIndex: -1 };
   for (let i = 0; i < nodes.length; i++) writeNode(writer, nodes, i, state);
-  return writer.written();
+  return writer.toBytes();
 }
 
 /**
  * Encodes a graph that has one node more than another graph, in front of all others.
  * @param before the bytes of the other graph, which has at least two nodes
  */
-export function encodeGrownGraph({ nodes }: RevisionGraph, before: Uint8Array): Uint8Array {
-  const writer = new ByteWriter(12 + bytesMaxOf(nodes[0]!) + bytesMaxOf(nodes[1]!));
+export function encodeGraphIncrementally({ nodes }: RevisionGraph, before: Uint8Array): Uint8Array {
+  const writer = new RevisionGraphByteWriter(12 + bytesMaxOf(nodes[0]!) + bytesMaxOf(nodes[1]!));
   writer.byte(manyNodes);
   writer.number(nodes.length);
   const state: WriteState = { generation: 0, parent: undefined, parentIndex: -1 };
   // The other graph's first node is written again, because only the first node of a graph has its whole generation.
   for (const index of [0, 1]) writeNode(writer, nodes, index, state);
-  const start = writer.written();
+  const start = writer.toBytes();
   const rest = before.subarray(endOfFirstNode(before));
   const bytes = new Uint8Array(start.length + rest.length);
   bytes.set(start);
@@ -63,13 +68,13 @@ export function encodeGrownGraph({ nodes }: RevisionGraph, before: Uint8Array): 
 }
 
 function endOfFirstNode(bytes: Uint8Array): number {
-  const reader = new ByteReader(bytes, 1);
+  const reader = new RevisionGraphByteReader(bytes, 1);
   reader.number();
   const flags = reader.byte();
   reader.number();
   reader.take(flags & flag.text ? reader.number() : digestBytes);
   readParents(reader, flags);
-  return reader.place;
+  return reader.offset;
 }
 
 function bytesMaxOf({ parents, revision }: RevisionNode): number {
@@ -83,13 +88,18 @@ interface WriteState {
   parentIndex: number;
 }
 
-function writeNode(writer: ByteWriter, nodes: readonly RevisionNode[], index: number, state: WriteState): void {
+function writeNode(
+  writer: RevisionGraphByteWriter,
+  nodes: readonly RevisionNode[],
+  index: number,
+  state: WriteState,
+): void {
   const node = nodes[index]!;
   const { revision, parents } = node;
   const generation = Number.parseInt(revision, 10);
   const parentIsNext = parents.length === 1 && nodes[index + 1]?.revision === parents[0];
   const isNextGeneration = generation === state.generation - 1;
-  const flagsPlace = writer.place;
+  const flagsOffset = writer.offset;
   writer.byte(
     (node.deleted ? flag.deleted : 0) |
       (node.stored ? flag.stored : 0) |
@@ -101,7 +111,7 @@ function writeNode(writer: ByteWriter, nodes: readonly RevisionNode[], index: nu
   state.generation = generation;
   const digestStart = revision.indexOf('-') + 1;
   if (!writer.tryHex(revision, digestStart)) {
-    writer.addBits(flagsPlace, flag.text);
+    writer.addBits(flagsOffset, flag.text);
     writer.text(revision.slice(digestStart));
   }
   if (parentIsNext || parents.length === 0) return;
@@ -118,8 +128,8 @@ function writeNode(writer: ByteWriter, nodes: readonly RevisionNode[], index: nu
 }
 
 /** The number of nodes in an encoded graph, without decoding it. */
-export function countNodes(bytes: Uint8Array, offset = 0): number {
-  const reader = new ByteReader(bytes, offset);
+export function countEncodedRevisions(bytes: Uint8Array, offset = 0): number {
+  const reader = new RevisionGraphByteReader(bytes, offset);
   return reader.byte() === oneNode ? 1 : reader.number();
 }
 
@@ -127,36 +137,36 @@ export function countNodes(bytes: Uint8Array, offset = 0): number {
  * Reads a graph that takes all bytes from `offset` on.
  * @throws DamagedGraphError when the bytes are not a whole, well-formed graph
  */
-export function decodeGraph(bytes: Uint8Array, offset = 0): RevisionGraph {
-  const reader = new ByteReader(bytes, offset);
+export function decodeRevisionGraph(bytes: Uint8Array, offset = 0): RevisionGraph {
+  const reader = new RevisionGraphByteReader(bytes, offset);
   const version = reader.byte();
   if (version !== manyNodes && version !== oneNode) throw new DamagedGraphError(`unknown version ${version}`);
   const count = version === oneNode ? 1 : reader.number();
   // A node takes at least three bytes, so a damaged count cannot ask for much memory.
   if (count > bytes.length / 3) throw new DamagedGraphError('more nodes than bytes');
   // Each byte becomes two hex characters. The generation has at most 16 digits, and the dash is one character.
-  const texts = new RevisionTexts((bytes.length - offset) * 2 + count * 17);
-  const drafts: Draft[] = [];
+  const texts = new RevisionIdStringBuilder((bytes.length - offset) * 2 + count * 17);
+  const unlinkedNodes: UnlinkedNode[] = [];
   let generation = 0;
   for (let i = 0; i < count; i++) {
     const flags = reader.byte();
     if (flags > flag.all) throw new DamagedGraphError('unknown flag');
     if (i === 0) generation = reader.number();
     else generation -= flags & flag.nextGeneration ? 1 : reader.number();
-    if (generation < 1 || generation > generationMax) throw new DamagedGraphError('a generation out of range');
+    if (generation < 1 || generation > revisionGenerationMax) throw new DamagedGraphError('a generation out of range');
     texts.begin(generation);
     if (flags & flag.text) texts.text(reader.take(reader.number()));
     else reader.hexInto(texts);
-    drafts.push({ flags, generation, parents: readParents(reader, flags) });
+    unlinkedNodes.push({ flags, generation, parents: readParents(reader, flags) });
   }
   if (!reader.atEnd()) throw new DamagedGraphError('bytes after the last node');
   const revisions = texts.strings() as Revision[];
-  checkRevisions(revisions, drafts);
-  return assembled(revisions, drafts);
+  checkRevisions(revisions, unlinkedNodes);
+  return linkNodes(revisions, unlinkedNodes);
 }
 
 /** A node whose parents come later and are not read yet. */
-interface Draft {
+interface UnlinkedNode {
   readonly flags: number;
   readonly generation: number;
   readonly parents: readonly ParentReference[];
@@ -168,7 +178,7 @@ type ParentReference = number | Revision;
 const noParent: readonly ParentReference[] = [];
 const nextNode: readonly ParentReference[] = [1];
 
-function readParents(reader: ByteReader, flags: number): readonly ParentReference[] {
+function readParents(reader: RevisionGraphByteReader, flags: number): readonly ParentReference[] {
   if (flags & flag.parentIsNext) return nextNode;
   if (!(flags & flag.parentList)) return noParent;
   const references: ParentReference[] = [];
@@ -180,10 +190,10 @@ function readParents(reader: ByteReader, flags: number): readonly ParentReferenc
 }
 
 /** Checks the order and the digests that are text. Digests of 16 bytes are always well formed. */
-function checkRevisions(revisions: readonly Revision[], drafts: readonly Draft[]): void {
+function checkRevisions(revisions: readonly Revision[], unlinkedNodes: readonly UnlinkedNode[]): void {
   for (let i = 0; i < revisions.length; i++) {
     const revision = revisions[i]!;
-    if (drafts[i]!.flags & flag.text && parseRevision(revision) === undefined) {
+    if (unlinkedNodes[i]!.flags & flag.text && parseRevision(revision) === undefined) {
       throw new DamagedGraphError('a revision that is none');
     }
     if (i > 0 && compareRevisions(revisions[i - 1]!, revision) <= 0) {
@@ -193,22 +203,22 @@ function checkRevisions(revisions: readonly Revision[], drafts: readonly Draft[]
 }
 
 /** Finds each node's parents, and the leaves: the nodes that no earlier node names. */
-function assembled(revisions: readonly Revision[], drafts: readonly Draft[]): RevisionGraph {
-  const isNamed = new Uint8Array(drafts.length);
+function linkNodes(revisions: readonly Revision[], unlinkedNodes: readonly UnlinkedNode[]): RevisionGraph {
+  const isNamed = new Uint8Array(unlinkedNodes.length);
   const live: RevisionNode[] = [];
   const tombstones: RevisionNode[] = [];
-  const nodes = drafts.map((draft, i): RevisionNode => {
+  const nodes = unlinkedNodes.map((unlinked, i): RevisionNode => {
     const parents: Revision[] = [];
-    for (const reference of draft.parents) {
+    for (const reference of unlinked.parents) {
       if (typeof reference === 'number') {
-        const isEarlier = (drafts[i + reference]?.generation ?? draft.generation) < draft.generation;
+        const isEarlier = (unlinkedNodes[i + reference]?.generation ?? unlinked.generation) < unlinked.generation;
         if (!isEarlier) throw new DamagedGraphError('a parent that is no earlier revision');
         isNamed[i + reference] = 1;
       }
       parents.push(typeof reference === 'number' ? revisions[i + reference]! : reference);
     }
-    const deleted = (draft.flags & flag.deleted) !== 0;
-    const node = { revision: revisions[i]!, parents, deleted, stored: (draft.flags & flag.stored) !== 0 };
+    const deleted = (unlinked.flags & flag.deleted) !== 0;
+    const node = { revision: revisions[i]!, parents, deleted, stored: (unlinked.flags & flag.stored) !== 0 };
     if (isNamed[i] === 0) (deleted ? tombstones : live).push(node);
     return node;
   });

@@ -8,10 +8,16 @@
  */
 
 import { generationOf, type Revision } from './revision.ts';
-import { graphOf, indexOfRevision, isLeaf, type RevisionGraph, type RevisionNode } from './revision-graph.ts';
+import {
+  buildRevisionGraph,
+  indexOfRevision,
+  isLeafRevision,
+  type RevisionGraph,
+  type RevisionNode,
+} from './revision-graph.ts';
 
 /** Keeps the nearest `limit` revisions of every leaf, including itself. All leaves stay. */
-export function stem(graph: RevisionGraph, limit: number): RevisionGraph {
+export function stemRevisionGraph(graph: RevisionGraph, limit: number): RevisionGraph {
   const newest = graph.nodes[0];
   if (newest === undefined || graph.nodes.length <= limit) return graph;
   // Each step back lowers the generation, so a graph with few generations has no revision that is far away.
@@ -36,8 +42,8 @@ export function stem(graph: RevisionGraph, limit: number): RevisionGraph {
 }
 
 /** The graph without the named leaves and without the ancestors that only they had. Other revisions are ignored. */
-export function withoutRevisions(graph: RevisionGraph, revisions: Iterable<Revision>): RevisionGraph {
-  const purged = new Set([...revisions].filter((revision) => isLeaf(graph, revision)));
+export function purgeLeafRevisions(graph: RevisionGraph, revisions: Iterable<Revision>): RevisionGraph {
+  const purged = new Set([...revisions].filter((revision) => isLeafRevision(graph, revision)));
   if (purged.size === 0) return graph;
   const needed = new Set<Revision>();
   for (const leaf of graph.leaves) if (!purged.has(leaf.revision)) needed.add(leaf.revision);
@@ -46,14 +52,14 @@ export function withoutRevisions(graph: RevisionGraph, revisions: Iterable<Revis
     for (const parent of node.parents) needed.add(parent);
     return true;
   });
-  return graphOf(kept);
+  return buildRevisionGraph(kept);
 }
 
 /** Marks the bodies as removed, except those of leaves and of nodes that `keep` selects. */
-export function markUnstored(graph: RevisionGraph, keep: (node: RevisionNode) => boolean): RevisionGraph {
+export function flagBodiesCompacted(graph: RevisionGraph, keep: (node: RevisionNode) => boolean): RevisionGraph {
   let changed = false;
   const nodes = graph.nodes.map((node) => {
-    if (!node.stored || isLeaf(graph, node.revision) || keep(node)) return node;
+    if (!node.stored || isLeafRevision(graph, node.revision) || keep(node)) return node;
     changed = true;
     return { ...node, stored: false };
   });

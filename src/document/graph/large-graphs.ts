@@ -9,7 +9,7 @@
  *     encode   writes only the added revision anew, in front of the bytes of the known graph
  */
 
-import { decodeGraph, encodeGraph, encodeGrownGraph } from './graph-codec.ts';
+import { decodeRevisionGraph, encodeGraphIncrementally, encodeRevisionGraph } from './graph-codec.ts';
 import type { RevisionGraph } from './revision-graph.ts';
 
 /** For graphs with fewer nodes, keeping them costs more than it saves. */
@@ -24,16 +24,16 @@ interface KnownGraph {
   readonly bytes: Uint8Array;
 }
 
-export class LargeGraphs {
+export class LargeRevisionGraphCache {
   /** The most recent one first. */
   #known: readonly KnownGraph[] = [];
 
   encode(graph: RevisionGraph): Uint8Array {
-    if (graph.nodes.length < nodesMin) return encodeGraph(graph);
+    if (graph.nodes.length < nodesMin) return encodeRevisionGraph(graph);
     const same = this.#known.find((known) => known.graph === graph);
     if (same !== undefined) return same.bytes;
     const before = this.#known.find((known) => isGrownFrom(graph, known.graph));
-    const bytes = before === undefined ? encodeGraph(graph) : encodeGrownGraph(graph, before.bytes);
+    const bytes = before === undefined ? encodeRevisionGraph(graph) : encodeGraphIncrementally(graph, before.bytes);
     this.#remember({ graph, bytes }, before);
     return bytes;
   }
@@ -41,10 +41,10 @@ export class LargeGraphs {
   /** @throws DamagedGraphError */
   decode(bytes: Uint8Array): RevisionGraph {
     // A large graph with ordinary digests has more bytes than this.
-    if (bytes.length < nodesMin * digestBytes) return decodeGraph(bytes);
+    if (bytes.length < nodesMin * digestBytes) return decodeRevisionGraph(bytes);
     const same = this.#known.find((known) => isEqual(known.bytes, bytes));
     if (same !== undefined) return same.graph;
-    const graph = decodeGraph(bytes);
+    const graph = decodeRevisionGraph(bytes);
     // The bytes may be part of a much longer buffer, which a copy does not keep in memory.
     this.#remember({ graph, bytes: bytes.slice() }, undefined);
     return graph;

@@ -15,24 +15,26 @@
 
 import { generationOf } from './revision.ts';
 import type { RevisionGraph, RevisionNode } from './revision-graph.ts';
-import { hasDerivedForm } from './tree-projection.ts';
+import { looksLikeDerivedTombstone } from './tree-projection.ts';
 
 /** Branches of so many generations are remembered even where thousands have written at once. */
-export const recentGenerations = 32;
+export const keptBranchGenerationsMin = 32;
 
 /** The highest generation that is behind the newest `count` revisions; 0 when there is none. It never falls while a document grows. */
-export function horizonOf({ leaves, nodes }: RevisionGraph, count: number): number {
+export function oldBranchCutoffGeneration({ leaves, nodes }: RevisionGraph, count: number): number {
   const last = nodes[count - 1];
   if (last === undefined) return 0;
-  const recent = generationOf(leaves[0]!.revision) - recentGenerations;
+  const recent = generationOf(leaves[0]!.revision) - keptBranchGenerationsMin;
   return Math.max(0, Math.min(generationOf(last.revision) - 1, recent));
 }
 
-export function withoutOldBranches(graph: RevisionGraph, horizon: number): RevisionGraph {
+export function forgetOldMergedBranches(graph: RevisionGraph, horizon: number): RevisionGraph {
   const isRecent = ({ revision }: RevisionNode) => generationOf(revision) > horizon;
-  const leaves = graph.leaves.filter((leaf) => isRecent(leaf) || !leaf.deleted || !hasDerivedForm(leaf.revision));
+  const leaves = graph.leaves.filter(
+    (leaf) => isRecent(leaf) || !leaf.deleted || !looksLikeDerivedTombstone(leaf.revision),
+  );
   const isLeaf = new Set(leaves.map((leaf) => leaf.revision));
-  const onPaths = new Set([...isLeaf].filter((leaf) => !hasDerivedForm(leaf)));
+  const onPaths = new Set([...isLeaf].filter((leaf) => !looksLikeDerivedTombstone(leaf)));
   const nodes: RevisionNode[] = [];
   for (const node of graph.nodes) {
     const { parents, revision } = node;

@@ -15,19 +15,19 @@ import {
 } from 'pouchdb-merge';
 import { describe, expect, it } from 'vitest';
 import { histories } from '../../../test/arbitraries/revision-graphs.ts';
-import { digest128 } from '../../runtime/digest.ts';
+import { sha256Digest128 } from '../../runtime/digest.ts';
 import type { RevisionPath } from '../document.ts';
-import { stem } from './graph-trimming.ts';
-import { digestOf, generationOf } from './revision.ts';
+import { stemRevisionGraph } from './graph-trimming.ts';
+import { generationOf, revisionDigestOf } from './revision.ts';
 import {
-  emptyGraph,
-  leavesOf,
-  liveConflicts,
+  conflictingLeavesOf,
+  emptyRevisionGraph,
+  graphLeavesOf,
   type RevisionGraph,
   type RevisionNode,
-  winnerOf,
+  winningLeafOf,
 } from './revision-graph.ts';
-import { addPath } from './revision-path.ts';
+import { addRevisionPath } from './revision-path.ts';
 
 const depthUnlimited = 1_000;
 
@@ -40,7 +40,7 @@ interface Arrival {
 function arrivalOf(history: readonly RevisionNode[], node: RevisionNode): Arrival {
   const ids: string[] = [];
   for (let at: RevisionNode | undefined = node; at !== undefined; ) {
-    ids.push(digestOf(at.revision));
+    ids.push(revisionDigestOf(at.revision));
     const parent: string | undefined = at.parents[0];
     at = history.find((each) => each.revision === parent);
   }
@@ -60,7 +60,7 @@ function inPouch(tree: Branch[], { path, deleted }: Arrival, depth = depthUnlimi
 }
 
 function inTercet(graph: RevisionGraph, { path, deleted }: Arrival): RevisionGraph {
-  return addPath(graph, path, { deleted, stored: true }, digest128).graph;
+  return addRevisionPath(graph, path, { deleted, stored: true }, sha256Digest128).graph;
 }
 
 function revisionsOf(tree: Branch[]): string[] {
@@ -79,15 +79,15 @@ describe('after any arrivals PouchDB and Tercet agree about', () => {
   it('the winner, the leaves and the conflicts', () => {
     fc.assert(
       fc.property(arrivals, (all) => {
-        const graph = all.reduce(inTercet, emptyGraph);
+        const graph = all.reduce(inTercet, emptyRevisionGraph);
         const tree = all.reduce<Branch[]>((before, arrival) => inPouch(before, arrival), []);
-        expect(winnerOf(graph)?.revision).toBe(winningRev({ rev_tree: tree }));
-        expect(sortedRevisions(leavesOf(graph))).toEqual(
+        expect(winningLeafOf(graph)?.revision).toBe(winningRev({ rev_tree: tree }));
+        expect(sortedRevisions(graphLeavesOf(graph))).toEqual(
           collectLeaves(tree)
             .map((leaf) => leaf.rev)
             .sort(),
         );
-        expect(sortedRevisions(liveConflicts(graph))).toEqual(collectConflicts({ rev_tree: tree }).sort());
+        expect(sortedRevisions(conflictingLeavesOf(graph))).toEqual(collectConflicts({ rev_tree: tree }).sort());
       }),
       { numRuns: 300 },
     );
@@ -96,7 +96,7 @@ describe('after any arrivals PouchDB and Tercet agree about', () => {
   it('every revision that is known', () => {
     fc.assert(
       fc.property(arrivals, (all) => {
-        const graph = all.reduce(inTercet, emptyGraph);
+        const graph = all.reduce(inTercet, emptyRevisionGraph);
         const tree = all.reduce<Branch[]>((before, arrival) => inPouch(before, arrival), []);
         expect(sortedRevisions(graph.nodes)).toEqual(revisionsOf(tree));
       }),
@@ -106,11 +106,11 @@ describe('after any arrivals PouchDB and Tercet agree about', () => {
   it('what is left after stemming', () => {
     fc.assert(
       fc.property(arrivals, fc.integer({ min: 1, max: 6 }), (all, depth) => {
-        const graph = stem(all.reduce(inTercet, emptyGraph), depth);
+        const graph = stemRevisionGraph(all.reduce(inTercet, emptyRevisionGraph), depth);
         const whole = all.reduce<Branch[]>((before, arrival) => inPouch(before, arrival), []);
         const tree = inPouch(whole, all[0]!, depth);
         expect(sortedRevisions(graph.nodes)).toEqual([...new Set(revisionsOf(tree))]);
-        expect(sortedRevisions(leavesOf(graph))).toEqual(
+        expect(sortedRevisions(graphLeavesOf(graph))).toEqual(
           collectLeaves(tree)
             .map((leaf) => leaf.rev)
             .sort(),

@@ -1,20 +1,20 @@
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { graphOfAll, graphs, histories, threeReplicas } from '../../../test/arbitraries/revision-graphs.ts';
-import { compareRevisions, generationOf, normalizedParents, type Revision } from './revision.ts';
+import { compareRevisions, generationOf, normalizeRevisionParents, type Revision } from './revision.ts';
 import {
   addRevision,
-  emptyGraph,
-  isLeaf,
-  leavesOf,
-  liveConflicts,
-  nodeOf,
+  conflictingLeavesOf,
+  emptyRevisionGraph,
+  findRevisionNode,
+  graphLeavesOf,
+  isLeafRevision,
   type RevisionGraph,
   type RevisionNode,
-  union,
-  winnerOf,
+  unionRevisionGraphs,
+  winningLeafOf,
 } from './revision-graph.ts';
-import { latestLeavesOf } from './revision-path.ts';
+import { descendantLeavesOf } from './revision-path.ts';
 import { compareLeaves } from './winner.ts';
 
 function node(revision: string, parents: readonly string[] = [], deleted = false): RevisionNode {
@@ -29,7 +29,7 @@ function checkInvariants(graph: RevisionGraph): void {
   expect(new Set(nodes.map((each) => each.revision)).size).toBe(nodes.length);
   expect(graph.leaves).toEqual(nodes.filter((each) => !named.has(each.revision)).sort(compareLeaves));
   for (const { revision, parents } of nodes) {
-    expect(parents).toEqual(normalizedParents(parents));
+    expect(parents).toEqual(normalizeRevisionParents(parents));
     for (const parent of parents) expect(generationOf(parent)).toBeLessThan(generationOf(revision));
   }
 }
@@ -38,7 +38,9 @@ describe('what replicas know together', () => {
   it('commutes', () => {
     fc.assert(
       fc.property(threeReplicas, ([a, b]) => {
-        expect(union(graphOfAll(a!), graphOfAll(b!))).toEqual(union(graphOfAll(b!), graphOfAll(a!)));
+        expect(unionRevisionGraphs(graphOfAll(a!), graphOfAll(b!))).toEqual(
+          unionRevisionGraphs(graphOfAll(b!), graphOfAll(a!)),
+        );
       }),
     );
   });
@@ -47,7 +49,9 @@ describe('what replicas know together', () => {
     fc.assert(
       fc.property(threeReplicas, (replicas) => {
         const [a, b, c] = replicas.map(graphOfAll) as [RevisionGraph, RevisionGraph, RevisionGraph];
-        expect(union(union(a, b), c)).toEqual(union(a, union(b, c)));
+        expect(unionRevisionGraphs(unionRevisionGraphs(a, b), c)).toEqual(
+          unionRevisionGraphs(a, unionRevisionGraphs(b, c)),
+        );
       }),
     );
   });
@@ -55,9 +59,9 @@ describe('what replicas know together', () => {
   it('is idempotent, and the same object where nothing is new', () => {
     fc.assert(
       fc.property(threeReplicas, ([a, b]) => {
-        const together = union(graphOfAll(a!), graphOfAll(b!));
-        expect(union(together, graphOfAll(a!))).toBe(together);
-        expect(union(together, graphOfAll(b!))).toBe(together);
+        const together = unionRevisionGraphs(graphOfAll(a!), graphOfAll(b!));
+        expect(unionRevisionGraphs(together, graphOfAll(a!))).toBe(together);
+        expect(unionRevisionGraphs(together, graphOfAll(b!))).toBe(together);
       }),
     );
   });
@@ -66,8 +70,8 @@ describe('what replicas know together', () => {
     fc.assert(
       fc.property(threeReplicas, ([a, b]) => {
         const before = graphOfAll(a!);
-        const together = union(before, graphOfAll(b!));
-        for (const leaf of leavesOf(before)) expect(latestLeavesOf(together, leaf.revision)).not.toEqual([]);
+        const together = unionRevisionGraphs(before, graphOfAll(b!));
+        for (const leaf of graphLeavesOf(before)) expect(descendantLeavesOf(together, leaf.revision)).not.toEqual([]);
       }),
     );
   });
@@ -76,7 +80,7 @@ describe('what replicas know together', () => {
     fc.assert(
       fc.property(threeReplicas, ([a, b]) => {
         checkInvariants(graphOfAll(a!));
-        checkInvariants(union(graphOfAll(a!), graphOfAll(b!)));
+        checkInvariants(unionRevisionGraphs(graphOfAll(a!), graphOfAll(b!)));
       }),
     );
   });
@@ -97,7 +101,7 @@ describe('what replicas know together', () => {
   it('is what adding the revisions one by one gives', () => {
     fc.assert(
       fc.property(threeReplicas, ([a, b]) => {
-        expect(graphOfAll([...a!, ...b!])).toEqual(union(graphOfAll(a!), graphOfAll(b!)));
+        expect(graphOfAll([...a!, ...b!])).toEqual(unionRevisionGraphs(graphOfAll(a!), graphOfAll(b!)));
       }),
     );
   });
@@ -105,11 +109,17 @@ describe('what replicas know together', () => {
   it('settles two systems that contradict each other about the parent alike in any order', () => {
     const lists = [['1-a'], ['1-b'], ['1-c', '1-d'], ['2-a', '1-b', '1-e'], []];
     const subject = lists.map((parents) => graphOfAll([node('3-x', parents)]));
-    const forwards = subject.reduce(union);
-    expect(subject.toReversed().reduce(union)).toEqual(forwards);
-    expect(union(subject[3]!, union(subject[1]!, union(subject[4]!, union(subject[0]!, subject[2]!))))).toEqual(
-      forwards,
-    );
+    const forwards = subject.reduce(unionRevisionGraphs);
+    expect(subject.toReversed().reduce(unionRevisionGraphs)).toEqual(forwards);
+    expect(
+      unionRevisionGraphs(
+        subject[3]!,
+        unionRevisionGraphs(
+          subject[1]!,
+          unionRevisionGraphs(subject[4]!, unionRevisionGraphs(subject[0]!, subject[2]!)),
+        ),
+      ),
+    ).toEqual(forwards);
     expect(forwards.nodes[0]?.parents).toEqual(['2-a', '1-e', '1-d', '1-c', '1-b', '1-a']);
   });
 });
@@ -118,10 +128,10 @@ describe('adding a revision', () => {
   const first = graphOfAll([node('1-a')]);
 
   it('is told as a new leaf in an empty graph and on a leaf', () => {
-    expect(addRevision(emptyGraph, node('1-a')).outcome).toBe('new_leaf');
+    expect(addRevision(emptyRevisionGraph, node('1-a')).outcome).toBe('new_leaf');
     const result = addRevision(first, node('2-b', ['1-a']));
     expect(result.outcome).toBe('new_leaf');
-    expect(leavesOf(result.graph)).toEqual([node('2-b', ['1-a'])]);
+    expect(graphLeavesOf(result.graph)).toEqual([node('2-b', ['1-a'])]);
   });
 
   it('is told as a new branch elsewhere', () => {
@@ -135,7 +145,7 @@ describe('adding a revision', () => {
     const orphan = graphOfAll([node('2-b', ['1-a'])]);
     const result = addRevision(orphan, node('1-a'));
     expect(result.outcome).toBe('internal');
-    expect(leavesOf(result.graph)).toEqual([node('2-b', ['1-a'])]);
+    expect(graphLeavesOf(result.graph)).toEqual([node('2-b', ['1-a'])]);
     expect(addRevision(first, node('1-a', [], true)).outcome).toBe('internal');
   });
 
@@ -156,10 +166,10 @@ describe('adding a revision', () => {
 
   it('ends a conflict with a merge', () => {
     const conflict = graphOfAll([node('1-a'), node('2-b', ['1-a']), node('2-c', ['1-a'])]);
-    expect(leavesOf(conflict).map((leaf) => leaf.revision)).toEqual(['2-c', '2-b']);
+    expect(graphLeavesOf(conflict).map((leaf) => leaf.revision)).toEqual(['2-c', '2-b']);
     const merged = addRevision(conflict, node('3-d', ['2-b', '2-c']));
     expect(merged.outcome).toBe('new_leaf');
-    expect(leavesOf(merged.graph).map((leaf) => leaf.revision)).toEqual(['3-d']);
+    expect(graphLeavesOf(merged.graph).map((leaf) => leaf.revision)).toEqual(['3-d']);
   });
 });
 
@@ -172,18 +182,18 @@ describe('the leaves', () => {
       node('2-b'),
       node('10-a', [], true),
     ]);
-    expect(winnerOf(graph)?.revision).toBe('2-c');
-    expect(liveConflicts(graph).map((leaf) => leaf.revision)).toEqual(['2-b', '1-a']);
+    expect(winningLeafOf(graph)?.revision).toBe('2-c');
+    expect(conflictingLeavesOf(graph).map((leaf) => leaf.revision)).toEqual(['2-b', '1-a']);
     expect(graph.leaves.filter((leaf) => leaf.deleted).map((leaf) => leaf.revision)).toEqual(['10-a', '3-d']);
   });
 
   it('are recognised, and nothing else is', () => {
     fc.assert(
       fc.property(graphs, (graph) => {
-        const leaves = new Set(leavesOf(graph));
-        for (const each of graph.nodes) expect(isLeaf(graph, each.revision)).toBe(leaves.has(each));
-        expect(isLeaf(graph, '9999-none' as Revision)).toBe(false);
-        expect(nodeOf(graph, '9999-none' as Revision)).toBeUndefined();
+        const leaves = new Set(graphLeavesOf(graph));
+        for (const each of graph.nodes) expect(isLeafRevision(graph, each.revision)).toBe(leaves.has(each));
+        expect(isLeafRevision(graph, '9999-none' as Revision)).toBe(false);
+        expect(findRevisionNode(graph, '9999-none' as Revision)).toBeUndefined();
       }),
     );
   });

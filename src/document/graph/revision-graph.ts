@@ -21,7 +21,7 @@
  */
 
 import { assert } from '../../errors/errors.ts';
-import { compareRevisions, generationOf, normalizedParents, type Revision } from './revision.ts';
+import { compareRevisions, generationOf, normalizeRevisionParents, type Revision } from './revision.ts';
 import { compareLeaves } from './winner.ts';
 
 export interface RevisionNode {
@@ -48,89 +48,92 @@ export function isInConflict({ leaves }: RevisionGraph): boolean {
  * How a revision joined a graph: as child of a leaf, on a branch of its own, as an ancestor or a completion of known
  * revisions, or not at all because it was known.
  */
-export type AddOutcome = 'new_leaf' | 'new_branch' | 'internal' | 'known';
+export type AddRevisionOutcome = 'new_leaf' | 'new_branch' | 'internal' | 'known';
 
-export interface AddResult {
+export interface AddRevisionResult {
   readonly graph: RevisionGraph;
-  readonly outcome: AddOutcome;
+  readonly outcome: AddRevisionOutcome;
 }
 
-export const emptyGraph: RevisionGraph = { nodes: [], leaves: [] };
+export const emptyRevisionGraph: RevisionGraph = { nodes: [], leaves: [] };
 
 /** Best first: the winner, then the other live leaves, then the tombstones. */
-export function leavesOf(graph: RevisionGraph): readonly RevisionNode[] {
+export function graphLeavesOf(graph: RevisionGraph): readonly RevisionNode[] {
   return graph.leaves;
 }
 
 /** The leaf that the document shows; undefined only for the empty graph. */
-export function winnerOf(graph: RevisionGraph): RevisionNode | undefined {
+export function winningLeafOf(graph: RevisionGraph): RevisionNode | undefined {
   return graph.leaves[0];
 }
 
 /** Live leaves other than the winner, best first. */
-export function liveConflicts(graph: RevisionGraph): readonly RevisionNode[] {
+export function conflictingLeavesOf(graph: RevisionGraph): readonly RevisionNode[] {
   return graph.leaves.length < 2 ? [] : graph.leaves.slice(1).filter((leaf) => !leaf.deleted);
 }
 
-export function nodeOf(graph: RevisionGraph, revision: Revision): RevisionNode | undefined {
+export function findRevisionNode(graph: RevisionGraph, revision: Revision): RevisionNode | undefined {
   return graph.nodes[indexOfRevision(graph.nodes, revision)];
 }
 
-export function hasWayBack(graph: RevisionGraph, revision: Revision): boolean {
-  const node = nodeOf(graph, revision);
+export function hasKnownAncestry(graph: RevisionGraph, revision: Revision): boolean {
+  const node = findRevisionNode(graph, revision);
   return node !== undefined && (node.parents.length > 0 || generationOf(revision) === 1);
 }
 
-export function isLeaf(graph: RevisionGraph, revision: Revision): boolean {
+export function isLeafRevision(graph: RevisionGraph, revision: Revision): boolean {
   const best = graph.leaves[0];
   if (best === undefined || best.revision === revision) return best !== undefined;
-  const node = graph.leaves.length === 1 ? undefined : nodeOf(graph, revision);
-  return node !== undefined && graph.leaves[placeIn(graph.leaves, node, compareLeaves)] === node;
+  const node = graph.leaves.length === 1 ? undefined : findRevisionNode(graph, revision);
+  return node !== undefined && graph.leaves[lowerBound(graph.leaves, node, compareLeaves)] === node;
 }
 
 /** Adds one revision. It keeps the names of parents that the graph does not know; see invariant 3. */
-export function addRevision(graph: RevisionGraph, added: RevisionNode): AddResult {
+export function addRevision(graph: RevisionGraph, added: RevisionNode): AddRevisionResult {
   const node = normalizedNode(added);
   const { nodes, leaves } = graph;
   if (nodes.length === 0) return { graph: { nodes: [node], leaves: [node] }, outcome: 'new_leaf' };
-  const place = placeIn(nodes, node, compareByRevision);
-  const present = nodes[place];
-  if (present?.revision === node.revision) return completeNode(graph, place, node);
+  const index = lowerBound(nodes, node, compareByRevision);
+  const present = nodes[index];
+  if (present?.revision === node.revision) return completeNode(graph, index, node);
 
-  const isAncestor = isNamedAsParent(nodes, place, node.revision);
+  const isAncestor = isParentOfAnyRevision(nodes, index, node.revision);
   const rest = leavesWithout(graph, node.parents);
   const grown = {
-    nodes: nodes.toSpliced(place, 0, node),
-    leaves: isAncestor ? rest : rest.toSpliced(placeIn(rest, node, compareLeaves), 0, node),
+    nodes: nodes.toSpliced(index, 0, node),
+    leaves: isAncestor ? rest : rest.toSpliced(lowerBound(rest, node, compareLeaves), 0, node),
   };
   if (isAncestor) return { graph: grown, outcome: 'internal' };
   return { graph: grown, outcome: rest === leaves ? 'new_branch' : 'new_leaf' };
 }
 
 /**
- * Adds revisions that the graph lacks, each the child of the next. The result is that of a {@link union}, which would compare
+ * Adds revisions that the graph lacks, each the child of the next. The result is that of a {@link unionRevisionGraphs}, which would compare
  * all nodes of a large graph.
  */
-export function addBranch(graph: RevisionGraph, [newest, ...ancestors]: readonly RevisionNode[]): RevisionGraph {
+export function addRevisionBranch(
+  graph: RevisionGraph,
+  [newest, ...ancestors]: readonly RevisionNode[],
+): RevisionGraph {
   assert(newest !== undefined, 'a branch has a revision');
   const grown = addRevision(graph, newest).graph;
   const pieces: (readonly RevisionNode[])[] = [];
   let from = 0;
   for (const ancestor of ancestors) {
-    const place = placeIn(grown.nodes, ancestor, compareByRevision);
-    pieces.push(grown.nodes.slice(from, place), [ancestor]);
-    from = place;
+    const index = lowerBound(grown.nodes, ancestor, compareByRevision);
+    pieces.push(grown.nodes.slice(from, index), [ancestor]);
+    from = index;
   }
-  const nodes = emptyGraph.nodes.concat(...pieces, grown.nodes.slice(from));
+  const nodes = emptyRevisionGraph.nodes.concat(...pieces, grown.nodes.slice(from));
   return { nodes, leaves: leavesWithout(grown, ancestors.at(-1)?.parents ?? []) };
 }
 
 /** The knowledge of two replicas together. Returns `a` itself when `b` adds nothing. */
-export function union(a: RevisionGraph, b: RevisionGraph): RevisionGraph {
+export function unionRevisionGraphs(a: RevisionGraph, b: RevisionGraph): RevisionGraph {
   if (b.nodes.length === 0) return a;
   if (a.nodes.length === 0) return b;
   const nodes: RevisionNode[] = [];
-  let news = false;
+  let hasGrown = false;
   let i = 0;
   let j = 0;
   while (i < a.nodes.length || j < b.nodes.length) {
@@ -140,14 +143,14 @@ export function union(a: RevisionGraph, b: RevisionGraph): RevisionGraph {
     const joined = order < 0 ? ours! : order > 0 ? theirs! : mergedNode(ours!, theirs!);
     if (order <= 0) i++;
     if (order >= 0) j++;
-    if (joined !== ours) news = true;
+    if (joined !== ours) hasGrown = true;
     nodes.push(joined);
   }
-  return news ? graphOf(nodes) : a;
+  return hasGrown ? buildRevisionGraph(nodes) : a;
 }
 
 /** Makes a graph of nodes that are already in falling order and normalized. One pass finds its leaves. */
-export function graphOf(nodes: readonly RevisionNode[]): RevisionGraph {
+export function buildRevisionGraph(nodes: readonly RevisionNode[]): RevisionGraph {
   const named = new Set<Revision>();
   const live: RevisionNode[] = [];
   const tombstones: RevisionNode[] = [];
@@ -182,21 +185,21 @@ export function indexOfRevision(nodes: readonly RevisionNode[], revision: Revisi
 }
 
 /**
- * Whether a node before `place` names the revision as parent. Only nodes of higher generations can, and they come before
+ * Whether a node before `index` names the revision as parent. Only nodes of higher generations can, and they come before
  * it.
  */
-export function isNamedAsParent(nodes: readonly RevisionNode[], place: number, revision: Revision): boolean {
-  if (place === 0) return false;
+export function isParentOfAnyRevision(nodes: readonly RevisionNode[], index: number, revision: Revision): boolean {
+  if (index === 0) return false;
   // The sides of a conflict often have one generation, so the search leaves that generation out.
-  for (let i = countAbove(nodes, generationOf(revision)) - 1; i >= 0; i--) {
+  for (let i = countNodesAboveGeneration(nodes, generationOf(revision)) - 1; i >= 0; i--) {
     if (nodes[i]!.parents.includes(revision)) return true;
   }
   return false;
 }
 
 /** The number of nodes that have a higher generation. */
-export function countAbove(nodes: readonly RevisionNode[], generation: number): number {
-  return placeIn(nodes, generation, (node) => generation - generationOf(node.revision));
+export function countNodesAboveGeneration(nodes: readonly RevisionNode[], generation: number): number {
+  return lowerBound(nodes, generation, (node) => generation - generationOf(node.revision));
 }
 
 function compareByRevision(a: RevisionNode, b: RevisionNode): number {
@@ -204,7 +207,7 @@ function compareByRevision(a: RevisionNode, b: RevisionNode): number {
 }
 
 /** The position of a value in a list that is sorted by `compare`. */
-function placeIn<Value>(
+function lowerBound<Value>(
   sorted: readonly RevisionNode[],
   value: Value,
   compare: (node: RevisionNode, value: Value) => number,
@@ -220,21 +223,21 @@ function placeIn<Value>(
 }
 
 /** Adds new knowledge about a revision to its node. */
-function completeNode(graph: RevisionGraph, place: number, node: RevisionNode): AddResult {
-  const present = graph.nodes[place]!;
+function completeNode(graph: RevisionGraph, index: number, node: RevisionNode): AddRevisionResult {
+  const present = graph.nodes[index]!;
   const merged = mergedNode(present, node);
   if (merged === present) return { graph, outcome: 'known' };
-  return { graph: graphOf(graph.nodes.with(place, merged)), outcome: 'internal' };
+  return { graph: buildRevisionGraph(graph.nodes.with(index, merged)), outcome: 'internal' };
 }
 
 /** The leaves except those among `parents`; the same array when none of them was a leaf. */
 function leavesWithout(graph: RevisionGraph, parents: readonly Revision[]): readonly RevisionNode[] {
   let leaves = graph.leaves;
   for (const parent of parents) {
-    const node = leaves[0]?.revision === parent ? leaves[0] : nodeOf(graph, parent);
+    const node = leaves[0]?.revision === parent ? leaves[0] : findRevisionNode(graph, parent);
     if (node === undefined) continue;
-    const place = placeIn(leaves, node, compareLeaves);
-    if (leaves[place] === node) leaves = leaves.toSpliced(place, 1);
+    const index = lowerBound(leaves, node, compareLeaves);
+    if (leaves[index] === node) leaves = leaves.toSpliced(index, 1);
   }
   return leaves;
 }
@@ -258,12 +261,12 @@ function mergedParents(a: readonly Revision[], b: readonly Revision[]): readonly
   if (b.every((parent, i) => parent === a[i])) return a;
   if (a.length === 0) return b;
   const first = compareRevisions(a[0]!, b[0]!) >= 0 ? a[0]! : b[0]!;
-  const merged = normalizedParents([first, ...a, ...b]);
+  const merged = normalizeRevisionParents([first, ...a, ...b]);
   return merged.length === a.length && merged.every((parent, i) => parent === a[i]) ? a : merged;
 }
 
 function normalizedNode(node: RevisionNode): RevisionNode {
-  const parents = normalizedParents(node.parents);
+  const parents = normalizeRevisionParents(node.parents);
   for (const parent of parents) {
     assert(Number.parseInt(parent, 10) < Number.parseInt(node.revision, 10), "a parent's generation is lower");
   }

@@ -1,12 +1,24 @@
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { graphOfAll, graphs, histories } from '../../../test/arbitraries/revision-graphs.ts';
-import { digest128 } from '../../runtime/digest.ts';
+import { sha256Digest128 } from '../../runtime/digest.ts';
 import type { RevisionPath } from '../document.ts';
-import { digestOf, generationOf, type Revision, revisionOf } from './revision.ts';
-import { emptyGraph, leavesOf, nodeOf, type RevisionNode, union } from './revision-graph.ts';
-import { addPath, endsWithoutWayBack, latestLeavesOf, missing, pathOf } from './revision-path.ts';
-import { derivedTombstone } from './tree-projection.ts';
+import { formatRevisionId, generationOf, type Revision, revisionDigestOf } from './revision.ts';
+import {
+  emptyRevisionGraph,
+  findRevisionNode,
+  graphLeavesOf,
+  type RevisionNode,
+  unionRevisionGraphs,
+} from './revision-graph.ts';
+import {
+  addRevisionPath,
+  descendantLeavesOf,
+  revisionPathOf,
+  revisionsMissingFromGraph,
+  tombstonesMissingAncestry,
+} from './revision-path.ts';
+import { derivedTombstoneIdOf } from './tree-projection.ts';
 
 function node(revision: string, parents: readonly string[] = [], deleted = false): RevisionNode {
   return { revision: revision as Revision, parents: parents as readonly Revision[], deleted, stored: true };
@@ -29,35 +41,35 @@ describe('a merge whose other parent is known by name alone', () => {
     node('3-d', ['2-b']),
     node('4-e', ['3-d', '3-m']),
   ]);
-  const end = derivedTombstone('3-m' as Revision, digest128);
-  const wayBack = path(4, digestOf(end), 'm', 'c', 'a');
+  const end = derivedTombstoneIdOf('3-m' as Revision, sha256Digest128);
+  const wayBack = path(4, revisionDigestOf(end), 'm', 'c', 'a');
   const head = { deleted: true, stored: true };
 
   it('learns from its derived tombstone what that was made from, so that nothing of it is shown beside the merge', () => {
-    expect(leavesOf(named).map(({ revision }) => revision)).toEqual(['4-e', '2-c']);
-    expect(missing(named, [end], digest128).missing).toEqual([end]);
-    const { graph } = addPath(named, wayBack, head, digest128);
-    expect(leavesOf(graph).map(({ revision }) => revision)).toEqual(['4-e']);
-    expect(missing(graph, [end], digest128).missing).toEqual([]);
-    expect(addPath(graph, wayBack, head, digest128)).toEqual({ graph, outcome: 'known' });
+    expect(graphLeavesOf(named).map(({ revision }) => revision)).toEqual(['4-e', '2-c']);
+    expect(revisionsMissingFromGraph(named, [end], sha256Digest128).missing).toEqual([end]);
+    const { graph } = addRevisionPath(named, wayBack, head, sha256Digest128);
+    expect(graphLeavesOf(graph).map(({ revision }) => revision)).toEqual(['4-e']);
+    expect(revisionsMissingFromGraph(graph, [end], sha256Digest128).missing).toEqual([]);
+    expect(addRevisionPath(graph, wayBack, head, sha256Digest128)).toEqual({ graph, outcome: 'known' });
   });
 
   it('asks for the way back until somebody tells it, also when the tombstone arrived before the merge', () => {
     const before = graphOfAll([node('1-a'), node('2-c', ['1-a'])]);
     for (const known of [named, before]) {
-      const short = addPath(known, path(4, digestOf(end), 'm'), head, digest128).graph;
-      expect(leavesOf(short).map(({ revision }) => revision)).toContain('2-c');
-      expect(endsWithoutWayBack(short, [end, '2-c' as Revision], digest128)).toEqual([end]);
-      const whole = addPath(short, wayBack, head, digest128).graph;
-      expect(leavesOf(whole).map(({ revision }) => revision)).not.toContain('2-c');
-      expect(endsWithoutWayBack(whole, [end], digest128)).toEqual([]);
+      const short = addRevisionPath(known, path(4, revisionDigestOf(end), 'm'), head, sha256Digest128).graph;
+      expect(graphLeavesOf(short).map(({ revision }) => revision)).toContain('2-c');
+      expect(tombstonesMissingAncestry(short, [end, '2-c' as Revision], sha256Digest128)).toEqual([end]);
+      const whole = addRevisionPath(short, wayBack, head, sha256Digest128).graph;
+      expect(graphLeavesOf(whole).map(({ revision }) => revision)).not.toContain('2-c');
+      expect(tombstonesMissingAncestry(whole, [end], sha256Digest128)).toEqual([]);
     }
   });
 
   it('asks no more for the tombstone of one who knows no more either', () => {
-    const { graph } = addPath(named, path(4, digestOf(end), 'm'), head, digest128);
-    expect(leavesOf(graph).map(({ revision }) => revision)).toEqual(['4-e', '2-c']);
-    expect(missing(graph, [end], digest128).missing).toEqual([]);
+    const { graph } = addRevisionPath(named, path(4, revisionDigestOf(end), 'm'), head, sha256Digest128);
+    expect(graphLeavesOf(graph).map(({ revision }) => revision)).toEqual(['4-e', '2-c']);
+    expect(revisionsMissingFromGraph(graph, [end], sha256Digest128).missing).toEqual([]);
   });
 });
 
@@ -72,15 +84,17 @@ it('joins a path as a union would, whichever part of its history a replica knows
   );
   fc.assert(
     fc.property(cases, ([history, known, { revision }, length]) => {
-      const { ids, start } = pathOf(graphOfAll(history), revision);
+      const { ids, start } = revisionPathOf(graphOfAll(history), revision);
       const told = path(start, ...ids.slice(0, length));
-      const names = told.ids.map((id, back) => revisionOf(start - back, id));
+      const names = told.ids.map((id, back) => formatRevisionId(start - back, id));
       const branch = names.map((name, back) => ({
         ...node(name, names.slice(back + 1, back + 2)),
         stored: back === 0,
       }));
       const graph = graphOfAll(known);
-      expect(addPath(graph, told, stored, digest128).graph).toEqual(union(graph, graphOfAll(branch)));
+      expect(addRevisionPath(graph, told, stored, sha256Digest128).graph).toEqual(
+        unionRevisionGraphs(graph, graphOfAll(branch)),
+      );
     }),
     { numRuns: 1_000 },
   );
@@ -88,35 +102,35 @@ it('joins a path as a union would, whichever part of its history a replica knows
 
 describe('the way back', () => {
   it('goes by first parents to the oldest known ancestor', () => {
-    expect(pathOf(diamond, '3-d' as Revision)).toEqual(path(3, 'd', 'b', 'a'));
-    expect(pathOf(graphOfAll([node('5-e', ['4-d']), node('4-d', ['3-c'])]), '5-e' as Revision)).toEqual(
+    expect(revisionPathOf(diamond, '3-d' as Revision)).toEqual(path(3, 'd', 'b', 'a'));
+    expect(revisionPathOf(graphOfAll([node('5-e', ['4-d']), node('4-d', ['3-c'])]), '5-e' as Revision)).toEqual(
       path(5, 'e', 'd'),
     );
   });
 
   it('names the parent that a revision replaced, though it was stemmed', () => {
-    expect(pathOf(graphOfAll([node('5-e', ['4-d'])]), '5-e' as Revision)).toEqual(path(5, 'e', 'd'));
+    expect(revisionPathOf(graphOfAll([node('5-e', ['4-d'])]), '5-e' as Revision)).toEqual(path(5, 'e', 'd'));
   });
 
   it('is asked of known revisions only', () => {
-    expect(() => pathOf(diamond, '4-e' as Revision)).toThrow('of the graph');
+    expect(() => revisionPathOf(diamond, '4-e' as Revision)).toThrow('of the graph');
   });
 });
 
 describe('joining a path', () => {
   it('adds ancestors of which only the ids are known', () => {
-    const { graph, outcome } = addPath(emptyGraph, path(3, 'c', 'b', 'a'), stored, digest128);
+    const { graph, outcome } = addRevisionPath(emptyRevisionGraph, path(3, 'c', 'b', 'a'), stored, sha256Digest128);
     expect(outcome).toBe('new_leaf');
     expect(graph.nodes).toEqual([
       node('3-c', ['2-b']),
       { ...node('2-b', ['1-a']), stored: false },
       { ...node('1-a'), stored: false },
     ]);
-    expect(leavesOf(graph)).toEqual([node('3-c', ['2-b'])]);
+    expect(graphLeavesOf(graph)).toEqual([node('3-c', ['2-b'])]);
   });
 
   it('tells how the revision joined', () => {
-    const outcomeOf = (joined: RevisionPath) => addPath(fork, joined, stored, digest128).outcome;
+    const outcomeOf = (joined: RevisionPath) => addRevisionPath(fork, joined, stored, sha256Digest128).outcome;
     expect(outcomeOf(path(4, 'e', 'c', 'b', 'a'))).toBe('new_leaf');
     expect(outcomeOf(path(4, 'e', 'c'))).toBe('new_leaf');
     expect(outcomeOf(path(5, 'f', 'e', 'c'))).toBe('new_leaf');
@@ -125,19 +139,21 @@ describe('joining a path', () => {
     expect(outcomeOf(path(9, 'z'))).toBe('new_branch');
     expect(outcomeOf(path(3, 'c', 'b', 'a'))).toBe('known');
     expect(outcomeOf(path(2, 'b'))).toBe('known');
-    expect(addPath(graphOfAll([node('2-b', ['1-a'])]), path(1, 'a'), stored, digest128).outcome).toBe('internal');
+    expect(addRevisionPath(graphOfAll([node('2-b', ['1-a'])]), path(1, 'a'), stored, sha256Digest128).outcome).toBe(
+      'internal',
+    );
   });
 
   it('completes ancestors that were stemmed', () => {
     const stemmed = graphOfAll([node('4-d', ['3-c'])]);
-    const { graph, outcome } = addPath(stemmed, path(4, 'd', 'c', 'b'), stored, digest128);
+    const { graph, outcome } = addRevisionPath(stemmed, path(4, 'd', 'c', 'b'), stored, sha256Digest128);
     expect(outcome).toBe('internal');
-    expect(pathOf(graph, '4-d' as Revision)).toEqual(path(4, 'd', 'c', 'b'));
+    expect(revisionPathOf(graph, '4-d' as Revision)).toEqual(path(4, 'd', 'c', 'b'));
   });
 
   it('is the union with the chain that the path is, in whatever state the graph is', () => {
     const cases = fc.tuple(graphs, histories({ revisionsMax: 14, parentsMax: 1 })).chain(([graph, history]) => {
-      const digests = [...graph.nodes, ...history].map((each) => digestOf(each.revision));
+      const digests = [...graph.nodes, ...history].map((each) => revisionDigestOf(each.revision));
       const ids = fc.array(fc.constantFrom(...digests), { minLength: 1, maxLength: 6 });
       return fc.record({
         graph: fc.constant(graph),
@@ -150,13 +166,13 @@ describe('joining a path', () => {
       fc.property(cases, ({ graph, ids, root, deleted }) => {
         const start = root + ids.length - 1;
         const chain = ids.map((digest, i) => ({
-          revision: revisionOf(start - i, digest),
-          parents: i + 1 < ids.length ? [revisionOf(start - i - 1, ids[i + 1]!)] : [],
+          revision: formatRevisionId(start - i, digest),
+          parents: i + 1 < ids.length ? [formatRevisionId(start - i - 1, ids[i + 1]!)] : [],
           deleted: i === 0 && deleted,
           stored: i === 0,
         }));
-        const joined = addPath(graph, { start, ids }, { deleted, stored: true }, digest128);
-        expect(joined.graph).toEqual(union(graph, graphOfAll(chain)));
+        const joined = addRevisionPath(graph, { start, ids }, { deleted, stored: true }, sha256Digest128);
+        expect(joined.graph).toEqual(unionRevisionGraphs(graph, graphOfAll(chain)));
         expect(joined.outcome === 'known').toBe(joined.graph === graph);
       }),
       { numRuns: 300 },
@@ -166,19 +182,19 @@ describe('joining a path', () => {
 
 describe('the latest leaves of a revision', () => {
   it('are those that came from it', () => {
-    const latest = (revision: string) => latestLeavesOf(fork, revision as Revision).map((leaf) => leaf.revision);
+    const latest = (revision: string) => descendantLeavesOf(fork, revision as Revision).map((leaf) => leaf.revision);
     expect(latest('1-a')).toEqual(['3-c', '2-d']);
     expect(latest('2-b')).toEqual(['3-c']);
     expect(latest('3-c')).toEqual(['3-c']);
     expect(latest('2-d')).toEqual(['2-d']);
     expect(latest('2-unknown')).toEqual([]);
-    expect(latestLeavesOf(diamond, '2-c' as Revision).map((leaf) => leaf.revision)).toEqual(['3-d']);
+    expect(descendantLeavesOf(diamond, '2-c' as Revision).map((leaf) => leaf.revision)).toEqual(['3-d']);
   });
 });
 
 describe('what is missing', () => {
   const missingIn = (graph: typeof fork, ...revisions: string[]) =>
-    missing(graph, revisions as readonly string[] as readonly Revision[], digest128);
+    revisionsMissingFromGraph(graph, revisions as readonly string[] as readonly Revision[], sha256Digest128);
 
   it('is what the graph has not, leaf or ancestor', () => {
     expect(missingIn(fork, '3-c', '1-a', '2-d')).toEqual({ missing: [], possibleAncestors: [] });
@@ -189,16 +205,16 @@ describe('what is missing', () => {
     expect(missingIn(fork, '1-x').possibleAncestors).toEqual([]);
     expect(missingIn(fork, '1-x', '4-x').possibleAncestors).toEqual(['3-c', '2-d']);
     expect(missingIn(fork, '10-x').possibleAncestors).toEqual(['3-c', '2-d']);
-    expect(missingIn(emptyGraph, '1-x')).toEqual({ missing: ['1-x'], possibleAncestors: [] });
+    expect(missingIn(emptyRevisionGraph, '1-x')).toEqual({ missing: ['1-x'], possibleAncestors: [] });
   });
 
   it('is everything that a union adds, and nothing else', () => {
     fc.assert(
       fc.property(graphs, graphs, (a, b) => {
         const all = b.nodes.map((each) => each.revision);
-        const lacking = new Set(missing(a, all, digest128).missing);
-        for (const revision of all) expect(lacking.has(revision)).toBe(nodeOf(a, revision) === undefined);
-        for (const ancestor of missing(a, all, digest128).possibleAncestors) {
+        const lacking = new Set(revisionsMissingFromGraph(a, all, sha256Digest128).missing);
+        for (const revision of all) expect(lacking.has(revision)).toBe(findRevisionNode(a, revision) === undefined);
+        for (const ancestor of revisionsMissingFromGraph(a, all, sha256Digest128).possibleAncestors) {
           expect([...lacking].some((revision) => generationOf(revision) > generationOf(ancestor))).toBe(true);
         }
       }),

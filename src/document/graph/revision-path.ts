@@ -9,22 +9,29 @@
 
 import { assert } from '../../errors/errors.ts';
 import type { RevisionPath } from '../document.ts';
-import { compareRevisions, type Digest, digestOf, generationOf, type Revision, revisionOf } from './revision.ts';
 import {
-  type AddOutcome,
-  type AddResult,
-  addBranch,
+  compareRevisions,
+  type DigestFunction,
+  formatRevisionId,
+  generationOf,
+  type Revision,
+  revisionDigestOf,
+} from './revision.ts';
+import {
+  type AddRevisionOutcome,
+  type AddRevisionResult,
   addRevision,
-  graphOf,
-  hasWayBack,
+  addRevisionBranch,
+  buildRevisionGraph,
+  hasKnownAncestry,
   indexOfRevision,
-  isLeaf,
-  isNamedAsParent,
+  isLeafRevision,
+  isParentOfAnyRevision,
   type RevisionGraph,
   type RevisionNode,
-  union,
+  unionRevisionGraphs,
 } from './revision-graph.ts';
-import { hasDerivedForm, isDerivedTombstone, mergedParentOf } from './tree-projection.ts';
+import { isDerivedTombstone, looksLikeDerivedTombstone, parentOfDerivedTombstone } from './tree-projection.ts';
 
 /**
  * The path from a revision of the graph back to its oldest ancestor there, by tree parents. It includes the revision's
@@ -32,31 +39,31 @@ import { hasDerivedForm, isDerivedTombstone, mergedParentOf } from './tree-proje
  * conflict with it.
  * @param until the path ends at the first of these revisions
  */
-export function pathOf(graph: RevisionGraph, revision: Revision, until?: ReadonlySet<Revision>): RevisionPath {
+export function revisionPathOf(graph: RevisionGraph, revision: Revision, until?: ReadonlySet<Revision>): RevisionPath {
   let index = indexOfRevision(graph.nodes, revision);
   assert(index >= 0, 'a path starts at a revision of the graph');
   const { parents } = graph.nodes[index]!;
   const ids: string[] = [];
   while (index >= 0) {
     const node = graph.nodes[index]!;
-    ids.push(digestOf(node.revision));
+    ids.push(revisionDigestOf(node.revision));
     const parent = until?.has(node.revision) ? undefined : node.parents[0];
     index = parent === undefined ? -1 : indexOfRevision(graph.nodes, parent, index + 1);
   }
-  if (ids.length === 1 && parents[0] !== undefined) ids.push(digestOf(parents[0]));
+  if (ids.length === 1 && parents[0] !== undefined) ids.push(revisionDigestOf(parents[0]));
   return { start: generationOf(revision), ids };
 }
 
 /** The path back from a derived tombstone. When a merge arrived without its other parents, only their names are known. */
-export function pathOfDerived(
+export function derivedTombstonePathOf(
   graph: RevisionGraph,
   tombstone: Revision,
   parent: Revision,
   until?: ReadonlySet<Revision>,
 ): RevisionPath {
   const isKnown = indexOfRevision(graph.nodes, parent) >= 0;
-  const above = isKnown ? pathOf(graph, parent, until).ids : [digestOf(parent)];
-  return { start: generationOf(tombstone), ids: [digestOf(tombstone), ...above] };
+  const above = isKnown ? revisionPathOf(graph, parent, until).ids : [revisionDigestOf(parent)];
+  return { start: generationOf(tombstone), ids: [revisionDigestOf(tombstone), ...above] };
 }
 
 /**
@@ -65,36 +72,38 @@ export function pathOfDerived(
  * was known. Without this path, ancestors of that parent would be shown as conflicts beside the merge.
  * @param onUnion called when the path can only be joined by comparing all nodes of the graph
  */
-export function addPath(
+export function addRevisionPath(
   graph: RevisionGraph,
   path: RevisionPath,
   head: { readonly deleted: boolean; readonly stored: boolean },
-  digest: Digest,
+  digest: DigestFunction,
   onUnion?: () => void,
-): AddResult {
+): AddRevisionResult {
   assert(path.ids.length > 0 && path.start >= path.ids.length, 'a path has one generation for each id');
-  const revision = revisionOf(path.start, path.ids[0]!);
+  const revision = formatRevisionId(path.start, path.ids[0]!);
   if (isDerivedTombstone(graph, revision, digest)) {
     const above = { start: path.start - 1, ids: path.ids.slice(1) };
     const known = { graph, outcome: 'known' } as const;
-    return isNews(graph, path) ? addPath(graph, above, ancestor, digest, onUnion) : known;
+    return bringsAncestry(graph, path) ? addRevisionPath(graph, above, ancestor, digest, onUnion) : known;
   }
-  const news = countUnknown(graph, path);
-  if (news.restIsKnown && news.count <= 1) {
-    const parents = path.ids.length > 1 ? [revisionOf(path.start - 1, path.ids[1]!)] : [];
+  const unknownPrefix = countUnknown(graph, path);
+  if (unknownPrefix.restIsKnown && unknownPrefix.count <= 1) {
+    const parents = path.ids.length > 1 ? [formatRevisionId(path.start - 1, path.ids[1]!)] : [];
     const { deleted, stored } = head;
     return addRevision(graph, { revision, parents, deleted, stored });
   }
-  const nodes = nodesOfPath(path, head);
-  const isShort = news.count <= Math.min(Math.max(graph.nodes.length / 16, branchLengthMin), branchLengthMax);
-  const isBranch = (news.restIsKnown || news.count === nodes.length) && isShort;
+  const nodes = revisionPathToNodes(path, head);
+  const isShort = unknownPrefix.count <= Math.min(Math.max(graph.nodes.length / 16, branchLengthMin), branchLengthMax);
+  const isBranch = (unknownPrefix.restIsKnown || unknownPrefix.count === nodes.length) && isShort;
   if (!isBranch) onUnion?.();
-  const joined = isBranch ? addBranch(graph, nodes.slice(0, news.count)) : union(graph, graphOf(nodes));
+  const joined = isBranch
+    ? addRevisionBranch(graph, nodes.slice(0, unknownPrefix.count))
+    : unionRevisionGraphs(graph, buildRevisionGraph(nodes));
   return { graph: joined, outcome: outcomeOf(graph, joined, nodes) };
 }
 
 /** The revision and its ancestors, newest first. */
-export function nodesOfPath(
+export function revisionPathToNodes(
   { ids, start }: RevisionPath,
   head: Pick<RevisionNode, 'deleted' | 'stored'>,
 ): RevisionNode[] {
@@ -103,7 +112,7 @@ export function nodesOfPath(
     const parent = nodes.at(-1);
     const parents = parent === undefined ? [] : [parent.revision];
     const { deleted, stored } = i === 0 ? head : ancestor;
-    nodes.push({ revision: revisionOf(start - i, ids[i]!), parents, deleted, stored });
+    nodes.push({ revision: formatRevisionId(start - i, ids[i]!), parents, deleted, stored });
   }
   return nodes.reverse();
 }
@@ -114,9 +123,9 @@ const branchLengthMin = 100;
 const branchLengthMax = 10_000;
 
 /** Whether the way back from a derived tombstone's parent is unknown. */
-function isNews(graph: RevisionGraph, { start, ids }: RevisionPath): boolean {
+function bringsAncestry(graph: RevisionGraph, { start, ids }: RevisionPath): boolean {
   const parent = ids[1];
-  return parent !== undefined && !hasWayBack(graph, revisionOf(start - 1, parent));
+  return parent !== undefined && !hasKnownAncestry(graph, formatRevisionId(start - 1, parent));
 }
 
 /**
@@ -127,43 +136,45 @@ function countUnknown(graph: RevisionGraph, path: RevisionPath): { count: number
   let count = 0;
   let index = -1;
   while (count < path.ids.length) {
-    index = indexOfRevision(graph.nodes, revisionOf(path.start - count, path.ids[count]!));
+    index = indexOfRevision(graph.nodes, formatRevisionId(path.start - count, path.ids[count]!));
     if (index >= 0) break;
     count++;
   }
   for (let i = count + 1; i < path.ids.length; i++) {
     const parent = graph.nodes[index]?.parents[0];
-    if (parent === undefined || !names(parent, path.start - i, path.ids[i]!)) return { count, restIsKnown: false };
+    if (parent === undefined || !isRevisionOf(parent, path.start - i, path.ids[i]!))
+      return { count, restIsKnown: false };
     index = indexOfRevision(graph.nodes, parent, index + 1);
     if (index < 0) return { count, restIsKnown: false };
   }
   return { count, restIsKnown: index >= 0 || path.ids.length === 1 };
 }
 
-function names(revision: Revision, generation: number, digest: string): boolean {
+function isRevisionOf(revision: Revision, generation: number, digest: string): boolean {
   const dash = revision.length - digest.length - 1;
   return revision.endsWith(digest) && revision.indexOf('-') === dash && Number.parseInt(revision, 10) === generation;
 }
 
-function outcomeOf(before: RevisionGraph, after: RevisionGraph, path: readonly RevisionNode[]): AddOutcome {
+function outcomeOf(before: RevisionGraph, after: RevisionGraph, path: readonly RevisionNode[]): AddRevisionOutcome {
   if (after === before) return 'known';
   const { revision } = path[0]!;
-  const place = indexOfRevision(after.nodes, revision);
-  if (indexOfRevision(before.nodes, revision) >= 0 || isNamedAsParent(after.nodes, place, revision)) return 'internal';
+  const index = indexOfRevision(after.nodes, revision);
+  if (indexOfRevision(before.nodes, revision) >= 0 || isParentOfAnyRevision(after.nodes, index, revision))
+    return 'internal';
   if (before.nodes.length === 0) return 'new_leaf';
-  return path.some((node) => isLeaf(before, node.revision)) ? 'new_leaf' : 'new_branch';
+  return path.some((node) => isLeafRevision(before, node.revision)) ? 'new_leaf' : 'new_branch';
 }
 
 /**
  * The leaves that came from a revision, best first; the revision itself when it is a leaf. Empty when the graph does not
  * have it.
  */
-export function latestLeavesOf(graph: RevisionGraph, revision: Revision): readonly RevisionNode[] {
+export function descendantLeavesOf(graph: RevisionGraph, revision: Revision): readonly RevisionNode[] {
   if (graph.leaves[0]?.revision === revision) return [graph.leaves[0]];
   const start = indexOfRevision(graph.nodes, revision);
   if (start < 0) return [];
   if (graph.leaves.length === 1) return graph.leaves;
-  if (isLeaf(graph, revision)) return [graph.nodes[start]!];
+  if (isLeafRevision(graph, revision)) return [graph.nodes[start]!];
   const descendants = new Set<Revision>([revision]);
   for (let i = start - 1; i >= 0; i--) {
     const node = graph.nodes[i]!;
@@ -179,20 +190,24 @@ export interface MissingRevisions {
 }
 
 /** Whether the revision is the derived tombstone of a merged parent that is a node of the graph. */
-function isKnownEnd(graph: RevisionGraph, revision: Revision, digest: Digest): boolean {
-  const parent = mergedParentOf(graph, revision, digest);
+function isKnownTombstone(graph: RevisionGraph, revision: Revision, digest: DigestFunction): boolean {
+  const parent = parentOfDerivedTombstone(graph, revision, digest);
   return parent !== undefined && indexOfRevision(graph.nodes, parent) >= 0;
 }
 
 /** The revisions that are not in the graph (`_revs_diff`). A derived tombstone counts as known when the graph shows it. */
-export function missing(graph: RevisionGraph, revisions: readonly Revision[], digest: Digest): MissingRevisions {
-  const lacking = [...new Set(revisions)].filter(
-    (revision) => indexOfRevision(graph.nodes, revision) < 0 && !isKnownEnd(graph, revision, digest),
+export function revisionsMissingFromGraph(
+  graph: RevisionGraph,
+  revisions: readonly Revision[],
+  digest: DigestFunction,
+): MissingRevisions {
+  const missing = [...new Set(revisions)].filter(
+    (revision) => indexOfRevision(graph.nodes, revision) < 0 && !isKnownTombstone(graph, revision, digest),
   );
-  if (lacking.length === 0) return { missing: [], possibleAncestors: [] };
-  const highest = generationOf(lacking.reduce((a, b) => (compareRevisions(a, b) >= 0 ? a : b)));
+  if (missing.length === 0) return { missing: [], possibleAncestors: [] };
+  const highest = generationOf(missing.reduce((a, b) => (compareRevisions(a, b) >= 0 ? a : b)));
   const possible = graph.leaves.filter((leaf) => generationOf(leaf.revision) < highest);
-  return { missing: lacking, possibleAncestors: possible.map((leaf) => leaf.revision) };
+  return { missing, possibleAncestors: possible.map((leaf) => leaf.revision) };
 }
 
 /**
@@ -200,17 +215,17 @@ export function missing(graph: RevisionGraph, revisions: readonly Revision[], di
  * merged parent by name alone sends such a tombstone. Ancestors of that parent are shown as conflicts until another replica tells
  * the way back.
  */
-export function endsWithoutWayBack(
+export function tombstonesMissingAncestry(
   graph: RevisionGraph,
   revisions: readonly Revision[],
-  digest: Digest,
+  digest: DigestFunction,
 ): readonly Revision[] {
   return revisions.filter((revision) => {
-    if (!hasDerivedForm(revision)) return false;
+    if (!looksLikeDerivedTombstone(revision)) return false;
     const here = graph.nodes[indexOfRevision(graph.nodes, revision)];
     if (here?.deleted === false) return false;
-    const parent = here?.parents[0] ?? mergedParentOf(graph, revision, digest);
+    const parent = here?.parents[0] ?? parentOfDerivedTombstone(graph, revision, digest);
     const isHere = parent !== undefined && indexOfRevision(graph.nodes, parent) >= 0;
-    return isHere && !hasWayBack(graph, parent);
+    return isHere && !hasKnownAncestry(graph, parent);
   });
 }

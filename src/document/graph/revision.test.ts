@@ -1,15 +1,15 @@
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
-import { digest128 } from '../../runtime/digest.ts';
+import { sha256Digest128 } from '../../runtime/digest.ts';
 import {
   compareRevisions,
-  deriveRevision,
-  digestOf,
+  deriveRevisionId,
+  formatRevisionId,
   generationOf,
   parseRevision,
   type Revision,
-  type RevisionContent,
-  revisionOf,
+  type RevisionDigestInput,
+  revisionDigestOf,
 } from './revision.ts';
 
 const bytes = (text: string): Uint8Array => new TextEncoder().encode(text);
@@ -49,9 +49,9 @@ describe('reading a revision id', () => {
   });
 
   it('takes it apart as it was put together', () => {
-    const revision = revisionOf(12, 'a-b');
+    const revision = formatRevisionId(12, 'a-b');
     expect(generationOf(revision)).toBe(12);
-    expect(digestOf(revision)).toBe('a-b');
+    expect(revisionDigestOf(revision)).toBe('a-b');
   });
 });
 
@@ -64,7 +64,7 @@ describe('the order of revisions', () => {
 });
 
 describe('deriving a revision', () => {
-  const content: RevisionContent = {
+  const content: RevisionDigestInput = {
     parents: revisions('2-b', '2-c', '1-a'),
     deleted: false,
     body: bytes('{"n":1}'),
@@ -73,21 +73,21 @@ describe('deriving a revision', () => {
       ['y', 'md5-2'],
     ],
   };
-  const derived = deriveRevision(content, digest128);
+  const derived = deriveRevisionId(content, sha256Digest128);
 
   it('goes one generation above the highest parent, starts at 1, and has 32 hex digits', () => {
     expect(derived).toMatch(/^3-[0-9a-f]{32}$/);
-    expect(deriveRevision({ ...content, parents: [] }, digest128)).toMatch(/^1-/);
-    expect(deriveRevision({ ...content, parents: revisions('1-a', '9-b') }, digest128)).toMatch(/^10-/);
+    expect(deriveRevisionId({ ...content, parents: [] }, sha256Digest128)).toMatch(/^1-/);
+    expect(deriveRevisionId({ ...content, parents: revisions('1-a', '9-b') }, sha256Digest128)).toMatch(/^10-/);
   });
 
   it('does not depend on the order of attachments and of parents behind the first', () => {
     const parents = revisions('2-b', '1-a', '2-c', '1-a');
     const attachmentDigests = content.attachmentDigests.toReversed();
-    expect(deriveRevision({ ...content, parents, attachmentDigests }, digest128)).toBe(derived);
+    expect(deriveRevisionId({ ...content, parents, attachmentDigests }, sha256Digest128)).toBe(derived);
   });
 
-  it.each<[string, Partial<RevisionContent>]>([
+  it.each<[string, Partial<RevisionDigestInput>]>([
     ['the tree parent', { parents: revisions('2-c', '2-b', '1-a') }],
     ['the parents', { parents: revisions('2-b', '2-c') }],
     ['deletion', { deleted: true }],
@@ -104,14 +104,14 @@ describe('deriving a revision', () => {
       },
     ],
   ])('depends on %s', (_what, change) => {
-    expect(deriveRevision({ ...content, ...change }, digest128)).not.toBe(derived);
+    expect(deriveRevisionId({ ...content, ...change }, sha256Digest128)).not.toBe(derived);
   });
 
   it('covers a long body as it covers a short one', () => {
     const body = new Uint8Array(100_000).fill(0x78);
     const whole = new Uint8Array([...bytes('l\n\n'), ...body]);
     const long = { ...content, parents: [], attachmentDigests: [], body };
-    expect(deriveRevision(long, digest128)).toBe(`1-${digest128(whole)}`);
+    expect(deriveRevisionId(long, sha256Digest128)).toBe(`1-${sha256Digest128(whole)}`);
   });
 
   it('never writes two contents as the same bytes', () => {
@@ -128,15 +128,15 @@ describe('deriving a revision', () => {
         nil: undefined,
       }),
     });
-    const written = (each: RevisionContent): string => {
+    const written = (each: RevisionDigestInput): string => {
       let seen = '';
-      deriveRevision(each, (input) => {
+      deriveRevisionId(each, (input) => {
         seen = new TextDecoder().decode(input);
         return '';
       });
       return seen;
     };
-    const sorted = (each: RevisionContent) => ({
+    const sorted = (each: RevisionDigestInput) => ({
       ...each,
       parents: [each.parents[0], ...each.parents.slice(1).sort()],
       attachmentDigests: each.attachmentDigests.map((pair) => JSON.stringify(pair)).sort(),
@@ -151,6 +151,6 @@ describe('deriving a revision', () => {
 
   it('is a bad request beyond the last generation', () => {
     const last = { ...content, parents: revisions('9007199254740991-a') };
-    expect(() => deriveRevision(last, digest128)).toThrow('highest generation');
+    expect(() => deriveRevisionId(last, sha256Digest128)).toThrow('highest generation');
   });
 });

@@ -6,7 +6,7 @@
  * out the author and the time, because otherwise two leaders would make two revisions of one edit.
  */
 
-import { assert, badRequest } from '../../errors/errors.ts';
+import { assert, badRequestError } from '../../errors/errors.ts';
 
 declare const revisionBrand: unique symbol;
 
@@ -14,10 +14,10 @@ declare const revisionBrand: unique symbol;
 export type Revision = string & { readonly [revisionBrand]: true };
 
 /** Maps bytes, and the bytes behind them, to 32 lowercase hex digits. Node and browsers have different implementations. */
-export type Digest = (bytes: Uint8Array, behind?: Uint8Array) => string;
+export type DigestFunction = (bytes: Uint8Array, suffix?: Uint8Array) => string;
 
 /** 2^53 - 1: the last generation that a JavaScript number can represent exactly; `_revisions.start` must be such a number. */
-export const generationMax = 9_007_199_254_740_991;
+export const revisionGenerationMax = 9_007_199_254_740_991;
 // Sixteen digits may exceed the maximum, which `parseRevision` checks by comparing texts of equal length.
 const revisionPattern = /^[1-9][0-9]{0,15}-[0-9A-Za-z._-]{1,64}$/;
 const encoder = new TextEncoder();
@@ -30,7 +30,7 @@ const zero = 48;
  */
 export function parseRevision(text: string): Revision | undefined {
   if (!revisionPattern.test(text)) return undefined;
-  if (text.indexOf('-') === 16 && text.slice(0, 16) > String(generationMax)) return undefined;
+  if (text.indexOf('-') === 16 && text.slice(0, 16) > String(revisionGenerationMax)) return undefined;
   return text as Revision;
 }
 
@@ -42,12 +42,12 @@ export function generationOf(revision: Revision): number {
   return generation;
 }
 
-export function digestOf(revision: Revision): string {
+export function revisionDigestOf(revision: Revision): string {
   return revision.slice(revision.indexOf('-') + 1);
 }
 
 /** Joins a generation and a digest that are known to be well formed. */
-export function revisionOf(generation: number, digest: string): Revision {
+export function formatRevisionId(generation: number, digest: string): Revision {
   assert(Number.isInteger(generation) && generation >= 1, 'a generation is a whole number from 1 on');
   return `${generation}-${digest}` as Revision;
 }
@@ -69,7 +69,7 @@ export function compareRevisions(a: Revision, b: Revision): number {
 /**
  * The parents in the form that every node writes: the tree parent first, the others without repetition in falling order.
  */
-export function normalizedParents(parents: readonly Revision[]): readonly Revision[] {
+export function normalizeRevisionParents(parents: readonly Revision[]): readonly Revision[] {
   const first = parents[0];
   if (first === undefined || parents.length === 1) return parents;
   const others = new Set(parents);
@@ -77,7 +77,7 @@ export function normalizedParents(parents: readonly Revision[]): readonly Revisi
   return [first, ...[...others].sort((a, b) => compareRevisions(b, a))];
 }
 
-export interface RevisionContent {
+export interface RevisionDigestInput {
   /** The tree parent first; the order of the others does not matter. */
   readonly parents: readonly Revision[];
   readonly deleted: boolean;
@@ -96,12 +96,12 @@ export interface RevisionContent {
  * The id of a revision, computed from its content.
  * @throws TercetError `bad_request` when a parent has the highest possible generation
  */
-export function deriveRevision(content: RevisionContent, digest: Digest): Revision {
-  const parents = normalizedParents(content.parents);
+export function deriveRevisionId(content: RevisionDigestInput, digest: DigestFunction): Revision {
+  const parents = normalizeRevisionParents(content.parents);
   let generation = 0;
   for (const parent of parents) generation = Math.max(generation, generationOf(parent));
-  if (generation >= generationMax) throw badRequest('The revision has the highest generation there is.');
-  return revisionOf(generation + 1, digest(...contentBytes(content, parents)));
+  if (generation >= revisionGenerationMax) throw badRequestError('The revision has the highest generation there is.');
+  return formatRevisionId(generation + 1, digest(...contentBytes(content, parents)));
 }
 
 /** A shared buffer for the bytes to digest. It can be shared because the digest is computed before the next call. */
@@ -112,7 +112,7 @@ const scratch = new Uint8Array(65_536);
  * there is a third line before them, which begins with a letter that no other first line begins with. So different
  * contents never have the same bytes.
  */
-function contentBytes(content: RevisionContent, parents: readonly Revision[]): Parameters<Digest> {
+function contentBytes(content: RevisionDigestInput, parents: readonly Revision[]): Parameters<DigestFunction> {
   const attachments = content.attachmentDigests;
   const names =
     attachments.length === 0 ? '' : JSON.stringify(attachments.toSorted(([a], [b]) => (a < b ? -1 : a > b ? 1 : 0)));

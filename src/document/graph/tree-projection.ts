@@ -13,11 +13,11 @@
  * node that does not know D yet stores it as an ordinary tombstone, which is also correct.
  */
 
-import { type Digest, generationOf, type Revision, revisionOf } from './revision.ts';
-import { countAbove, type RevisionGraph } from './revision-graph.ts';
+import { type DigestFunction, formatRevisionId, generationOf, type Revision } from './revision.ts';
+import { countNodesAboveGeneration, type RevisionGraph } from './revision-graph.ts';
 import { compareLeaves } from './winner.ts';
 
-export interface TreeLeaf {
+export interface RevisionTreeLeaf {
   readonly revision: Revision;
   readonly deleted: boolean;
   /** The merged parent whose branch this derived tombstone ends. It is the tombstone's tree parent. */
@@ -28,34 +28,35 @@ const derivedPrefix = '0'.repeat(16);
 const encoder = new TextEncoder();
 
 /** The tombstone that ends the branch of a merged parent. */
-export function derivedTombstone(parent: Revision, digest: Digest): Revision {
+export function derivedTombstoneIdOf(parent: Revision, digest: DigestFunction): Revision {
   const tail = digest(encoder.encode(`merged\n${parent}`)).slice(0, 32 - derivedPrefix.length);
-  return revisionOf(generationOf(parent) + 1, derivedPrefix + tail);
+  return formatRevisionId(generationOf(parent) + 1, derivedPrefix + tail);
 }
 
 /** Whether a revision has the form of a derived tombstone. */
-export function hasDerivedForm(revision: Revision): boolean {
+export function looksLikeDerivedTombstone(revision: Revision): boolean {
   return revision.startsWith(derivedPrefix, revision.indexOf('-') + 1);
 }
 
 /** Leaves of the tree, best first. */
-export function treeLeaves(graph: RevisionGraph, digest: Digest): readonly TreeLeaf[] {
+export function revisionTreeLeavesOf(graph: RevisionGraph, digest: DigestFunction): readonly RevisionTreeLeaf[] {
   const merged = new Map<Revision, Revision>();
   for (const { parents } of graph.nodes) {
-    if (parents.length > 1) for (const [end, parent] of endsOfMerge(parents, digest)) merged.set(parent, end);
+    if (parents.length > 1)
+      for (const [tombstone, parent] of tombstonesOfMerge(parents, digest)) merged.set(parent, tombstone);
   }
   if (merged.size === 0) return graph.leaves;
   for (const node of graph.nodes) merged.delete(node.parents[0]!);
-  const leaves: TreeLeaf[] = [...graph.leaves];
-  const shown = new Set(leaves.map((leaf) => leaf.revision));
+  const leaves: RevisionTreeLeaf[] = [...graph.leaves];
+  const listed = new Set(leaves.map((leaf) => leaf.revision));
   for (const [parent, revision] of merged) {
-    if (!shown.has(revision)) leaves.push({ revision, deleted: true, derivedFrom: parent });
+    if (!listed.has(revision)) leaves.push({ revision, deleted: true, derivedFrom: parent });
   }
   return leaves.sort(compareLeaves);
 }
 
-/** Whether {@link treeLeaves} may give more than `count` leaves. This is much cheaper, because it computes no ids of tombstones. */
-export function mayHaveMoreLeaves({ leaves, nodes }: RevisionGraph, count: number): boolean {
+/** Whether {@link revisionTreeLeavesOf} may give more than `count` leaves. This is much cheaper, because it computes no ids of tombstones. */
+export function mayExceedLeafCount({ leaves, nodes }: RevisionGraph, count: number): boolean {
   let most = leaves.length;
   for (let index = 0; index < nodes.length && most <= count; index++)
     most += Math.max(0, nodes[index]!.parents.length - 1);
@@ -63,31 +64,35 @@ export function mayHaveMoreLeaves({ leaves, nodes }: RevisionGraph, count: numbe
 }
 
 /** Whether the revision is the derived tombstone of a parent that was merged in this graph. */
-export function isDerivedTombstone(graph: RevisionGraph, revision: Revision, digest: Digest): boolean {
-  return mergedParentOf(graph, revision, digest) !== undefined;
+export function isDerivedTombstone(graph: RevisionGraph, revision: Revision, digest: DigestFunction): boolean {
+  return parentOfDerivedTombstone(graph, revision, digest) !== undefined;
 }
 
 /** The parent whose branch this derived tombstone ends; undefined when the graph derives no such tombstone. */
-export function mergedParentOf(graph: RevisionGraph, revision: Revision, digest: Digest): Revision | undefined {
-  if (!hasDerivedForm(revision)) return undefined;
+export function parentOfDerivedTombstone(
+  graph: RevisionGraph,
+  revision: Revision,
+  digest: DigestFunction,
+): Revision | undefined {
+  if (!looksLikeDerivedTombstone(revision)) return undefined;
   // A merge has at least the tombstone's generation, and mostly not much more.
-  for (let index = countAbove(graph.nodes, generationOf(revision) - 1) - 1; index >= 0; index--) {
+  for (let index = countNodesAboveGeneration(graph.nodes, generationOf(revision) - 1) - 1; index >= 0; index--) {
     const { parents } = graph.nodes[index]!;
-    const parent = parents.length > 1 ? endsOfMerge(parents, digest).get(revision) : undefined;
+    const parent = parents.length > 1 ? tombstonesOfMerge(parents, digest).get(revision) : undefined;
     if (parent !== undefined) return parent;
   }
   return undefined;
 }
 
 /** A replication asks for each tombstone of a merge, which may have thousands. Their ids are computed once. */
-const knownEnds = new WeakMap<readonly Revision[], ReadonlyMap<Revision, Revision>>();
+const tombstonesByParents = new WeakMap<readonly Revision[], ReadonlyMap<Revision, Revision>>();
 
 /** The parents of a merge other than its first, by their derived tombstones. */
-function endsOfMerge(parents: readonly Revision[], digest: Digest): ReadonlyMap<Revision, Revision> {
-  let ends = knownEnds.get(parents);
-  if (ends === undefined) {
-    ends = new Map(parents.slice(1).map((parent) => [derivedTombstone(parent, digest), parent]));
-    knownEnds.set(parents, ends);
+function tombstonesOfMerge(parents: readonly Revision[], digest: DigestFunction): ReadonlyMap<Revision, Revision> {
+  let tombstones = tombstonesByParents.get(parents);
+  if (tombstones === undefined) {
+    tombstones = new Map(parents.slice(1).map((parent) => [derivedTombstoneIdOf(parent, digest), parent]));
+    tombstonesByParents.set(parents, tombstones);
   }
-  return ends;
+  return tombstones;
 }

@@ -1,6 +1,6 @@
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
-import { canonicalJson, canonicalMembers, canonicalParts } from './canonical-json.ts';
+import { canonicalJson, canonicalJsonChunks, canonicalJsonOfFields } from './canonical-json.ts';
 
 const depthMax = 32;
 const names = fc.oneof(fc.string(), fc.constantFrom('10', '9', '1', '__proto__', 'a', 'b', 'toJSON', 'é', '\ud800'));
@@ -11,13 +11,13 @@ const values = fc.letrec<{ value: unknown }>((tie) => ({
     fc.array(tie('value'), { maxLength: 4 }),
     fc
       .uniqueArray(fc.tuple(names, tie('value')), { maxLength: 6, selector: ([name]) => name })
-      .map((members) => asJson(members)),
+      .map((fields) => asJson(fields)),
   ),
 })).value;
 
 /** An object with the members in the given order, as JSON.parse makes it. */
-function asJson(members: readonly (readonly [string, unknown])[]): unknown {
-  const texts = members.map(([name, value]) => `${JSON.stringify(name)}:${JSON.stringify(value)}`);
+function asJson(fields: readonly (readonly [string, unknown])[]): unknown {
+  const texts = fields.map(([name, value]) => `${JSON.stringify(name)}:${JSON.stringify(value)}`);
   return JSON.parse(`{${texts.join(',')}}`);
 }
 
@@ -28,7 +28,7 @@ function reversed(value: unknown): unknown {
   return asJson(
     Object.entries(value)
       .reverse()
-      .map(([name, member]) => [name, reversed(member)] as const),
+      .map(([name, field]) => [name, reversed(field)] as const),
   );
 }
 
@@ -42,14 +42,14 @@ describe('canonical JSON', () => {
   });
 
   it('of some members is that of an object with these alone', () => {
-    const members = fc.uniqueArray(fc.tuple(names, values), { maxLength: 6, selector: ([name]) => name });
+    const fields = fc.uniqueArray(fc.tuple(names, values), { maxLength: 6, selector: ([name]) => name });
     fc.assert(
-      fc.property(members, fc.boolean(), fc.array(fc.boolean()), (all, isLast, choices) => {
+      fc.property(fields, fc.boolean(), fc.array(fc.boolean()), (all, isLast, choices) => {
         const isLeftOut = (place: number) => (isLast ? place < choices.length : choices[place] === true);
         const object = asJson(all) as Record<string, unknown>;
         const kept = Object.keys(object).filter((_, place) => !isLeftOut(place));
         const alone = asJson(kept.map((name) => [name, object[name]] as const));
-        expect(canonicalMembers(object, kept, depthMax)).toBe(canonicalJson(alone, depthMax));
+        expect(canonicalJsonOfFields(object, kept, depthMax)).toBe(canonicalJson(alone, depthMax));
       }),
     );
   });
@@ -82,8 +82,8 @@ describe('canonical JSON', () => {
 
   it('leaves out the members that are not asked for', () => {
     const object = JSON.parse('{"_id":"x","b":{"d":1,"c":2},"__proto__":1}');
-    expect(canonicalMembers(object, ['b', '__proto__'], depthMax)).toBe('{"__proto__":1,"b":{"c":2,"d":1}}');
-    expect(canonicalMembers(object, [], depthMax)).toBe('{}');
+    expect(canonicalJsonOfFields(object, ['b', '__proto__'], depthMax)).toBe('{"__proto__":1,"b":{"c":2,"d":1}}');
+    expect(canonicalJsonOfFields(object, [], depthMax)).toBe('{}');
   });
 
   it('is a bad request when nested too deeply, however deep', () => {
@@ -91,8 +91,8 @@ describe('canonical JSON', () => {
     expect(canonicalJson(nested(10), 10)).toContain('1');
     expect(() => canonicalJson(nested(12), 11)).toThrow('nested too deeply');
     expect(() => canonicalJson(nested(100_000), 256)).toThrow('nested too deeply');
-    expect(canonicalMembers({ a: nested(10) }, ['a'], 11)).toContain('1');
-    expect(() => canonicalMembers({ a: nested(10) }, ['a'], 10)).toThrow('nested too deeply');
+    expect(canonicalJsonOfFields({ a: nested(10) }, ['a'], 11)).toContain('1');
+    expect(() => canonicalJsonOfFields({ a: nested(10) }, ['a'], 10)).toThrow('nested too deeply');
   });
 });
 
@@ -100,14 +100,14 @@ describe('canonical JSON in parts', () => {
   const long = fc.constantFrom(['y'.repeat(300_000)], { b: 'é'.repeat(270_000), a: [1] }, 'z'.repeat(300_000));
 
   it('is the same text', () => {
-    const members = fc.uniqueArray(fc.tuple(names, fc.oneof(values, long, fc.array(fc.oneof(values, long)))), {
+    const fields = fc.uniqueArray(fc.tuple(names, fc.oneof(values, long, fc.array(fc.oneof(values, long)))), {
       maxLength: 5,
       selector: ([name]: readonly [string, unknown]) => name,
     });
     fc.assert(
-      fc.property(members, (all) => {
+      fc.property(fields, (all) => {
         const object = asJson(all) as Record<string, unknown>;
-        const parts = [...canonicalParts(object, Object.keys(object), depthMax)];
+        const parts = [...canonicalJsonChunks(object, Object.keys(object), depthMax)];
         expect(parts.join('') === canonicalJson(object, depthMax)).toBe(true);
       }),
       { numRuns: 20 },
@@ -119,7 +119,7 @@ describe('canonical JSON in parts', () => {
     for (const depth of [2, 3]) {
       const outcomes = [
         () => canonicalJson(object, depth).length,
-        () => [...canonicalParts(object, ['a'], depth)].join('').length,
+        () => [...canonicalJsonChunks(object, ['a'], depth)].join('').length,
       ].map((work) => {
         try {
           return work();
@@ -133,7 +133,7 @@ describe('canonical JSON in parts', () => {
 
   it('of a long array has no long part', () => {
     const items = Array.from({ length: 40_000 }, (_, number) => ({ number, name: `name ${number}` }));
-    const lengths = [...canonicalParts({ items }, ['items'], depthMax)].map((part) => part.length);
+    const lengths = [...canonicalJsonChunks({ items }, ['items'], depthMax)].map((part) => part.length);
     expect(Math.max(...lengths)).toBeLessThan(300_000);
   });
 });

@@ -8,17 +8,17 @@
  * names such as `10`, which JavaScript objects list before all others, sorted as numbers.
  */
 
-import { badRequest } from '../../errors/errors.ts';
+import { badRequestError } from '../../errors/errors.ts';
 import { ExactNumber } from './exact-number.ts';
-import { namesInOrder } from './json-values.ts';
+import { keysInSourceOrder } from './json-values.ts';
 
 /**
- * The canonical text of a value of readJsonText.
+ * The canonical text of a value of parseLosslessJson.
  * @param depthMax how many arrays and objects may be nested
  * @throws TercetError `bad_request` when there are more
  */
 export function canonicalJson(value: unknown, depthMax: number): string {
-  return isInOrder(value, depthMax) ? JSON.stringify(value) : written(value);
+  return isInOrder(value, depthMax) ? JSON.stringify(value) : stringifyCanonical(value);
 }
 
 /** Like {@link canonicalJson}, for values from stored bodies. Their depth was checked when they arrived. */
@@ -30,7 +30,7 @@ export function canonicalStoredJson(value: unknown): string {
  * Like {@link canonicalJson}, for an object with only the given members. `names` are names of its own members, in its
  * order.
  */
-export function canonicalMembers(
+export function canonicalJsonOfFields(
   object: Readonly<Record<string, unknown>>,
   names: readonly string[],
   depthMax: number,
@@ -43,8 +43,8 @@ export function canonicalMembers(
   if (names.length > 0 && areLast && areInOrder(object, names, depthMax)) return withoutFirst(object, first);
   let text = '';
   for (const name of sorted(names)) {
-    const member = object[name];
-    text += `${text === '' ? '' : ','}${JSON.stringify(name)}:${canonicalJson(member, depthMax - 1)}`;
+    const field = object[name];
+    text += `${text === '' ? '' : ','}${JSON.stringify(name)}:${canonicalJson(field, depthMax - 1)}`;
   }
   return `{${text}}`;
 }
@@ -55,15 +55,15 @@ const partLength = 65_536;
 const sortedAtOnce = 4_096;
 
 /** Whether the canonical text of a value should be made in parts, or is longer than about `length`. */
-export function isLong(value: unknown, length = partLength): boolean {
+export function isLargeJsonValue(value: unknown, length = partLength): boolean {
   return lengthLeft(value, length) < 0;
 }
 
 /**
- * The text of {@link canonicalMembers} in parts, so that other work can run in between. A part may be empty.
+ * The text of {@link canonicalJsonOfFields} in parts, so that other work can run in between. A part may be empty.
  * @throws TercetError as canonicalJson, possibly after some parts
  */
-export function* canonicalParts(
+export function* canonicalJsonChunks(
   object: Readonly<Record<string, unknown>>,
   names: readonly string[],
   depthMax: number,
@@ -71,14 +71,14 @@ export function* canonicalParts(
   let text = '{';
   let before = '';
   for (const name of yield* sortInSteps(names)) {
-    const member = object[name];
-    if (name.length > partLength || isLong(member)) {
+    const field = object[name];
+    if (name.length > partLength || isLargeJsonValue(field)) {
       yield text + before;
       yield* partsOf(name, 0);
       yield ':';
-      yield* partsOf(member, depthMax - 1);
+      yield* partsOf(field, depthMax - 1);
       text = '';
-    } else text += `${before}${JSON.stringify(name)}:${canonicalJson(member, depthMax - 1)}`;
+    } else text += `${before}${JSON.stringify(name)}:${canonicalJson(field, depthMax - 1)}`;
     before = ',';
     if (text.length < partLength) continue;
     yield text;
@@ -88,11 +88,11 @@ export function* canonicalParts(
 }
 
 function* partsOf(value: unknown, depthLeft: number): Generator<string, void, void> {
-  if (!isLong(value) || value instanceof ExactNumber) yield canonicalJson(value, depthLeft);
+  if (!isLargeJsonValue(value) || value instanceof ExactNumber) yield canonicalJson(value, depthLeft);
   else if (typeof value === 'string') yield* stringParts(value);
   else if (depthLeft <= 0) throw nestedTooDeeply();
   else if (Array.isArray(value)) yield* arrayParts(value, depthLeft);
-  else yield* canonicalParts(value as Record<string, unknown>, namesInOrder(value as object), depthLeft);
+  else yield* canonicalJsonChunks(value as Record<string, unknown>, keysInSourceOrder(value as object), depthLeft);
 }
 
 function* stringParts(text: string): Generator<string, void, void> {
@@ -149,7 +149,7 @@ function lengthLeft(value: unknown, length: number): number {
     }
     return left;
   }
-  for (const name of namesInOrder(value)) {
+  for (const name of keysInSourceOrder(value)) {
     left = lengthLeft((value as Record<string, unknown>)[name], left - name.length - 4);
     if (left < 0) return left;
   }
@@ -177,8 +177,8 @@ function areInOrder(object: Readonly<Record<string, unknown>>, names: readonly s
   for (const name of names) {
     if (before !== undefined && name < before) inOrder = false;
     before = name;
-    const member = object[name];
-    if (typeof member === 'object' && !isInOrder(member, depthLeft - 1)) inOrder = false;
+    const field = object[name];
+    if (typeof field === 'object' && !isInOrder(field, depthLeft - 1)) inOrder = false;
   }
   return inOrder;
 }
@@ -192,17 +192,19 @@ function withoutFirst(object: Readonly<Record<string, unknown>>, first: readonly
 }
 
 /** Writes the canonical text. The depth was checked before. */
-function written(value: unknown): string {
+function stringifyCanonical(value: unknown): string {
   if (typeof value !== 'object' || value === null) return JSON.stringify(value);
   if (value instanceof ExactNumber) return value.text;
-  if (Array.isArray(value)) return `[${value.map(written).join(',')}]`;
+  if (Array.isArray(value)) return `[${value.map(stringifyCanonical).join(',')}]`;
   const object = value as Record<string, unknown>;
-  const members = sorted(Object.keys(object)).map((name) => `${JSON.stringify(name)}:${written(object[name])}`);
-  return `{${members.join(',')}}`;
+  const fields = sorted(Object.keys(object)).map(
+    (name) => `${JSON.stringify(name)}:${stringifyCanonical(object[name])}`,
+  );
+  return `{${fields.join(',')}}`;
 }
 
 function nestedTooDeeply(): Error {
-  return badRequest('The JSON is nested too deeply.');
+  return badRequestError('The JSON is nested too deeply.');
 }
 
 function sorted(names: readonly string[]): readonly string[] {

@@ -7,10 +7,10 @@
  *     12345678901234567890   0.10000000000000001   not held: an ExactNumber stands in their place
  */
 
-import { badRequest } from '../../errors/errors.ts';
+import { badRequestError } from '../../errors/errors.ts';
 
 const zero = 0x30;
-const shownCharactersMax = 40;
+const abbreviatedLengthMax = 40;
 
 /** A JSON number that JavaScript would round, kept as its text. A client with `exactNumbers` reads such numbers, and writes them back unchanged. */
 export class ExactNumber {
@@ -27,28 +27,28 @@ export class ExactNumber {
 
   /** JSON.stringify cannot write the original text, and any other text would be another number. So it fails. */
   toJSON(): never {
-    throw badRequest(`The number ${shownNumber(this.text)} has more digits than can be kept here.`);
+    throw badRequestError(`The number ${abbreviateNumberText(this.text)} has more digits than can be kept here.`);
   }
 }
 
 /** Whether JavaScript prints the same value, in whatever form. `text` is a JSON number. */
-export function isHeld(text: string): boolean {
+export function fitsDoubleExactly(text: string): boolean {
   const number = Number(text);
   const printed = String(number);
   return printed === text || (Number.isFinite(number) && isSameDecimal(text, printed));
 }
 
 /** Replaces each exact number by the nearest JavaScript number. The result is for comparing, not for writing back. */
-export function withPlainNumbers(value: unknown): unknown {
+export function exactNumbersToDoubles(value: unknown): unknown {
   if (typeof value !== 'object' || value === null) return value;
   if (value instanceof ExactNumber) return value.valueOf();
-  if (Array.isArray(value)) return value.map(withPlainNumbers);
-  return Object.fromEntries(Object.entries(value).map(([name, inner]) => [name, withPlainNumbers(inner)]));
+  if (Array.isArray(value)) return value.map(exactNumbersToDoubles);
+  return Object.fromEntries(Object.entries(value).map(([name, inner]) => [name, exactNumbersToDoubles(inner)]));
 }
 
 /** The number as error messages show it, shortened when it is long. */
-export function shownNumber(text: string): string {
-  return text.length <= shownCharactersMax ? text : `${text.slice(0, shownCharactersMax)}…`;
+export function abbreviateNumberText(text: string): string {
+  return text.length <= abbreviatedLengthMax ? text : `${text.slice(0, abbreviatedLengthMax)}…`;
 }
 
 function isSameDecimal(a: string, b: string): boolean {

@@ -1,5 +1,5 @@
 import { expect, test, vi } from 'vitest';
-import { documentWith, parseFieldPath, withFields } from './field-paths.ts';
+import { buildDocumentFromPaths, parseFieldPath, projectDocumentFields } from './field-paths.ts';
 
 const document = JSON.parse('{"a":{"b":1,"c":[5,6]},"x.y":2,"__proto__":{"z":3},"$z":4}');
 
@@ -12,13 +12,13 @@ test.each([
   [['a.c.0', 'a'], '{"a":{"b":1,"c":[5,6]}}'],
   [['a', 'a.b'], '{"a":{"b":1,"c":[5,6]}}'],
 ])('of the fields %j a document has %s', (fields, expected) => {
-  expect(JSON.stringify(withFields(document, fields.map(parseFieldPath)))).toBe(expected);
+  expect(JSON.stringify(projectDocumentFields(document, fields.map(parseFieldPath)))).toBe(expected);
 });
 
 test('a document with many fields is built without a copy for each of them', () => {
   const fields = Array.from({ length: 100 }, (_, at) => [['a', `b${at}`], at] as const);
   const built = vi.spyOn(Object, 'fromEntries');
-  const { a } = documentWith(fields);
+  const { a } = buildDocumentFromPaths(fields);
   const copies = built.mock.calls.length;
   built.mockRestore();
   expect([Object.keys(a as object).length, copies]).toEqual([100, 2]);

@@ -1,6 +1,6 @@
 /** Paths to members of a document, as Mango writes them: `a.b` is member b of member a. */
 
-import { badRequest } from '../../errors/errors.ts';
+import { badRequestError } from '../../errors/errors.ts';
 import { isJsonObject, type JsonObject } from './json-values.ts';
 
 const arrayIndex = /^(?:0|[1-9][0-9]{0,8})$/;
@@ -11,17 +11,17 @@ const arrayIndex = /^(?:0|[1-9][0-9]{0,8})$/;
  */
 export function parseFieldPath(field: string): readonly string[] {
   const parts = field.split(/(?<!\\)\./).map((part) => part.replace(/^\\\$/, '$').replaceAll('\\.', '.'));
-  if (parts.includes('')) throw badRequest(`Invalid field name: ${field}`);
+  if (parts.includes('')) throw badRequestError(`Invalid field name: ${field}`);
   return parts;
 }
 
 /** The text that {@link parseFieldPath} reads as this path. */
-export function writeFieldPath(path: readonly string[]): string {
+export function formatFieldPath(path: readonly string[]): string {
   return path.map((part) => part.replaceAll('.', '\\.')).join('.');
 }
 
 /** The member at the path; undefined when it is missing. A number selects an item of an array. */
-export function valueAt(document: unknown, path: readonly string[]): unknown {
+export function valueAtFieldPath(document: unknown, path: readonly string[]): unknown {
   let value = document;
   for (const part of path) {
     if (Array.isArray(value)) value = arrayIndex.test(part) ? value[Number(part)] : undefined;
@@ -32,18 +32,18 @@ export function valueAt(document: unknown, path: readonly string[]): unknown {
 }
 
 /** The document with only the fields at these paths. Fields that it lacks are left out. */
-export function withFields(document: JsonObject, paths: readonly (readonly string[])[]): JsonObject {
-  const members = paths.map((path) => [path, valueAt(document, path)] as const);
-  return documentWith(members.filter(([, value]) => value !== undefined));
+export function projectDocumentFields(document: JsonObject, paths: readonly (readonly string[])[]): JsonObject {
+  const fields = paths.map((path) => [path, valueAtFieldPath(document, path)] as const);
+  return buildDocumentFromPaths(fields.filter(([, value]) => value !== undefined));
 }
 
-export type PathValue = readonly [path: readonly string[], value: unknown];
+export type FieldPathAndValue = readonly [path: readonly string[], value: unknown];
 
 /** A copy of `base` with these values at these paths. `fromEntries` makes the fields, so `__proto__` is like any other. */
-export function documentWith(members: Iterable<PathValue>, base: JsonObject = {}): JsonObject {
+export function buildDocumentFromPaths(fields: Iterable<FieldPathAndValue>, base: JsonObject = {}): JsonObject {
   const values = new Map(Object.entries(base));
-  const nested = new Map<string, PathValue[]>();
-  for (const [[name = '', ...below], value] of members) {
+  const nested = new Map<string, FieldPathAndValue[]>();
+  for (const [[name = '', ...below], value] of fields) {
     // A path below an earlier value adds to that value, and a value replaces all that was below its path.
     values.set(name, below.length === 0 ? value : values.get(name));
     if (below.length === 0) nested.delete(name);
@@ -51,7 +51,7 @@ export function documentWith(members: Iterable<PathValue>, base: JsonObject = {}
   }
   for (const [name, inner] of nested) {
     const earlier = values.get(name);
-    values.set(name, documentWith(inner, isJsonObject(earlier) ? earlier : {}));
+    values.set(name, buildDocumentFromPaths(inner, isJsonObject(earlier) ? earlier : {}));
   }
   return Object.fromEntries(values);
 }

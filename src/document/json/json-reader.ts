@@ -6,13 +6,13 @@
  * It accepts any white space of Unicode, because a space that was copied from a web page does not change the meaning.
  */
 
-import { placeIn } from '../text/text-encoding.ts';
-import { ExactNumber, isHeld, shownNumber } from './exact-number.ts';
-import { keepOrder } from './json-values.ts';
+import { formatLineAndColumn } from '../text/text-encoding.ts';
+import { abbreviateNumberText, ExactNumber, fitsDoubleExactly } from './exact-number.ts';
+import { rememberKeyOrder } from './json-values.ts';
 
 /** Says why a text cannot be read, and where the fault is. */
-export class JsonFault extends Error {
-  override readonly name = 'JsonFault';
+export class JsonParseError extends Error {
+  override readonly name = 'JsonParseError';
   /** `syntax`: the text is not JSON; `limit`: it is JSON, but more than a node can store. */
   readonly kind: 'syntax' | 'limit';
 
@@ -32,7 +32,7 @@ const nine = 0x39;
 const backslash = 0x5c;
 const lastOfAscii = 0x7f;
 /** JavaScript represents every decimal number with this many digits exactly, if it has no exponent. */
-const digitsHeld = 15;
+const exactDigitsMax = 15;
 const number = /-?(?:0|[1-9][0-9]*)(?:\.[0-9]+)?(?:[eE][+-]?[0-9]+)?/y;
 const word = /[\p{L}\p{N}_$.+-]+/uy;
 const indexName = /^(?:0|[1-9][0-9]{0,9})$/;
@@ -54,8 +54,11 @@ const wordFaults: readonly (readonly [RegExp, (word: string) => string])[] = [
   [/^(?:true|false|null|none|nil)$/i, () => 'JSON writes true, false and null, in small letters'],
   [/^[+-]?(?:nan|inf(?:inity)?)$/i, (found) => `${found} is no number in JSON; null may stand for it`],
   [/^undefined$/, () => 'undefined is no value in JSON; null may stand for it'],
-  [/^-?0[0-9]+$/, (found) => `the number ${shownNumber(found)} begins with a zero too many`],
-  [/^-?0(?:x[0-9a-f]+|o[0-7]+|b[01]+)$/i, (found) => `the number ${shownNumber(found)} must be written in decimal`],
+  [/^-?0[0-9]+$/, (found) => `the number ${abbreviateNumberText(found)} begins with a zero too many`],
+  [
+    /^-?0(?:x[0-9a-f]+|o[0-7]+|b[01]+)$/i,
+    (found) => `the number ${abbreviateNumberText(found)} must be written in decimal`,
+  ],
   [/^\+[0-9.]+$/, () => 'a number has no plus sign in JSON'],
   [/^-?(?:\.[0-9]+|[0-9]+\.)$/, () => 'a decimal point needs a digit on both sides'],
   // The message does not repeat the word: it may be a password, and the message may end up in a log.
@@ -63,25 +66,25 @@ const wordFaults: readonly (readonly [RegExp, (word: string) => string])[] = [
 ];
 
 /** JavaScript lists members with such names before all others, sorted as numbers. */
-export function isIndexName(name: string): boolean {
+export function isArrayIndexKey(name: string): boolean {
   return name.charCodeAt(0) <= nine && indexName.test(name);
 }
 
-export class JsonReader {
+export class LosslessJsonParser {
   readonly #text: string;
-  readonly #place: (index: number) => string;
+  readonly #describePosition: (index: number) => string;
   #at = 0;
 
-  /** @param place describes a position for error messages; needed when the text is a part of a longer one */
-  constructor(text: string, place = (index: number) => placeIn(text, index)) {
+  /** @param describePosition describes a position for error messages; needed when the text is a part of a longer one */
+  constructor(text: string, describePosition = (index: number) => formatLineAndColumn(text, index)) {
     this.#text = text;
-    this.#place = place;
+    this.#describePosition = describePosition;
   }
 
-  /** Reads the whole text as one value. @throws JsonFault */
+  /** Reads the whole text as one value. @throws JsonParseError */
   read(): unknown {
     this.#skipSpace();
-    if (this.#at === this.#text.length) throw new JsonFault('syntax', 'there is no text');
+    if (this.#at === this.#text.length) throw new JsonParseError('syntax', 'there is no text');
     const value = this.#value();
     this.#skipSpace();
     if (this.#at < this.#text.length) throw this.#unexpected('after the end of the value');
@@ -116,16 +119,16 @@ export class JsonReader {
       this.#skipSpace();
       if (!this.#take(':')) throw this.#unexpected('where a colon should follow the name of a field', start);
       this.#skipSpace();
-      setMember(object, name, this.#value());
+      setOwnProperty(object, name, this.#value());
       names.push(name);
-      isReordered ||= isIndexName(name);
+      isReordered ||= isArrayIndexKey(name);
       this.#skipSpace();
     } while (this.#take(','));
     if (!this.#take('}')) throw this.#unexpected('where a comma or } should follow', start);
     // V8 turns an object that grows member by member into a hash table. Its copy needs a fraction of that memory.
-    const whole = names.length > 16 && names.length < 128 ? Object.fromEntries(Object.entries(object)) : object;
-    if (isReordered) keepOrder(whole, [...new Set(names)]);
-    return whole;
+    const compact = names.length > 16 && names.length < 128 ? Object.fromEntries(Object.entries(object)) : object;
+    if (isReordered) rememberKeyOrder(compact, [...new Set(names)]);
+    return compact;
   }
 
   #array(): unknown[] {
@@ -159,7 +162,10 @@ export class JsonReader {
       if (code === backslash) this.#at += this.#escapeLength();
       else if (code >= space) this.#at += 1;
       else if (Number.isNaN(code)) throw this.#fault('the string that begins here has no end', start);
-      else throw this.#fault(`${controls.get(code) ?? shown(code)} in a string is written ${escaped(code)}`);
+      else
+        throw this.#fault(
+          `${controls.get(code) ?? formatCharacter(code)} in a string is written ${escapeSequenceOf(code)}`,
+        );
     }
     this.#at += 1;
     return JSON.parse(this.#text.slice(start, this.#at)) as string;
@@ -177,20 +183,20 @@ export class JsonReader {
     const text = this.#match(number);
     // When more letters or digits follow, the word is no number: 01, 1abc.
     if (text === '' || this.#match(word) !== '') throw this.#notValue(start);
-    if (text.length <= digitsHeld && !/[eE]/.test(text)) return Number(text);
-    if (isHeld(text)) return Number(text);
+    if (text.length <= exactDigitsMax && !/[eE]/.test(text)) return Number(text);
+    if (fitsDoubleExactly(text)) return Number(text);
     // Whole numbers may have any length, as in CouchDB. Larger numbers with a fraction or an exponent cannot be read by
     // CouchDB either.
     if (!Number.isFinite(Number(text)) && /[.eE]/.test(text)) {
-      throw new JsonFault(
+      throw new JsonParseError(
         'limit',
-        `${this.#place(start)}: the number ${shownNumber(text)} is too large; up to 1.7e308 can be read everywhere.`,
+        `${this.#describePosition(start)}: the number ${abbreviateNumberText(text)} is too large; up to 1.7e308 can be read everywhere.`,
       );
     }
     return new ExactNumber(text);
   }
 
-  #notValue(at: number): JsonFault {
+  #notValue(at: number): JsonParseError {
     this.#at = at;
     const found = this.#match(word);
     const fault = wordFaults.find(([pattern]) => pattern.test(found));
@@ -199,7 +205,7 @@ export class JsonReader {
     return this.#unexpected('where a value should be');
   }
 
-  #notName(comma: number): JsonFault {
+  #notName(comma: number): JsonParseError {
     if (this.#text[this.#at] === '}') return this.#commaTooMany(comma);
     const at = this.#at;
     const found = this.#match(word);
@@ -208,15 +214,15 @@ export class JsonReader {
     return this.#unexpected('where the name of a field should be');
   }
 
-  #commaTooMany(at: number): JsonFault {
+  #commaTooMany(at: number): JsonParseError {
     return this.#fault('nothing follows this comma; JSON has none behind the last one', at);
   }
 
   /** @param begun the start of the unfinished object or array */
-  #unexpected(where: string, begun?: number): JsonFault {
+  #unexpected(where: string, begun?: number): JsonParseError {
     const code = this.#text.codePointAt(this.#at);
     if (code === undefined) {
-      const inside = begun === undefined ? '' : `, inside of what begins at ${this.#place(begun)}`;
+      const inside = begun === undefined ? '' : `, inside of what begins at ${this.#describePosition(begun)}`;
       return this.#fault(`the text ends ${where}${inside}`);
     }
     const found = String.fromCodePoint(code);
@@ -232,11 +238,11 @@ export class JsonReader {
     if (code === 0) {
       return this.#fault('there is a zero byte; UTF-16 is understood with a byte-order mark in front');
     }
-    return this.#fault(`there is ${shown(code)} ${where}`);
+    return this.#fault(`there is ${formatCharacter(code)} ${where}`);
   }
 
-  #fault(cause: string, at = this.#at): JsonFault {
-    return new JsonFault('syntax', `${this.#place(at)}: ${cause}`);
+  #fault(cause: string, at = this.#at): JsonParseError {
+    return new JsonParseError('syntax', `${this.#describePosition(at)}: ${cause}`);
   }
 
   #take(character: string): boolean {
@@ -264,11 +270,11 @@ export class JsonReader {
 }
 
 /** The escape of a control character, for example `\\n` or `\\u0000`. */
-function escaped(code: number): string {
+function escapeSequenceOf(code: number): string {
   return JSON.stringify(String.fromCharCode(code)).slice(1, -1);
 }
 
-export function setMember(object: object, name: string, value: unknown): void {
+export function setOwnProperty(object: object, name: string, value: unknown): void {
   // An assignment to `__proto__` would set the prototype instead of a member.
   if (name === '__proto__') {
     Object.defineProperty(object, name, { value, configurable: true, enumerable: true, writable: true });
@@ -280,7 +286,7 @@ function quoted(found: string): string {
 }
 
 /** The character as error messages show it. */
-function shown(code: number): string {
+function formatCharacter(code: number): string {
   const name = `U+${code.toString(16).toUpperCase().padStart(4, '0')}`;
   return code > 0x20 && code < 0x7f ? String.fromCodePoint(code) : name;
 }

@@ -1,14 +1,14 @@
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { canonicalJson } from './canonical-json.ts';
-import { ExactNumber, isHeld, withPlainNumbers } from './exact-number.ts';
-import { JsonFault, JsonReader } from './json-reader.ts';
-import { endOfString, type JsonRules, readJsonText, writeJsonText } from './json-text.ts';
+import { ExactNumber, exactNumbersToDoubles, fitsDoubleExactly } from './exact-number.ts';
+import { JsonParseError, LosslessJsonParser } from './json-reader.ts';
+import { findJsonStringEnd, type JsonParseOptions, parseLosslessJson, stringifyLosslessJson } from './json-text.ts';
 import type { JsonObject } from './json-values.ts';
-import { namesInOrder } from './json-values.ts';
+import { keysInSourceOrder } from './json-values.ts';
 
-const read = (text: string | Uint8Array, rules?: JsonRules) =>
-  readJsonText(typeof text === 'string' ? Buffer.from(text) : text, rules);
+const read = (text: string | Uint8Array, rules?: JsonParseOptions) =>
+  parseLosslessJson(typeof text === 'string' ? Buffer.from(text) : text, rules);
 const rewritten = (text: string) => canonicalJson(read(text), 256);
 const json = fc.jsonValue({ maxDepth: 4 });
 
@@ -24,7 +24,7 @@ describe('a number', () => {
     '12345678901234567168',
   ])('that JavaScript would change keeps its text: %s', (number) => {
     expect(rewritten(`{"b":[${number}],"a":${number}}`)).toBe(`{"a":${number},"b":[${number}]}`);
-    expect(writeJsonText(read(`{"é":"漢","a":[${number}]}`))).toBe(`{"é":"漢","a":[${number}]}`);
+    expect(stringifyLosslessJson(read(`{"é":"漢","a":[${number}]}`))).toBe(`{"é":"漢","a":[${number}]}`);
   });
 
   // Revision ids cover these texts, so they must stay the same in every release.
@@ -48,7 +48,7 @@ describe('a number', () => {
   it('that JavaScript printed is one that it holds', () => {
     fc.assert(
       fc.property(fc.double({ noNaN: true, noDefaultInfinity: true }), (number) => {
-        expect(isHeld(JSON.stringify(number))).toBe(true);
+        expect(fitsDoubleExactly(JSON.stringify(number))).toBe(true);
         expect(read(`[${JSON.stringify(number)}]`)).toEqual([number === 0 ? 0 : number]);
       }),
     );
@@ -59,7 +59,7 @@ describe('a number', () => {
     fc.assert(
       fc.property(digits, (text) => {
         const printed = BigInt(JSON.stringify(Number(text)).replace(/^(\d)(?:\.(\d+))?e\+(\d+)$/, expanded));
-        expect(isHeld(text)).toBe(printed === BigInt(text));
+        expect(fitsDoubleExactly(text)).toBe(printed === BigInt(text));
       }),
     );
   });
@@ -75,7 +75,7 @@ describe('a number', () => {
   it('that JavaScript would change is compared by the nearest one, and never written as that', () => {
     const value = read('{"n":12345678901234567890}') as { readonly n: ExactNumber };
     expect(value.n).toBeInstanceOf(ExactNumber);
-    expect(withPlainNumbers([value])).toEqual([{ n: Number('12345678901234567890') }]);
+    expect(exactNumbersToDoubles([value])).toEqual([{ n: Number('12345678901234567890') }]);
     expect(() => JSON.stringify(value)).toThrow('more digits than can be kept');
   });
 });
@@ -91,7 +91,7 @@ describe('a text', () => {
       fc.property(json, fc.boolean(), (value, isWide) => {
         const text = JSON.stringify(value, undefined, isWide ? 2 : 0);
         expect(read(text)).toEqual(JSON.parse(text));
-        expect(new JsonReader(text).read()).toEqual(JSON.parse(text));
+        expect(new LosslessJsonParser(text).read()).toEqual(JSON.parse(text));
       }),
     );
   });
@@ -105,7 +105,7 @@ describe('a text', () => {
     });
     fc.assert(
       fc.property(broken, (text) => {
-        const careful = outcome(() => withPlainNumbers(new JsonReader(text).read()));
+        const careful = outcome(() => exactNumbersToDoubles(new LosslessJsonParser(text).read()));
         if (careful !== 'limit') expect(careful).toEqual(outcome(() => JSON.parse(text)));
       }),
       { numRuns: 2_000 },
@@ -116,15 +116,15 @@ describe('a text', () => {
     const text = '{"__proto__":{"a":1},"constructor":2,"a":1,"a":3,"big":12345678901234567890}';
     const value = read(text) as JsonObject;
     expect(Object.keys(value)).toEqual(['__proto__', 'constructor', 'a', 'big']);
-    expect(writeJsonText(value)).toBe(text.replace('"a":1,"a":3', '"a":3'));
+    expect(stringifyLosslessJson(value)).toBe(text.replace('"a":1,"a":3', '"a":3'));
     expect(Object.getPrototypeOf(value)).toBe(Object.prototype);
   });
 
   it('tells the order of names that JavaScript lists as numbers', () => {
     const text = '{"n":1,"_attachments":{"b":{},"10":{},"a":{},"2":{}}}';
     const { _attachments } = read(text, { ordered: '_attachments' }) as { readonly _attachments: object };
-    expect(namesInOrder(_attachments)).toEqual(['b', '10', 'a', '2']);
-    expect(namesInOrder({ b: 1, 1: 1 })).toEqual(['1', 'b']);
+    expect(keysInSourceOrder(_attachments)).toEqual(['b', '10', 'a', '2']);
+    expect(keysInSourceOrder({ b: 1, 1: 1 })).toEqual(['1', 'b']);
   });
 
   it.each([
@@ -183,7 +183,7 @@ function outcome(action: () => unknown): unknown {
   try {
     return { value: action() };
   } catch (error) {
-    return error instanceof JsonFault ? error.kind : 'syntax';
+    return error instanceof JsonParseError ? error.kind : 'syntax';
   }
 }
 
@@ -192,7 +192,7 @@ it('finds the end of a string, however long it is and whatever is escaped in it'
   fc.assert(
     fc.property(fc.array(pieces, { maxLength: 12 }), fc.boolean(), (inside, hasEnd) => {
       const bytes = Buffer.from(`"${inside.join('')}${hasEnd ? '","b"' : ''}`);
-      const end = endOfString(bytes, 1);
+      const end = findJsonStringEnd(bytes, 1);
       expect(hasEnd ? end : Math.min(end, bytes.length)).toBe(hasEnd ? bytes.length - 5 : bytes.length);
     }),
   );

@@ -1,4 +1,4 @@
-/** Checks on values that readJsonText returns. */
+/** Checks on values that parseLosslessJson returns. */
 
 import { ExactNumber } from './exact-number.ts';
 
@@ -13,7 +13,7 @@ export function isJsonObject(value: unknown): value is JsonObject {
 }
 
 /** Whether `===` is enough to compare the value. */
-export function isPlainValue(value: unknown): boolean {
+export function isJsonPrimitive(value: unknown): boolean {
   return typeof value !== 'object' || value === null;
 }
 
@@ -26,15 +26,15 @@ export function utf8Length(text: string): number {
 const orders = new WeakMap<object, readonly string[]>();
 
 /**
- * The names of an object's members in the order of the text, if a `JsonReader` read it. The contents of
+ * The names of an object's members in the order of the text, if a `LosslessJsonParser` read it. The contents of
  * attachments follow a document in the order in which it names them, but JavaScript lists `2` before `10`, and both
  * before `a`.
  */
-export function namesInOrder(object: object): readonly string[] {
+export function keysInSourceOrder(object: object): readonly string[] {
   return orders.get(object) ?? Object.keys(object);
 }
 
-/** Gives {@link namesInOrder} the names of an object that was read in parts. */
-export function keepOrder(object: object, names: readonly string[]): void {
+/** Gives {@link keysInSourceOrder} the names of an object that was read in parts. */
+export function rememberKeyOrder(object: object, names: readonly string[]): void {
   orders.set(object, names);
 }

@@ -3,7 +3,7 @@
 const [quote, backslash, openArray, closeArray, openObject, closeObject] = [0x22, 0x5c, 0x5b, 0x5d, 0x7b, 0x7d];
 
 /** Whether valid JSON in UTF-8 has more than `depthMax` arrays and objects within each other. */
-export function isNestedDeeper(json: Uint8Array, depthMax: number): boolean {
+export function exceedsJsonDepth(json: Uint8Array, depthMax: number): boolean {
   if (json.length <= 2 * depthMax) return false;
   let depth = 0;
   let isInText = false;

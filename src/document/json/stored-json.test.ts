@@ -1,14 +1,16 @@
 import fc from 'fast-check';
 import { expect, it } from 'vitest';
-import { readJsonText, writeJsonText } from './json-text.ts';
-import { readStoredJson } from './stored-json.ts';
+import { parseLosslessJson, stringifyLosslessJson } from './json-text.ts';
+import { parseStoredJson } from './stored-json.ts';
 
 it("reads what the nodes' reader does", () => {
   const awkward = fc.constantFrom('"\\\\"', '"\\"12345678901234567890"', '0.10000000000000001', '{"__proto__":1e-999}');
   fc.assert(
     fc.property(fc.array(fc.oneof(fc.json(), fc.bigInt().map(String), awkward)), (values) => {
       const text = `[${values.join()}]`;
-      expect(writeJsonText(readStoredJson(text))).toBe(writeJsonText(readJsonText(Buffer.from(text))));
+      expect(stringifyLosslessJson(parseStoredJson(text))).toBe(
+        stringifyLosslessJson(parseLosslessJson(Buffer.from(text))),
+      );
     }),
   );
 });

@@ -1,6 +1,6 @@
 /** Reads JSON with exact numbers. The reader of requests also explains faults and encodings, which makes it too large for a page. */
 
-import { ExactNumber, isHeld } from './exact-number.ts';
+import { ExactNumber, fitsDoubleExactly } from './exact-number.ts';
 import type { JsonObject } from './json-values.ts';
 
 /** JavaScript holds every number with fewer digits and without an exponent. */
@@ -10,13 +10,13 @@ const mayHaveLongNumber = /(?:^|[:,[])\s*-?(?:[\d.]{16}|[\d.]+[eE])/;
  * A JSON object that a node or a device has written. If it has numbers that JavaScript would change, it is read a second time
  * with these numbers in quotes. The two results differ exactly there.
  */
-export function readStoredJson(text: string): JsonObject {
+export function parseStoredJson(text: string): JsonObject {
   const rounded = JSON.parse(text);
   if (!mayHaveLongNumber.test(text)) return rounded;
   let isInString = false;
   const quoted = text.replace(/\\.|"|-?\d[\d.eE+-]*/g, (token) => {
     if (token === '"') isInString = !isInString;
-    return token === '"' || isInString || isHeld(token) ? token : `"${token}"`;
+    return token === '"' || isInString || fitsDoubleExactly(token) ? token : `"${token}"`;
   });
   return quoted === text ? rounded : (withExact(rounded, JSON.parse(quoted)) as JsonObject);
 }
@@ -24,7 +24,7 @@ export function readStoredJson(text: string): JsonObject {
 function withExact(rounded: unknown, quoted: unknown): unknown {
   if (typeof rounded !== typeof quoted) return new ExactNumber(quoted as string);
   if (typeof rounded !== 'object' || rounded === null) return rounded;
-  const members = rounded as Record<string, unknown>;
-  for (const name of Object.keys(members)) members[name] = withExact(members[name], (quoted as JsonObject)[name]);
-  return members;
+  const fields = rounded as Record<string, unknown>;
+  for (const name of Object.keys(fields)) fields[name] = withExact(fields[name], (quoted as JsonObject)[name]);
+  return fields;
 }

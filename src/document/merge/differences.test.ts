@@ -1,10 +1,10 @@
 import { expect, it } from 'vitest';
 import type { JsonObject } from '../json/json-values.ts';
-import { differences } from './differences.ts';
+import { diffDocumentFields } from './differences.ts';
 
 it('names the innermost fields that differ, and no equal ones', () => {
   const same = { empty: {}, list: [{ a: 1 }] };
-  const found = differences({ o: { x: 0 } }, [
+  const found = diffDocumentFields({ o: { x: 0 } }, [
     { same, o: { x: 1 }, p: {} },
     { same, o: {}, p: 1 },
   ]);
@@ -28,7 +28,7 @@ it('does not read a value again for each object around it', () => {
       for (let level = 0; level < depth; level++) object = { inner: object };
       return object;
     };
-    expect([...differences({}, [nested(1), nested(2)])]).toHaveLength(1);
+    expect([...diffDocumentFields({}, [nested(1), nested(2)])]).toHaveLength(1);
     return reads;
   };
   expect(readsAtDepth(200)).toBe(readsAtDepth(0));

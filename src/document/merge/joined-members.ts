@@ -11,34 +11,34 @@
 import { canonicalStoredJson } from '../json/canonical-json.ts';
 import { isJsonObject } from '../json/json-values.ts';
 import {
-  coverOf,
-  everyMark,
-  joinedMarks,
-  type Mark,
-  type Marks,
-  type Member,
-  memberOf,
-  namesIn,
-  noMarks,
-  partsOf,
-  valueIn,
-  withMembers,
+  buildObjectVersionVector,
+  createSeenWritePredicate,
+  emptyVersionVector,
+  type FieldVersionVector,
+  type FieldWriteId,
+  mergeVersionVectors,
+  ownFieldValueOf,
+  splitFieldWriteId,
+  type VersionedField,
+  versionedFieldNamesOf,
+  versionedSubfieldOf,
+  writeIdsOfVersionVector,
 } from './marks.ts';
 
 /** The revisions in which a member has one value. All objects count as one value. */
-export interface Group {
+export interface FieldValueGroup {
   readonly key: string;
-  readonly members: readonly Member[];
-  readonly marks: Marks;
+  readonly fields: readonly VersionedField[];
+  readonly vector: FieldVersionVector;
 }
 
-type Joined = Pick<Member, 'marks' | 'value'>;
+type JoinedField = Pick<VersionedField, 'vector' | 'value'>;
 /** Stands for a revision, whose members all share this function. */
-type Holder = Member['descendsFrom'];
-/** The member for one revision. Its contested values are added to `shown`. */
-type Choice = (holder: Holder, shown: Set<unknown>) => Joined;
+type RevisionKey = VersionedField['descendsFrom'];
+/** The member for one revision. Its contested values are added to `visible`. */
+type Choice = (revisionKey: RevisionKey, visible: Set<unknown>) => JoinedField;
 
-export function keyOf(value: unknown): string {
+export function fieldValueComparisonKey(value: unknown): string {
   if (value === undefined) return '';
   return isJsonObject(value) ? '{' : canonicalStoredJson(value);
 }
@@ -47,19 +47,22 @@ export function keyOf(value: unknown): string {
  * The values that stay, at least one, in the order of the members.
  * @param dropped writes whose side a person has deleted. They lose to a value that they are in conflict with
  */
-export function liveGroups(members: readonly Member[], dropped: readonly Marks[] = []): readonly Group[] {
-  const byKey = new Map<string, Member[]>();
-  for (const member of members) {
-    const key = keyOf(member.value);
+export function survivingFieldValues(
+  fields: readonly VersionedField[],
+  dropped: readonly FieldVersionVector[] = [],
+): readonly FieldValueGroup[] {
+  const byKey = new Map<string, VersionedField[]>();
+  for (const field of fields) {
+    const key = fieldValueComparisonKey(field.value);
     if (!byKey.has(key)) byKey.set(key, []);
-    byKey.get(key)!.push(member);
+    byKey.get(key)!.push(field);
   }
-  const groups = Array.from(byKey, ([key, members]) => {
-    const vectors = members.map(({ marks }) => marks);
-    return { key, members, marks: joinedMarks(vectors, []) };
+  const groups = Array.from(byKey, ([key, fields]) => {
+    const vectors = fields.map(({ vector }) => vector);
+    return { key, fields, vector: mergeVersionVectors(vectors, []) };
   });
   if (groups.length === 1) return groups;
-  const views = groups.map((group) => ({ group, heads: group.marks.heads, knows: knowledgeOf(group) }));
+  const views = groups.map((group) => ({ group, heads: group.vector.heads, knows: createHasSeenPredicate(group) }));
   const stays = ({ heads, knows }: (typeof views)[number]) => {
     // A value that was replaced itself replaces nothing. So marks that contradict each other make a conflict.
     const newer = views.filter((other) => other.heads.length === 0 || !other.heads.every(knows));
@@ -69,50 +72,60 @@ export function liveGroups(members: readonly Member[], dropped: readonly Marks[]
   };
   const unseen = views.filter(stays).map(({ group }) => group);
   if (unseen.length === 0) return groups;
-  const isDropped = coverOf(dropped.flatMap(({ heads }) => heads));
-  const chosen = unseen.filter(({ marks }) => !marks.heads.every(isDropped));
+  const isDropped = createSeenWritePredicate(dropped.flatMap(({ heads }) => heads));
+  const chosen = unseen.filter(({ vector }) => !vector.heads.every(isDropped));
   const live = chosen.length > 0 ? chosen : unseen;
-  const replaced = groups.filter((group) => !live.includes(group)).map(({ marks }) => marks);
-  return live.map((group) => ({ ...group, marks: joinedMarks([group.marks], replaced) }));
+  const replaced = groups.filter((group) => !live.includes(group)).map(({ vector }) => vector);
+  return live.map((group) => ({ ...group, vector: mergeVersionVectors([group.vector], replaced) }));
 }
 
 /** Marks keep only the latest writes. The history of the revision tells of older ones. */
-function knowledgeOf({ marks, members }: Omit<Group, 'key'>): (mark: Mark) => boolean {
-  const covers = coverOf(everyMark(marks));
-  return (mark) => covers(mark) || members.some(({ descendsFrom }) => descendsFrom(mark));
+function createHasSeenPredicate({ vector, fields }: Omit<FieldValueGroup, 'key'>): (writeId: FieldWriteId) => boolean {
+  const covers = createSeenWritePredicate(writeIdsOfVersionVector(vector));
+  return (writeId) => covers(writeId) || fields.some(({ descendsFrom }) => descendsFrom(writeId));
 }
 
 /** The writes of those values of a side that none of the other sides has. Undefined when there are none. */
-export function ownWrites(side: Member, others: readonly unknown[]): Marks | undefined {
-  const alike = others.filter((other) => keyOf(other) === keyOf(side.value));
-  if (alike.length === 0) return { ...noMarks, heads: side.marks.heads };
-  const members = [...namesIn([side])].flatMap((name) => {
-    const values = alike.map((other) => valueIn(other, name));
-    const marks = ownWrites(memberOf(side, name), values);
-    return marks ? [[name, marks]] : [];
+export function findWritesUniqueToSide(
+  side: VersionedField,
+  others: readonly unknown[],
+): FieldVersionVector | undefined {
+  const equal = others.filter((other) => fieldValueComparisonKey(other) === fieldValueComparisonKey(side.value));
+  if (equal.length === 0) return { ...emptyVersionVector, heads: side.vector.heads };
+  const fields = [...versionedFieldNamesOf([side])].flatMap((name) => {
+    const values = equal.map((other) => ownFieldValueOf(other, name));
+    const vector = findWritesUniqueToSide(versionedSubfieldOf(side, name), values);
+    return vector ? [[name, vector]] : [];
   });
-  return members.length > 0 ? { ...noMarks, members: Object.fromEntries(members) } : undefined;
+  return fields.length > 0 ? { ...emptyVersionVector, members: Object.fromEntries(fields) } : undefined;
 }
 
 /**
- * The writes that `other` shows and none of `members` has seen. Undefined when there are none. They come without their runs, in which
+ * The writes that `other` shows and none of `fields` has seen. Undefined when there are none. They come without their runs, in which
  * replicas may differ.
  */
-export function unseenWrites(members: readonly Member[], other: Joined): Marks | undefined {
-  const knowers = members.map((member) => knowledgeOf({ marks: member.marks, members: [member] }));
-  const unseen = other.marks.heads.filter((head) => !knowers.some((knows) => knows(head)));
-  const inner = [...namesIn([other])].flatMap((name) => {
-    const versions = members.map((member) => memberOf(member, name));
-    const marks = unseenWrites(versions, memberOf({ ...members[0]!, ...other }, name));
-    return marks ? [[name, marks]] : [];
+export function findUnseenFieldWrites(
+  fields: readonly VersionedField[],
+  other: JoinedField,
+): FieldVersionVector | undefined {
+  const knowers = fields.map((field) => createHasSeenPredicate({ vector: field.vector, fields: [field] }));
+  const unseen = other.vector.heads.filter((head) => !knowers.some((knows) => knows(head)));
+  const inner = [...versionedFieldNamesOf([other])].flatMap((name) => {
+    const versions = fields.map((field) => versionedSubfieldOf(field, name));
+    const vector = findUnseenFieldWrites(versions, versionedSubfieldOf({ ...fields[0]!, ...other }, name));
+    return vector ? [[name, vector]] : [];
   });
   if (unseen.length + inner.length === 0) return undefined;
-  return { ...noMarks, heads: unseen.map((head) => partsOf(head)[0]), members: Object.fromEntries(inner) };
+  return {
+    ...emptyVersionVector,
+    heads: unseen.map((head) => splitFieldWriteId(head)[0]),
+    members: Object.fromEntries(inner),
+  };
 }
 
-export interface JoinedSide extends Joined {
+export interface MergedConflictSide extends JoinedField {
   /** The places of the documents that become this side, the first of them first. */
-  readonly places: number[];
+  readonly indexes: number[];
 }
 
 /**
@@ -130,57 +143,68 @@ export interface JoinedSide extends Joined {
  * The result has these two sides, with the places [0, 3] and [1, 2].
  * @param ownValues for each document one more value that must stay, such as a text that could not be merged
  */
-export function joinDocuments(
-  documents: readonly Member[],
+export function mergeDocumentsByField(
+  documents: readonly VersionedField[],
   ownValues: readonly unknown[],
-  { dropped, sidesMax }: { readonly dropped: readonly Marks[]; readonly sidesMax: number },
-): readonly JoinedSide[] {
-  const held = new Map(documents.map(({ descendsFrom }, at) => [descendsFrom, [ownValues[at]]]));
-  const choose = choiceOf(documents, dropped, held);
-  const sides: (JoinedSide & { readonly shown: Set<unknown> })[] = [];
+  { dropped, sidesMax }: { readonly dropped: readonly FieldVersionVector[]; readonly sidesMax: number },
+): readonly MergedConflictSide[] {
+  const contested = new Map(documents.map(({ descendsFrom }, at) => [descendsFrom, [ownValues[at]]]));
+  const choose = choiceOf(documents, dropped, contested);
+  const sides: (MergedConflictSide & { readonly visible: Set<unknown> })[] = [];
   for (const [at, { descendsFrom }] of documents.entries()) {
-    const values = held.get(descendsFrom)!;
-    const side = sides.find(({ shown }) => values.every((value) => shown.has(value)));
-    const isShown = (value: unknown) => sides.slice(0, sidesMax).some(({ shown }) => shown.has(value));
-    const shown = new Set([ownValues[at]]);
-    if (side) side.places.push(at);
-    else if (!values.every(isShown)) sides.push({ ...choose(descendsFrom, shown), shown, places: [at] });
+    const values = contested.get(descendsFrom)!;
+    const side = sides.find(({ visible }) => values.every((value) => visible.has(value)));
+    const isVisible = (value: unknown) => sides.slice(0, sidesMax).some(({ visible }) => visible.has(value));
+    const visible = new Set([ownValues[at]]);
+    if (side) side.indexes.push(at);
+    else if (!values.every(isVisible)) sides.push({ ...choose(descendsFrom, visible), visible, indexes: [at] });
   }
   return sides;
 }
 
 /** Gets the contested values of each revision. */
-type Contested = ReadonlyMap<Holder, unknown[]>;
+type Contested = ReadonlyMap<RevisionKey, unknown[]>;
 
-function choiceOf(members: readonly Member[], dropped: readonly Marks[], held: Contested): Choice {
-  const groups = liveGroups(members, dropped);
-  const choices = groups.map((group) => [group, choiceInGroup(group, dropped, held)] as const);
+function choiceOf(
+  fields: readonly VersionedField[],
+  dropped: readonly FieldVersionVector[],
+  contested: Contested,
+): Choice {
+  const groups = survivingFieldValues(fields, dropped);
+  const choices = groups.map((group) => [group, choiceInGroup(group, dropped, contested)] as const);
   if (choices.length === 1) return choices[0]![1];
-  const own = new Map<Holder, Choice>();
+  const own = new Map<RevisionKey, Choice>();
   for (const [group, choice] of choices)
-    for (const { descendsFrom } of group.members) {
-      held.get(descendsFrom)!.push(choice);
+    for (const { descendsFrom } of group.fields) {
+      contested.get(descendsFrom)!.push(choice);
       own.set(descendsFrom, choice);
     }
-  return (holder, shown) => {
+  return (revisionKey, visible) => {
     // A side that showed another value than that of its ancestor would seem to have replaced it.
-    const choice = own.get(holder) ?? (choices.find(([{ marks }]) => marks.heads.some(holder)) ?? choices[0]!)[1];
-    return choice(holder, shown.add(choice));
+    const choice =
+      own.get(revisionKey) ?? (choices.find(([{ vector }]) => vector.heads.some(revisionKey)) ?? choices[0]!)[1];
+    return choice(revisionKey, visible.add(choice));
   };
 }
 
-function choiceInGroup({ key, marks, members }: Group, dropped: readonly Marks[], held: Contested): Choice {
-  const inner = Array.from(namesIn(members), (name) => {
-    const versions = members.map((member) => memberOf(member, name));
-    const below = dropped.flatMap((each) => (valueIn(each.members, name) as Marks | undefined) ?? []);
-    return [name, choiceOf(versions, below, held)] as const;
+function choiceInGroup(
+  { key, vector, fields }: FieldValueGroup,
+  dropped: readonly FieldVersionVector[],
+  contested: Contested,
+): Choice {
+  const inner = Array.from(versionedFieldNamesOf(fields), (name) => {
+    const versions = fields.map((field) => versionedSubfieldOf(field, name));
+    const below = dropped.flatMap(
+      (each) => (ownFieldValueOf(each.members, name) as FieldVersionVector | undefined) ?? [],
+    );
+    return [name, choiceOf(versions, below, contested)] as const;
   });
-  const sources = members.map((member) => member.marks);
-  return (holder, shown) => {
-    const chosen = inner.map(([name, choice]) => [name, choice(holder, shown)] as const);
+  const sources = fields.map((field) => field.vector);
+  return (revisionKey, visible) => {
+    const chosen = inner.map(([name, choice]) => [name, choice(revisionKey, visible)] as const);
     const values = chosen.flatMap(([name, { value }]) => (value === undefined ? [] : [[name, value]]));
-    const value = key === '{' ? Object.fromEntries(values) : members[0]!.value;
-    const listed = chosen.map(([name, member]) => [name, member.marks] as const);
-    return { value, marks: withMembers(marks, sources, value, listed) };
+    const value = key === '{' ? Object.fromEntries(values) : fields[0]!.value;
+    const listed = chosen.map(([name, field]) => [name, field.vector] as const);
+    return { value, vector: buildObjectVersionVector(vector, sources, value, listed) };
   };
 }

@@ -17,50 +17,50 @@
  * A deletion takes part like an edit, unless it only ends one side of a conflict: see `deletes` in stamp.ts.
  */
 
-import type { Digest } from '../graph/revision.ts';
+import type { DigestFunction } from '../graph/revision.ts';
 import { compareLeaves } from '../graph/winner.ts';
-import { authorOf, compareStamps } from '../stamp.ts';
-import { merged, type Resolution, type ResolvableLeaf, type Settlement } from './resolve.ts';
+import { compareHlcStamps, parseStampAuthor } from '../stamp.ts';
+import { type ConflictResolution, createMergeRevision, type LeafMergeResult, type ResolvableLeaf } from './resolve.ts';
 
 /**
  * Reads contents only of the latest leaf, of leaves with equal stamps, and of sides that stay in conflict.
  * @param leaves live leaves and tombstones, in any order
  */
-export function resolveByTime(leaves: readonly ResolvableLeaf[], digest: Digest): Resolution {
+export function mergeByLastWriteWins(leaves: readonly ResolvableLeaf[], digest: DigestFunction): LeafMergeResult {
   const ordered = leaves.toSorted(compareLeaves);
   const timed = ordered.filter(hasTime);
-  const [latest] = timed.toSorted((a, b) => compareStamps(b.stamp!, a.stamp!) || compareContents(b, a));
+  const [latest] = timed.toSorted((a, b) => compareHlcStamps(b.stamp!, a.stamp!) || compareContents(b, a));
   // Tombstones that lost stay leaves. They are older than the merge, so they will lose again.
   const rivals = timed.filter((leaf) => !leaf.deleted || leaf === latest);
-  if (rivals.length > 1) return merged(rivals, latest!, latest!.stamp, digest);
+  if (rivals.length > 1) return createMergeRevision(rivals, latest!, latest!.stamp, digest);
   const live = ordered.filter(({ deleted }) => !deleted);
   if (live.length < 2) return { kind: 'settled' };
   // Sides that say the same need no order. Their merge has no time, because the time of one of them is not known.
-  return areAlike(live) ? merged(live, live[0]!, undefined, digest) : { kind: 'kept' };
+  return haveSameContent(live) ? createMergeRevision(live, live[0]!, undefined, digest) : { kind: 'kept' };
 }
 
 /**
- * Like {@link resolveByTime}, but makes no merge that would only repeat its best side. Otherwise nodes that receive each other's
+ * Like {@link mergeByLastWriteWins}, but makes no merge that would only repeat its best side. Otherwise nodes that receive each other's
  * merges could go on merging for ever; see resolve.ts.
  */
-export function settleByTime(leaves: readonly ResolvableLeaf[], digest: Digest): Settlement {
-  const resolution = resolveByTime(leaves, digest);
+export function resolveByLastWriteWins(leaves: readonly ResolvableLeaf[], digest: DigestFunction): ConflictResolution {
+  const resolution = mergeByLastWriteWins(leaves, digest);
   if (resolution.kind !== 'merged') return resolution;
   const parents = new Set(resolution.revision.parents);
   const sides = leaves.filter(({ revision }) => parents.has(revision)).sort(compareLeaves);
   const [best, ...others] = sides;
   const isRepeated = resolution.revision.stamp === (hasTime(best!) ? best!.stamp : undefined);
-  return isRepeated && areAlike(sides)
+  return isRepeated && haveSameContent(sides)
     ? { kind: 'ended', revisions: others.map(({ revision }) => revision) }
     : resolution;
 }
 
 function hasTime({ stamp }: ResolvableLeaf): boolean {
-  const author = stamp && authorOf(stamp);
-  return author !== undefined && !author.isBringer && author.deletes !== 'side';
+  const author = stamp && parseStampAuthor(stamp);
+  return author !== undefined && !author.isArrivalTime && author.deletes !== 'side';
 }
 
-function areAlike(leaves: readonly ResolvableLeaf[]): boolean {
+function haveSameContent(leaves: readonly ResolvableLeaf[]): boolean {
   return leaves.slice(1).every((leaf) => compareContents(leaf, leaves[0]!) === 0);
 }
 

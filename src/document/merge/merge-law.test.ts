@@ -1,6 +1,6 @@
 import fc from 'fast-check';
 import { expect, it } from 'vitest';
-import { Replica } from '../../../test/support/merging-replicas.ts';
+import { MergingTestReplica } from '../../../test/support/merging-replicas.ts';
 import { generationOf, type Revision } from '../graph/revision.ts';
 import { isJsonObject, type JsonObject } from '../json/json-values.ts';
 
@@ -39,16 +39,16 @@ function valuesOf(known: Writes, path: string): string[] {
 }
 
 /** A person sees only one side's value of a contested member, unless he settles the conflict. */
-function writesOf(known: Writes, before: JsonObject, after: JsonObject, settles = false): Omit<Write, 'revision'>[] {
+function writesOf(known: Writes, before: JsonObject, after: JsonObject, resolves = false): Omit<Write, 'revision'>[] {
   const differs = (path: string) =>
-    settles
+    resolves
       ? valuesOf(known, path).join() !== nameOf(valueAt(after, path))
       : nameOf(valueAt(before, path)) !== nameOf(valueAt(after, path));
   return places
     .filter((path) => places.some((each) => (each === path || isInside(each, path)) && differs(each)))
     .map((path) => {
       const shown = nameOf(valueAt(before, path));
-      const hidden = settles ? [] : liveWrites(known, path).filter(({ value }) => value !== shown);
+      const hidden = resolves ? [] : liveWrites(known, path).filter(({ value }) => value !== shown);
       const seen = [...known].filter((write) => write.path === path && !hidden.includes(write));
       return {
         path,
@@ -58,7 +58,7 @@ function writesOf(known: Writes, before: JsonObject, after: JsonObject, settles 
     });
 }
 
-function expectLaw({ sides }: Replica, known: Writes): void {
+function expectLaw({ sides }: MergingTestReplica, known: Writes): void {
   const judged = places
     .filter((path) => !places.some((object) => isInside(path, object) && valuesOf(known, object).join() !== 'object'))
     .map((path) => ({ path, values: valuesOf(known, path) }));
@@ -125,16 +125,16 @@ function tell([count, steps]: Story, revisionsLimit = 1_000): void {
   const first = { a: 0, b: 0, o: { x: 0, p: { z: 0 } }, _attachments: { photo: '0' } };
   const born = writesOf(new Set(), {}, first).map((write) => ({
     ...write,
-    revision: new Replica().put(first),
+    revision: new MergingTestReplica().put(first),
   }));
   const nodes = Array.from({ length: count }, () => {
-    const replica = Object.assign(new Replica(), { revisionsLimit });
+    const replica = Object.assign(new MergingTestReplica(), { revisionsLimit });
     replica.put(first);
     // A PouchDB that syncs with this node, with the writes that it has pulled.
     return {
       replica,
       known: new Set(born),
-      pouch: { replica: new Replica({ keepsMarks: false }).pull(replica), known: new Set(born) },
+      pouch: { replica: new MergingTestReplica({ keepsFieldVersions: false }).pull(replica), known: new Set(born) },
     };
   });
   type Node = (typeof nodes)[number];
@@ -151,8 +151,8 @@ function tell([count, steps]: Story, revisionsLimit = 1_000): void {
     to.replica.pull(from.replica);
     for (const write of from.known) to.known.add(write);
   };
-  const settle = ({ known, replica }: Node) => {
-    replica.settle();
+  const resolve = ({ known, replica }: Node) => {
+    replica.resolveConflicts();
     expectLaw(replica, known);
   };
   for (const { at, change, from, kind } of steps) {
@@ -170,20 +170,20 @@ function tell([count, steps]: Story, revisionsLimit = 1_000): void {
     if (kind === 'many')
       for (let n = 0; n < 25; n++) {
         edit(node, change.path, n + 10);
-        replica.settle();
+        replica.resolveConflicts();
       }
     if (kind === 'pouch') {
       edit(pouch, change.path, change.value);
       pull(node, pouch);
-      replica.settle();
+      replica.resolveConflicts();
     }
     if (kind === 'pouch' || kind === 'pouchPulls') pull(pouch, node);
-    for (const each of [node, other]) settle(each);
+    for (const each of [node, other]) resolve(each);
   }
   // A ring in which each replica hears only of one neighbour, and all merge at the same moment.
   for (let round = 0; round < 3 * count; round++) {
     for (const [at, node] of nodes.entries()) pull(node, nodes[(at + 1) % count]!);
-    for (const node of nodes) settle(node);
+    for (const node of nodes) resolve(node);
   }
   for (const { replica } of nodes) expect(replica.live).toEqual(nodes[0]!.replica.live);
 }
@@ -221,7 +221,7 @@ it('comes to rest and loses no last write where marks are dropped on the way, as
     size: 'max',
   });
   const property = fc.property(fc.array(fc.boolean(), { minLength: 2, maxLength: 5 }), steps, (kinds, story) => {
-    const replicas = kinds.map((keepsMarks) => new Replica({ keepsMarks }));
+    const replicas = kinds.map((keepsFieldVersions) => new MergingTestReplica({ keepsFieldVersions }));
     const at = (place: number) => replicas[place % replicas.length]!;
     for (const replica of replicas) replica.put({ a: [], b: [], c: [] });
     // People only add to lists, so each item has to be on some side in the end.
@@ -233,13 +233,13 @@ it('comes to rest and loses no last write where marks are dropped on the way, as
         at(one).change({ [kind]: [...(at(one).sides[0]![kind] as number[]), item] });
         items.push(item);
       }
-      at(one).settle();
+      at(one).resolveConflicts();
     }
     const merges = () => replicas.reduce((sum, replica) => sum + replica.merges.size, 0);
     const goRound = (rounds: number) => {
       for (let round = 0; round < rounds * replicas.length; round++) {
         for (const [place, replica] of replicas.entries()) replica.pull(at(place + 1), false);
-        for (const replica of replicas) replica.settle();
+        for (const replica of replicas) replica.resolveConflicts();
       }
       return merges();
     };

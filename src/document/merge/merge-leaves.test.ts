@@ -1,40 +1,43 @@
 import { describe, expect, it } from 'vitest';
-import { Replica } from '../../../test/support/merging-replicas.ts';
+import { MergingTestReplica } from '../../../test/support/merging-replicas.ts';
 import type { JsonObject } from '../json/json-values.ts';
 
-function pair(first: JsonObject, options?: { keepsMarks: boolean }): [Replica, Replica] {
-  const one = new Replica(options);
+function pair(first: JsonObject, options?: { keepsFieldVersions: boolean }): [MergingTestReplica, MergingTestReplica] {
+  const one = new MergingTestReplica(options);
   one.put(first);
-  return [one, new Replica(options).pull(one)];
+  return [one, new MergingTestReplica(options).pull(one)];
 }
 
 /** Each takes the leaves that the other one has at this moment. */
-function cross(one: Replica, other: Replica): void {
-  const before = new Replica().pull(one);
-  one.pull(other).settle();
-  other.pull(before).settle();
+function cross(one: MergingTestReplica, other: MergingTestReplica): void {
+  const before = new MergingTestReplica().pull(one);
+  one.pull(other).resolveConflicts();
+  other.pull(before).resolveConflicts();
 }
 
 describe('merges that cross', () => {
-  function crossed(options?: { keepsMarks: boolean }): [Replica, Replica] {
+  function crossed(options?: { keepsFieldVersions: boolean }): [MergingTestReplica, MergingTestReplica] {
     const [a, b] = pair({ a: 0, b: 0 }, options);
-    const [a1, b1] = [new Replica(options).pull(a.change({ a: 1 })), new Replica(options).pull(b.change({ b: 1 }))];
-    return [a.change({ a: 2 }).pull(b1).settle(), b.change({ b: 2 }).pull(a1).settle()];
+    const [a1, b1] = [
+      new MergingTestReplica(options).pull(a.change({ a: 1 })),
+      new MergingTestReplica(options).pull(b.change({ b: 1 })),
+    ];
+    return [a.change({ a: 2 }).pull(b1).resolveConflicts(), b.change({ b: 2 }).pull(a1).resolveConflicts()];
   }
 
   it('need no ancestor', () => {
     const [a, b] = crossed();
-    expect(a.compact({ keepsOutlines: false }).pull(b).settle().sides).toEqual([{ a: 2, b: 2 }]);
+    expect(a.compact({ keepsOutlines: false }).pull(b).resolveConflicts().sides).toEqual([{ a: 2, b: 2 }]);
   });
 
   it('are merged by their stored ancestors when they have no marks', () => {
-    const [a, b] = crossed({ keepsMarks: false });
-    expect(a.pull(b, true).settle().sides).toEqual([{ a: 2, b: 2 }]);
+    const [a, b] = crossed({ keepsFieldVersions: false });
+    expect(a.pull(b, true).resolveConflicts().sides).toEqual([{ a: 2, b: 2 }]);
   });
 
   it('stay in conflict when they have neither', () => {
-    const [a, b] = crossed({ keepsMarks: false });
-    expect(a.compact().pull(b, true).settle().sides).toHaveLength(2);
+    const [a, b] = crossed({ keepsFieldVersions: false });
+    expect(a.compact().pull(b, true).resolveConflicts().sides).toHaveLength(2);
   });
 });
 
@@ -58,22 +61,22 @@ describe('a text and its state of Yjs', () => {
 });
 
 describe('a contested member', () => {
-  function contested(): [Replica, Replica] {
+  function contested(): [MergingTestReplica, MergingTestReplica] {
     const [a, b] = pair({ a: 0, b: 0, c: 0 });
     cross(a.change({ a: 1, c: 1 }), b.change({ b: 1, c: 2 }));
     return [a, b];
   }
 
-  const write = (replica: Replica, c: number, members: JsonObject) => {
+  const write = (replica: MergingTestReplica, c: number, fields: JsonObject) => {
     const at = replica.sides.findIndex((side) => side.c === c);
-    replica.put({ ...replica.sides[at], ...members }, [replica.live[at]!]);
+    replica.put({ ...replica.sides[at], ...fields }, [replica.live[at]!]);
     return replica;
   };
 
   it('keeps an edit of one side that equals what a merge gave that side elsewhere', () => {
     const [a, b] = contested();
-    for (const d of [1, 2]) write(a, 1, { d }).settle();
-    cross(a, write(b, 2, { d: 1 }).settle());
+    for (const d of [1, 2]) write(a, 1, { d }).resolveConflicts();
+    cross(a, write(b, 2, { d: 1 }).resolveConflicts());
     expect(new Set(a.sides.map(({ d }) => d))).toEqual(new Set([1, 2]));
   });
 
@@ -81,8 +84,8 @@ describe('a contested member', () => {
     const [a, b] = contested();
     b.pull(write(a, 2, { x: 1 }).pull(write(b, 2, { y: 1 })));
     a.merges.clear();
-    write(a, 1, { d: 1 }).settle();
-    write(write(b, 1, { d: 0 }), 1, { d: 1 }).settle();
+    write(a, 1, { d: 1 }).resolveConflicts();
+    write(write(b, 1, { d: 0 }), 1, { d: 1 }).resolveConflicts();
     expect(new Set(a.sides)).toEqual(new Set(b.sides));
     expect([...a.merges].filter((merge) => b.merges.has(merge))).toEqual([]);
   });
@@ -92,7 +95,7 @@ describe('a contested member', () => {
       const [a, b] = pair({ first });
       cross(a.change({ c: 1 }), b.change({ c: 2 }));
       const written = a.put({ ...a.sides[0], n: 1 });
-      expect(a.settle().live).toEqual([written, expect.any(String)]);
+      expect(a.resolveConflicts().live).toEqual([written, expect.any(String)]);
     }
   });
 
@@ -107,52 +110,52 @@ describe('a contested member', () => {
     const [a, b] = contested();
     const values = a.sides.map(({ c }) => c);
     for (let n = 2; n < 30; n++) {
-      cross(a.change({ a: n }).settle(), b.change({ b: n }).settle());
+      cross(a.change({ a: n }).resolveConflicts(), b.change({ b: n }).resolveConflicts());
       expect(a.sides).toEqual(values.map((c) => ({ a: n, b: n, c })));
     }
   });
 
   it('comes to rest beside a side that was created apart and has no marks', () => {
     const [a] = contested();
-    const stranger = new Replica({ keepsMarks: false }).change({ d: 0 }).change({ d: 1 });
-    expect(a.pull(stranger).settle().sides).toHaveLength(3);
+    const unrelated = new MergingTestReplica({ keepsFieldVersions: false }).change({ d: 0 }).change({ d: 1 });
+    expect(a.pull(unrelated).resolveConflicts().sides).toHaveLength(3);
   });
 
   it('stays settled when an edit of another member arrives late', () => {
     const [a, b] = contested();
     a.put({ a: 1, b: 1, c: 3 }, [...a.live]);
-    expect(a.pull(b.change({ b: 2 }).settle()).settle().sides).toEqual([{ a: 1, b: 2, c: 3 }]);
+    expect(a.pull(b.change({ b: 2 }).resolveConflicts()).resolveConflicts().sides).toEqual([{ a: 1, b: 2, c: 3 }]);
   });
 
   it('is settled by deleting the side that loses', () => {
     const [a, b] = contested();
     const [kept] = a.sides;
     a.put(undefined, [a.live[1]!]);
-    expect(b.pull(a.settle()).settle().sides).toEqual([kept]);
+    expect(b.pull(a.resolveConflicts()).resolveConflicts().sides).toEqual([kept]);
   });
 
   it.each([true, false])(
     'stays settled when the deleted side has taken other changes meanwhile (marks: %s)',
-    (keepsMarks) => {
+    (keepsFieldVersions) => {
       const [a, b] = contested();
-      const client = new Replica({ keepsMarks }).pull(a);
+      const client = new MergingTestReplica({ keepsFieldVersions }).pull(a);
       const [kept] = client.sides;
       client.put(undefined, [client.live[1]!]);
       b.put({ ...b.sides[1], b: 2 }, [b.live[1]!]);
-      a.change({ a: 2 }).settle().compact().pull(client).settle();
-      expect(a.pull(b.settle()).settle().sides).toEqual([{ ...kept, a: 2, b: 2 }]);
+      a.change({ a: 2 }).resolveConflicts().compact().pull(client).resolveConflicts();
+      expect(a.pull(b.resolveConflicts()).resolveConflicts().sides).toEqual([{ ...kept, a: 2, b: 2 }]);
     },
   );
 
   it('is not settled by the deletion of a side that only shared its value', () => {
     const [a, b] = pair({ c: 0, m: 0 });
-    const late = new Replica().pull(a).change({ m: 2 });
+    const late = new MergingTestReplica().pull(a).change({ m: 2 });
     cross(a.change({ c: 1, m: 1 }), b.change({ c: 2 }));
     a.put(undefined, [a.live[a.sides.findIndex(({ c }) => c === 1)]!]);
     expect(
       a
         .pull(late)
-        .settle()
+        .resolveConflicts()
         .sides.map(({ m }) => m)
         .sort(),
     ).toEqual([1, 2]);
@@ -160,13 +163,13 @@ describe('a contested member', () => {
 
   it('stays contested when the removed object around it is made again', () => {
     const [a, b] = pair({ o: { x: 0 }, n: 0 });
-    const c = new Replica().pull(a.change({ o: undefined }));
+    const c = new MergingTestReplica().pull(a.change({ o: undefined }));
     b.change({ o: { x: 1 } }).change({ n: 1 });
     for (const n of [1, 2, 3]) c.change({ m: n });
     const values = c
       .pull(b)
       .pull(a.change({ o: { y: 1 } }))
-      .settle()
+      .resolveConflicts()
       .sides.map(({ o }) => o);
     expect(values).toEqual([{ y: 1 }, { x: 1, y: 1 }]);
   });
@@ -181,10 +184,10 @@ describe('a contested member', () => {
 describe('a deletion', () => {
   it('is not undone by a merge of edits that it had seen', () => {
     const [a, b] = pair({ n: 0 });
-    const c = new Replica().pull(a).change({ c: 1 });
-    const b1 = new Replica().pull(b.change({ b: 1 }));
-    b.pull(a.change({ a: 1 })).settle();
-    a.pull(c).settle().pull(b1).settle().put(undefined);
+    const c = new MergingTestReplica().pull(a).change({ c: 1 });
+    const b1 = new MergingTestReplica().pull(b.change({ b: 1 }));
+    b.pull(a.change({ a: 1 })).resolveConflicts();
+    a.pull(c).resolveConflicts().pull(b1).resolveConflicts().put(undefined);
     cross(a, b);
     expect([a.sides, b.sides]).toEqual([[], []]);
   });
@@ -195,7 +198,7 @@ describe('a deletion', () => {
     b.put(undefined);
     a.put(undefined);
     a.pull(b).put({});
-    expect(a.settle().sides).toEqual([{}]);
+    expect(a.resolveConflicts().sides).toEqual([{}]);
   });
 
   it('loses to an edit that it had not seen', () => {
@@ -211,7 +214,7 @@ describe('marks', () => {
     const [a] = pair({ n: 0 });
     const lengths = Array.from({ length: 600 }, (_, n) => {
       a.put({ n, [`item${n}`]: true });
-      return a.marksOf(a.live[0]!)!.length;
+      return a.fieldVersionsOf(a.live[0]!)!.length;
     });
     expect(lengths[599]).toBeLessThan(lengths[299]! * 1.05);
   });
@@ -220,7 +223,7 @@ describe('marks', () => {
     const [a, b] = pair(JSON.parse('{"o":{"__proto__":1,"constructor":1}}'));
     a.put(JSON.parse('{"o":{"__proto__":2,"constructor":1}}'));
     b.put(JSON.parse('{"o":{"__proto__":1,"toString":1}}'));
-    expect(JSON.stringify(a.pull(b).settle().sides)).toBe('[{"o":{"__proto__":2,"toString":1}}]');
+    expect(JSON.stringify(a.pull(b).resolveConflicts().sides)).toBe('[{"o":{"__proto__":2,"toString":1}}]');
   });
 
   it('hide no write on a side whose generation is lower than that of the write before it', () => {
@@ -229,15 +232,15 @@ describe('marks', () => {
     b.pull(
       a
         .pull(b.change({ c: 9 }))
-        .settle()
+        .resolveConflicts()
         .change({ m: 1 })
-        .settle(),
+        .resolveConflicts(),
     );
     a.put({ c: 9, m: 2 }, [a.live[1]!]);
     expect(
       b
         .pull(a)
-        .settle()
+        .resolveConflicts()
         .sides.map(({ m }) => m),
     ).toEqual([2, 2]);
   });
@@ -253,7 +256,7 @@ describe('marks', () => {
     expect(
       b
         .pull(a.change({ n: 4 }))
-        .settle()
+        .resolveConflicts()
         .sides.map(({ n }) => n)
         .sort(),
     ).toEqual([2, 4]);

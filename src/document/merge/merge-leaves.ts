@@ -15,136 +15,164 @@
  * 5. Where marks are stored, one id stands for one set of writes. A replica never fetches a revision that it has, so it would miss any others.
  */
 
-import { type Digest, generationMax, generationOf } from '../graph/revision.ts';
-import { derivedTombstone } from '../graph/tree-projection.ts';
+import { type DigestFunction, generationOf, revisionGenerationMax } from '../graph/revision.ts';
+import { derivedTombstoneIdOf } from '../graph/tree-projection.ts';
 import { compareLeaves } from '../graph/winner.ts';
 import { canonicalStoredJson } from '../json/canonical-json.ts';
 import type { JsonObject } from '../json/json-values.ts';
-import { compareStamps } from '../stamp.ts';
-import { flagging, followsTextMerge } from '../text/first-merges.ts';
-import { joinDocuments, unseenWrites } from './joined-members.ts';
-import { bodyIn, type DocumentMarks, documentOf, type Marks, noMarks, writeMarks } from './marks.ts';
-import { type MergeRevision, merged, type ResolvableLeaf, type Rule, type Settlement } from './resolve.ts';
-import { planTexts } from './text-members.ts';
-import { asOrigin, type History, type Marked, storedMarks, traced, tracedTogether } from './traced-marks.ts';
+import { compareHlcStamps } from '../stamp.ts';
+import { descendsFromTextMerge, digestWithTextMergeFlag } from '../text/first-merges.ts';
+import { findUnseenFieldWrites, mergeDocumentsByField } from './joined-members.ts';
+import {
+  emptyVersionVector,
+  encodeFieldVersions,
+  type FieldVersions,
+  type FieldVersionVector,
+  mergedFieldsToDocument,
+  parseRevisionBody,
+} from './marks.ts';
+import {
+  type ConflictResolution,
+  createMergeRevision,
+  type FieldMergeRule,
+  type MergeRevision,
+  type ResolvableLeaf,
+} from './resolve.ts';
+import { planTextFieldMerge } from './text-members.ts';
+import {
+  asFieldVersionOrigin,
+  type DocumentHistory,
+  type RevisionWithFieldVersions,
+  readStoredFieldVersions,
+  traceCommonFieldVersions,
+  traceFieldVersions,
+} from './traced-marks.ts';
 
 /** Each edit of a document in conflict makes a revision of each other side. Sides beyond these stay as they are. */
 const updatedSidesMax = 8;
 /** With this start of its digest, a losing side stays behind the edit that it takes. The edit's author then keeps a current revision. */
 const losingPrefix = '00000001';
 
-export interface Merging {
-  readonly rule: Rule;
+export interface LeafMergeInput {
+  readonly rule: FieldMergeRule;
   /** Live leaves and deletions, in any order. */
   readonly leaves: readonly ResolvableLeaf[];
-  readonly history: History;
+  readonly history: DocumentHistory;
   /** Makes a merge also of leaves that add nothing, in place of ending them. */
   readonly neverEnds?: boolean;
 }
 
-interface Side extends Marked {
+interface Side extends RevisionWithFieldVersions {
   readonly leaf: ResolvableLeaf;
   /** It has the marks of another leaf that says the same. */
   readonly isTwin: boolean;
-  readonly stored: DocumentMarks | undefined;
+  readonly stored: FieldVersions | undefined;
 }
 
-export function mergeLeaves(merging: Merging): Settlement {
-  return planMerge(merging)();
+export function mergeConflictingLeaves(input: LeafMergeInput): ConflictResolution {
+  return planLeafMerge(input)();
 }
 
 /** Reads all that the merge needs of the history. The result does the rest, which may take long. */
-export function planMerge(merging: Merging): () => Settlement {
-  const { history, leaves, rule } = merging;
+export function planLeafMerge(input: LeafMergeInput): () => ConflictResolution {
+  const { history, leaves, rule } = input;
   const live = leaves.filter(({ deleted }) => !deleted).sort(compareLeaves);
-  const deletion = deletionOfAll(live, merging);
+  const deletion = deletionOfAll(live, input);
   if (deletion || live.length < 2) return () => deletion ?? { kind: 'settled' };
   // The winner may need three more generations. Only a malicious replicator can make a revision that has none left.
-  if (generationOf(live[0]!.revision) > generationMax - 3) return () => ({ kind: 'kept' });
-  const bodies = typeof rule === 'string' ? [] : live.map(bodyIn);
-  const text = typeof rule === 'string' || !bodies.every(rule.hasTextOrNone) ? undefined : rule;
-  const sides = markedSides(live, history, text?.withoutText ?? ((value) => value));
+  if (generationOf(live[0]!.revision) > revisionGenerationMax - 3) return () => ({ kind: 'kept' });
+  const bodies = typeof rule === 'string' ? [] : live.map(parseRevisionBody);
+  const text = typeof rule === 'string' || !bodies.every(rule.isTextFieldMergeable) ? undefined : rule;
+  const sides = comparableSides(live, history, text?.omitTextFields ?? ((value) => value));
   if (sides.length < 2) return () => ({ kind: 'kept' });
   const chosen = sides.map(({ leaf }) => leaf);
   const chosenBodies = chosen.map((leaf) => bodies[live.indexOf(leaf)]!);
-  const texts = text && planTexts(text, chosen, chosenBodies, history);
-  const dropped = leaves.flatMap(({ deleted, revision }) => (deleted && storedMarks(history, revision)?.dropped) || []);
+  const texts = text && planTextFieldMerge(text, chosen, chosenBodies, history);
+  const dropped = leaves.flatMap(
+    ({ deleted, revision }) => (deleted && readStoredFieldVersions(history, revision)?.dropped) || [],
+  );
   return () => {
-    const members = texts?.() ?? [];
+    const fields = texts?.() ?? [];
     const takesFirstText = (at: number) =>
-      at in members &&
-      members[at]!.text !== chosenBodies[at]!.text &&
-      !history.isMadeUp &&
-      !followsTextMerge(history.graph, chosen[at]!.revision);
-    return settlementOf(goalsOf(sides, members, dropped, takesFirstText), chosen, merging);
+      at in fields &&
+      fields[at]!.text !== chosenBodies[at]!.text &&
+      !history.isSynthetic &&
+      !descendsFromTextMerge(history.graph, chosen[at]!.revision);
+    return resolutionOf(goalsOf(sides, fields, dropped, takesFirstText), chosen, input);
   };
 }
 
 /** Merges that crossed a deletion bring nothing new, and must not bring the document back. */
-function deletionOfAll(live: readonly ResolvableLeaf[], { history, leaves }: Merging): Settlement | undefined {
+function deletionOfAll(
+  live: readonly ResolvableLeaf[],
+  { history, leaves }: LeafMergeInput,
+): ConflictResolution | undefined {
   for (const leaf of live.length > 0 ? leaves : []) {
-    if (!leaf.deleted || storedMarks(history, leaf.revision)?.isDeletion !== true) continue;
-    const deletion = traced(history, leaf.revision)!;
+    if (!leaf.deleted || readStoredFieldVersions(history, leaf.revision)?.isDeletion !== true) continue;
+    const deletion = traceFieldVersions(history, leaf.revision)!;
     const isSeen = ({ attachments, body, revision }: ResolvableLeaf) => {
       // Marks tell nothing of a document without members, which may have been made again.
-      const side = body.length > 2 || attachments.length > 0 ? traced(history, revision) : undefined;
-      return side && side.marks.origin === deletion.marks.origin && !unseenWrites([deletion], side);
+      const side = body.length > 2 || attachments.length > 0 ? traceFieldVersions(history, revision) : undefined;
+      return side && side.vector.origin === deletion.vector.origin && !findUnseenFieldWrites([deletion], side);
     };
     if (!live.every(isSeen)) continue;
-    const made = revisionOf([leaf, ...live], { ...leaf, marks: writeMarks(deletion.marks) }, history);
+    const made = revisionOf([leaf, ...live], { ...leaf, marks: encodeFieldVersions(deletion.vector) }, history);
     return made ? { kind: 'merged', revision: made } : undefined;
   }
   return undefined;
 }
 
 /** The leaves whose marks can be compared, the best first. The others wait for a replica that knows more, or for a person. */
-function markedSides(
+function comparableSides(
   live: readonly ResolvableLeaf[],
-  history: History,
+  history: DocumentHistory,
   compared: (value: JsonObject) => JsonObject,
 ): readonly Side[] {
   const plain = live.map((leaf) => {
-    const own = asOrigin(history, leaf.revision)!;
+    const own = asFieldVersionOrigin(history, leaf.revision)!;
     const value = compared(own.value);
     return {
       ...own,
       leaf,
       value,
       text: canonicalStoredJson(value),
-      stored: storedMarks(history, leaf.revision),
+      stored: readStoredFieldVersions(history, leaf.revision),
     };
   });
-  let marks = plain.map(({ stored }) => stored);
-  const areComparable = () => marks.every((each) => each && each.origin === marks[0]?.origin);
+  let fieldVersions = plain.map(({ stored }) => stored);
+  const areComparable = () => fieldVersions.every((each) => each && each.origin === fieldVersions[0]?.origin);
   if (plain.some(({ text }) => text !== plain[0]!.text)) {
     const revisions = live.map(({ revision }) => revision);
-    marks = marks.map((own, at) => own ?? traced(history, revisions[at]!)?.marks);
-    if (!areComparable()) marks = tracedTogether(history, revisions)?.map((each) => each.marks) ?? marks;
+    fieldVersions = fieldVersions.map((own, at) => own ?? traceFieldVersions(history, revisions[at]!)?.vector);
+    if (!areComparable())
+      fieldVersions = traceCommonFieldVersions(history, revisions)?.map((each) => each.vector) ?? fieldVersions;
   }
-  const first = marks.find((each) => each !== undefined);
-  const sound = plain.flatMap((side, at) =>
-    marks[at] && marks[at].origin === first?.origin ? [{ ...side, marks: marks[at] }] : [],
+  const first = fieldVersions.find((each) => each !== undefined);
+  const comparable = plain.flatMap((side, at) =>
+    fieldVersions[at] && fieldVersions[at].origin === first?.origin ? [{ ...side, vector: fieldVersions[at] }] : [],
   );
   // A leaf that says the same as another one needs no marks of its own.
-  const twins = new Map((sound.length > 0 ? sound : [{ ...plain[0]!, marks: noMarks }]).map((s) => [s.text, s]));
+  const twins = new Map(
+    (comparable.length > 0 ? comparable : [{ ...plain[0]!, vector: emptyVersionVector }]).map((s) => [s.text, s]),
+  );
   return plain.flatMap((side) => {
-    const twin = sound.find(({ leaf }) => leaf === side.leaf) ?? twins.get(side.text);
-    return twin ? [{ ...side, marks: twin.marks, isTwin: twin.leaf !== side.leaf }] : [];
+    const twin = comparable.find(({ leaf }) => leaf === side.leaf) ?? twins.get(side.text);
+    return twin ? [{ ...side, vector: twin.vector, isTwin: twin.leaf !== side.leaf }] : [];
   });
 }
 
 /** What a leaf has to become, and the other leaves that go into it. */
 interface Goal {
   readonly leaf: ResolvableLeaf;
-  readonly spent: readonly ResolvableLeaf[];
+  readonly absorbed: readonly ResolvableLeaf[];
   readonly next: Next;
   /** The writes that it takes from leaves which do not become its parents. */
-  readonly borrowed: Marks | undefined;
+  readonly borrowed: FieldVersionVector | undefined;
   /** It is the first merge of a text on its branch (text/first-merges.ts). */
   readonly isFlagged: boolean;
   readonly isBehind: boolean;
   /** Sides that get marks of a new origin get them together, or the next merge could not compare them. */
-  readonly hasNewMarks: boolean;
+  readonly hasNewOrigin: boolean;
 }
 
 type Next = Omit<MergeRevision, 'parents' | 'revision'>;
@@ -153,51 +181,58 @@ type Next = Omit<MergeRevision, 'parents' | 'revision'>;
 function goalsOf(
   sides: readonly Side[],
   texts: readonly JsonObject[],
-  dropped: readonly Marks[],
+  dropped: readonly FieldVersionVector[],
   takesFirstText: (at: number) => boolean,
 ): readonly Goal[] {
   const ownTexts = sides.map((_, at) => canonicalStoredJson(texts[at] ?? {}));
-  const joined = joinDocuments(sides, ownTexts, { dropped, sidesMax: updatedSidesMax });
+  const joined = mergeDocumentsByField(sides, ownTexts, { dropped, sidesMax: updatedSidesMax });
   // Of equal contents the one that was attached last counts, because somebody may have corrected its type.
   const all = sides
     .flatMap(({ leaf }) => leaf.attachments)
-    .sort((a, b) => (a.revpos || generationMax) - (b.revpos || generationMax));
+    .sort((a, b) => (a.revpos || revisionGenerationMax) - (b.revpos || revisionGenerationMax));
   const stubs = new Map(all.map((stub) => [stub.blob + stub.name, stub]));
   // Borrowed marks do not tell of their side's text.
-  const areMarksWhole = sides.every(({ isTwin, marks }) => marks !== noMarks && !(isTwin && texts.length > 0));
+  const areVersionsComplete = sides.every(
+    ({ isTwin, vector: fieldVersions }) => fieldVersions !== emptyVersionVector && !(isTwin && texts.length > 0),
+  );
   // Marks alone are worth a revision only if they are kept, or each such revision would call for another one. Those of texts are not.
   // Nor are marks that the history has replaced under their own origin, as it does beside a leaf that cannot be compared.
-  const isKept = ({ marks, stored }: Side) => stored && (stored === marks || stored.origin !== marks.origin);
-  const areMarksWanted = sides.every(isKept) && new Set(ownTexts).size === 1;
+  const isKept = ({ vector: fieldVersions, stored }: Side) =>
+    stored && (stored === fieldVersions || stored.origin !== fieldVersions.origin);
+  const areVersionsWanted = sides.every(isKept) && new Set(ownTexts).size === 1;
   // Traced marks depend on the history that a replica knows, and the id of a merge must not.
-  const areStored = sides.every(({ marks, stored }) => stored === marks);
+  const areStored = sides.every(({ vector: fieldVersions, stored }) => stored === fieldVersions);
   return joined.map((result, rank) => {
-    const [side, ...others] = result.places.map((at) => sides[at]!) as [Side, ...Side[]];
+    const [side, ...others] = result.indexes.map((at) => sides[at]!) as [Side, ...Side[]];
     const { leaf, stored } = side;
     const isUpdated = rank < updatedSidesMax;
-    const { _attachments, ...members } = documentOf(result.value as JsonObject);
+    const { _attachments, ...fields } = mergedFieldsToDocument(result.value as JsonObject);
     const attachments = Object.entries(_attachments as Record<string, string>)
       .sort(([a], [b]) => (a < b ? -1 : 1))
       .map(([name, blob]) => stubs.get(blob + name)!);
-    const body = new TextEncoder().encode(canonicalStoredJson({ ...members, ...texts[result.places[0]!] }));
-    const marks = areMarksWhole ? writeMarks({ ...result.marks, origin: side.marks.origin }) : undefined;
+    const body = new TextEncoder().encode(canonicalStoredJson({ ...fields, ...texts[result.indexes[0]!] }));
+    const fieldVersions = areVersionsComplete
+      ? encodeFieldVersions({ ...result.vector, origin: side.vector.origin })
+      : undefined;
     const stamp = joined.length > 1 ? leaf.stamp : latestStamp(sides);
-    const next = { deleted: false, body, attachments, marks, stamp };
-    const lacksMarks = () => areMarksWanted && marks !== undefined && !!unseenWrites([side], result);
-    const isBehind = isUpdated && (!saysTheSame(leaf, next) || lacksMarks());
-    const hasNewMarks = isUpdated && (stored === undefined || stored.origin !== side.marks.origin);
-    const borrowed = marks && areStored && joined.length > 1 ? unseenWrites([side, ...others], result) : undefined;
-    const isFlagged = takesFirstText(result.places[0]!);
-    const spent = others.map((other) => other.leaf);
-    return { leaf, spent, next, borrowed, isFlagged, isBehind, hasNewMarks };
+    const next = { deleted: false, body, attachments, marks: fieldVersions, stamp };
+    const lacksVersions = () =>
+      areVersionsWanted && fieldVersions !== undefined && !!findUnseenFieldWrites([side], result);
+    const isBehind = isUpdated && (!hasSameContent(leaf, next) || lacksVersions());
+    const hasNewOrigin = isUpdated && (stored === undefined || stored.origin !== side.vector.origin);
+    const borrowed =
+      fieldVersions && areStored && joined.length > 1 ? findUnseenFieldWrites([side, ...others], result) : undefined;
+    const isFlagged = takesFirstText(result.indexes[0]!);
+    const absorbed = others.map((other) => other.leaf);
+    return { leaf, absorbed, next, borrowed, isFlagged, isBehind, hasNewOrigin };
   });
 }
 
-function settlementOf(
+function resolutionOf(
   goals: readonly Goal[],
   leaves: readonly ResolvableLeaf[],
-  { history, neverEnds }: Merging,
-): Settlement {
+  { history, neverEnds }: LeafMergeInput,
+): ConflictResolution {
   const staying = new Set(goals.map(({ leaf }) => leaf));
   const going = new Set(leaves.filter((leaf) => !staying.has(leaf)));
   if (!goals.some(({ isBehind }) => isBehind) && (going.size === 0 || !neverEnds))
@@ -208,8 +243,8 @@ function settlementOf(
   for (let winner = made[0]!.at(-1) ?? goals[0]!.leaf; loses(winner, revisions); winner = revisions.at(-1)!) {
     revisions.push(revisionOf([winner], goals[0]!.next, history)!);
   }
-  for (const { spent } of goals) for (const leaf of spent) going.delete(leaf);
-  const [revision, ...further] = [...revisions, ...[...going].map((leaf) => endOf(leaf, history))];
+  for (const { absorbed } of goals) for (const leaf of absorbed) going.delete(leaf);
+  const [revision, ...further] = [...revisions, ...[...going].map((leaf) => tombstoneOf(leaf, history))];
   return revision ? { kind: 'merged', revision, further } : { kind: 'kept' };
 }
 
@@ -218,21 +253,21 @@ function settlementOf(
  * device's merge by deriving its id from its content alone.
  */
 function stepsTo(
-  { borrowed, hasNewMarks, isBehind, isFlagged, leaf, next, spent }: Goal,
-  history: History,
+  { borrowed, hasNewOrigin, isBehind, isFlagged, leaf, next, absorbed }: Goal,
+  history: DocumentHistory,
   isLoser: boolean,
 ): MergeRevision[] {
-  if (!isBehind && !hasNewMarks && spent.length === 0) return [];
-  if (!borrowed && !isFlagged) return [revisionOf([leaf, ...spent], next, history)!];
-  const own = isFlagged ? flagging(history.digest) : history.digest;
-  const digest: Digest =
+  if (!isBehind && !hasNewOrigin && absorbed.length === 0) return [];
+  if (!borrowed && !isFlagged) return [revisionOf([leaf, ...absorbed], next, history)!];
+  const own = isFlagged ? digestWithTextMergeFlag(history.digest) : history.digest;
+  const digest: DigestFunction =
     isLoser && borrowed ? (...bytes) => losingPrefix + own(...bytes).slice(losingPrefix.length) : own;
   const step = revisionOf([leaf], next, { digest }, borrowed && canonicalStoredJson(borrowed))!;
-  return spent.length > 0 ? [step, revisionOf([step, ...spent], next, history)!] : [step];
+  return absorbed.length > 0 ? [step, revisionOf([step, ...absorbed], next, history)!] : [step];
 }
 
-function endOf({ revision: parent }: ResolvableLeaf, { digest }: History): MergeRevision {
-  const [revision, body] = [derivedTombstone(parent, digest), new TextEncoder().encode('{}')];
+function tombstoneOf({ revision: parent }: ResolvableLeaf, { digest }: DocumentHistory): MergeRevision {
+  const [revision, body] = [derivedTombstoneIdOf(parent, digest), new TextEncoder().encode('{}')];
   return { revision, parents: [parent], deleted: true, body, attachments: [], stamp: undefined };
 }
 
@@ -243,21 +278,21 @@ function loses(leaf: ResolvableLeaf, others: readonly ResolvableLeaf[]): boolean
 function revisionOf(
   parents: readonly ResolvableLeaf[],
   next: Next,
-  { digest }: Pick<History, 'digest'>,
+  { digest }: Pick<DocumentHistory, 'digest'>,
   idempotencyKey?: string,
 ): MergeRevision | undefined {
-  const made = merged(parents, next, next.stamp, digest, idempotencyKey);
+  const made = createMergeRevision(parents, next, next.stamp, digest, idempotencyKey);
   return made.kind === 'merged' ? { ...made.revision, marks: next.marks } : undefined;
 }
 
 function latestStamp(sides: readonly Side[]): ResolvableLeaf['stamp'] {
   return sides
     .flatMap(({ leaf }) => leaf.stamp ?? [])
-    .sort(compareStamps)
+    .sort(compareHlcStamps)
     .at(-1);
 }
 
-function saysTheSame(a: ResolvableLeaf, b: Pick<ResolvableLeaf, 'attachments' | 'body'>): boolean {
+function hasSameContent(a: ResolvableLeaf, b: Pick<ResolvableLeaf, 'attachments' | 'body'>): boolean {
   const isEqual = a.body.length === b.body.length && a.body.every((byte, at) => byte === b.body[at]);
   const filesOf = ({ attachments }: typeof b) =>
     String(attachments.map(({ blob, contentType, name }) => canonicalStoredJson([name, blob, contentType])).sort());

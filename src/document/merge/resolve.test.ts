@@ -1,19 +1,25 @@
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
-import { digest128 } from '../../runtime/digest.ts';
+import { sha256Digest128 } from '../../runtime/digest.ts';
 import { commonAncestor } from '../graph/ancestors.ts';
-import { deriveRevision, type Revision } from '../graph/revision.ts';
-import { addRevision, emptyGraph, liveConflicts, type RevisionGraph, union } from '../graph/revision-graph.ts';
-import type { Stamp } from '../stamp.ts';
-import { ruleNamed } from '../text/text-rule.ts';
-import { resolveByTime } from './last-write-wins.ts';
-import type { Content } from './marks.ts';
-import { mergeLeaves } from './merge-leaves.ts';
-import type { ResolvableLeaf, ResolverRule } from './resolve.ts';
+import { deriveRevisionId, type Revision } from '../graph/revision.ts';
+import {
+  addRevision,
+  conflictingLeavesOf,
+  emptyRevisionGraph,
+  type RevisionGraph,
+  unionRevisionGraphs,
+} from '../graph/revision-graph.ts';
+import type { HlcStamp } from '../stamp.ts';
+import { mergeRuleByName } from '../text/text-rule.ts';
+import { mergeByLastWriteWins } from './last-write-wins.ts';
+import type { RevisionBodyAndAttachments } from './marks.ts';
+import { mergeConflictingLeaves } from './merge-leaves.ts';
+import type { ConflictResolverName, ResolvableLeaf } from './resolve.ts';
 
 const bytes = (value: unknown) => new TextEncoder().encode(JSON.stringify(value));
 const text = (body: Uint8Array) => new TextDecoder().decode(body);
-const at = (ms: number): Stamp => ({ ms, counter: 0, node: 'n1' });
+const at = (ms: number): HlcStamp => ({ ms, counter: 0, node: 'n1' });
 
 function leaf(revision: string, value: unknown, changes: Partial<ResolvableLeaf> = {}): ResolvableLeaf {
   const body = bytes(value);
@@ -31,29 +37,32 @@ function attachment(name: string, blob: string) {
   return { name, blob, contentType: 'text/plain', length: 1, digest: `md5-${blob}`, revpos: 1 };
 }
 
-function settleIn(
-  rule: ResolverRule,
+function resolveIn(
+  rule: ConflictResolverName,
   leaves: readonly ResolvableLeaf[],
   graph: RevisionGraph,
-  contentOf: (revision: Revision) => Content | undefined,
+  contentOf: (revision: Revision) => RevisionBodyAndAttachments | undefined,
 ) {
-  if (rule === 'last-write-wins') return resolveByTime(leaves, digest128);
-  const history = { graph, contentOf, marksOf: () => undefined, digest: digest128 };
-  return mergeLeaves({ rule: ruleNamed(rule), leaves, history, neverEnds: true });
+  if (rule === 'last-write-wins') return mergeByLastWriteWins(leaves, sha256Digest128);
+  const history = { graph, contentOf, fieldVersionsOf: () => undefined, digest: sha256Digest128 };
+  return mergeConflictingLeaves({ rule: mergeRuleByName(rule), leaves, history, neverEnds: true });
 }
 
 /** Settles leaves without marks, whose only ancestor has the content `base`. */
-function settle(rule: ResolverRule, leaves: readonly ResolvableLeaf[], base?: Content) {
+function resolve(rule: ConflictResolverName, leaves: readonly ResolvableLeaf[], base?: RevisionBodyAndAttachments) {
   const root = '1-root' as Revision;
-  let graph = emptyGraph;
+  let graph = emptyRevisionGraph;
   for (const { deleted, revision } of [leaf(root, {}), ...leaves]) {
     const parents = revision.startsWith('1-') ? [] : [root];
     graph = addRevision(graph, { revision, parents, deleted, stored: true }).graph;
   }
-  return settleIn(rule, leaves, graph, (wanted) => leaves.find(({ revision }) => revision === wanted) ?? base);
+  return resolveIn(rule, leaves, graph, (wanted) => leaves.find(({ revision }) => revision === wanted) ?? base);
 }
 
-const known = (value: unknown, attachments: readonly ReturnType<typeof attachment>[] = []): Content => ({
+const known = (
+  value: unknown,
+  attachments: readonly ReturnType<typeof attachment>[] = [],
+): RevisionBodyAndAttachments => ({
   body: bytes(value),
   attachments,
 });
@@ -61,7 +70,7 @@ const known = (value: unknown, attachments: readonly ReturnType<typeof attachmen
 describe('last write wins', () => {
   it('takes the body with the latest stamp, and has all live leaves as parents', () => {
     const leaves = [leaf('2-a', { n: 1 }, { stamp: at(5) }), leaf('2-b', { n: 2 }, { stamp: at(3) })];
-    const resolution = settle('last-write-wins', leaves);
+    const resolution = resolve('last-write-wins', leaves);
     expect(resolution).toMatchObject({ kind: 'merged', revision: { parents: ['2-b', '2-a'], stamp: at(5) } });
     expect(resolution.kind === 'merged' && text(resolution.revision.body)).toBe('{"n":1}');
   });
@@ -72,28 +81,28 @@ describe('last write wins', () => {
       leaf('4-b', {}, { stamp: at(9), deleted: true }),
       leaf('4-a', {}, { stamp: at(3) }),
     ];
-    const resolution = settle('last-write-wins', leaves);
+    const resolution = resolve('last-write-wins', leaves);
     expect(resolution).toMatchObject({ revision: { parents: ['4-a', '4-b', '2-a'], deleted: true } });
-    expect(settle('last-write-wins', leaves.slice(0, 2))).toMatchObject({
+    expect(resolve('last-write-wins', leaves.slice(0, 2))).toMatchObject({
       revision: { parents: ['4-b', '2-a'] },
     });
   });
 
   it('orders equal stamps by content, and keeps a side without a stamp', () => {
     const [a, b] = [leaf('2-a', 'a', { stamp: at(5) }), leaf('2-b', 'b', { stamp: at(5) })];
-    expect(settle('last-write-wins', [a, b])).toMatchObject({ revision: { body: b.body } });
-    expect(settle('last-write-wins', [a, { ...b, stamp: undefined }])).toEqual({ kind: 'kept' });
+    expect(resolve('last-write-wins', [a, b])).toMatchObject({ revision: { body: b.body } });
+    expect(resolve('last-write-wins', [a, { ...b, stamp: undefined }])).toEqual({ kind: 'kept' });
   });
 
   it('lets a later deletion win, and an earlier one lose without a trace', () => {
     const live = leaf('2-a', {}, { stamp: at(5) });
     const tombstone = (ms: number) => leaf('2-b', {}, { deleted: true, stamp: at(ms) });
-    expect(settle('last-write-wins', [live, tombstone(4)])).toEqual({ kind: 'settled' });
-    expect(settle('last-write-wins', [live, tombstone(6)])).toMatchObject({
+    expect(resolve('last-write-wins', [live, tombstone(4)])).toEqual({ kind: 'settled' });
+    expect(resolve('last-write-wins', [live, tombstone(6)])).toMatchObject({
       kind: 'merged',
       revision: { deleted: true, parents: ['2-a', '2-b'] },
     });
-    expect(settle('last-write-wins', [tombstone(6)])).toEqual({ kind: 'settled' });
+    expect(resolve('last-write-wins', [tombstone(6)])).toEqual({ kind: 'settled' });
   });
 });
 
@@ -102,40 +111,40 @@ describe('merge', () => {
   const right = leaf('2-b', { n: 1, o: { x: 1, y: 2 } });
 
   it('takes every change that only one side made, removals and nested ones too', () => {
-    const resolution = settle('merge', [left, right], known({ n: 1, m: 1, o: { x: 1 } }));
+    const resolution = resolve('merge', [left, right], known({ n: 1, m: 1, o: { x: 1 } }));
     expect(resolution.kind === 'merged' && text(resolution.revision.body)).toBe('{"n":2,"o":{"x":1,"y":2}}');
   });
 
   it('keeps the conflict where both changed one value', () => {
-    expect(settle('merge', [leaf('2-a', { n: 2 }), leaf('2-b', { n: 1 })], known({ n: 0 }))).toEqual({
+    expect(resolve('merge', [leaf('2-a', { n: 2 }), leaf('2-b', { n: 1 })], known({ n: 0 }))).toEqual({
       kind: 'kept',
     });
-    expect(settle('merge', [leaf('2-a', { l: [1] }), leaf('2-b', { l: [2] })], known({ l: [] })).kind).toBe('kept');
-    expect(settle('merge', [leaf('2-a', { l: {} }), leaf('2-b', { l: 2 })], known({ l: 1 })).kind).toBe('kept');
+    expect(resolve('merge', [leaf('2-a', { l: [1] }), leaf('2-b', { l: [2] })], known({ l: [] })).kind).toBe('kept');
+    expect(resolve('merge', [leaf('2-a', { l: {} }), leaf('2-b', { l: 2 })], known({ l: 1 })).kind).toBe('kept');
   });
 
   it('keeps the conflict where the ancestor is lost, unless all say the same', () => {
-    expect(settle('merge', [left, right])).toEqual({ kind: 'kept' });
-    const same = settle('merge', [left, { ...left, revision: '3-c' as Revision }]);
+    expect(resolve('merge', [left, right])).toEqual({ kind: 'kept' });
+    const same = resolve('merge', [left, { ...left, revision: '3-c' as Revision }]);
     expect(same).toMatchObject({ kind: 'merged', revision: { body: left.body } });
   });
 
   it('takes both sides of documents that have nothing in common', () => {
-    const resolution = settle('merge', [leaf('1-a', { a: 1, __proto__x: 1 }), leaf('1-b', { b: 2 })]);
+    const resolution = resolve('merge', [leaf('1-a', { a: 1, __proto__x: 1 }), leaf('1-b', { b: 2 })]);
     expect(resolution.kind === 'merged' && text(resolution.revision.body)).toBe('{"__proto__x":1,"a":1,"b":2}');
   });
 
   it('merges attachments by name', () => {
     const [one, two, other] = [attachment('a', '1'), attachment('b', '2'), attachment('a', '3')];
     const sides = [leaf('2-a', {}, { attachments: [one, two] }), leaf('2-b', {}, { attachments: [other] })];
-    expect(settle('merge', sides, known({}, [one]))).toMatchObject({
+    expect(resolve('merge', sides, known({}, [one]))).toMatchObject({
       revision: { attachments: [other, { ...two, revpos: 3 }] },
     });
-    expect(settle('merge', sides, known({}))).toMatchObject({
+    expect(resolve('merge', sides, known({}))).toMatchObject({
       revision: { attachments: [other, { name: 'b' }] },
       further: [{ attachments: [one, two] }],
     });
-    expect(settle('merge', sides)).toEqual({ kind: 'kept' });
+    expect(resolve('merge', sides)).toEqual({ kind: 'kept' });
   });
 
   it('keeps the corrected type of an attachment', () => {
@@ -144,18 +153,18 @@ describe('merge', () => {
       leaf('2-a', {}, { attachments: [{ ...first, contentType: 'text/csv', revpos: 2 }] }),
       leaf('2-b', { n: 1 }, { attachments: [first] }),
     ];
-    expect(settle('merge', sides, known({}, [first]))).toMatchObject({
+    expect(resolve('merge', sides, known({}, [first]))).toMatchObject({
       revision: { attachments: [{ contentType: 'text/csv' }] },
     });
   });
 
   it('makes no child of the last generation there is', () => {
     const last = [`${2 ** 53 - 1}-a`, `${2 ** 53 - 1}-b`].map((revision) => leaf(revision, {}));
-    expect(settle('merge', last)).toEqual({ kind: 'kept' });
+    expect(resolve('merge', last)).toEqual({ kind: 'kept' });
   });
 
   it('leaves a deletion beside an edit alone', () => {
-    expect(settle('merge', [left, { ...right, deleted: true }], known({}))).toEqual({ kind: 'settled' });
+    expect(resolve('merge', [left, { ...right, deleted: true }], known({}))).toEqual({ kind: 'settled' });
   });
 });
 
@@ -167,7 +176,7 @@ describe('the common ancestor', () => {
     stored: true,
   });
   const graph = (...nodes: readonly ReturnType<typeof node>[]) =>
-    nodes.reduce((grown, one) => addRevision(grown, one).graph, emptyGraph);
+    nodes.reduce((grown, one) => addRevision(grown, one).graph, emptyRevisionGraph);
   const of = (grown: RevisionGraph) =>
     commonAncestor(
       grown,
@@ -190,11 +199,11 @@ describe('the common ancestor', () => {
 
 /** A replica that settles its conflicts when it is told to. */
 class Replica {
-  graph = emptyGraph;
+  graph = emptyRevisionGraph;
   readonly revisions = new Map<Revision, ResolvableLeaf>();
-  readonly rule: ResolverRule;
+  readonly rule: ConflictResolverName;
 
-  constructor(rule: ResolverRule) {
+  constructor(rule: ConflictResolverName) {
     this.rule = rule;
   }
 
@@ -209,9 +218,9 @@ class Replica {
     }).graph;
   }
 
-  settle(): void {
+  resolve(): void {
     const leaves = this.graph.leaves.map((one) => this.revisions.get(one.revision)!);
-    const resolution = settleIn(this.rule, leaves, this.graph, (revision) => this.revisions.get(revision));
+    const resolution = resolveIn(this.rule, leaves, this.graph, (revision) => this.revisions.get(revision));
     if (resolution.kind !== 'merged') return;
     for (const made of [resolution.revision, ...(resolution.further ?? [])]) this.add(made, made.parents);
   }
@@ -221,10 +230,10 @@ class Replica {
     for (const replica of [this, other]) {
       for (const [revision, content] of all) replica.revisions.set(revision, content);
     }
-    this.graph = union(this.graph, other.graph);
+    this.graph = unionRevisionGraphs(this.graph, other.graph);
     other.graph = this.graph;
-    this.settle();
-    other.settle();
+    this.resolve();
+    other.resolve();
   }
 }
 
@@ -250,14 +259,14 @@ const happenings = fc.array(
   { maxLength: 25 },
 );
 
-describe.each<ResolverRule>(['last-write-wins', 'merge'])('replicas that settle by %s', (rule) => {
+describe.each<ConflictResolverName>(['last-write-wins', 'merge'])('replicas that settle by %s', (rule) => {
   const root = leaf('1-root', { a: 0, b: 0 }, { stamp: at(0) });
 
   function leavesOfEdits(list: readonly { field: string; value: number; ms: number; deleted: number }[]) {
     return list.map(({ field, value, ms, deleted }) => {
       const body = bytes(deleted === 0 ? {} : { a: 0, b: 0, [field]: value });
       const content = { parents: [root.revision], deleted: deleted === 0, body, attachmentDigests: [] };
-      const revision = deriveRevision(content, digest128);
+      const revision = deriveRevisionId(content, sha256Digest128);
       return { revision, deleted: deleted === 0, body, attachments: [], stamp: at(ms) };
     });
   }
@@ -271,15 +280,15 @@ describe.each<ResolverRule>(['last-write-wins', 'merge'])('replicas that settle 
         for (const event of events) {
           const replica = replicas[event.replica]!;
           if (event.kind === 'hear') replica.add(leaves[event.edit % leaves.length]!, [root.revision]);
-          else if (event.kind === 'settle') replica.settle();
+          else if (event.kind === 'settle') replica.resolve();
           else replica.exchange(replicas[event.other]!);
         }
         for (const one of leaves) replicas[0]!.add(one, [root.revision]);
         // Each replica learns everything from the next one twice: first the leaves, then the merges that were made of them.
-        for (let turn = 0; turn < 6; turn += 1) replicas[turn % 3]!.exchange(replicas[(turn + 1) % 3]!);
+        for (let round = 0; round < 6; round += 1) replicas[round % 3]!.exchange(replicas[(round + 1) % 3]!);
         const [first, ...others] = replicas.map((replica) => replica.graph.leaves.map((one) => one.revision));
         for (const other of others) expect(other).toEqual(first);
-        if (rule === 'last-write-wins') expect(liveConflicts(replicas[0]!.graph)).toEqual([]);
+        if (rule === 'last-write-wins') expect(conflictingLeavesOf(replicas[0]!.graph)).toEqual([]);
       }),
     );
   });

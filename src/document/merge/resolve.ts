@@ -13,18 +13,24 @@
  * The rules are in merge-leaves.ts and last-write-wins.ts.
  */
 
-import { type Digest, deriveRevision, generationMax, generationOf, type Revision } from '../graph/revision.ts';
-import type { Stamp } from '../stamp.ts';
-import type { TextRule } from '../text/text-rule.ts';
-import type { Content } from './marks.ts';
+import {
+  type DigestFunction,
+  deriveRevisionId,
+  generationOf,
+  type Revision,
+  revisionGenerationMax,
+} from '../graph/revision.ts';
+import type { HlcStamp } from '../stamp.ts';
+import type { TextMergeRule } from '../text/text-rule.ts';
+import type { RevisionBodyAndAttachments } from './marks.ts';
 
-export type ResolverRule = 'last-write-wins' | 'merge' | 'text';
-export type Rule = 'merge' | TextRule;
+export type ConflictResolverName = 'last-write-wins' | 'merge' | 'text';
+export type FieldMergeRule = 'merge' | TextMergeRule;
 
-export interface ResolvableLeaf extends Content {
+export interface ResolvableLeaf extends RevisionBodyAndAttachments {
   readonly revision: Revision;
   readonly deleted: boolean;
-  readonly stamp: Stamp | undefined;
+  readonly stamp: HlcStamp | undefined;
 }
 
 export interface MergeRevision extends ResolvableLeaf {
@@ -33,7 +39,7 @@ export interface MergeRevision extends ResolvableLeaf {
   readonly marks?: string | undefined;
 }
 
-export type Resolution =
+export type LeafMergeResult =
   /** There is no conflict. */
   | { readonly kind: 'settled' }
   /** The rule cannot settle the conflict, so the leaves stay. */
@@ -45,24 +51,24 @@ export type Resolution =
       readonly further?: readonly MergeRevision[];
     };
 
-export type Settlement =
-  | Resolution
+export type ConflictResolution =
+  | LeafMergeResult
   /** Better leaves have everything that these ones have. */
   | { readonly kind: 'ended'; readonly revisions: readonly Revision[] };
 
-export function merged(
-  settled: readonly ResolvableLeaf[],
+export function createMergeRevision(
+  leaves: readonly ResolvableLeaf[],
   { deleted, body, attachments: stubs }: Pick<ResolvableLeaf, 'deleted' | 'body' | 'attachments'>,
-  stamp: Stamp | undefined,
-  digest: Digest,
+  stamp: HlcStamp | undefined,
+  digest: DigestFunction,
   idempotencyKey?: string,
-): Resolution {
+): LeafMergeResult {
   // The tree parent must be one generation before its child, so that paths are consistent. A tombstone may be the tree parent.
-  const ordered = settled.toSorted((a, b) => generationOf(b.revision) - generationOf(a.revision));
+  const ordered = leaves.toSorted((a, b) => generationOf(b.revision) - generationOf(a.revision));
   const parents = ordered.map((leaf) => leaf.revision);
   const revpos = generationOf(parents[0]!) + 1;
   // A revision of the last generation cannot have a child. Only a malicious replicator can make such a revision.
-  if (revpos > generationMax) return { kind: 'kept' };
+  if (revpos > revisionGenerationMax) return { kind: 'kept' };
   const inherited = new Map(stubs.length > 0 ? ordered[0]!.attachments.map((stub) => [stub.name, stub]) : []);
   const attachments = stubs.map((stub) => {
     const own = inherited.get(stub.name);
@@ -72,6 +78,6 @@ export function merged(
       : { ...stub, revpos: stub.revpos && revpos };
   });
   const attachmentDigests = attachments.map(({ name, blob }) => [name, blob] as const);
-  const revision = deriveRevision({ parents, deleted, body, attachmentDigests, idempotencyKey }, digest);
+  const revision = deriveRevisionId({ parents, deleted, body, attachmentDigests, idempotencyKey }, digest);
   return { kind: 'merged', revision: { revision, parents, deleted, body, attachments, stamp } };
 }

@@ -20,38 +20,38 @@ import {
   Skip,
   UpdateEncoderV1,
 } from 'yjs';
-import { type Origin, originOf } from './text-sources.ts';
+import { type TextEditProvenance, textEditProvenanceOf } from './text-sources.ts';
 
 const depthMax = 256;
 /** Yjs makes several objects for each embedded map or list, and many for an embedded document. */
 const valuesOfType = 3;
 const valuesOfDocument = 50;
 /** The members of a large object take much longer to read and to write. */
-const [largeObjectMembersMin, valuesOfMember] = [1_000, 10];
+const [largeObjectFieldsMin, valuesOfField] = [1_000, 10];
 
-export interface Step {
+export interface YjsUpdateStep {
   readonly author: number;
   /** The number of values in a piece that is no text, such as a picture, a format or the entry of a map. */
   readonly values: number;
   readonly update: Uint8Array;
 }
 
-export interface EditSteps {
-  /** For {@link stepsIn}. Bytes pass between threads much faster than objects. */
+export interface SplitYjsUpdate {
+  /** For {@link iterateYjsUpdateSteps}. Bytes pass between threads much faster than objects. */
   readonly steps: Uint8Array;
   /** The size of the updates before they were cut. */
   readonly bytes: number;
   /** The number of pieces and of their values. */
   readonly pieces: number;
   /** A snapshot that a text includes if it has all these edits. */
-  readonly reach: Uint8Array;
-  readonly origin: Origin;
+  readonly snapshot: Uint8Array;
+  readonly provenance: TextEditProvenance;
 }
 
 /** Undefined when some of the bytes are no edits. */
-export function editSteps(updates: readonly Uint8Array[]): EditSteps | undefined {
+export function splitYjsUpdates(updates: readonly Uint8Array[]): SplitYjsUpdate | undefined {
   try {
-    return cut(updates);
+    return split(updates);
   } catch {
     // Yjs throws errors of all kinds for bytes that it cannot read.
     return undefined;
@@ -59,13 +59,13 @@ export function editSteps(updates: readonly Uint8Array[]): EditSteps | undefined
 }
 
 /** A piece comes after the pieces that it refers to. */
-export function* stepsIn({ steps }: EditSteps): Generator<Step> {
+export function* iterateYjsUpdateSteps({ steps }: SplitYjsUpdate): Generator<YjsUpdateStep> {
   const decoder = createDecoder(steps);
   while (hasContent(decoder))
     yield { author: readVarUint(decoder), values: readVarUint(decoder), update: readVarUint8Array(decoder) };
 }
 
-function cut(encoded: readonly Uint8Array[]): EditSteps {
+function split(encoded: readonly Uint8Array[]): SplitYjsUpdate {
   const updates = encoded.map((update) => decodeUpdate(update));
   const pieces = updates.flatMap(({ structs }) => structs).filter((piece) => !(piece instanceof Skip));
   const deletions = mergeDeleteSets(updates.map(({ ds }) => ds));
@@ -93,10 +93,10 @@ function cut(encoded: readonly Uint8Array[]): EditSteps {
   }
   for (const [client, ranges] of deletions.clients)
     for (const { clock, len } of ranges) addStep(client, [0, 1, client, 1, clock, len]);
-  const reach = encodeSnapshot(createSnapshot(deletions, clocks));
+  const snapshot = encodeSnapshot(createSnapshot(deletions, clocks));
   const bytes = encoded.reduce((sum, { length }) => sum + length, 0);
-  const origin = originOf(pieces.filter((piece) => piece instanceof Item));
-  return { steps: toUint8Array(steps), bytes, pieces: count, reach, origin };
+  const provenance = textEditProvenanceOf(pieces.filter((piece) => piece instanceof Item));
+  return { steps: toUint8Array(steps), bytes, pieces: count, snapshot, provenance };
 }
 
 function* inOrder(pieces: readonly AbstractStruct[]): Generator<AbstractStruct> {
@@ -129,9 +129,9 @@ function valuesIn(values: readonly unknown[], depth = 0): number {
   let count = values.length;
   for (const value of values) {
     if (typeof value !== 'object' || value === null || value instanceof Uint8Array) continue;
-    const members = Object.values(value);
-    count += valuesIn(members, depth + 1);
-    if (!Array.isArray(value) && members.length >= largeObjectMembersMin) count += members.length * valuesOfMember;
+    const fields = Object.values(value);
+    count += valuesIn(fields, depth + 1);
+    if (!Array.isArray(value) && fields.length >= largeObjectFieldsMin) count += fields.length * valuesOfField;
   }
   return count;
 }

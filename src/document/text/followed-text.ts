@@ -10,9 +10,16 @@
  */
 
 import { type Doc, snapshot } from 'yjs';
-import type { Digest } from '../graph/revision.ts';
-import { addEdits, applyChanges, copyOf, hasAllOf, rewriteText, sharedText } from './live-text.ts';
-import { aroundPictures, isKnownIn, piecesOf, removePlaces } from './text-pieces.ts';
+import type { DigestFunction } from '../graph/revision.ts';
+import {
+  applyDiffToYjsText,
+  cloneYjsDoc,
+  editYjsTextAsNewAuthor,
+  mergeYjsDocInto,
+  plainTextOfYjsDoc,
+  yjsDocIncludes,
+} from './live-text.ts';
+import { deleteYjsTextRanges, isPieceInSnapshot, listYjsTextPieces, shiftDiffAroundEmbeds } from './text-pieces.ts';
 
 const returnsOfLineEnds = /(?<!\r)\r+(?=\n)/g;
 
@@ -23,26 +30,28 @@ interface StoredNow {
 }
 
 /** @param former the stored text that the editors have. It may be changed */
-export function followed(former: Doc, { states, text }: StoredNow, digest: Digest): Doc {
+export function reconcileEditorText(former: Doc, { states, text }: StoredNow, digest: DigestFunction): Doc {
   const wanted = forEditors(text);
-  const both = copyOf(former);
+  const both = cloneYjsDoc(former);
   // The copy lacks edits that wait for unknown ones. Such edits are the unstored words of people on another node.
-  addEdits(both, copyOf(text));
+  mergeYjsDocInto(both, cloneYjsDoc(text));
   if (forEditors(both) === wanted) return both;
-  if (states.every((state) => hasAllOf(former, state))) return rewriteText(former, wanted, digest);
+  if (states.every((state) => yjsDocIncludes(former, state))) return editYjsTextAsNewAuthor(former, wanted, digest);
   const stored = snapshot(text);
-  const surplus = piecesOf(both, [stored]).filter((piece) => piece.isShown && !isKnownIn(stored, piece));
-  removePlaces(both, surplus);
-  return rewriteText(both, wanted, digest);
+  const surplus = listYjsTextPieces(both, [stored]).filter(
+    (piece) => piece.isVisible && !isPieceInSnapshot(stored, piece),
+  );
+  deleteYjsTextRanges(both, surplus);
+  return editYjsTextAsNewAuthor(both, wanted, digest);
 }
 
 /** Editors count a line end as one place, and Yjs counts `\r\n` as two. Nodes that delete the same characters make the same edit. */
-export function shortenLineEnds(doc: Doc): void {
-  const found = sharedText(doc).matchAll(returnsOfLineEnds);
+export function normalizeLineEndings(doc: Doc): void {
+  const found = plainTextOfYjsDoc(doc).matchAll(returnsOfLineEnds);
   const returns = Array.from(found, ({ 0: remove, index }) => ({ index, insert: '', remove }));
-  if (returns.length > 0) applyChanges(doc, aroundPictures(doc, returns));
+  if (returns.length > 0) applyDiffToYjsText(doc, shiftDiffAroundEmbeds(doc, returns));
 }
 
 function forEditors(doc: Doc): string {
-  return sharedText(doc).replace(returnsOfLineEnds, '');
+  return plainTextOfYjsDoc(doc).replace(returnsOfLineEnds, '');
 }

@@ -7,34 +7,35 @@
  */
 
 import type { Snapshot } from 'yjs';
-import { isKnownIn, isShownIn, type Piece } from './text-pieces.ts';
-import { kindOfAuthor } from './text-states.ts';
+import { isPieceInSnapshot, isPieceVisibleInSnapshot, type YjsTextPiece } from './text-pieces.ts';
+import { yjsClientKindOf } from './text-states.ts';
 
-export const lineEnd = /[\r\n]/;
+export const lineEndPattern = /[\r\n]/;
 
-export const isWritten = ({ id }: Piece) => kindOfAuthor(id.client) === 'writer';
+export const isPieceFromPlainTextWrite = ({ id }: YjsTextPiece) => yjsClientKindOf(id.client) === 'writer';
 
-const isWord = ({ isShown, text }: Piece) => isShown && /\S/.test(text);
+const isWord = ({ isVisible, text }: YjsTextPiece) => isVisible && /\S/.test(text);
 
 /**
  * The law: a new word shares a line with its neighbour in the join exactly if it does in its own side, and no other word comes
  * between the words of a new line.
  */
-export function keepsLines(pieces: readonly Piece[], sides: readonly Snapshot[]): boolean {
-  const isNew = (piece: Piece) => !sides.every((side) => isKnownIn(side, piece));
+export function mergePreservesLines(pieces: readonly YjsTextPiece[], sides: readonly Snapshot[]): boolean {
+  const isNew = (piece: YjsTextPiece) => !sides.every((side) => isPieceInSnapshot(side, piece));
   return sides.every((side) => {
-    const isInSide = (piece: Piece) => isShownIn(side, piece);
+    const isInSide = (piece: YjsTextPiece) => isPieceVisibleInSnapshot(side, piece);
     const lines = linesOfPieces(pieces.filter(isInSide), isNew);
     const words = pieces.flatMap((piece, at) => (isWord(piece) && isInSide(piece) ? at : []));
     return words.slice(1).every((to, at) => {
       const span = pieces.slice(words[at], to + 1);
       const [left, right] = [span[0]!, span.at(-1)!];
-      if (![left, right].some(isNew) || !span.some((piece) => isNew(piece) && isWritten(piece))) return true;
+      if (![left, right].some(isNew) || !span.some((piece) => isNew(piece) && isPieceFromPlainTextWrite(piece)))
+        return true;
       const spaces = left.text.slice(left.text.trimEnd().length) + right.text.slice(0, right.text.search(/\S/));
-      if (lineEnd.test(spaces)) return true;
+      if (lineEndPattern.test(spaces)) return true;
       const between = span.slice(1, -1);
-      const ends = between.filter(({ text }) => lineEnd.test(text));
-      const isBroken = ends.some(({ isShown }) => isShown);
+      const ends = between.filter(({ text }) => lineEndPattern.test(text));
+      const isBroken = ends.some(({ isVisible }) => isVisible);
       if (ends.some(isInSide)) return isBroken;
       return !isBroken && !(lines.get(left)!.isNew && between.some(isWord));
     });
@@ -42,11 +43,11 @@ export function keepsLines(pieces: readonly Piece[], sides: readonly Snapshot[])
 }
 
 /** The line in which each piece ends. A line is new if all its words are. */
-function linesOfPieces(pieces: readonly Piece[], isNew: (piece: Piece) => boolean) {
+function linesOfPieces(pieces: readonly YjsTextPiece[], isNew: (piece: YjsTextPiece) => boolean) {
   let line = { isNew: true };
-  const lines = new Map<Piece, typeof line>();
+  const lines = new Map<YjsTextPiece, typeof line>();
   for (const piece of pieces) {
-    for (const [at, part] of piece.text.split(lineEnd).entries()) {
+    for (const [at, part] of piece.text.split(lineEndPattern).entries()) {
       if (at > 0) line = { isNew: true };
       line.isNew &&= isNew(piece) || !/\S/.test(part);
     }

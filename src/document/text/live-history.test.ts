@@ -1,7 +1,7 @@
 import { expect, it } from 'vitest';
 import { applyUpdate, type Doc, encodeStateAsUpdate } from 'yjs';
-import { addVersion, changesBetween, textAt, versionsOf } from './live-history.ts';
-import { emptyText } from './live-text.ts';
+import { addTextHistoryVersion, diffTextVersions, listTextVersions, textAtVersion } from './live-history.ts';
+import { createEmptyYjsDoc } from './live-text.ts';
 
 function exchange(a: Doc, b: Doc): void {
   applyUpdate(a, encodeStateAsUpdate(b));
@@ -9,12 +9,13 @@ function exchange(a: Doc, b: Doc): void {
 }
 
 function world() {
-  const [node, ann, ben] = [emptyText(), emptyText(), emptyText()];
+  const [node, ann, ben] = [createEmptyYjsDoc(), createEmptyYjsDoc(), createEmptyYjsDoc()];
   const names = new Map([
     [ann.clientID, 'Ann'],
     [ben.clientID, 'Ben'],
   ]);
-  const add = (at: Doc, timeMs: number) => addVersion(at, { by: [], timeMs, nameOf: (client) => names.get(client) });
+  const add = (at: Doc, timeMs: number) =>
+    addTextHistoryVersion(at, { by: [], timeMs, nameOf: (client) => names.get(client) });
   return { node, ann, ben, add };
 }
 
@@ -28,17 +29,17 @@ it('says who changed what and when, also what is deleted by now', () => {
   ben.getText('text').delete(5, 6);
   ben.getText('text').insert(5, '!');
   exchange(node, ben);
-  expect(versionsOf(node)).toEqual([
+  expect(listTextVersions(node)).toEqual([
     { by: ['Ann'], timeMs: 1 },
     { by: [], timeMs: undefined },
   ]);
   add(node, 3);
-  expect(versionsOf(node)).toEqual([
+  expect(listTextVersions(node)).toEqual([
     { by: ['Ann'], timeMs: 1 },
     { by: ['Ben'], timeMs: 3 },
   ]);
-  expect([0, 1, 2].map((count) => textAt(node, count))).toEqual(['', 'Hello world', 'Hello!']);
-  expect(changesBetween(node, 1, 2)).toEqual([
+  expect([0, 1, 2].map((count) => textAtVersion(node, count))).toEqual(['', 'Hello world', 'Hello!']);
+  expect(diffTextVersions(node, 1, 2)).toEqual([
     { text: 'Hello' },
     { text: ' world', change: 'removed' },
     { text: '!', change: 'added', by: 'Ben' },
@@ -47,7 +48,7 @@ it('says who changed what and when, also what is deleted by now', () => {
 
 it('is one history when nodes that were cut off meet again', () => {
   const { add, ann, ben, node } = world();
-  const other = emptyText();
+  const other = createEmptyYjsDoc();
   ann.getText('text').insert(0, 'a');
   exchange(node, ann);
   ben.getText('text').insert(0, 'b');
@@ -55,10 +56,10 @@ it('is one history when nodes that were cut off meet again', () => {
   add(node, 1);
   add(other, 2);
   exchange(node, other);
-  expect(versionsOf(node)).toEqual(versionsOf(other));
-  expect(versionsOf(node).map(({ by }) => by)).toEqual([['Ann'], ['Ben']]);
-  expect(textAt(node, 1)).toBe('a');
-  expect(textAt(node, 2)).toHaveLength(2);
+  expect(listTextVersions(node)).toEqual(listTextVersions(other));
+  expect(listTextVersions(node).map(({ by }) => by)).toEqual([['Ann'], ['Ben']]);
+  expect(textAtVersion(node, 1)).toBe('a');
+  expect(textAtVersion(node, 2)).toHaveLength(2);
 });
 
 it('ignores what is no version', () => {
@@ -73,5 +74,5 @@ it('ignores what is no version', () => {
     { ...whole, timeMs: 1e300, edits: 'AAA=' },
   ];
   node.getArray('history').push(scribbles);
-  expect(versionsOf(node).length).toBeLessThan(2);
+  expect(listTextVersions(node).length).toBeLessThan(2);
 });

@@ -12,10 +12,10 @@
 import { fromBase64, toBase64 } from 'lib0/buffer';
 import { createSnapshot, type Doc, decodeSnapshot, encodeSnapshot, type ID, type Snapshot, snapshot } from 'yjs';
 import { isJsonObject } from '../json/json-values.ts';
-import { textWith } from './live-text.ts';
-import { deletersIn, historyName, signaturesOf } from './signatures.ts';
-import { textMember } from './text-pieces.ts';
-import { editsBeyond, editsOfAll } from './text-states.ts';
+import { textAtYjsSnapshot } from './live-text.ts';
+import { createDeletedByLookup, textAuthorshipRecordsOf, textHistoryKey } from './signatures.ts';
+import { yjsTextKey } from './text-pieces.ts';
+import { subtractYjsSnapshot, unionYjsSnapshots } from './text-states.ts';
 
 /** The last time that a `Date` can hold. */
 const timeMsMax = 8.64e15;
@@ -52,7 +52,7 @@ export interface Change {
  * Adds a version with all edits that no other one has. Does nothing when there are none.
  * @param state leaves later edits to the next version
  */
-export function addVersion(
+export function addTextHistoryVersion(
   doc: Doc,
   { by, nameOf, timeMs }: Pick<Entry, 'by' | 'timeMs'> & { nameOf(client: number): string | undefined },
   state = snapshot(doc),
@@ -71,55 +71,55 @@ export function addVersion(
     client: doc.clientID,
     names,
   };
-  doc.getArray<Entry>(historyName).push([entry]);
+  doc.getArray<Entry>(textHistoryKey).push([entry]);
 }
 
 /** Only editors that hold the state add versions and signatures. */
 export function wasEditedLive(doc: Doc): boolean {
-  return doc.getArray(historyName).length > 0;
+  return doc.getArray(textHistoryKey).length > 0;
 }
 
 /** Oldest first. */
-export function versionsOf(doc: Doc): readonly Version[] {
+export function listTextVersions(doc: Doc): readonly Version[] {
   const latest = newEdits(doc);
   const entries = [...entriesOf(doc), ...(latest ? [{ by: [], timeMs: undefined, state: latest }] : [])];
   const versions: Version[] = entries.map(({ by, timeMs }) => ({ by, timeMs }));
-  const names = namesOf(doc);
-  for (const { client, clock, restoresMs } of signaturesOf(doc)) {
+  const names = authorNamesByYjsClient(doc);
+  for (const { client, clock, restoresMs } of textAuthorshipRecordsOf(doc)) {
     if (restoresMs === undefined) continue;
     const at = entries.findIndex(({ state }) => (state.sv.get(client) ?? 0) > clock);
     if (at >= 0) versions[at] = { ...versions[at]!, restoresMs };
   }
   return versions.map((version, at) => {
-    const signers = [...entries[at]!.state.sv.keys()].flatMap((client) => names.get(String(client)) || []);
-    return { ...version, by: [...new Set([...version.by, ...signers])].toSorted() };
+    const authors = [...entries[at]!.state.sv.keys()].flatMap((client) => names.get(String(client)) || []);
+    return { ...version, by: [...new Set([...version.by, ...authors])].toSorted() };
   });
 }
 
 /** The names behind the numbers of authors. A name that a node has noted counts before a signature. */
-export function namesOf(doc: Doc): ReadonlyMap<string, string> {
+export function authorNamesByYjsClient(doc: Doc): ReadonlyMap<string, string> {
   return new Map([
-    ...signaturesOf(doc).map(({ client, by }) => [String(client), by] as const),
+    ...textAuthorshipRecordsOf(doc).map(({ client, by }) => [String(client), by] as const),
     ...entriesOf(doc).flatMap(({ names }) => Object.entries(names)),
   ]);
 }
 
 /** The text as it was in a version. @param count of the versions up to that one */
-export function textAt(doc: Doc, count: number): string {
-  return textWith(doc, stateAt(doc, count));
+export function textAtVersion(doc: Doc, count: number): string {
+  return textAtYjsSnapshot(doc, stateAt(doc, count));
 }
 
 /** The text of a later version, with what was added to an earlier one and what was removed. */
-export function changesBetween(doc: Doc, from: number, to: number): readonly Change[] {
-  const names = namesOf(doc);
+export function diffTextVersions(doc: Doc, from: number, to: number): readonly Change[] {
+  const names = authorNamesByYjsClient(doc);
   const parts: readonly { insert?: unknown; attributes?: { ychange?: Omit<Change, 'text'> } }[] = doc.transact(
     (transaction) => {
-      const deleterOf = deletersIn(transaction);
+      const deleterOf = createDeletedByLookup(transaction);
       const describe = (change: Change['change'], id: ID) => {
         const name = change === 'added' ? names.get(String(id.client)) : deleterOf(id);
         return { change, ...(name !== undefined && { by: name }) };
       };
-      return doc.getText(textMember).toDelta(stateAt(doc, to), stateAt(doc, from), describe);
+      return doc.getText(yjsTextKey).toDelta(stateAt(doc, to), stateAt(doc, from), describe);
     },
   );
   return parts.flatMap(({ attributes, insert }) =>
@@ -133,7 +133,7 @@ interface ReadEntry extends Entry {
 
 function entriesOf(doc: Doc): readonly ReadEntry[] {
   return doc
-    .getArray(historyName)
+    .getArray(textHistoryKey)
     .toArray()
     .flatMap((entry) => readEntry(entry) ?? [])
     .toSorted((a, b) => a.timeMs - b.timeMs)
@@ -149,7 +149,7 @@ function isRepeat(entry: Entry, former: Entry | undefined): boolean {
 function readEntry(value: unknown): ReadEntry | undefined {
   if (!isJsonObject(value)) return undefined;
   const { by, client, edits, names, timeMs } = value;
-  const isWhole =
+  const isValid =
     typeof edits === 'string' &&
     typeof timeMs === 'number' &&
     Math.abs(timeMs) <= timeMsMax &&
@@ -158,7 +158,7 @@ function readEntry(value: unknown): ReadEntry | undefined {
     Object.values(names).every(isText) &&
     Array.isArray(by) &&
     by.every(isText);
-  if (!isWhole) return undefined;
+  if (!isValid) return undefined;
   try {
     const state = decodeSnapshot(fromBase64(edits));
     return { by, client, edits, names: names as Entry['names'], timeMs, state };
@@ -175,7 +175,7 @@ function isText(value: unknown): value is string {
 function stateAt(doc: Doc, count: number): Snapshot {
   const entries = entriesOf(doc);
   if (count > entries.length) return snapshot(doc);
-  return editsOfAll(entries.slice(0, count).map(({ state }) => state));
+  return unionYjsSnapshots(entries.slice(0, count).map(({ state }) => state));
 }
 
 /** The edits that no version has. */
@@ -183,5 +183,5 @@ function newEdits(doc: Doc, present = snapshot(doc)): Snapshot | undefined {
   const entries = entriesOf(doc);
   const writers = new Set([doc.clientID, ...entries.map(({ client }) => client)]);
   const clocks = new Map([...present.sv].filter(([client]) => !writers.has(client)));
-  return editsBeyond(createSnapshot(present.ds, clocks), editsOfAll(entries.map(({ state }) => state)));
+  return subtractYjsSnapshot(createSnapshot(present.ds, clocks), unionYjsSnapshots(entries.map(({ state }) => state)));
 }

@@ -1,22 +1,28 @@
 import fc from 'fast-check';
 import { simpleDiffString } from 'lib0/diff';
 import { assert, describe, expect, it } from 'vitest';
-import { digest128 } from '../../runtime/digest.ts';
+import { sha256Digest128 } from '../../runtime/digest.ts';
 import type { Revision } from '../graph/revision.ts';
-import { addRevision, emptyGraph } from '../graph/revision-graph.ts';
-import { hasDerivedForm } from '../graph/tree-projection.ts';
+import { addRevision, emptyRevisionGraph } from '../graph/revision-graph.ts';
+import { looksLikeDerivedTombstone } from '../graph/tree-projection.ts';
 import type { JsonObject } from '../json/json-values.ts';
-import { openBody, openState, plainTextOf, storedText, withState } from './live-text.ts';
-import { mergedText } from './merged-text.ts';
-import { sign } from './signatures.ts';
-import { ancestryOf } from './text-ancestry.ts';
-import { clashesOf } from './text-clashes.ts';
+import {
+  attachCrdtState,
+  decodeStoredYjsState,
+  plainTextOfBody,
+  yjsDocOfBody,
+  yjsDocToBodyFields,
+} from './live-text.ts';
+import { mergeTextFields } from './merged-text.ts';
+import { recordTextAuthorship } from './signatures.ts';
+import { findTextMergeAncestry } from './text-ancestry.ts';
+import { listConcurrentLineEdits } from './text-clashes.ts';
 
 /** The ancestry of sides that all come from this body. */
-const from = (base: JsonObject) => ({ bodies: [base], text: plainTextOf(base) });
+const from = (base: JsonObject) => ({ bodies: [base], text: plainTextOfBody(base) });
 
 function merged(base: JsonObject, ...sides: JsonObject[]): JsonObject {
-  const merge = mergedText(sides, from(base), digest128);
+  const merge = mergeTextFields(sides, from(base), sha256Digest128);
   assert(merge !== 'conflict');
   return merge;
 }
@@ -24,7 +30,7 @@ function merged(base: JsonObject, ...sides: JsonObject[]): JsonObject {
 /** A write of a whole text, as a node stores it. */
 function put(before: JsonObject, text: string, writer: string): JsonObject {
   const bytes = (body: JsonObject) => new TextEncoder().encode(JSON.stringify(body));
-  const body = withState(bytes({ text }), bytes(before), { always: true, digest: digest128, writer });
+  const body = attachCrdtState(bytes({ text }), bytes(before), { always: true, digest: sha256Digest128, writer });
   return JSON.parse(new TextDecoder().decode(body));
 }
 
@@ -52,7 +58,7 @@ it('merges of different revisions of a device come to its last text', () => {
     kind: fc.constantFrom('line', 'word', 'delete'),
   });
   const story = fc.property(fc.tuple(change, change), fc.boolean(), (changes, hasState) => {
-    let graph = emptyGraph;
+    let graph = emptyRevisionGraph;
     const bodies = new Map<Revision, JsonObject>();
     const add = (generation: number, body: JsonObject, ...parents: Revision[]) => {
       const revision = `${generation}-${bodies.size}` as Revision;
@@ -62,7 +68,7 @@ it('merges of different revisions of a device come to its last text', () => {
     };
     const lines = ['List', 'tea', 'toast', 'meat'];
     const text = lines.join('\n');
-    const base = hasState ? storedText(openBody({ text }, digest128)) : { text };
+    const base = hasState ? yjsDocToBodyFields(yjsDocOfBody({ text }, sha256Digest128)) : { text };
     const other = { ...base, text: `My ${text}` };
     let device = add(1, base);
     const side = add(2, other, device);
@@ -74,10 +80,10 @@ it('merges of different revisions of a device come to its last text', () => {
       device = add(2 + step, body, device);
       return add(3 + step, merged(base, other, body), device, side);
     });
-    const ancestry = ancestryOf(graph, merges, (revision) => bodies.get(revision));
+    const ancestry = findTextMergeAncestry(graph, merges, (revision) => bodies.get(revision));
     const sides = merges.map((revision) => bodies.get(revision)!);
     expect(ancestry.bodies).toHaveLength(2);
-    expect(mergedText(sides, ancestry, digest128)).toMatchObject({ text: `My ${lines.join('\n')}` });
+    expect(mergeTextFields(sides, ancestry, sha256Digest128)).toMatchObject({ text: `My ${lines.join('\n')}` });
   });
   fc.assert(story, { seed: 1, numRuns: 150 });
 });
@@ -87,7 +93,7 @@ it.each([
   ['lose a letter', 'List\ntea\nham', 'List\ntea', 'List\ntea rum'],
 ])('the conflict stays when the ancestors are gone and the merge would %s', (_, text, early, late) => {
   const merges = [early, late].map((side) => merged({ text }, { text: `My ${text}` }, { text: side }));
-  expect(mergedText(merges, { bodies: [] }, digest128)).toBe('conflict');
+  expect(mergeTextFields(merges, { bodies: [] }, sha256Digest128)).toBe('conflict');
 });
 
 it.each(['\n', '\r', '\r\n'])('two people may add the same word to different lines that end in %j', (end) => {
@@ -98,7 +104,7 @@ it.each(['\n', '\r', '\r\n'])('two people may add the same word to different lin
 
 it('the conflict stays when the sides have the same new word in different places of a line', () => {
   const sides = [{ text: 'ham tea' }, { text: 'tea ham' }];
-  expect(mergedText(sides, from({ text: 'tea' }), digest128)).toBe('conflict');
+  expect(mergeTextFields(sides, from({ text: 'tea' }), sha256Digest128)).toBe('conflict');
 });
 
 it.each([
@@ -110,13 +116,15 @@ it.each([
   ['tea\nrum', 'tea\negg\nham', 'tea\nham\nrum'],
   ['tea\nmilk\nham', 'milk\nham\ntea', 'milk\nham'],
 ])('the conflict stays when %j became %j and %j without their edits', (text, one, other) => {
-  expect(mergedText([{ text: one }, { text: other }], from({ text }), digest128)).toBe('conflict');
+  expect(mergeTextFields([{ text: one }, { text: other }], from({ text }), sha256Digest128)).toBe('conflict');
 });
 
 it('notes a line in which two plain texts have changed different words', () => {
   const merge = merged({ text: 'tea at six' }, { text: 'milk at six' }, { text: 'tea at ten' });
   expect(merge.text).toBe('milk at ten');
-  expect([...clashesOf(openState(merge)!).values()]).toEqual([{ sides: ['milk at six', 'tea at ten'] }]);
+  expect([...listConcurrentLineEdits(decodeStoredYjsState(merge)!).values()]).toEqual([
+    { sides: ['milk at six', 'tea at ten'] },
+  ]);
 });
 
 describe('whole texts that nodes have taken', () => {
@@ -135,26 +143,26 @@ describe('whole texts that nodes have taken', () => {
     const base = put({}, text, '');
     for (const names of ['ab', 'cd', 'ef', 'gh']) {
       const sides = [one, other].map((texts, at) => texts.reduce((body, next) => put(body, next, names[at]!), base));
-      expect(mergedText(sides, gone, digest128)).toMatchObject({ text: expect.stringMatching(wanted) });
+      expect(mergeTextFields(sides, gone, sha256Digest128)).toMatchObject({ text: expect.stringMatching(wanted) });
     }
   });
 
   it('keep a word whole that a node of release 0.3.0 has cut', () => {
     const base = put({}, 'buy tea toast now', '');
-    const cut = openState(base)!;
+    const cut = decodeStoredYjsState(base)!;
     cut.getText('text').delete('buy t'.length, 'ea t'.length);
     const other = put(base, 'buy toast now please', 'a');
-    expect(merged(base, storedText(cut), other).text).toBe('buy toast now please');
+    expect(merged(base, yjsDocToBodyFields(cut), other).text).toBe('buy toast now please');
   });
 
   it('lose no word that a node of release 0.3.0 has made of the letters of a word that the other side replaces', () => {
     const word = fc.stringMatching(/^[act]{1,4}$/);
     const letterwise = (before: JsonObject, text: string) => {
-      const doc = openState(before)!;
+      const doc = decodeStoredYjsState(before)!;
       const { index, insert, remove } = simpleDiffString(String(before.text), text);
       doc.getText('text').delete(index, remove);
       doc.getText('text').insert(index, insert);
-      return storedText(doc);
+      return yjsDocToBodyFields(doc);
     };
     const whole = (before: JsonObject, text: string) => put(before, text, 'a');
     const past = fc.array(fc.tuple(fc.constantFrom(letterwise, whole), word), { maxLength: 3 });
@@ -165,7 +173,7 @@ describe('whole texts that nodes have taken', () => {
       );
       fc.pre(base.text !== `buy ${last} now`);
       const sides = [letterwise(base, `buy ${last} now`), whole(base, 'buy dog now')];
-      const merge = mergedText(sides, from(base), digest128);
+      const merge = mergeTextFields(sides, from(base), sha256Digest128);
       if (merge !== 'conflict') expect([`buy ${last} dog now`, `buy dog ${last} now`]).toContain(merge.text);
     });
     fc.assert(story, { numRuns: 300 });
@@ -176,7 +184,7 @@ describe('whole texts that nodes have taken', () => {
     const merges = [...'abcdef'].map((name) => {
       const sides = [put(base, 'tea hot', name), put(base, 'tea\nham', name)];
       expect(merged(base, ...sides).text).toBe('tea hot\nham');
-      const merge = mergedText(sides, gone, digest128);
+      const merge = mergeTextFields(sides, gone, sha256Digest128);
       return merge === 'conflict' ? merge : merge.text;
     });
     expect(new Set(merges)).toEqual(new Set(['conflict', 'tea hot\nham']));
@@ -186,23 +194,23 @@ describe('whole texts that nodes have taken', () => {
     const base = put({}, 'tea\nham', '');
     const added = { ...base, text: 'hot tea\nham' };
     const sides = [put(base, 'tea\nham roll', 'a'), { ...base, text: 'hot tea\negg\nham' }];
-    expect(mergedText(sides, gone, digest128)).toBe('conflict');
+    expect(mergeTextFields(sides, gone, sha256Digest128)).toBe('conflict');
     expect(merged(added, ...sides).text).toBe('tea\negg\nham roll');
   });
 });
 
 /** The text of the merge at a node that has these bodies. Each row has a revision and its parents. */
 function mergeAt(rows: readonly string[], bodies: Readonly<Record<string, JsonObject>>): unknown {
-  let graph = emptyGraph;
+  let graph = emptyRevisionGraph;
   for (const row of rows) {
     const [revision, ...parents] = row.split(' ') as [Revision, ...Revision[]];
-    const deleted = hasDerivedForm(revision);
+    const deleted = looksLikeDerivedTombstone(revision);
     ({ graph } = addRevision(graph, { revision, parents, deleted, stored: revision in bodies }));
   }
   const leaves = graph.leaves.flatMap(({ deleted, revision }) => (deleted ? [] : [revision]));
-  const ancestry = ancestryOf(graph, leaves, (revision) => bodies[revision]);
+  const ancestry = findTextMergeAncestry(graph, leaves, (revision) => bodies[revision]);
   const sides = leaves.map((revision) => bodies[revision]!);
-  const merge = mergedText(sides, ancestry, digest128);
+  const merge = mergeTextFields(sides, ancestry, sha256Digest128);
   return merge === 'conflict' ? merge : merge.text;
 }
 
@@ -237,10 +245,10 @@ describe('a side with revisions that this node never had', () => {
 
 it('gets no word back that an editor has brought to both sides, and that a client has deleted', () => {
   const base = put({}, 'tea', '');
-  const doc = openState(base)!;
+  const doc = decodeStoredYjsState(base)!;
   doc.getText('text').insert(3, '\nham');
-  sign(doc, { by: 'Ann', timeMs: 1, deleted: [] });
-  const typed = storedText(doc);
+  recordTextAuthorship(doc, { by: 'Ann', timeMs: 1, deleted: [] });
+  const typed = yjsDocToBodyFields(doc);
   const merge = (text: string) =>
     mergeAt(['1-a', '2-a 1-a', '2-b 1-a', '3-b 2-b'], {
       '1-a': base,
@@ -252,57 +260,61 @@ it('gets no word back that an editor has brought to both sides, and that a clien
 
 describe('states that name no guesses, as before release 0.3.0', () => {
   const gone = { bodies: [] };
-  const base = storedText(openBody({ text: 'tea\ntoast' }, digest128));
-  const guessed = (...edits: readonly (readonly [place: number, deleted: number, written: string])[]) => {
-    const doc = openState(base)!;
+  const base = yjsDocToBodyFields(yjsDocOfBody({ text: 'tea\ntoast' }, sha256Digest128));
+  const inferred = (...edits: readonly (readonly [place: number, deleted: number, written: string])[]) => {
+    const doc = decodeStoredYjsState(base)!;
     for (const [place, deleted, written] of edits) {
       doc.getText('text').delete(place, deleted);
       doc.getText('text').insert(place, written);
     }
-    return storedText(doc);
+    return yjsDocToBodyFields(doc);
   };
 
   it.each([
-    ['double a word', guessed([9, 0, '\nham']), guessed([9, 0, '\nham\neggs'])],
-    ['bring back a word', guessed([9, 0, '\nham']), guessed([9, 0, '\nham\neggs'], [9, 4, ''])],
-    ['double the text', guessed([9, 0, ' ham']), storedText(openBody({ text: 'hot tea' }, digest128))],
-    ['break a word', guessed([0, 4, '']), guessed([1, 4, ''], [5, 0, '!'])],
+    ['double a word', inferred([9, 0, '\nham']), inferred([9, 0, '\nham\neggs'])],
+    ['bring back a word', inferred([9, 0, '\nham']), inferred([9, 0, '\nham\neggs'], [9, 4, ''])],
+    [
+      'double the text',
+      inferred([9, 0, ' ham']),
+      yjsDocToBodyFields(yjsDocOfBody({ text: 'hot tea' }, sha256Digest128)),
+    ],
+    ['break a word', inferred([0, 4, '']), inferred([1, 4, ''], [5, 0, '!'])],
   ])('stay in conflict after a compaction if their join could %s', (_, ...sides) => {
-    expect(mergedText(sides, gone, digest128)).toBe('conflict');
+    expect(mergeTextFields(sides, gone, sha256Digest128)).toBe('conflict');
   });
 
   it('are merged from their ancestor', () => {
-    const sides = [guessed([9, 0, '\nham']), guessed([9, 0, '\nham\neggs'])];
+    const sides = [inferred([9, 0, '\nham']), inferred([9, 0, '\nham\neggs'])];
     expect(merged(base, ...sides).text).toBe('tea\ntoast\nham\neggs');
   });
 
   it('are joined if they have no change in common, or if this release has made the changes', () => {
-    const joined = (...sides: JsonObject[]) => mergedText(sides, gone, digest128);
-    expect(joined(guessed([0, 0, 'hot ']), guessed([9, 0, ' ham']))).toMatchObject({
+    const joined = (...sides: JsonObject[]) => mergeTextFields(sides, gone, sha256Digest128);
+    expect(joined(inferred([0, 0, 'hot ']), inferred([9, 0, ' ham']))).toMatchObject({
       text: 'hot tea\ntoast ham',
     });
-    expect(joined(put(base, 'hot tea\ntoast', 'a'), guessed([4, 0, 'hot ']))).toMatchObject({
+    expect(joined(put(base, 'hot tea\ntoast', 'a'), inferred([4, 0, 'hot ']))).toMatchObject({
       text: 'hot tea\nhot toast',
     });
   });
 
   it('are told from a text that this release has begun, in which two editors type the same word', () => {
     const sides = [0, 4].map((place) => {
-      const doc = openState(put({}, 'tea\ntoast', ''))!;
+      const doc = decodeStoredYjsState(put({}, 'tea\ntoast', ''))!;
       doc.getText('text').insert(place, 'hot ');
-      return storedText(doc);
+      return yjsDocToBodyFields(doc);
     });
-    expect(mergedText(sides, gone, digest128)).toMatchObject({ text: 'hot tea\nhot toast' });
+    expect(mergeTextFields(sides, gone, sha256Digest128)).toMatchObject({ text: 'hot tea\nhot toast' });
   });
 });
 
 it('a merge stays as it is beside a side that it has taken in', () => {
-  const base = storedText(openBody({ text: 'tea\nham' }, digest128));
+  const base = yjsDocToBodyFields(yjsDocOfBody({ text: 'tea\nham' }, sha256Digest128));
   const [one, other] = ['hot tea\nham', 'tea\nham roll'].map((text) =>
-    storedText(openBody({ ...base, text }, digest128)),
+    yjsDocToBodyFields(yjsDocOfBody({ ...base, text }, sha256Digest128)),
   );
   const merge = (sides: JsonObject[], ...names: string[]) =>
-    mergedText(sides, { bodies: [] }, digest128, names as Revision[]) as JsonObject;
+    mergeTextFields(sides, { bodies: [] }, sha256Digest128, names as Revision[]) as JsonObject;
   const first = merge([one!, other!], '2-a', '2-b');
   expect(merge([first, other!], '3-c', '2-b')).toEqual(first);
 });

@@ -14,37 +14,43 @@
  */
 
 import { type Doc, snapshot } from 'yjs';
-import type { Digest, Revision } from '../graph/revision.ts';
+import type { DigestFunction, Revision } from '../graph/revision.ts';
 import type { JsonObject } from '../json/json-values.ts';
-import { mendJoin } from './joined-text.ts';
+import { repairTextMergeSeams } from './joined-text.ts';
 import { wasEditedLive } from './live-history.ts';
 import {
-  addEdits,
-  changeText,
-  copyOf,
-  emptyText,
-  hasAllOf,
-  hasSameText,
-  openState,
-  plainTextOf,
-  rewriteText,
-  sharedText,
-  storedText,
-  textWith,
+  cloneYjsDoc,
+  createEmptyYjsDoc,
+  decodeStoredYjsState,
+  editYjsTextAsNewAuthor,
+  editYjsTextToMatch,
+  hasSameTextFields,
+  mergeYjsDocInto,
+  plainTextOfBody,
+  plainTextOfYjsDoc,
+  textAtYjsSnapshot,
+  yjsDocIncludes,
+  yjsDocToBodyFields,
 } from './live-text.ts';
-import { noteClashes } from './text-clashes.ts';
-import { wordsOf } from './text-differences.ts';
-import { piecesOf, textMember } from './text-pieces.ts';
-import { guessesOf, note, noteGuess, noteSources, sourcesOf } from './text-sources.ts';
-import { editsOfAll, sharedBy } from './text-states.ts';
-import { mayBeMisjoined } from './unnamed-guesses.ts';
-import { addsUp, mergeWords, shareLine } from './word-merge.ts';
+import { recordConcurrentLineEdits } from './text-clashes.ts';
+import { splitTextIntoWords } from './text-differences.ts';
+import { listYjsTextPieces, yjsTextKey } from './text-pieces.ts';
+import {
+  inferredEditKeysOf,
+  recordInferredEdit,
+  recordTextSourceRevisions,
+  textSourceRevisionsOf,
+  writeTextMetadata,
+} from './text-sources.ts';
+import { intersectYjsSnapshots, unionYjsSnapshots } from './text-states.ts';
+import { mayLegacyEditsGarbleMerge } from './unnamed-guesses.ts';
+import { areMergedWordCountsValid, haveLineInCommon, threeWayMergeByWords } from './word-merge.ts';
 
 const roundsName = 'tercet:rounds';
 /** Leaders in a ring need about one round each. */
 const roundsMax = 16;
 
-export interface Ancestry {
+export interface TextMergeAncestry {
   /** The nearest common ancestors that are stored. */
   readonly bodies: readonly JsonObject[];
   /** The text of everything that the sides share, if it is certain. */
@@ -56,28 +62,28 @@ export interface Ancestry {
 }
 
 /** The members of a merge that hold its text. */
-export function mergedText(
+export function mergeTextFields(
   sides: readonly JsonObject[],
-  ancestry: Ancestry,
-  digest: Digest,
+  ancestry: TextMergeAncestry,
+  digest: DigestFunction,
   revisions: readonly Revision[] = [],
 ): JsonObject | 'conflict' {
-  const [first, texts] = [sides[0], sides.map(plainTextOf)];
+  const [first, texts] = [sides[0], sides.map(plainTextOfBody)];
   const { areApart, text: before } = ancestry;
   const areDrafts = areApart && before !== undefined && sides.every((side) => 'text' in side && !('yjs' in side));
-  if (areDrafts && !texts.includes(before) && mergeWords(before, texts) !== undefined)
-    return { text: mergeWrites(before, texts, digest) };
-  if (first === undefined || sides.every((side) => hasSameText(side, first))) return onlyText(first ?? {});
-  const doc = certainMerge(sides, ancestry, revisions, digest);
-  return doc === undefined ? 'conflict' : storedText(doc);
+  if (areDrafts && !texts.includes(before) && threeWayMergeByWords(before, texts) !== undefined)
+    return { text: mergeConcurrentPlainTexts(before, texts, digest) };
+  if (first === undefined || sides.every((side) => hasSameTextFields(side, first))) return pickTextFields(first ?? {});
+  const doc = tryMergeSharedTexts(sides, ancestry, revisions, digest);
+  return doc === undefined ? 'conflict' : yjsDocToBodyFields(doc);
 }
 
-/** The shared text of {@link mergedText}. Undefined where the conflict stays. @param bodies at least one */
-export function certainMerge(
+/** The shared text of {@link mergeTextFields}. Undefined where the conflict stays. @param bodies at least one */
+export function tryMergeSharedTexts(
   bodies: readonly JsonObject[],
-  ancestry: Ancestry,
+  ancestry: TextMergeAncestry,
   revisions: readonly Revision[],
-  digest: Digest,
+  digest: DigestFunction,
 ): Doc | undefined {
   const sides = bodies.map(openSide);
   const texts = sides.map(({ text }) => text);
@@ -90,17 +96,17 @@ export function certainMerge(
   if (outcome.kind === 'corrected') {
     const known = snapshot(doc);
     // A first state follows the ancestor, because editors may have that one.
-    if (known.sv.size === 0) changeText(doc, ancestry.text ?? '', digest);
-    noteGuess(rewriteText(doc, outcome.text, digest), known, digest);
+    if (known.sv.size === 0) editYjsTextToMatch(doc, ancestry.text ?? '', digest);
+    recordInferredEdit(editYjsTextAsNewAuthor(doc, outcome.text, digest), known, digest);
   }
-  if (join.textsDiffer && join.guessers > 1) noteClashes(doc, ancestry.text!, texts, digest);
+  if (join.textsDiffer && join.inferredSides > 1) recordConcurrentLineEdits(doc, ancestry.text!, texts, digest);
   // An earlier merge with this text brings no change. A note of it would call for one more merge, and so on for ever.
   const merged = revisions.filter((_, at) => texts[at] !== outcome.text || roundsOfSides[at] === 0);
-  const sources = sides.flatMap(({ state }) => sourcesOf(state));
-  noteSources(doc, [...merged, ...sources, ...(ancestry.sources ?? [])], digest);
+  const sources = sides.flatMap(({ state }) => textSourceRevisionsOf(state));
+  recordTextSourceRevisions(doc, [...merged, ...sources, ...(ancestry.sources ?? [])], digest);
   const isNewRound = join.textsDiffer || outcome.kind === 'corrected';
   const round = Math.min(isNewRound ? rounds + 1 : rounds || 1, roundsMax);
-  if (round > roundsOf(doc)) note(doc, roundsName, [`${sizeOf(doc)} ${round}`], true, digest);
+  if (round > roundsOf(doc)) writeTextMetadata(doc, roundsName, [`${sizeOf(doc)} ${round}`], true, digest);
   return doc;
 }
 
@@ -114,10 +120,10 @@ type TextMergeOutcome =
   | { readonly kind: 'conflict' };
 
 /** @param rounds the merges in a row that all sides have been through (rule 4) */
-function chooseOutcome(join: Join, ancestry: Ancestry, rounds: number): TextMergeOutcome {
-  const { doc, guessers, sides, textsDiffer } = join;
-  const joined = sharedText(doc);
-  if (guessers === 0) return { kind: 'joined', text: joined };
+function chooseOutcome(join: Join, ancestry: TextMergeAncestry, rounds: number): TextMergeOutcome {
+  const { doc, inferredSides, sides, textsDiffer } = join;
+  const joined = plainTextOfYjsDoc(doc);
+  if (inferredSides === 0) return { kind: 'joined', text: joined };
   if (textsDiffer) {
     const text = rounds < roundsMax ? mergedWords(join, ancestry) : undefined;
     if (text === undefined) return { kind: 'conflict' };
@@ -131,20 +137,26 @@ function chooseOutcome(join: Join, ancestry: Ancestry, rounds: number): TextMerg
 }
 
 /** Merges texts that different writers have made of one text, like writes over HTTP. That never fails. */
-export function mergeWrites(before: string, texts: readonly string[], digest: Digest): string {
-  const base = changeText(emptyText(), before, digest);
-  const doc = copyOf(base);
+export function mergeConcurrentPlainTexts(before: string, texts: readonly string[], digest: DigestFunction): string {
+  const base = editYjsTextToMatch(createEmptyYjsDoc(), before, digest);
+  const doc = cloneYjsDoc(base);
   const keepLines = texts.map((text, at) =>
-    mendJoin(doc, add(doc, changeText(copyOf(base), text, digest, String(at), 'writer')), digest),
+    repairTextMergeSeams(
+      doc,
+      add(doc, editYjsTextToMatch(cloneYjsDoc(base), text, digest, String(at), 'writer')),
+      digest,
+    ),
   );
-  const joined = sharedText(doc);
-  return keepLines.every(Boolean) && addsUp(before, texts, joined) ? joined : (mergeWords(before, texts) ?? joined);
+  const joined = plainTextOfYjsDoc(doc);
+  return keepLines.every(Boolean) && areMergedWordCountsValid(before, texts, joined)
+    ? joined
+    : (threeWayMergeByWords(before, texts) ?? joined);
 }
 
 /** Returns both states as they were. */
 function add(doc: Doc, state: Doc) {
   const pair = [snapshot(doc), snapshot(state)] as const;
-  addEdits(doc, state);
+  mergeYjsDocInto(doc, state);
   return pair;
 }
 
@@ -158,8 +170,13 @@ interface Side {
 }
 
 function openSide(body: JsonObject): Side {
-  const [text, own] = [plainTextOf(body), openState(body)];
-  return { body, text, state: own ?? emptyText(), isPlain: own === undefined || sharedText(own) !== text };
+  const [text, own] = [plainTextOfBody(body), decodeStoredYjsState(body)];
+  return {
+    body,
+    text,
+    state: own ?? createEmptyYjsDoc(),
+    isPlain: own === undefined || plainTextOfYjsDoc(own) !== text,
+  };
 }
 
 interface Join {
@@ -169,59 +186,68 @@ interface Join {
   /** Has the edits of all states. */
   readonly doc: Doc;
   /** The number of sides with a guess that another one lacks; infinite if the states do not tell what the sides have changed. */
-  readonly guessers: number;
+  readonly inferredSides: number;
 }
 
-function joinOf(sides: readonly Side[], ancestry: Ancestry, digest: Digest): Join {
+function joinOf(sides: readonly Side[], ancestry: TextMergeAncestry, digest: DigestFunction): Join {
   const ancestors = ancestry.bodies.map(openSide);
-  const guesses = sides.map(({ state }) => guessesOf(state));
-  const shared = [...guesses[0]!].filter((key) => guesses.every((keys) => keys.has(key)));
-  const guessers = guesses.filter(({ size }) => size > shared.length).length;
+  const inferredEdits = sides.map(({ state }) => inferredEditKeysOf(state));
+  const shared = [...inferredEdits[0]!].filter((key) => inferredEdits.every((keys) => keys.has(key)));
+  const inferredSides = inferredEdits.filter(({ size }) => size > shared.length).length;
   let areTrue =
-    sides.every((side) => !side.isPlain && ancestors.every(({ state }) => hasAllOf(side.state, state))) &&
+    sides.every((side) => !side.isPlain && ancestors.every(({ state }) => yjsDocIncludes(side.state, state))) &&
     // A plain text that no side has guessed was taken back, or guessed without a note.
-    (shared.length > 0 || ancestors.every(({ state, text }) => sharedText(state) === text)) &&
+    (shared.length > 0 || ancestors.every(({ state, text }) => plainTextOfYjsDoc(state) === text)) &&
     !areCopies(sides, ancestors);
-  const doc = emptyText();
+  const doc = createEmptyYjsDoc();
   for (const { state } of areTrue ? sides : [...sides, ...ancestors]) {
     const pair = add(doc, state);
-    areTrue &&= guessers < 2 && mendJoin(doc, pair, digest) && !mayBeMisjoined(doc, pair, ancestry.text);
+    areTrue &&=
+      inferredSides < 2 &&
+      repairTextMergeSeams(doc, pair, digest) &&
+      !mayLegacyEditsGarbleMerge(doc, pair, ancestry.text);
   }
   const textsDiffer = sides.some(({ text }) => text !== sides[0]!.text);
-  return { sides, ancestors, textsDiffer, doc, guessers: areTrue ? guessers : Number.POSITIVE_INFINITY };
+  return { sides, ancestors, textsDiffer, doc, inferredSides: areTrue ? inferredSides : Number.POSITIVE_INFINITY };
 }
 
 /** Whether states without a common author may have been made of the same text. Together they would have that text twice. */
 function areCopies(sides: readonly Side[], ancestors: readonly Side[]): boolean {
   const [first, ...others] = sides.map(({ state }) => state) as [Doc, ...Doc[]];
-  const authors = piecesOf(first).map(({ id }) => id.client);
+  const authors = listYjsTextPieces(first).map(({ id }) => id.client);
   if (others.every(({ store }) => authors.some((author) => store.clients.has(author)))) return false;
   if (ancestors.some(({ text }) => text !== '')) return true;
-  return !sides.every(({ state }) => wasEditedLive(state)) && shareLine(sides.map(({ text }) => text));
+  return !sides.every(({ state }) => wasEditedLive(state)) && haveLineInCommon(sides.map(({ text }) => text));
 }
 
 /** Rule 2. Undefined when the text is not certain. */
-function mergedWords(join: Join, { text: before }: Ancestry) {
-  const { doc, guessers, sides } = join;
-  if (before === undefined || (wasEditedLive(doc) && hasDeletedBroughtWord(join))) return undefined;
+function mergedWords(join: Join, { text: before }: TextMergeAncestry) {
+  const { doc, inferredSides, sides } = join;
+  if (before === undefined || (wasEditedLive(doc) && hasDeletedRelayedWord(join))) return undefined;
   const texts = sides.map(({ text }) => text);
-  const [merge, joined] = [mergeWords(before, texts), sharedText(doc)];
-  if (guessers > 1 || !wasEditedLive(doc)) return merge;
+  const [merge, joined] = [threeWayMergeByWords(before, texts), plainTextOfYjsDoc(doc)];
+  if (inferredSides > 1 || !wasEditedLive(doc)) return merge;
   // A single guess seldom touches what people have typed, and their edits tell more than their texts.
   const unspaced = (text: string) => text.trim().split(/\s+/).join(' ');
-  const isRight = merge === undefined ? addsUp(before, texts, joined) : unspaced(merge) === unspaced(joined);
+  const isRight =
+    merge === undefined ? areMergedWordCountsValid(before, texts, joined) : unspaced(merge) === unspaced(joined);
   return isRight ? joined : merge;
 }
 
 /** Whether a side has deleted a word that an editor has brought to another side, too. The ancestors know nothing of that word. */
-function hasDeletedBroughtWord({ ancestors, doc, sides }: Join): boolean {
-  const known = editsOfAll(ancestors.map(({ state }) => snapshot(state)));
-  const old = new Set([textWith(doc, known), ...ancestors.map(({ text }) => text)].flatMap(wordsOf));
+function hasDeletedRelayedWord({ ancestors, doc, sides }: Join): boolean {
+  const known = unionYjsSnapshots(ancestors.map(({ state }) => snapshot(state)));
+  const old = new Set(
+    [textAtYjsSnapshot(doc, known), ...ancestors.map(({ text }) => text)].flatMap(splitTextIntoWords),
+  );
   return sides.some((side) => {
-    const others = editsOfAll(sides.filter((other) => other !== side).map(({ state }) => snapshot(state)));
-    const shared = textWith(doc, editsOfAll([known, sharedBy(snapshot(side.state), others)]));
-    const own = new Set(wordsOf(side.text));
-    return wordsOf(shared).some((word) => !old.has(word) && !own.has(word));
+    const others = unionYjsSnapshots(sides.filter((other) => other !== side).map(({ state }) => snapshot(state)));
+    const shared = textAtYjsSnapshot(
+      doc,
+      unionYjsSnapshots([known, intersectYjsSnapshots(snapshot(side.state), others)]),
+    );
+    const own = new Set(splitTextIntoWords(side.text));
+    return splitTextIntoWords(shared).some((word) => !old.has(word) && !own.has(word));
   });
 }
 
@@ -229,7 +255,7 @@ function hasDeletedBroughtWord({ ancestors, doc, sides }: Join): boolean {
 function bestStateOf(sides: readonly Side[]): Doc {
   const states = sides.filter(({ isPlain }) => !isPlain).map(({ body }) => String(body.yjs));
   const [best] = states.sort((a, b) => b.length - a.length || (a < b ? 1 : -1));
-  return openState({ yjs: best })!;
+  return decodeStoredYjsState({ yjs: best })!;
 }
 
 /** The number of merges since somebody has edited the text. */
@@ -242,26 +268,26 @@ function roundsOf(doc: Doc): number {
 
 /** The numbers of characters that were ever written and that are shown. No edit leads back to an earlier pair. */
 function sizeOf(doc: Doc): string {
-  const written = piecesOf(doc).reduce((sum, { length }) => sum + length, 0);
-  return `${written} ${doc.getText(textMember).length}`;
+  const written = listYjsTextPieces(doc).reduce((sum, { length }) => sum + length, 0);
+  return `${written} ${doc.getText(yjsTextKey).length}`;
 }
 
 /** A member `text` that is a number or an object is merged like any other member. */
-export function hasTextOrNone(body: JsonObject): boolean {
+export function isTextFieldMergeable(body: JsonObject): boolean {
   return typeof (body.text ?? '') === 'string';
 }
 
 /** Whether two bodies have the same text with the same edits. */
-export function areEqualTexts(a: JsonObject, b: JsonObject): boolean {
+export function haveSameTextAndEdits(a: JsonObject, b: JsonObject): boolean {
   if (a.text !== b.text) return false;
-  const [one, other] = [openState(a), openState(b)];
-  return one !== undefined && other !== undefined && hasAllOf(one, other) && hasAllOf(other, one);
+  const [one, other] = [decodeStoredYjsState(a), decodeStoredYjsState(b)];
+  return one !== undefined && other !== undefined && yjsDocIncludes(one, other) && yjsDocIncludes(other, one);
 }
 
-export function withoutText({ text, yjs, ...others }: JsonObject): JsonObject {
+export function omitTextFields({ text, yjs, ...others }: JsonObject): JsonObject {
   return others;
 }
 
-export function onlyText({ text, yjs }: JsonObject): JsonObject {
+export function pickTextFields({ text, yjs }: JsonObject): JsonObject {
   return { ...(text !== undefined && { text }), ...(yjs !== undefined && { yjs }) };
 }

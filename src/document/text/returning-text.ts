@@ -7,24 +7,30 @@
  */
 
 import { type Doc, type Snapshot, snapshot } from 'yjs';
-import type { Digest } from '../graph/revision.ts';
-import { rewriteText, textWith } from './live-text.ts';
-import { mergeWrites } from './merged-text.ts';
-import { noteClashes } from './text-clashes.ts';
-import { isKnownIn, piecesOf, removePlaces } from './text-pieces.ts';
-import { noteGuess, shownGuessesBeyond } from './text-sources.ts';
-import { editsBeyond, editsOfAll, sharedBy } from './text-states.ts';
+import type { DigestFunction } from '../graph/revision.ts';
+import { editYjsTextAsNewAuthor, textAtYjsSnapshot } from './live-text.ts';
+import { mergeConcurrentPlainTexts } from './merged-text.ts';
+import { recordConcurrentLineEdits } from './text-clashes.ts';
+import { deleteYjsTextRanges, isPieceInSnapshot, listYjsTextPieces } from './text-pieces.ts';
+import { broadcastInferredEditsSince, recordInferredEdit } from './text-sources.ts';
+import { intersectYjsSnapshots, subtractYjsSnapshot, unionYjsSnapshots } from './text-states.ts';
 
 /** Returns whether there was such a guess. @param doc has the edits of the page and of the editor */
-export function takeBackGuesses(doc: Doc, page: Snapshot, editor: Snapshot, digest: Digest): boolean {
-  const guessed = editsBeyond(editsOfAll(shownGuessesBeyond(doc, page).map(({ edits }) => edits)), page);
-  if (guessed === undefined) return false;
+export function revertStaleInferredEdits(doc: Doc, live: Snapshot, editor: Snapshot, digest: DigestFunction): boolean {
+  const inferred = subtractYjsSnapshot(
+    unionYjsSnapshots(broadcastInferredEditsSince(doc, live).map(({ edits }) => edits)),
+    live,
+  );
+  if (inferred === undefined) return false;
   const both = snapshot(doc);
-  const textOf = (state: Snapshot) => textWith(doc, sharedBy(state, both));
-  const [shown, texts] = [textOf(editsOfAll([sharedBy(page, editor), guessed])), [page, editor].map(textOf)];
-  const takenBack = piecesOf(doc).filter((piece) => piece.isShown && isKnownIn(guessed, piece));
-  removePlaces(doc, takenBack);
-  noteGuess(rewriteText(doc, mergeWrites(shown, texts, digest), digest), both, digest);
-  noteClashes(doc, shown, texts, digest);
+  const textOf = (state: Snapshot) => textAtYjsSnapshot(doc, intersectYjsSnapshots(state, both));
+  const [base, texts] = [
+    textOf(unionYjsSnapshots([intersectYjsSnapshots(live, editor), inferred])),
+    [live, editor].map(textOf),
+  ];
+  const reverted = listYjsTextPieces(doc).filter((piece) => piece.isVisible && isPieceInSnapshot(inferred, piece));
+  deleteYjsTextRanges(doc, reverted);
+  recordInferredEdit(editYjsTextAsNewAuthor(doc, mergeConcurrentPlainTexts(base, texts, digest), digest), both, digest);
+  recordConcurrentLineEdits(doc, base, texts, digest);
   return true;
 }

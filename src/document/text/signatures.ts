@@ -9,36 +9,36 @@ import { createID, type Doc, getItemCleanStart, getState, type ID, type Transact
 import { isJsonObject } from '../json/json-values.ts';
 
 /** The name of the list in Yjs. */
-export const historyName = 'history';
+export const textHistoryKey = 'history';
 
 /** Characters of one author that follow each other. */
-export type Span = readonly [client: number, clock: number, length: number];
+export type YjsClockRange = readonly [client: number, clock: number, length: number];
 
-export interface Signature {
+export interface TextAuthorshipRecord {
   readonly by: string;
   /** The editor's number, and the count of its edits before the signature. */
   readonly client: number;
   readonly clock: number;
   readonly timeMs: number;
-  readonly deleted: readonly Span[];
+  readonly deleted: readonly YjsClockRange[];
   /** The time of the version that the edit brought back. */
   readonly restoresMs?: number;
 }
 
-export function sign(doc: Doc, signed: Omit<Signature, 'client' | 'clock'>): void {
+export function recordTextAuthorship(doc: Doc, record: Omit<TextAuthorshipRecord, 'client' | 'clock'>): void {
   const client = doc.clientID;
-  doc.getArray<Signature>(historyName).push([{ ...signed, client, clock: getState(doc.store, client) }]);
+  doc.getArray<TextAuthorshipRecord>(textHistoryKey).push([{ ...record, client, clock: getState(doc.store, client) }]);
 }
 
-export function signaturesOf(doc: Doc): readonly Signature[] {
-  return doc.getArray(historyName).toArray().filter(isSignature);
+export function textAuthorshipRecordsOf(doc: Doc): readonly TextAuthorshipRecord[] {
+  return doc.getArray(textHistoryKey).toArray().filter(isAuthorshipRecord);
 }
 
 /** Gives a function that names the person who deleted an item of Yjs. It holds until the transaction ends. */
-export function deletersIn(transaction: Transaction): (id: ID) => string | undefined {
+export function createDeletedByLookup(transaction: Transaction): (id: ID) => string | undefined {
   const { doc } = transaction;
   const spans = new Map<number, { from: number; to: number; by: string }[]>();
-  for (const { by, deleted } of signaturesOf(doc)) {
+  for (const { by, deleted } of textAuthorshipRecordsOf(doc)) {
     for (const [client, from, length] of deleted) {
       if (!spans.has(client)) spans.set(client, []);
       spans.get(client)!.push({ from, to: from + length, by });
@@ -50,7 +50,7 @@ export function deletersIn(transaction: Transaction): (id: ID) => string | undef
   return ({ client, clock }) => spans.get(client)?.find(({ from, to }) => from <= clock && clock < to)?.by;
 }
 
-function isSignature(value: unknown): value is Signature {
+function isAuthorshipRecord(value: unknown): value is TextAuthorshipRecord {
   if (!isJsonObject(value)) return false;
   const { by, client, clock, deleted, restoresMs = 0, timeMs } = value;
   return (

@@ -10,73 +10,76 @@
 
 import { type Doc, emptySnapshot, snapshot } from 'yjs';
 import { generationOf, type Revision } from '../graph/revision.ts';
-import { hasWayBack, nodeOf, type RevisionGraph } from '../graph/revision-graph.ts';
-import { hasDerivedForm } from '../graph/tree-projection.ts';
+import { findRevisionNode, hasKnownAncestry, type RevisionGraph } from '../graph/revision-graph.ts';
+import { looksLikeDerivedTombstone } from '../graph/tree-projection.ts';
 import type { JsonObject } from '../json/json-values.ts';
-import { followsTextMerge } from './first-merges.ts';
+import { descendsFromTextMerge } from './first-merges.ts';
 import { wasEditedLive } from './live-history.ts';
-import { hasAllOf, openState, plainTextOf } from './live-text.ts';
-import type { Ancestry } from './merged-text.ts';
-import { piecesOf } from './text-pieces.ts';
-import { guessesOf, sourcesOf } from './text-sources.ts';
-import { editsOfAll } from './text-states.ts';
-import { mayHideGuess } from './unnamed-guesses.ts';
-import { mergeWords } from './word-merge.ts';
+import { decodeStoredYjsState, plainTextOfBody, yjsDocIncludes } from './live-text.ts';
+import type { TextMergeAncestry } from './merged-text.ts';
+import { listYjsTextPieces } from './text-pieces.ts';
+import { inferredEditKeysOf, textSourceRevisionsOf } from './text-sources.ts';
+import { unionYjsSnapshots } from './text-states.ts';
+import { mayHaveLegacyInferredEdit } from './unnamed-guesses.ts';
+import { threeWayMergeByWords } from './word-merge.ts';
 
 /** The number of merges of merges that are followed back. */
 const depthMax = 8;
 const pairedSidesMax = 4;
 
 /** @param bodyOf gives the bodies of the sides, too, and undefined for one that is not stored */
-export function ancestryOf(
+export function findTextMergeAncestry(
   graph: RevisionGraph,
   sides: readonly Revision[],
   bodyOf: (revision: Revision) => JsonObject | undefined,
   depth = 0,
-): Ancestry {
-  const heirs = new Map<Revision, number>();
-  const lineages = new Map(sides.map((side) => [side, lineageWithSources(graph, side, bodyOf(side))]));
-  for (const lineage of lineages.values())
-    for (const revision of lineage) heirs.set(revision, (heirs.get(revision) ?? 0) + 1);
+): TextMergeAncestry {
+  const descendantCounts = new Map<Revision, number>();
+  const ancestorSets = new Map(sides.map((side) => [side, ancestorsWithSources(graph, side, bodyOf(side))]));
+  for (const ancestors of ancestorSets.values())
+    for (const revision of ancestors) descendantCounts.set(revision, (descendantCounts.get(revision) ?? 0) + 1);
   const nearest: Revision[] = [];
   const bodies: JsonObject[] = [];
   // The newest revisions come first, and each takes its own ancestors off the list.
   for (const { revision } of graph.nodes) {
-    if (heirs.get(revision) !== sides.length) continue;
+    if (descendantCounts.get(revision) !== sides.length) continue;
     const body = bodyOf(revision);
     nearest.push(revision);
     if (body !== undefined) bodies.push(body);
-    for (const older of lineageWithSources(graph, revision, body)) heirs.delete(older);
+    for (const older of ancestorsWithSources(graph, revision, body)) descendantCounts.delete(older);
   }
-  const mayShareMore = [...heirs].some(([revision, count]) => count > 1 || !hasWayBack(graph, revision));
+  const mayShareMore = [...descendantCounts].some(
+    ([revision, count]) => count > 1 || !hasKnownAncestry(graph, revision),
+  );
   if (mayShareMore || bodies.length < nearest.length) return { bodies };
-  let text: string | undefined = plainTextOf(bodies[0] ?? {});
+  let text: string | undefined = plainTextOfBody(bodies[0] ?? {});
   if (bodies.length > 1) {
-    const before = depth < depthMax ? ancestryOf(graph, nearest, bodyOf, depth + 1).text : undefined;
-    text = before === undefined ? undefined : mergeWords(before, bodies.map(plainTextOf));
+    const before = depth < depthMax ? findTextMergeAncestry(graph, nearest, bodyOf, depth + 1).text : undefined;
+    text = before === undefined ? undefined : threeWayMergeByWords(before, bodies.map(plainTextOfBody));
   }
   if (text === undefined) return { bodies };
-  const continues = continuerOf(nearest, bodies);
+  const continues = createContinuesPredicate(nearest, bodies);
   const sources: Revision[] = [];
-  const sharesState = bodies.some(openState);
+  const sharesState = bodies.some(decodeStoredYjsState);
   let isCertain = true;
   for (const side of sides) {
-    const untold = new Set([side]);
+    const toVisit = new Set([side]);
     let hasGap = false;
     // The loop does not end early, so that a caller learns at once which bodies it has to read.
-    for (const revision of untold) {
+    for (const revision of toVisit) {
       const body = bodyOf(revision);
-      const state = body && openState(body);
+      const state = body && decodeStoredYjsState(body);
       if (revision !== side) {
         const named = sourcesIn(graph, state);
         sources.push(...named);
-        const isKnown = named.every((source) => lineages.get(side)!.has(source));
+        const isKnown = named.every((source) => ancestorSets.get(side)!.has(source));
         hasGap ||= body === undefined;
         // An editor may have brought words of another side into its page.
         isCertain &&= isKnown && !(state && wasEditedLive(state));
       }
       if (state && continues(state)) continue;
-      for (const parent of nodeOf(graph, revision)?.parents ?? []) if (heirs.has(parent)) untold.add(parent);
+      for (const parent of findRevisionNode(graph, revision)?.parents ?? [])
+        if (descendantCounts.has(parent)) toVisit.add(parent);
     }
     if (hasGap && (sharesState || mayHideMerge(graph, side))) isCertain = false;
   }
@@ -85,22 +88,26 @@ export function ancestryOf(
 
 /** A merge by hand, by an open page or by release 0.3.0 has no flag. Only the end of the merged side tells of it. */
 function mayHideMerge(graph: RevisionGraph, side: Revision): boolean {
-  return followsTextMerge(graph, side) || graph.leaves.some(({ revision }) => hasDerivedForm(revision));
+  return descendsFromTextMerge(graph, side) || graph.leaves.some(({ revision }) => looksLikeDerivedTombstone(revision));
 }
 
 /** Tells whether a state was passed on since these ancestors. A later beginning does not know what was merged before it. */
-function continuerOf(revisions: readonly Revision[], bodies: readonly JsonObject[]): (state: Doc) => boolean {
-  const states = bodies.map(openState);
-  const known = editsOfAll(states.map((own) => (own ? snapshot(own) : emptySnapshot)));
+function createContinuesPredicate(
+  revisions: readonly Revision[],
+  bodies: readonly JsonObject[],
+): (state: Doc) => boolean {
+  const states = bodies.map(decodeStoredYjsState);
+  const known = unionYjsSnapshots(states.map((own) => (own ? snapshot(own) : emptySnapshot)));
   return (state) => {
-    const [edits, sources] = [snapshot(state), sourcesOf(state)];
+    const [edits, sources] = [snapshot(state), textSourceRevisionsOf(state)];
     // Releases before 0.3.0 named no sources either.
-    if (sources.length === 0 && guessesOf(state).size === 0 && mayHideGuess(state, edits, known)) return false;
-    if (bodies.length === 0) return guessesOf(state).size === 0;
+    if (sources.length === 0 && inferredEditKeysOf(state).size === 0 && mayHaveLegacyInferredEdit(state, edits, known))
+      return false;
+    if (bodies.length === 0) return inferredEditKeysOf(state).size === 0;
     return states.every((own, at) =>
       own !== undefined && (own.store.clients.size > 0 || edits.sv.size === 0)
-        ? hasAllOf(state, own)
-        : sources.includes(revisions[at]!) || beginsWith(state, plainTextOf(bodies[at]!)),
+        ? yjsDocIncludes(state, own)
+        : sources.includes(revisions[at]!) || beginsWith(state, plainTextOfBody(bodies[at]!)),
     );
   };
 }
@@ -108,29 +115,29 @@ function continuerOf(revisions: readonly Revision[], bodies: readonly JsonObject
 /** The first text of a state is the work of one author. */
 function beginsWith(state: Doc, text: string): boolean {
   const written = new Map<number, string>();
-  for (const { id, text } of piecesOf(state)) written.set(id.client, (written.get(id.client) ?? '') + text);
+  for (const { id, text } of listYjsTextPieces(state)) written.set(id.client, (written.get(id.client) ?? '') + text);
   return [...written.values()].includes(text);
 }
 
 /** A revision, the sources of its text, and their ancestors. The graph may lack some of them. */
-function lineageWithSources(
+function ancestorsWithSources(
   graph: RevisionGraph,
   revision: Revision,
   body: JsonObject | undefined,
 ): ReadonlySet<Revision> {
-  const known = new Set([revision, ...sourcesIn(graph, body && openState(body))]);
-  for (const each of known) for (const parent of nodeOf(graph, each)?.parents ?? []) known.add(parent);
+  const known = new Set([revision, ...sourcesIn(graph, body && decodeStoredYjsState(body))]);
+  for (const each of known) for (const parent of findRevisionNode(graph, each)?.parents ?? []) known.add(parent);
   return known;
 }
 
 /** A state outlasts the revisions that were stemmed. */
 function sourcesIn({ nodes }: RevisionGraph, state: Doc | undefined): readonly Revision[] {
   const oldest = nodes.length > 0 ? generationOf(nodes.at(-1)!.revision) : 0;
-  return state ? sourcesOf(state).filter((source) => generationOf(source) >= oldest) : [];
+  return state ? textSourceRevisionsOf(state).filter((source) => generationOf(source) >= oldest) : [];
 }
 
 /** The sides to merge, in the order to try them. Three sides have no one ancestor when two of them share more than the third. */
-export function choicesOfSides<Side>(sides: readonly Side[]): readonly (readonly Side[])[] {
+export function candidateSideSetsToMerge<Side>(sides: readonly Side[]): readonly (readonly Side[])[] {
   const best = sides.length > 2 ? sides.slice(0, pairedSidesMax) : [];
   return [sides, ...best.flatMap((side, at) => best.slice(at + 1).map((other) => [side, other]))];
 }

@@ -1,25 +1,25 @@
 import { expect, it } from 'vitest';
 import { snapshot, type Text } from 'yjs';
-import { digest128 } from '../../runtime/digest.ts';
-import { mendJoin } from './joined-text.ts';
-import { addEdits, copyOf, emptyText, sharedText } from './live-text.ts';
-import { clashesOf } from './text-clashes.ts';
+import { sha256Digest128 } from '../../runtime/digest.ts';
+import { repairTextMergeSeams } from './joined-text.ts';
+import { cloneYjsDoc, createEmptyYjsDoc, mergeYjsDocInto, plainTextOfYjsDoc } from './live-text.ts';
+import { listConcurrentLineEdits } from './text-clashes.ts';
 
 /** Two people change the text apart, and then meet. */
 function meet(before: string, ...changes: readonly ((text: Text) => void)[]) {
-  const begun = emptyText();
+  const begun = createEmptyYjsDoc();
   begun.getText('text').insert(0, before);
   const sides = changes.map((change) => {
-    const doc = copyOf(begun);
+    const doc = cloneYjsDoc(begun);
     change(doc.getText('text'));
     return doc;
   });
-  const merged = emptyText();
-  for (const side of sides) addEdits(merged, side);
+  const merged = createEmptyYjsDoc();
+  for (const side of sides) mergeYjsDocInto(merged, side);
   const states = [snapshot(sides[0]!), snapshot(sides[1]!)] as const;
-  mendJoin(merged, states, digest128);
-  mendJoin(merged, states, digest128);
-  return { clashes: [...clashesOf(merged).values()], text: sharedText(merged) };
+  repairTextMergeSeams(merged, states, sha256Digest128);
+  repairTextMergeSeams(merged, states, sha256Digest128);
+  return { clashes: [...listConcurrentLineEdits(merged).values()], text: plainTextOfYjsDoc(merged) };
 }
 
 it('notes the lines that both have changed, once, and keeps the words of both', () => {

@@ -8,56 +8,61 @@
  */
 
 import type { Doc } from 'yjs';
-import type { Digest } from '../graph/revision.ts';
-import { applied, type Difference, lineDifferences, linesOf } from './text-differences.ts';
-import { writeAs } from './text-states.ts';
+import type { DigestFunction } from '../graph/revision.ts';
+import { applyTextDiff, diffTextByLines, splitTextIntoLines, type TextDiffHunk } from './text-differences.ts';
+import { writeAsDeterministicClient } from './text-states.ts';
 
 /** The name of the map in Yjs. Its keys follow from the notes, so two nodes that find the same clash note it once. */
 const clashesName = 'clashes';
 
 /** A text with more notes is not compared any more. */
-const notesMax = 100;
-const shownLengthMax = 2_000;
+const recordsMax = 100;
+const excerptLengthMax = 2_000;
 const keyLength = 16;
 const encoder = new TextEncoder();
 
-export interface Clash {
+export interface ConcurrentLineEdit {
   /** The lines as each side left them. */
   readonly sides: readonly string[];
 }
 
 /** The notes that nobody has removed yet, by their keys. */
-export function clashesOf(doc: Doc): ReadonlyMap<string, Clash> {
-  const notes = [...doc.getMap<Partial<Clash> | null>(clashesName).entries()];
+export function listConcurrentLineEdits(doc: Doc): ReadonlyMap<string, ConcurrentLineEdit> {
+  const records = [...doc.getMap<Partial<ConcurrentLineEdit> | null>(clashesName).entries()];
   // Editors can write into the map, too.
-  return new Map(notes.flatMap(([key, note]) => (isClash(note) ? [[key, note]] : [])));
+  return new Map(records.flatMap(([key, record]) => (isClash(record) ? [[key, record]] : [])));
 }
 
-function isClash(note: Partial<Clash> | null): note is Clash {
-  return Array.isArray(note?.sides) && note.sides.every((side) => typeof side === 'string');
+function isClash(record: Partial<ConcurrentLineEdit> | null): record is ConcurrentLineEdit {
+  return Array.isArray(record?.sides) && record.sides.every((side) => typeof side === 'string');
 }
 
 /** Notes the lines that several sides have changed. */
-export function noteClashes(doc: Doc, before: string, sides: readonly string[], digest: Digest): void {
-  const notes = doc.getMap<Clash>(clashesName);
+export function recordConcurrentLineEdits(
+  doc: Doc,
+  before: string,
+  sides: readonly string[],
+  digest: DigestFunction,
+): void {
+  const records = doc.getMap<ConcurrentLineEdit>(clashesName);
   // The last line gets an end, too, so that a line behind it does not change it.
   const ended = (text: string) => text && `${text.replaceAll('\r\n', '\n')}\n`;
-  for (const clash of notes.size < notesMax ? clashingLines(ended(before), sides.map(ended)) : []) {
-    if (notes.size >= notesMax) return;
+  for (const clash of records.size < recordsMax ? clashingLines(ended(before), sides.map(ended)) : []) {
+    if (records.size >= recordsMax) return;
     const key = digest(encoder.encode(JSON.stringify(clash)));
     const name = key.slice(0, keyLength);
-    if (!notes.has(name)) writeAs(doc, key, () => notes.set(name, clash));
+    if (!records.has(name)) writeAsDeterministicClient(doc, key, () => records.set(name, clash));
   }
 }
 
 /** A change of one side, in whole lines. */
-interface Hunk extends Difference {
+interface Hunk extends TextDiffHunk {
   readonly side: number;
 }
 
-function clashingLines(before: string, sides: readonly string[]): readonly Clash[] {
+function clashingLines(before: string, sides: readonly string[]): readonly ConcurrentLineEdit[] {
   const hunks = sides.flatMap((text, side) =>
-    lineDifferences(before, text)
+    diffTextByLines(before, text)
       .flatMap(lineByLine)
       .map((change): Hunk => ({ ...change, side })),
   );
@@ -66,17 +71,17 @@ function clashingLines(before: string, sides: readonly string[]): readonly Clash
     const changers = new Set(group.filter(({ remove }) => remove !== '').map(({ side }) => side));
     if (changers.size < 2) return [];
     const [from, to] = [group[0]!.index, group.reduce((end, hunk) => Math.max(end, endOf(hunk)), 0)];
-    const shown = [...changers].sort().map((side) => {
+    const excerpts = [...changers].sort().map((side) => {
       const own = group.filter((hunk) => hunk.side === side).map((hunk) => ({ ...hunk, index: hunk.index - from }));
-      return shortened(applied(before.slice(from, to), own));
+      return shortened(applyTextDiff(before.slice(from, to), own));
     });
-    return new Set(shown).size < 2 ? [] : [{ sides: shown }];
+    return new Set(excerpts).size < 2 ? [] : [{ sides: excerpts }];
   });
 }
 
 /** Neighbouring lines that were each changed clash each by itself. */
-function lineByLine(change: Difference): readonly Difference[] {
-  const [before, after] = [linesOf(change.remove), linesOf(change.insert)];
+function lineByLine(change: TextDiffHunk): readonly TextDiffHunk[] {
+  const [before, after] = [splitTextIntoLines(change.remove), splitTextIntoLines(change.insert)];
   if (before.length !== after.length) return [change];
   let { index } = change;
   return before.flatMap((remove, at) => {
@@ -97,11 +102,11 @@ function grouped(hunks: readonly Hunk[]): readonly (readonly Hunk[])[] {
   return groups;
 }
 
-function endOf({ index, remove }: Difference): number {
+function endOf({ index, remove }: TextDiffHunk): number {
   return index + remove.length;
 }
 
 function shortened(lines: string): string {
   const text = lines.slice(0, -1);
-  return text.length > shownLengthMax ? `${text.slice(0, shownLengthMax)}…` : text;
+  return text.length > excerptLengthMax ? `${text.slice(0, excerptLengthMax)}…` : text;
 }

@@ -11,7 +11,7 @@
 
 import { simpleDiffString } from 'lib0/diff';
 
-export interface Difference {
+export interface TextDiffHunk {
   /** The place in the first text. */
   readonly index: number;
   readonly remove: string;
@@ -25,35 +25,35 @@ const wordsLengthMax = 200_000;
 
 const lines = /[^\r\n]*(?:\r\n?|\n)|[^\r\n]+/g;
 /** A letter of a script that has spaces between its words. In other scripts each character counts as a word. ASCII stands apart for speed. */
-export const letter = /(?:[A-Za-z0-9]|(?![\p{ASCII}\p{sc=Han}\p{sc=Hira}\p{sc=Kana}\p{sc=Thai}])[\p{L}\p{M}\p{N}])/u
-  .source;
-const words = new RegExp(`${letter}{1,100}|.`, 'gsu');
-const wordsAlone = new RegExp(`${letter}{1,100}|[\\p{L}\\p{N}]`, 'gu');
+export const wordCharacterPattern =
+  /(?:[A-Za-z0-9]|(?![\p{ASCII}\p{sc=Han}\p{sc=Hira}\p{sc=Kana}\p{sc=Thai}])[\p{L}\p{M}\p{N}])/u.source;
+const words = new RegExp(`${wordCharacterPattern}{1,100}|.`, 'gsu');
+const wordsAlone = new RegExp(`${wordCharacterPattern}{1,100}|[\\p{L}\\p{N}]`, 'gu');
 
-export function differences(before: string, after: string): readonly Difference[] {
-  const byLines = lineDifferences(before, after);
+export function diffTextByWords(before: string, after: string): readonly TextDiffHunk[] {
+  const byLines = diffTextByLines(before, after);
   const length = byLines.reduce((sum, part) => sum + part.remove.length + part.insert.length, 0);
   const found = byLines.flatMap((part) => (length > wordsLengthMax ? trimmed(part) : splitBy(words, part)));
   return found.length > differencesMax ? [trimmed({ index: 0, insert: after, remove: before })] : found;
 }
 
 /** Differences that split no line. */
-export function lineDifferences(before: string, after: string): readonly Difference[] {
+export function diffTextByLines(before: string, after: string): readonly TextDiffHunk[] {
   return splitBy(lines, { index: 0, insert: after, remove: before });
 }
 
 /** Each line has its end. */
-export function linesOf(text: string): readonly string[] {
+export function splitTextIntoLines(text: string): readonly string[] {
   return text.match(lines) ?? [];
 }
 
 /** The words of a text, without the spaces and signs between them. */
-export function wordsOf(text: string): readonly string[] {
+export function splitTextIntoWords(text: string): readonly string[] {
   return text.match(wordsAlone) ?? [];
 }
 
 /** @param parts are in order and do not overlap */
-export function applied(text: string, parts: readonly Difference[]): string {
+export function applyTextDiff(text: string, parts: readonly TextDiffHunk[]): string {
   let [result, at] = ['', 0];
   for (const { index, insert, remove } of parts) {
     result += text.slice(at, index) + insert;
@@ -62,30 +62,30 @@ export function applied(text: string, parts: readonly Difference[]): string {
   return result + text.slice(at);
 }
 
-function trimmed(part: Difference): Difference {
+function trimmed(part: TextDiffHunk): TextDiffHunk {
   const { index, insert, remove } = simpleDiffString(part.remove, part.insert);
   return { index: part.index + index, insert, remove: part.remove.slice(index, index + remove) };
 }
 
 /** A unit that a text has twice may be unique in a part of it, so the parts are split again. */
-function splitBy(unit: RegExp, whole: Difference, passes = 3): readonly Difference[] {
+function splitBy(unit: RegExp, whole: TextDiffHunk, passes = 3): readonly TextDiffHunk[] {
   if (whole.insert === whole.remove) return [];
   const parts = refined(whole, unit);
   return passes > 1 ? parts.flatMap((part) => splitBy(unit, part, passes - 1)) : parts;
 }
 
 /** Splits a difference at lines or words that both of its texts have. */
-function refined(difference: Difference, unit: RegExp): readonly Difference[] {
+function refined(difference: TextDiffHunk, unit: RegExp): readonly TextDiffHunk[] {
   if (difference.remove === '' || difference.insert === '') return [difference];
   const before = difference.remove.match(unit) ?? [];
   const after = difference.insert.match(unit) ?? [];
-  const parts: Difference[] = [];
+  const parts: TextDiffHunk[] = [];
   let { index } = difference;
   let [from, to] = [0, 0];
-  const unique = anchorsOf(before, after);
+  const unique = findDiffAnchors(before, after);
   // Equal ends are the better guide for units that repeat, and the next pass comes after them.
   const isBare = unique.length === 0 && before[0] !== after[0] && before.at(-1) !== after.at(-1);
-  const anchors = isBare ? anchorsOf(numbered(before), numbered(after)) : unique;
+  const anchors = isBare ? findDiffAnchors(numbered(before), numbered(after)) : unique;
   for (const anchor of [...anchors, { from: before.length, to: after.length }]) {
     for (; from < anchor.from && to < anchor.to && before[from] === after[to]; from++, to++)
       index += before[from]!.length;
@@ -117,11 +117,11 @@ interface Anchor {
 }
 
 /** The longest row of units that both lists have once and in the same order, found by patience sorting. Blanks do not count. */
-export function anchorsOf(before: readonly string[], after: readonly string[]): readonly Anchor[] {
-  const placesAfter = uniquePlaces(after);
+export function findDiffAnchors(before: readonly string[], after: readonly string[]): readonly Anchor[] {
+  const indexesAfter = uniqueIndexes(after);
   const piles: Anchor[] = [];
-  for (const [unit, from] of uniquePlaces(before)) {
-    const to = placesAfter.get(unit);
+  for (const [unit, from] of uniqueIndexes(before)) {
+    const to = indexesAfter.get(unit);
     if (from === undefined || to === undefined || unit.trim() === '') continue;
     let [low, high] = [0, piles.length];
     while (low < high) {
@@ -137,8 +137,8 @@ export function anchorsOf(before: readonly string[], after: readonly string[]): 
 }
 
 /** The place of each unit; undefined for a unit that has several. */
-function uniquePlaces(units: readonly string[]): ReadonlyMap<string, number | undefined> {
-  const places = new Map<string, number | undefined>();
-  for (const [place, unit] of units.entries()) places.set(unit, places.has(unit) ? undefined : place);
-  return places;
+function uniqueIndexes(units: readonly string[]): ReadonlyMap<string, number | undefined> {
+  const indexes = new Map<string, number | undefined>();
+  for (const [index, unit] of units.entries()) indexes.set(unit, indexes.has(unit) ? undefined : index);
+  return indexes;
 }

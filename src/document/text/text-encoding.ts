@@ -9,8 +9,8 @@ const strict = new TextDecoder('utf-8', { fatal: true });
 const encoder = new TextEncoder();
 
 /** The text is not UTF-8 and its encoding is unknown, or the named encoding is wrong. */
-export class EncodingFault extends Error {
-  override readonly name = 'EncodingFault';
+export class CharsetDecodingError extends Error {
+  override readonly name = 'CharsetDecodingError';
 }
 
 export interface DecodedText {
@@ -24,18 +24,22 @@ export interface DecodedText {
  * @param charset the encoding that the sender names. UTF-8 is tried first, because many tools name another encoding and
  * send UTF-8
  * @param place describes a position for the error message; needed when the text is a part of a longer one
- * @throws EncodingFault which names the first byte that is not UTF-8
+ * @throws CharsetDecodingError which names the first byte that is not UTF-8
  */
-export function decodeText(bytes: Uint8Array, charset?: string, place?: (index: number) => string): DecodedText {
+export function decodeTextWithCharset(
+  bytes: Uint8Array,
+  charset?: string,
+  describePosition?: (index: number) => string,
+): DecodedText {
   // ASCII text in UTF-16 is also valid UTF-8: the same letters with zeros between them. So a named UTF-16 is used at once.
-  const text = isWide(charset) ? undefined : asUtf8(bytes);
+  const text = isUtf16Charset(charset) ? undefined : asUtf8(bytes);
   if (text !== undefined) return { text, isUtf8: true };
-  const encoding = otherEncoding(bytes, charset);
-  if (encoding === undefined) throw new EncodingFault(foreignByte(bytes, place));
-  return { text: [...decodeParts(encoding, bytes, bytes.length)].join(''), isUtf8: false };
+  const encoding = detectNonUtf8Charset(bytes, charset);
+  if (encoding === undefined) throw new CharsetDecodingError(describeInvalidUtf8(bytes, describePosition));
+  return { text: [...decodeCharsetInChunks(encoding, bytes, bytes.length)].join(''), isUtf8: false };
 }
 
-export function isWide(charset = ''): boolean {
+export function isUtf16Charset(charset = ''): boolean {
   return /^utf-?16/i.test(charset);
 }
 
@@ -49,18 +53,18 @@ function asUtf8(bytes: Uint8Array): string | undefined {
 }
 
 /** The encoding of a text that is not UTF-8, if its mark or its sender names one. */
-export function otherEncoding(bytes: Uint8Array, charset: string | undefined): string | undefined {
-  return markedEncoding(bytes) ?? (/^utf-?8$/i.test(charset ?? '') ? undefined : charset);
+export function detectNonUtf8Charset(bytes: Uint8Array, charset: string | undefined): string | undefined {
+  return detectUtf16ByBom(bytes) ?? (/^utf-?8$/i.test(charset ?? '') ? undefined : charset);
 }
 
 /** The encoding that a byte-order mark of UTF-16 at the start names. */
-export function markedEncoding([first, second]: Uint8Array): 'utf-16le' | 'utf-16be' | undefined {
+export function detectUtf16ByBom([first, second]: Uint8Array): 'utf-16le' | 'utf-16be' | undefined {
   if (first === 0xff && second === 0xfe) return 'utf-16le';
   return first === 0xfe && second === 0xff ? 'utf-16be' : undefined;
 }
 
-/** Decodes `partBytes` at a time. @throws EncodingFault */
-export function* decodeParts(encoding: string, bytes: Uint8Array, partBytes: number): Generator<string> {
+/** Decodes `partBytes` at a time. @throws CharsetDecodingError */
+export function* decodeCharsetInChunks(encoding: string, bytes: Uint8Array, partBytes: number): Generator<string> {
   try {
     const decoder = new TextDecoder(encoding, { fatal: true });
     for (let at = 0; at < bytes.length; at += partBytes) {
@@ -72,19 +76,19 @@ export function* decodeParts(encoding: string, bytes: Uint8Array, partBytes: num
   } catch (cause) {
     // RangeError: no decoder has this name. TypeError: the bytes are not in this encoding.
     const why = cause instanceof RangeError ? 'is no encoding that is known here' : 'is not what the text is in';
-    throw new EncodingFault(`${JSON.stringify(encoding.slice(0, 40))} ${why}`);
+    throw new CharsetDecodingError(`${JSON.stringify(encoding.slice(0, 40))} ${why}`);
   }
 }
 
 /** For example `line 3, column 12: the byte 0xE9 is not UTF-8 (in Windows-1252 it is "é")`. */
-function foreignByte(bytes: Uint8Array, place?: (index: number) => string): string {
+function describeInvalidUtf8(bytes: Uint8Array, describePosition?: (index: number) => string): string {
   const text = new TextDecoder('utf-8', { ignoreBOM: true }).decode(bytes);
   let at = 0;
   for (let index = text.indexOf('\ufffd'); index >= 0; index = text.indexOf('\ufffd', index + 1)) {
     at += encoder.encode(text.slice(index === 0 ? 0 : text.lastIndexOf('\ufffd', index - 1) + 1, index)).length;
     // The text may contain the replacement character itself, which is no fault.
     const isWritten = bytes[at] === 0xef && bytes[at + 1] === 0xbf && bytes[at + 2] === 0xbd;
-    if (!isWritten) return describeByte(bytes, at, place?.(index) ?? placeIn(text, index));
+    if (!isWritten) return describeByte(bytes, at, describePosition?.(index) ?? formatLineAndColumn(text, index));
     at += 3;
   }
   throw new Error('invariant broken: text that is not UTF-8 has a byte that is none');
@@ -95,17 +99,17 @@ function fromWindows(bytes: Uint8Array): string {
   return text.replace(/[\x80-\x9f]/g, (letter) => windowsLetters[letter.charCodeAt(0) - 0x80]!);
 }
 
-function describeByte(bytes: Uint8Array, at: number, place: string): string {
+function describeByte(bytes: Uint8Array, at: number, position: string): string {
   const hex = `0x${bytes[at]!.toString(16).toUpperCase().padStart(2, '0')}`;
   const inWindows = fromWindows(bytes.subarray(at, at + 1));
-  return `${place}: the byte ${hex} is not UTF-8 (in Windows-1252 it is "${inWindows}")`;
+  return `${position}: the byte ${hex} is not UTF-8 (in Windows-1252 it is "${inWindows}")`;
 }
 
 const lineFeed = 0x0a;
 const carriageReturn = 0x0d;
 
 /** For example `line 3, column 8`, both counted from 1. A column is one character, also for an emoji. */
-export function placeIn(text: string, index: number): string {
+export function formatLineAndColumn(text: string, index: number): string {
   let line = 1;
   let column = 1;
   for (let at = 0; at < index; at += 1) {

@@ -17,54 +17,54 @@ import {
   isDeleted,
   type Snapshot,
 } from 'yjs';
-import type { Difference } from './text-differences.ts';
+import type { TextDiffHunk } from './text-differences.ts';
 
 /** The name of the shared text in its document of Yjs. */
-export const textMember = 'text';
+export const yjsTextKey = 'text';
 
-export interface Places {
-  readonly place: number;
+export interface TextRange {
+  readonly position: number;
   readonly length: number;
 }
 
-export interface Piece extends Places {
+export interface YjsTextPiece extends TextRange {
   readonly id: ID;
   /** The character behind which the author wrote the piece. */
   readonly origin: ID | null;
   /** Empty for a picture. */
   readonly text: string;
-  readonly isShown: boolean;
+  readonly isVisible: boolean;
 }
 
 /** @param states each of them has a piece whole or not at all */
-export function piecesOf(doc: Doc, states: readonly Snapshot[] = []): readonly Piece[] {
-  const text = doc.getText(textMember);
-  const pieces: Piece[] = [];
+export function listYjsTextPieces(doc: Doc, states: readonly Snapshot[] = []): readonly YjsTextPiece[] {
+  const text = doc.getText(yjsTextKey);
+  const pieces: YjsTextPiece[] = [];
   doc.transact(() => {
     // Yjs splits pieces at the bounds of a state that it shows, and joins them again after the transaction.
     for (const state of states) text.toDelta(state);
-    let place = 0;
+    let position = 0;
     for (let item = text._start; item !== null; item = item.right) {
       if (!item.countable) continue;
       const { content, deleted, id, length, origin } = item;
       const letters = content instanceof ContentString ? content.str : '';
-      pieces.push({ id, origin, text: letters, isShown: !deleted, place, length });
-      if (!deleted) place += length;
+      pieces.push({ id, origin, text: letters, isVisible: !deleted, position, length });
+      if (!deleted) position += length;
     }
   });
   return pieces;
 }
 
-export function isKnownIn({ sv }: Snapshot, { id }: { readonly id: ID }): boolean {
+export function isPieceInSnapshot({ sv }: Snapshot, { id }: { readonly id: ID }): boolean {
   return id.clock < (sv.get(id.client) ?? 0);
 }
 
-export function isShownIn(state: Snapshot, piece: Piece): boolean {
-  return isKnownIn(state, piece) && !isDeleted(state.ds, piece.id);
+export function isPieceVisibleInSnapshot(state: Snapshot, piece: YjsTextPiece): boolean {
+  return isPieceInSnapshot(state, piece) && !isDeleted(state.ds, piece.id);
 }
 
-export interface Insertion {
-  readonly place: number;
+export interface TextInsertion {
+  readonly position: number;
   readonly insert: string;
 }
 
@@ -73,15 +73,15 @@ export interface Insertion {
  * whole text for each call, or jump to a remembered place, where they do not know the format.
  * @param insertions in the order of their places
  */
-export function insertAtPlaces(doc: Doc, insertions: readonly Insertion[]): void {
-  const text = doc.getText(textMember);
-  const shown = piecesOf(doc).filter(({ isShown }) => isShown);
+export function insertIntoYjsText(doc: Doc, insertions: readonly TextInsertion[]): void {
+  const text = doc.getText(yjsTextKey);
+  const visible = listYjsTextPieces(doc).filter(({ isVisible }) => isVisible);
   doc.transact((transaction) => {
     // All releases number the pieces of an inferred edit from the end.
-    for (const { insert, place } of insertions.toReversed()) {
-      while ((shown.at(-1)?.place ?? -1) >= place) shown.pop();
-      const piece = shown.at(-1);
-      const behind = piece && createID(piece.id.client, piece.id.clock + place - piece.place - 1);
+    for (const { insert, position } of insertions.toReversed()) {
+      while ((visible.at(-1)?.position ?? -1) >= position) visible.pop();
+      const piece = visible.at(-1);
+      const behind = piece && createID(piece.id.client, piece.id.clock + position - piece.position - 1);
       let left = behind ? getItemCleanEnd(transaction, doc.store, behind) : null;
       let right = left === null ? text._start : left.right;
       while (right?.deleted) [left, right] = [right, right.right];
@@ -96,26 +96,26 @@ export function insertAtPlaces(doc: Doc, insertions: readonly Insertion[]): void
 }
 
 /** @param ranges do not overlap */
-export function removePlaces(doc: Doc, ranges: readonly Places[]): void {
+export function deleteYjsTextRanges(doc: Doc, ranges: readonly TextRange[]): void {
   let at = 0;
   const steps = ranges
-    .toSorted((a, b) => a.place - b.place)
-    .flatMap(({ length, place }) => {
-      const retain = place - at;
-      at = place + length;
+    .toSorted((a, b) => a.position - b.position)
+    .flatMap(({ length, position }) => {
+      const retain = position - at;
+      at = position + length;
       return [{ retain }, { delete: length }];
     });
-  doc.getText(textMember).applyDelta(steps);
+  doc.getText(yjsTextKey).applyDelta(steps);
 }
 
 /** Moves differences of the plain text to their places. A writer of plain text does not see the pictures, so they stay. */
-export function aroundPictures(doc: Doc, differences: readonly Difference[]): readonly Difference[] {
-  const pictures = piecesOf(doc)
-    .filter((piece) => piece.isShown && piece.text === '')
-    .map(({ place }, count) => place - count);
-  const placed: Difference[] = [];
+export function shiftDiffAroundEmbeds(doc: Doc, differences: readonly TextDiffHunk[]): readonly TextDiffHunk[] {
+  const embeds = listYjsTextPieces(doc)
+    .filter((piece) => piece.isVisible && piece.text === '')
+    .map(({ position }, count) => position - count);
+  const placed: TextDiffHunk[] = [];
   let passed = 0;
-  const next = () => pictures[passed] ?? Number.POSITIVE_INFINITY;
+  const next = () => embeds[passed] ?? Number.POSITIVE_INFINITY;
   for (let { index, insert, remove } of differences) {
     do {
       while (next() < index || (next() === index && remove !== '')) passed++;

@@ -1,23 +1,29 @@
 /** The parts of the rule `text` that need Yjs. They stand apart, so that a page loads them only for a database with texts. */
 
-import type { ResolverRule, Rule } from '../merge/resolve.ts';
-import { withState } from './live-text.ts';
-import { areEqualTexts, hasTextOrNone, mergedText, onlyText, withoutText } from './merged-text.ts';
-import { ancestryOf, choicesOfSides } from './text-ancestry.ts';
+import type { ConflictResolverName, FieldMergeRule } from '../merge/resolve.ts';
+import { attachCrdtState } from './live-text.ts';
+import {
+  haveSameTextAndEdits,
+  isTextFieldMergeable,
+  mergeTextFields,
+  omitTextFields,
+  pickTextFields,
+} from './merged-text.ts';
+import { candidateSideSetsToMerge, findTextMergeAncestry } from './text-ancestry.ts';
 
-export const textRule = {
-  ancestryOf,
-  areEqualTexts,
-  choicesOfSides,
-  hasTextOrNone,
-  mergedText,
-  onlyText,
-  withoutText,
-  withState,
+export const textMergeRule = {
+  findTextMergeAncestry,
+  haveSameTextAndEdits,
+  candidateSideSetsToMerge,
+  isTextFieldMergeable,
+  mergeTextFields,
+  pickTextFields,
+  omitTextFields,
+  attachCrdtState,
 };
 
-export type TextRule = typeof textRule;
+export type TextMergeRule = typeof textMergeRule;
 
-export function ruleNamed(name: Exclude<ResolverRule, 'last-write-wins'>): Rule {
-  return name === 'text' ? textRule : name;
+export function mergeRuleByName(name: Exclude<ConflictResolverName, 'last-write-wins'>): FieldMergeRule {
+  return name === 'text' ? textMergeRule : name;
 }

@@ -23,128 +23,128 @@ import {
   snapshot,
   typeMapGetAllSnapshot,
 } from 'yjs';
-import { compareRevisions, type Digest, parseRevision, type Revision } from '../graph/revision.ts';
-import { historyName } from './signatures.ts';
-import { editsBeyond, editsOfAll, writeAs } from './text-states.ts';
+import { compareRevisions, type DigestFunction, parseRevision, type Revision } from '../graph/revision.ts';
+import { textHistoryKey } from './signatures.ts';
+import { subtractYjsSnapshot, unionYjsSnapshots, writeAsDeterministicClient } from './text-states.ts';
 
 const beginningName = 'tercet:begun';
-const guessesName = 'tercet:guesses';
+const inferredEditsName = 'tercet:guesses';
 const sourcesName = 'tercet:sources';
-const shownName = 'tercet:shown';
+const broadcastName = 'tercet:shown';
 const keyLength = 16;
 const latestRevisionsMax = 8;
 const encoder = new TextEncoder();
 
 /** Notes all edits as one guess that are not in the known state. Nodes that guess alike write the same note. */
-export function noteGuess(doc: Doc, known: Snapshot, digest: Digest): void {
-  const guess = editsBeyond(snapshot(doc), known);
-  if (guess !== undefined && (guess.sv.size > 0 || deletesLetters(doc, guess)))
-    note(doc, guessesName, [digest(encodeSnapshot(guess)).slice(0, keyLength)], true, digest);
+export function recordInferredEdit(doc: Doc, known: Snapshot, digest: DigestFunction): void {
+  const inferredEdit = subtractYjsSnapshot(snapshot(doc), known);
+  if (inferredEdit !== undefined && (inferredEdit.sv.size > 0 || deletesLetters(doc, inferredEdit)))
+    writeTextMetadata(doc, inferredEditsName, [digest(encodeSnapshot(inferredEdit)).slice(0, keyLength)], true, digest);
 }
 
 /** Where two states have written the same note, their join deletes one of the two. That is no guess. */
 function deletesLetters({ store }: Doc, { ds }: Snapshot): boolean {
-  const isNote = (piece: object) => 'parentSub' in piece && piece.parentSub !== null;
+  const isRecord = (piece: object) => 'parentSub' in piece && piece.parentSub !== null;
   return [...ds.clients].some(([author, ranges]) => {
     const overlaps = ({ id, length }: Pick<Item, 'id' | 'length'>) =>
       ranges.some(({ clock, len }) => clock < id.clock + length && id.clock < clock + len);
-    return store.clients.get(author)?.some((piece) => !isNote(piece) && overlaps(piece));
+    return store.clients.get(author)?.some((piece) => !isRecord(piece) && overlaps(piece));
   });
 }
 
-export function guessesOf(doc: Doc): ReadonlySet<string> {
-  return new Set(doc.getMap(guessesName).keys());
+export function inferredEditKeysOf(doc: Doc): ReadonlySet<string> {
+  return new Set(doc.getMap(inferredEditsName).keys());
 }
 
-export function hasGuessBeyond(doc: Doc, known: Snapshot): boolean {
-  return notesBeyond(doc, guessesName, known).length > 0;
+export function hasInferredEditSince(doc: Doc, known: Snapshot): boolean {
+  return recordsSince(doc, inferredEditsName, known).length > 0;
 }
 
 /** A guess that a page gave to its editors. It is stored only if somebody types. */
-export interface ShownGuess {
+export interface BroadcastInferredEdit {
   readonly edits: Snapshot;
   /** The revisions whose text the page showed. */
   readonly revisions: readonly Revision[];
 }
 
-/** @param guesses the keys under which these edits are noted */
-export function noteShownGuess(
+/** @param inferredEdits the keys under which these edits are noted */
+export function recordBroadcastInferredEdit(
   doc: Doc,
-  { edits, revisions }: ShownGuess,
-  guesses: readonly string[],
-  digest: Digest,
+  { edits, revisions }: BroadcastInferredEdit,
+  inferredEdits: readonly string[],
+  digest: DigestFunction,
 ): void {
-  note(doc, shownName, [[...guesses, ...revisions].join()], encodeSnapshot(edits), digest);
-  noteSources(doc, revisions, digest);
+  writeTextMetadata(doc, broadcastName, [[...inferredEdits, ...revisions].join()], encodeSnapshot(edits), digest);
+  recordTextSourceRevisions(doc, revisions, digest);
 }
 
 /** @throws Error of any kind when an editor has written other bytes there */
-export function shownGuessesBeyond(doc: Doc, known: Snapshot): readonly ShownGuess[] {
-  return notesBeyond(doc, shownName, known).map(([key, bytes]) => ({
+export function broadcastInferredEditsSince(doc: Doc, known: Snapshot): readonly BroadcastInferredEdit[] {
+  return recordsSince(doc, broadcastName, known).map(([key, bytes]) => ({
     edits: decodeSnapshot(bytes as Uint8Array),
     revisions: key.split(',').filter(isRevision),
   }));
 }
 
 /** What the notes among some edits say of their origin. */
-export interface Origin {
-  readonly hasGuess: boolean;
+export interface TextEditProvenance {
+  readonly hasInferredEdit: boolean;
   /** The latest revisions for which pages have made the guesses. Undefined when a guess has another origin. */
-  readonly guessed: readonly Revision[] | undefined;
+  readonly inferredFor: readonly Revision[] | undefined;
   /** Whether the guesses have all their letters. An editor forgets those that its person deletes. */
-  readonly isWhole: boolean;
+  readonly isComplete: boolean;
   /** Whether the edits come from a stored state. */
   readonly wasStored: boolean;
 }
 
 /** @throws Error of any kind when an editor has written other bytes into a note */
-export function originOf(pieces: readonly Item[]): Origin {
-  const notesIn = (name: string) => pieces.filter(({ parent }) => (parent as unknown) === name);
-  const [guesses, shown] = [notesIn(guessesName), notesIn(shownName)];
-  const named = new Set(shown.flatMap(({ parentSub }) => parentSub?.split(',') ?? []));
+export function textEditProvenanceOf(pieces: readonly Item[]): TextEditProvenance {
+  const recordsIn = (name: string) => pieces.filter(({ parent }) => (parent as unknown) === name);
+  const [inferredEdits, broadcast] = [recordsIn(inferredEditsName), recordsIn(broadcastName)];
+  const named = new Set(broadcast.flatMap(({ parentSub }) => parentSub?.split(',') ?? []));
   const latest = [...named].filter(isRevision).sort(compareRevisions).slice(-latestRevisionsMax);
-  const values = shown.flatMap(({ content }) => (content instanceof ContentBinary ? [content.content] : []));
-  const { ds, sv } = editsOfAll(values.map(decodeSnapshot));
+  const values = broadcast.flatMap(({ content }) => (content instanceof ContentBinary ? [content.content] : []));
+  const { ds, sv } = unionYjsSnapshots(values.map(decodeSnapshot));
   const isForgotten = ({ content, id, length }: Item) =>
     content instanceof ContentDeleted &&
     sv.has(id.client) &&
     ![id, createID(id.client, id.clock + length - 1)].every((end) => isDeleted(ds, end));
   return {
-    hasGuess: guesses.length > 0,
-    guessed: guesses.every(({ parentSub }) => named.has(parentSub ?? '')) ? latest : undefined,
-    isWhole: !pieces.some(isForgotten),
-    wasStored: [beginningName, historyName].some((name) => notesIn(name).length > 0),
+    hasInferredEdit: inferredEdits.length > 0,
+    inferredFor: inferredEdits.every(({ parentSub }) => named.has(parentSub ?? '')) ? latest : undefined,
+    isComplete: !pieces.some(isForgotten),
+    wasStored: [beginningName, textHistoryKey].some((name) => recordsIn(name).length > 0),
   };
 }
 
 /** Tells the first state of a text from one of a release that named no guesses. */
-export function noteBeginning(doc: Doc, digest: Digest): void {
-  if (doc.store.clients.size > 0) note(doc, beginningName, [''], true, digest);
+export function recordInitialTextState(doc: Doc, digest: DigestFunction): void {
+  if (doc.store.clients.size > 0) writeTextMetadata(doc, beginningName, [''], true, digest);
 }
 
-export function authorsOfNotes(doc: Doc): readonly number[] {
-  return [beginningName, guessesName, sourcesName].flatMap((name) =>
+export function textMetadataAuthorsOf(doc: Doc): readonly number[] {
+  return [beginningName, inferredEditsName, sourcesName].flatMap((name) =>
     [...doc.getMap(name)._map.values()].map(({ id }) => id.client),
   );
 }
 
-function notesBeyond(doc: Doc, name: string, known: Snapshot): readonly [key: string, value: unknown][] {
-  const notes = doc.getMap(name);
-  const older = typeMapGetAllSnapshot(notes, known);
-  return [...notes].filter(([key]) => !Object.hasOwn(older, key));
+function recordsSince(doc: Doc, name: string, known: Snapshot): readonly [key: string, value: unknown][] {
+  const records = doc.getMap(name);
+  const older = typeMapGetAllSnapshot(records, known);
+  return [...records].filter(([key]) => !Object.hasOwn(older, key));
 }
 
-export function noteSources(doc: Doc, revisions: readonly Revision[], digest: Digest): void {
-  note(doc, sourcesName, revisions, true, digest);
+export function recordTextSourceRevisions(doc: Doc, revisions: readonly Revision[], digest: DigestFunction): void {
+  writeTextMetadata(doc, sourcesName, revisions, true, digest);
 }
 
 /** Forgets all other sources, because the text has given up their changes. */
-export function keepSources(doc: Doc, revisions: readonly Revision[]): void {
+export function retainTextSourceRevisions(doc: Doc, revisions: readonly Revision[]): void {
   const kept = new Set(revisions);
-  for (const source of sourcesOf(doc)) if (!kept.has(source)) doc.getMap(sourcesName).delete(source);
+  for (const source of textSourceRevisionsOf(doc)) if (!kept.has(source)) doc.getMap(sourcesName).delete(source);
 }
 
-export function sourcesOf(doc: Doc): readonly Revision[] {
+export function textSourceRevisionsOf(doc: Doc): readonly Revision[] {
   return [...doc.getMap(sourcesName).keys()].filter(isRevision);
 }
 
@@ -153,11 +153,17 @@ function isRevision(text: string): text is Revision {
 }
 
 /** Writes keys into a map of the state, alike on every node. @param value follows from the keys, because these choose the author */
-export function note(doc: Doc, name: string, keys: readonly string[], value: unknown, digest: Digest): void {
-  const notes = doc.getMap(name);
-  const news = [...new Set(keys)].filter((key) => !notes.has(key)).sort();
-  if (news.length === 0) return;
-  writeAs(doc, digest(encoder.encode(news.join())), () => {
-    for (const key of news) notes.set(key, value);
+export function writeTextMetadata(
+  doc: Doc,
+  name: string,
+  keys: readonly string[],
+  value: unknown,
+  digest: DigestFunction,
+): void {
+  const records = doc.getMap(name);
+  const newKeys = [...new Set(keys)].filter((key) => !records.has(key)).sort();
+  if (newKeys.length === 0) return;
+  writeAsDeterministicClient(doc, digest(encoder.encode(newKeys.join())), () => {
+    for (const key of newKeys) records.set(key, value);
   });
 }

@@ -8,9 +8,9 @@ const hexDigitsOfClient = 8;
  * a whole text. Yjs orders the edits at one place by these numbers.
  */
 const authorKinds = ['editor', 'writer', 'separator'] as const;
-export const authorsOfKind = 2 ** 32;
+export const yjsClientIdsPerKind = 2 ** 32;
 
-export type AuthorKind = (typeof authorKinds)[number];
+export type YjsClientKind = (typeof authorKinds)[number];
 
 type Deletions = Snapshot['ds'];
 
@@ -20,43 +20,43 @@ interface Range {
 }
 
 /** The edits that both states have. */
-export function sharedBy(one: Snapshot, other: Snapshot): Snapshot {
+export function intersectYjsSnapshots(one: Snapshot, other: Snapshot): Snapshot {
   const clocks = new Map<number, number>();
   for (const [client, clock] of one.sv) {
     const least = Math.min(clock, other.sv.get(client) ?? 0);
     if (least > 0) clocks.set(client, least);
   }
-  return createSnapshot(deletionsBeyond(one.ds, deletionsBeyond(one.ds, other.ds)), clocks);
+  return createSnapshot(subtractDeletions(one.ds, subtractDeletions(one.ds, other.ds)), clocks);
 }
 
 /** The edits that any of these states has. */
-export function editsOfAll(states: readonly Snapshot[]): Snapshot {
+export function unionYjsSnapshots(states: readonly Snapshot[]): Snapshot {
   const clocks = new Map<number, number>();
   for (const { sv } of states)
     for (const [client, clock] of sv) clocks.set(client, Math.max(clock, clocks.get(client) ?? 0));
   // Yjs may change the ranges that it merges, so it gets copies.
-  const copies = states.map(({ ds }) => deletionsBeyond(ds, createDeleteSet()));
+  const copies = states.map(({ ds }) => subtractDeletions(ds, createDeleteSet()));
   return createSnapshot(mergeDeleteSets(copies), clocks);
 }
 
 /** The authors and deletions by which a state is ahead of the known one. Undefined when there are none. */
-export function editsBeyond({ ds, sv }: Snapshot, known: Snapshot): Snapshot | undefined {
+export function subtractYjsSnapshot({ ds, sv }: Snapshot, known: Snapshot): Snapshot | undefined {
   const clocks = new Map([...sv].filter(([client, clock]) => clock > (known.sv.get(client) ?? 0)));
-  const deletions = deletionsBeyond(ds, known.ds);
+  const deletions = subtractDeletions(ds, known.ds);
   return clocks.size === 0 && deletions.clients.size === 0 ? undefined : createSnapshot(deletions, clocks);
 }
 
-function deletionsBeyond(all: Deletions, known: Deletions): Deletions {
+function subtractDeletions(all: Deletions, known: Deletions): Deletions {
   const deletions = createDeleteSet();
   for (const [client, ranges] of all.clients) {
-    const left = without(ranges, known.clients.get(client) ?? []);
+    const left = subtractRanges(ranges, known.clients.get(client) ?? []);
     if (left.length > 0) deletions.clients.set(client, left);
   }
   return deletions;
 }
 
 /** Takes ranges away from others. Both lists are in order, and the ranges of one list do not overlap. */
-function without(ranges: readonly Range[], taken: readonly Range[]): Range[] {
+function subtractRanges(ranges: readonly Range[], taken: readonly Range[]): Range[] {
   const left: Range[] = [];
   let next = 0;
   for (const { clock, len } of ranges) {
@@ -73,21 +73,26 @@ function without(ranges: readonly Range[], taken: readonly Range[]): Range[] {
 }
 
 /** Writes into the document as an author whose number follows from these hex digits, so that every node writes the same. */
-export function writeAs(doc: Doc, digits: string, write: () => void, kind: AuthorKind = 'editor'): void {
+export function writeAsDeterministicClient(
+  doc: Doc,
+  digits: string,
+  write: () => void,
+  kind: YjsClientKind = 'editor',
+): void {
   const own = doc.clientID;
-  doc.clientID = freeAuthor(doc, digits, kind);
+  doc.clientID = findUnusedYjsClientId(doc, digits, kind);
   doc.transact(write);
   doc.clientID = own;
 }
 
 /** A number by which Yjs knows the author of an edit, and which no edit of this text has yet. */
-export function freeAuthor(doc: Doc, digits: string, kind: AuthorKind): number {
-  const first = authorKinds.indexOf(kind) * authorsOfKind;
+export function findUnusedYjsClientId(doc: Doc, digits: string, kind: YjsClientKind): number {
+  const first = authorKinds.indexOf(kind) * yjsClientIdsPerKind;
   let number = Number.parseInt(digits.slice(0, hexDigitsOfClient), 16);
-  while (doc.store.clients.has(first + number)) number = (number + 1) % authorsOfKind;
+  while (doc.store.clients.has(first + number)) number = (number + 1) % yjsClientIdsPerKind;
   return first + number;
 }
 
-export function kindOfAuthor(author: number): AuthorKind | undefined {
-  return authorKinds[Math.floor(author / authorsOfKind)];
+export function yjsClientKindOf(author: number): YjsClientKind | undefined {
+  return authorKinds[Math.floor(author / yjsClientIdsPerKind)];
 }

@@ -7,33 +7,33 @@
  */
 
 import { createSnapshot, type Doc, type Snapshot } from 'yjs';
-import { namesOf, wasEditedLive } from './live-history.ts';
-import { includes, sharedText, textWith } from './live-text.ts';
-import { signaturesOf } from './signatures.ts';
-import { differences, letter, linesOf, wordsOf } from './text-differences.ts';
-import { isKnownIn, isShownIn, piecesOf } from './text-pieces.ts';
-import { authorsOfNotes } from './text-sources.ts';
-import { kindOfAuthor, sharedBy } from './text-states.ts';
-import { addsUp, addsWord, mergeWords } from './word-merge.ts';
+import { authorNamesByYjsClient, wasEditedLive } from './live-history.ts';
+import { plainTextOfYjsDoc, textAtYjsSnapshot, yjsSnapshotIncludes } from './live-text.ts';
+import { textAuthorshipRecordsOf } from './signatures.ts';
+import { diffTextByWords, splitTextIntoLines, splitTextIntoWords, wordCharacterPattern } from './text-differences.ts';
+import { isPieceInSnapshot, isPieceVisibleInSnapshot, listYjsTextPieces } from './text-pieces.ts';
+import { textMetadataAuthorsOf } from './text-sources.ts';
+import { intersectYjsSnapshots, yjsClientKindOf } from './text-states.ts';
+import { areMergedWordCountsValid, hasAddedWord, threeWayMergeByWords } from './word-merge.ts';
 
-const twoLetters = new RegExp(`${letter}{2}`, 'u');
-const noLetter = new RegExp(`(?!${letter}).`, 'su');
+const twoLetters = new RegExp(`${wordCharacterPattern}{2}`, 'u');
+const noLetter = new RegExp(`(?!${wordCharacterPattern}).`, 'su');
 
 /** Whether a state may have a guess without a note, beyond the edits that it shares with another one. */
-export function mayHideGuess(doc: Doc, state: Snapshot, shared: Snapshot): boolean {
-  const marks = [
-    ...[...doc.store.clients.keys()].filter((author) => kindOfAuthor(author) !== 'editor'),
-    ...signaturesOf(doc).map(({ client }) => client),
-    ...authorsOfNotes(doc),
+export function mayHaveLegacyInferredEdit(doc: Doc, state: Snapshot, shared: Snapshot): boolean {
+  const markerAuthors = [
+    ...[...doc.store.clients.keys()].filter((author) => yjsClientKindOf(author) !== 'editor'),
+    ...textAuthorshipRecordsOf(doc).map(({ client }) => client),
+    ...textMetadataAuthorsOf(doc),
   ];
-  if (marks.some((author) => shared.sv.has(author))) return false;
+  if (markerAuthors.some((author) => shared.sv.has(author))) return false;
   // A guess that only deletes has no author.
-  if (!marks.some((author) => state.sv.has(author))) return !includes(shared, state);
+  if (!markerAuthors.some((author) => state.sv.has(author))) return !yjsSnapshotIncludes(shared, state);
   // Editors may begin a page on two nodes.
   if (shared.sv.size === 0 && wasEditedLive(doc)) return false;
-  const truthful = new Set([...marks, ...[...namesOf(doc).keys()].map(Number)]);
-  return piecesOf(doc, [state, shared]).some(
-    (piece) => isKnownIn(state, piece) && !isKnownIn(shared, piece) && !truthful.has(piece.id.client),
+  const truthful = new Set([...markerAuthors, ...[...authorNamesByYjsClient(doc).keys()].map(Number)]);
+  return listYjsTextPieces(doc, [state, shared]).some(
+    (piece) => isPieceInSnapshot(state, piece) && !isPieceInSnapshot(shared, piece) && !truthful.has(piece.id.client),
   );
 }
 
@@ -42,20 +42,24 @@ export function mayHideGuess(doc: Doc, state: Snapshot, shared: Snapshot): boole
  * @param doc is their join
  * @param ancestor the text from which both come, if it is known
  */
-export function mayBeMisjoined(doc: Doc, sides: readonly [Snapshot, Snapshot], ancestor: string | undefined): boolean {
-  const shared = sharedBy(...sides);
-  const guessers = sides.filter((side) => mayHideGuess(doc, side, shared)).length;
+export function mayLegacyEditsGarbleMerge(
+  doc: Doc,
+  sides: readonly [Snapshot, Snapshot],
+  ancestor: string | undefined,
+): boolean {
+  const shared = intersectYjsSnapshots(...sides);
+  const inferredSides = sides.filter((side) => mayHaveLegacyInferredEdit(doc, side, shared)).length;
   const isLive = wasEditedLive(doc);
-  if (guessers === 0 && isLive) return false;
-  const texts = sides.map((side) => textWith(doc, side));
-  const before = isLive ? textWith(doc, shared) : baseOf(doc, shared, ancestor);
-  if (!isLive && hasDoubtfulEdits(doc, shared, () => mergeWords(before, texts))) return true;
-  if (!addsUp(before, texts, sharedText(doc))) return true;
-  if (guessers < 2) return false;
+  if (inferredSides === 0 && isLive) return false;
+  const texts = sides.map((side) => textAtYjsSnapshot(doc, side));
+  const before = isLive ? textAtYjsSnapshot(doc, shared) : baseOf(doc, shared, ancestor);
+  if (!isLive && hasDoubtfulEdits(doc, shared, () => threeWayMergeByWords(before, texts))) return true;
+  if (!areMergedWordCountsValid(before, texts, plainTextOfYjsDoc(doc))) return true;
+  if (inferredSides < 2) return false;
   const [one, other] = sides.map((side, at) =>
-    [texts[at]!, textWith(doc, createSnapshot(shared.ds, side.sv))]
-      .flatMap((text) => differences(before, text))
-      .flatMap(({ insert }) => wordsOf(insert)),
+    [texts[at]!, textAtYjsSnapshot(doc, createSnapshot(shared.ds, side.sv))]
+      .flatMap((text) => diffTextByWords(before, text))
+      .flatMap(({ insert }) => splitTextIntoWords(insert)),
   );
   const words = new Set(one);
   return other!.some((word) => words.has(word));
@@ -68,30 +72,31 @@ export function mayBeMisjoined(doc: Doc, sides: readonly [Snapshot, Snapshot], a
 function baseOf(doc: Doc, shared: Snapshot, ancestor: string | undefined): string {
   const parts: string[] = [];
   let hadGap = false;
-  for (const piece of piecesOf(doc, [shared])) {
-    if (isShownIn(shared, piece)) {
+  for (const piece of listYjsTextPieces(doc, [shared])) {
+    if (isPieceVisibleInSnapshot(shared, piece)) {
       // Two words stay apart although both sides have deleted the space between them.
       if (hadGap && twoLetters.test(`${parts.at(-1)?.at(-1) ?? ''}${piece.text.slice(0, 1)}`)) parts.push(' ');
       parts.push(piece.text);
       hadGap = false;
-    } else hadGap ||= isKnownIn(shared, piece) && noLetter.test(piece.text);
+    } else hadGap ||= isPieceInSnapshot(shared, piece) && noLetter.test(piece.text);
   }
   const text = parts.join('');
-  return ancestor !== undefined && addsWord(ancestor, text) ? ancestor : text;
+  return ancestor !== undefined && hasAddedWord(ancestor, text) ? ancestor : text;
 }
 
 /** Edits of release 0.3.0 count if they replace nothing that both sides have deleted, and if the plain texts merge to the same lines. */
 function hasDoubtfulEdits(doc: Doc, shared: Snapshot, merge: () => string | undefined): boolean {
   let [isFound, followsDeletion] = [false, false];
-  for (const piece of piecesOf(doc, [shared])) {
-    if (isKnownIn(shared, piece)) followsDeletion = !piece.isShown && (followsDeletion || !isShownIn(shared, piece));
-    else if (kindOfAuthor(piece.id.client) === 'editor') {
+  for (const piece of listYjsTextPieces(doc, [shared])) {
+    if (isPieceInSnapshot(shared, piece))
+      followsDeletion = !piece.isVisible && (followsDeletion || !isPieceVisibleInSnapshot(shared, piece));
+    else if (yjsClientKindOf(piece.id.client) === 'editor') {
       if (followsDeletion) return true;
       isFound = true;
     }
   }
   // Lines that two sides add at one place have no right order.
-  const trimmed = (text: string) => linesOf(text).map((line) => line.trim());
+  const trimmed = (text: string) => splitTextIntoLines(text).map((line) => line.trim());
   const lines = (text?: string) => text && trimmed(text).sort().join('\n');
-  return isFound && lines(sharedText(doc)) !== lines(merge());
+  return isFound && lines(plainTextOfYjsDoc(doc)) !== lines(merge());
 }

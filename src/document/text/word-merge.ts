@@ -8,54 +8,55 @@
  */
 
 import {
-  anchorsOf,
-  applied,
-  type Difference,
-  differences,
-  lineDifferences,
-  linesOf,
-  wordsOf,
+  applyTextDiff,
+  diffTextByLines,
+  diffTextByWords,
+  findDiffAnchors,
+  splitTextIntoLines,
+  splitTextIntoWords,
+  type TextDiffHunk,
 } from './text-differences.ts';
 
 /** A line is recognised by the words among so many characters at its start. */
 const comparedLengthMax = 10_000;
 
 /** Undefined when the merge is not certain. */
-export function mergeWords(before: string, sides: readonly string[]): string | undefined {
+export function threeWayMergeByWords(before: string, sides: readonly string[]): string | undefined {
   // The last line gets an end, too, so that a line behind it does not change it.
   const end = /\r\n?|\n/.exec([before, ...sides].join(' '))?.[0] ?? '\n';
   const ended = (text: string) => text && text + end;
   const changes = new Map<string, string[]>();
   for (const side of sides)
-    for (const { index, insert, remove } of lineDifferences(ended(before), ended(side)).flatMap(byLine)) {
+    for (const { index, insert, remove } of diffTextByLines(ended(before), ended(side)).flatMap(byLine)) {
       const key = `${index} ${remove === '' ? 'added' : 'changed'}`;
       changes.set(key, [...(changes.get(key) ?? []), insert]);
     }
-  let [text, place, isReplaced] = ['', 0, false];
+  let [text, offset, isReplaced] = ['', 0, false];
   const additions: string[] = [];
-  const written = (how: string) => changes.get(`${place} ${how}`) ?? [];
-  for (const line of [...linesOf(ended(before)), '']) {
+  const written = (how: string) => changes.get(`${offset} ${how}`) ?? [];
+  for (const line of [...splitTextIntoLines(ended(before)), '']) {
     const versions = written('changed');
     const [added, merged] = [mergeAdded(written('added'), isReplaced), mergeLine(line, versions)];
     if (added === undefined || merged === undefined) return undefined;
     text += added + merged;
     additions.push(added);
     isReplaced = versions.filter((version) => version === '').length > 1;
-    place += line.length;
+    offset += line.length;
   }
   const merge = text.endsWith(end) ? text.slice(0, -end.length) : text;
   // A new line of two sides may be one line, whose place each side has told by other neighbours.
-  const [old, ...own] = [before, ...sides].map((each) => new Set(linesOf(ended(each))));
+  const [old, ...own] = [before, ...sides].map((each) => new Set(splitTextIntoLines(ended(each))));
   const isOfSeveral = (line: string) => !old!.has(line) && own.filter((lines) => lines.has(line)).length > 1;
-  if (shareLine(additions.map((lines) => linesOf(lines).filter(isOfSeveral).join('')))) return undefined;
-  return addsUp(before, sides, merge) ? merge : undefined;
+  if (haveLineInCommon(additions.map((lines) => splitTextIntoLines(lines).filter(isOfSeveral).join(''))))
+    return undefined;
+  return areMergedWordCountsValid(before, sides, merge) ? merge : undefined;
 }
 
 /**
  * Whether the merge has each word as often as the changes of the sides allow. Changes in the same direction may be one change.
  * Counts do not depend on a guess where a change was made, so they show a word that one side moved and the other one deleted.
  */
-export function addsUp(before: string, sides: readonly string[], merge: string): boolean {
+export function areMergedWordCountsValid(before: string, sides: readonly string[], merge: string): boolean {
   return changesOfCounts(before, [merge, ...sides]).every(([merged, ...changes]) => {
     const total = (sign: number) => changes.reduce((sum, by) => (by * sign > 0 ? sum + by : sum), 0);
     return merged! >= Math.max(0, ...changes) + total(-1) && merged! <= Math.min(0, ...changes) + total(1);
@@ -63,7 +64,7 @@ export function addsUp(before: string, sides: readonly string[], merge: string):
 }
 
 /** Whether the second text has some word more often than the first. */
-export function addsWord(before: string, after: string): boolean {
+export function hasAddedWord(before: string, after: string): boolean {
   return changesOfCounts(before, [after]).some(([by]) => by! > 0);
 }
 
@@ -72,12 +73,12 @@ function changesOfCounts(before: string, texts: readonly string[]): readonly (re
   const counts = new Map<string, number[]>();
   for (const [at, text] of texts.entries()) {
     const count = (part: string, by: number) => {
-      for (const word of wordsOf(part)) {
+      for (const word of splitTextIntoWords(part)) {
         if (!counts.has(word)) counts.set(word, Array(texts.length).fill(0));
         counts.get(word)![at]! += by;
       }
     };
-    for (const { insert, remove } of lineDifferences(before, text)) {
+    for (const { insert, remove } of diffTextByLines(before, text)) {
       count(insert, 1);
       count(remove, -1);
     }
@@ -86,13 +87,13 @@ function changesOfCounts(before: string, texts: readonly string[]): readonly (re
 }
 
 /** Splits a difference into deleted lines, added ones, and changed ones. A changed line has kept a word. */
-function byLine({ index, insert, remove }: Difference): readonly Difference[] {
-  const [before, after] = [linesOf(remove), linesOf(insert)];
-  const parts: Difference[] = [];
-  let [place, from, to] = [index, 0, 0];
+function byLine({ index, insert, remove }: TextDiffHunk): readonly TextDiffHunk[] {
+  const [before, after] = [splitTextIntoLines(remove), splitTextIntoLines(insert)];
+  const parts: TextDiffHunk[] = [];
+  let [offset, from, to] = [index, 0, 0];
   const put = (removed = '', inserted = '') => {
-    if (removed !== inserted) parts.push({ index: place, insert: inserted, remove: removed });
-    place += removed.length;
+    if (removed !== inserted) parts.push({ index: offset, insert: inserted, remove: removed });
+    offset += removed.length;
   };
   for (const pair of [...linesWithSameWord(before, after), { from: before.length, to: after.length }]) {
     if (pair.from < from || pair.to < to) continue;
@@ -106,19 +107,20 @@ function byLine({ index, insert, remove }: Difference): readonly Difference[] {
 
 function linesWithSameWord(before: readonly string[], after: readonly string[]) {
   if (before.length === 0 || after.length === 0) return [];
-  if (before.length === 1 && after.length === 1) return shareWord(before[0]!, after[0]!) ? [{ from: 0, to: 0 }] : [];
+  if (before.length === 1 && after.length === 1)
+    return haveWordInCommon(before[0]!, after[0]!) ? [{ from: 0, to: 0 }] : [];
   const [one, other] = [before.map(firstWords), after.map(firstWords)];
   const lineOfEachWord = (lines: typeof one) => lines.flatMap((words, line) => words.map(() => line));
   const [fromLines, toLines] = [lineOfEachWord(one), lineOfEachWord(other)];
-  const anchors = anchorsOf(one.flat(), other.flat());
+  const anchors = findDiffAnchors(one.flat(), other.flat());
   return anchors.map(({ from, to }) => ({ from: fromLines[from]!, to: toLines[to]! }));
 }
 
 function firstWords(text: string): readonly string[] {
-  return wordsOf(text.slice(0, comparedLengthMax));
+  return splitTextIntoWords(text.slice(0, comparedLengthMax));
 }
 
-function shareWord(one: string, other: string): boolean {
+function haveWordInCommon(one: string, other: string): boolean {
   const words = new Set(firstWords(one));
   return firstWords(other).some((word) => words.has(word));
 }
@@ -130,12 +132,14 @@ function shareWord(one: string, other: string): boolean {
 function mergeAdded(added: readonly string[], isReplaced: boolean): string | undefined {
   const sorted = added.toSorted();
   const distinct = sorted.filter((lines, at) => sorted[at + 1]?.startsWith(lines) !== true);
-  return distinct.length > 1 && (isReplaced || shareLine(distinct)) ? undefined : distinct.join('');
+  return distinct.length > 1 && (isReplaced || haveLineInCommon(distinct)) ? undefined : distinct.join('');
 }
 
 /** Whether two of these texts have the same line. Blank lines do not count. */
-export function shareLine(texts: readonly string[]): boolean {
-  const lines = texts.flatMap((text) => [...new Set(linesOf(text).map((line) => line.trim()))]).filter(Boolean);
+export function haveLineInCommon(texts: readonly string[]): boolean {
+  const lines = texts
+    .flatMap((text) => [...new Set(splitTextIntoLines(text).map((line) => line.trim()))])
+    .filter(Boolean);
   return new Set(lines).size < lines.length;
 }
 
@@ -144,28 +148,28 @@ function mergeLine(line: string, versions: readonly string[]): string | undefine
   if (new Set(versions).size < 2) return versions[0] ?? line;
   const keyed = versions
     .toSorted()
-    .flatMap((version, side) => differences(line, version).map((change) => ({ ...change, side })))
+    .flatMap((version, side) => diffTextByWords(line, version).map((change) => ({ ...change, side })))
     .map((change) => [JSON.stringify([change.index, change.remove, change.insert]), change] as const);
   const changes = [...new Map(keyed).values()];
   changes.sort((a, b) => a.index - b.index || a.remove.length - b.remove.length);
-  const old = new Set(wordsOf(line));
+  const old = new Set(splitTextIntoWords(line));
   const writers = new Map<string, number>();
   for (const [at, change] of changes.entries()) {
     if (at > 0 && !areApart(changes[at - 1]!, change)) return undefined;
-    for (const word of wordsOf(change.insert).filter((each) => !old.has(each))) {
+    for (const word of splitTextIntoWords(change.insert).filter((each) => !old.has(each))) {
       if ((writers.get(word) ?? change.side) !== change.side) return undefined;
       writers.set(word, change.side);
     }
   }
-  return applied(line, changes);
+  return applyTextDiff(line, changes);
 }
 
 /** Changes may follow each other directly if each has a space at the same end. */
-function areApart(first: Difference, second: Difference): boolean {
+function areApart(first: TextDiffHunk, second: TextDiffHunk): boolean {
   const gap = second.index - first.index - first.remove.length;
   if (gap !== 0) return gap > 0;
   // Both may begin with the same change.
-  if (shareWord(first.insert, second.insert)) return false;
+  if (haveWordInCommon(first.insert, second.insert)) return false;
   const parts = [first, second].flatMap(({ insert, remove }) => [insert, remove]).filter(Boolean);
   return parts.every((part) => part.startsWith(' ')) || parts.every((part) => part.endsWith(' '));
 }

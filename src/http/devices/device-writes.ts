@@ -1,63 +1,63 @@
 /**
  * The member `device` of `_bulk_docs`: `{"user":"anna","author":"Anna","merges":{"3-d":{"parents":["2-c","2-b"]}}}`. A merge
  * with `attachments` names the SHA-256 of each. `"ages":{"3-d tea":5000}` says that the device made the revision 3-d of
- * the document `tea` five seconds before it sent the request. `marks` has the marks of revisions under the same names.
+ * the document `tea` five seconds before it sent the request. `fieldVersions` has the marks of revisions under the same names.
  */
 
-import { isLogged } from '../../config/strategies.ts';
+import { isLogReplicated } from '../../config/strategies.ts';
 import type { Database } from '../../database/database.ts';
 import type { EditOutcome, ReplicatedRevision } from '../../database/model.ts';
 import {
-  deriveRevision,
-  digestOf,
+  deriveRevisionId,
   generationOf,
   parseRevision,
   type Revision,
-  type RevisionContent,
+  type RevisionDigestInput,
+  revisionDigestOf,
 } from '../../document/graph/revision.ts';
-import { derivedTombstone } from '../../document/graph/tree-projection.ts';
-import { marksLengthMax } from '../../document/merge/marks.ts';
-import { stampedAuthor } from '../../document/stamp.ts';
+import { derivedTombstoneIdOf } from '../../document/graph/tree-projection.ts';
+import { fieldVersionsLengthMax } from '../../document/merge/marks.ts';
+import { formatStampAuthor } from '../../document/stamp.ts';
 import { failure } from '../../errors/errors.ts';
-import { digest128 } from '../../runtime/digest.ts';
-import type { JsonObject } from '../../services/services.ts';
-import type { Exchange } from '../exchange/exchange.ts';
-import { asObject, member } from '../input/json-guard.ts';
-import { requireDeviceUser } from '../request/device-user.ts';
+import { sha256Digest128 } from '../../runtime/digest.ts';
+import type { ClientJsonDocument } from '../../services/services.ts';
+import type { HttpExchange } from '../exchange/exchange.ts';
+import { ownJsonField, requireJsonObject } from '../input/json-guard.ts';
+import { requireDeviceUserSignedIn } from '../request/device-user.ts';
 
-type Merge = Pick<RevisionContent, 'attachmentDigests' | 'parents'>;
+type Merge = Pick<RevisionDigestInput, 'attachmentDigests' | 'parents'>;
 
-export interface SendingDevice {
+export interface DevicePushMetadata {
   readonly user: string | undefined;
   readonly merges: ReadonlyMap<string, Merge>;
-  readonly ages: JsonObject;
-  readonly marks: JsonObject;
+  readonly ages: ClientJsonDocument;
+  readonly fieldVersions: ClientJsonDocument;
 }
 
 const parentsMax = 10_000;
 const emptyBody = Buffer.from('{}');
 
 /** @throws TercetError `bad_request`, `unauthorized` */
-export function parseDevice(exchange: Exchange, value: unknown): SendingDevice | undefined {
+export function parseDevicePushMetadata(exchange: HttpExchange, value: unknown): DevicePushMetadata | undefined {
   if (value === undefined) return undefined;
-  const device = asObject(value, '`device` must be an object.');
-  requireDeviceUser(exchange, member(device, 'user'));
-  const author = member(device, 'author');
-  const merges = Object.entries(asObject(member(device, 'merges') ?? {}, '`merges` must be an object.'));
+  const device = requireJsonObject(value, '`device` must be an object.');
+  requireDeviceUserSignedIn(exchange, ownJsonField(device, 'user'));
+  const author = ownJsonField(device, 'author');
+  const merges = Object.entries(requireJsonObject(ownJsonField(device, 'merges') ?? {}, '`merges` must be an object.'));
   return {
     user: exchange.principal.name ?? (typeof author === 'string' ? author : undefined),
     merges: new Map(merges.map(([revision, merge]) => [revision, parseMerge(merge)])),
-    ages: asObject(member(device, 'ages') ?? {}, '`ages` must be an object.'),
-    marks: asObject(member(device, 'marks') ?? {}, '`marks` must be an object.'),
+    ages: requireJsonObject(ownJsonField(device, 'ages') ?? {}, '`ages` must be an object.'),
+    fieldVersions: requireJsonObject(ownJsonField(device, 'marks') ?? {}, '`marks` must be an object.'),
   };
 }
 
 function parseMerge(value: unknown): Merge {
-  const { attachments, parents } = asObject(value, 'A merge must be an object.');
+  const { attachments, parents } = requireJsonObject(value, 'A merge must be an object.');
   const isRevision = (each: unknown) => typeof each === 'string' && parseRevision(each) !== undefined;
   if (!Array.isArray(parents) || parents.length > parentsMax || !parents.every(isRevision))
     throw failure('bad_request', `The parents of a merge must be a list of at most ${parentsMax} revisions.`);
-  const digests = Object.entries(asObject(attachments ?? {}, 'The attachments of a merge must be an object.'));
+  const digests = Object.entries(requireJsonObject(attachments ?? {}, 'The attachments of a merge must be an object.'));
   return { parents, attachmentDigests: digests as [string, string][] };
 }
 
@@ -66,52 +66,56 @@ function provenParents(
   { body, deleted, revision }: ReplicatedRevision,
   merge: Merge | undefined,
 ): readonly Revision[] | undefined {
-  if (merge === undefined || deriveRevision({ ...merge, body, deleted }, digest128) === revision) return merge?.parents;
+  if (merge === undefined || deriveRevisionId({ ...merge, body, deleted }, sha256Digest128) === revision)
+    return merge?.parents;
   throw failure('bad_request', `The revision ${revision} was not made from these parents.`);
 }
 
 /** Like `database.insert`. The revisions get a stamp in every strategy, so that a conflict can name its people. */
-export async function insertFromDevice(
-  { services, startedAtMs, writeOptions }: Exchange,
+export async function insertDeviceRevisions(
+  { services, startedAtMs, writeOptions }: HttpExchange,
   database: Database,
-  { ages, marks, merges, user }: SendingDevice,
+  { ages, fieldVersions, merges, user }: DevicePushMetadata,
   revisions: readonly ReplicatedRevision[],
 ): Promise<EditOutcome[]> {
-  const node = stampedAuthor({ node: services.node.name, user, isBringer: true });
+  const node = formatStampAuthor({ node: services.node.name, user, isArrivalTime: true });
   // The ages are those at the start of the request, and its body may have taken long.
   const { clock } = services;
   const stamp = { ms: Math.floor(clock.now() - (clock.monotonic() - startedAtMs)), counter: 0, node };
   const rule = services.databases.replication(database.name).settings?.resolver ?? database.resolver();
   const ageOf = ({ deleted, id, revision }: ReplicatedRevision) => {
-    const ageMs = member(ages, `${revision} ${id}`);
+    const ageMs = ownJsonField(ages, `${revision} ${id}`);
     // Like a node's deletion, that of a device may win only if it was made under the rule.
     return typeof ageMs === 'number' && (!deleted || rule === 'last-write-wins') ? ageMs : undefined;
   };
-  const whole = revisions.map((each) => ({
+  const stamped = revisions.map((each) => ({
     ...each,
     stamp,
     ageMs: ageOf(each),
     parents: provenParents(each, merges.get(each.revision)),
-    marks: rule === 'last-write-wins' ? undefined : marksFor(each, marks),
+    marks: rule === 'last-write-wins' ? undefined : fieldVersionsFor(each, fieldVersions),
   }));
-  const failed = await database.insert(whole, writeOptions);
-  if (!isLogged(services.databases.replication(database.name))) return failed;
+  const failed = await database.insert(stamped, writeOptions);
+  if (!isLogReplicated(services.databases.replication(database.name))) return failed;
   // The log names one parent of a revision. The other sides end only once their merge has been taken.
   const refused = new Set(failed.map(({ id }) => id));
-  const ends = whole.filter(({ id }) => !refused.has(id)).flatMap(endsOfSides);
-  return ends.length === 0 ? failed : [...failed, ...(await database.insert(ends, writeOptions))];
+  const tombstones = stamped.filter(({ id }) => !refused.has(id)).flatMap(tombstonesForMergedSides);
+  return tombstones.length === 0 ? failed : [...failed, ...(await database.insert(tombstones, writeOptions))];
 }
 
 /** A merge ignores marks that it cannot read, so only their size counts here. */
-function marksFor({ id, revision }: ReplicatedRevision, marks: SendingDevice['marks']): string | undefined {
-  const text = generationOf(revision) > 1 ? member(marks, `${revision} ${id}`) : undefined;
-  return typeof text === 'string' && text.length <= marksLengthMax ? text : undefined;
+function fieldVersionsFor(
+  { id, revision }: ReplicatedRevision,
+  fieldVersions: DevicePushMetadata['fieldVersions'],
+): string | undefined {
+  const text = generationOf(revision) > 1 ? ownJsonField(fieldVersions, `${revision} ${id}`) : undefined;
+  return typeof text === 'string' && text.length <= fieldVersionsLengthMax ? text : undefined;
 }
 
-function endsOfSides({ id, parents = [] }: ReplicatedRevision): ReplicatedRevision[] {
+function tombstonesForMergedSides({ id, parents = [] }: ReplicatedRevision): ReplicatedRevision[] {
   return parents.slice(1).map((side) => {
-    const revision = derivedTombstone(side, digest128);
-    const path = { start: generationOf(revision), ids: [digestOf(revision), digestOf(side)] };
+    const revision = derivedTombstoneIdOf(side, sha256Digest128);
+    const path = { start: generationOf(revision), ids: [revisionDigestOf(revision), revisionDigestOf(side)] };
     return { id, revision, path, deleted: true, attachments: [], body: emptyBody };
   });
 }

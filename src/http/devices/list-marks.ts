@@ -9,21 +9,21 @@
  */
 
 import { failure } from '../../errors/errors.ts';
-import type { ClusterStatus } from '../../services/services.ts';
+import type { RaftGroupStatus } from '../../services/services.ts';
 
 /** The cluster after a read barrier. */
-export type History = Pick<ClusterStatus, 'commit' | 'epochs' | 'term'> & { readonly instance: string };
+export type ClusterLogHistory = Pick<RaftGroupStatus, 'commit' | 'epochs' | 'term'> & { readonly instance: string };
 
-export function listMark({ commit, instance, term }: History): string {
+export function formatSharedListPosition({ commit, instance, term }: ClusterLogHistory): string {
   return `${instance}.${term}.${commit}`;
 }
 
 /** Whether the cluster has lost changes that it had at the mark. @throws TercetError `bad_request` */
-export function isRewound({ commit, epochs, instance }: History, mark: string): boolean {
-  const [, seen, term, index] = /^(\w+)\.(\d+)\.(\d+)$/.exec(mark) ?? [];
-  if (seen === undefined) throw failure('bad_request', '`mark` must be one that `_shared` has given.');
+export function wasClusterRolledBack({ commit, epochs, instance }: ClusterLogHistory, listPosition: string): boolean {
+  const [, seenInstance, term, index] = /^(\w+)\.(\d+)\.(\d+)$/.exec(listPosition) ?? [];
+  if (seenInstance === undefined) throw failure('bad_request', '`mark` must be one that `_shared` has given.');
   return (
-    seen !== instance ||
+    seenInstance !== instance ||
     commit < Number(index) ||
     epochs.some((epoch) => epoch.term > Number(term) && epoch.firstIndex <= Number(index))
   );

@@ -6,16 +6,22 @@
  * The trail of visits (replication/visits.ts) stands behind `since`, where nodes of 0.3.0 pass over it.
  */
 
-import { isLogged } from '../../config/strategies.ts';
+import { isLogReplicated } from '../../config/strategies.ts';
 import type { Database } from '../../database/database.ts';
-import type { SyncOpening } from '../../document/synced-document.ts';
+import type { SyncResponseHeader } from '../../document/synced-document.ts';
 import { failure } from '../../errors/errors.ts';
-import { judgeTrail, markOf, type Trail, type Visit, visitsMax } from '../../replication/visits.ts';
-import { digest128 } from '../../runtime/digest.ts';
-import type { Exchange } from '../exchange/exchange.ts';
-import { instanceStartTime } from '../request/database-instance.ts';
+import {
+  type DeviceReplicaVisit,
+  type DeviceVisitHistory,
+  decideDeviceSync,
+  deviceVisitsMax,
+  sessionPositionOfVisit,
+} from '../../replication/visits.ts';
+import { sha256Digest128 } from '../../runtime/digest.ts';
+import type { HttpExchange } from '../exchange/exchange.ts';
+import { databaseInstanceStartTime } from '../request/database-instance.ts';
 
-export interface SyncPosition {
+export interface DeviceSyncPosition {
   /** Stands for the events that remove documents without a row in the feed: a purge, a new database, another selector. */
   readonly basis: string;
   /** After this time the replicas may have forgotten deletions that the device has not seen. 0: never. */
@@ -23,25 +29,25 @@ export interface SyncPosition {
   readonly since: string;
   /** In a first sync: the end of the feed at its beginning. */
   readonly from: string | undefined;
-  readonly trail: Trail;
+  readonly trail: DeviceVisitHistory;
 }
 
-export interface Resumed extends Pick<SyncOpening, 'anew' | 'doubted' | 'lag' | 'rewound'> {
-  readonly start: SyncPosition;
+export interface DeviceSyncStart extends Pick<SyncResponseHeader, 'anew' | 'doubted' | 'lag' | 'rewound'> {
+  readonly start: DeviceSyncPosition;
 }
 
-const visitText = /~v([\w.]{1,32})\.(\d{1,15})\.(\d{1,15})(?:_([0-9a-f]{1,16}))?/g;
-const strandedText = /~s(\d{1,15})/;
+const visitPattern = /~v([\w.]{1,32})\.(\d{1,15})\.(\d{1,15})(?:_([0-9a-f]{1,16}))?/g;
+const strandedPattern = /~s(\d{1,15})/;
 const lag = 'This node has not yet got everything that the device saw at another node.';
 
 /** The position at which a first sync would begin now. */
-export function firstPosition(exchange: Exchange, database: Database, selector: unknown): SyncPosition {
-  const facts = [instanceStartTime(exchange, database), database.feed.indexedNow().purged, selector];
+export function initialSyncPosition(exchange: HttpExchange, database: Database, selector: unknown): DeviceSyncPosition {
+  const facts = [databaseInstanceStartTime(exchange, database), database.feed.indexedNow().purged, selector];
   const horizonMs = exchange.services.databases.replication(database.name).settings?.tombstoneHorizonMs;
   // The time moves in steps, so that an idle device rarely has a new position to store.
   const stepMs = Math.ceil((horizonMs ?? 0) / 4);
   return {
-    basis: digest128(Buffer.from(JSON.stringify(facts))).slice(0, 12),
+    basis: sha256Digest128(Buffer.from(JSON.stringify(facts))).slice(0, 12),
     expiresMs: stepMs && (Math.floor(exchange.services.clock.now() / stepMs) + 4) * stepMs,
     since: '0',
     from: database.currentSequence(),
@@ -50,26 +56,28 @@ export function firstPosition(exchange: Exchange, database: Database, selector: 
 }
 
 /** Where the device goes on: at its position, or at the beginning if that no longer counts. @throws TercetError `bad_request` */
-export async function resume(
-  { services }: Exchange,
+export async function decideDeviceSyncStart(
+  { services }: HttpExchange,
   database: Database,
   text: unknown,
-  first: SyncPosition,
-): Promise<Resumed> {
-  if (text === undefined) return { start: first, anew: true, rewound: false, doubted: false };
-  const told = parsePosition(text);
-  const { expiresMs, from, since } = told;
+  initial: DeviceSyncPosition,
+): Promise<DeviceSyncStart> {
+  if (text === undefined) return { start: initial, anew: true, rewound: false, doubted: false };
+  const received = parseSyncPosition(text);
+  const { expiresMs, from, since } = received;
   // A first sync goes on however long it takes, or a short horizon would keep it from ever ending.
   const isExpired = from === undefined && expiresMs > 0 && expiresMs < services.clock.now();
-  const anew = told.basis !== first.basis || isExpired;
-  const { strandedMs, visits } = told.trail;
+  const anew = received.basis !== initial.basis || isExpired;
+  const { strandedMs, visits } = received.trail;
   const own = visits.find(({ feed }) => feed === database.incarnation);
   const others = visits.filter((visit) => visit !== own);
   // The replicas of a log share their feed, so another feed is a former one, or that of a deleted database.
-  const sessions = isLogged(services.databases.replication(database.name)) ? undefined : services.sessions;
-  const inPast = (visit: Visit) => (database.feed.hasReached(markOf(visit)) ? 'here' : 'nowhere');
-  const locate = async (visit: Visit) => (await sessions?.locate(database, markOf(visit))) ?? inPast(visit);
-  const { kind, trail } = judgeTrail(
+  const sessions = isLogReplicated(services.databases.replication(database.name)) ? undefined : services.sessions;
+  const inPast = (visit: DeviceReplicaVisit) =>
+    database.feed.hasReached(sessionPositionOfVisit(visit)) ? 'here' : 'nowhere';
+  const locate = async (visit: DeviceReplicaVisit) =>
+    (await sessions?.locate(database, sessionPositionOfVisit(visit))) ?? inPast(visit);
+  const { kind, trail } = decideDeviceSync(
     { visits: others, strandedMs },
     await Promise.all(others.map(locate)),
     services.clock.now(),
@@ -84,7 +92,7 @@ export async function resume(
   const kept = own === undefined || isBroken ? trail.visits : [own, ...trail.visits];
   return {
     start: {
-      ...(anew ? first : { ...told, expiresMs: expiresMs || first.expiresMs }),
+      ...(anew ? initial : { ...received, expiresMs: expiresMs || initial.expiresMs }),
       ...(isBroken && { since: '0' }),
       trail: { ...trail, visits: kept },
     },
@@ -97,38 +105,40 @@ export async function resume(
 }
 
 /** Whether a pull would bring nothing, and give no other position that matters. @throws TercetError `bad_request` */
-export function isAtEnd(database: Database, text: unknown, first: SyncPosition): boolean {
-  const { basis, expiresMs, from, since, trail } = parsePosition(text);
+export function isSyncPositionCurrent(database: Database, text: unknown, initial: DeviceSyncPosition): boolean {
+  const { basis, expiresMs, from, since, trail } = parseSyncPosition(text);
   // A device that never syncs would let its position expire.
-  if (basis !== first.basis || from !== undefined || expiresMs !== first.expiresMs) return false;
+  if (basis !== initial.basis || from !== undefined || expiresMs !== initial.expiresMs) return false;
   if (trail.visits.some((visit) => visit.feed !== database.incarnation || database.feed.mayLack(visit))) return false;
-  const place = database.feed.readThrough(since) ?? 0;
-  return place === database.feed.visibleMark().through && place >= Number.parseInt(since, 10);
+  const sequence = database.feed.readThrough(since) ?? 0;
+  return sequence === database.feed.visiblePosition().through && sequence >= Number.parseInt(since, 10);
 }
 
-function parsePosition(text: unknown): SyncPosition {
+function parseSyncPosition(text: unknown): DeviceSyncPosition {
   const [, basis, expires, since, from] =
     /^(\w+) (\d+) (\S{1,1100})(?: (\S+))?$/.exec(typeof text === 'string' ? text : '') ?? [];
   if (basis === undefined || since === undefined)
     throw failure('bad_request', '`position` must be one that `_sync` has given.');
-  const visits = [...since.matchAll(visitText)].slice(0, visitsMax).map(([, feed = '', place, ms, chapter]) => ({
-    feed,
-    place: Number(place),
-    chapter,
-    ms: Number(ms),
-  }));
-  const stranded = strandedText.exec(since)?.[1];
+  const visits = [...since.matchAll(visitPattern)]
+    .slice(0, deviceVisitsMax)
+    .map(([, feed = '', place, ms, chapter]) => ({
+      feed,
+      place: Number(place),
+      chapter,
+      ms: Number(ms),
+    }));
+  const stranded = strandedPattern.exec(since)?.[1];
   return {
     basis,
     expiresMs: Number(expires),
-    since: since.replace(visitText, '').replace(strandedText, ''),
+    since: since.replace(visitPattern, '').replace(strandedPattern, ''),
     from,
     trail: { visits, strandedMs: stranded === undefined ? undefined : Number(stranded) },
   };
 }
 
 /** The position for a device that has read documents of this replica just now. */
-export function positionText(database: Database, position: SyncPosition): string {
+export function formatSyncPosition(database: Database, position: DeviceSyncPosition): string {
   const { basis, expiresMs, from = '', since, trail } = position;
   const now = database.feed.visit();
   const earlier = trail.visits.find(({ feed }) => feed === now.feed);

@@ -1,11 +1,17 @@
 /** What a replica still knows of documents that it does not send. By that a device tells a removal from a loss. */
 
 import type { Database } from '../../database/database.ts';
-import { emptyGraph } from '../../document/graph/revision-graph.ts';
-import { type SyncedDocument, type Traces, writeHistory } from '../../document/synced-document.ts';
+import { emptyRevisionGraph } from '../../document/graph/revision-graph.ts';
+import {
+  formatRevisionHistory,
+  type RemovedDocumentInfo,
+  type SyncedDocument,
+} from '../../document/synced-document.ts';
 
 /** A function that gives the traces of a document, as the replica has it and whether the device gets it. */
-export async function tracer(database: Database): Promise<(document: SyncedDocument, isSent: boolean) => Traces> {
+export async function createRemovedDocumentLookup(
+  database: Database,
+): Promise<(document: SyncedDocument, isSent: boolean) => RemovedDocumentInfo> {
   const purged = new Set<string>();
   let recorded = 0;
   for await (const records of database.purgeRecords()) {
@@ -14,10 +20,12 @@ export async function tracer(database: Database): Promise<(document: SyncedDocum
   }
   const others = database.counters.purgeSequence > recorded ? 'perhaps' : undefined;
   // Graves outlive a switch to another strategy.
-  const buried = (id: string) =>
-    writeHistory((database.preview(({ graves }) => graves?.get(graves.idDigest(id))) ?? emptyGraph).nodes);
+  const historyInGrave = (id: string) =>
+    formatRevisionHistory(
+      (database.preview(({ graves }) => graves?.get(graves.idDigest(id))) ?? emptyRevisionGraph).nodes,
+    );
   return ({ history, id }, isSent) => ({
-    known: isSent && history ? undefined : history || buried(id),
+    known: isSent && history ? undefined : history || historyInGrave(id),
     purged: purged.has(id) ? 'yes' : others,
   });
 }

@@ -4,12 +4,12 @@
  */
 
 import { limits } from '../../config/config.ts';
-import { bodyNames } from '../../document/document.ts';
-import { namesInOrder } from '../../document/json/json-values.ts';
+import { bodyFieldNamesOf } from '../../document/document.ts';
+import { keysInSourceOrder } from '../../document/json/json-values.ts';
 import { failure } from '../../errors/errors.ts';
-import { isWithinSize } from '../../query/selector.ts';
-import type { JsonObject } from '../../services/services.ts';
-import type { Exchange } from '../exchange/exchange.ts';
+import { isJsonWithinSize } from '../../query/selector.ts';
+import type { ClientJsonDocument } from '../../services/services.ts';
+import type { HttpExchange } from '../exchange/exchange.ts';
 
 /** Copying a member of a wide object takes as long as copying several values. */
 const nameWeight = 4;
@@ -18,17 +18,17 @@ const nameWeight = 4;
  * @param namesOf the members that count. By default these are not the attachments and the history of a document.
  * @throws TercetError `forbidden`, because replicators then skip the document and go on with the others
  */
-export function requireSmallDefinition(
-  { principal }: Exchange,
-  definition: JsonObject,
-  namesOf: (definition: JsonObject) => readonly string[] = bodyNames,
+export function limitSystemDocumentSize(
+  { principal }: HttpExchange,
+  definition: ClientJsonDocument,
+  namesOf: (definition: ClientJsonDocument) => readonly string[] = bodyFieldNamesOf,
 ): void {
   if (principal.isAdmin) return;
   const { definitionSizeMax } = limits;
   // The names are counted first, because copying very many members takes long.
-  if (namesInOrder(definition).length * nameWeight <= definitionSizeMax) {
+  if (keysInSourceOrder(definition).length * nameWeight <= definitionSizeMax) {
     const counted = Object.fromEntries(namesOf(definition).map((name) => [name, definition[name]]));
-    if (isWithinSize(counted, definitionSizeMax, nameWeight)) return;
+    if (isJsonWithinSize(counted, definitionSizeMax, nameWeight)) return;
   }
   const reason =
     `Only a server admin can give a design document, a user or _security more than ${definitionSizeMax} values ` +

@@ -1,13 +1,13 @@
 import { expect, test } from 'vitest';
-import { noFunctions } from '../../../test/support/no-functions.ts';
+import { noDesignFunctions } from '../../../test/support/no-functions.ts';
 import { parseDocument } from '../../document/document.ts';
-import type { Services } from '../../services/services.ts';
-import { requireDesign } from './design-document.ts';
+import type { NodeServices } from '../../services/services.ts';
+import { validateDesignDocument } from './design-document.ts';
 
 async function write(body: object, id = '_design/d'): Promise<void> {
   const limits = { depthMax: 32, documentIdBytesMax: 7_168, attachmentNameBytesMax: 1_024 };
-  const services = { functions: noFunctions } as Services;
-  await requireDesign({ services, tenant: 'user:ann' }, { id, parsed: parseDocument(body, limits) });
+  const services = { functions: noDesignFunctions } as NodeServices;
+  await validateDesignDocument({ services, tenant: 'user:ann' }, { id, parsed: parseDocument(body, limits) });
 }
 
 const map = 'function (doc) { emit(doc._id); }';

@@ -4,17 +4,17 @@
  */
 
 import { failure } from '../../errors/errors.ts';
-import { builtInReducer } from '../../query/built-in-reduces.ts';
-import { SharedSelector } from '../../selectors/shared-selector.ts';
-import type { JsonObject } from '../../services/services.ts';
-import type { Exchange } from '../exchange/exchange.ts';
-import { asObject, member } from '../input/json-guard.ts';
+import { findBuiltInReducer } from '../../query/built-in-reduces.ts';
+import { TimeLimitedSelector } from '../../selectors/shared-selector.ts';
+import type { ClientJsonDocument } from '../../services/services.ts';
+import type { HttpExchange } from '../exchange/exchange.ts';
+import { ownJsonField, requireJsonObject } from '../input/json-guard.ts';
 import type { IncomingDocument } from './document-input.ts';
 
-type Kind = 'array' | 'boolean' | 'object' | 'string';
+type JsonType = 'array' | 'boolean' | 'object' | 'string';
 
 /** Members by their path from the top, where `*` is any name, and the types that CouchDB allows for each. */
-const kinds: readonly (readonly [way: string, allowed: readonly Kind[]])[] = [
+const fieldTypes: readonly (readonly [way: string, allowed: readonly JsonType[]])[] = [
   ['language', ['string']],
   ['rewrites', ['array', 'string']],
   ['options', ['object']],
@@ -31,41 +31,41 @@ const kinds: readonly (readonly [way: string, allowed: readonly Kind[]])[] = [
  * Refuses a design document that no database could use. Returns undefined at once for ordinary documents.
  * @throws TercetError `invalid_design_doc`, `compilation_error`
  */
-export function requireDesign(
-  { services, tenant }: Pick<Exchange, 'services' | 'tenant'>,
+export function validateDesignDocument(
+  { services, tenant }: Pick<HttpExchange, 'services' | 'tenant'>,
   { id, parsed }: IncomingDocument,
 ): Promise<void> | undefined {
   if (!id.startsWith('_design/') || parsed.deleted) return undefined;
-  const body = asObject(JSON.parse(Buffer.from(parsed.body).toString('utf8')));
-  requireMembers(body);
-  const validation = member(body, 'validate_doc_update');
-  const compiled = typeof validation === 'object' ? SharedSelector.compile(tenant, validation) : undefined;
+  const body = requireJsonObject(JSON.parse(Buffer.from(parsed.body).toString('utf8')));
+  validateFields(body);
+  const validation = ownJsonField(body, 'validate_doc_update');
+  const compiled = typeof validation === 'object' ? TimeLimitedSelector.compile(tenant, validation) : undefined;
   return Promise.resolve(compiled).then(() => services.functions.mustCompile(body, tenant));
 }
 
-function requireMembers(body: JsonObject): void {
-  for (const [way, allowed] of kinds) requireKind(body, way.split('.'), allowed);
-  if (member(asObject(member(body, 'options') ?? {}), 'partitioned') === true) {
+function validateFields(body: ClientJsonDocument): void {
+  for (const [path, allowed] of fieldTypes) validateFieldType(body, path.split('.'), allowed);
+  if (ownJsonField(requireJsonObject(ownJsonField(body, 'options') ?? {}), 'partitioned') === true) {
     throw failure('invalid_design_doc', 'partitioned option cannot be true in a non-partitioned database.');
   }
-  const isMango = member(body, 'language') === 'query';
-  requireKind(body, ['validate_doc_update'], isMango ? ['object', 'string'] : ['string']);
-  const views = asObject(member(body, 'views') ?? {});
+  const isMango = ownJsonField(body, 'language') === 'query';
+  validateFieldType(body, ['validate_doc_update'], isMango ? ['object', 'string'] : ['string']);
+  const views = requireJsonObject(ownJsonField(body, 'views') ?? {});
   // Mango's indexes are stored as views whose map is an object.
-  const mapKind = isMango ? 'object' : 'string';
+  const mapType = isMango ? 'object' : 'string';
   for (const [name, view] of Object.entries(views)) {
-    if (name !== 'lib') requireView(name, view as JsonObject, mapKind);
+    if (name !== 'lib') validateView(name, view as ClientJsonDocument, mapType);
   }
 }
 
-function requireView(name: string, view: JsonObject, mapKind: Kind): void {
+function validateView(name: string, view: ClientJsonDocument, mapType: JsonType): void {
   if (!Object.hasOwn(view, 'map')) {
     throw failure('invalid_design_doc', `View \`${name}\` must contain map function`);
   }
-  requireKind(view, ['map'], [mapKind], `views.${name}.`);
-  requireKind(view, ['reduce'], ['string'], `views.${name}.`);
-  const reduce = member(view, 'reduce');
-  if (typeof reduce === 'string' && reduce.startsWith('_') && builtInReducer(reduce) === undefined) {
+  validateFieldType(view, ['map'], [mapType], `views.${name}.`);
+  validateFieldType(view, ['reduce'], ['string'], `views.${name}.`);
+  const reduce = ownJsonField(view, 'reduce');
+  if (typeof reduce === 'string' && reduce.startsWith('_') && findBuiltInReducer(reduce) === undefined) {
     const isRank = /^_(?:top|bottom)_/.test(reduce);
     throw failure(
       'invalid_design_doc',
@@ -75,26 +75,26 @@ function requireView(name: string, view: JsonObject, mapKind: Kind): void {
 }
 
 /** @param above the path to `object`, for the message */
-function requireKind(
-  object: JsonObject,
+function validateFieldType(
+  object: ClientJsonDocument,
   [name, ...below]: readonly string[],
-  allowed: readonly Kind[],
+  allowed: readonly JsonType[],
   above = '',
 ): void {
   if (name === undefined) return;
   for (const key of name === '*' ? Object.keys(object) : [name]) {
-    const value = member(object, key);
+    const value = ownJsonField(object, key);
     if (value === undefined) continue;
-    const way = `${above}${key}`;
+    const path = `${above}${key}`;
     // An earlier rule has checked that this value is an object.
-    if (below.length > 0) requireKind(value as JsonObject, below, allowed, `${way}.`);
-    else if (!allowed.some((kind) => kind === kindOf(value))) {
-      throw failure('invalid_design_doc', `\`${way}\` field must have ${allowed.join(' or ')} type`);
+    if (below.length > 0) validateFieldType(value as ClientJsonDocument, below, allowed, `${path}.`);
+    else if (!allowed.some((kind) => kind === jsonTypeOf(value))) {
+      throw failure('invalid_design_doc', `\`${path}\` field must have ${allowed.join(' or ')} type`);
     }
   }
 }
 
-function kindOf(value: unknown): string {
+function jsonTypeOf(value: unknown): string {
   if (value === null) return 'null';
   return Array.isArray(value) ? 'array' : typeof value;
 }

@@ -1,7 +1,7 @@
 /** Reads documents from requests: parses them, runs the database's hooks, and stores their attachments as blobs. */
 
 import { limits } from '../../config/config.ts';
-import { refuseLongLists } from '../../database/admission/growth.ts';
+import { checkRevisionAndAttachmentCounts } from '../../database/admission/growth.ts';
 import type { Database } from '../../database/database.ts';
 import type {
   AttachmentEdit,
@@ -17,22 +17,28 @@ import {
   type ParsedDocument,
   parseDocument,
 } from '../../document/document.ts';
-import { digestOf, generationOf, parseRevision, type Revision } from '../../document/graph/revision.ts';
+import { generationOf, parseRevision, type Revision, revisionDigestOf } from '../../document/graph/revision.ts';
 import { isJsonObject } from '../../document/json/json-values.ts';
 import { failure, TercetError } from '../../errors/errors.ts';
-import { SideBySide } from '../../runtime/side-by-side.ts';
-import { yieldIfDue } from '../../runtime/time-slices.ts';
-import type { JsonObject } from '../../services/services.ts';
-import { documentsDepthMax, inOnePiece, parseBody, unpacked, unpackingBytes } from '../exchange/body.ts';
-import { taggedText } from '../exchange/entity-tag.ts';
-import type { Exchange } from '../exchange/exchange.ts';
-import { requireSmallRecord, roomOf } from '../exchange/user-room.ts';
-import { asObject } from '../input/json-guard.ts';
-import { flagUnlessFalse } from '../input/query.ts';
-import { documentHooks, requireDocumentWrite } from '../request/gate.ts';
+import { BoundedTaskGroup } from '../../runtime/side-by-side.ts';
+import { yieldIfTimeSliceOver } from '../../runtime/time-slices.ts';
+import type { ClientJsonDocument } from '../../services/services.ts';
+import {
+  documentBodyDepthMax,
+  gunzipAttachment,
+  gunzipMemoryBytes,
+  parseJsonBody,
+  singleChunkStream,
+} from '../exchange/body.ts';
+import { parseEntityTag } from '../exchange/entity-tag.ts';
+import type { HttpExchange } from '../exchange/exchange.ts';
+import { checkUserRecordSize, reserveStorageQuota } from '../exchange/user-room.ts';
+import { requireJsonObject } from '../input/json-guard.ts';
+import { queryFlagDefaultTrue } from '../input/query.ts';
+import { authorizeDocumentWrite, documentAccessHooksOf } from '../request/gate.ts';
 import { idempotencyKeyOf } from '../request/idempotency.ts';
-import { requireSmallDefinition } from './definitions.ts';
-import { longBody, type MadeBody } from './long-documents.ts';
+import { limitSystemDocumentSize } from './definitions.ts';
+import { type CanonicalBodyOrError, canonicalizeLargeDocument } from './long-documents.ts';
 
 /** A parsed document with its final id. */
 export interface IncomingDocument {
@@ -41,18 +47,22 @@ export interface IncomingDocument {
 }
 
 /** Contents that came as parts of a multipart body, by attachment name. */
-export type FollowingContents = ReadonlyMap<string, BlobReference>;
+export type MultipartAttachmentBlobs = ReadonlyMap<string, BlobReference>;
 
 /** Most bytes of one request's attachments that are stored at the same time. */
-export const storedTogetherBytes = 8_000_000;
+export const concurrentAttachmentBytesMax = 8_000_000;
 
 const emptyBody = Buffer.from('{}');
 
 /**
- * @param madeBody of a long document (long-documents.ts)
+ * @param canonicalBody of a long document (long-documents.ts)
  * @throws TercetError `bad_request`, `doc_validation`, `illegal_docid`, `document_too_large`
  */
-export function parseIncoming(exchange: Exchange, value: unknown, madeBody?: MadeBody): ParsedDocument {
+export function parseIncomingDocument(
+  exchange: HttpExchange,
+  value: unknown,
+  canonicalBody?: CanonicalBodyOrError,
+): ParsedDocument {
   const { jsonDepthMax } = exchange.services.http.limits;
   const documentLimits = {
     depthMax: jsonDepthMax,
@@ -60,9 +70,9 @@ export function parseIncoming(exchange: Exchange, value: unknown, madeBody?: Mad
     attachmentNameBytesMax: limits.attachmentNameBytesMax,
     takesStamps: exchange.writeOptions.coordinator === 'client',
   };
-  if (!exchange.principal.isAdmin && isJsonObject(value)) refuseLongLists(value);
-  if (madeBody instanceof TercetError) throw madeBody;
-  const parsed = parseDocument(value, documentLimits, madeBody);
+  if (!exchange.principal.isAdmin && isJsonObject(value)) checkRevisionAndAttachmentCounts(value);
+  if (canonicalBody instanceof TercetError) throw canonicalBody;
+  const parsed = parseDocument(value, documentLimits, canonicalBody);
   if (parsed.body.length > exchange.contentLimits.documentBytesMax)
     throw failure('document_too_large', parsed.id, { limit: 'documentBytesMax' });
   return parsed;
@@ -73,27 +83,27 @@ export function parseIncoming(exchange: Exchange, value: unknown, madeBody?: Mad
  * refuse or change a document.
  * @param sent the document as JSON, if the request had it
  */
-export async function admit(
-  exchange: Exchange,
+export async function admitDocumentWrite(
+  exchange: HttpExchange,
   database: Database,
   incoming: IncomingDocument,
   sent?: unknown,
 ): Promise<IncomingDocument> {
-  requireDocumentWrite(exchange, database, incoming.id);
+  authorizeDocumentWrite(exchange, database, incoming.id);
   const { id, parsed } = incoming;
-  if (!needsAdmission(exchange, database, id)) return incoming;
-  const value = asObject(
-    sent ?? (await parseBody(exchange, Buffer.from(parsed.body), { depthMin: documentsDepthMax })),
+  if (!needsWriteAdmission(exchange, database, id)) return incoming;
+  const value = requireJsonObject(
+    sent ?? (await parseJsonBody(exchange, Buffer.from(parsed.body), { depthMin: documentBodyDepthMax })),
   );
-  requireSmallDefinition(exchange, value);
-  const hooks = documentHooks(exchange, database);
+  limitSystemDocumentSize(exchange, value);
+  const hooks = documentAccessHooksOf(exchange, database);
   if (hooks === undefined) return incoming;
   // A hook may look at the previous version of the document.
   await database.readable(id);
   const current = database.read(id);
   const before = current.kind === 'found' ? current.document.body.length : 0;
-  requireSmallRecord(exchange, database, { before, bytes: parsed.body.length });
-  const edit: JsonObject = {
+  checkUserRecordSize(exchange, database, { before, bytes: parsed.body.length });
+  const edit: ClientJsonDocument = {
     ...value,
     _id: id,
     ...(parsed.revision === undefined ? {} : { _rev: parsed.revision }),
@@ -105,11 +115,11 @@ export async function admit(
     (parsed.revision === undefined || database.revisionsDifference(new Map([[id, [parsed.revision]]])).size > 0);
   const edited = await hooks.beforeEdit(edit, exchange.principal);
   if (mayUndoDeletion) throw failure('conflict');
-  return { id, parsed: parseIncoming(exchange, edited, await longBody(exchange, edited)) };
+  return { id, parsed: parseIncomingDocument(exchange, edited, await canonicalizeLargeDocument(exchange, edited)) };
 }
 
-const halfCharacter = /(?:^|[^\\])(?:\\\\)*(\\ud[89a-f][0-9a-f]{2})/;
-const shownBeforeHalf = 20;
+const loneSurrogatePattern = /(?:^|[^\\])(?:\\\\)*(\\ud[89a-f][0-9a-f]{2})/;
+const excerptLengthMax = 20;
 const backslash = 0x5c;
 
 /**
@@ -118,36 +128,39 @@ const backslash = 0x5c;
  * a text is accepted, since its source has no other version.
  * @throws TercetError `bad_request`
  */
-export function refuseHalfCharacters({ parsed }: IncomingDocument): void {
+export function refuseLoneSurrogates({ parsed }: IncomingDocument): void {
   // Most documents have no escape at all, and searching bytes is much faster than searching text.
   if (!parsed.body.includes(backslash)) return;
   const bytes = Buffer.from(parsed.body.buffer, parsed.body.byteOffset, parsed.body.byteLength);
   if (!bytes.includes('\\ud')) return;
   const text = bytes.toString('utf8');
-  const found = halfCharacter.exec(text);
+  const found = loneSurrogatePattern.exec(text);
   if (found === null) return;
   const end = found.index + found[0].length;
-  const shown = text.slice(Math.max(text.lastIndexOf('"', end - 1) + 1, end - found[1]!.length - shownBeforeHalf), end);
-  throw failure('bad_request', `invalid UTF-8 JSON: "${shown}" ends with half of a character.`);
+  const excerpt = text.slice(
+    Math.max(text.lastIndexOf('"', end - 1) + 1, end - found[1]!.length - excerptLengthMax),
+    end,
+  );
+  throw failure('bad_request', `invalid UTF-8 JSON: "${excerpt}" ends with half of a character.`);
 }
 
 /** Whether the document needs an asynchronous check before it can be written. */
-export function needsAdmission(exchange: Exchange, database: Database, id: string): boolean {
-  return id.startsWith('_design/') || documentHooks(exchange, database) !== undefined;
+export function needsWriteAdmission(exchange: HttpExchange, database: Database, id: string): boolean {
+  return id.startsWith('_design/') || documentAccessHooksOf(exchange, database) !== undefined;
 }
 
 /**
  * Refuses an edit that cannot succeed before its attachments are stored, because contents without a revision stay on the disk
  * for a while. @throws TercetError `conflict`
  */
-export async function refuseHopeless(
-  exchange: Exchange,
+export async function refuseStaleEditEarly(
+  exchange: HttpExchange,
   database: Database,
   { id, parsed }: IncomingDocument,
   base: Revision | undefined,
 ): Promise<void> {
   if (parsed.attachments.every((input) => input.kind === 'stub')) return;
-  if (mayBeKnownElsewhere(database, id, base)) return;
+  if (mayOtherReplicaHaveRevision(database, id, base)) return;
   // The request may be a repetition of one that succeeded.
   if (idempotencyKeyOf(exchange) !== undefined) return;
   await database.readable(id);
@@ -157,14 +170,14 @@ export async function refuseHopeless(
 }
 
 /** Whether another replica may have the base revision, which this one does not know. */
-export function mayBeKnownElsewhere(database: Database, id: string, base: Revision | undefined): boolean {
+export function mayOtherReplicaHaveRevision(database: Database, id: string, base: Revision | undefined): boolean {
   if (database.leaderless === undefined || base === undefined) return false;
   return database.revisionsDifference(new Map([[id, [base]]])).size > 0;
 }
 
 /** Refuses a document that does not fit as a whole, before any of its contents is kept. @throws TercetError `quota_exceeded`, ... */
-export function reserveRoom(
-  exchange: Exchange,
+export function reserveAttachmentQuota(
+  exchange: HttpExchange,
   database: Database,
   { id, parsed }: IncomingDocument,
 ): Promise<void> | undefined {
@@ -173,34 +186,34 @@ export function reserveRoom(
   for (const input of parsed.attachments) {
     if (input.kind === 'follows') bytes += input.length ?? 0;
     // A large content was counted while it arrived.
-    else if (input.kind === 'inline' && exchange.contents?.marked(input.data) === undefined)
+    else if (input.kind === 'inline' && exchange.attachmentSpooler?.contentOf(input.data) === undefined)
       bytes += Buffer.byteLength(input.data, 'base64');
   }
-  return roomOf(exchange, database)?.reserve({ ...parsed, id }, bytes);
+  return reserveStorageQuota(exchange, database)?.reserve({ ...parsed, id }, bytes);
 }
 
 /**
  * Stores inline contents, so that an edit only names blobs.
- * @param contents of a multipart body, whose reader has reserved the room
+ * @param attachmentSpooler of a multipart body, whose reader has reserved the room
  * @throws TercetError `too_large`, `bad_request`, `quota_exceeded`
  */
 export async function storeAttachments(
-  exchange: Exchange,
+  exchange: HttpExchange,
   database: Database,
   incoming: IncomingDocument,
-  contents?: FollowingContents,
+  contents?: MultipartAttachmentBlobs,
 ): Promise<readonly AttachmentEdit[]> {
   const inputs = incoming.parsed.attachments;
-  const reserving = contents === undefined ? reserveRoom(exchange, database, incoming) : undefined;
+  const reserving = contents === undefined ? reserveAttachmentQuota(exchange, database, incoming) : undefined;
   if (reserving !== undefined) await reserving;
   const edits: AttachmentEdit[] = new Array(inputs.length);
-  const storing = new SideBySide(storedTogetherBytes);
+  const storing = new BoundedTaskGroup(concurrentAttachmentBytesMax);
   try {
-    for (const [place, input] of inputs.entries()) {
-      const full = storing.begin(inlineBytes(exchange, input), async () => {
-        edits[place] = await storeAttachment(exchange, database, input, contents);
+    for (const [index, input] of inputs.entries()) {
+      const full = storing.begin(inlineAttachmentBytes(exchange, input), async () => {
+        edits[index] = await storeAttachment(exchange, database, input, contents);
       });
-      const pause = full ?? yieldIfDue(exchange.tenant);
+      const pause = full ?? yieldIfTimeSliceOver(exchange.tenant);
       if (pause !== undefined) await pause;
     }
   } finally {
@@ -210,16 +223,16 @@ export async function storeAttachments(
 }
 
 /** Bytes that an inline attachment needs while it is stored. */
-export function inlineBytes({ contents }: Exchange, input: AttachmentInput): number {
+export function inlineAttachmentBytes({ attachmentSpooler }: HttpExchange, input: AttachmentInput): number {
   if (input.kind !== 'inline') return 0;
-  return input.encoding === 'gzip' ? unpackingBytes : (contents?.lengthOf(input.data) ?? input.data.length);
+  return input.encoding === 'gzip' ? gunzipMemoryBytes : (attachmentSpooler?.lengthOf(input.data) ?? input.data.length);
 }
 
 async function storeAttachment(
-  exchange: Exchange,
+  exchange: HttpExchange,
   database: Database,
   input: AttachmentInput,
-  contents: FollowingContents | undefined,
+  contents: MultipartAttachmentBlobs | undefined,
 ): Promise<AttachmentEdit> {
   const { name } = input;
   const revpos = input.revpos === undefined ? {} : { revpos: input.revpos };
@@ -238,83 +251,91 @@ async function storeAttachment(
 }
 
 async function storeInline(
-  exchange: Exchange,
+  exchange: HttpExchange,
   database: Database,
   base64: string,
   encoding: 'gzip' | undefined,
 ): Promise<BlobReference> {
-  const arrived = exchange.contents?.marked(base64);
-  const bytes = arrived?.read() ?? inOnePiece(Buffer.from(base64, 'base64'));
-  return storeSent(exchange, database, encoding === 'gzip' ? unpacked(exchange, bytes) : (arrived ?? bytes));
+  const arrived = exchange.attachmentSpooler?.contentOf(base64);
+  const bytes = arrived?.read() ?? singleChunkStream(Buffer.from(base64, 'base64'));
+  return storeAttachmentBlob(
+    exchange,
+    database,
+    encoding === 'gzip' ? gunzipAttachment(exchange, bytes) : (arrived ?? bytes),
+  );
 }
 
 /** Stores the content of an attachment. @throws TercetError `too_large`, `quota_exceeded` */
-export function storeSent(exchange: Exchange, database: Database, content: BlobContent): Promise<BlobReference> {
-  const room = roomOf(exchange, database);
+export function storeAttachmentBlob(
+  exchange: HttpExchange,
+  database: Database,
+  content: BlobContent,
+): Promise<BlobReference> {
+  const quota = reserveStorageQuota(exchange, database);
   const { contentLimits, writeOptions } = exchange;
-  return database.storeBlob(content, contentLimits.attachmentBytesMax, { ...writeOptions, room });
+  return database.storeBlob(content, contentLimits.attachmentBytesMax, { ...writeOptions, quota });
 }
 
 /**
- * @param place the position of the document, if the request has several
+ * @param index the position of the document, if the request has several
  * @throws TercetError `bad_request`
  */
-export function documentEdit(
-  exchange: Exchange,
+export function buildDocumentEdit(
+  exchange: HttpExchange,
   { id, parsed }: IncomingDocument,
   base: Revision | undefined,
   attachments: readonly AttachmentEdit[],
-  place = 0,
+  index = 0,
 ): DocumentEdit {
   const { body, deleted } = parsed;
-  const contents = attachments.map(writtenNow);
-  const idempotencyKey = idempotencyKeyOf(exchange, place);
+  const contents = attachments.map(dropRevpos);
+  const idempotencyKey = idempotencyKeyOf(exchange, index);
   const author = exchange.principal;
   return { id, base, deleted, body, attachments: contents, user: author.name, idempotencyKey, author };
 }
 
 /** The edit decides in which generation a new content was written, whatever `revpos` the client sends. */
-function writtenNow(attachment: AttachmentEdit): AttachmentEdit {
+function dropRevpos(attachment: AttachmentEdit): AttachmentEdit {
   if (attachment.kind === 'keep' || attachment.revpos === undefined) return attachment;
   const { kind, name, contentType, blob } = attachment;
   return { kind, name, contentType, blob };
 }
 
 /** Whether a request brings revisions that were made elsewhere. */
-export function isReplication({ query }: Exchange): boolean {
-  return !flagUnlessFalse(query, 'new_edits');
+export function isReplicatedWriteRequest({ query }: HttpExchange): boolean {
+  return !queryFlagDefaultTrue(query, 'new_edits');
 }
 
 /**
  * The answer for a replicated document that breaks a rule of this node. CouchDB's replicator skips a document that is
  * `forbidden`; any other refusal ends the replication of the whole database.
  */
-export function refusedAlone(error: unknown): unknown {
+export function toSkippableDocumentError(error: unknown): unknown {
   const isOfDocument = error instanceof TercetError && error.status === 400;
   return isOfDocument ? failure('forbidden', error.reason) : error;
 }
 
 /** @throws TercetError `bad_request` when the document does not say which revision it is */
-export function replicatedRevision(
-  { principal }: Exchange,
+export function buildReplicatedRevision(
+  { principal }: HttpExchange,
   { id, parsed }: IncomingDocument,
   attachments: readonly AttachmentEdit[],
 ): ReplicatedRevision {
   const { revision, deleted, body, stamp } = parsed;
-  if (revision === undefined) throw revisionMissing();
-  const path = parsed.path ?? { start: generationOf(revision), ids: [digestOf(revision)] };
+  if (revision === undefined) throw missingRevError();
+  const path = parsed.path ?? { start: generationOf(revision), ids: [revisionDigestOf(revision)] };
   const generation = generationOf(revision);
   const from = principal.isPeer ? undefined : { user: principal.name };
-  const contents = attachments.map(notAfter(generation));
+  const contents = attachments.map(clampRevpos(generation));
   return { id, revision, path, deleted, body, attachments: contents, stamp, from, author: principal };
 }
 
-export function revisionMissing(): TercetError {
+export function missingRevError(): TercetError {
   return failure('bad_request', 'With new_edits=false a document needs its _rev.');
 }
 
 /** Corrects a content that claims to be newer than its revision: `atts_since` would send it again and again. */
-function notAfter(generation: number): (attachment: AttachmentEdit) => AttachmentEdit {
+function clampRevpos(generation: number): (attachment: AttachmentEdit) => AttachmentEdit {
   return (attachment) => {
     if (attachment.kind === 'keep' || attachment.revpos === undefined) return attachment;
     return { ...attachment, revpos: Math.min(Math.max(attachment.revpos, 1), generation) };
@@ -322,20 +343,20 @@ function notAfter(generation: number): (attachment: AttachmentEdit) => Attachmen
 }
 
 /** The revision that was written. @throws the error of a failed write */
-export function writtenRevision(outcome: EditOutcome | undefined): Revision {
+export function writtenRevisionOrThrow(outcome: EditOutcome | undefined): Revision {
   if (outcome === undefined) throw new Error('invariant broken: every edit has an outcome');
   if (outcome.kind === 'failed') throw outcome.error;
   return outcome.revision;
 }
 
 /** The revision that `?rev` and `If-Match` name. They must agree with each other and with the revision in the body. */
-export function baseRevision(exchange: Exchange, inBody: Revision | undefined): Revision | undefined {
+export function requestedBaseRevision(exchange: HttpExchange, inBody: Revision | undefined): Revision | undefined {
   const inQuery = exchange.query.get('rev');
   const tag = exchange.header('if-match');
-  const inHeader = tag && taggedText(tag);
+  const inHeader = tag && parseEntityTag(tag);
   if (inQuery === undefined && inHeader === undefined) return inBody;
-  const fromQuery = inQuery === undefined ? undefined : revisionParameter(inQuery);
-  const fromHeader = inHeader === undefined ? undefined : revisionParameter(inHeader);
+  const fromQuery = inQuery === undefined ? undefined : parseRevisionParameter(inQuery);
+  const fromHeader = inHeader === undefined ? undefined : parseRevisionParameter(inHeader);
   if (fromQuery !== undefined && inBody !== undefined && fromQuery !== inBody) {
     throw failure('bad_request', 'Document rev from request body and query string have different values');
   }
@@ -347,14 +368,14 @@ export function baseRevision(exchange: Exchange, inBody: Revision | undefined): 
 }
 
 /** @throws TercetError `bad_request` */
-export function revisionParameter(text: string): Revision {
+export function parseRevisionParameter(text: string): Revision {
   const revision = parseRevision(text);
   if (revision === undefined) throw failure('bad_request', 'Invalid rev format');
   return revision;
 }
 
 /** A document that a request changes without sending it. */
-export function unsentDocument(
+export function synthesizeIncomingDocument(
   id: string,
   { body = emptyBody, deleted = false, revision }: Partial<ParsedDocument>,
 ): IncomingDocument {
@@ -362,6 +383,6 @@ export function unsentDocument(
 }
 
 /** A stored attachment, for another revision or document. The content is not stored again. */
-export function copiedAttachment({ blob, contentType, digest, length, name }: AttachmentStub): AttachmentEdit {
+export function copyAttachmentReference({ blob, contentType, digest, length, name }: AttachmentStub): AttachmentEdit {
   return { kind: 'stored', name, contentType, blob: { blob, digest, length } };
 }

@@ -1,8 +1,8 @@
-import { setImmediate as turn } from 'node:timers/promises';
+import { setImmediate as nextTick } from 'node:timers/promises';
 import { expect, it } from 'vitest';
 import { parseDocument } from '../../document/document.ts';
-import type { Exchange } from '../exchange/exchange.ts';
-import { longBody } from './long-documents.ts';
+import type { HttpExchange } from '../exchange/exchange.ts';
+import { canonicalizeLargeDocument } from './long-documents.ts';
 
 const depthMax = 20;
 const exchange = {
@@ -10,21 +10,21 @@ const exchange = {
   contentLimits: {},
   services: { http: { limits: { jsonDepthMax: depthMax } } },
 };
-const bodyOf = (document: object) => longBody(exchange as unknown as Exchange, document);
+const bodyOf = (document: object) => canonicalizeLargeDocument(exchange as unknown as HttpExchange, document);
 const parsed = (document: object) =>
   parseDocument(document, { depthMax, documentIdBytesMax: 100, attachmentNameBytesMax: 100 });
 
 it('makes the same body as for a short document, and lets others have their turns meanwhile', async () => {
   const items = Array.from({ length: 200_000 }, (_, number) => ({ text: 'é'.repeat(20), number }));
   const document = { _id: 'a', items, _replication_id: 'b', 10: 'ten' };
-  let turns = 0;
+  let ticks = 0;
   let isMade = false;
   const making = bodyOf(document)?.finally(() => {
     isMade = true;
   });
-  for (; !isMade; turns += 1) await turn();
+  for (; !isMade; ticks += 1) await nextTick();
   expect(Buffer.compare((await making) as Uint8Array, parsed(document).body)).toBe(0);
-  expect(turns).toBeGreaterThan(5);
+  expect(ticks).toBeGreaterThan(5);
 });
 
 it('leaves short documents to the parser, and gives it the error of a long one to throw', async () => {

@@ -1,38 +1,38 @@
 /** The body of a POST that writes documents. People send whole files this way, so a refusal of its form names the command for them. */
 
 import type { Database } from '../../database/database.ts';
-import { namesInOrder } from '../../document/json/json-values.ts';
+import { keysInSourceOrder } from '../../document/json/json-values.ts';
 import { failure, TercetError } from '../../errors/errors.ts';
-import type { JsonObject } from '../../services/services.ts';
-import { withDocuments } from '../exchange/arriving-documents.ts';
-import { requireJsonType } from '../exchange/body.ts';
-import type { Exchange } from '../exchange/exchange.ts';
-import { HintedError } from '../exchange/respond.ts';
-import type { BodyShape } from '../input/content-scanner.ts';
-import { asObject, member } from '../input/json-guard.ts';
+import type { ClientJsonDocument } from '../../services/services.ts';
+import { withDocumentsFromBody } from '../exchange/arriving-documents.ts';
+import { requireJsonContentType } from '../exchange/body.ts';
+import type { HttpExchange } from '../exchange/exchange.ts';
+import { ErrorWithHint } from '../exchange/respond.ts';
+import type { DocumentBodyShape } from '../input/content-scanner.ts';
+import { ownJsonField, requireJsonObject } from '../input/json-guard.ts';
 
 const hint = '"tercet import DB FILE" reads a JSON array, JSON lines, CSV, and the dumps of MongoDB and CouchDB.';
 
-export async function withPostedDocuments(
-  exchange: Exchange,
+export async function readPostedDocuments(
+  exchange: HttpExchange,
   database: Database,
-  shape: BodyShape,
-  write: (body: JsonObject) => Promise<void>,
+  shape: DocumentBodyShape,
+  write: (body: ClientJsonDocument) => Promise<void>,
 ): Promise<void> {
   let mayBeFile = true;
   try {
-    requireJsonType(exchange);
-    await withDocuments(exchange, database, shape, (value) => {
-      const body = asObject(value);
-      if (shape === 'documents' && member(body, 'docs') === undefined) {
-        mayBeFile = namesInOrder(body).length > 0;
+    requireJsonContentType(exchange);
+    await withDocumentsFromBody(exchange, database, shape, (value) => {
+      const body = requireJsonObject(value);
+      if (shape === 'documents' && ownJsonField(body, 'docs') === undefined) {
+        mayBeFile = keysInSourceOrder(body).length > 0;
         throw failure('bad_request', 'POST body must include `docs` parameter.');
       }
       mayBeFile = false;
       return write(body);
     });
   } catch (error) {
-    const isOfForm = mayBeFile && error instanceof TercetError && [400, 413, 415].includes(error.status);
-    throw isOfForm ? new HintedError(error, hint) : error;
+    const isFormatError = mayBeFile && error instanceof TercetError && [400, 413, 415].includes(error.status);
+    throw isFormatError ? new ErrorWithHint(error, hint) : error;
   }
 }

@@ -2,12 +2,12 @@
 
 import type { Database } from '../../database/database.ts';
 import { failure } from '../../errors/errors.ts';
-import { yieldIfDue } from '../../runtime/time-slices.ts';
-import type { Exchange } from '../exchange/exchange.ts';
+import { yieldIfTimeSliceOver } from '../../runtime/time-slices.ts';
+import type { HttpExchange } from '../exchange/exchange.ts';
 
 /** @throws TercetError `too_large` when the histories of the documents are too long together */
-export async function refuseLongHistories(
-  exchange: Exchange,
+export async function refuseTooManyRevisions(
+  exchange: HttpExchange,
   database: Database,
   ids: readonly string[],
 ): Promise<void> {
@@ -21,7 +21,7 @@ export async function refuseLongHistories(
       const reason = `The documents have more than ${touchedRevisionsMax} revisions together (touchedRevisionsMax). Send fewer at once.`;
       throw failure('too_large', reason, { limit: 'touchedRevisionsMax' });
     }
-    const pause = yieldIfDue(exchange.tenant);
+    const pause = yieldIfTimeSliceOver(exchange.tenant);
     if (pause !== undefined) await pause;
   }
 }

@@ -3,45 +3,45 @@
 import type { Database } from '../../database/database.ts';
 import { failure } from '../../errors/errors.ts';
 import type {
-  ComparedReplica,
-  FillProgress,
-  ReplicaStanding,
-  ReplicaStatus,
+  AntiEntropyResult,
+  LeaderlessReplicaStatus,
+  ReplicaBootstrapProgress,
+  ReplicaReadiness,
 } from '../../services/leaderless-services.ts';
-import { readOptionalJsonObject } from '../exchange/body.ts';
-import type { Exchange } from '../exchange/exchange.ts';
-import { sendJson } from '../exchange/respond.ts';
+import { readOptionalJsonBody } from '../exchange/body.ts';
+import type { HttpExchange } from '../exchange/exchange.ts';
+import { sendJsonResponse } from '../exchange/respond.ts';
 
-export async function compareReplicas(exchange: Exchange, database: Database): Promise<void> {
-  await readOptionalJsonObject(exchange);
+export async function handleRunAntiEntropy(exchange: HttpExchange, database: Database): Promise<void> {
+  await readOptionalJsonBody(exchange);
   const { leaderless } = exchange.services;
-  if (leaderless?.place(database.name) === undefined) {
+  if (leaderless?.placementOf(database.name) === undefined) {
     throw failure('bad_request', 'Only a leaderless database has replicas to compare.');
   }
   const rounds = await leaderless.compareNow(database.name);
   const ok = rounds.every(({ outcome }) => outcome !== 'failed');
-  sendJson(exchange, 200, { ok, replicas: rounds.map(shownRound) });
+  sendJsonResponse(exchange, 200, { ok, replicas: rounds.map(roundToJson) });
 }
 
 /** As `GET /{db}/_replication` shows it. */
-export function shownReplica(status: ReplicaStatus, standing: ReplicaStanding | undefined): object {
+export function replicaStatusToJson(status: LeaderlessReplicaStatus, readiness: ReplicaReadiness | undefined): object {
   const { compared, health, hintBytes, hints, kind, latencyMs, node, phi } = status;
   return {
     node,
     kind,
     health,
-    state: standing === undefined ? null : standing.isWhole ? 'whole' : 'filling',
-    ...(standing?.fill && { filling: shownFilling(standing.fill) }),
+    state: readiness === undefined ? null : readiness.isWhole ? 'whole' : 'filling',
+    ...(readiness?.fill && { filling: bootstrapProgressToJson(readiness.fill) }),
     phi: Math.round(Math.min(phi, 1_000) * 100) / 100,
     latency_ms: Math.round(latencyMs * 100) / 100,
     hints_pending: hints,
     hint_bytes: hintBytes,
-    last_anti_entropy: compared === undefined ? null : shownRound(compared),
+    last_anti_entropy: compared === undefined ? null : roundToJson(compared),
   };
 }
 
-function shownFilling(fill: FillProgress): object {
-  const { documents, error, expected, needed, present, startedAtMs, taken } = fill;
+function bootstrapProgressToJson(progress: ReplicaBootstrapProgress): object {
+  const { documents, error, expected, needed, present, startedAtMs, taken } = progress;
   return {
     documents_done: documents,
     documents_total: expected,
@@ -53,7 +53,7 @@ function shownFilling(fill: FillProgress): object {
   };
 }
 
-function shownRound(round: ComparedReplica): object {
+function roundToJson(round: AntiEntropyResult): object {
   const { comparedBytes, elapsedMs, error, fetched, outcome, peer, sent, startedAtMs } = round;
   return {
     node: peer,

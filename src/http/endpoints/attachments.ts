@@ -3,52 +3,56 @@
 import { limits } from '../../config/config.ts';
 import type { Database } from '../../database/database.ts';
 import type { AttachmentEdit, BlobReference, DocumentEdit, DocumentRevision } from '../../database/model.ts';
-import { checkAttachmentName, checkContentType, isContentType } from '../../document/attachment-input.ts';
+import { checkAttachmentName, checkContentType, isValidContentType } from '../../document/attachment-input.ts';
 import { type AttachmentStub, checkDocumentId } from '../../document/document.ts';
 import { failure } from '../../errors/errors.ts';
-import { MeasuredContent } from '../../runtime/gzip-content.ts';
-import { contentOf, requireReader } from '../documents/document-answer.ts';
+import { Md5AndLengthStream } from '../../runtime/gzip-content.ts';
+import { readAttachmentChunks, requireDocumentReadAccess } from '../documents/document-answer.ts';
 import {
-  admit,
-  baseRevision,
-  documentEdit,
-  revisionParameter,
-  storeSent,
-  unsentDocument,
-  writtenRevision,
+  admitDocumentWrite,
+  buildDocumentEdit,
+  parseRevisionParameter,
+  requestedBaseRevision,
+  storeAttachmentBlob,
+  synthesizeIncomingDocument,
+  writtenRevisionOrThrow,
 } from '../documents/document-input.ts';
-import { baseReadable, writeEdits } from '../documents/repeated-writes.ts';
-import { isGzip, streamSentBody, unpacked } from '../exchange/body.ts';
-import type { Exchange } from '../exchange/exchange.ts';
-import { sendError, sendJson, sendNotModified, writeHead } from '../exchange/respond.ts';
-import { StreamedAnswer } from '../exchange/streamed-answer.ts';
-import { parseRange } from '../input/ranges.ts';
-import { requireDocumentWrite } from '../request/gate.ts';
+import { waitForBaseRevision, writeEditsIdempotently } from '../documents/repeated-writes.ts';
+import { gunzipAttachment, isBodyGzipped, streamRawBody } from '../exchange/body.ts';
+import type { HttpExchange } from '../exchange/exchange.ts';
+import { sendErrorResponse, sendIfNotModified, sendJsonResponse, writeResponseHead } from '../exchange/respond.ts';
+import { StreamedResponse } from '../exchange/streamed-answer.ts';
+import { parseRangeHeader } from '../input/ranges.ts';
+import { authorizeDocumentWrite } from '../request/gate.ts';
 import { idempotencyKeyOf } from '../request/idempotency.ts';
-import type { DocumentTarget } from '../request/router.ts';
-import { locationHeader } from './document-writing.ts';
+import type { DocumentOrAttachmentPath } from '../request/router.ts';
+import { documentLocationHeader } from './document-writing.ts';
 
 const contentTypeDefault = 'application/octet-stream';
 
-export async function readAttachment(exchange: Exchange, database: Database, target: DocumentTarget): Promise<void> {
+export async function handleGetAttachment(
+  exchange: HttpExchange,
+  database: Database,
+  target: DocumentOrAttachmentPath,
+): Promise<void> {
   refuseLocal(target);
   const named = exchange.query.get('rev');
-  const reader = exchange.terms.documents ?? database;
-  const outcome = reader.read(target.id, named === undefined ? {} : { revision: revisionParameter(named) });
+  const reader = exchange.handling.documents ?? database;
+  const outcome = reader.read(target.id, named === undefined ? {} : { revision: parseRevisionParameter(named) });
   if (outcome.kind !== 'found') throw failure('not_found', outcome.kind);
   // A reader who may not see the document may not see its attachments either.
-  requireReader(exchange, database, outcome.document);
+  requireDocumentReadAccess(exchange, database, outcome.document);
   const attachment = outcome.document.attachments.find((stub) => stub.name === target.attachment);
   if (attachment === undefined) throw failure('not_found', 'Document is missing attachment');
   await sendContent(exchange, database, attachment);
 }
 
-async function sendContent(exchange: Exchange, database: Database, attachment: AttachmentStub): Promise<void> {
+async function sendContent(exchange: HttpExchange, database: Database, attachment: AttachmentStub): Promise<void> {
   const digest = attachment.digest.replace(/^md5-/, '');
   const etag = `"${digest}"`;
-  if (sendNotModified(exchange, etag)) return;
+  if (sendIfNotModified(exchange, etag)) return;
   // New content types are checked on arrival, but older data may have one that no header can carry.
-  const contentType = isContentType(attachment.contentType) ? attachment.contentType : contentTypeDefault;
+  const contentType = isValidContentType(attachment.contentType) ? attachment.contentType : contentTypeDefault;
   const headers = [
     'Content-Type',
     contentType,
@@ -65,21 +69,21 @@ async function sendContent(exchange: Exchange, database: Database, attachment: A
   const { length } = attachment;
   const condition = exchange.header('if-range');
   const range = condition === undefined || condition === etag ? exchange.header('range') : undefined;
-  const piece = parseRange(range, length);
-  if (piece.kind === 'unsatisfiable') {
-    sendError(exchange, failure('requested_range_not_satisfiable'), ['Content-Range', `bytes */${length}`]);
+  const parsedRange = parseRangeHeader(range, length);
+  if (parsedRange.kind === 'unsatisfiable') {
+    sendErrorResponse(exchange, failure('requested_range_not_satisfiable'), ['Content-Range', `bytes */${length}`]);
     return;
   }
-  const { start, end } = piece.kind === 'piece' ? piece : { start: 0, end: length };
+  const { start, end } = parsedRange.kind === 'piece' ? parsedRange : { start: 0, end: length };
   headers.push('Content-Length', String(end - start));
-  if (piece.kind === 'piece') headers.push('Content-Range', `bytes ${start}-${end - 1}/${length}`);
+  if (parsedRange.kind === 'piece') headers.push('Content-Range', `bytes ${start}-${end - 1}/${length}`);
   else headers.push('Content-MD5', digest);
-  writeHead(exchange, piece.kind === 'piece' ? 206 : 200, headers);
+  writeResponseHead(exchange, parsedRange.kind === 'piece' ? 206 : 200, headers);
   await sendBytesOf(exchange, database, attachment, { start, end });
 }
 
 async function sendBytesOf(
-  exchange: Exchange,
+  exchange: HttpExchange,
   database: Database,
   attachment: AttachmentStub,
   range: { readonly start: number; readonly end: number },
@@ -88,70 +92,78 @@ async function sendBytesOf(
     exchange.response.end();
     return;
   }
-  const answer = new StreamedAnswer(exchange, {});
-  for await (const chunk of contentOf(exchange, database, answer, attachment, range)) {
-    answer.bytes(chunk);
-    if (answer.isFull) await answer.flush();
+  const stream = new StreamedResponse(exchange, {});
+  for await (const chunk of readAttachmentChunks(exchange, database, stream, attachment, range)) {
+    stream.bytes(chunk);
+    if (stream.isFull) await stream.flush();
   }
-  answer.end();
+  stream.end();
 }
 
-export async function putAttachment(exchange: Exchange, database: Database, target: DocumentTarget): Promise<void> {
+export async function handlePutAttachment(
+  exchange: HttpExchange,
+  database: Database,
+  target: DocumentOrAttachmentPath,
+): Promise<void> {
   refuseLocal(target);
   const name = target.attachment ?? '';
   checkDocumentId(target.id, limits.documentIdBytesMax);
   checkAttachmentName(name, limits.attachmentNameBytesMax);
   const contentType = exchange.header('content-type') ?? contentTypeDefault;
   checkContentType(name, contentType);
-  const base = baseRevision(exchange, undefined);
-  await baseReadable(exchange, database, { id: target.id, base });
+  const base = requestedBaseRevision(exchange, undefined);
+  await waitForBaseRevision(exchange, database, { id: target.id, base });
   const document = documentToChange(exchange, database, { id: target.id, base });
   // The body does not change, so a hook may refuse a change but not alter it.
-  const changed = unsentDocument(target.id, { revision: base, ...(document && { body: document.body }) });
-  await admit(exchange, database, changed);
+  const changed = synthesizeIncomingDocument(target.id, { revision: base, ...(document && { body: document.body }) });
+  await admitDocumentWrite(exchange, database, changed);
   const blob = await storeContent(exchange, database);
   const kept = otherAttachments(document, name);
-  const edit = documentEdit(exchange, changed, base, [...kept, { kind: 'stored', name, contentType, blob }]);
-  await saveChange(exchange, database, edit, 201, locationHeader(database, target.id, name));
+  const edit = buildDocumentEdit(exchange, changed, base, [...kept, { kind: 'stored', name, contentType, blob }]);
+  await saveChange(exchange, database, edit, 201, documentLocationHeader(database, target.id, name));
 }
 
 /** `Content-MD5` of a compressed body may be that of the bytes sent, as HTTP defines it, or that of the content. */
-async function storeContent(exchange: Exchange, database: Database): Promise<BlobReference> {
+async function storeContent(exchange: HttpExchange, database: Database): Promise<BlobReference> {
   const { attachmentBytesMax } = exchange.contentLimits;
-  const isCompressed = isGzip(exchange);
-  const sent = streamSentBody(exchange, attachmentBytesMax);
-  const compressed = isCompressed ? new MeasuredContent(sent) : undefined;
-  const content = compressed === undefined ? sent : unpacked(exchange, compressed);
-  const blob = await storeSent(exchange, database, content);
+  const isCompressed = isBodyGzipped(exchange);
+  const sent = streamRawBody(exchange, attachmentBytesMax);
+  const compressed = isCompressed ? new Md5AndLengthStream(sent) : undefined;
+  const content = compressed === undefined ? sent : gunzipAttachment(exchange, compressed);
+  const blob = await storeAttachmentBlob(exchange, database, content);
   const md5 = exchange.header('content-md5');
   if (md5 === undefined || [blob.digest, compressed?.digest()].includes(`md5-${md5}`)) return blob;
   throw failure('bad_request', 'The content does not have the digest that Content-MD5 says.');
 }
 
-export async function deleteAttachment(exchange: Exchange, database: Database, target: DocumentTarget): Promise<void> {
+export async function handleDeleteAttachment(
+  exchange: HttpExchange,
+  database: Database,
+  target: DocumentOrAttachmentPath,
+): Promise<void> {
   refuseLocal(target);
-  const base = baseRevision(exchange, undefined);
-  await baseReadable(exchange, database, { id: target.id, base });
+  const base = requestedBaseRevision(exchange, undefined);
+  await waitForBaseRevision(exchange, database, { id: target.id, base });
   const document = documentToChange(exchange, database, { id: target.id, base });
   if (document === undefined) throw failure('not_found', 'missing');
   if (!document.attachments.some((stub) => stub.name === target.attachment)) {
     throw failure('not_found', 'Document is missing attachment');
   }
-  const changed = unsentDocument(target.id, { revision: base, body: document.body });
-  await admit(exchange, database, changed);
+  const changed = synthesizeIncomingDocument(target.id, { revision: base, body: document.body });
+  await admitDocumentWrite(exchange, database, changed);
   const attachments = otherAttachments(document, target.attachment ?? '');
-  await saveChange(exchange, database, documentEdit(exchange, changed, base, attachments), 200);
+  await saveChange(exchange, database, buildDocumentEdit(exchange, changed, base, attachments), 200);
 }
 
 /** Refuses a hopeless change before its content is sent. @throws TercetError `conflict`, `forbidden`, `unauthorized` */
 function documentToChange(
-  exchange: Exchange,
+  exchange: HttpExchange,
   database: Database,
   { id, base }: Pick<DocumentEdit, 'base' | 'id'>,
 ): DocumentRevision | undefined {
-  requireDocumentWrite(exchange, database, id);
+  authorizeDocumentWrite(exchange, database, id);
   const outcome = database.read(id, base === undefined ? {} : { revision: base });
-  if (outcome.kind === 'found') requireReader(exchange, database, outcome.document);
+  if (outcome.kind === 'found') requireDocumentReadAccess(exchange, database, outcome.document);
   // If this request is a repetition, its revision may be there already; the edit itself finds that out.
   const mayBeDone = exchange.method === 'PUT' && idempotencyKeyOf(exchange) !== undefined;
   if (base === undefined && (outcome.kind !== 'found' || mayBeDone)) return undefined;
@@ -160,15 +172,15 @@ function documentToChange(
 }
 
 async function saveChange(
-  exchange: Exchange,
+  exchange: HttpExchange,
   database: Database,
   edit: DocumentEdit,
   status: 200 | 201,
   headers: readonly string[] = [],
 ): Promise<void> {
-  const [outcome] = await writeEdits(exchange, database, [edit]);
-  const revision = writtenRevision(outcome);
-  sendJson(exchange, status, { ok: true, id: edit.id, rev: revision }, ['ETag', `"${revision}"`, ...headers]);
+  const [outcome] = await writeEditsIdempotently(exchange, database, [edit]);
+  const revision = writtenRevisionOrThrow(outcome);
+  sendJsonResponse(exchange, status, { ok: true, id: edit.id, rev: revision }, ['ETag', `"${revision}"`, ...headers]);
 }
 
 function otherAttachments(document: DocumentRevision | undefined, name: string): AttachmentEdit[] {
@@ -176,6 +188,6 @@ function otherAttachments(document: DocumentRevision | undefined, name: string):
   return others.map((stub) => ({ kind: 'keep', name: stub.name, digest: stub.digest, revpos: stub.revpos }));
 }
 
-function refuseLocal({ id }: DocumentTarget): void {
+function refuseLocal({ id }: DocumentOrAttachmentPath): void {
   if (id.startsWith('_local/')) throw failure('bad_request', '_local documents do not accept attachments.');
 }

@@ -22,39 +22,43 @@ import { createHash } from 'node:crypto';
 import type { Database } from '../../database/database.ts';
 import type { DocumentRevision } from '../../database/model.ts';
 import type { DatabaseSnapshot } from '../../database/reading/snapshot.ts';
-import { isClosedByRestore, readRestoreNotes, restoreNotePrefix } from '../../database/unfinished-restores.ts';
+import {
+  isLockedByRestore,
+  listUnfinishedRestores,
+  restoreJournalIdPrefix,
+} from '../../database/unfinished-restores.ts';
 import { renderDocument } from '../../document/document.ts';
-import { failure, noDatabase, TercetError } from '../../errors/errors.ts';
-import type { Strategy } from '../../services/strategy.ts';
-import { isLost } from '../../store/changed-on-disk.ts';
-import { readJsonObject } from '../exchange/body.ts';
-import type { Exchange } from '../exchange/exchange.ts';
-import { sendJson } from '../exchange/respond.ts';
-import { type StreamedAnswer, startStream } from '../exchange/streamed-answer.ts';
-import { member } from '../input/json-guard.ts';
-import { shownReplication } from './database.ts';
-import { catchUp } from './sharing.ts';
+import { databaseNotFoundError, failure, TercetError } from '../../errors/errors.ts';
+import type { ReplicationStrategy } from '../../services/strategy.ts';
+import { isDamagedDataError } from '../../store/changed-on-disk.ts';
+import { readJsonObjectBody } from '../exchange/body.ts';
+import type { HttpExchange } from '../exchange/exchange.ts';
+import { sendJsonResponse } from '../exchange/respond.ts';
+import { type StreamedResponse, startStreamedResponse } from '../exchange/streamed-answer.ts';
+import { ownJsonField } from '../input/json-guard.ts';
+import { databaseReplicationToJson } from './database.ts';
+import { tryClusterReadBarrier } from './sharing.ts';
 
 const backupFormat = 1;
 /** Bytes of a content in one line, before base64: a multiple of three, so that each line can be decoded by itself. */
 const dataBytes = 196_608;
 
-export async function backUp(exchange: Exchange): Promise<void> {
+export async function handleGetBackup(exchange: HttpExchange): Promise<void> {
   const { query, services } = exchange;
-  await services.wholeness?.admitAll('contents');
-  const { isCurrent, names } = await wanted(exchange);
-  const answer = startStream(exchange, { contentType: 'application/x-ndjson' });
-  if (answer === undefined) return;
-  const lines = new Lines(answer);
+  await services.readiness?.admitAll('contents');
+  const { isCurrent, names } = await selectDatabases(exchange);
+  const stream = startStreamedResponse(exchange, { contentType: 'application/x-ndjson' });
+  if (stream === undefined) return;
+  const lines = new BackupLineWriter(stream);
   const readable = names.flatMap((name) => readableHere(exchange, name) ?? []);
   const held = await Promise.all(
     readable.map(async (database) => ({ database, release: await database.holdCompaction() })),
   );
-  const taken: Taken[] = [];
+  const snapshots: BackupSnapshot[] = [];
   try {
     const behind = isCurrent ? [] : ['the last changes of databases and rights: no leader confirms them'];
-    behind.push(...(await catchUpOn(exchange, readable)));
-    const notes = await readRestoreNotes(services.databases).catch((error: unknown) => {
+    behind.push(...(await catchUpDatabases(exchange, readable)));
+    const unfinishedRestores = await listUnfinishedRestores(services.databases).catch((error: unknown) => {
       if (!(error instanceof TercetError)) throw error;
       behind.push(`the rest of a restore, whose note cannot be read: ${error.reason}`);
       return new Set<string>();
@@ -62,13 +66,15 @@ export async function backUp(exchange: Exchange): Promise<void> {
     // All snapshots are taken in one turn of the event loop, so they show the same moment.
     for (const { database, release } of held) {
       if (readableHere(exchange, database.name) !== database) release();
-      else taken.push(take(exchange, database, release, notes));
+      else snapshots.push(takeSnapshot(exchange, database, release, unfinishedRestores));
     }
     const madeAt = new Date(services.clock.now());
-    const here = new Set(taken.map(({ database }) => database.name));
+    const here = new Set(snapshots.map(({ database }) => database.name));
     const away = names.filter((name) => !here.has(name) && services.databases.has(name));
     const elsewhere = new Set(away);
-    const unmade = query.has('database') ? [] : [...notes].filter((name) => !here.has(name) && !elsewhere.has(name));
+    const unmade = query.has('database')
+      ? []
+      : [...unfinishedRestores].filter((name) => !here.has(name) && !elsewhere.has(name));
     lines.json({
       tercet_backup: backupFormat,
       made_at: madeAt.toISOString(),
@@ -81,78 +87,81 @@ export async function backUp(exchange: Exchange): Promise<void> {
     });
     for (const database of unmade)
       lines.json({ lacks: `the database ${database}, whose restore has not ended`, database });
-    for (const each of taken) await writeDatabase(lines, each);
+    for (const each of snapshots) await writeDatabase(lines, each);
     lines.end();
-    const isWhole =
+    const isComplete =
       !query.has('database') &&
       away.length + behind.length + unmade.length === 0 &&
-      taken.every(({ lacks }) => lacks.length === 0);
-    if (isWhole && query.get('confirm') !== 'later')
-      exchange.response.once('finish', () => count(exchange, madeAt.getTime()));
-    answer.end();
+      snapshots.every(({ lacks }) => lacks.length === 0);
+    if (isComplete && query.get('confirm') !== 'later')
+      exchange.response.once('finish', () => recordBackupTime(exchange, madeAt.getTime()));
+    stream.end();
   } finally {
     for (const { release } of held) release();
-    await Promise.all(taken.map(({ snapshot }) => snapshot.close()));
+    await Promise.all(snapshots.map(({ snapshot }) => snapshot.close()));
   }
 }
 
 /** `POST /_backup`: a client has stored a whole backup, which it may have gathered from several nodes. */
-export async function confirmBackup(exchange: Exchange): Promise<void> {
-  const madeAt = member(await readJsonObject(exchange), 'made_at');
+export async function handleConfirmBackup(exchange: HttpExchange): Promise<void> {
+  const madeAt = ownJsonField(await readJsonObjectBody(exchange), 'made_at');
   const atMs = typeof madeAt === 'string' ? Date.parse(madeAt) : Number.NaN;
   // A moment in the future would silence the alert.
   if (!(atMs <= exchange.services.clock.now()))
     throw failure('bad_request', '`made_at` must be that of a backup of this node.');
-  count(exchange, atMs);
-  sendJson(exchange, 200, { ok: true });
+  recordBackupTime(exchange, atMs);
+  sendJsonResponse(exchange, 200, { ok: true });
 }
 
-function count({ shared: { counters } }: Exchange, atMs: number): void {
+function recordBackupTime({ shared: { counters } }: HttpExchange, atMs: number): void {
   counters.backupAtMs = Math.max(atMs, counters.backupAtMs ?? 0);
 }
 
 /** The names of the databases, and whether the leader has confirmed them. @throws TercetError `not_found` */
-async function wanted(exchange: Exchange) {
+async function selectDatabases(exchange: HttpExchange) {
   const { cluster, databases } = exchange.services;
   if (cluster?.hasDocuments() === false) {
     throw failure('service_unavailable', 'This node is a witness, which keeps no documents: ask another node.');
   }
-  const isCurrent = await catchUp(exchange);
+  const isCurrent = await tryClusterReadBarrier(exchange);
   while (databases.isExchanging) await databases.exchanged();
   const one = exchange.query.get('database');
   if (one === undefined || databases.has(one))
     return { isCurrent, names: one === undefined ? databases.names() : [one] };
-  if (isCurrent) throw noDatabase();
+  if (isCurrent) throw databaseNotFoundError();
   throw failure('service_unavailable', 'This node does not know the database, and no leader says whether it exists.');
 }
 
 /** Undefined unless this node has a whole replica that it can read now. */
-function readableHere({ services }: Exchange, name: string): Database | undefined {
-  const { databases, leaderless, wholeness } = services;
-  if (!databases.has(name) || leaderless?.place(name)?.isWhole === false) return undefined;
+function readableHere({ services }: HttpExchange, name: string): Database | undefined {
+  const { databases, leaderless, readiness } = services;
+  if (!databases.has(name) || leaderless?.placementOf(name)?.isCaughtUp === false) return undefined;
   const database = databases.get(name);
-  return database.isRetired || database.isLacking || wholeness?.holdsUp(name, 'read') ? undefined : database;
+  return database.isRetired || database.needsBootstrap || readiness?.wouldWait(name, 'read') ? undefined : database;
 }
 
 /** The nodes to ask for a database. This node may be among them, because its replica may have been exchanged a moment ago. */
-function holdersOf({ services: { cluster, databases, leaderless, node } }: Exchange, name: string): readonly string[] {
+function holdersOf(
+  { services: { cluster, databases, leaderless, node } }: HttpExchange,
+  name: string,
+): readonly string[] {
   if (cluster === undefined || databases.replication(name).reference === undefined) return [node.name];
   const members = cluster.status().members.filter(({ kind }) => kind !== 'witness');
-  return leaderless?.place(name)?.owners ?? members.map((each) => each.name);
+  return leaderless?.placementOf(name)?.owners ?? members.map((each) => each.name);
 }
 
 /** Fetches all writes that any node acknowledged before this request. Resolves with descriptions of those that may be missing. */
-async function catchUpOn({ services }: Exchange, wanted: readonly Database[]): Promise<readonly string[]> {
+async function catchUpDatabases({ services }: HttpExchange, selected: readonly Database[]): Promise<readonly string[]> {
   const { databases, strategies } = services;
   const behind: string[] = [];
-  for (const [name, strategy] of Object.entries<Strategy>(strategies ?? {})) {
-    const own = wanted.filter((each) => !each.isRetired && databases.replication(each.name).strategy === name);
+  for (const [name, strategy] of Object.entries<ReplicationStrategy>(strategies ?? {})) {
+    const own = selected.filter((each) => !each.isRetired && databases.replication(each.name).strategy === name);
     if (own.length > 0) behind.push(...(await strategy.catchUp(own.map((each) => each.name))));
   }
   return behind;
 }
 
-interface Taken {
+interface BackupSnapshot {
   readonly database: Database;
   readonly settings: object;
   readonly snapshot: DatabaseSnapshot;
@@ -160,27 +169,32 @@ interface Taken {
   readonly lacks: string[];
 }
 
-function take(exchange: Exchange, database: Database, release: () => void, notes: ReadonlySet<string>): Taken {
-  const isUnfinished = notes.has(database.name) || isClosedByRestore(database.security());
+function takeSnapshot(
+  exchange: HttpExchange,
+  database: Database,
+  release: () => void,
+  unfinishedRestores: ReadonlySet<string>,
+): BackupSnapshot {
+  const isUnfinished = unfinishedRestores.has(database.name) || isLockedByRestore(database.security());
   const lacks = isUnfinished ? [`the rest of ${database.name}, whose restore has not ended`] : [];
   if (database.hasLostData) lacks.push(`the earlier documents of ${database.name}: all its copies were lost`);
-  const snapshot = database.snapshot(release, noteLoss(lacks, `data of ${database.name}`));
+  const snapshot = database.snapshot(release, recordLoss(lacks, `data of ${database.name}`));
   return { database, settings: settingsOf(exchange, database), snapshot, lacks };
 }
 
 /** Returns a handler that notes damage, and throws any other error again. */
-function noteLoss(lacks: string[], what: string): (error: unknown) => void {
+function recordLoss(lacks: string[], what: string): (error: unknown) => void {
   return (error) => {
-    if (!isLost(error)) throw error;
+    if (!isDamagedDataError(error)) throw error;
     lacks.push(`${what}: ${(error as TercetError).reason}`);
   };
 }
 
-function settingsOf(exchange: Exchange, database: Database): object {
+function settingsOf(exchange: HttpExchange, database: Database): object {
   return {
     database: database.name,
     documents: database.documentCount(),
-    replication: shownReplication(exchange, database),
+    replication: databaseReplicationToJson(exchange, database),
     n_wanted: exchange.services.databases.replication(database.name).settings?.nWanted,
     security: database.security(),
     revs_limit: database.revisionsLimit(),
@@ -188,31 +202,34 @@ function settingsOf(exchange: Exchange, database: Database): object {
   };
 }
 
-async function writeDatabase(lines: Lines, { database, lacks, settings, snapshot }: Taken): Promise<void> {
+async function writeDatabase(
+  lines: BackupLineWriter,
+  { database, lacks, settings, snapshot }: BackupSnapshot,
+): Promise<void> {
   const { name } = database;
   lines.json(settings);
   try {
     for await (const document of snapshot.documents) {
       await writeLeaf(lines, database, document).catch((error: unknown) =>
-        noteLoss(lacks, `the document ${JSON.stringify(document.id)} of ${name}`)(error),
+        recordLoss(lacks, `the document ${JSON.stringify(document.id)} of ${name}`)(error),
       );
       await lines.flushIfFull();
     }
     for await (const documents of snapshot.localDocuments) {
       for (const { body, id } of documents) {
-        const isRestoreNote = name === '_users' && id.startsWith(restoreNotePrefix);
-        if (!isRestoreNote && !isCheckpoint(body)) lines.wrapped('local', Buffer.from(localText(id, body)));
+        const isRestoreMarker = name === '_users' && id.startsWith(restoreJournalIdPrefix);
+        if (!isRestoreMarker && !isCheckpoint(body)) lines.wrapped('local', Buffer.from(localText(id, body)));
       }
       await lines.flushIfFull();
     }
   } catch (error) {
-    noteLoss(lacks, `the rest of ${name}`)(error);
+    recordLoss(lacks, `the rest of ${name}`)(error);
   }
   for (const what of lacks) lines.json({ lacks: what, database: name });
   await lines.flushIfFull();
 }
 
-async function writeLeaf(lines: Lines, database: Database, document: DocumentRevision): Promise<void> {
+async function writeLeaf(lines: BackupLineWriter, database: Database, document: DocumentRevision): Promise<void> {
   const attachments = document.attachments.map(({ contentType, digest, length, name, revpos }) => ({
     name,
     content_type: contentType,
@@ -220,7 +237,7 @@ async function writeLeaf(lines: Lines, database: Database, document: DocumentRev
     digest,
     length,
   }));
-  const origin = { stamp: document.stamp, parents: document.parents, marks: database.marksOf(document) };
+  const origin = { stamp: document.stamp, parents: document.parents, marks: database.fieldVersionsOf(document) };
   // Earlier releases refuse a line of a new kind, but skip a new member. So they can restore this backup too.
   if (Object.values(origin).some((value) => value !== undefined)) lines.json({ attachments, origin });
   else if (attachments.length > 0) lines.json({ attachments });
@@ -254,13 +271,13 @@ function localText(id: string, body: Uint8Array): string {
 }
 
 /** Writes the lines, and keeps their number and their digest. */
-class Lines {
-  readonly #answer: StreamedAnswer;
+class BackupLineWriter {
+  readonly #stream: StreamedResponse;
   readonly #digest = createHash('sha256');
   #count = 0;
 
-  constructor(answer: StreamedAnswer) {
-    this.#answer = answer;
+  constructor(stream: StreamedResponse) {
+    this.#stream = stream;
   }
 
   json(value: object): void {
@@ -277,12 +294,12 @@ class Lines {
   }
 
   async flushIfFull(): Promise<void> {
-    if (this.#answer.isFull) await this.#answer.flush();
+    if (this.#stream.isFull) await this.#stream.flush();
   }
 
   #add(line: Uint8Array): void {
     this.#digest.update(line);
     this.#count += 1;
-    this.#answer.bytes(line);
+    this.#stream.bytes(line);
   }
 }

@@ -2,52 +2,57 @@
 
 import { limits } from '../../config/config.ts';
 import type { Database } from '../../database/database.ts';
-import type { OpenRevision } from '../../database/model.ts';
-import type { OpenOptions } from '../../database/reading/reads.ts';
+import type { OpenRevisionOutcome } from '../../database/model.ts';
+import type { OpenRevisionsOptions } from '../../database/reading/reads.ts';
 import { generationOf, parseRevision } from '../../document/graph/revision.ts';
-import { hasDerivedForm } from '../../document/graph/tree-projection.ts';
+import { looksLikeDerivedTombstone } from '../../document/graph/tree-projection.ts';
 import { failure, TercetError } from '../../errors/errors.ts';
-import { yieldIfDue } from '../../runtime/time-slices.ts';
-import { isLost } from '../../store/changed-on-disk.ts';
-import { type DocumentView, lookupRefusal, readerRefusal, writeDocument } from '../documents/document-answer.ts';
+import { yieldIfTimeSliceOver } from '../../runtime/time-slices.ts';
+import { isDamagedDataError } from '../../store/changed-on-disk.ts';
 import {
-  multipartType,
-  newBoundary,
-  PartsWriter,
-  writeErrorPart,
-  writeRevisionPart,
+  type DocumentResponseOptions,
+  documentLookupRefusal,
+  documentReadRefusal,
+  streamDocument,
+} from '../documents/document-answer.ts';
+import {
+  MultipartWriter,
+  multipartContentType,
+  newMultipartBoundary,
+  writeMultipartError,
+  writeMultipartRevision,
 } from '../documents/multipart-writer.ts';
-import { acceptsType } from '../exchange/accepted-types.ts';
-import { readJsonObject, tooManyDocuments } from '../exchange/body.ts';
-import type { Exchange } from '../exchange/exchange.ts';
-import { errorRow } from '../exchange/respond.ts';
-import { type StreamedAnswer, startStream } from '../exchange/streamed-answer.ts';
-import { asObject, member, short } from '../input/json-guard.ts';
-import { flag } from '../input/query.ts';
-import { fetchMissing } from '../request/roaming.ts';
-import { documentView } from './document-reading.ts';
+import { acceptsMediaType } from '../exchange/accepted-types.ts';
+import { readJsonObjectBody, tooManyDocumentsError } from '../exchange/body.ts';
+import type { HttpExchange } from '../exchange/exchange.ts';
+import { toErrorJson } from '../exchange/respond.ts';
+import { type StreamedResponse, startStreamedResponse } from '../exchange/streamed-answer.ts';
+import { checkParameterSize, ownJsonField, requireJsonObject } from '../input/json-guard.ts';
+import { booleanQueryParameter } from '../input/query.ts';
+import { fetchMissingRevisions } from '../request/roaming.ts';
+import { parseDocumentResponseOptions } from './document-reading.ts';
 
-interface Wanted {
+interface RequestedRow {
   readonly id: string;
   /** Undefined: every leaf. */
   readonly revision: string | undefined;
-  readonly view: DocumentView;
+  readonly view: DocumentResponseOptions;
 }
 
-interface Reading {
-  readonly exchange: Exchange;
+interface BulkGetContext {
+  readonly exchange: HttpExchange;
   readonly database: Database;
   readonly latest: boolean;
-  readonly last?: OpenOptions['last'];
+  readonly last?: OpenRevisionsOptions['last'];
 }
 
-type Found =
-  | { readonly kind: 'revisions'; readonly revisions: readonly OpenRevision[] }
+type LookupResult =
+  | { readonly kind: 'revisions'; readonly revisions: readonly OpenRevisionOutcome[] }
   | { readonly kind: 'refused'; readonly error: TercetError };
 
 interface Row {
-  readonly wanted: Wanted;
-  readonly found: Found;
+  readonly wanted: RequestedRow;
+  readonly found: LookupResult;
 }
 
 /** Rows that are looked up together, and asked of other nodes in one question. */
@@ -55,37 +60,37 @@ const groupRowsMax = 250;
 /** Kept small, because a client that reads slowly keeps a group in memory for a long time. */
 const groupBytesMax = 65_536;
 
-export async function readBulk(exchange: Exchange, database: Database): Promise<void> {
-  const documents = member(await readJsonObject(exchange), 'docs');
+export async function handleBulkGet(exchange: HttpExchange, database: Database): Promise<void> {
+  const documents = ownJsonField(await readJsonObjectBody(exchange), 'docs');
   if (!Array.isArray(documents)) throw failure('bad_request', 'Missing JSON list of `docs`.');
-  if (documents.length > limits.bulkDocumentsMax) throw tooManyDocuments();
-  const reading = { exchange, database, latest: flag(exchange.query, 'latest') };
-  const wanted: Wanted[] = [];
+  if (documents.length > limits.bulkDocumentsMax) throw tooManyDocumentsError();
+  const context = { exchange, database, latest: booleanQueryParameter(exchange.query, 'latest') };
+  const wanted: RequestedRow[] = [];
   for (const item of documents) {
-    wanted.push(parseWanted(exchange, item));
-    const turn = yieldIfDue(exchange.tenant);
-    if (turn !== undefined) await turn;
+    wanted.push(parseRequestedRow(exchange, item));
+    const pause = yieldIfTimeSliceOver(exchange.tenant);
+    if (pause !== undefined) await pause;
   }
   const kind = partsKind(exchange);
-  if (kind !== undefined) await sendParts(reading, wanted, kind);
-  else await sendRows(reading, wanted);
+  if (kind !== undefined) await sendParts(context, wanted, kind);
+  else await sendRows(context, wanted);
 }
 
 /** Undefined for a client that takes JSON. */
-function partsKind(exchange: Exchange): 'mixed' | 'related' | undefined {
-  if (acceptsType(exchange, 'application/json')) return undefined;
-  if (acceptsType(exchange, 'multipart/mixed')) return 'mixed';
-  return acceptsType(exchange, 'multipart/related') ? 'related' : undefined;
+function partsKind(exchange: HttpExchange): 'mixed' | 'related' | undefined {
+  if (acceptsMediaType(exchange, 'application/json')) return undefined;
+  if (acceptsMediaType(exchange, 'multipart/mixed')) return 'mixed';
+  return acceptsMediaType(exchange, 'multipart/related') ? 'related' : undefined;
 }
 
-function parseWanted(exchange: Exchange, item: unknown): Wanted {
-  const object = asObject(item, 'Each of `docs` must be a JSON object.');
-  const id = short(member(object, 'id'));
-  const revision = short(member(object, 'rev'));
-  const since = member(object, 'atts_since');
+function parseRequestedRow(exchange: HttpExchange, item: unknown): RequestedRow {
+  const object = requireJsonObject(item, 'Each of `docs` must be a JSON object.');
+  const id = checkParameterSize(ownJsonField(object, 'id'));
+  const revision = checkParameterSize(ownJsonField(object, 'rev'));
+  const since = ownJsonField(object, 'atts_since');
   if (typeof id !== 'string') throw failure('bad_request', 'Each of `docs` needs an `id`, a string.');
   if (revision !== undefined && typeof revision !== 'string') throw failure('bad_request', '`rev` must be a string.');
-  const view = documentView(exchange.query, undefined);
+  const view = parseDocumentResponseOptions(exchange.query, undefined);
   if (!Array.isArray(since)) return { id, revision, view };
   if (since.length > limits.clusterRevisionsMax) throw failure('bad_request', '`atts_since` has too many items.');
   const known = since
@@ -95,41 +100,41 @@ function parseWanted(exchange: Exchange, item: unknown): Wanted {
 }
 
 /** Rows in the order of the request. Missing revisions are fetched from other nodes first. */
-async function* lookedUp(reading: Reading, wanted: readonly Wanted[]): AsyncGenerator<Row> {
+async function* lookUpRows(context: BulkGetContext, wanted: readonly RequestedRow[]): AsyncGenerator<Row> {
   let group: Row[] = [];
   let bytes = 0;
   /** Serves the rows that are read without a pause between them. */
-  let moment: Reading | undefined;
-  const { response, shared } = reading.exchange;
+  let sliceContext: BulkGetContext | undefined;
+  const { response, shared } = context.exchange;
   for (const [index, one] of wanted.entries()) {
-    const turn = shared.answers.turn(response) ?? yieldIfDue(reading.exchange.tenant);
-    if (turn !== undefined) {
-      moment = undefined;
-      await turn;
+    const pause = shared.responseMemory.throttle(response) ?? yieldIfTimeSliceOver(context.exchange.tenant);
+    if (pause !== undefined) {
+      sliceContext = undefined;
+      await pause;
     }
-    moment ??= { ...reading, last: {} };
-    const found = find(moment, one);
+    sliceContext ??= { ...context, last: {} };
+    const found = find(sliceContext, one);
     group.push({ wanted: one, found });
     const foundBytes = bytesOf(found);
-    shared.answers.read(foundBytes);
+    shared.responseMemory.countRead(foundBytes);
     bytes += foundBytes;
     if (group.length < groupRowsMax && bytes < groupBytesMax && index < wanted.length - 1) continue;
-    moment = undefined;
+    sliceContext = undefined;
     const missing = namedAndMissing(group);
-    await fetchMissing(reading.exchange, reading.database, missing);
-    for (const row of group) yield missing.has(row.wanted.id) ? { ...row, found: findAgain(reading, row.wanted) } : row;
+    await fetchMissingRevisions(context.exchange, context.database, missing);
+    for (const row of group) yield missing.has(row.wanted.id) ? { ...row, found: findAgain(context, row.wanted) } : row;
     group = [];
     bytes = 0;
   }
 }
 
-function bytesOf(found: Found): number {
+function bytesOf(found: LookupResult): number {
   if (found.kind === 'refused') return 0;
   return found.revisions.reduce((sum, one) => sum + (one.kind === 'found' ? one.document.body.length : 0), 0);
 }
 
-function isMissing(found: Found): boolean {
-  if (found.kind === 'refused') return isLost(found.error);
+function isMissing(found: LookupResult): boolean {
+  if (found.kind === 'refused') return isDamagedDataError(found.error);
   return found.revisions.some(({ kind }) => kind === 'missing');
 }
 
@@ -146,12 +151,12 @@ function namedAndMissing(rows: readonly Row[]): ReadonlyMap<string, readonly str
 }
 
 /** Finds one row. A tombstone counts as found, and a missing revision does not end the client's batch. */
-function find(reading: Reading, wanted: Wanted): Found {
+function find(context: BulkGetContext, wanted: RequestedRow): LookupResult {
   try {
-    return lookUp(reading, wanted);
+    return lookUp(context, wanted);
   } catch (error) {
     // A damaged document fails alone, so that a replicator still gets the others.
-    if (error instanceof TercetError && isLost(error)) return { kind: 'refused', error };
+    if (error instanceof TercetError && isDamagedDataError(error)) return { kind: 'refused', error };
     throw error;
   }
 }
@@ -160,20 +165,20 @@ function find(reading: Reading, wanted: Wanted): Found {
  * A busy document may forget a merged branch (old-branches.ts) after a replicator has listed its end, and PouchDB gives up its whole pull at
  * a missing revision. The latest form of such a branch is the winner.
  */
-function findAgain(reading: Reading, wanted: Wanted): Found {
-  const found = find(reading, wanted);
+function findAgain(context: BulkGetContext, wanted: RequestedRow): LookupResult {
+  const found = find(context, wanted);
   const revision = parseRevision(wanted.revision ?? '');
-  const isEnd = reading.latest && revision !== undefined && hasDerivedForm(revision);
+  const isEnd = context.latest && revision !== undefined && looksLikeDerivedTombstone(revision);
   if (!isEnd || found.kind === 'refused' || !isMissing(found)) return found;
-  const [best] = reading.database.openRevisions(wanted.id, 'all');
+  const [best] = context.database.openRevisions(wanted.id, 'all');
   const winner = best?.kind === 'found' ? best.document.revision : revision;
-  return generationOf(winner) > generationOf(revision) ? find(reading, { ...wanted, revision: winner }) : found;
+  return generationOf(winner) > generationOf(revision) ? find(context, { ...wanted, revision: winner }) : found;
 }
 
-function lookUp(reading: Reading, wanted: Wanted): Found {
-  const { exchange, database, last, latest } = reading;
+function lookUp(context: BulkGetContext, wanted: RequestedRow): LookupResult {
+  const { exchange, database, last, latest } = context;
   const { id, revision, view } = wanted;
-  const refusal = lookupRefusal(exchange, database, id);
+  const refusal = documentLookupRefusal(exchange, database, id);
   if (refusal !== undefined) return { kind: 'refused', error: refusal };
   const path = view.path || view.since !== undefined;
   if (revision === undefined) {
@@ -186,79 +191,84 @@ function lookUp(reading: Reading, wanted: Wanted): Found {
   return { kind: 'revisions', revisions: database.readOpenRevisions(id, [revision], { last, latest, path }) };
 }
 
-async function sendRows(reading: Reading, wanted: readonly Wanted[]): Promise<void> {
-  const answer = startStream(reading.exchange);
-  if (answer === undefined) return;
+async function sendRows(context: BulkGetContext, wanted: readonly RequestedRow[]): Promise<void> {
+  const stream = startStreamedResponse(context.exchange);
+  if (stream === undefined) return;
   let separator = '{"results":[\n';
-  for await (const { found, wanted: item } of lookedUp(reading, wanted)) {
-    answer.text(`${separator}{"id":${JSON.stringify(item.id)},"docs":[`);
+  for await (const { found, wanted: item } of lookUpRows(context, wanted)) {
+    stream.text(`${separator}{"id":${JSON.stringify(item.id)},"docs":[`);
     separator = ',\n';
     const revisions = found.kind === 'revisions' ? found.revisions : [];
-    if (revisions.length === 0) answer.text(errorItem(item, found.kind === 'refused' ? found.error : missing()));
-    for (const [place, revision] of revisions.entries()) {
-      if (place > 0) answer.text(',');
-      const pending = writeItem(reading, answer, { wanted: item, revision });
+    if (revisions.length === 0) stream.text(errorItem(item, found.kind === 'refused' ? found.error : missing()));
+    for (const [index, revision] of revisions.entries()) {
+      if (index > 0) stream.text(',');
+      const pending = writeItem(context, stream, { wanted: item, revision });
       if (pending !== undefined) await pending;
     }
-    answer.text(']}');
-    if (answer.isFull) await answer.flush();
-    const turn = yieldIfDue(reading.exchange.tenant);
-    if (turn !== undefined) await turn;
+    stream.text(']}');
+    if (stream.isFull) await stream.flush();
+    const pause = yieldIfTimeSliceOver(context.exchange.tenant);
+    if (pause !== undefined) await pause;
   }
-  answer.text(wanted.length === 0 ? '{"results":[]}\n' : '\n]}\n');
-  answer.end();
+  stream.text(wanted.length === 0 ? '{"results":[]}\n' : '\n]}\n');
+  stream.end();
 }
 
 function writeItem(
-  { exchange, database }: Reading,
-  answer: StreamedAnswer,
-  { wanted, revision }: { readonly wanted: Wanted; readonly revision: OpenRevision },
+  { exchange, database }: BulkGetContext,
+  stream: StreamedResponse,
+  { wanted, revision }: { readonly wanted: RequestedRow; readonly revision: OpenRevisionOutcome },
 ): Promise<void> | undefined {
   if (revision.kind === 'missing') {
-    answer.text(errorItem({ ...wanted, revision: revision.revision }, missing()));
+    stream.text(errorItem({ ...wanted, revision: revision.revision }, missing()));
     return undefined;
   }
-  const refusal = readerRefusal(exchange, database, revision.document);
+  const refusal = documentReadRefusal(exchange, database, revision.document);
   if (refusal !== undefined) {
-    answer.text(errorItem(wanted, refusal));
+    stream.text(errorItem(wanted, refusal));
     return undefined;
   }
-  answer.text('{"ok":');
-  const pending = writeDocument(exchange, database, answer, revision.document, wanted.view);
-  if (pending !== undefined) return pending.then(() => answer.text('}'));
-  answer.text('}');
+  stream.text('{"ok":');
+  const pending = streamDocument(exchange, database, stream, revision.document, wanted.view);
+  if (pending !== undefined) return pending.then(() => stream.text('}'));
+  stream.text('}');
   return undefined;
 }
 
 /** Parts always carry the contents of attachments, whatever the request says, as with `open_revs`. */
-async function sendParts(reading: Reading, wanted: readonly Wanted[], kind: 'mixed' | 'related'): Promise<void> {
-  const { database, exchange } = reading;
-  const boundary = newBoundary();
-  const answer = startStream(exchange, { contentType: multipartType(kind, boundary) });
-  if (answer === undefined) return;
-  const parts = new PartsWriter(answer, boundary);
-  for await (const { found, wanted: item } of lookedUp(reading, wanted)) {
+async function sendParts(
+  context: BulkGetContext,
+  wanted: readonly RequestedRow[],
+  kind: 'mixed' | 'related',
+): Promise<void> {
+  const { database, exchange } = context;
+  const boundary = newMultipartBoundary();
+  const stream = startStreamedResponse(exchange, { contentType: multipartContentType(kind, boundary) });
+  if (stream === undefined) return;
+  const parts = new MultipartWriter(stream, boundary);
+  for await (const { found, wanted: item } of lookUpRows(context, wanted)) {
     const revisions = found.kind === 'revisions' ? found.revisions : [];
-    if (found.kind === 'refused') writeErrorPart(parts, errorBody(item, found.error));
+    if (found.kind === 'refused') writeMultipartError(parts, errorBody(item, found.error));
     for (const revision of revisions) {
-      const refusal = revision.kind === 'found' ? readerRefusal(exchange, database, revision.document) : missing();
-      if (refusal !== undefined) writeErrorPart(parts, errorBody(item, refusal));
-      else await writeRevisionPart({ exchange, database, parts }, revision, { ...item.view, content: 'all' });
-      if (answer.isFull) await answer.flush();
+      const refusal =
+        revision.kind === 'found' ? documentReadRefusal(exchange, database, revision.document) : missing();
+      if (refusal !== undefined) writeMultipartError(parts, errorBody(item, refusal));
+      else await writeMultipartRevision({ exchange, database, parts }, revision, { ...item.view, content: 'all' });
+      if (stream.isFull) await stream.flush();
     }
   }
   parts.end();
-  answer.end();
+  stream.end();
 }
 
 function missing(): TercetError {
   return failure('not_found', 'missing');
 }
 
-function errorBody(wanted: Wanted, error: TercetError): object {
-  return { id: wanted.id, rev: wanted.revision ?? 'undefined', ...errorRow(error) };
+function errorBody(wanted: RequestedRow, error: TercetError): object {
+  return { id: wanted.id, rev: wanted.revision ?? 'undefined', ...toErrorJson(error) };
 }
 
-function errorItem(wanted: Wanted, error: TercetError): string {
+function errorItem(wanted: RequestedRow, error: TercetError): string {
   return JSON.stringify({ error: errorBody(wanted, error) });
 }

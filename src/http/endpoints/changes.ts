@@ -1,44 +1,55 @@
 /** `/{db}/_changes` in all its forms; feed.ts has the frame around the rows. */
 
 import type { Database } from '../../database/database.ts';
-import { isSwitched } from '../../database/gate.ts';
+import { isDatabaseSwitchedError } from '../../database/gate.ts';
 import type { ChangeRow, ChangesFilter, ChangesQuery } from '../../database/model.ts';
 import { failure } from '../../errors/errors.ts';
-import { yieldIfDue } from '../../runtime/time-slices.ts';
-import type { JsonObject } from '../../services/services.ts';
-import { type DocumentView, renderForReader, stubsOnly, writeDocument } from '../documents/document-answer.ts';
-import { hasBody, readJsonObject } from '../exchange/body.ts';
-import type { Exchange } from '../exchange/exchange.ts';
-import { changesFilter, type Filtering } from '../feeds/changes-filter.ts';
-import { type Feed, startFeed } from '../feeds/feed.ts';
-import { shortBeside } from '../input/json-guard.ts';
-import { count, flag, type Query, queryOfBody, queryWith } from '../input/query.ts';
+import { yieldIfTimeSliceOver } from '../../runtime/time-slices.ts';
+import type { ClientJsonDocument } from '../../services/services.ts';
+import {
+  attachmentStubsOnly,
+  type DocumentResponseOptions,
+  renderDocumentForReader,
+  streamDocument,
+} from '../documents/document-answer.ts';
+import { hasRequestBody, readJsonObjectBody } from '../exchange/body.ts';
+import type { HttpExchange } from '../exchange/exchange.ts';
+import { buildChangesFilter, type ChangesFilterAndProjection } from '../feeds/changes-filter.ts';
+import { type ChangesFeedResponse, startFeedResponse } from '../feeds/feed.ts';
+import { sizeCheckedBodyParameters } from '../input/json-guard.ts';
+import {
+  booleanQueryParameter,
+  integerQueryParameter,
+  mergeQueryParameters,
+  type QueryParameters,
+  queryParametersOfBody,
+} from '../input/query.ts';
 
 interface RowView {
   readonly includeDocuments: boolean;
-  readonly document: DocumentView;
-  readonly shown: Filtering['shown'];
+  readonly document: DocumentResponseOptions;
+  readonly project: ChangesFilterAndProjection['project'];
   /** Only the first of this many rows carries its sequence. */
   readonly sequenceInterval: number;
 }
 
-export async function changes(exchange: Exchange, database: Database): Promise<void> {
-  const body = hasBody(exchange.request) && exchange.method === 'POST' ? await readJsonObject(exchange) : {};
+export async function handleChangesFeed(exchange: HttpExchange, database: Database): Promise<void> {
+  const body = hasRequestBody(exchange.request) && exchange.method === 'POST' ? await readJsonObjectBody(exchange) : {};
   const query = mergedQuery(exchange.query, body);
-  const { filter, shown } = await changesFilter(exchange, database, { query, body });
-  const view = { ...rowView(query), shown };
-  const wanted = wantedChanges(query, filter, view);
-  const feed = startFeed(exchange, query);
+  const { filter, project } = await buildChangesFilter(exchange, database, { query, body });
+  const view = { ...rowView(query), project };
+  const wanted = parseChangesQuery(query, filter, view);
+  const feed = startFeedResponse(exchange, query);
   if (feed === undefined) return;
   try {
     const isLive = feed.kind !== 'normal';
-    const { patience, signal, since } = feed;
+    const { waitSignal, signal, since } = feed;
     const batches = database.changes({
       ...wanted,
       since,
       live: isLive,
       signal,
-      patience,
+      patience: waitSignal,
       tenant: exchange.tenant,
     });
     // A feed that a switch ends at once has no last row.
@@ -51,32 +62,32 @@ export async function changes(exchange: Exchange, database: Database): Promise<v
   }
 }
 
-interface Sending {
-  readonly exchange: Exchange;
+interface FeedContext {
+  readonly exchange: HttpExchange;
   readonly database: Database;
-  readonly feed: Feed;
+  readonly feed: ChangesFeedResponse;
   readonly view: RowView;
 }
 
 async function sendRows(
-  sending: Sending,
+  context: FeedContext,
   batches: ReturnType<Database['changes']>,
 ): Promise<{ last: string | undefined; pending: number }> {
-  const { feed } = sending;
-  const { tenant } = sending.exchange;
+  const { feed } = context;
+  const { tenant } = context.exchange;
   let rows = 0;
   let last: string | undefined;
   let pending = 0;
   try {
     for await (const batch of batches) {
       for (const row of batch.rows) {
-        const pause = yieldIfDue(tenant);
+        const pause = yieldIfTimeSliceOver(tenant);
         if (pause !== undefined) await pause;
         rows += 1;
-        const rest = sendRow(sending, row, rows);
+        const rest = sendRow(context, row, rows);
         if (rest !== undefined) await rest;
         last = row.sequence;
-        if (feed.answer.isFull) await feed.flush();
+        if (feed.stream.isFull) await feed.flush();
       }
       last = batch.lastSequence;
       await feed.flush();
@@ -87,33 +98,33 @@ async function sendRows(
     }
   } catch (error) {
     // A live feed ends as if its time were over, because some clients stop following after an error.
-    if (!isSwitched(error) || feed.kind === 'normal' || feed.answer.isInsideRow) throw error;
+    if (!isDatabaseSwitchedError(error) || feed.kind === 'normal' || feed.stream.isInsideRow) throw error;
   }
   return { last, pending };
 }
 
 /** Synchronous unless the row carries attachments or chosen fields: most feeds are long, and most rows small. */
-function sendRow(sending: Sending, row: ChangeRow, number: number): Promise<void> | undefined {
-  const { feed, view } = sending;
-  const { answer } = feed;
+function sendRow(context: FeedContext, row: ChangeRow, number: number): Promise<void> | undefined {
+  const { feed, view } = context;
+  const { stream } = feed;
   const sequence = (number - 1) % view.sequenceInterval === 0 ? row.sequence : null;
   feed.openRow();
-  answer.text(rowHead(row, sequence));
+  stream.text(rowHead(row, sequence));
   const close = (): undefined => {
-    answer.text('}');
+    stream.text('}');
     feed.closeRow(sequence);
   };
   if (!view.includeDocuments) return close();
-  answer.text(',"doc":');
+  stream.text(',"doc":');
   if (row.document === undefined) {
-    answer.text('null');
+    stream.text('null');
     return close();
   }
-  if (view.shown !== undefined) {
-    const shown = view.shown(renderForReader(sending.exchange, sending.database, row.document));
-    return shown.then((text) => answer.text(text)).then(close);
+  if (view.project !== undefined) {
+    const projected = view.project(renderDocumentForReader(context.exchange, context.database, row.document));
+    return projected.then((text) => stream.text(text)).then(close);
   }
-  const pending = writeDocument(sending.exchange, sending.database, answer, row.document, view.document);
+  const pending = streamDocument(context.exchange, context.database, stream, row.document, view.document);
   return pending === undefined ? close() : pending.then(close);
 }
 
@@ -125,33 +136,37 @@ function rowHead(row: ChangeRow, sequence: string | null): string {
 }
 
 /** Parameters of the URL win over those of the body. Their names are converted to lower case. */
-function mergedQuery(inUrl: Query, body: JsonObject): Query {
+function mergedQuery(inUrl: QueryParameters, body: ClientJsonDocument): QueryParameters {
   const query = new Map([...inUrl].map(([name, value]) => [name.toLowerCase(), value]));
-  const { fields: _fields, ...parameters } = shortBeside(body, ['selector', 'doc_ids']);
-  return queryWith(queryOfBody(parameters), query);
+  const { fields: _fields, ...parameters } = sizeCheckedBodyParameters(body, ['selector', 'doc_ids']);
+  return mergeQueryParameters(queryParametersOfBody(parameters), query);
 }
 
-function rowView(query: Query): Omit<RowView, 'shown'> {
-  const sequenceInterval = count(query, 'seq_interval') ?? 1;
+function rowView(query: QueryParameters): Omit<RowView, 'project'> {
+  const sequenceInterval = integerQueryParameter(query, 'seq_interval') ?? 1;
   if (sequenceInterval === 0) throw failure('bad_request', '`seq_interval` must be a whole number above 0.');
   return {
-    includeDocuments: flag(query, 'include_docs'),
-    document: { ...stubsOnly, content: flag(query, 'attachments') ? 'all' : 'stubs' },
+    includeDocuments: booleanQueryParameter(query, 'include_docs'),
+    document: { ...attachmentStubsOnly, content: booleanQueryParameter(query, 'attachments') ? 'all' : 'stubs' },
     sequenceInterval,
   };
 }
 
-function wantedChanges(query: Query, filter: ChangesFilter | undefined, view: RowView): Omit<ChangesQuery, 'since'> {
+function parseChangesQuery(
+  query: QueryParameters,
+  filter: ChangesFilter | undefined,
+  view: RowView,
+): Omit<ChangesQuery, 'since'> {
   const style = query.get('style') ?? 'main_only';
   if (style !== 'main_only' && style !== 'all_docs') {
     throw failure('bad_request', 'Supported `style` values: main_only, all_docs');
   }
-  const limit = count(query, 'limit');
+  const limit = integerQueryParameter(query, 'limit');
   return {
     style,
-    descending: flag(query, 'descending'),
+    descending: booleanQueryParameter(query, 'descending'),
     includeDocuments: view.includeDocuments,
-    conflicts: flag(query, 'conflicts'),
+    conflicts: booleanQueryParameter(query, 'conflicts'),
     ...(limit === undefined ? {} : { limit }),
     ...(filter === undefined ? {} : { filter }),
   };

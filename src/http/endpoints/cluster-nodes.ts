@@ -1,26 +1,32 @@
 /** `/_cluster/nodes`: lists the members of the group, and adds, promotes and removes them. */
 
 import { failure, TercetError } from '../../errors/errors.ts';
-import type { AdmittedNode, ClusterMember, ClusterServices, NewNode, Services } from '../../services/services.ts';
-import { hasBody, holdBody } from '../exchange/body.ts';
-import type { Exchange } from '../exchange/exchange.ts';
-import { sendJson } from '../exchange/respond.ts';
-import { asObject, member, parseJson } from '../input/json-guard.ts';
-import { flag } from '../input/query.ts';
-import { goToLeader } from '../request/at-leader.ts';
+import type {
+  AddedClusterMember,
+  AddNodeRequest,
+  ClusterMember,
+  ClusterServices,
+  NodeServices,
+} from '../../services/services.ts';
+import { bufferRawBody, hasRequestBody } from '../exchange/body.ts';
+import type { HttpExchange } from '../exchange/exchange.ts';
+import { sendJsonResponse } from '../exchange/respond.ts';
+import { ownJsonField, parseRequestJson, requireJsonObject } from '../input/json-guard.ts';
+import { booleanQueryParameter } from '../input/query.ts';
+import { forwardUnlessLeader } from '../request/at-leader.ts';
 
 const requestBytesMax = 4_096;
 const requestDepthMax = 4;
 const attemptsMax = 3;
 
-export function showNodes(exchange: Exchange, cluster: ClusterServices): void | Promise<void> {
+export function handleGetClusterNodes(exchange: HttpExchange, cluster: ClusterServices): void | Promise<void> {
   const [, , name, ...rest] = exchange.segments;
-  if (name !== undefined && rest.join('/') === 'removal') return showRemoval(exchange, cluster, name);
+  if (name !== undefined && rest.join('/') === 'removal') return handleRemovalDryRun(exchange, cluster, name);
   if (rest.length > 0) throw failure('not_found', 'missing');
   const { areMembersUnconfirmed, leader, members } = cluster.status();
   if (name === undefined) {
-    const nodes = members.map((each) => shownMember(exchange.services, each, leader));
-    sendJson(exchange, 200, {
+    const nodes = members.map((each) => clusterMemberToJson(exchange.services, each, leader));
+    sendJsonResponse(exchange, 200, {
       leader: leader ?? null,
       nodes,
       ...(areMembersUnconfirmed && { unconfirmed: true }),
@@ -32,94 +38,98 @@ export function showNodes(exchange: Exchange, cluster: ClusterServices): void | 
     const names = members.map((each) => each.name).toSorted();
     throw failure('not_found', `${JSON.stringify(name)} is no member; there are ${names.join(', ')}.`);
   }
-  sendJson(exchange, 200, shownMember(exchange.services, found, leader));
+  sendJsonResponse(exchange, 200, clusterMemberToJson(exchange.services, found, leader));
 }
 
 /** Only the leader knows the lag of a member, and when it was last heard. */
-export function shownMember(
-  services: Services,
+export function clusterMemberToJson(
+  services: NodeServices,
   { name, id, kind, url, lagEntries, lagMs, lastHeardMs }: ClusterMember,
   leader: string | undefined,
 ): object {
   return {
     name,
     id,
-    url: urlOf(services, name) ?? url ?? null,
+    url: nodeUrlOf(services, name) ?? url ?? null,
     kind,
     role: name === leader ? 'leader' : kind === 'voter' ? 'follower' : kind,
     lag_entries: lagEntries ?? null,
-    lag_ms: rounded(lagMs),
-    last_heard_ms: rounded(lastHeardMs),
+    lag_ms: roundMsOrNull(lagMs),
+    last_heard_ms: roundMsOrNull(lastHeardMs),
   };
 }
 
 /** Rounds milliseconds, since clocks give fractions. */
-export function rounded(milliseconds: number | undefined): number | null {
+export function roundMsOrNull(milliseconds: number | undefined): number | null {
   return milliseconds === undefined ? null : Math.round(milliseconds);
 }
 
-export function urlOf({ node }: Services, name: string): string | undefined {
+export function nodeUrlOf({ node }: NodeServices, name: string): string | undefined {
   return name === node.name ? node.url : node.peers.find((peer) => peer.name === name)?.url;
 }
 
 /** `POST /_cluster/nodes` adds a node, `POST /_cluster/nodes/{name}/promote` makes a learner a voter. */
-export async function changeNodes(exchange: Exchange, cluster: ClusterServices): Promise<void> {
+export async function handleAddOrPromoteNode(exchange: HttpExchange, cluster: ClusterServices): Promise<void> {
   const [, , name, action, ...rest] = exchange.segments;
   if (rest.length > 0 || (name !== undefined && action !== 'promote')) throw failure('not_found', 'missing');
   const partner = exchange.query.get('with');
   if (name !== undefined) {
-    await onLeader(exchange, cluster, async () => {
+    await runOnLeader(exchange, cluster, async () => {
       const replaced = exchange.query.get('replaces');
       const promoted = await cluster.nodes.promote(name, replaced, partner);
-      sendJson(exchange, 200, shownAdmission(promoted));
+      sendJsonResponse(exchange, 200, addedNodeToJson(promoted));
     });
     return;
   }
   const node = await readNewNode(exchange);
-  await onLeader(exchange, cluster, async () => {
+  await runOnLeader(exchange, cluster, async () => {
     const added = await cluster.nodes.add(node, partner);
-    sendJson(exchange, 201, shownAdmission(added));
+    sendJsonResponse(exchange, 201, addedNodeToJson(added));
   });
 }
 
 /** `DELETE /_cluster/nodes/{name}` */
-export async function removeNode(exchange: Exchange, cluster: ClusterServices): Promise<void> {
+export async function handleRemoveNode(exchange: HttpExchange, cluster: ClusterServices): Promise<void> {
   const [, , name, ...rest] = exchange.segments;
   if (rest.length > 0) throw failure('not_found', 'missing');
   if (name === undefined) throw failure('bad_request', 'Name the node: DELETE /_cluster/nodes/n4.');
-  if (flag(exchange.query, 'dry_run')) return showRemoval(exchange, cluster, name);
-  const isForced = flag(exchange.query, 'force');
-  await onLeader(exchange, cluster, async () => {
-    const isSilent = await removeCopied(exchange, cluster, { name, isForced });
-    sendJson(exchange, 200, { ok: true, removed: name, ...(isSilent && { warning: notCopied(name) }) });
+  if (booleanQueryParameter(exchange.query, 'dry_run')) return handleRemovalDryRun(exchange, cluster, name);
+  const isForced = booleanQueryParameter(exchange.query, 'force');
+  await runOnLeader(exchange, cluster, async () => {
+    const isSilent = await removeAfterHandoff(exchange, cluster, { name, isForced });
+    sendJsonResponse(exchange, 200, {
+      ok: true,
+      removed: name,
+      ...(isSilent && { warning: uncopiedWritesWarning(name) }),
+    });
   });
 }
 
 /**
  * `GET /_cluster/nodes/{name}/removal`: what a removal would do now. This node answers by itself.
  */
-async function showRemoval(exchange: Exchange, cluster: ClusterServices, name: string): Promise<void> {
+async function handleRemovalDryRun(exchange: HttpExchange, cluster: ClusterServices, name: string): Promise<void> {
   if (!cluster.hasDocuments())
     throw failure('service_unavailable', 'This node is a witness and knows no databases: ask another node.');
-  const { handsOver, inTouch, needed, obstacle, voters } = await cluster.nodes.planRemoval(name);
+  const { handsOver, inTouch, needed, blocker, voters } = await cluster.nodes.planRemoval(name);
   const isMember = cluster.status().members.some((each) => each.name === name);
-  const isChecked = obstacle === undefined && isMember && !flag(exchange.query, 'force');
-  const data = isChecked ? await exchange.services.departures?.foresee(name) : undefined;
-  const refusal = obstacle ?? (data instanceof TercetError ? data : undefined);
-  sendJson(exchange, 200, {
+  const isChecked = blocker === undefined && isMember && !booleanQueryParameter(exchange.query, 'force');
+  const data = isChecked ? await exchange.services.departures?.precheck(name) : undefined;
+  const refusal = blocker ?? (data instanceof TercetError ? data : undefined);
+  sendJsonResponse(exchange, 200, {
     ok: refusal === undefined,
     dry_run: true,
     node: name,
     refused: refusal?.reason,
-    warning: data === 'silent' ? notCopied(name) : undefined,
+    warning: data === 'silent' ? uncopiedWritesWarning(name) : undefined,
     hands_over: handsOver,
     quorum_after: { voters, needed, in_touch: inTouch },
   });
 }
 
 /** Resolves with true when the node did not answer, so that it may have writes that no other node has. */
-async function removeCopied(
-  { services: { departures } }: Exchange,
+async function removeAfterHandoff(
+  { services: { departures } }: HttpExchange,
   cluster: ClusterServices,
   { isForced, name }: { readonly name: string; readonly isForced: boolean },
 ): Promise<boolean> {
@@ -131,14 +141,18 @@ async function removeCopied(
   return (await departures.remove(name, () => cluster.nodes.remove(name))) === 'silent';
 }
 
-function notCopied(name: string): string {
+function uncopiedWritesWarning(name: string): string {
   return `${name} did not answer: writes to multi-leader and leaderless databases that no other node has copied yet are on its disk only.`;
 }
 
 /** A leader does not remove itself: it hands over, and its successor answers the request. */
-async function onLeader(exchange: Exchange, cluster: ClusterServices, change: () => Promise<void>): Promise<void> {
+async function runOnLeader(
+  exchange: HttpExchange,
+  cluster: ClusterServices,
+  change: () => Promise<void>,
+): Promise<void> {
   for (let attempt = 1; ; attempt += 1) {
-    if ((await goToLeader(exchange, cluster, { policy: 'always' })) === 'answered') return;
+    if ((await forwardUnlessLeader(exchange, cluster, { policy: 'always' })) === 'answered') return;
     try {
       await change();
       return;
@@ -150,10 +164,10 @@ async function onLeader(exchange: Exchange, cluster: ClusterServices, change: ()
 }
 
 /** The body is held, because the request may have to go on to the leader. */
-async function readNewNode(exchange: Exchange): Promise<NewNode> {
-  if (!hasBody(exchange.request)) throw malformed('nothing');
-  const wanted = asObject(parseJson(await holdBody(exchange, requestBytesMax), requestDepthMax));
-  const [name, url, kind = 'learner'] = ['name', 'url', 'kind'].map((key) => member(wanted, key));
+async function readNewNode(exchange: HttpExchange): Promise<AddNodeRequest> {
+  if (!hasRequestBody(exchange.request)) throw malformed('nothing');
+  const wanted = requireJsonObject(parseRequestJson(await bufferRawBody(exchange, requestBytesMax), requestDepthMax));
+  const [name, url, kind = 'learner'] = ['name', 'url', 'kind'].map((key) => ownJsonField(wanted, key));
   if (typeof name !== 'string' || typeof url !== 'string') throw malformed('no `name` and `url`');
   if (kind === 'learner' || kind === 'witness') return { name, url, kind };
   throw failure(
@@ -166,6 +180,6 @@ function malformed(what: string) {
   return failure('bad_request', `The body says ${what}: {"name": "n4", "url": "http://10.0.0.4:5984"}.`);
 }
 
-function shownAdmission({ name, id, kind, url, warning }: AdmittedNode): object {
+function addedNodeToJson({ name, id, kind, url, warning }: AddedClusterMember): object {
   return { ok: true, name, id, kind, url: url ?? null, warning };
 }

@@ -11,54 +11,54 @@
  */
 
 import { limits } from '../../config/config.ts';
-import { runJob, textWeight } from '../../database/conflicts/merge-queue.ts';
+import { scheduleMergeJob, textMergeWeightPerByte } from '../../database/conflicts/merge-queue.ts';
 import type { Database } from '../../database/database.ts';
 import { checkDocumentId } from '../../document/document.ts';
 import { failure } from '../../errors/errors.ts';
-import { countRefusal } from '../exchange/counters.ts';
-import type { Exchange, ExchangeWays } from '../exchange/exchange.ts';
-import { sendBytes, sendJson } from '../exchange/respond.ts';
-import { count } from '../input/query.ts';
-import { documentHooks } from '../request/gate.ts';
+import { countLimitRefusal } from '../exchange/counters.ts';
+import type { HttpExchange, HttpExchangeOptions } from '../exchange/exchange.ts';
+import { sendBytesResponse, sendJsonResponse } from '../exchange/respond.ts';
+import { integerQueryParameter } from '../input/query.ts';
+import { documentAccessHooksOf } from '../request/gate.ts';
 
-export async function collaborate(exchange: Exchange, database: Database): Promise<void> {
+export async function handleLiveEditing(exchange: HttpExchange, database: Database): Promise<void> {
   const { takeOver } = exchange;
   const id = editedId(exchange, database);
-  if (takeOver === undefined) await showHistory(exchange, database, id);
-  else await join(exchange, database, { id, takeOver });
+  if (takeOver === undefined) await sendTextHistory(exchange, database, id);
+  else await connectEditor(exchange, database, { id, takeOver });
 }
 
 /** @throws TercetError for a document that cannot be edited live */
-function editedId(exchange: Exchange, database: Database): string {
+function editedId(exchange: HttpExchange, database: Database): string {
   const id = checkDocumentId(exchange.segments.slice(2).join('/'), limits.documentIdBytesMax);
-  if (id.startsWith('_') || database.name.startsWith('_') || documentHooks(exchange, database) !== undefined)
+  if (id.startsWith('_') || database.name.startsWith('_') || documentAccessHooksOf(exchange, database) !== undefined)
     throw failure('forbidden', 'Only ordinary documents can be edited live.');
   return id;
 }
 
 // --- editors
 
-export function issueEditorToken(exchange: Exchange, database: Database): void {
+export function handleIssueEditorToken(exchange: HttpExchange, database: Database): void {
   const { principal, segments, services } = exchange;
   const id = editedId(exchange, database);
   const { lifeSeconds, token } = services.access.editorTokens.issue(principal, segments);
-  sendJson(exchange, 200, { id, token, expires_in: lifeSeconds });
+  sendJsonResponse(exchange, 200, { id, token, expires_in: lifeSeconds });
 }
 
-async function join(
-  exchange: Exchange,
+async function connectEditor(
+  exchange: HttpExchange,
   database: Database,
-  { id, takeOver }: { readonly id: string; readonly takeOver: NonNullable<ExchangeWays['takeOver']> },
+  { id, takeOver }: { readonly id: string; readonly takeOver: NonNullable<HttpExchangeOptions['takeOver']> },
 ): Promise<void> {
   const { request, services } = exchange;
   if (services.collaboration === undefined) throw failure('not_implemented');
-  mustBelong(exchange);
+  requireClusterMembership(exchange);
   await services.collaboration.join(database, id, {
     principal: () => exchange.principal,
     request,
     takeOver,
     tenant: exchange.tenant,
-    countRefusal: (limit) => countRefusal(exchange.shared.counters, limit),
+    countRefusal: (limit) => countLimitRefusal(exchange.shared.counters, limit),
     holdRights: (editor) => {
       if (exchange.grant !== undefined) exchange.grant.holder = editor;
     },
@@ -66,7 +66,7 @@ async function join(
 }
 
 /** Nobody copies what is written on a node that was removed. @throws TercetError */
-function mustBelong({ services }: Exchange): void {
+function requireClusterMembership({ services }: HttpExchange): void {
   const advice = services.cluster?.removal();
   if (advice !== undefined) throw failure('removed_from_cluster', advice);
   if (services.departures?.isLeaving() === true) {
@@ -77,19 +77,19 @@ function mustBelong({ services }: Exchange): void {
 
 // --- history
 
-async function showHistory(exchange: Exchange, database: Database, id: string): Promise<void> {
+async function sendTextHistory(exchange: HttpExchange, database: Database, id: string): Promise<void> {
   const { query, tenant } = exchange;
   const read = () => {
     const found = database.read(id);
     if (found.kind !== 'found') throw failure('not_found', found.kind);
     const { body, revision: rev } = found.document;
-    const to = count(query, 'version');
-    const from = to === undefined ? undefined : count(query, 'since');
-    return { input: { id, rev, body, to, from }, weight: body.length * textWeight };
+    const to = integerQueryParameter(query, 'version');
+    const from = to === undefined ? undefined : integerQueryParameter(query, 'since');
+    return { input: { id, rev, body, to, from }, weight: body.length * textMergeWeightPerByte };
   };
-  const history = await runJob({ tenant, name: 'showTextHistory', read });
+  const history = await scheduleMergeJob({ tenant, name: 'renderTextHistory', read });
   if (history.kind === 'no_such_version')
     throw failure('not_found', `The text has ${history.versions} versions; \`since\` is an earlier one.`);
   const { buffer, byteOffset, length } = history.json;
-  sendBytes(exchange, 200, 'application/json', Buffer.from(buffer, byteOffset, length));
+  sendBytesResponse(exchange, 200, 'application/json', Buffer.from(buffer, byteOffset, length));
 }

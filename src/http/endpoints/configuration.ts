@@ -5,35 +5,35 @@
  */
 
 import { OptionsError } from '../../config/config.ts';
-import { perUserSettings } from '../../config/per-user-settings.ts';
+import { perUserSettingDefinitions } from '../../config/per-user-settings.ts';
 import { failure, type TercetError } from '../../errors/errors.ts';
-import { readJson } from '../exchange/body.ts';
+import { readJsonBody } from '../exchange/body.ts';
 import { defaultCorsSettings } from '../exchange/cors.ts';
-import type { Exchange } from '../exchange/exchange.ts';
-import { sendJson } from '../exchange/respond.ts';
-import { corsValues, isSwitch } from '../exchange/written-cors.ts';
-import { goToLeader } from '../request/at-leader.ts';
+import type { HttpExchange } from '../exchange/exchange.ts';
+import { sendJsonResponse } from '../exchange/respond.ts';
+import { corsSettingValidators, isBooleanString } from '../exchange/written-cors.ts';
+import { forwardUnlessLeader } from '../request/at-leader.ts';
 
 type Sections = Readonly<Record<string, Readonly<Record<string, string>>>>;
 
 const perUser = new Map(
-  Object.entries(perUserSettings).map(([name, setting]) => [`couch_peruser/${name}`, { name, ...setting }]),
+  Object.entries(perUserSettingDefinitions).map(([name, setting]) => [`couch_peruser/${name}`, { name, ...setting }]),
 );
 
 /** Settings that can be written, besides admins, with the check of their values. */
 const writable: Readonly<Record<string, (value: string) => boolean>> = {
-  'chttpd/enable_cors': isSwitch,
-  'couchdb/users_db_security_editable': isSwitch,
+  'chttpd/enable_cors': isBooleanString,
+  'couchdb/users_db_security_editable': isBooleanString,
   // Databases have no shards, so their number changes nothing.
   'couch_peruser/q': (value) => /^[1-9]\d*$/.test(value),
-  ...Object.fromEntries([...perUser].map(([place, { pattern }]) => [place, (value: string) => pattern.test(value)])),
-  ...Object.fromEntries(Object.entries(corsValues).map(([name, isValue]) => [`cors/${name}`, isValue])),
+  ...Object.fromEntries([...perUser].map(([key, { pattern }]) => [key, (value: string) => pattern.test(value)])),
+  ...Object.fromEntries(Object.entries(corsSettingValidators).map(([name, isValue]) => [`cors/${name}`, isValue])),
 };
 
 const limit = (name: string) => `"limits": {"${name}": …} in the config file (--config)`;
 
 /** The options of this node that correspond to CouchDB's read-only settings. */
-const options: Readonly<Record<string, string>> = {
+const optionBySetting: Readonly<Record<string, string>> = {
   'chttpd/bind_address': '--listen',
   'chttpd/port': '--listen',
   'chttpd/max_http_request_size': limit('requestBodyBytesMax'),
@@ -48,55 +48,56 @@ const options: Readonly<Record<string, string>> = {
 };
 
 /** PUT with a JSON string, or DELETE. Answers with the previous value. */
-export async function changeConfiguration(exchange: Exchange, path: readonly string[]): Promise<void> {
+export async function handleChangeConfig(exchange: HttpExchange, path: readonly string[]): Promise<void> {
   const [section = '', name = '', ...below] = path;
   if (name === '' || below.length > 0) throw unknownSetting();
   const { cluster } = exchange.services;
-  const place = `${currentName(section)}/${name}`;
-  if (section !== 'admins') refuseUnwritable(exchange, place);
-  if (cluster !== undefined && (await goToLeader(exchange, cluster, { policy: 'always' })) === 'answered') return;
-  const value = exchange.method === 'DELETE' ? undefined : textOf(await readJson(exchange));
-  const shown = configuration(exchange)[currentName(section)] ?? {};
-  const before = Object.hasOwn(shown, name) ? shown[name] : '';
+  const key = `${currentName(section)}/${name}`;
+  if (section !== 'admins') refuseUnwritable(exchange, key);
+  if (cluster !== undefined && (await forwardUnlessLeader(exchange, cluster, { policy: 'always' })) === 'answered')
+    return;
+  const value = exchange.method === 'DELETE' ? undefined : textOf(await readJsonBody(exchange));
+  const current = buildCouchConfigSections(exchange)[currentName(section)] ?? {};
+  const before = Object.hasOwn(current, name) ? current[name] : '';
   if (section === 'admins') await exchange.services.access.admins?.write(name, value);
-  else await write(exchange, place, value);
-  sendJson(exchange, 200, before);
+  else await write(exchange, key, value);
+  sendJsonResponse(exchange, 200, before);
 }
 
-async function write({ services }: Exchange, place: string, value: string | undefined): Promise<void> {
-  if (value !== undefined) check(place, value);
-  const [section = '', name = ''] = place.split('/');
+async function write({ services }: HttpExchange, key: string, value: string | undefined): Promise<void> {
+  if (value !== undefined) check(key, value);
+  const [section = '', name = ''] = key.split('/');
   await services.settings?.write([{ section, name, value }]);
 }
 
 /** @throws TercetError `bad_request` */
-function check(place: string, value: string): void {
+function check(key: string, value: string): void {
   try {
-    if (writable[place]?.(value) === true) return;
+    if (writable[key]?.(value) === true) return;
   } catch (error) {
     if (error instanceof OptionsError) throw failure('bad_request', error.message);
     throw error;
   }
-  const rule = perUser.get(place)?.rule;
-  throw failure('bad_request', `${place} cannot be ${JSON.stringify(value)}${rule ? `: write ${rule}` : ''}.`);
+  const rule = perUser.get(key)?.rule;
+  throw failure('bad_request', `${key} cannot be ${JSON.stringify(value)}${rule ? `: write ${rule}` : ''}.`);
 }
 
 /** @throws TercetError `forbidden` with the option that sets this value */
-function refuseUnwritable({ services: { http, settings, userDatabases } }: Exchange, place: string): void {
-  const owner = perUser.has(place) ? userDatabases : settings;
-  if (owner === undefined || !Object.hasOwn(writable, place)) {
-    const option = Object.hasOwn(options, place) ? options[place] : undefined;
+function refuseUnwritable({ services: { http, settings, userDatabases } }: HttpExchange, key: string): void {
+  const owner = perUser.has(key) ? userDatabases : settings;
+  if (owner === undefined || !Object.hasOwn(writable, key)) {
+    const option = Object.hasOwn(optionBySetting, key) ? optionBySetting[key] : undefined;
     throw failure(
       'forbidden',
       option === undefined
-        ? `There is no setting ${place} here: "tercet serve --help" lists the options of a node.`
-        : `${place} is an option of the node: start it with ${option}.`,
+        ? `There is no setting ${key} here: "tercet serve --help" lists the options of a node.`
+        : `${key} is an option of the node: start it with ${option}.`,
     );
   }
-  const ofUsers = perUser.get(place);
+  const ofUsers = perUser.get(key);
   if (ofUsers !== undefined && userDatabases?.byOption.has(ofUsers.name) === true)
-    throw failure('forbidden', `${ofUsers.flag} sets ${place}: change it there, or start the nodes without.`);
-  if (http.isCorsByOption === true && place.includes('cors')) {
+    throw failure('forbidden', `${ofUsers.flag} sets ${key}: change it there, or start the nodes without.`);
+  if (http.isCorsByOption === true && key.includes('cors')) {
     const reason = '--cors-origins says which pages this node lets in: change it there, or start the node without.';
     throw failure('forbidden', reason);
   }
@@ -108,7 +109,7 @@ function currentName(section: string): string {
   return section === 'couch_httpd_auth' ? 'chttpd_auth' : section;
 }
 
-export function configuration(exchange: Exchange): Sections {
+export function buildCouchConfigSections(exchange: HttpExchange): Sections {
   const { access, http, node, settings, userDatabases } = exchange.services;
   const { cors, limits } = http;
   const written = settings?.sections().get('cors');
@@ -149,11 +150,11 @@ function unknownSetting(): TercetError {
 }
 
 /** The part of the settings or statistics that a path names. */
-export function descend(tree: object, path: readonly string[]): unknown {
-  let place: unknown = tree;
+export function selectConfigSubtree(tree: object, path: readonly string[]): unknown {
+  let subtree: unknown = tree;
   for (const name of path) {
-    if (typeof place !== 'object' || place === null || !Object.hasOwn(place, name)) throw unknownSetting();
-    place = Reflect.get(place, name);
+    if (typeof subtree !== 'object' || subtree === null || !Object.hasOwn(subtree, name)) throw unknownSetting();
+    subtree = Reflect.get(subtree, name);
   }
-  return place;
+  return subtree;
 }

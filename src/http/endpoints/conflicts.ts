@@ -10,49 +10,49 @@
  */
 
 import { limits } from '../../config/config.ts';
-import type { ConflictRow } from '../../database/conflicts/conflict-list.ts';
-import type { ConflictOutline } from '../../database/conflicts/explained-conflict.ts';
+import type { ConflictListRow } from '../../database/conflicts/conflict-list.ts';
+import type { ConflictSummary } from '../../database/conflicts/explained-conflict.ts';
 import type { Database } from '../../database/database.ts';
 import type { AttachmentEdit } from '../../database/model.ts';
 import { checkDocumentId } from '../../document/document.ts';
 import { compareRevisions, generationOf, type Revision } from '../../document/graph/revision.ts';
-import { readJsonText, writeJsonText } from '../../document/json/json-text.ts';
-import { authorOf, type Stamp } from '../../document/stamp.ts';
+import { parseLosslessJson, stringifyLosslessJson } from '../../document/json/json-text.ts';
+import { type HlcStamp, parseStampAuthor } from '../../document/stamp.ts';
 import { failure } from '../../errors/errors.ts';
-import type { JsonObject } from '../../services/services.ts';
-import { requireDesign } from '../documents/design-document.ts';
+import type { ClientJsonDocument } from '../../services/services.ts';
+import { validateDesignDocument } from '../documents/design-document.ts';
 import {
-  admit,
-  copiedAttachment,
-  documentEdit,
+  admitDocumentWrite,
+  buildDocumentEdit,
+  copyAttachmentReference,
   type IncomingDocument,
-  needsAdmission,
-  parseIncoming,
-  refuseHalfCharacters,
-  revisionParameter,
+  needsWriteAdmission,
+  parseIncomingDocument,
+  parseRevisionParameter,
+  refuseLoneSurrogates,
   storeAttachments,
-  writtenRevision,
+  writtenRevisionOrThrow,
 } from '../documents/document-input.ts';
-import { writeEdits } from '../documents/repeated-writes.ts';
-import { documentsDepthMax, readJsonObject } from '../exchange/body.ts';
-import type { Exchange } from '../exchange/exchange.ts';
-import { sendBytes, sendJson } from '../exchange/respond.ts';
-import { asObject, member } from '../input/json-guard.ts';
-import { count } from '../input/query.ts';
-import { requireDatabaseLevel } from '../request/gate.ts';
-import { fetchMissing } from '../request/roaming.ts';
+import { writeEditsIdempotently } from '../documents/repeated-writes.ts';
+import { documentBodyDepthMax, readJsonObjectBody } from '../exchange/body.ts';
+import type { HttpExchange } from '../exchange/exchange.ts';
+import { sendBytesResponse, sendJsonResponse } from '../exchange/respond.ts';
+import { ownJsonField, requireJsonObject } from '../input/json-guard.ts';
+import { integerQueryParameter } from '../input/query.ts';
+import { requireDatabaseAccessLevel } from '../request/gate.ts';
+import { fetchMissingRevisions } from '../request/roaming.ts';
 
 const rowsDefault = 100;
 const rowsMax = 1_000;
 
 // --- finding
 
-export async function showConflicts(exchange: Exchange, database: Database): Promise<void> {
+export async function handleListConflicts(exchange: HttpExchange, database: Database): Promise<void> {
   if (exchange.segments.length > 2) throw failure('method_not_allowed', 'Only POST allowed');
   const { query } = exchange;
-  const limit = Math.min(count(query, 'limit') ?? rowsDefault, rowsMax);
+  const limit = Math.min(integerQueryParameter(query, 'limit') ?? rowsDefault, rowsMax);
   const { next, rows } = await database.conflicts({ limit, after: query.get('after') });
-  sendJson(exchange, 200, {
+  sendJsonResponse(exchange, 200, {
     total: database.openConflicts(),
     rows: rows.map(rowOf),
     ...(next !== undefined && { next }),
@@ -60,19 +60,19 @@ export async function showConflicts(exchange: Exchange, database: Database): Pro
 }
 
 /** The first side is the winner, which readers see. */
-function rowOf({ count: sideCount, id, sides }: ConflictRow) {
+function rowOf({ count: sideCount, id, sides }: ConflictListRow) {
   return { id, sides, ...(sideCount > sides.length && { side_count: sideCount }) };
 }
 
 // --- looking
 
 /** Shows parts of several revisions, and so needs the right to list documents. @throws TercetError `not_found`, `forbidden` */
-export async function explainConflict(exchange: Exchange, database: Database, id: string): Promise<void> {
-  requireDatabaseLevel(exchange, database, 'list');
+export async function handleExplainConflict(exchange: HttpExchange, database: Database, id: string): Promise<void> {
+  requireDatabaseAccessLevel(exchange, database, 'list');
   const found = await database.showConflict(id, exchange.tenant);
   if (found === undefined) throw failure('not_found', database.read(id).kind === 'deleted' ? 'deleted' : 'missing');
   const { ancestor, mergedFrom, sides, winner } = found;
-  const shown = {
+  const outline = {
     id,
     rev: winner,
     in_conflict: found.count > 1,
@@ -81,18 +81,18 @@ export async function explainConflict(exchange: Exchange, database: Database, id
     ...(ancestor && { ancestor: { rev: ancestor.revision, available: ancestor.isKept } }),
     sides: sides.map(({ isCompared, revision, stamp }) => ({
       rev: revision,
-      ...(stamp && shownOrigin(exchange, stamp)),
+      ...(stamp && revisionOriginToJson(exchange, stamp)),
       ...(!isCompared && { too_long: true }),
     })),
     ...(found.count > sides.length && { side_count: found.count }),
   };
   // The members of both objects in one.
-  const text = `${writeJsonText(shown).slice(0, -1)},${found.differences.slice(1)}\n`;
-  sendBytes(exchange, 200, 'application/json', Buffer.from(text));
+  const text = `${stringifyLosslessJson(outline).slice(0, -1)},${found.differences.slice(1)}\n`;
+  sendBytesResponse(exchange, 200, 'application/json', Buffer.from(text));
 }
 
-export function shownOrigin({ services }: Exchange, stamp: Stamp) {
-  const { isBringer, node, user } = authorOf(stamp);
+export function revisionOriginToJson({ services }: HttpExchange, stamp: HlcStamp) {
+  const { isArrivalTime, node, user } = parseStampAuthor(stamp);
   const region = services.region?.regionOf(node);
   const time = new Date(stamp.ms).toISOString();
   return {
@@ -100,12 +100,12 @@ export function shownOrigin({ services }: Exchange, stamp: Stamp) {
     ...(region !== undefined && { region }),
     user,
     time,
-    ...(isBringer && { replicated: true }),
+    ...(isArrivalTime && { replicated: true }),
   };
 }
 
 /** Names the rule of document/graph/winner.ts that chose the winner. */
-function ruleOf({ sides }: ConflictOutline): string {
+function ruleOf({ sides }: ConflictSummary): string {
   const [first, second] = sides.map(({ revision }) => generationOf(revision));
   return first === second
     ? 'Both sides have as many edits. The revision with the higher digest wins.'
@@ -114,43 +114,43 @@ function ruleOf({ sides }: ConflictOutline): string {
 
 // --- settling
 
-export async function settleConflict(exchange: Exchange, database: Database): Promise<void> {
+export async function handleResolveConflict(exchange: HttpExchange, database: Database): Promise<void> {
   const id = checkDocumentId(exchange.segments.slice(2).join('/'), limits.documentIdBytesMax);
-  const request = await readJsonObject(exchange, documentsDepthMax);
-  const [keep, merged] = [member(request, 'keep'), member(request, 'merged')];
+  const request = await readJsonObjectBody(exchange, documentBodyDepthMax);
+  const [keep, merged] = [ownJsonField(request, 'keep'), ownJsonField(request, 'merged')];
   if ((keep === undefined) === (merged === undefined))
     throw failure('bad_request', 'Name the side to `keep`, or give the `merged` document.');
   const kept = keep === undefined ? undefined : revisionIn(keep);
   const named = sidesIn(request);
   if (kept === undefined && named === undefined)
     throw failure('bad_request', 'Name in `sides` the revisions that the merged document was made from.');
-  await fetchMissing(exchange, database, new Map([[id, [...(kept ? [kept] : []), ...(named ?? [])]]]));
+  await fetchMissingRevisions(exchange, database, new Map([[id, [...(kept ? [kept] : []), ...(named ?? [])]]]));
   await database.readable(id);
   const sides = named ?? presentSides(database, id, kept);
   const [base] = sides;
   const { attachments, incoming } =
     kept === undefined
-      ? await mergedContent(exchange, database, id, asObject(merged, '`merged` must be a document'))
+      ? await mergedContent(exchange, database, id, requireJsonObject(merged, '`merged` must be a document'))
       : await keptContent(exchange, database, id, kept);
-  const edit = { ...documentEdit(exchange, incoming, base, attachments), sides };
-  const [outcome] = await writeEdits(exchange, database, [edit]);
-  const rev = writtenRevision(outcome);
-  sendJson(exchange, 201, { ok: true, id, rev, settled: sides, undo: { keep: base, sides: [rev] } }, [
+  const edit = { ...buildDocumentEdit(exchange, incoming, base, attachments), sides };
+  const [outcome] = await writeEditsIdempotently(exchange, database, [edit]);
+  const rev = writtenRevisionOrThrow(outcome);
+  sendJsonResponse(exchange, 201, { ok: true, id, rev, settled: sides, undo: { keep: base, sides: [rev] } }, [
     'ETag',
     `"${rev}"`,
   ]);
 }
 
 /** Revisions in the order of the winner rule, best first. @throws TercetError `bad_request` */
-function sidesIn(request: JsonObject): readonly Revision[] | undefined {
-  const list = member(request, 'sides');
+function sidesIn(request: ClientJsonDocument): readonly Revision[] | undefined {
+  const list = ownJsonField(request, 'sides');
   if (list === undefined) return undefined;
   if (!Array.isArray(list) || list.length === 0) throw failure('bad_request', '`sides` must be a list of revisions.');
   return [...new Set(list.map(revisionIn))].toSorted((a, b) => compareRevisions(b, a));
 }
 
 function revisionIn(value: unknown): Revision {
-  return revisionParameter(String(value));
+  return parseRevisionParameter(String(value));
 }
 
 /** @throws TercetError `not_found`; `conflict` if `kept` is no side, or the only one */
@@ -171,34 +171,44 @@ interface Content {
   readonly attachments: readonly AttachmentEdit[];
 }
 
-async function mergedContent(exchange: Exchange, database: Database, id: string, merged: JsonObject): Promise<Content> {
+async function mergedContent(
+  exchange: HttpExchange,
+  database: Database,
+  id: string,
+  merged: ClientJsonDocument,
+): Promise<Content> {
   const value = { ...merged, _id: id };
-  const incoming = await admitted(exchange, database, { id, parsed: parseIncoming(exchange, value) }, value);
+  const incoming = await admitAndValidate(
+    exchange,
+    database,
+    { id, parsed: parseIncomingDocument(exchange, value) },
+    value,
+  );
   return { incoming, attachments: await storeAttachments(exchange, database, incoming) };
 }
 
 /** @throws TercetError `not_found` if the body was compacted away */
-async function keptContent(exchange: Exchange, database: Database, id: string, kept: Revision): Promise<Content> {
+async function keptContent(exchange: HttpExchange, database: Database, id: string, kept: Revision): Promise<Content> {
   const found = database.read(id, { revision: kept });
   if (found.kind !== 'found')
     throw failure('not_found', `The content of ${kept} is not here: it is unknown, or a compaction has removed it.`);
   const { attachments, body, deleted } = found.document;
-  const parsed = { ...parseIncoming(exchange, { _id: id }), body, deleted };
+  const parsed = { ...parseIncomingDocument(exchange, { _id: id }), body, deleted };
   // A hook decides by the content of the document.
-  const value = needsAdmission(exchange, database, id) ? asObject(readJsonText(body)) : {};
-  const incoming = await admitted(exchange, database, { id, parsed }, value);
+  const value = needsWriteAdmission(exchange, database, id) ? requireJsonObject(parseLosslessJson(body)) : {};
+  const incoming = await admitAndValidate(exchange, database, { id, parsed }, value);
   // The surviving branch may not have had this content before, so the content counts as written now.
-  return { incoming, attachments: attachments.map(copiedAttachment) };
+  return { incoming, attachments: attachments.map(copyAttachmentReference) };
 }
 
-async function admitted(
-  exchange: Exchange,
+async function admitAndValidate(
+  exchange: HttpExchange,
   database: Database,
   incoming: IncomingDocument,
-  value: JsonObject,
+  value: ClientJsonDocument,
 ): Promise<IncomingDocument> {
-  const settled = await admit(exchange, database, incoming, value);
-  await requireDesign(exchange, settled);
-  refuseHalfCharacters(settled);
-  return settled;
+  const checked = await admitDocumentWrite(exchange, database, incoming, value);
+  await validateDesignDocument(exchange, checked);
+  refuseLoneSurrogates(checked);
+  return checked;
 }

@@ -3,9 +3,9 @@
 import { readFile } from 'node:fs/promises';
 import { extname, join } from 'node:path';
 import { failure } from '../../errors/errors.ts';
-import type { Exchange } from '../exchange/exchange.ts';
-import { acceptsGzip, sendEmpty, writeHead } from '../exchange/respond.ts';
-import { forwardedPrefix } from '../request/browser-guard.ts';
+import type { HttpExchange } from '../exchange/exchange.ts';
+import { clientAcceptsGzip, sendEmptyResponse, writeResponseHead } from '../exchange/respond.ts';
+import { proxyPathPrefixOf } from '../request/browser-guard.ts';
 
 const typeOfExtension: Readonly<Record<string, string>> = {
   '.html': 'text/html; charset=utf-8',
@@ -21,7 +21,7 @@ const fileName = /^[\w-][\w.-]{0,200}$/;
 /** A content policy has no form for other hosts, such as IPv6 addresses. */
 const policyOrigin = /^https?:\/\/[a-z\d.-]+(:\d+)?$/;
 
-export async function serveConsole(exchange: Exchange): Promise<void> {
+export async function handleConsoleAssets(exchange: HttpExchange): Promise<void> {
   const directory = exchange.services.http.consoleDirectory;
   if (directory === undefined) throw failure('not_found', 'missing');
   const isPage = exchange.segments.length === 1;
@@ -31,7 +31,7 @@ export async function serveConsole(exchange: Exchange): Promise<void> {
   const path = join(directory, ...names);
   const type = typeOfExtension[extname(path)];
   if (type === undefined || !names.every((name) => fileName.test(name))) throw failure('not_found', 'missing');
-  const compressed = acceptsGzip(exchange) ? await readIfPresent(`${path}.gz`) : undefined;
+  const compressed = clientAcceptsGzip(exchange) ? await readIfPresent(`${path}.gz`) : undefined;
   const content = compressed ?? (await readIfPresent(path));
   if (content === undefined)
     throw failure('not_found', isPage ? 'The console is not built: run "npm run build".' : 'missing');
@@ -48,15 +48,15 @@ export async function serveConsole(exchange: Exchange): Promise<void> {
   };
   // A shared cache must not keep a session together with the file.
   exchange.renewedCookie = undefined;
-  writeHead(exchange, 200, Object.entries(headers).flat());
+  writeResponseHead(exchange, 200, Object.entries(headers).flat());
   const { response, shared } = exchange;
-  await shared.answers.end({ response, target: response }, [content]);
+  await shared.responseMemory.end({ response, target: response }, [content]);
 }
 
 /** `/_utils`, where CouchDB has its console. */
-export function leadFromFauxton(exchange: Exchange): void {
+export function handleFauxtonRedirect(exchange: HttpExchange): void {
   const rest = exchange.segments.slice(1).join('/');
-  if (!wantsConsole(exchange) || !['', 'index.html'].includes(rest)) throw failure('not_found', 'missing');
+  if (!shouldRedirectToConsole(exchange) || !['', 'index.html'].includes(rest)) throw failure('not_found', 'missing');
   redirectToConsole(exchange);
 }
 
@@ -64,28 +64,35 @@ export function leadFromFauxton(exchange: Exchange): void {
  * Whether a person opens the address in a browser. Some programs name HTML too: beside JSON, or beside GIF as Java's
  * `HttpURLConnection` does by default.
  */
-export function wantsConsole(exchange: Exchange): boolean {
+export function shouldRedirectToConsole(exchange: HttpExchange): boolean {
   const accepted = exchange.header('accept') ?? '';
   const isBrowser = /^text\/html\s*(,|$)/i.test(accepted) && !/application\/json|image\/gif/i.test(accepted);
   return isBrowser && exchange.services.http.consoleDirectory !== undefined;
 }
 
 /** The address is relative, so that it holds behind a proxy that does not tell its prefix. */
-export function redirectToConsole(exchange: Exchange): void {
+export function redirectToConsole(exchange: HttpExchange): void {
   const { length } = exchange.segments;
-  const prefix = forwardedPrefix(exchange);
+  const prefix = proxyPathPrefixOf(exchange);
   // A proxy passes both `/db` and `/db/` on as `/`, and no relative address fits both.
   const ofRoot = prefix === undefined ? '' : `${prefix}/`;
   const root = length === 0 ? ofRoot : '../'.repeat(endsWithSlash(exchange) ? length : length - 1);
-  sendEmpty(exchange, 302, ['Location', `${root}_console/`, 'Cache-Control', 'no-store', 'Content-Length', '0']);
+  sendEmptyResponse(exchange, 302, [
+    'Location',
+    `${root}_console/`,
+    'Cache-Control',
+    'no-store',
+    'Content-Length',
+    '0',
+  ]);
 }
 
-function endsWithSlash({ request }: Exchange): boolean {
+function endsWithSlash({ request }: HttpExchange): boolean {
   return /^[^?]*\/(\?|$)/.test(request.url ?? '');
 }
 
 /** The page may ask each node at its own address, because the node or the proxy that served it may die. */
-function contentPolicy({ services: { node } }: Exchange): string {
+function contentPolicy({ services: { node } }: HttpExchange): string {
   const nodes = [...node.peers, node].map(({ url = '' }) => url).filter((url) => policyOrigin.test(url));
   return [
     "default-src 'none'",

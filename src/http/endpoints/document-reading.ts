@@ -1,140 +1,152 @@
 /** GET and HEAD of a document: plain, a revision of it, several at once (`open_revs`), with its attachments. */
 
 import type { Database } from '../../database/database.ts';
-import type { DocumentRevision, OpenRevision, ReadOptions } from '../../database/model.ts';
+import type { DocumentReadOptions, DocumentRevision, OpenRevisionOutcome } from '../../database/model.ts';
 import type { DocumentReader } from '../../database/reading/joined-reads.ts';
 import { failure } from '../../errors/errors.ts';
 import {
-  contentsFor,
-  type DocumentView,
-  foundDocument,
-  renderForReader,
-  withoutHiddenPath,
-  writeDocument,
-  writeStubbed,
+  attachmentsToSend,
+  type DocumentResponseOptions,
+  omitUnrequestedHistory,
+  readDocumentOrThrow,
+  renderDocumentForReader,
+  streamDocument,
+  streamDocumentWithStubs,
 } from '../documents/document-answer.ts';
-import { revisionParameter } from '../documents/document-input.ts';
+import { parseRevisionParameter } from '../documents/document-input.ts';
 import {
-  multipartType,
-  newBoundary,
-  PartsWriter,
-  writeRelated,
-  writeRevisionPart,
+  MultipartWriter,
+  multipartContentType,
+  newMultipartBoundary,
+  writeMultipartDocument,
+  writeMultipartRevision,
 } from '../documents/multipart-writer.ts';
-import { acceptsType } from '../exchange/accepted-types.ts';
-import type { Exchange } from '../exchange/exchange.ts';
-import { sendBytes, sendJson, sendNotModified } from '../exchange/respond.ts';
-import { StreamedAnswer, startStream } from '../exchange/streamed-answer.ts';
-import { flag, json, type Query } from '../input/query.ts';
-import { fetchMissing } from '../request/roaming.ts';
-import type { DocumentTarget } from '../request/router.ts';
-import { explainConflict } from './conflicts.ts';
-import { showHistory } from './history.ts';
-import { readLocalDocument } from './local-documents.ts';
+import { acceptsMediaType } from '../exchange/accepted-types.ts';
+import type { HttpExchange } from '../exchange/exchange.ts';
+import { sendBytesResponse, sendIfNotModified, sendJsonResponse } from '../exchange/respond.ts';
+import { StreamedResponse, startStreamedResponse } from '../exchange/streamed-answer.ts';
+import { booleanQueryParameter, jsonQueryParameter, type QueryParameters } from '../input/query.ts';
+import { fetchMissingRevisions } from '../request/roaming.ts';
+import type { DocumentOrAttachmentPath } from '../request/router.ts';
+import { handleExplainConflict } from './conflicts.ts';
+import { handleGetRevisionGraph } from './history.ts';
+import { handleGetLocalDocument } from './local-documents.ts';
 
-const noOptions: ReadOptions = {};
+const noOptions: DocumentReadOptions = {};
 const documentType = 'application/json';
 /** Larger bodies are sent from the buffer into which they were read, without a copy. */
 const largeBytes = 65_536;
 
-export function readDocument(exchange: Exchange, database: Database, target: DocumentTarget): void | Promise<void> {
+export function handleGetDocument(
+  exchange: HttpExchange,
+  database: Database,
+  target: DocumentOrAttachmentPath,
+): void | Promise<void> {
   const { query } = exchange;
   // A local document has no revisions to list, and no document has such an id.
   if (target.id.startsWith('_local/') && !query.has('open_revs')) {
-    return readLocalDocument(exchange, database, target);
+    return handleGetLocalDocument(exchange, database, target);
   }
-  const reader = exchange.terms.documents ?? database;
-  if (query.size === 0) return sendDocument(exchange, database, foundDocument(reader, target.id, noOptions), true);
+  const reader = exchange.handling.documents ?? database;
+  if (query.size === 0)
+    return sendDocument(exchange, database, readDocumentOrThrow(reader, target.id, noOptions), true);
   if (query.has('open_revs')) return readOpenRevisions(exchange, database, target.id);
-  if (flag(query, 'explain_conflicts')) return explainConflict(exchange, database, target.id);
-  if (query.get('revisions') === 'graph') return showHistory(exchange, database, target.id);
+  if (booleanQueryParameter(query, 'explain_conflicts')) return handleExplainConflict(exchange, database, target.id);
+  if (query.get('revisions') === 'graph') return handleGetRevisionGraph(exchange, database, target.id);
   const revision = query.get('rev');
-  const named = revision === undefined ? [] : [revisionParameter(revision)];
-  const fetching = named.length > 0 && fetchMissing(exchange, database, new Map([[target.id, named]]));
-  if (fetching) return fetching.then(() => readView(exchange, database, target));
-  return readView(exchange, database, target);
+  const named = revision === undefined ? [] : [parseRevisionParameter(revision)];
+  const fetching = named.length > 0 && fetchMissingRevisions(exchange, database, new Map([[target.id, named]]));
+  if (fetching) return fetching.then(() => readAndSend(exchange, database, target));
+  return readAndSend(exchange, database, target);
 }
 
-function readView(exchange: Exchange, database: Database, target: DocumentTarget): void | Promise<void> {
+function readAndSend(
+  exchange: HttpExchange,
+  database: Database,
+  target: DocumentOrAttachmentPath,
+): void | Promise<void> {
   const { query } = exchange;
-  const view = documentView(query, query.get('atts_since'));
-  const document = foundDocument(exchange.terms.documents ?? database, target.id, readOptions(query, view));
-  if (contentsFor(document, view).length > 0) return sendWithContent(exchange, database, document, view);
-  sendDocument(exchange, database, withoutHiddenPath(document, view), hasStableAnswer(query));
+  const view = parseDocumentResponseOptions(query, query.get('atts_since'));
+  const document = readDocumentOrThrow(exchange.handling.documents ?? database, target.id, readOptions(query, view));
+  if (attachmentsToSend(document, view).length > 0) return sendWithContent(exchange, database, document, view);
+  sendDocument(exchange, database, omitUnrequestedHistory(document, view), hasStableResponse(query));
 }
 
-function sendDocument(exchange: Exchange, database: Database, document: DocumentRevision, isStable: boolean): void {
+function sendDocument(exchange: HttpExchange, database: Database, document: DocumentRevision, isStable: boolean): void {
   const etag = `"${document.revision}"`;
-  if (isStable && sendNotModified(exchange, etag)) return;
+  if (isStable && sendIfNotModified(exchange, etag)) return;
   const headers = isStable ? ['ETag', etag] : [];
   if (document.body.length < largeBytes || exchange.method === 'HEAD') {
-    sendBytes(exchange, 200, documentType, renderForReader(exchange, database, document), headers);
+    sendBytesResponse(exchange, 200, documentType, renderDocumentForReader(exchange, database, document), headers);
     return;
   }
-  const answer = new StreamedAnswer(exchange, { headers });
-  writeStubbed(exchange, database, answer, document);
-  answer.end();
+  const stream = new StreamedResponse(exchange, { headers });
+  streamDocumentWithStubs(exchange, database, stream, document);
+  stream.end();
 }
 
 /** Whether the revision alone determines the answer. Otherwise the answer gets no entity tag. */
-function hasStableAnswer(query: Query): boolean {
+function hasStableResponse(query: QueryParameters): boolean {
   return !['conflicts', 'deleted_conflicts', 'meta', 'revs_info', 'local_seq'].some((name) => query.has(name));
 }
 
-function readOptions(query: Query, view: DocumentView): ReadOptions {
+function readOptions(query: QueryParameters, view: DocumentResponseOptions): DocumentReadOptions {
   const revision = query.get('rev');
-  const isMeta = flag(query, 'meta');
+  const isMeta = booleanQueryParameter(query, 'meta');
   return {
-    ...(revision === undefined ? {} : { revision: revisionParameter(revision) }),
-    latest: flag(query, 'latest'),
+    ...(revision === undefined ? {} : { revision: parseRevisionParameter(revision) }),
+    latest: booleanQueryParameter(query, 'latest'),
     path: view.path || view.since !== undefined,
-    revisionsInfo: isMeta || flag(query, 'revs_info'),
-    conflicts: isMeta || flag(query, 'conflicts'),
-    deletedConflicts: isMeta || flag(query, 'deleted_conflicts'),
-    localSequence: flag(query, 'local_seq'),
+    revisionsInfo: isMeta || booleanQueryParameter(query, 'revs_info'),
+    conflicts: isMeta || booleanQueryParameter(query, 'conflicts'),
+    deletedConflicts: isMeta || booleanQueryParameter(query, 'deleted_conflicts'),
+    localSequence: booleanQueryParameter(query, 'local_seq'),
   };
 }
 
 /** Which attachments the answer carries. `attsSince` is the parameter `atts_since`, JSON text. */
-export function documentView(query: Query, attsSince: string | undefined): DocumentView {
-  const path = flag(query, 'revs');
+export function parseDocumentResponseOptions(
+  query: QueryParameters,
+  attsSince: string | undefined,
+): DocumentResponseOptions {
+  const path = booleanQueryParameter(query, 'revs');
   if (attsSince === undefined) {
-    return { content: flag(query, 'attachments') ? 'all' : 'stubs', since: undefined, path };
+    return { content: booleanQueryParameter(query, 'attachments') ? 'all' : 'stubs', since: undefined, path };
   }
-  const since = json(query, 'atts_since');
+  const since = jsonQueryParameter(query, 'atts_since');
   if (!Array.isArray(since)) throw failure('query_parse_error', '`atts_since` must be a JSON list of revisions');
-  return { content: 'all', since: since.map((revision) => revisionParameter(String(revision))), path };
+  return { content: 'all', since: since.map((revision) => parseRevisionParameter(String(revision))), path };
 }
 
 async function sendWithContent(
-  exchange: Exchange,
+  exchange: HttpExchange,
   database: Database,
   document: DocumentRevision,
-  view: DocumentView,
+  view: DocumentResponseOptions,
 ): Promise<void> {
-  const wantsParts = acceptsType(exchange, 'multipart/related');
-  const boundary = newBoundary();
-  const contentType = wantsParts ? multipartType('related', boundary) : documentType;
-  const answer = startStream(exchange, { contentType, headers: ['ETag', `"${document.revision}"`] });
-  if (answer === undefined) return;
+  const wantsParts = acceptsMediaType(exchange, 'multipart/related');
+  const boundary = newMultipartBoundary();
+  const contentType = wantsParts ? multipartContentType('related', boundary) : documentType;
+  const stream = startStreamedResponse(exchange, { contentType, headers: ['ETag', `"${document.revision}"`] });
+  if (stream === undefined) return;
   if (wantsParts) {
-    await writeRelated({ exchange, database, parts: new PartsWriter(answer, boundary) }, document, view);
+    await writeMultipartDocument({ exchange, database, parts: new MultipartWriter(stream, boundary) }, document, view);
   } else {
-    await writeDocument(exchange, database, answer, document, view);
+    await streamDocument(exchange, database, stream, document, view);
   }
-  answer.end();
+  stream.end();
 }
 
-async function readOpenRevisions(exchange: Exchange, database: Database, id: string): Promise<void> {
+async function readOpenRevisions(exchange: HttpExchange, database: Database, id: string): Promise<void> {
   const { query } = exchange;
-  const wanted = wantedRevisions(query);
-  const view = documentView(query, query.get('atts_since'));
-  const options = { latest: flag(query, 'latest'), path: view.path || view.since !== undefined };
-  if (wanted !== 'all') await fetchMissing(exchange, database, new Map([[id, wanted]]));
-  const reader = exchange.terms.documents ?? database;
+  const wanted = parseOpenRevs(query);
+  const view = parseDocumentResponseOptions(query, query.get('atts_since'));
+  const options = { latest: booleanQueryParameter(query, 'latest'), path: view.path || view.since !== undefined };
+  if (wanted !== 'all') await fetchMissingRevisions(exchange, database, new Map([[id, wanted]]));
+  const reader = exchange.handling.documents ?? database;
   if (wanted === 'all' && isUnknown(reader, id)) return sendGrave(exchange, database, id);
   const revisions = reader.openRevisions(id, wanted, options);
-  if (acceptsType(exchange, 'multipart/mixed')) await sendMixed(exchange, database, revisions, view);
+  if (acceptsMediaType(exchange, 'multipart/mixed')) await sendMixed(exchange, database, revisions, view);
   else await sendList(exchange, database, revisions, view);
 }
 
@@ -144,60 +156,60 @@ function isUnknown(reader: DocumentReader, id: string): boolean {
 }
 
 /** Tells a client that coordinates that this replica has forgotten the document: that differs from never having had it. */
-function sendGrave(exchange: Exchange, { leaderless }: Database, id: string): void {
+function sendGrave(exchange: HttpExchange, { leaderless }: Database, id: string): void {
   const isForClient = exchange.query.get('coordinator') === 'client';
   const tombstones = isForClient ? leaderless?.grave(id)?.leaves : undefined;
   if (tombstones === undefined) throw failure('not_found', 'missing');
-  sendJson(exchange, 200, [{ grave: tombstones.map(({ revision }) => revision) }]);
+  sendJsonResponse(exchange, 200, [{ grave: tombstones.map(({ revision }) => revision) }]);
 }
 
-function wantedRevisions(query: Query): 'all' | readonly string[] {
+function parseOpenRevs(query: QueryParameters): 'all' | readonly string[] {
   if (query.get('open_revs') === 'all') return 'all';
-  const list = json(query, 'open_revs');
+  const list = jsonQueryParameter(query, 'open_revs');
   if (list === 'all') return 'all';
   if (!Array.isArray(list)) throw failure('bad_request', '`open_revs` must be `all` or a JSON list of revisions');
-  return list.map((revision) => revisionParameter(String(revision)));
+  return list.map((revision) => parseRevisionParameter(String(revision)));
 }
 
 async function sendList(
-  exchange: Exchange,
+  exchange: HttpExchange,
   database: Database,
-  revisions: Iterable<OpenRevision>,
-  view: DocumentView,
+  revisions: Iterable<OpenRevisionOutcome>,
+  view: DocumentResponseOptions,
 ): Promise<void> {
-  const answer = startStream(exchange);
-  if (answer === undefined) return;
+  const stream = startStreamedResponse(exchange);
+  if (stream === undefined) return;
   let separator = '[';
   for (const revision of revisions) {
     if (revision.kind === 'missing') {
-      answer.text(`${separator}${JSON.stringify({ missing: revision.revision })}`);
+      stream.text(`${separator}${JSON.stringify({ missing: revision.revision })}`);
     } else {
-      answer.text(`${separator}{"ok":`);
-      await writeDocument(exchange, database, answer, revision.document, view);
-      answer.text('}');
+      stream.text(`${separator}{"ok":`);
+      await streamDocument(exchange, database, stream, revision.document, view);
+      stream.text('}');
     }
     separator = ',';
-    if (answer.isFull) await answer.flush();
+    if (stream.isFull) await stream.flush();
   }
-  answer.text(separator === '[' ? '[]\n' : ']\n');
-  answer.end();
+  stream.text(separator === '[' ? '[]\n' : ']\n');
+  stream.end();
 }
 
 /** Parts always carry the contents of attachments, whatever the request says: CouchDB's replicator relies on that. */
 async function sendMixed(
-  exchange: Exchange,
+  exchange: HttpExchange,
   database: Database,
-  revisions: Iterable<OpenRevision>,
-  view: DocumentView,
+  revisions: Iterable<OpenRevisionOutcome>,
+  view: DocumentResponseOptions,
 ): Promise<void> {
-  const boundary = newBoundary();
-  const answer = startStream(exchange, { contentType: multipartType('mixed', boundary) });
-  if (answer === undefined) return;
-  const parts = new PartsWriter(answer, boundary);
+  const boundary = newMultipartBoundary();
+  const stream = startStreamedResponse(exchange, { contentType: multipartContentType('mixed', boundary) });
+  if (stream === undefined) return;
+  const parts = new MultipartWriter(stream, boundary);
   for (const revision of revisions) {
-    await writeRevisionPart({ exchange, database, parts }, revision, { ...view, content: 'all' });
-    if (answer.isFull) await answer.flush();
+    await writeMultipartRevision({ exchange, database, parts }, revision, { ...view, content: 'all' });
+    if (stream.isFull) await stream.flush();
   }
   parts.end();
-  answer.end();
+  stream.end();
 }

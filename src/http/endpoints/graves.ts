@@ -8,19 +8,19 @@ import { limits } from '../../config/config.ts';
 import type { Database } from '../../database/database.ts';
 import { checkDocumentId } from '../../document/document.ts';
 import { failure } from '../../errors/errors.ts';
-import { readJsonObject } from '../exchange/body.ts';
-import type { Exchange } from '../exchange/exchange.ts';
-import { sendJson } from '../exchange/respond.ts';
-import { member } from '../input/json-guard.ts';
+import { readJsonObjectBody } from '../exchange/body.ts';
+import type { HttpExchange } from '../exchange/exchange.ts';
+import { sendJsonResponse } from '../exchange/respond.ts';
+import { ownJsonField } from '../input/json-guard.ts';
 
 /**
  * Answers `{"ok": false}` if no replica that answers has a grave, or if quarantine has no room for this replica's revisions.
  */
-export async function hearGraves(exchange: Exchange, database: Database): Promise<void> {
-  const id = checkDocumentId(member(await readJsonObject(exchange), 'id'), limits.documentIdBytesMax);
+export async function handleFetchGraves(exchange: HttpExchange, database: Database): Promise<void> {
+  const id = checkDocumentId(ownJsonField(await readJsonObjectBody(exchange), 'id'), limits.documentIdBytesMax);
   const { leaderless } = exchange.services;
-  if (leaderless?.place(database.name) === undefined) {
+  if (leaderless?.placementOf(database.name) === undefined) {
     throw failure('bad_request', 'Only a leaderless database has graves.');
   }
-  sendJson(exchange, 200, { ok: await leaderless.hearGraves(database.name, id) });
+  sendJsonResponse(exchange, 200, { ok: await leaderless.fetchGraves(database.name, id) });
 }

@@ -1,27 +1,32 @@
 /** `POST /{db}/_may_write`: whether the database would take `doc` as the next revision of its document. Nothing is written. */
 
-import { onlyReads } from '../../access/database-security.ts';
+import { readOnlyAccessError } from '../../access/database-security.ts';
 import type { Database } from '../../database/database.ts';
-import { documentEdit, parseIncoming } from '../documents/document-input.ts';
-import { longBody } from '../documents/long-documents.ts';
-import { readJsonObject } from '../exchange/body.ts';
-import type { Exchange } from '../exchange/exchange.ts';
-import { sendJson } from '../exchange/respond.ts';
-import { member } from '../input/json-guard.ts';
-import { requireDeviceUser } from '../request/device-user.ts';
-import { isReader, requireDocumentWrite } from '../request/gate.ts';
+import { buildDocumentEdit, parseIncomingDocument } from '../documents/document-input.ts';
+import { canonicalizeLargeDocument } from '../documents/long-documents.ts';
+import { readJsonObjectBody } from '../exchange/body.ts';
+import type { HttpExchange } from '../exchange/exchange.ts';
+import { sendJsonResponse } from '../exchange/respond.ts';
+import { ownJsonField } from '../input/json-guard.ts';
+import { requireDeviceUserSignedIn } from '../request/device-user.ts';
+import { authorizeDocumentWrite, isReadOnlyUser } from '../request/gate.ts';
 
-export async function mayWrite(exchange: Exchange, database: Database): Promise<void> {
-  const body = await readJsonObject(exchange);
-  requireDeviceUser(exchange, member(body, 'user'));
-  const parsed = parseIncoming(exchange, member(body, 'doc'), await longBody(exchange, member(body, 'doc')));
+export async function handleWritePermissionCheck(exchange: HttpExchange, database: Database): Promise<void> {
+  const body = await readJsonObjectBody(exchange);
+  requireDeviceUserSignedIn(exchange, ownJsonField(body, 'user'));
+  const parsed = parseIncomingDocument(
+    exchange,
+    ownJsonField(body, 'doc'),
+    await canonicalizeLargeDocument(exchange, ownJsonField(body, 'doc')),
+  );
   const id = parsed.id ?? exchange.shared.newId();
-  if (isReader(exchange, database)) return sendJson(exchange, 200, { allowed: false, reason: onlyReads().reason });
-  requireDocumentWrite(exchange, database, id);
+  if (isReadOnlyUser(exchange, database))
+    return sendJsonResponse(exchange, 200, { allowed: false, reason: readOnlyAccessError().reason });
+  authorizeDocumentWrite(exchange, database, id);
   const read = database.read(id);
   const present = read.kind === 'found' ? read.document : undefined;
   const kept = present?.attachments.map(({ name }) => ({ kind: 'keep' as const, name })) ?? [];
-  const refusal = await database.refusalOf(documentEdit(exchange, { id, parsed }, present?.revision, kept));
+  const refusal = await database.refusalOf(buildDocumentEdit(exchange, { id, parsed }, present?.revision, kept));
   if (refusal !== undefined && refusal.status >= 500) throw refusal;
-  sendJson(exchange, 200, { allowed: refusal === undefined, reason: refusal?.reason });
+  sendJsonResponse(exchange, 200, { allowed: refusal === undefined, reason: refusal?.reason });
 }

@@ -3,46 +3,46 @@
 import { memoryUsage } from 'node:process';
 import type { Databases } from '../../database/databases.ts';
 import type { AckSettings } from '../../database/model.ts';
-import type { LiveFigures } from '../../services/collaboration.ts';
-import type { LeaderlessFigures } from '../../services/leaderless-services.ts';
+import type { LiveEditingMetrics } from '../../services/collaboration.ts';
+import type { LeaderlessMetrics } from '../../services/leaderless-services.ts';
 import type {
   ClusterMember,
   ClusterServices,
-  ClusterStatus,
-  LinkFigures,
-  ProviderState,
-  ReplicationFigures,
-  Services,
+  IdentityProviderState,
+  NodeServices,
+  RaftGroupStatus,
+  ReplicationLinkMetrics,
+  ReplicationMetrics,
 } from '../../services/services.ts';
-import { durationBounds } from '../exchange/counters.ts';
-import type { Exchange } from '../exchange/exchange.ts';
-import { sendBytes } from '../exchange/respond.ts';
-import { type Silence, silenceOfPeers, silenceOfRegions } from '../exchange/silence.ts';
+import { latencyBucketBounds } from '../exchange/counters.ts';
+import type { HttpExchange } from '../exchange/exchange.ts';
+import { sendBytesResponse } from '../exchange/respond.ts';
+import { peerUnreachableDurations, regionUnreachableDurations, type UnreachableDuration } from '../exchange/silence.ts';
 
 /** Each labelled database adds time series, so their number is limited. */
 const labelledDatabasesMax = 100;
 
-export async function metrics(exchange: Exchange): Promise<void> {
+export async function handlePrometheusMetrics(exchange: HttpExchange): Promise<void> {
   const { cluster, collaboration, leaderless, node, replications } = exchange.services;
   const families = [
-    ...ofNode(exchange),
-    ...ofDates(exchange),
-    ...ofProviders(exchange.services.access.providers?.()),
-    ...ofDisk(await node.diskRoom?.()),
-    ...ofReplications(replications.figures?.()),
-    ...ofLiveEditing(collaboration?.figures()),
-    ...(cluster === undefined ? [] : ofGroup(cluster)),
-    ...ofRegion(exchange.services),
-    ...ofSilence(exchange.services),
-    ...(await ofShortfalls(exchange.services)),
-    ...(leaderless === undefined ? [] : ofLeaderless(leaderless.figures())),
+    ...nodeMetrics(exchange),
+    ...timestampMetrics(exchange),
+    ...providerMetrics(exchange.services.access.providers?.()),
+    ...diskMetrics(await node.diskSpace?.()),
+    ...replicationMetrics(replications.metrics?.()),
+    ...liveEditingMetrics(collaboration?.metrics()),
+    ...(cluster === undefined ? [] : groupMetrics(cluster)),
+    ...regionMetrics(exchange.services),
+    ...silenceMetrics(exchange.services),
+    ...(await riskMetrics(exchange.services)),
+    ...(leaderless === undefined ? [] : leaderlessMetrics(leaderless.metrics())),
   ];
-  const text = families.flatMap(lines).join('\n');
-  sendBytes(exchange, 200, 'text/plain; version=0.0.4; charset=utf-8', Buffer.from(`${text}\n`));
+  const text = families.flatMap(formatFamily).join('\n');
+  sendBytesResponse(exchange, 200, 'text/plain; version=0.0.4; charset=utf-8', Buffer.from(`${text}\n`));
 }
 
 /** All samples of one name. */
-interface Family {
+interface MetricFamily {
   readonly name: string;
   readonly kind: 'counter' | 'gauge' | 'histogram';
   readonly help: string;
@@ -56,7 +56,7 @@ interface Sample {
   readonly value: number;
 }
 
-function lines({ name, kind, help, samples }: Family): string[] {
+function formatFamily({ name, kind, help, samples }: MetricFamily): string[] {
   const rows = samples.map(({ labels = {}, part = '', value }) => `tercet_${name}${part}${labelText(labels)} ${value}`);
   return [`# HELP tercet_${name} ${help}`, `# TYPE tercet_${name} ${kind}`, ...rows];
 }
@@ -70,25 +70,25 @@ function escaped(value: string): string {
   return value.replaceAll('\\', '\\\\').replaceAll('"', '\\"').replaceAll('\n', '\\n');
 }
 
-function counter(name: string, help: string, samples: readonly Sample[]): Family {
+function counter(name: string, help: string, samples: readonly Sample[]): MetricFamily {
   return { name, kind: 'counter', help, samples };
 }
 
-function gauge(name: string, help: string, ...samples: readonly Sample[]): Family {
+function gauge(name: string, help: string, ...samples: readonly Sample[]): MetricFamily {
   return { name, kind: 'gauge', help, samples };
 }
 
-function yes(isSo: boolean): Sample {
+function booleanSample(isSo: boolean): Sample {
   return { value: isSo ? 1 : 0 };
 }
 
-function ofNode({ services, shared: { counters, feeds } }: Exchange): Family[] {
+function nodeMetrics({ services, shared: { counters, feeds } }: HttpExchange): MetricFamily[] {
   const { databases, node } = services;
   const methods = [...counters.methods].map(([method, value]) => ({ labels: { method }, value }));
   const statuses = [...counters.statuses].map(([code, value]) => ({ labels: { code: String(code) }, value }));
   const refusals = [...counters.refusals].map(([limit, value]) => ({ labels: { limit }, value }));
   const isWritable = node.storeHealth().kind === 'writable';
-  const { lost = 0, mendedBytes = 0 } = node.storeDamage?.() ?? {};
+  const { lost = 0, repairedBytes = 0 } = node.storeDamage?.() ?? {};
   return [
     gauge('info', 'Which node this is.', { labels: { node: node.name, version: node.version }, value: 1 }),
     gauge('uptime_seconds', 'Since the process began.', { value: Math.floor(process.uptime()) }),
@@ -97,10 +97,10 @@ function ofNode({ services, shared: { counters, feeds } }: Exchange): Family[] {
     gauge(
       'node_filling',
       '1 while this node lacks data and bootstraps from others.',
-      yes(services.wholeness?.lack() !== undefined),
+      booleanSample(services.readiness?.problem() !== undefined),
     ),
     gauge('damaged_values', 'Values that the disk changed, and that are lost here.', { value: lost }),
-    counter('mended_bytes_total', 'Bytes that the disk changed and that were put right.', [{ value: mendedBytes }]),
+    counter('mended_bytes_total', 'Bytes that the disk changed and that were put right.', [{ value: repairedBytes }]),
     gauge('databases', 'Databases of this node.', { value: databases.names().length }),
     gauge(
       'open_conflicts',
@@ -124,9 +124,9 @@ function openConflicts(databases: Databases): readonly Sample[] {
   return [...counts].map(([strategy, value]) => ({ labels: { strategy }, value }));
 }
 
-function durations({ durationCounts, durationSum }: Exchange['shared']['counters']): Family {
+function durations({ durationCounts, durationSum }: HttpExchange['shared']['counters']): MetricFamily {
   let below = 0;
-  const buckets = [...durationBounds, Number.POSITIVE_INFINITY].map((bound, at): Sample => {
+  const buckets = [...latencyBucketBounds, Number.POSITIVE_INFINITY].map((bound, at): Sample => {
     below += durationCounts[at] ?? 0;
     const le = Number.isFinite(bound) ? String(bound) : '+Inf';
     return { part: '_bucket', labels: { le }, value: below };
@@ -139,7 +139,7 @@ function durations({ durationCounts, durationSum }: Exchange['shared']['counters
   };
 }
 
-function ofDates({ services, shared }: Exchange): Family[] {
+function timestampMetrics({ services, shared }: HttpExchange): MetricFamily[] {
   const date = (name: string, help: string, atMs: number | undefined) =>
     atMs === undefined ? [] : [gauge(name, help, { value: Math.floor(atMs / 1_000) })];
   return [
@@ -151,15 +151,15 @@ function ofDates({ services, shared }: Exchange): Family[] {
     ...date(
       'certificate_expiry_timestamp_seconds',
       'End of the certificate that this node shows.',
-      services.tls?.shown?.validUntilMs,
+      services.tls?.serverCertificate?.validUntilMs,
     ),
   ];
 }
 
-function ofProviders(states: readonly ProviderState[] | undefined): Family[] {
+function providerMetrics(states: readonly IdentityProviderState[] | undefined): MetricFamily[] {
   if (states === undefined) return [];
-  const each = (isSo: (state: ProviderState) => boolean) =>
-    states.map((state) => ({ labels: { provider: state.label }, ...yes(isSo(state)) }));
+  const each = (isSo: (state: IdentityProviderState) => boolean) =>
+    states.map((state) => ({ labels: { provider: state.label }, ...booleanSample(isSo(state)) }));
   return [
     gauge(
       'provider_has_keys',
@@ -169,35 +169,35 @@ function ofProviders(states: readonly ProviderState[] | undefined): Family[] {
     gauge(
       'provider_fetch_failing',
       "Whether the last fetch of the provider's keys failed.",
-      ...each(({ trouble }) => trouble !== undefined),
+      ...each(({ lastFailure }) => lastFailure !== undefined),
     ),
   ];
 }
 
-function ofDisk(room: { readonly freeBytes: number; readonly sizeBytes: number } | undefined): Family[] {
-  if (room === undefined) return [];
+function diskMetrics(space: { readonly freeBytes: number; readonly sizeBytes: number } | undefined): MetricFamily[] {
+  if (space === undefined) return [];
   return [
-    gauge('disk_free_bytes', 'Room on the disk of the data directory.', { value: room.freeBytes }),
-    gauge('disk_size_bytes', 'Size of that disk.', { value: room.sizeBytes }),
+    gauge('disk_free_bytes', 'Room on the disk of the data directory.', { value: space.freeBytes }),
+    gauge('disk_size_bytes', 'Size of that disk.', { value: space.sizeBytes }),
   ];
 }
 
-function ofLiveEditing(figures: LiveFigures | undefined): Family[] {
-  if (figures === undefined) return [];
+function liveEditingMetrics(metrics: LiveEditingMetrics | undefined): MetricFamily[] {
+  if (metrics === undefined) return [];
   return [
-    gauge('live_documents', 'Documents that are open for live editing.', { value: figures.pages }),
+    gauge('live_documents', 'Documents that are open for live editing.', { value: metrics.pages }),
     gauge('live_documents_failing', 'Those of them that could not be stored the last time.', {
-      value: figures.failing,
+      value: metrics.failing,
     }),
-    gauge('live_editors', 'Editors that are connected to this node.', { value: figures.editors }),
+    gauge('live_editors', 'Editors that are connected to this node.', { value: metrics.editors }),
   ];
 }
 
-function ofReplications(figures: ReplicationFigures | undefined): Family[] {
-  if (figures === undefined) return [];
-  const states = Object.entries(figures.states).map(([state, value]) => ({ labels: { state }, value }));
-  const links = figures.links.slice(0, labelledDatabasesMax);
-  const perLink = (measure: (link: LinkFigures) => number | undefined) =>
+function replicationMetrics(metrics: ReplicationMetrics | undefined): MetricFamily[] {
+  if (metrics === undefined) return [];
+  const states = Object.entries(metrics.states).map(([state, value]) => ({ labels: { state }, value }));
+  const links = metrics.links.slice(0, labelledDatabasesMax);
+  const perLink = (measure: (link: ReplicationLinkMetrics) => number | undefined) =>
     links.flatMap((link): Sample[] => {
       const { database, peer } = link;
       const value = measure(link);
@@ -214,13 +214,13 @@ function ofReplications(figures: ReplicationFigures | undefined): Family[] {
   ].filter(({ samples }) => samples.length > 0);
 }
 
-function ofGroup(cluster: ClusterServices): Family[] {
+function groupMetrics(cluster: ClusterServices): MetricFamily[] {
   const { applied, commit, epochs, hasQuorum, leader, members, quorum, role, term } = cluster.status();
   const stalenessMs = cluster.stalenessMs();
   const common = [
     gauge('group_term', 'Term of the replication group.', { value: term }),
-    gauge('group_is_leader', '1 on the node that leads.', yes(role === 'leader')),
-    gauge('group_has_leader', '1 while this node knows of a leader.', yes(leader !== undefined)),
+    gauge('group_is_leader', '1 on the node that leads.', booleanSample(role === 'leader')),
+    gauge('group_has_leader', '1 while this node knows of a leader.', booleanSample(leader !== undefined)),
     gauge('group_learners', 'Members without a vote.', { value: learnerCount(members) }),
     gauge('group_epochs', 'Epochs that this node remembers.', { value: epochs.length }),
     gauge('group_commit_index', 'Highest index that cannot be lost any more.', { value: commit }),
@@ -228,7 +228,7 @@ function ofGroup(cluster: ClusterServices): Family[] {
   ];
   return [
     ...common,
-    ...(hasQuorum === undefined ? [] : [gauge('group_has_quorum', '1 with a quorum.', yes(hasQuorum))]),
+    ...(hasQuorum === undefined ? [] : [gauge('group_has_quorum', '1 with a quorum.', booleanSample(hasQuorum))]),
     ...(quorum === undefined ? [] : quorumGauges(quorum)),
     ...(stalenessMs === undefined ? [] : [staleness(stalenessMs)]),
     gauge(
@@ -249,7 +249,7 @@ function ofGroup(cluster: ClusterServices): Family[] {
   ].filter(({ samples }) => samples.length > 0);
 }
 
-function ofRegion({ node, region }: Services): Family[] {
+function regionMetrics({ node, region }: NodeServices): MetricFamily[] {
   if (node.region === undefined) return [];
   const labels = { region: node.region };
   const info = gauge('region_info', 'The region of this node.', { labels, value: 1 });
@@ -260,7 +260,7 @@ function ofRegion({ node, region }: Services): Family[] {
     info,
     gauge('region_has_leader', '1 while this node knows a leader of its region.', {
       labels,
-      ...yes(leader !== undefined),
+      ...booleanSample(leader !== undefined),
     }),
     gauge('region_voters', 'Members of the region that count for a majority.', {
       labels,
@@ -277,24 +277,24 @@ function learnerCount(members: readonly ClusterMember[]): number {
   return members.filter(({ kind }) => kind === 'learner').length;
 }
 
-function ofSilence(services: Services): Family[] {
-  const samples = (label: string, silences: readonly Silence[]) =>
+function silenceMetrics(services: NodeServices): MetricFamily[] {
+  const samples = (label: string, silences: readonly UnreachableDuration[]) =>
     silences.map(({ name, silentMs }) => ({ labels: { [label]: name }, value: silentMs / 1_000 }));
   return [
     gauge(
       'peer_silent_seconds',
       'For how long another member has not answered.',
-      ...samples('peer', silenceOfPeers(services)),
+      ...samples('peer', peerUnreachableDurations(services)),
     ),
     gauge(
       'region_silent_seconds',
       'For how long no node of another region has answered.',
-      ...samples('region', silenceOfRegions(services)),
+      ...samples('region', regionUnreachableDurations(services)),
     ),
   ].filter((family) => family.samples.length > 0);
 }
 
-async function ofShortfalls({ watching }: Services): Promise<Family[]> {
+async function riskMetrics({ watching }: NodeServices): Promise<MetricFamily[]> {
   const shortfalls = Object.entries((await watching?.shortfalls()) ?? {});
   return [
     gauge(
@@ -310,16 +310,20 @@ async function ofShortfalls({ watching }: Services): Promise<Family[]> {
   ].filter(({ samples }) => samples.length > 0);
 }
 
-function ofLeaderless({ hints, hintsPending, phi, readRepairs, rounds }: LeaderlessFigures): Family[] {
+function leaderlessMetrics({ hints, hintsPending, phi, readRepairs, rounds }: LeaderlessMetrics): MetricFamily[] {
   const pending = [...hintsPending];
-  const perOwner = (measure: (tally: { hints: number; bytes: number }) => number): Sample[] =>
-    pending.map(([owner, tally]) => ({ labels: { owner }, value: measure(tally) }));
+  const perOwner = (measure: (backlog: { hints: number; bytes: number }) => number): Sample[] =>
+    pending.map(([owner, backlog]) => ({ labels: { owner }, value: measure(backlog) }));
   const byLabel = (label: string, counts: Readonly<Record<string, number>>): Sample[] =>
     Object.entries(counts).map(([name, value]) => ({ labels: { [label]: name }, value }));
   const peers = [...phi].map(([peer, value]) => ({ labels: { peer }, value }));
   const families = [
-    gauge('hints_pending', 'Hints that are kept for an owner.', ...perOwner((tally) => tally.hints)),
-    gauge('hints_pending_bytes', 'Bytes of the hints that are kept for an owner.', ...perOwner((tally) => tally.bytes)),
+    gauge('hints_pending', 'Hints that are kept for an owner.', ...perOwner((backlog) => backlog.hints)),
+    gauge(
+      'hints_pending_bytes',
+      'Bytes of the hints that are kept for an owner.',
+      ...perOwner((backlog) => backlog.bytes),
+    ),
     counter('hints_total', 'Hints by their outcome.', byLabel('outcome', hints)),
     counter('read_repairs_total', 'Replicas that a read found stale.', [{ value: readRepairs }]),
     counter('anti_entropy_rounds_total', 'Comparisons of replicas.', byLabel('outcome', rounds)),
@@ -328,7 +332,7 @@ function ofLeaderless({ hints, hintsPending, phi, readRepairs, rounds }: Leaderl
   return families.filter(({ samples }) => samples.length > 0);
 }
 
-function quorumGauges({ inTouch, needed, voters }: NonNullable<ClusterStatus['quorum']>): Family[] {
+function quorumGauges({ inTouch, needed, voters }: NonNullable<RaftGroupStatus['quorum']>): MetricFamily[] {
   return [
     gauge('group_voters', 'Members that count for a majority.', { value: voters }),
     gauge('group_voters_needed', 'Members that are needed for a majority.', { value: needed }),
@@ -345,7 +349,7 @@ function policySample([database, { policy, followers, onTimeout }]: readonly [st
   return { labels: { database, ack, on_timeout: onTimeout }, value: 1 };
 }
 
-function staleness(stalenessMs: number): Family {
+function staleness(stalenessMs: number): MetricFamily {
   return gauge('group_staleness_seconds', 'Greatest possible age of the data that this node reads.', {
     value: stalenessMs / 1_000,
   });

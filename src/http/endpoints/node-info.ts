@@ -2,38 +2,39 @@
 
 import { memoryUsage } from 'node:process';
 import { failure, type TercetError } from '../../errors/errors.ts';
-import type { Exchange } from '../exchange/exchange.ts';
-import { sendBytes, sendJson } from '../exchange/respond.ts';
-import { changeConfiguration, configuration, descend } from './configuration.ts';
+import type { HttpExchange } from '../exchange/exchange.ts';
+import { sendBytesResponse, sendJsonResponse } from '../exchange/respond.ts';
+import { buildCouchConfigSections, handleChangeConfig, selectConfigSubtree } from './configuration.ts';
 
-export function showNode(exchange: Exchange): void {
+export function handleGetNodeInfo(exchange: HttpExchange): void {
   const [, name, section, ...path] = exchange.segments;
   const own = exchange.services.node.name;
   if (name !== '_local' && name !== own) throw noSuchNode(name);
-  if (section === undefined) sendJson(exchange, 200, { name: own });
-  else if (section === '_stats') sendJson(exchange, 200, descend(statistics(exchange), path));
-  else if (section === '_system') sendJson(exchange, 200, systemState(exchange));
-  else if (section === '_config') sendJson(exchange, 200, descend(configuration(exchange), path));
+  if (section === undefined) sendJsonResponse(exchange, 200, { name: own });
+  else if (section === '_stats') sendJsonResponse(exchange, 200, selectConfigSubtree(statistics(exchange), path));
+  else if (section === '_system') sendJsonResponse(exchange, 200, systemState(exchange));
+  else if (section === '_config')
+    sendJsonResponse(exchange, 200, selectConfigSubtree(buildCouchConfigSections(exchange), path));
   else if (section === '_prometheus') {
-    sendBytes(exchange, 200, 'text/plain; version=2.0', Buffer.from(prometheus(exchange)));
+    sendBytesResponse(exchange, 200, 'text/plain; version=2.0', Buffer.from(prometheus(exchange)));
   } else throw failure('not_found', 'missing');
 }
 
 /** Writable settings count for all nodes, so the request may name any of them. */
-export async function changeNode(exchange: Exchange): Promise<void> {
+export async function handleChangeNodeConfig(exchange: HttpExchange): Promise<void> {
   const [, name = '', section, ...path] = exchange.segments;
   const { node } = exchange.services;
   const known = ['_local', node.name, ...node.peers.map((peer) => peer.name)];
   if (!known.includes(name)) throw noSuchNode(name);
   if (section !== '_config') throw failure('method_not_allowed', 'Only GET,HEAD allowed');
-  await changeConfiguration(exchange, path);
+  await handleChangeConfig(exchange, path);
 }
 
 function noSuchNode(name: string | undefined): TercetError {
   return failure('not_found', `no such node: ${name ?? ''}`);
 }
 
-function statistics(exchange: Exchange): object {
+function statistics(exchange: HttpExchange): object {
   const { counters } = exchange.shared;
   const counter = (value: number, desc: string): object => ({ value, type: 'counter', desc });
   const methods = [...counters.methods].map(([name, value]) => [
@@ -54,7 +55,7 @@ function statistics(exchange: Exchange): object {
   };
 }
 
-function systemState(exchange: Exchange): object {
+function systemState(exchange: HttpExchange): object {
   const { rss, heapUsed, heapTotal, external } = memoryUsage();
   return {
     pid: process.pid,
@@ -64,7 +65,7 @@ function systemState(exchange: Exchange): object {
   };
 }
 
-function prometheus(exchange: Exchange): string {
+function prometheus(exchange: HttpExchange): string {
   const { counters, feeds } = exchange.shared;
   const { databases } = exchange.services;
   return [

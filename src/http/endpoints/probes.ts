@@ -1,31 +1,31 @@
 /** Probes for orchestrators: `/livez`, `/readyz`. */
 
-import { isLogged } from '../../config/strategies.ts';
-import type { ClusterStatus } from '../../services/services.ts';
-import { diskTrouble, forgetfulDisk } from '../exchange/disk-trouble.ts';
-import type { Exchange } from '../exchange/exchange.ts';
-import { sendJson } from '../exchange/respond.ts';
-import { missingVotes, shownSilences, silenceOfRegions } from '../exchange/silence.ts';
-import { peersRefusal } from '../request/at-leader.ts';
+import { isLogReplicated } from '../../config/strategies.ts';
+import type { RaftGroupStatus } from '../../services/services.ts';
+import { describeDiskFault, diskLostWritesMessage } from '../exchange/disk-trouble.ts';
+import type { HttpExchange } from '../exchange/exchange.ts';
+import { sendJsonResponse } from '../exchange/respond.ts';
+import { explainLostQuorum, listUnreachableAsJson, regionUnreachableDurations } from '../exchange/silence.ts';
+import { explainPeerHandshakeFailure } from '../request/at-leader.ts';
 
-const fillingShownMax = 100;
+const bootstrapRowsMax = 100;
 
 /** Succeeds as long as the process answers. A node that cannot work is no reason for a restart. */
-export function live(exchange: Exchange): void {
-  sendJson(exchange, 200, { status: 'ok' });
+export function handleLivenessProbe(exchange: HttpExchange): void {
+  sendJsonResponse(exchange, 200, { status: 'ok' });
 }
 
 /** Answers 503 while another node can serve requests better. `?verbose` lists the checks. */
-export function ready(exchange: Exchange): void {
-  const lack = exchange.services.wholeness?.lack();
-  const checks = { ...readiness(exchange), ...(lack?.isReady === false && { data: lack.reason }) };
+export function handleReadinessProbe(exchange: HttpExchange): void {
+  const lack = exchange.services.readiness?.problem();
+  const checks = { ...readinessChecks(exchange), ...(lack?.isReady === false && { data: lack.reason }) };
   const failed = Object.values(checks).some((outcome) => outcome !== 'ok');
   const isVerbose = exchange.query.has('verbose') && exchange.query.get('verbose') !== 'false';
   const status = failed ? 'not_ready' : 'ok';
   // Damaged values do not make a node unready: all other values are fine. Only the log names them.
   const { lost = 0 } = exchange.services.node.storeDamage?.() ?? {};
   const damage = lost === 0 ? {} : { damaged_values: lost };
-  const shown =
+  const body =
     failed || isVerbose
       ? {
           status,
@@ -34,39 +34,39 @@ export function ready(exchange: Exchange): void {
           ...(lack?.isReady === true && { notice: lack.reason }),
           ...certificateOf(exchange),
           ...providersOf(exchange),
-          ...fillingOf(exchange),
+          ...bootstrapProgressOf(exchange),
           ...silenceOf(exchange),
         }
       : { status };
-  sendJson(exchange, failed ? 503 : 200, shown);
+  sendJsonResponse(exchange, failed ? 503 : 200, body);
 }
 
 /** A region goes on while it is cut off, so the silence of another one does not make a node unready. */
-function silenceOf({ services }: Exchange): object {
-  const silent = shownSilences(silenceOfRegions(services));
+function silenceOf({ services }: HttpExchange): object {
+  const silent = listUnreachableAsJson(regionUnreachableDurations(services));
   return silent.length === 0 ? {} : { silent_regions: silent };
 }
 
 /** An outage of an identity provider does not make a node unready: it hits all nodes alike, and passwords still work. */
-function providersOf({ services }: Exchange): object {
-  const shown = services.access.providers?.().map(({ hasKeys, label, trouble }) => {
+function providersOf({ services }: HttpExchange): object {
+  const rows = services.access.providers?.().map(({ hasKeys, label, lastFailure }) => {
     if (!hasKeys) return [label, 'this node has no keys, and answers tokens with 503'];
     // Everybody may ask this, so only the log has the cause, with its addresses.
-    return [label, trouble === undefined ? 'ok' : 'the last fetch of the keys failed: this node uses older ones'];
+    return [label, lastFailure === undefined ? 'ok' : 'the last fetch of the keys failed: this node uses older ones'];
   });
-  return shown === undefined ? {} : { providers: Object.fromEntries(shown) };
+  return rows === undefined ? {} : { providers: Object.fromEntries(rows) };
 }
 
 /** An expiring certificate does not make a node unready, because it is valid until its end. */
-function certificateOf({ services: { clock, tls } }: Exchange): object {
-  const shown = tls?.shown;
-  if (shown === undefined) return {};
+function certificateOf({ services: { clock, tls } }: HttpExchange): object {
+  const certificate = tls?.serverCertificate;
+  if (certificate === undefined) return {};
   const now = clock.now();
-  const ends = now < shown.validUntilMs ? 'ends soon' : 'has expired';
+  const ends = now < certificate.validUntilMs ? 'ends soon' : 'has expired';
   return {
     certificate: {
-      valid_until: new Date(shown.validUntilMs).toISOString(),
-      ...(now >= shown.renewFromMs && { advice: `the certificate ${ends}: put a new one in its place` }),
+      valid_until: new Date(certificate.validUntilMs).toISOString(),
+      ...(now >= certificate.renewFromMs && { advice: `the certificate ${ends}: put a new one in its place` }),
     },
   };
 }
@@ -74,10 +74,10 @@ function certificateOf({ services: { clock, tls } }: Exchange): object {
 /**
  * A whole node stays ready while it copies from others: otherwise two nodes that copy from each other would both be out of service.
  */
-function fillingOf({ services: { copyProgress } }: Exchange): object {
-  const filling = copyProgress?.filling() ?? [];
-  if (filling.length === 0) return {};
-  const rows = filling.slice(0, fillingShownMax).map(({ changesPending, database, from }) => ({
+function bootstrapProgressOf({ services: { copyProgress } }: HttpExchange): object {
+  const bootstrapping = copyProgress?.laggingDatabases() ?? [];
+  if (bootstrapping.length === 0) return {};
+  const rows = bootstrapping.slice(0, bootstrapRowsMax).map(({ changesPending, database, from }) => ({
     database,
     from,
     changes_pending: changesPending,
@@ -85,33 +85,33 @@ function fillingOf({ services: { copyProgress } }: Exchange): object {
   return { filling: rows };
 }
 
-const noPartYet =
+const notMemberYet =
   'not a member of the cluster yet: its operator has to add this node with "tercet node add"; a node with a new disk is added automatically';
 
 /** `ok`, or the reason why not. A missing leader counts only if some database needs one. */
-function readiness({ services, shared }: Exchange): Readonly<Record<string, string>> {
+function readinessChecks({ services, shared }: HttpExchange): Readonly<Record<string, string>> {
   const isStopping = shared.connections.isLeaving;
   const { cluster, databases, node } = services;
-  const store = diskTrouble(node.storeHealth()) ?? 'ok';
+  const store = describeDiskFault(node.storeHealth()) ?? 'ok';
   if (isStopping) return { store, stopping: 'this node is being stopped: ask another one' };
   if (cluster === undefined) return { store };
   const status = cluster.status();
   const membership = membershipOf(status);
   const region = regionOf(services);
-  const needsLeader = databases.names().some((name) => isLogged(databases.replication(name)));
+  const needsLeader = databases.names().some((name) => isLogReplicated(databases.replication(name)));
   if (!needsLeader || membership !== 'ok') return { store, membership, ...region };
-  const cause = peersRefusal({ services }) ?? missingVotes(services, cluster);
+  const cause = explainPeerHandshakeFailure({ services }) ?? explainLostQuorum(services, cluster);
   const leader = cause === undefined ? 'no leader is known' : `no leader is known. ${cause}`;
   return { store, membership, ...region, leader: status.leader === undefined ? leader : 'ok' };
 }
 
 /** A region with several nodes needs a leader for its multi-leader databases. */
-function regionOf(services: Exchange['services']): { readonly region?: string } {
+function regionOf(services: HttpExchange['services']): { readonly region?: string } {
   const { region } = services;
   if (region?.status() === undefined) return {};
-  const { leader, region: name } = region.standing();
+  const { leader, region: name } = region.regionStatus();
   if (leader !== undefined) return { region: 'ok' };
-  const cause = missingVotes(services, region.leadership);
+  const cause = explainLostQuorum(services, region.leadership);
   return { region: `no leader is known in ${name}${cause === undefined ? '' : `. ${cause}`}` };
 }
 
@@ -119,9 +119,9 @@ function regionOf(services: Exchange['services']): { readonly region?: string } 
  * Founders that wait for each other are ready, because an orchestrator may start the next node only then. While the cluster is
  * split into two groups, the members of either are ready, and a node that belongs to neither waits for an operator.
  */
-function membershipOf({ awaitsAdmission, isForgetful, kind, removal, split }: ClusterStatus): string {
-  if (isForgetful) return forgetfulDisk;
+function membershipOf({ awaitsAdmission, isForgetful, kind, removal, split }: RaftGroupStatus): string {
+  if (isForgetful) return diskLostWritesMessage;
   if (removal !== undefined) return removal.advice;
   if (kind === undefined && split !== undefined) return split.advice;
-  return awaitsAdmission ? noPartYet : 'ok';
+  return awaitsAdmission ? notMemberYet : 'ok';
 }

@@ -10,64 +10,64 @@ import type { Database } from '../../database/database.ts';
 import type { BlobReference } from '../../database/model.ts';
 import type { AttachmentInput } from '../../document/document.ts';
 import { failure } from '../../errors/errors.ts';
-import { MeasuredContent } from '../../runtime/gzip-content.ts';
-import { SideBySide } from '../../runtime/side-by-side.ts';
-import type { JsonObject } from '../../services/services.ts';
+import { Md5AndLengthStream } from '../../runtime/gzip-content.ts';
+import { BoundedTaskGroup } from '../../runtime/side-by-side.ts';
+import type { ClientJsonDocument } from '../../services/services.ts';
 import {
-  type FollowingContents,
+  concurrentAttachmentBytesMax,
   type IncomingDocument,
-  isReplication,
-  reserveRoom,
-  storedTogetherBytes,
-  storeSent,
+  isReplicatedWriteRequest,
+  type MultipartAttachmentBlobs,
+  reserveAttachmentQuota,
+  storeAttachmentBlob,
 } from '../documents/document-input.ts';
 import {
-  documentsDepthMax,
-  gather,
-  Pieces,
-  parseBody,
-  streamBody,
-  tooLarge,
-  unpacked,
-  unpackingBytes,
+  bodyTooLargeError,
+  collectBodyChunks,
+  documentBodyDepthMax,
+  GrowingBuffer,
+  gunzipAttachment,
+  gunzipMemoryBytes,
+  parseJsonBody,
+  streamRequestBody,
 } from '../exchange/body.ts';
-import type { Exchange } from '../exchange/exchange.ts';
-import { asObject } from '../input/json-guard.ts';
-import { boundaryOf, type Part, readMultipart } from '../input/multipart-reader.ts';
+import type { HttpExchange } from '../exchange/exchange.ts';
+import { requireJsonObject } from '../input/json-guard.ts';
+import { type MultipartPart, parseMultipartBoundary, readMultipart } from '../input/multipart-reader.ts';
 
 /** A whole body may be as long as this many attachments of the largest size. */
 const largestAttachmentsPerBody = 4;
 /** A larger part goes to the disk as it arrives. */
 const readAheadBytesMax = 262_144;
 
-type Following = Extract<AttachmentInput, { kind: 'follows' }>;
+type FollowingAttachment = Extract<AttachmentInput, { kind: 'follows' }>;
 
-export interface RelatedBody<Admitted> {
+export interface MultipartDocumentBody<Admitted> {
   readonly admitted: Admitted;
-  readonly contents: FollowingContents;
+  readonly contents: MultipartAttachmentBlobs;
 }
 
 /**
  * @param admit parses the document and decides whether it may be written, before any content is stored
  * @throws TercetError `bad_request`, `too_large` and what `admit` throws
  */
-export async function readRelated<Admitted extends { readonly incoming: IncomingDocument }>(
-  exchange: Exchange,
+export async function readMultipartDocument<Admitted extends { readonly incoming: IncomingDocument }>(
+  exchange: HttpExchange,
   database: Database,
-  admit: (value: JsonObject) => Promise<Admitted>,
-): Promise<RelatedBody<Admitted>> {
+  admit: (value: ClientJsonDocument) => Promise<Admitted>,
+): Promise<MultipartDocumentBody<Admitted>> {
   const { attachmentBytesMax } = exchange.contentLimits;
-  const boundary = boundaryOf(exchange.header('content-type') ?? '');
-  const body = streamBody(exchange, attachmentBytesMax * largestAttachmentsPerBody)[Symbol.asyncIterator]();
+  const boundary = parseMultipartBoundary(exchange.header('content-type') ?? '');
+  const body = streamRequestBody(exchange, attachmentBytesMax * largestAttachmentsPerBody)[Symbol.asyncIterator]();
   const contents = new Map<string, BlobReference>();
   let admitted: Admitted | undefined;
-  let waiting: Following[] = [];
-  const storing = new SideBySide(storedTogetherBytes);
+  let waiting: FollowingAttachment[] = [];
+  const storing = new BoundedTaskGroup(concurrentAttachmentBytesMax);
   try {
     for await (const part of readMultipart(keptOpen(body), boundary)) {
       if (admitted === undefined) {
         admitted = await admit(await readDocumentPart(exchange, part));
-        await reserveRoom(exchange, database, admitted.incoming);
+        await reserveAttachmentQuota(exchange, database, admitted.incoming);
         waiting = admitted.incoming.parsed.attachments.filter((input) => input.kind === 'follows');
         continue;
       }
@@ -76,13 +76,13 @@ export async function readRelated<Admitted extends { readonly incoming: Incoming
       const store = async (content: AsyncIterable<Uint8Array>) => {
         contents.set(input.name, await storePart(exchange, database, { part: { ...part, content }, input }));
       };
-      const { bytes, content, isWhole } = await readAhead(part.content);
-      if (isWhole) await storing.begin(isGzip(part, input) ? unpackingBytes : bytes, () => store(content));
+      const { bytes, content, isComplete } = await readAhead(part.content);
+      if (isComplete) await storing.begin(isGzip(part, input) ? gunzipMemoryBytes : bytes, () => store(content));
       else await store(content);
     }
     await storing.allDone();
   } catch (refusal) {
-    if (isReplication(exchange)) await skipRest(body);
+    if (isReplicatedWriteRequest(exchange)) await skipRest(body);
     throw refusal;
   } finally {
     await body.return?.();
@@ -109,12 +109,12 @@ async function skipRest(body: AsyncIterator<Uint8Array>): Promise<void> {
   }
 }
 
-async function readDocumentPart(exchange: Exchange, part: Part): Promise<JsonObject> {
+async function readDocumentPart(exchange: HttpExchange, part: MultipartPart): Promise<ClientJsonDocument> {
   const { requestBodyBytesMax } = exchange.services.http.limits;
-  const tooLong = () => tooLarge('requestBodyBytesMax', requestBodyBytesMax);
-  const bytes = await gather(exchange, part.content, requestBodyBytesMax, tooLong);
-  const value = await parseBody(exchange, bytes, { depthMin: documentsDepthMax });
-  return asObject(value, 'Document must be a JSON object');
+  const tooLong = () => bodyTooLargeError('requestBodyBytesMax', requestBodyBytesMax);
+  const bytes = await collectBodyChunks(exchange, part.content, requestBodyBytesMax, tooLong);
+  const value = await parseJsonBody(exchange, bytes, { depthMin: documentBodyDepthMax });
+  return requireJsonObject(value, 'Document must be a JSON object');
 }
 
 interface ReadAhead {
@@ -122,32 +122,32 @@ interface ReadAhead {
   /** Bytes of the part that are in memory. */
   readonly bytes: number;
   /** Whether the part was read to its end. */
-  readonly isWhole: boolean;
+  readonly isComplete: boolean;
 }
 
 /** Reads a small part into memory, so that it is stored while the next parts arrive. */
 async function readAhead(part: AsyncIterable<Uint8Array>): Promise<ReadAhead> {
   const rest = part[Symbol.asyncIterator]();
-  const begun = new Pieces();
-  while (begun.length <= readAheadBytesMax) {
+  const buffered = new GrowingBuffer();
+  while (buffered.length <= readAheadBytesMax) {
     const next = await rest.next();
-    if (next.done === true) return { content: inTurn(begun), bytes: begun.length, isWhole: true };
-    begun.add(Buffer.from(next.value));
+    if (next.done === true) return { content: concatContent(buffered), bytes: buffered.length, isComplete: true };
+    buffered.add(Buffer.from(next.value));
   }
   return {
-    content: inTurn(begun, { [Symbol.asyncIterator]: () => rest }),
-    bytes: begun.length,
-    isWhole: false,
+    content: concatContent(buffered, { [Symbol.asyncIterator]: () => rest }),
+    bytes: buffered.length,
+    isComplete: false,
   };
 }
 
-async function* inTurn(begun: Pieces, rest?: AsyncIterable<Uint8Array>): AsyncGenerator<Uint8Array> {
-  if (begun.length > 0) yield begun.joined();
+async function* concatContent(buffered: GrowingBuffer, rest?: AsyncIterable<Uint8Array>): AsyncGenerator<Uint8Array> {
+  if (buffered.length > 0) yield buffered.toBuffer();
   if (rest !== undefined) yield* rest;
 }
 
 /** Finds the attachment that a part belongs to, and removes it from the list. */
-function takeFollowing(waiting: Following[], part: Part): Following | undefined {
+function takeFollowing(waiting: FollowingAttachment[], part: MultipartPart): FollowingAttachment | undefined {
   for (const name of possibleNames(part.headers.get('content-disposition'))) {
     const index = waiting.findIndex((input) => input.name === name);
     if (index >= 0) return waiting.splice(index, 1)[0];
@@ -174,18 +174,18 @@ function decodedName(name: string): string {
   }
 }
 
-function isGzip({ headers }: Part, { encoding }: Following): boolean {
+function isGzip({ headers }: MultipartPart, { encoding }: FollowingAttachment): boolean {
   return encoding === 'gzip' || headers.get('content-encoding') === 'gzip';
 }
 
 async function storePart(
-  exchange: Exchange,
+  exchange: HttpExchange,
   database: Database,
-  { part, input }: { readonly part: Part; readonly input: Following },
+  { part, input }: { readonly part: MultipartPart; readonly input: FollowingAttachment },
 ): Promise<BlobReference> {
-  const compressed = isGzip(part, input) ? new MeasuredContent(part.content) : undefined;
-  const content = compressed === undefined ? part.content : unpacked(exchange, compressed);
-  const blob = await storeSent(exchange, database, content);
+  const compressed = isGzip(part, input) ? new Md5AndLengthStream(part.content) : undefined;
+  const content = compressed === undefined ? part.content : gunzipAttachment(exchange, compressed);
+  const blob = await storeAttachmentBlob(exchange, database, content);
   const name = JSON.stringify(input.name);
   // For content that a client compressed, CouchDB knows only the length of the compressed bytes.
   if (input.length !== undefined && ![blob.length, compressed?.length].includes(input.length)) {

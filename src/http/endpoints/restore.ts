@@ -20,72 +20,72 @@
 import { limits } from '../../config/config.ts';
 import type { Database } from '../../database/database.ts';
 import type { BlobReference, DocumentEdit, EditOutcome, ReplicatedRevision } from '../../database/model.ts';
-import { isDesignId } from '../../database/writing/turn.ts';
-import { stampFrom } from '../../document/stamp.ts';
-import { failure, onceBegun, TercetError } from '../../errors/errors.ts';
-import { SideBySide } from '../../runtime/side-by-side.ts';
-import { yieldIfDue } from '../../runtime/time-slices.ts';
-import type { JsonObject } from '../../services/services.ts';
+import { isDesignDocId } from '../../database/writing/turn.ts';
+import { parseHlcStamp } from '../../document/stamp.ts';
+import { failure, TercetError, toUnknownOutcomeError } from '../../errors/errors.ts';
+import { BoundedTaskGroup } from '../../runtime/side-by-side.ts';
+import { yieldIfTimeSliceOver } from '../../runtime/time-slices.ts';
+import type { ClientJsonDocument } from '../../services/services.ts';
 import {
-  admit,
-  documentEdit,
-  type FollowingContents,
+  admitDocumentWrite,
+  buildDocumentEdit,
+  buildReplicatedRevision,
+  concurrentAttachmentBytesMax,
   type IncomingDocument,
-  inlineBytes,
-  parseIncoming,
-  replicatedRevision,
-  revisionParameter,
+  inlineAttachmentBytes,
+  type MultipartAttachmentBlobs,
+  parseIncomingDocument,
+  parseRevisionParameter,
+  storeAttachmentBlob,
   storeAttachments,
-  storedTogetherBytes,
-  storeSent,
 } from '../documents/document-input.ts';
-import { longBody } from '../documents/long-documents.ts';
-import { withDocuments } from '../exchange/arriving-documents.ts';
+import { canonicalizeLargeDocument } from '../documents/long-documents.ts';
+import { withDocumentsFromBody } from '../exchange/arriving-documents.ts';
 import {
-  documentsDepthMax,
-  gather,
-  parseBody,
-  requireJsonType,
-  streamBody,
-  tooManyDocuments,
+  collectBodyChunks,
+  documentBodyDepthMax,
+  parseJsonBody,
+  requireJsonContentType,
+  streamRequestBody,
+  tooManyDocumentsError,
 } from '../exchange/body.ts';
-import type { Exchange } from '../exchange/exchange.ts';
-import { errorRow, sendJson } from '../exchange/respond.ts';
-import { asObject, member } from '../input/json-guard.ts';
-import { documentHooks } from '../request/gate.ts';
-import { applyLocal, parseLocal } from './local-documents.ts';
-import { readRelated } from './related-body.ts';
+import type { HttpExchange } from '../exchange/exchange.ts';
+import { sendJsonResponse, toErrorJson } from '../exchange/respond.ts';
+import { ownJsonField, requireJsonObject } from '../input/json-guard.ts';
+import { documentAccessHooksOf } from '../request/gate.ts';
+import { authorizeAndWriteLocalDocument, parseLocalDocumentWrite } from './local-documents.ts';
+import { readMultipartDocument } from './related-body.ts';
 
 type Write = DocumentEdit | ReplicatedRevision;
 
-export async function restoreDocuments(exchange: Exchange, database: Database): Promise<void> {
+export async function handleRestoreDocuments(exchange: HttpExchange, database: Database): Promise<void> {
   liftLimits(exchange);
   if (exchange.header('content-type')?.toLowerCase().startsWith('multipart/related')) {
-    const { admitted, contents } = await readRelated(exchange, database, async (body) => ({
+    const { admitted, contents } = await readMultipartDocument(exchange, database, async (body) => ({
       body,
-      incoming: await parse(exchange, asObject(listIn(body, 'docs')[0])),
+      incoming: await parse(exchange, requireJsonObject(listIn(body, 'docs')[0])),
     }));
     return restoreAll(exchange, database, admitted.body, contents);
   }
-  requireJsonType(exchange);
-  await withDocuments(exchange, database, 'documents', async (value) => {
-    const body = await wholeBody(exchange, database, asObject(value));
-    const named = asObject(member(body, 'contents') ?? {});
+  requireJsonContentType(exchange);
+  await withDocumentsFromBody(exchange, database, 'documents', async (value) => {
+    const body = await assembleBody(exchange, database, requireJsonObject(value));
+    const named = requireJsonObject(ownJsonField(body, 'contents') ?? {});
     const contents = new Map<string, BlobReference>();
     for (const name of Object.keys(named))
-      contents.set(name, await storeSent(exchange, database, joined(database, listIn(named, name))));
+      contents.set(name, await storeAttachmentBlob(exchange, database, readPieces(database, listIn(named, name))));
     await restoreAll(exchange, database, body, contents);
   });
 }
 
-export async function storePiece(exchange: Exchange, database: Database): Promise<void> {
+export async function handleRestoreChunkUpload(exchange: HttpExchange, database: Database): Promise<void> {
   liftLimits(exchange);
-  const bytes = streamBody(exchange, exchange.contentLimits.attachmentBytesMax);
-  sendJson(exchange, 201, { piece: (await storeSent(exchange, database, bytes)).blob });
+  const bytes = streamRequestBody(exchange, exchange.contentLimits.attachmentBytesMax);
+  sendJsonResponse(exchange, 201, { piece: (await storeAttachmentBlob(exchange, database, bytes)).blob });
 }
 
 /** The cluster of the backup may have had higher limits, and a merge may be longer than any write. */
-function liftLimits(exchange: Exchange): void {
+function liftLimits(exchange: HttpExchange): void {
   const { attachmentBytesMax, documentBytesMax, requestBodyBytesMax } = exchange.services.http.limits;
   exchange.contentLimits = {
     attachmentBytesMax: Math.max(attachmentBytesMax, limits.attachmentBytesMax),
@@ -93,14 +93,18 @@ function liftLimits(exchange: Exchange): void {
   };
 }
 
-async function wholeBody(exchange: Exchange, database: Database, body: JsonObject): Promise<JsonObject> {
-  if (member(body, 'pieces') === undefined) return body;
+async function assembleBody(
+  exchange: HttpExchange,
+  database: Database,
+  body: ClientJsonDocument,
+): Promise<ClientJsonDocument> {
+  if (ownJsonField(body, 'pieces') === undefined) return body;
   const { requestBodyBytesMax } = exchange.services.http.limits;
-  const bytes = await gather(exchange, joined(database, listIn(body, 'pieces')), requestBodyBytesMax);
-  return asObject(await parseBody(exchange, bytes, { depthMin: documentsDepthMax }));
+  const bytes = await collectBodyChunks(exchange, readPieces(database, listIn(body, 'pieces')), requestBodyBytesMax);
+  return requireJsonObject(await parseJsonBody(exchange, bytes, { depthMin: documentBodyDepthMax }));
 }
 
-async function* joined(database: Database, pieces: readonly unknown[]): AsyncGenerator<Uint8Array> {
+async function* readPieces(database: Database, pieces: readonly unknown[]): AsyncGenerator<Uint8Array> {
   for (const piece of pieces) {
     if (typeof piece !== 'string' || !/^[0-9a-f]{64}$/.test(piece) || !database.blobs.willBeNamed(piece))
       throw failure('bad_request', 'A piece of the document is not on this node: send all requests to one node.');
@@ -109,39 +113,39 @@ async function* joined(database: Database, pieces: readonly unknown[]): AsyncGen
 }
 
 async function restoreAll(
-  exchange: Exchange,
+  exchange: HttpExchange,
   database: Database,
-  body: JsonObject,
-  contents: FollowingContents,
+  body: ClientJsonDocument,
+  contents: MultipartAttachmentBlobs,
 ): Promise<void> {
   const [documents, origins] = [listIn(body, 'docs'), listIn(body, 'origins')];
-  if (documents.length > limits.bulkDocumentsMax) throw tooManyDocuments();
-  const isEdit = member(body, 'new_edits') === true;
+  if (documents.length > limits.bulkDocumentsMax) throw tooManyDocumentsError();
+  const isEdit = ownJsonField(body, 'new_edits') === true;
   const refused: object[] = [];
   const writes = new Array<Write | undefined>(documents.length);
 
   /** An error that concerns one document does not hold up the others. */
-  const refuseAt = (place: number) => (error: unknown) => {
+  const refuseAt = (index: number) => (error: unknown) => {
     if (!(error instanceof TercetError) || error.status >= 500) throw error;
-    refused.push({ place, ...errorRow(error) });
+    refused.push({ place: index, ...toErrorJson(error) });
     return undefined;
   };
-  const prepare = async (place: number, incoming: IncomingDocument) => {
+  const prepare = async (index: number, incoming: IncomingDocument) => {
     const attachments = await storeAttachments(exchange, database, incoming, contents);
     const write = isEdit
-      ? documentEdit(exchange, incoming, incoming.parsed.revision, attachments)
-      : withOrigin(replicatedRevision(exchange, incoming, attachments), origins[place]);
-    writes[place] = { ...write, author: undefined };
+      ? buildDocumentEdit(exchange, incoming, incoming.parsed.revision, attachments)
+      : withOrigin(buildReplicatedRevision(exchange, incoming, attachments), origins[index]);
+    writes[index] = { ...write, author: undefined };
   };
-  const preparing = new SideBySide(storedTogetherBytes);
+  const preparing = new BoundedTaskGroup(concurrentAttachmentBytesMax);
   try {
-    for (const [place, value] of documents.entries()) {
-      const incoming = await take(exchange, database, value).catch(refuseAt(place));
+    for (const [index, value] of documents.entries()) {
+      const incoming = await admitRestored(exchange, database, value).catch(refuseAt(index));
       if (incoming !== undefined) {
-        const bytes = incoming.parsed.attachments.reduce((sum, each) => sum + inlineBytes(exchange, each), 0);
-        await preparing.begin(bytes, () => prepare(place, incoming).catch(refuseAt(place)));
+        const bytes = incoming.parsed.attachments.reduce((sum, each) => sum + inlineAttachmentBytes(exchange, each), 0);
+        await preparing.begin(bytes, () => prepare(index, incoming).catch(refuseAt(index)));
       }
-      await yieldIfDue(exchange.tenant);
+      await yieldIfTimeSliceOver(exchange.tenant);
     }
   } finally {
     await preparing.allDone();
@@ -150,62 +154,74 @@ async function restoreAll(
   let isBegun = false;
   // A function may forbid the merge of a conflict, so it has to be in force before the sides arrive.
   for (const isDesign of [true, false]) {
-    const some = writes.filter((write): write is Write => write !== undefined && isDesignId(write.id) === isDesign);
+    const some = writes.filter((write): write is Write => write !== undefined && isDesignDocId(write.id) === isDesign);
     if (some.length === 0) continue;
     const outcomes = await writeAll(exchange, database, some).catch((cause: unknown) => {
-      throw isBegun ? onceBegun(cause) : cause;
+      throw isBegun ? toUnknownOutcomeError(cause) : cause;
     });
     isBegun = true;
     const errors = new Map(outcomes.flatMap((each) => (each.kind === 'failed' ? [[each.id, each.error]] : [])));
-    for (const [place, write] of writes.entries()) {
+    for (const [index, write] of writes.entries()) {
       const error = write && errors.get(write.id);
-      if (error !== undefined) refused.push({ place, ...errorRow(error) });
+      if (error !== undefined) refused.push({ place: index, ...toErrorJson(error) });
     }
   }
-  sendJson(exchange, 201, refused);
+  sendJsonResponse(exchange, 201, refused);
 }
 
 /** Writes a local document at once. The hooks of `_users` run for the others, because they settle what a former account has left. */
-async function take(exchange: Exchange, database: Database, value: unknown): Promise<IncomingDocument | undefined> {
-  const document = asObject(value, 'Document must be a JSON object');
-  const id = member(document, '_id');
+async function admitRestored(
+  exchange: HttpExchange,
+  database: Database,
+  value: unknown,
+): Promise<IncomingDocument | undefined> {
+  const document = requireJsonObject(value, 'Document must be a JSON object');
+  const id = ownJsonField(document, '_id');
   if (typeof id === 'string' && id.startsWith('_local/')) {
-    await applyLocal(exchange, database, parseLocal(exchange, document, await longBody(exchange, document)));
+    await authorizeAndWriteLocalDocument(
+      exchange,
+      database,
+      parseLocalDocumentWrite(exchange, document, await canonicalizeLargeDocument(exchange, document)),
+    );
     return undefined;
   }
   const incoming = await parse(exchange, document);
-  const hooks = documentHooks(exchange, database);
-  if (hooks?.beforeRestore === undefined) return admit(exchange, database, incoming, document);
+  const hooks = documentAccessHooksOf(exchange, database);
+  if (hooks?.beforeRestore === undefined) return admitDocumentWrite(exchange, database, incoming, document);
   hooks.beforeRestore(document);
   return incoming;
 }
 
-async function parse(exchange: Exchange, document: JsonObject): Promise<IncomingDocument> {
-  const parsed = parseIncoming(exchange, document, await longBody(exchange, document));
+async function parse(exchange: HttpExchange, document: ClientJsonDocument): Promise<IncomingDocument> {
+  const parsed = parseIncomingDocument(exchange, document, await canonicalizeLargeDocument(exchange, document));
   if (parsed.id === undefined) throw failure('bad_request', 'A restored document needs its _id.');
   return { id: parsed.id, parsed };
 }
 
 /** A revision without a stamp gets none, because the time of the restore says nothing about it. */
 function withOrigin(revision: ReplicatedRevision, value: unknown): ReplicatedRevision {
-  const origin = asObject(value ?? {}, 'An origin must be an object.');
-  const { marks, stamp: sent } = origin;
-  const stamp = stampFrom(sent);
-  if ((sent !== undefined && stamp === undefined) || (marks !== undefined && typeof marks !== 'string'))
+  const origin = requireJsonObject(value ?? {}, 'An origin must be an object.');
+  const { marks: fieldVersions, stamp: sent } = origin;
+  const stamp = parseHlcStamp(sent);
+  if ((sent !== undefined && stamp === undefined) || (fieldVersions !== undefined && typeof fieldVersions !== 'string'))
     throw failure('bad_request', 'The origin of the revision is not as a backup has it.');
   const merged = listIn(origin, 'parents');
-  const parents = merged.length === 0 ? undefined : merged.map((each) => revisionParameter(String(each)));
-  return { ...revision, from: undefined, marks, parents, stamp };
+  const parents = merged.length === 0 ? undefined : merged.map((each) => parseRevisionParameter(String(each)));
+  return { ...revision, from: undefined, marks: fieldVersions, parents, stamp };
 }
 
-function writeAll({ writeOptions }: Exchange, database: Database, writes: readonly Write[]): Promise<EditOutcome[]> {
+function writeAll(
+  { writeOptions }: HttpExchange,
+  database: Database,
+  writes: readonly Write[],
+): Promise<EditOutcome[]> {
   return writes.every((write) => 'path' in write)
     ? database.insert(writes, writeOptions)
     : database.edit(writes as readonly DocumentEdit[], writeOptions);
 }
 
-function listIn(object: JsonObject, name: string): readonly unknown[] {
-  const list = member(object, name) ?? [];
+function listIn(object: ClientJsonDocument, name: string): readonly unknown[] {
+  const list = ownJsonField(object, name) ?? [];
   if (!Array.isArray(list)) throw failure('bad_request', `\`${name}\` must be an array.`);
   return list;
 }

@@ -1,13 +1,13 @@
 /** `/`, `/_up`, `/_uuids`, `/_membership`, `/_cluster_setup`. */
 
 import { failure } from '../../errors/errors.ts';
-import { holdBody, readJsonObject } from '../exchange/body.ts';
-import type { Exchange } from '../exchange/exchange.ts';
-import { sendJson, writeHead } from '../exchange/respond.ts';
-import { member } from '../input/json-guard.ts';
-import { count } from '../input/query.ts';
-import { goToLeader } from '../request/at-leader.ts';
-import { redirectToConsole, wantsConsole } from './console.ts';
+import { bufferRawBody, readJsonObjectBody } from '../exchange/body.ts';
+import type { HttpExchange } from '../exchange/exchange.ts';
+import { sendJsonResponse, writeResponseHead } from '../exchange/respond.ts';
+import { ownJsonField } from '../input/json-guard.ts';
+import { integerQueryParameter } from '../input/query.ts';
+import { forwardUnlessLeader } from '../request/at-leader.ts';
+import { redirectToConsole, shouldRedirectToConsole } from './console.ts';
 
 /**
  * Clients choose features by this version, so it names the CouchDB whose API this is. Tercet's own version is under `vendor`.
@@ -16,13 +16,13 @@ const couchdbVersion = '3.5.0';
 const uuidsMax = 1_000;
 const setUpBytesMax = 65_536;
 
-export function welcome(exchange: Exchange): void {
-  if (wantsConsole(exchange)) {
+export function handleRootWelcome(exchange: HttpExchange): void {
+  if (shouldRedirectToConsole(exchange)) {
     redirectToConsole(exchange);
     return;
   }
   const { node } = exchange.services;
-  sendJson(exchange, 200, {
+  sendJsonResponse(exchange, 200, {
     couchdb: 'Welcome',
     version: couchdbVersion,
     uuid: node.clusterUuid,
@@ -32,17 +32,17 @@ export function welcome(exchange: Exchange): void {
 }
 
 /** A read-only node counts as up: it still answers reads, and the answer shows the state. */
-export function up(exchange: Exchange): void {
+export function handleUpCheck(exchange: HttpExchange): void {
   const { storeDamage, storeHealth } = exchange.services.node;
   const health = storeHealth();
   const store = health.kind === 'writable' ? {} : { read_only: health.cause };
   const { lost = 0 } = storeDamage?.() ?? {};
   const damage = lost === 0 ? {} : { damaged_values: lost };
-  sendJson(exchange, 200, { status: 'ok', seeds: {}, ...store, ...damage });
+  sendJsonResponse(exchange, 200, { status: 'ok', seeds: {}, ...store, ...damage });
 }
 
-export function uuids(exchange: Exchange): void {
-  const wanted = count(exchange.query, 'count') ?? 1;
+export function handleGetUuids(exchange: HttpExchange): void {
+  const wanted = integerQueryParameter(exchange.query, 'count') ?? 1;
   if (wanted > uuidsMax) throw failure('bad_request', 'count parameter too large');
   const list = Array.from({ length: wanted }, exchange.shared.newId);
   const text = `${JSON.stringify({ uuids: list })}\n`;
@@ -55,36 +55,42 @@ export function uuids(exchange: Exchange): void {
     'ETag',
     `"${exchange.shared.newId()}"`,
   ];
-  writeHead(exchange, 200, ['Content-Type', 'application/json', 'Content-Length', String(text.length), ...uncached]);
+  writeResponseHead(exchange, 200, [
+    'Content-Type',
+    'application/json',
+    'Content-Length',
+    String(text.length),
+    ...uncached,
+  ]);
   exchange.response.end(text);
-  exchange.shared.answers.watch(exchange.response);
+  exchange.shared.responseMemory.watch(exchange.response);
 }
 
-export function membership(exchange: Exchange): void {
+export function handleGetMembership(exchange: HttpExchange): void {
   const { name, peers } = exchange.services.node;
   const names = [...new Set([name, ...peers.map((peer) => peer.name)])].toSorted();
-  sendJson(exchange, 200, { all_nodes: names, cluster_nodes: names });
+  sendJsonResponse(exchange, 200, { all_nodes: names, cluster_nodes: names });
 }
 
-export function clusterState(exchange: Exchange): void {
+export function handleGetClusterSetup(exchange: HttpExchange): void {
   const isAlone = exchange.services.node.peers.length === 0;
-  sendJson(exchange, 200, { state: isAlone ? 'single_node_enabled' : 'cluster_finished' });
+  sendJsonResponse(exchange, 200, { state: isAlone ? 'single_node_enabled' : 'cluster_finished' });
 }
 
 /** Flags set up a cluster of Tercet, so this endpoint only tells set-up tools that nothing is left to do. */
-export async function setUpCluster(exchange: Exchange): Promise<void> {
-  await holdBody(exchange, setUpBytesMax);
-  const wanted = await readJsonObject(exchange);
-  const action = member(wanted, 'action');
-  if (action === 'finish_cluster') return sendJson(exchange, 201, { ok: true });
+export async function handlePostClusterSetup(exchange: HttpExchange): Promise<void> {
+  await bufferRawBody(exchange, setUpBytesMax);
+  const wanted = await readJsonObjectBody(exchange);
+  const action = ownJsonField(wanted, 'action');
+  if (action === 'finish_cluster') return sendJsonResponse(exchange, 201, { ok: true });
   if (action === 'enable_single_node') {
-    const [name, password] = [member(wanted, 'username'), member(wanted, 'password')];
-    if (typeof name !== 'string' || typeof password !== 'string') return sendJson(exchange, 201, { ok: true });
+    const [name, password] = [ownJsonField(wanted, 'username'), ownJsonField(wanted, 'password')];
+    if (typeof name !== 'string' || typeof password !== 'string') return sendJsonResponse(exchange, 201, { ok: true });
     const { access, cluster } = exchange.services;
-    const settled = cluster && (await goToLeader(exchange, cluster, { policy: 'always' }));
-    if (settled === 'answered') return;
+    const routed = cluster && (await forwardUnlessLeader(exchange, cluster, { policy: 'always' }));
+    if (routed === 'answered') return;
     await access.admins?.write(name, password);
-    return sendJson(exchange, 201, { ok: true });
+    return sendJsonResponse(exchange, 201, { ok: true });
   }
   throw failure('bad_request', 'Cluster is already finished: nodes are named by the --peers flag.');
 }

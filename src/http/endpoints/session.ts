@@ -1,15 +1,15 @@
 /** `/_session`: signs a user in, shows the present user, signs out. */
 
-import { shownRoles } from '../../database/admission/validation.ts';
+import { effectiveRolesOf } from '../../database/admission/validation.ts';
 import { failure } from '../../errors/errors.ts';
 import type { Principal } from '../../services/services.ts';
-import { readBody } from '../exchange/body.ts';
-import type { Exchange } from '../exchange/exchange.ts';
-import { sendJson } from '../exchange/respond.ts';
-import { asObject, member, parseJson } from '../input/json-guard.ts';
-import { parseQuery } from '../input/query.ts';
-import { forwardedPrefix, tellOfLostCookie } from '../request/browser-guard.ts';
-import { cookieFor } from '../request/gate.ts';
+import { readRequestBody } from '../exchange/body.ts';
+import type { HttpExchange } from '../exchange/exchange.ts';
+import { sendJsonResponse } from '../exchange/respond.ts';
+import { ownJsonField, parseRequestJson, requireJsonObject } from '../input/json-guard.ts';
+import { parseQueryString } from '../input/query.ts';
+import { proxyPathPrefixOf, warnOfCrossSiteCookie } from '../request/browser-guard.ts';
+import { setCookieHeaderFor } from '../request/gate.ts';
 
 const signInBytesMax = 8_192;
 const signInDepthMax = 4;
@@ -24,12 +24,12 @@ const handlerNames: Readonly<Record<Principal['by'], string | undefined>> = {
   token: 'jwt',
 };
 
-export function showSession(exchange: Exchange): void {
+export function handleGetSession(exchange: HttpExchange): void {
   const { principal } = exchange;
   const authenticated = handlerNames[principal.by];
-  sendJson(exchange, 200, {
+  sendJsonResponse(exchange, 200, {
     ok: true,
-    userCtx: { name: principal.name ?? null, roles: shownRoles(principal) },
+    userCtx: { name: principal.name ?? null, roles: effectiveRolesOf(principal) },
     info: {
       authentication_handlers: [...(exchange.services.access.providers ? ['jwt'] : []), 'cookie', 'default'],
       ...(authenticated === undefined ? {} : { authenticated }),
@@ -37,21 +37,21 @@ export function showSession(exchange: Exchange): void {
   });
 }
 
-export async function openSession(exchange: Exchange): Promise<void> {
-  const bytes = await readBody(exchange, signInBytesMax);
+export async function handleLogin(exchange: HttpExchange): Promise<void> {
+  const bytes = await readRequestBody(exchange, signInBytesMax);
   const { name, password } = credentialsOf(exchange.header('content-type'), bytes);
   const remoteAddress = exchange.request.socket.remoteAddress ?? '';
   const { principal, setCookie } = await exchange.services.access.openSession(name, password, remoteAddress);
-  const body = { ok: true, name: principal.name ?? null, roles: shownRoles(principal) };
-  tellOfLostCookie(exchange);
-  sendJson(exchange, 200, body, ['Set-Cookie', cookieFor(exchange, setCookie)]);
+  const body = { ok: true, name: principal.name ?? null, roles: effectiveRolesOf(principal) };
+  warnOfCrossSiteCookie(exchange);
+  sendJsonResponse(exchange, 200, body, ['Set-Cookie', setCookieHeaderFor(exchange, setCookie)]);
 }
 
-export function closeSession(exchange: Exchange): void {
+export function handleLogout(exchange: HttpExchange): void {
   const closed = exchange.services.access.closedSessionCookie();
   // A browser may still have a cookie for the whole host from an earlier release, which would keep the user signed in.
-  const ofHost = forwardedPrefix(exchange) === undefined ? [] : ['Set-Cookie', closed];
-  sendJson(exchange, 200, { ok: true }, ['Set-Cookie', cookieFor(exchange, closed), ...ofHost]);
+  const ofHost = proxyPathPrefixOf(exchange) === undefined ? [] : ['Set-Cookie', closed];
+  sendJsonResponse(exchange, 200, { ok: true }, ['Set-Cookie', setCookieHeaderFor(exchange, closed), ...ofHost]);
 }
 
 function credentialsOf(contentType: string | undefined, bytes: Buffer): { name: string; password: string } {
@@ -64,11 +64,11 @@ function credentialsOf(contentType: string | undefined, bytes: Buffer): { name: 
 }
 
 function formCredentials(bytes: Buffer): [unknown, unknown] {
-  const form = parseQuery(bytes.toString('utf8'));
+  const form = parseQueryString(bytes.toString('utf8'));
   return [form.get('name') ?? form.get('username'), form.get('password')];
 }
 
 function jsonCredentials(bytes: Buffer): [unknown, unknown] {
-  const object = asObject(parseJson(bytes, signInDepthMax));
-  return [member(object, 'name') ?? member(object, 'username'), member(object, 'password')];
+  const object = requireJsonObject(parseRequestJson(bytes, signInDepthMax));
+  return [ownJsonField(object, 'name') ?? ownJsonField(object, 'username'), ownJsonField(object, 'password')];
 }

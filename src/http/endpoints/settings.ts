@@ -1,55 +1,62 @@
 /** A database's settings and upkeep: `_security`, `_revs_limit`, `_purged_infos_limit`, `_compact`, `_purge` ... */
 
-import { includes, isPublic, requireDatabaseAdmin, rightOf } from '../../access/database-security.ts';
+import {
+  effectiveDatabaseRight,
+  includesAccessRight,
+  isPublicDatabase,
+  requireDatabaseAdmin,
+} from '../../access/database-security.ts';
 import { limits } from '../../config/config.ts';
-import { isLogged } from '../../config/strategies.ts';
+import { isLogReplicated } from '../../config/strategies.ts';
 import type { Database } from '../../database/database.ts';
 import type { SecurityObject } from '../../database/model.ts';
-import { writeJsonText } from '../../document/json/json-text.ts';
-import { namesInOrder } from '../../document/json/json-values.ts';
+import { stringifyLosslessJson } from '../../document/json/json-text.ts';
+import { keysInSourceOrder } from '../../document/json/json-values.ts';
 import { failure, TercetError } from '../../errors/errors.ts';
-import { nearest } from '../../errors/nearest-name.ts';
-import type { JsonObject } from '../../services/services.ts';
-import { requireSmallDefinition } from '../documents/definitions.ts';
-import { revisionParameter } from '../documents/document-input.ts';
-import { readJson, readJsonObject, readOptionalJsonObject } from '../exchange/body.ts';
-import type { Exchange } from '../exchange/exchange.ts';
-import { sendBytes, sendJson } from '../exchange/respond.ts';
-import { startStream } from '../exchange/streamed-answer.ts';
-import { requireSmallRecord } from '../exchange/user-room.ts';
-import { asObject, member } from '../input/json-guard.ts';
-import { goToLeader } from '../request/at-leader.ts';
-import { instanceStartTime } from '../request/database-instance.ts';
-import { requireDatabaseLevel } from '../request/gate.ts';
-import { definitionsInUse } from '../views/design-views.ts';
-import { catchUp } from './sharing.ts';
+import { findMostSimilarName } from '../../errors/nearest-name.ts';
+import type { ClientJsonDocument } from '../../services/services.ts';
+import { limitSystemDocumentSize } from '../documents/definitions.ts';
+import { parseRevisionParameter } from '../documents/document-input.ts';
+import { readJsonBody, readJsonObjectBody, readOptionalJsonBody } from '../exchange/body.ts';
+import type { HttpExchange } from '../exchange/exchange.ts';
+import { sendBytesResponse, sendJsonResponse } from '../exchange/respond.ts';
+import { startStreamedResponse } from '../exchange/streamed-answer.ts';
+import { checkUserRecordSize } from '../exchange/user-room.ts';
+import { ownJsonField, requireJsonObject } from '../input/json-guard.ts';
+import { forwardUnlessLeader } from '../request/at-leader.ts';
+import { databaseInstanceStartTime } from '../request/database-instance.ts';
+import { requireDatabaseAccessLevel } from '../request/gate.ts';
+import { listIndexDefinitionsInUse } from '../views/design-views.ts';
+import { tryClusterReadBarrier } from './sharing.ts';
 
 /** Only managers see invitations. With the digest of a weak secret, a reader could guess it without asking a node. */
-export async function showSecurity(exchange: Exchange, database: Database): Promise<void> {
+export async function handleGetSecurity(exchange: HttpExchange, database: Database): Promise<void> {
   const { cluster, databases, sharing } = exchange.services;
   // An admin who writes an old `_security` back would undo a removal. Without a leader no write succeeds, so the answer does not
   // wait for one. The reads of a single-leader database have caught up already.
   const mayWriteBack =
     exchange.principal.isAdmin &&
     cluster?.status().leader !== undefined &&
-    !isLogged(databases.replication(database.name));
+    !isLogReplicated(databases.replication(database.name));
   // Managers edit that of a shared database. The name decides, because a node that is behind may not know yet that it is shared.
   if (mayWriteBack || sharing?.hasSharedForm(database.name) === true) {
-    await catchUp(exchange);
-    requireDatabaseLevel(exchange, database, 'list');
+    await tryClusterReadBarrier(exchange);
+    requireDatabaseAccessLevel(exchange, database, 'list');
   }
   const security = database.security();
   const { tercet_invitations: _, ...others } = security;
-  const shown = includes(rightOf(exchange.principal, security), 'manage') ? security : others;
-  sendBytes(exchange, 200, 'application/json', Buffer.from(`${writeJsonText(shown)}\n`));
+  const visible = includesAccessRight(effectiveDatabaseRight(exchange.principal, security), 'manage')
+    ? security
+    : others;
+  sendBytesResponse(exchange, 200, 'application/json', Buffer.from(`${stringifyLosslessJson(visible)}\n`));
 }
 
-export async function setSecurity(exchange: Exchange, database: Database): Promise<void> {
-  const body = await readJsonObject(exchange);
-  requireSmallDefinition(exchange, body, namesInOrder);
+export async function handleSetSecurity(exchange: HttpExchange, database: Database): Promise<void> {
+  const body = await readJsonObjectBody(exchange);
+  limitSystemDocumentSize(exchange, body, keysInSourceOrder);
   const security = parseSecurity(body);
-  const bytesOf = (object: SecurityObject) => Buffer.byteLength(writeJsonText(object));
-  requireSmallRecord(exchange, database, { before: bytesOf(database.security()), bytes: bytesOf(security) });
+  const bytesOf = (object: SecurityObject) => Buffer.byteLength(stringifyLosslessJson(object));
+  checkUserRecordSize(exchange, database, { before: bytesOf(database.security()), bytes: bytesOf(security) });
   // The change before this one may take the sender's right away.
   const next = (latest: SecurityObject) => {
     requireDatabaseAdmin(exchange.principal, latest);
@@ -57,21 +64,21 @@ export async function setSecurity(exchange: Exchange, database: Database): Promi
   };
   await (exchange.services.sharing?.changes.changeSecurity(database, next) ?? database.setSecurity(security));
   // No list of misspellings is complete, and an app may keep members of its own here.
-  if (isPublic(security) && Object.keys(security).length + Object.keys(security.members).length > 4)
+  if (isPublicDatabase(security) && Object.keys(security).length + Object.keys(security.members).length > 4)
     exchange.services.warn?.(
       { database: database.name },
       'a _security has unknown fields and no members, so the database is open to everybody',
     );
-  sendJson(exchange, 200, { ok: true });
+  sendJsonResponse(exchange, 200, { ok: true });
 }
 
 /**
  * Missing groups and lists are empty; unknown members stay as they are. `readers`, CouchDB's older name of `members`, counts if
  * there are no `members`. @throws TercetError `bad_request`
  */
-function parseSecurity(object: JsonObject): SecurityObject {
+function parseSecurity(object: ClientJsonDocument): SecurityObject {
   const { readers: _readers, ...rest } = object;
-  const nameOfMembers = member(object, 'members') === undefined ? 'readers' : 'members';
+  const nameOfMembers = ownJsonField(object, 'members') === undefined ? 'readers' : 'members';
   const addedGroups = ['tercet_readers', 'tercet_managers'].filter((name) => Object.hasOwn(object, name));
   const security = {
     ...rest,
@@ -79,8 +86,8 @@ function parseSecurity(object: JsonObject): SecurityObject {
     members: parseGroup(object, nameOfMembers),
     ...Object.fromEntries(addedGroups.map((name) => [name, parseGroup(object, name)])),
   };
-  if (isPublic(security)) {
-    const added = addedGroups.find((name) => namesSomebody(member(object, name)));
+  if (isPublicDatabase(security)) {
+    const added = addedGroups.find((name) => namesSomebody(ownJsonField(object, name)));
     if (added !== undefined) {
       const advice = 'Give it members, for example {"roles": ["_admin"]}.';
       throw failure('bad_request', `This has "${added}", but would open the database to everybody. ${advice}`);
@@ -94,7 +101,7 @@ function parseSecurity(object: JsonObject): SecurityObject {
 /** `{"member": {"names": ["anna"]}}` names no member, and would open the database that it is meant to close. */
 function refuseMisspelt(object: object, known: readonly string[]): void {
   for (const name of Object.keys(object).slice(0, 100)) {
-    const meant = name.length < 10 && !known.includes(name) && nearest(name.toLowerCase(), known, 2);
+    const meant = name.length < 10 && !known.includes(name) && findMostSimilarName(name.toLowerCase(), known, 2);
     if (!meant || !namesSomebody(Reflect.get(object, name))) continue;
     const reason = `This would open the database to everybody. It has "${name}": did you mean "${meant}"?`;
     throw failure('bad_request', reason);
@@ -106,43 +113,43 @@ function namesSomebody(value: unknown): boolean {
   return [value, names, roles].some((list) => Array.isArray(list) && typeof list[0] === 'string');
 }
 
-function parseGroup(security: JsonObject, name: string): SecurityObject['admins'] {
-  const value = member(security, name);
+function parseGroup(security: ClientJsonDocument, name: string): SecurityObject['admins'] {
+  const value = ownJsonField(security, name);
   // PHP writes an empty object as an empty list.
   if (value === undefined || (Array.isArray(value) && value.length === 0)) return { names: [], roles: [] };
-  const group = asObject(value, `${name} must be a JSON object`);
+  const group = requireJsonObject(value, `${name} must be a JSON object`);
   return { ...group, names: parseList(group, 'names'), roles: parseList(group, 'roles') };
 }
 
-function parseList(group: JsonObject, name: 'names' | 'roles'): readonly string[] {
-  const value = member(group, name) ?? [];
+function parseList(group: ClientJsonDocument, name: 'names' | 'roles'): readonly string[] {
+  const value = ownJsonField(group, name) ?? [];
   if (!Array.isArray(value) || !value.every((item) => typeof item === 'string')) {
     throw failure('bad_request', `${name} must be a JSON list of strings`);
   }
   return value;
 }
 
-export function showRevisionsLimit(exchange: Exchange, database: Database): void {
-  sendJson(exchange, 200, database.revisionsLimit());
+export function handleGetRevsLimit(exchange: HttpExchange, database: Database): void {
+  sendJsonResponse(exchange, 200, database.revisionsLimit());
 }
 
-export async function setRevisionsLimit(exchange: Exchange, database: Database): Promise<void> {
-  const limit = asLimit(await readJson(exchange), limits.revisionsLimitMax);
+export async function handleSetRevsLimit(exchange: HttpExchange, database: Database): Promise<void> {
+  const limit = asLimit(await readJsonBody(exchange), limits.revisionsLimitMax);
   await database.setRevisionsLimit(limit);
   const isAlone = (exchange.services.cluster?.status().members.length ?? 1) === 1;
-  if (isAlone || limit <= limits.clusterRevisionsMax) return sendJson(exchange, 200, { ok: true });
+  if (isAlone || limit <= limits.clusterRevisionsMax) return sendJsonResponse(exchange, 200, { ok: true });
   // The setting is neither refused nor lowered: it harms only where a history really grows so long.
   const reason = `The limit is set. A document with more than ${limits.clusterRevisionsMax} revisions is slow to write, and can cost the cluster its leader.`;
-  sendJson(exchange, 200, { ok: true, reason });
+  sendJsonResponse(exchange, 200, { ok: true, reason });
 }
 
-export function showPurgedInfosLimit(exchange: Exchange, database: Database): void {
-  sendJson(exchange, 200, database.purgedInfosLimit());
+export function handleGetPurgedInfosLimit(exchange: HttpExchange, database: Database): void {
+  sendJsonResponse(exchange, 200, database.purgedInfosLimit());
 }
 
-export async function setPurgedInfosLimit(exchange: Exchange, database: Database): Promise<void> {
-  await database.setPurgedInfosLimit(asLimit(await readJson(exchange), Number.MAX_SAFE_INTEGER));
-  sendJson(exchange, 200, { ok: true });
+export async function handleSetPurgedInfosLimit(exchange: HttpExchange, database: Database): Promise<void> {
+  await database.setPurgedInfosLimit(asLimit(await readJsonBody(exchange), Number.MAX_SAFE_INTEGER));
+  sendJsonResponse(exchange, 200, { ok: true });
 }
 
 function asLimit(value: unknown, max: number): number {
@@ -153,67 +160,67 @@ function asLimit(value: unknown, max: number): number {
 }
 
 /** All replicas compact; those that are away do it when they are back. */
-export async function compact(exchange: Exchange, database: Database): Promise<void> {
+export async function handleCompact(exchange: HttpExchange, database: Database): Promise<void> {
   const design = exchange.segments[2];
   if (design === undefined) return compactDatabase(exchange, database);
-  await readOptionalJsonObject(exchange);
+  await readOptionalJsonBody(exchange);
   // With a design document's name the request asks to compact its views, which have nothing to compact.
   if (database.read(`_design/${design}`).kind !== 'found') throw failure('not_found', 'missing');
-  sendJson(exchange, 202, { ok: true });
+  sendJsonResponse(exchange, 202, { ok: true });
 }
 
-async function compactDatabase(exchange: Exchange, database: Database): Promise<void> {
+async function compactDatabase(exchange: HttpExchange, database: Database): Promise<void> {
   const { cluster, node } = exchange.services;
   if (cluster?.isInCatalog(database.name) === true) {
     try {
-      if ((await goToLeader(exchange, cluster, { policy: 'always' })) === 'answered') return;
+      if ((await forwardUnlessLeader(exchange, cluster, { policy: 'always' })) === 'answered') return;
     } catch (error) {
       if (!(error instanceof TercetError) || error.code !== 'no_leader') throw error;
-      await readOptionalJsonObject(exchange);
+      await readOptionalJsonBody(exchange);
       database.compact();
       const reason = `There is no leader, so only the replica on ${node.name} is compacted. Try again later for the others.`;
-      return sendJson(exchange, 202, { ok: true, reason });
+      return sendJsonResponse(exchange, 202, { ok: true, reason });
     }
   }
-  await readOptionalJsonObject(exchange);
+  await readOptionalJsonBody(exchange);
   await database.compactAll();
-  sendJson(exchange, 202, { ok: true });
+  sendJsonResponse(exchange, 202, { ok: true });
 }
 
 /** Deletes indexes that no design document uses. */
-export async function cleanUpViews(exchange: Exchange, database: Database): Promise<void> {
-  await readOptionalJsonObject(exchange);
-  await exchange.services.indexes?.cleanUp(database, await definitionsInUse(database));
-  sendJson(exchange, 202, { ok: true });
+export async function handleViewCleanup(exchange: HttpExchange, database: Database): Promise<void> {
+  await readOptionalJsonBody(exchange);
+  await exchange.services.indexes?.cleanUp(database, await listIndexDefinitionsInUse(database));
+  sendJsonResponse(exchange, 202, { ok: true });
 }
 
-export async function ensureFullCommit(exchange: Exchange, database: Database): Promise<void> {
-  await readOptionalJsonObject(exchange);
+export async function handleEnsureFullCommit(exchange: HttpExchange, database: Database): Promise<void> {
+  await readOptionalJsonBody(exchange);
   await database.ensureFullCommit();
-  sendJson(exchange, 201, { ok: true, instance_start_time: instanceStartTime(exchange, database) });
+  sendJsonResponse(exchange, 201, { ok: true, instance_start_time: databaseInstanceStartTime(exchange, database) });
 }
 
-export async function purge(exchange: Exchange, database: Database): Promise<void> {
-  const request = revisionLists(await readJsonObject(exchange), limits.purgedRevisionsMax);
+export async function handlePurge(exchange: HttpExchange, database: Database): Promise<void> {
+  const request = parseRevisionsByDocumentId(await readJsonObjectBody(exchange), limits.purgedRevisionsMax);
   const { purged, purgeSequence } = await database.purge(request, exchange.writeOptions);
   // Object.fromEntries defines members, so an id `__proto__` is handled like any other.
-  sendJson(exchange, 201, { purge_seq: purgeSequence, purged: Object.fromEntries(purged) });
+  sendJsonResponse(exchange, 201, { purge_seq: purgeSequence, purged: Object.fromEntries(purged) });
 }
 
-export async function purgedInfos(exchange: Exchange, database: Database): Promise<void> {
-  const answer = startStream(exchange);
-  if (answer === undefined) return;
-  answer.text('{"purged_infos":[');
+export async function handleGetPurgedInfos(exchange: HttpExchange, database: Database): Promise<void> {
+  const stream = startStreamedResponse(exchange);
+  if (stream === undefined) return;
+  stream.text('{"purged_infos":[');
   let separator = '\n';
   for await (const records of database.purgeRecords()) {
     for (const { id, revisions } of records) {
-      answer.text(`${separator}${JSON.stringify({ id, revs: revisions })}`);
+      stream.text(`${separator}${JSON.stringify({ id, revs: revisions })}`);
       separator = ',\n';
-      if (answer.isFull) await answer.flush();
+      if (stream.isFull) await stream.flush();
     }
   }
-  answer.text('\n]}\n');
-  answer.end();
+  stream.text('\n]}\n');
+  stream.end();
 }
 
 /**
@@ -221,7 +228,10 @@ export async function purgedInfos(exchange: Exchange, database: Database): Promi
  * @param countMax ids and revisions together
  * @throws TercetError `bad_request`, `too_large`
  */
-export function revisionLists(object: JsonObject, countMax: number): Map<string, readonly string[]> {
+export function parseRevisionsByDocumentId(
+  object: ClientJsonDocument,
+  countMax: number,
+): Map<string, readonly string[]> {
   const lists = new Map<string, readonly string[]>();
   let count = 0;
   for (const [id, revisions] of Object.entries(object)) {
@@ -230,7 +240,7 @@ export function revisionLists(object: JsonObject, countMax: number): Map<string,
     }
     count += 1 + revisions.length;
     if (count > countMax) throw failure('too_large', `The request names more than ${countMax} revisions.`);
-    for (const revision of revisions) revisionParameter(revision);
+    for (const revision of revisions) parseRevisionParameter(revision);
     lists.set(id, revisions);
   }
   return lists;

@@ -1,16 +1,16 @@
 /** Says what changes for the clients of a database when it switches its strategy. Programs may translate the codes. */
 
-import { isLogged, type StrategyName } from '../../config/strategies.ts';
+import { isLogReplicated, type ReplicationStrategyName } from '../../config/strategies.ts';
 
-export interface Guarantees {
-  readonly strategy: StrategyName;
+export interface StrategyGuarantees {
+  readonly strategy: ReplicationStrategyName;
   /** `keep` also stands for a leaderless database that keeps siblings. */
   readonly rule: string;
   /** Undefined: every node has a replica. */
   readonly replicas: number | undefined;
 }
 
-const ofWrites: Readonly<Record<StrategyName, readonly [code: string, text: string]>> = {
+const writeGuarantees: Readonly<Record<ReplicationStrategyName, readonly [code: string, text: string]>> = {
   'single-leader': ['needs_majority', 'Writes need the leader and a majority of the nodes.'],
   'multi-leader': [
     'writes_anywhere',
@@ -19,25 +19,29 @@ const ofWrites: Readonly<Record<StrategyName, readonly [code: string, text: stri
   leaderless: ['writes_by_quorum', 'A write is acknowledged when w replicas have it.'],
 };
 
-export function changedPromises(from: Guarantees, to: Guarantees, openConflicts: number) {
-  const [wasLed, isLed] = [from, to].map(isLogged);
+export function describeGuaranteeChanges(from: StrategyGuarantees, to: StrategyGuarantees, openConflicts: number) {
+  const [wasSingleLeader, isSingleLeader] = [from, to].map(isLogReplicated);
   const rows: readonly (readonly [applies: boolean | undefined, code: string, text: string])[] = [
-    [from.strategy !== to.strategy, ...ofWrites[to.strategy]],
-    [isLed, 'reads_current', 'A read shows every acknowledged write, and needs the leader for that.'],
+    [from.strategy !== to.strategy, ...writeGuarantees[to.strategy]],
+    [isSingleLeader, 'reads_current', 'A read shows every acknowledged write, and needs the leader for that.'],
     [
-      wasLed,
+      wasSingleLeader,
       'reads_may_lag',
       'A read may lack writes that another node has acknowledged, unless it is part of a session.',
     ],
-    [isLed, 'conflicts_end', 'Of two edits of the same revision, the second one is refused with 409.'],
-    [wasLed, 'conflicts_arise', 'Two edits of the same revision may both be accepted, and are then in conflict.'],
+    [isSingleLeader, 'conflicts_end', 'Of two edits of the same revision, the second one is refused with 409.'],
+    [
+      wasSingleLeader,
+      'conflicts_arise',
+      'Two edits of the same revision may both be accepted, and are then in conflict.',
+    ],
     [
       openConflicts > 0 && to.rule === 'keep',
       'conflicts_stay',
       'The open conflicts stay until somebody resolves them.',
     ],
-    [isLed, 'transactions_begin', 'Transactions become available.'],
-    [wasLed, 'transactions_end', 'Transactions are refused.'],
+    [isSingleLeader, 'transactions_begin', 'Transactions become available.'],
+    [wasSingleLeader, 'transactions_end', 'Transactions are refused.'],
     [from.rule !== to.rule, 'rule_changes', `The rule for conflicts changes from ${from.rule} to ${to.rule}.`],
     [
       from.replicas !== to.replicas,

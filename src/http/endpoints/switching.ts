@@ -1,35 +1,35 @@
 /** The part of `/{db}/_replication` that switches a live database to another strategy, or to another `n`. */
 
 import type { Database } from '../../database/database.ts';
-import type { EndedSwitch, ReplicationChoice } from '../../database/model.ts';
-import type { ConflictResolver } from '../../database/settings.ts';
+import type { EndedStrategySwitch, ReplicationStrategyChoice } from '../../database/model.ts';
+import type { ConflictResolverSetting } from '../../database/settings.ts';
 import { failure } from '../../errors/errors.ts';
-import type { ActiveTask, Services } from '../../services/services.ts';
-import type { SwitchServices, SwitchSurvey, SwitchWish } from '../../services/switching.ts';
-import type { Exchange } from '../exchange/exchange.ts';
-import { sendJson } from '../exchange/respond.ts';
-import { shownChoice, shownWithRule } from '../input/replication-parameters.ts';
-import { requireDatabaseLevel } from '../request/gate.ts';
-import { changedPromises, type Guarantees } from './switch-promises.ts';
+import type { ActiveTask, NodeServices } from '../../services/services.ts';
+import type { StrategySwitchRequest, StrategySwitchServices, StrategySwitchSurvey } from '../../services/switching.ts';
+import type { HttpExchange } from '../exchange/exchange.ts';
+import { sendJsonResponse } from '../exchange/respond.ts';
+import { replicationSettingsToJson, replicationWithResolverToJson } from '../input/replication-parameters.ts';
+import { requireDatabaseAccessLevel } from '../request/gate.ts';
+import { describeGuaranteeChanges, type StrategyGuarantees } from './switch-promises.ts';
 
-export async function beginSwitch(
-  exchange: Exchange,
+export async function handleBeginStrategySwitch(
+  exchange: HttpExchange,
   database: Database,
-  { isDryRun, ...wish }: SwitchWish & { readonly isDryRun: boolean },
+  { isDryRun, ...request }: StrategySwitchRequest & { readonly isDryRun: boolean },
 ): Promise<void> {
-  requireDatabaseLevel(exchange, database, 'server_admin');
-  if (isDryRun) return sendJson(exchange, 200, await dryRun(exchange, database, wish));
-  sendJson(exchange, 202, { ok: true, id: await switchesOf(exchange).begin(database.name, wish) });
+  requireDatabaseAccessLevel(exchange, database, 'server_admin');
+  if (isDryRun) return sendJsonResponse(exchange, 200, await dryRun(exchange, database, request));
+  sendJsonResponse(exchange, 202, { ok: true, id: await switchesOf(exchange).begin(database.name, request) });
 }
 
-export async function cancelSwitch(exchange: Exchange, database: Database): Promise<void> {
+export async function handleCancelStrategySwitch(exchange: HttpExchange, database: Database): Promise<void> {
   await switchesOf(exchange).cancel(database.name);
-  sendJson(exchange, 200, { ok: true });
+  sendJsonResponse(exchange, 200, { ok: true });
 }
 
-async function dryRun(exchange: Exchange, database: Database, wish: SwitchWish): Promise<object> {
+async function dryRun(exchange: HttpExchange, database: Database, request: StrategySwitchRequest): Promise<object> {
   const from = exchange.services.databases.replication(database.name);
-  const { hindrances, nodes, pauseMsMax, to } = await switchesOf(exchange).survey(database.name, wish.to);
+  const { blockers, nodes, pauseMsMax, to } = await switchesOf(exchange).survey(database.name, request.to);
   const bytes = nodes.find(({ role }) => role === 'base')?.bytes ?? 0;
   const openConflicts = database.openConflicts() ?? 0;
   const earlier = from.switching && {
@@ -38,8 +38,8 @@ async function dryRun(exchange: Exchange, database: Database, wish: SwitchWish):
     text: `The database is being switched to ${from.switching.to.strategy} already.`,
   };
   return {
-    from: shownWithRule(from, database.resolver()),
-    to: shownWithRule(to, wish.resolver),
+    from: replicationWithResolverToJson(from, database.resolver()),
+    to: replicationWithResolverToJson(to, request.resolver),
     documents: Math.max(0, ...nodes.map(({ documents = 0 }) => documents)),
     open_conflicts: openConflicts,
     pause_ms_max: pauseMsMax,
@@ -47,41 +47,48 @@ async function dryRun(exchange: Exchange, database: Database, wish: SwitchWish):
       role === 'copies' ? [{ node, bytes, free_bytes: freeBytes }] : [],
     ),
     drops: nodes.flatMap(({ isDropped, node }) => (isDropped ? [node] : [])),
-    promises: changedPromises(guaranteesOf(from, database.resolver()), guaranteesOf(to, wish.resolver), openConflicts),
-    hindrances: earlier === undefined ? shownHindrances(hindrances) : [earlier],
+    promises: describeGuaranteeChanges(
+      guaranteesOf(from, database.resolver()),
+      guaranteesOf(to, request.resolver),
+      openConflicts,
+    ),
+    hindrances: earlier === undefined ? blockersToJson(blockers) : [earlier],
   };
 }
 
-function guaranteesOf({ settings, strategy }: ReplicationChoice, resolver: ConflictResolver): Guarantees {
+function guaranteesOf(
+  { settings, strategy }: ReplicationStrategyChoice,
+  resolver: ConflictResolverSetting,
+): StrategyGuarantees {
   const rule = settings?.resolver ?? resolver;
   return { strategy, rule: rule === 'siblings' ? 'keep' : rule, replicas: settings?.n };
 }
 
 /** The members `switch` and `last_switch`, each if there is one. */
-export async function shownSwitches(exchange: Exchange, { name }: Database): Promise<object> {
+export async function strategySwitchStatusToJson(exchange: HttpExchange, { name }: Database): Promise<object> {
   const { lastSwitch, switching } = exchange.services.databases.replication(name);
-  const last = lastSwitch && { last_switch: shownEnd(lastSwitch) };
+  const last = lastSwitch && { last_switch: endedSwitchToJson(lastSwitch) };
   if (switching === undefined) return { ...last };
   const { closed, identity, setback = null, startedAtMs, to, tries } = switching;
-  const { hindrances, nodes } = await switchesOf(exchange).survey(name);
+  const { blockers, nodes } = await switchesOf(exchange).survey(name);
   const toGo = nodes.flatMap(({ changesToGo }) => changesToGo ?? []);
-  const shown = {
+  const current = {
     id: identity,
     state: stateOf(closed),
-    to: shownChoice(to),
+    to: replicationSettingsToJson(to),
     started_at: new Date(startedAtMs).toISOString(),
     tries,
     setback,
     changes_to_go: toGo.length === 0 ? null : Math.max(...toGo),
     progress: progressOf(nodes),
     nodes: nodes.map(({ changesToGo = null, node, role }) => ({ node, role, changes_to_go: changesToGo })),
-    hindrances: shownHindrances(hindrances),
+    hindrances: blockersToJson(blockers),
   };
-  return { switch: shown, ...last };
+  return { switch: current, ...last };
 }
 
 /** In percent, of the copy that has come least far. The size on disk is compressed, so a first copy may seem further than it is. */
-function progressOf(nodes: SwitchSurvey['nodes']): number {
+function progressOf(nodes: StrategySwitchSurvey['nodes']): number {
   const baseBytes = nodes.find(({ role }) => role === 'base')?.bytes;
   const shares = nodes
     .filter(({ isCopyWhole, role }) => role === 'copies' && !isCopyWhole)
@@ -89,11 +96,19 @@ function progressOf(nodes: SwitchSurvey['nodes']): number {
   return baseBytes === undefined ? 0 : Math.floor(99 * Math.min(1, ...shares));
 }
 
-function shownHindrances(hindrances: SwitchSurvey['hindrances']): readonly object[] {
-  return hindrances.map(({ kind, node, reason }) => ({ code: kind, node, text: reason }));
+function blockersToJson(blockers: StrategySwitchSurvey['blockers']): readonly object[] {
+  return blockers.map(({ kind, node, reason }) => ({ code: kind, node, text: reason }));
 }
 
-function shownEnd({ endedAtMs, from, identity, startedAtMs, takenBack, to, tries }: EndedSwitch): object {
+function endedSwitchToJson({
+  endedAtMs,
+  from,
+  identity,
+  startedAtMs,
+  takenBack,
+  to,
+  tries,
+}: EndedStrategySwitch): object {
   return {
     id: identity,
     outcome: takenBack === undefined ? 'succeeded' : 'taken_back',
@@ -106,7 +121,7 @@ function shownEnd({ endedAtMs, from, identity, startedAtMs, takenBack, to, tries
   };
 }
 
-export function switchTasks({ clock, databases, node, switches }: Services): readonly ActiveTask[] {
+export function activeStrategySwitchTasks({ clock, databases, node, switches }: NodeServices): readonly ActiveTask[] {
   return (switches?.underWay() ?? []).map((database) => {
     const { strategy, switching } = databases.replication(database);
     const { closed, startedAtMs, to, tries } = switching!;
@@ -128,7 +143,7 @@ function stateOf(closed: number | undefined): 'closed' | 'copying' {
   return closed === undefined ? 'copying' : 'closed';
 }
 
-function switchesOf({ services: { switches } }: Exchange): SwitchServices {
+function switchesOf({ services: { switches } }: HttpExchange): StrategySwitchServices {
   if (switches === undefined) throw failure('not_implemented', 'This node cannot switch the strategy of a database.');
   return switches;
 }

@@ -9,76 +9,83 @@
 
 import type { Database } from '../../database/database.ts';
 import {
-  goneDocument,
+  type RemovedDocumentInfo,
+  removedSyncedDocument,
+  type SyncCheckpointLine,
   type SyncedDocument,
-  type SyncMark,
-  type SyncOpening,
-  type Traces,
+  type SyncResponseHeader,
 } from '../../document/synced-document.ts';
 import { failure } from '../../errors/errors.ts';
 import type { Tenant } from '../../runtime/time-slices.ts';
-import { SharedSelector } from '../../selectors/shared-selector.ts';
-import { firstPosition, positionText, resume, type SyncPosition } from '../devices/sync-position.ts';
-import { tracer } from '../devices/traces.ts';
-import { readJsonObject } from '../exchange/body.ts';
-import type { Exchange } from '../exchange/exchange.ts';
-import { StreamedAnswer } from '../exchange/streamed-answer.ts';
-import { member, short, shortBeside } from '../input/json-guard.ts';
-import { instanceStartTime } from '../request/database-instance.ts';
-import { requireDeviceUser } from '../request/device-user.ts';
+import { TimeLimitedSelector } from '../../selectors/shared-selector.ts';
+import {
+  type DeviceSyncPosition,
+  decideDeviceSyncStart,
+  formatSyncPosition,
+  initialSyncPosition,
+} from '../devices/sync-position.ts';
+import { createRemovedDocumentLookup } from '../devices/traces.ts';
+import { readJsonObjectBody } from '../exchange/body.ts';
+import type { HttpExchange } from '../exchange/exchange.ts';
+import { StreamedResponse } from '../exchange/streamed-answer.ts';
+import { checkParameterSize, ownJsonField, sizeCheckedBodyParameters } from '../input/json-guard.ts';
+import { databaseInstanceStartTime } from '../request/database-instance.ts';
+import { requireDeviceUserSignedIn } from '../request/device-user.ts';
 
 const idsMax = 1_000;
 /** A device sends its own edits between two answers, so an answer ends after this much. */
-const answerLengthMax = 8_000_000;
-const answerRowsMax = 20_000;
+const responseLengthMax = 8_000_000;
+const responseRowsMax = 20_000;
 /** A device stores the lines up to a mark at once. */
-const markedLength = 400_000;
+const checkpointIntervalLength = 400_000;
 /** A device that asks for `fine` marks gathers them itself, and keeps the lines up to the last one when the line breaks. */
-const finelyMarkedLength = 16_000;
+const fineCheckpointIntervalLength = 16_000;
 /** A device that follows the changes knows the earlier history, or asks for it by `ids`. */
 const recentGenerations = 20;
 
-interface Sending {
-  readonly answer: StreamedAnswer;
+interface SyncContext {
+  readonly stream: StreamedResponse;
   readonly database: Database;
   readonly isWanted: (document: SyncedDocument) => Promise<boolean>;
   readonly tenant: Tenant;
   /** Adds a document. A mark that follows it names `since`. Gives the length of all documents so far. */
-  readonly add: (document: SyncedDocument & Traces, since: string) => number;
+  readonly add: (document: SyncedDocument & RemovedDocumentInfo, since: string) => number;
 }
 
-export async function sync(exchange: Exchange, database: Database): Promise<void> {
-  const body = await readJsonObject(exchange);
-  requireDeviceUser(exchange, member(shortBeside(body, ['ids', 'selector']), 'user'));
-  const ids = parseIds(member(body, 'ids') ?? []);
-  const selector = member(body, 'selector');
-  const isWanted = await wantedBy(exchange, selector);
-  const first = firstPosition(exchange, database, selector);
-  const { start, ...opening } = await resume(exchange, database, member(body, 'position'), first);
-  const tracesOf = ids.length > 0 ? await tracer(database) : undefined;
-  const answer = new StreamedAnswer(exchange, { contentType: 'application/x-ndjson' });
-  const add = marking(answer, member(body, 'fine') === true, (since) => positionText(database, { ...start, since }));
-  addLine(answer, {
+export async function handleDeviceSync(exchange: HttpExchange, database: Database): Promise<void> {
+  const body = await readJsonObjectBody(exchange);
+  requireDeviceUserSignedIn(exchange, ownJsonField(sizeCheckedBodyParameters(body, ['ids', 'selector']), 'user'));
+  const ids = parseIds(ownJsonField(body, 'ids') ?? []);
+  const selector = ownJsonField(body, 'selector');
+  const isWanted = await compileDocumentFilter(exchange, selector);
+  const first = initialSyncPosition(exchange, database, selector);
+  const { start, ...opening } = await decideDeviceSyncStart(exchange, database, ownJsonField(body, 'position'), first);
+  const removalInfoOf = ids.length > 0 ? await createRemovedDocumentLookup(database) : undefined;
+  const stream = new StreamedResponse(exchange, { contentType: 'application/x-ndjson' });
+  const add = createCheckpointingWriter(stream, ownJsonField(body, 'fine') === true, (since) =>
+    formatSyncPosition(database, { ...start, since }),
+  );
+  addLine(stream, {
     ...rulesOf(exchange, database),
-    instance: instanceStartTime(exchange, database),
+    instance: databaseInstanceStartTime(exchange, database),
     ...opening,
   });
   for (const id of ids) {
-    await answer.turn();
+    await stream.throttle();
     const document = database.readSynced(id);
     const isSent = await isWanted(document);
-    add({ ...(isSent ? document : goneDocument(id)), ...tracesOf?.(document, isSent) }, start.since);
-    if (answer.isFull) await answer.flush();
+    add({ ...(isSent ? document : removedSyncedDocument(id)), ...removalInfoOf?.(document, isSent) }, start.since);
+    if (stream.isFull) await stream.flush();
   }
-  const { end, since } = await sendChanges({ add, answer, database, isWanted, tenant: exchange.tenant }, start);
+  const { end, since } = await sendChanges({ add, stream, database, isWanted, tenant: exchange.tenant }, start);
   const reached = end === 'all' ? { ...first, from: undefined, trail: start.trail } : start;
-  addLine(answer, { position: positionText(database, { ...reached, since }), end });
-  answer.end();
+  addLine(stream, { position: formatSyncPosition(database, { ...reached, since }), end });
+  stream.end();
   // If this node fails, the others can then tell that they have what the device has seen.
-  exchange.services.sessions?.spread(database, [database.feed.visibleMark()]);
+  exchange.services.sessions?.spread(database, [database.feed.visiblePosition()]);
 }
 
-async function sendChanges({ add, answer, database, isWanted, tenant }: Sending, start: SyncPosition) {
+async function sendChanges({ add, stream, database, isWanted, tenant }: SyncContext, start: DeviceSyncPosition) {
   let { since } = start;
   // In a first sync the device has no document that is older than its beginning, and so need not hear that it is gone.
   const unknownThrough = start.from === undefined ? 0 : (database.feed.readThrough(start.from) ?? 0);
@@ -86,57 +93,62 @@ async function sendChanges({ add, answer, database, isWanted, tenant }: Sending,
   let [rows, length] = [0, 0];
   for await (const batch of database.changes({ since, style: 'main_only', tenant })) {
     for (const { id, sequence } of batch.rows) {
-      await answer.turn();
+      await stream.throttle();
       const document = database.readSynced(id, generations);
       if (await isWanted(document)) length = add(document, sequence);
-      else if (Number.parseInt(sequence, 10) > unknownThrough) length = add(goneDocument(id), sequence);
-      if (++rows >= answerRowsMax || length >= answerLengthMax) return { since: sequence, end: 'more' as const };
-      if (answer.isFull) await answer.flush();
+      else if (Number.parseInt(sequence, 10) > unknownThrough) length = add(removedSyncedDocument(id), sequence);
+      if (++rows >= responseRowsMax || length >= responseLengthMax) return { since: sequence, end: 'more' as const };
+      if (stream.isFull) await stream.flush();
     }
     since = batch.lastSequence;
   }
   return { since, end: 'all' as const };
 }
 
-function marking(answer: StreamedAnswer, isFine: boolean, positionAt: (since: string) => string): Sending['add'] {
-  let [length, lengthAtMark] = [0, 0];
+function createCheckpointingWriter(
+  stream: StreamedResponse,
+  isFine: boolean,
+  positionAt: (since: string) => string,
+): SyncContext['add'] {
+  let [length, lengthAtCheckpoint] = [0, 0];
   return (document, since) => {
-    length += addLine(answer, document);
-    if (length >= lengthAtMark + (isFine ? finelyMarkedLength : markedLength)) {
-      addLine(answer, { position: positionAt(since) });
-      lengthAtMark = length;
+    length += addLine(stream, document);
+    if (length >= lengthAtCheckpoint + (isFine ? fineCheckpointIntervalLength : checkpointIntervalLength)) {
+      addLine(stream, { position: positionAt(since) });
+      lengthAtCheckpoint = length;
     }
     return length;
   };
 }
 
-function addLine(answer: StreamedAnswer, line: SyncOpening | SyncedDocument | SyncMark): number {
+function addLine(stream: StreamedResponse, line: SyncResponseHeader | SyncedDocument | SyncCheckpointLine): number {
   const text = `${JSON.stringify(line)}\n`;
-  answer.text(text);
+  stream.text(text);
   return text.length;
 }
 
 /** A document comes when one of its sides matches. Deletions always come, so that a new document of that id follows them. */
-async function wantedBy({ tenant }: Exchange, selector: unknown): Promise<Sending['isWanted']> {
-  const shared = selector === undefined ? undefined : await SharedSelector.compile(tenant, selector);
+async function compileDocumentFilter({ tenant }: HttpExchange, selector: unknown): Promise<SyncContext['isWanted']> {
+  const shared = selector === undefined ? undefined : await TimeLimitedSelector.compile(tenant, selector);
   return async ({ id, sides, versions }) => {
     if (id.startsWith('_design/')) return false;
     if (shared === undefined || sides === 0) return true;
     for (const { body, rev } of versions.slice(0, sides)) {
-      const members = body === '{}' ? '{' : `${body.slice(0, -1)},`;
-      if (await shared.matches(members + JSON.stringify({ _id: id, _rev: rev }).slice(1))) return true;
+      const prefix = body === '{}' ? '{' : `${body.slice(0, -1)},`;
+      if (await shared.matches(prefix + JSON.stringify({ _id: id, _rev: rev }).slice(1))) return true;
     }
     return false;
   };
 }
 
-function rulesOf({ services }: Exchange, database: Database): Pick<SyncOpening, 'isTimed' | 'rule'> {
+function rulesOf({ services }: HttpExchange, database: Database): Pick<SyncResponseHeader, 'isTimed' | 'rule'> {
   const rule = services.databases.replication(database.name).settings?.resolver ?? database.resolver();
   if (rule === 'last-write-wins') return { isTimed: true };
   return rule === 'merge' || rule === 'text' ? { rule } : {};
 }
 
 function parseIds(ids: unknown): readonly string[] {
-  if (Array.isArray(ids) && ids.length <= idsMax && ids.every((id) => typeof id === 'string')) return ids.map(short);
+  if (Array.isArray(ids) && ids.length <= idsMax && ids.every((id) => typeof id === 'string'))
+    return ids.map(checkParameterSize);
   throw failure('bad_request', `\`ids\` must be a list of at most ${idsMax} ids.`);
 }

@@ -2,72 +2,79 @@
 
 import { createHash } from 'node:crypto';
 import { limits } from '../../config/config.ts';
-import { isLogged } from '../../config/strategies.ts';
+import { isLogReplicated } from '../../config/strategies.ts';
 import type { Database } from '../../database/database.ts';
 import type { DocumentEdit } from '../../database/model.ts';
-import type { Transaction } from '../../database/writing/transaction.ts';
+import type { MultiDocumentTransaction } from '../../database/writing/transaction.ts';
 import { checkDocumentId } from '../../document/document.ts';
-import { namesInOrder } from '../../document/json/json-values.ts';
+import { keysInSourceOrder } from '../../document/json/json-values.ts';
 import { failure } from '../../errors/errors.ts';
-import { yieldIfDue } from '../../runtime/time-slices.ts';
-import type { JsonObject } from '../../services/services.ts';
+import { yieldIfTimeSliceOver } from '../../runtime/time-slices.ts';
+import type { ClientJsonDocument } from '../../services/services.ts';
 import {
-  admit,
-  documentEdit,
+  admitDocumentWrite,
+  buildDocumentEdit,
   type IncomingDocument,
-  parseIncoming,
-  refuseHalfCharacters,
-  revisionParameter,
+  parseIncomingDocument,
+  parseRevisionParameter,
+  refuseLoneSurrogates,
   storeAttachments,
 } from '../documents/document-input.ts';
-import { longBody } from '../documents/long-documents.ts';
-import { refuseLongHistories } from '../documents/touched-revisions.ts';
-import { withDocuments } from '../exchange/arriving-documents.ts';
-import { requireJsonType } from '../exchange/body.ts';
-import type { Exchange } from '../exchange/exchange.ts';
-import { sendJson } from '../exchange/respond.ts';
-import { asObject, member, short } from '../input/json-guard.ts';
+import { canonicalizeLargeDocument } from '../documents/long-documents.ts';
+import { refuseTooManyRevisions } from '../documents/touched-revisions.ts';
+import { withDocumentsFromBody } from '../exchange/arriving-documents.ts';
+import { requireJsonContentType } from '../exchange/body.ts';
+import type { HttpExchange } from '../exchange/exchange.ts';
+import { sendJsonResponse } from '../exchange/respond.ts';
+import { checkParameterSize, ownJsonField, requireJsonObject } from '../input/json-guard.ts';
 import { idempotencyKeyOf } from '../request/idempotency.ts';
 
-export async function transact(exchange: Exchange, database: Database): Promise<void> {
+export async function handleTransaction(exchange: HttpExchange, database: Database): Promise<void> {
   const replication = exchange.services.databases.replication(database.name);
-  if (!isLogged(replication))
+  if (!isLogReplicated(replication))
     throw failure(
       'bad_request',
       `A transaction needs a single-leader database, and this one is ${replication.strategy}.`,
     );
-  requireJsonType(exchange);
-  await withDocuments(exchange, database, 'documents', async (value) => {
-    const transaction = await transactionOf(exchange, database, asObject(value));
-    await refuseLongHistories(
+  requireJsonContentType(exchange);
+  await withDocumentsFromBody(exchange, database, 'documents', async (value) => {
+    const transaction = await transactionOf(exchange, database, requireJsonObject(value));
+    await refuseTooManyRevisions(
       exchange,
       database,
       transaction.edits.map(({ id }) => id),
     );
     const revisions = await database.transact(transaction, exchange.writeOptions);
-    const rows = transaction.edits.map(({ id }, place) => ({ ok: true, id, rev: revisions[place] }));
-    sendJson(exchange, 201, rows);
+    const rows = transaction.edits.map(({ id }, index) => ({ ok: true, id, rev: revisions[index] }));
+    sendJsonResponse(exchange, 201, rows);
   });
 }
 
-async function transactionOf(exchange: Exchange, database: Database, body: JsonObject): Promise<Transaction> {
+async function transactionOf(
+  exchange: HttpExchange,
+  database: Database,
+  body: ClientJsonDocument,
+): Promise<MultiDocumentTransaction> {
   // With a misspelt `reads`, the documents would be written without their condition.
-  const stranger = namesInOrder(body).find((name) => name !== 'reads' && name !== 'docs');
-  if (stranger !== undefined)
-    throw failure('bad_request', `A transaction has \`reads\` and \`docs\`, not ${JSON.stringify(short(stranger))}.`);
-  const reads = parseReads(member(body, 'reads') ?? {});
+  const unknownField = keysInSourceOrder(body).find((name) => name !== 'reads' && name !== 'docs');
+  if (unknownField !== undefined)
+    throw failure(
+      'bad_request',
+      `A transaction has \`reads\` and \`docs\`, not ${JSON.stringify(checkParameterSize(unknownField))}.`,
+    );
+  const reads = parseReads(ownJsonField(body, 'reads') ?? {});
   const edits: DocumentEdit[] = [];
-  for (const incoming of await admitAll(exchange, database, member(body, 'docs') ?? [])) {
+  for (const incoming of await admitAll(exchange, database, ownJsonField(body, 'docs') ?? [])) {
     const attachments = await storeAttachments(exchange, database, incoming);
-    edits.push(documentEdit(exchange, incoming, incoming.parsed.revision, attachments));
+    edits.push(buildDocumentEdit(exchange, incoming, incoming.parsed.revision, attachments));
   }
   return idempotencyKeyOf(exchange) === undefined ? { reads, edits } : withCommonKey({ reads, edits });
 }
 
-function parseReads(value: unknown): Transaction['reads'] {
+function parseReads(value: unknown): MultiDocumentTransaction['reads'] {
   const form = '`reads` must be an object with a revision, or null, for each id.';
-  const reads = asObject(value, form);
-  if (namesInOrder(reads).length > limits.transactionReadsMax)
+  const reads = requireJsonObject(value, form);
+  if (keysInSourceOrder(reads).length > limits.transactionReadsMax)
     throw failure('too_large', `A transaction reads at most ${limits.transactionReadsMax} documents.`, {
       limit: 'transactionReadsMax',
     });
@@ -75,12 +82,16 @@ function parseReads(value: unknown): Transaction['reads'] {
     Object.entries(reads).map(([id, revision]) => {
       requireOrdinary(id);
       if (revision !== null && typeof revision !== 'string') throw failure('bad_request', form);
-      return [id, revision === null ? undefined : revisionParameter(revision)];
+      return [id, revision === null ? undefined : parseRevisionParameter(revision)];
     }),
   );
 }
 
-async function admitAll(exchange: Exchange, database: Database, values: unknown): Promise<Iterable<IncomingDocument>> {
+async function admitAll(
+  exchange: HttpExchange,
+  database: Database,
+  values: unknown,
+): Promise<Iterable<IncomingDocument>> {
   if (!Array.isArray(values)) throw failure('bad_request', '`docs` parameter must be an array.');
   if (values.length > limits.transactionWritesMax)
     throw failure('too_large', `A transaction writes at most ${limits.transactionWritesMax} documents.`, {
@@ -88,9 +99,9 @@ async function admitAll(exchange: Exchange, database: Database, values: unknown)
     });
   const admitted = new Map<string, IncomingDocument>();
   let bytes = 0;
-  for (const [place, value] of values.entries()) {
-    const parsed = parseIncoming(exchange, value, await longBody(exchange, value));
-    const id = parsed.id ?? idempotencyKeyOf(exchange, place) ?? exchange.shared.newId();
+  for (const [index, value] of values.entries()) {
+    const parsed = parseIncomingDocument(exchange, value, await canonicalizeLargeDocument(exchange, value));
+    const id = parsed.id ?? idempotencyKeyOf(exchange, index) ?? exchange.shared.newId();
     requireOrdinary(id);
     if (admitted.has(id)) throw failure('bad_request', `The transaction writes ${JSON.stringify(id)} twice.`);
     bytes += parsed.body.length;
@@ -98,9 +109,9 @@ async function admitAll(exchange: Exchange, database: Database, values: unknown)
       throw failure('too_large', `The documents of a transaction have at most ${limits.transactionBytesMax} bytes.`, {
         limit: 'transactionBytesMax',
       });
-    refuseHalfCharacters({ id, parsed });
-    admitted.set(id, await admit(exchange, database, { id, parsed }, value));
-    const pause = yieldIfDue(exchange.tenant);
+    refuseLoneSurrogates({ id, parsed });
+    admitted.set(id, await admitDocumentWrite(exchange, database, { id, parsed }, value));
+    const pause = yieldIfTimeSliceOver(exchange.tenant);
     if (pause !== undefined) await pause;
   }
   return admitted.values();
@@ -113,7 +124,7 @@ function requireOrdinary(id: string): void {
 }
 
 /** Two transactions with one key may have an edit in common. That edit must not make the second one look like a repetition. */
-function withCommonKey({ edits, reads }: Transaction): Transaction {
+function withCommonKey({ edits, reads }: MultiDocumentTransaction): MultiDocumentTransaction {
   const digest = createHash('sha256').update(JSON.stringify([...reads].sort()));
   for (const { attachments, base, body, deleted, id, idempotencyKey } of edits) {
     const contents = attachments.map((one) => [one.name, one.kind === 'stored' && one.blob.blob]).sort();

@@ -10,44 +10,50 @@ import { createHash } from 'node:crypto';
 import type { Database } from '../../database/database.ts';
 import { parseRevision } from '../../document/graph/revision.ts';
 import { failure } from '../../errors/errors.ts';
-import { yieldIfDue } from '../../runtime/time-slices.ts';
-import type { DesignIndexes, Indexes, IndexReduce, OpenIndex, ReducedGroup } from '../../services/indexes.ts';
-import { type DocumentView, stubsOnly, writeDocument } from '../documents/document-answer.ts';
-import type { Exchange } from '../exchange/exchange.ts';
-import { requestedQueries, requestedQuery } from '../exchange/requested-queries.ts';
-import { sendJson } from '../exchange/respond.ts';
-import { type StreamedAnswer, startStream } from '../exchange/streamed-answer.ts';
-import type { Query } from '../input/query.ts';
-import { type ViewQuery, viewQuery } from '../input/view-query.ts';
-import { designViews, type View } from '../views/design-views.ts';
+import { yieldIfTimeSliceOver } from '../../runtime/time-slices.ts';
+import type {
+  DesignDocumentIndexes,
+  IndexService,
+  IndexSnapshot,
+  ReducedViewRow,
+  ReduceFunctionSource,
+} from '../../services/indexes.ts';
+import { attachmentStubsOnly, type DocumentResponseOptions, streamDocument } from '../documents/document-answer.ts';
+import type { HttpExchange } from '../exchange/exchange.ts';
+import { readMultiQueryParameters, readQueryParameters } from '../exchange/requested-queries.ts';
+import { sendJsonResponse } from '../exchange/respond.ts';
+import { type StreamedResponse, startStreamedResponse } from '../exchange/streamed-answer.ts';
+import type { QueryParameters } from '../input/query.ts';
+import { parseViewQuery, type ViewQuery } from '../input/view-query.ts';
+import { loadDesignDocumentViews, type MapReduceView } from '../views/design-views.ts';
 
 /** CouchDB lists the versions of the sort order that an index has seen. Tercet brings its own order, which has one version. */
 const collatorVersions = ['1'];
 
-export async function queryView(exchange: Exchange, database: Database): Promise<void> {
+export async function handleQueryView(exchange: HttpExchange, database: Database): Promise<void> {
   const { segments } = exchange;
   const [, , design = '', , name, ...rest] = segments;
   if (name === undefined || (rest.length > 0 && rest.join('/') !== 'queries')) throw failure('not_found', 'missing');
-  const { definitions, views } = await designViews(database, design);
+  const { definitions, views } = await loadDesignDocumentViews(database, design);
   const view = views.get(name);
   if (view === undefined) throw failure('not_found', 'missing_named_view');
   const isOne = rest.length === 0;
   if (!isOne && exchange.method !== 'POST') throw failure('method_not_allowed', 'Only POST allowed');
-  const queries = isOne ? [await requestedQuery(exchange, 'view')] : await requestedQueries(exchange);
-  const prepared: PreparedAnswer[] = [];
+  const queries = isOne ? [await readQueryParameters(exchange, 'view')] : await readMultiQueryParameters(exchange);
+  const prepared: PreparedResponse[] = [];
   try {
     for (const query of queries) prepared.push(await prepare(exchange, database, { view, query, design: definitions }));
-    const answer = startStream(exchange);
-    if (answer === undefined) return;
-    if (!isOne) answer.text('{"results":[\n');
+    const stream = startStreamedResponse(exchange);
+    if (stream === undefined) return;
+    if (!isOne) stream.text('{"results":[\n');
     for (const [at, { write }] of prepared.entries()) {
-      if (at > 0) answer.text(',\n');
-      await write(answer);
+      if (at > 0) stream.text(',\n');
+      await write(stream);
     }
-    answer.text(isOne ? '\n' : '\n]}\n');
-    answer.end();
+    stream.text(isOne ? '\n' : '\n]}\n');
+    stream.end();
   } finally {
-    for (const { leave } of prepared) await leave();
+    for (const { close } of prepared) await close();
   }
 }
 
@@ -55,31 +61,31 @@ export async function queryView(exchange: Exchange, database: Database): Promise
  * CouchDB has one index for each design document, Tercet one for each view: the answer describes the view that is furthest
  * behind.
  */
-export async function describeViews(exchange: Exchange, database: Database): Promise<void> {
+export async function handleViewIndexInfo(exchange: HttpExchange, database: Database): Promise<void> {
   const [, , name = ''] = exchange.segments;
-  const { definitions, language, views } = await designViews(database, name);
+  const { definitions, language, views } = await loadDesignDocumentViews(database, name);
   const indexes = indexesOf(exchange);
   const names = new Set(definitions.map((one) => JSON.stringify(one)));
   const running = indexes
     .activeTasks()
     .filter((task) => task.database === database.name && names.has(JSON.stringify(task.definition)));
-  const figures = await indexes.describe(database, definitions);
+  const stats = await indexes.describe(database, definitions);
   // An index that no request has used yet lacks all changes.
-  const place = Math.min(database.place, ...figures.map((one) => one?.place ?? 0));
-  const pending = await database.feed.changesAfter(place);
-  const bytes = figures.reduce((sum, one) => sum + (one?.fileBytes ?? 0), 0);
+  const sequence = Math.min(database.place, ...stats.map((one) => one?.place ?? 0));
+  const pending = await database.feed.changesAfter(sequence);
+  const bytes = stats.reduce((sum, one) => sum + (one?.fileBytes ?? 0), 0);
   const failures = [...views.keys()].flatMap((view, at) => {
-    const { failures: count = 0, lastFailure: last } = figures[at] ?? {};
+    const { failures: count = 0, lastFailure: last } = stats[at] ?? {};
     return count === 0 ? [] : [{ view, count, last }];
   });
-  sendJson(exchange, 200, {
+  sendJsonResponse(exchange, 200, {
     name,
     view_index: {
       updates_pending: { minimum: pending, preferred: pending, total: pending },
       waiting_commit: false,
       waiting_clients: running.reduce((sum, { waiting }) => sum + waiting, 0),
       updater_running: running.length > 0,
-      update_seq: database.feed.sequenceAt(place),
+      update_seq: database.feed.sequenceAt(sequence),
       purge_seq: (await database.info()).purgeSequence,
       sizes: { file: bytes, active: bytes, external: bytes },
       signature: createHash('md5')
@@ -94,11 +100,11 @@ export async function describeViews(exchange: Exchange, database: Database): Pro
 }
 
 /** `/{db}/_temp_view`, which CouchDB dropped in version 2. */
-export function refuseTemporaryView(): never {
+export function handleUnsupportedTempView(): never {
   throw failure('temporary_view');
 }
 
-function indexesOf({ services: { indexes } }: Exchange): Indexes {
+function indexesOf({ services: { indexes } }: HttpExchange): IndexService {
   if (indexes === undefined) throw failure('not_implemented', 'This node keeps no indexes.');
   return indexes;
 }
@@ -106,24 +112,28 @@ function indexesOf({ services: { indexes } }: Exchange): Indexes {
 // --- answers
 
 /** An answer whose first part is read, so that an error of the query or the view still gets its own status. */
-interface PreparedAnswer {
-  readonly write: (answer: StreamedAnswer) => Promise<void>;
+interface PreparedResponse {
+  readonly write: (stream: StreamedResponse) => Promise<void>;
   /** Ends the reading. The index keeps a snapshot for an answer that is not read to its end. */
-  readonly leave: () => Promise<unknown>;
+  readonly close: () => Promise<unknown>;
 }
 
 /** Brings the index up to date and reads the first part of the answer. */
 async function prepare(
-  exchange: Exchange,
+  exchange: HttpExchange,
   database: Database,
-  { design, query, view }: { readonly design: DesignIndexes; readonly view: View; readonly query: Query },
-): Promise<PreparedAnswer> {
+  {
+    design,
+    query,
+    view,
+  }: { readonly design: DesignDocumentIndexes; readonly view: MapReduceView; readonly query: QueryParameters },
+): Promise<PreparedResponse> {
   const { definition, reduce } = view;
   const isRaw = definition.kind === 'map' && definition.collation === 'raw';
-  const wanted = viewQuery(query, { hasReduce: reduce !== undefined, isRaw });
-  const asker = exchange.principal.isAdmin ? undefined : exchange.tenant;
+  const wanted = parseViewQuery(query, { hasReduce: reduce !== undefined, isRaw });
+  const requester = exchange.principal.isAdmin ? undefined : exchange.tenant;
   const index = await indexesOf(exchange).open(database, definition, wanted.update, {
-    asker,
+    requester,
     design,
     reduce,
   });
@@ -132,8 +142,8 @@ async function prepare(
     const groups = groupsOf(index, wanted, reduce);
     const first = await groups.next();
     return {
-      write: (answer) => writeGroups(answer, { first, rest: groups }, sequence),
-      leave: () => groups.return(undefined),
+      write: (stream) => writeGroups(stream, { first, rest: groups }, sequence),
+      close: () => groups.return(undefined),
     };
   }
   const pages = pagesOf(index, wanted);
@@ -143,23 +153,23 @@ async function prepare(
     throw cause;
   });
   return {
-    write: async (answer) => {
-      answer.text(`{"total_rows":${index.rowCount}${sequence},"offset":${offset},"rows":[\n`);
-      await writeRows({ exchange, database, answer }, { first, rest: pages }, wanted);
-      answer.text('\n]}');
+    write: async (stream) => {
+      stream.text(`{"total_rows":${index.rowCount}${sequence},"offset":${offset},"rows":[\n`);
+      await writeRows({ exchange, database, stream }, { first, rest: pages }, wanted);
+      stream.text('\n]}');
     },
-    leave: () => pages.return(undefined),
+    close: () => pages.return(undefined),
   };
 }
 
-async function offsetOf(index: OpenIndex, { ranges, skip }: ViewQuery): Promise<number> {
+async function offsetOf(index: IndexSnapshot, { ranges, skip }: ViewQuery): Promise<number> {
   const [range] = ranges;
   if (range?.start === undefined) return Math.min(skip, index.rowCount);
   return Math.min((await index.offset(range)) + skip, index.rowCount);
 }
 
 async function* pagesOf(
-  index: OpenIndex,
+  index: IndexSnapshot,
   { includeDocuments: namesDocuments, limit, ranges, skip }: ViewQuery,
 ): AsyncGenerator<readonly string[]> {
   const [only, ...others] = ranges;
@@ -181,53 +191,53 @@ async function* pagesOf(
 }
 
 /** Items of which the first is read already. */
-interface Begun<Item> {
+interface Prefetched<Item> {
   readonly first: IteratorResult<Item, unknown>;
   readonly rest: AsyncIterator<Item, unknown>;
 }
 
-interface Writing {
-  readonly exchange: Exchange;
+interface ViewOutput {
+  readonly exchange: HttpExchange;
   readonly database: Database;
-  readonly answer: StreamedAnswer;
+  readonly stream: StreamedResponse;
 }
 
 async function writeRows(
-  writing: Writing,
-  { first, rest: pages }: Begun<readonly string[]>,
+  output: ViewOutput,
+  { first, rest: pages }: Prefetched<readonly string[]>,
   wanted: ViewQuery,
 ): Promise<void> {
-  const { answer } = writing;
+  const { stream } = output;
   let rows = 0;
   for (let page = first; page.done !== true; page = await pages.next()) {
     if (page.value.length === 0) continue;
-    if (rows > 0) answer.text(',\n');
+    if (rows > 0) stream.text(',\n');
     rows += page.value.length;
-    if (wanted.includeDocuments) await writeWithDocuments(writing, page.value, wanted);
-    else answer.text(page.value.join(',\n'));
-    if (answer.isFull) await answer.flush();
+    if (wanted.includeDocuments) await writeWithDocuments(output, page.value, wanted);
+    else stream.text(page.value.join(',\n'));
+    if (stream.isFull) await stream.flush();
   }
 }
 
-async function writeWithDocuments(writing: Writing, page: readonly string[], wanted: ViewQuery): Promise<void> {
-  const { answer } = writing;
+async function writeWithDocuments(output: ViewOutput, page: readonly string[], wanted: ViewQuery): Promise<void> {
+  const { stream } = output;
   for (const [at, row] of page.entries()) {
-    if (at > 0) answer.text(',\n');
-    await writeWithDocument(writing, row, wanted);
-    if (answer.isFull) await answer.flush();
-    const pause = yieldIfDue(writing.exchange.tenant);
+    if (at > 0) stream.text(',\n');
+    await writeWithDocument(output, row, wanted);
+    if (stream.isFull) await stream.flush();
+    const pause = yieldIfTimeSliceOver(output.exchange.tenant);
     if (pause !== undefined) await pause;
   }
 }
 
 /** Adds the row's document, or the document that the row's value names. */
 async function writeWithDocument(
-  { answer, database, exchange }: Writing,
+  { stream, database, exchange }: ViewOutput,
   lines: string,
   { attachments, conflicts }: ViewQuery,
 ): Promise<void> {
-  const turn = answer.turn();
-  if (turn !== undefined) await turn;
+  const throttled = stream.throttle();
+  if (throttled !== undefined) await throttled;
   const end = lines.indexOf('\n');
   const row = lines.slice(end + 1);
   const { id, rev } = JSON.parse(lines.slice(0, end)) as { readonly id: string; readonly rev?: string };
@@ -236,19 +246,19 @@ async function writeWithDocument(
     conflicts,
     ...(revision && { revision }),
   });
-  answer.text(`${row.slice(0, -1)},"doc":`);
+  stream.text(`${row.slice(0, -1)},"doc":`);
   if (outcome.kind === 'found') {
-    const view: DocumentView = { ...stubsOnly, content: attachments ? 'all' : 'stubs' };
-    await writeDocument(exchange, database, answer, outcome.document, view);
-  } else answer.text('null');
-  answer.text('}');
+    const view: DocumentResponseOptions = { ...attachmentStubsOnly, content: attachments ? 'all' : 'stubs' };
+    await streamDocument(exchange, database, stream, outcome.document, view);
+  } else stream.text('null');
+  stream.text('}');
 }
 
 async function* groupsOf(
-  index: OpenIndex,
+  index: IndexSnapshot,
   { groupLevel, limit, ranges, skip }: ViewQuery,
-  reduce: IndexReduce,
-): AsyncGenerator<ReducedGroup> {
+  reduce: ReduceFunctionSource,
+): AsyncGenerator<ReducedViewRow> {
   const level = groupLevel === 'exact' ? undefined : groupLevel;
   let toSkip = skip;
   let left = limit;
@@ -258,7 +268,7 @@ async function* groupsOf(
         if (left === 0) return;
         if (toSkip > 0) toSkip -= 1;
         else {
-          yield 'error' in group ? group : { ...group, key: shownKey(group.key, level) };
+          yield 'error' in group ? group : { ...group, key: groupKey(group.key, level) };
           left -= 1;
         }
       }
@@ -266,28 +276,28 @@ async function* groupsOf(
   }
 }
 
-function shownKey(key: unknown, level: number | undefined): unknown {
+function groupKey(key: unknown, level: number | undefined): unknown {
   if (level === 0) return null;
   return Array.isArray(key) && level !== undefined ? key.slice(0, level) : key;
 }
 
-function groupText(group: ReducedGroup): string {
+function groupText(group: ReducedViewRow): string {
   return 'valueJson' in group
     ? `{"key":${JSON.stringify(group.key)},"value":${group.valueJson}}`
     : JSON.stringify(group);
 }
 
 async function writeGroups(
-  answer: StreamedAnswer,
-  { first, rest: groups }: Begun<ReducedGroup>,
+  stream: StreamedResponse,
+  { first, rest: groups }: Prefetched<ReducedViewRow>,
   sequence: string,
 ): Promise<void> {
-  answer.text(`{${sequence === '' ? '' : `${sequence.slice(1)},`}"rows":[\n`);
+  stream.text(`{${sequence === '' ? '' : `${sequence.slice(1)},`}"rows":[\n`);
   let separator = '';
   for (let group = first; group.done !== true; group = await groups.next()) {
-    answer.text(separator + groupText(group.value));
+    stream.text(separator + groupText(group.value));
     separator = ',\n';
-    if (answer.isFull) await answer.flush();
+    if (stream.isFull) await stream.flush();
   }
-  answer.text('\n]}');
+  stream.text('\n]}');
 }

@@ -9,126 +9,130 @@
  */
 
 import { randomBytes } from 'node:crypto';
-import { isDatabaseReader, onlyReads } from '../../access/database-security.ts';
+import { isDatabaseReader, readOnlyAccessError } from '../../access/database-security.ts';
 import type { Database } from '../../database/database.ts';
-import type { ArrivingContent } from '../../database/storage/blobs.ts';
+import type { IncomingBlob } from '../../database/storage/blobs.ts';
 import { type ErrorCode, TercetError } from '../../errors/errors.ts';
-import { SideBySide } from '../../runtime/side-by-side.ts';
-import { yieldIfDue } from '../../runtime/time-slices.ts';
-import { Base64Reader } from '../input/base64-reader.ts';
-import { type BodyShape, ContentScanner, type ScannedPart } from '../input/content-scanner.ts';
-import type { BodyShare } from '../memory/body-memory.ts';
+import { BoundedTaskGroup } from '../../runtime/side-by-side.ts';
+import { yieldIfTimeSliceOver } from '../../runtime/time-slices.ts';
+import { StreamingBase64Decoder } from '../input/base64-reader.ts';
 import {
-  arrivingShare,
-  documentsDepthMax,
-  hasBody,
-  Pieces,
-  parseBody,
-  readJson,
-  streamBody,
-  tooLarge,
+  type AttachmentScanSegment,
+  type DocumentBodyShape,
+  InlineAttachmentScanner,
+} from '../input/content-scanner.ts';
+import type { BodyMemoryReservation } from '../memory/body-memory.ts';
+import {
+  bodyTooLargeError,
+  documentBodyDepthMax,
+  GrowingBuffer,
+  hasRequestBody,
+  parseJsonBody,
+  readJsonBody,
+  reserveBodyMemory,
+  streamRequestBody,
 } from './body.ts';
-import type { Exchange } from './exchange.ts';
-import { roomOf } from './user-room.ts';
+import type { HttpExchange } from './exchange.ts';
+import { reserveStorageQuota } from './user-room.ts';
 
 /** Smaller contents stay in the text, as do all contents of a body that is no larger than this. */
-const textualBytesMax = 65_536;
+const inlineBytesMax = 65_536;
 /** Most bytes of contents that are still being written while the next ones arrive. */
-const endingBytesMax = 8_000_000;
+const pendingBytesMax = 8_000_000;
 /** Most bytes that one of them holds: a few chunks. */
-const endingBytes = 1_000_000;
-const refusalsOfOne: readonly ErrorCode[] = ['too_large', 'quota_exceeded'];
+const pendingBytesEach = 1_000_000;
+const perDocumentErrorCodes: readonly ErrorCode[] = ['too_large', 'quota_exceeded'];
 const attachmentsName = Buffer.from('"_attachments"');
 /** Not valid base64, so the ordinary reader refuses the attachment and names it. */
-const brokenMark = Buffer.from('!');
+const invalidPlaceholder = Buffer.from('!');
 
-/** Reads a body's JSON and passes it to the handler. @throws as readJson */
-export async function withDocuments(
-  exchange: Exchange,
+/** Reads a body's JSON and passes it to the handler. @throws as readJsonBody */
+export async function withDocumentsFromBody(
+  exchange: HttpExchange,
   database: Database,
-  shape: BodyShape,
+  shape: DocumentBodyShape,
   use: (value: unknown) => Promise<void>,
 ): Promise<void> {
-  if (!mayHaveLargeContents(exchange)) {
-    await use(await readJson(exchange, documentsDepthMax));
+  if (!mayHaveLargeAttachments(exchange)) {
+    await use(await readJsonBody(exchange, documentBodyDepthMax));
     return;
   }
-  const contents = new LargeContents(exchange, database);
-  exchange.contents = contents;
+  const spooler = new AttachmentSpooler(exchange, database);
+  exchange.attachmentSpooler = spooler;
   try {
-    await use(await contents.read(shape));
+    await use(await spooler.read(shape));
   } finally {
-    await contents.settle();
+    await spooler.discardUnused();
   }
 }
 
-function mayHaveLargeContents({ heldBody, request }: Exchange): boolean {
-  if (heldBody !== undefined || !hasBody(request)) return false;
+function mayHaveLargeAttachments({ bufferedBody, request }: HttpExchange): boolean {
+  if (bufferedBody !== undefined || !hasRequestBody(request)) return false;
   const length = request.headers['content-length'];
-  return length === undefined || Number(length) > textualBytesMax || 'content-encoding' in request.headers;
+  return length === undefined || Number(length) > inlineBytesMax || 'content-encoding' in request.headers;
 }
 
-interface Arrived {
-  readonly content: ArrivingContent;
+interface SpooledAttachment {
+  readonly content: IncomingBlob;
   /** The error if the content could not be stored; it concerns this document alone. */
   refusal?: TercetError;
 }
 
 /** The content that is arriving. */
-interface Current extends Arrived {
-  readonly reader: Base64Reader;
+interface ArrivingAttachment extends SpooledAttachment {
+  readonly reader: StreamingBase64Decoder;
   isBroken: boolean;
 }
 
-export class LargeContents {
-  readonly #exchange: Exchange;
+export class AttachmentSpooler {
+  readonly #exchange: HttpExchange;
   readonly #database: Database;
-  readonly #contents: ArrivingContent[] = [];
-  readonly #marked = new Map<string, Arrived>();
-  readonly #ending = new SideBySide(endingBytesMax);
+  readonly #contents: IncomingBlob[] = [];
+  readonly #byPlaceholder = new Map<string, SpooledAttachment>();
+  readonly #pendingWrites = new BoundedTaskGroup(pendingBytesMax);
   /** The text for the ordinary reader. */
-  #text = new Pieces();
+  #text = new GrowingBuffer();
   /** The end of the previous piece. */
   #lastBytes: Buffer = Buffer.alloc(0);
   /** The beginning of a content, kept in memory until it is clear that it is a large one. */
-  #begun = new Pieces();
-  #current: Current | undefined;
+  #begun = new GrowingBuffer();
+  #current: ArrivingAttachment | undefined;
 
-  constructor(exchange: Exchange, database: Database) {
+  constructor(exchange: HttpExchange, database: Database) {
     this.#exchange = exchange;
     this.#database = database;
   }
 
-  async read(shape: BodyShape): Promise<unknown> {
-    const share = arrivingShare(this.#exchange);
+  async read(shape: DocumentBodyShape): Promise<unknown> {
+    const share = reserveBodyMemory(this.#exchange);
     await this.#receive(shape, share);
     share.complete();
-    await this.#ending.allDone();
+    await this.#pendingWrites.allDone();
     const text = this.#takeText();
     const contentType = this.#exchange.header('content-type');
-    return parseBody(this.#exchange, text, { depthMin: documentsDepthMax, contentType });
+    return parseJsonBody(this.#exchange, text, { depthMin: documentBodyDepthMax, contentType });
   }
 
-  async #receive(shape: BodyShape, share: Pick<BodyShare, 'holds'>): Promise<void> {
+  async #receive(shape: DocumentBodyShape, share: Pick<BodyMemoryReservation, 'resize'>): Promise<void> {
     const { attachedBodyBytesMax, requestBodyBytesMax } = this.#exchange.services.http.limits;
     const bytesMax = Math.max(attachedBodyBytesMax, requestBodyBytesMax);
-    const tooLong = () => tooLarge('attachedBodyBytesMax', bytesMax);
-    let scanner: ContentScanner | undefined;
-    for await (const chunk of streamBody(this.#exchange, bytesMax, tooLong)) {
+    const tooLong = () => bodyTooLargeError('attachedBodyBytesMax', bytesMax);
+    let scanner: InlineAttachmentScanner | undefined;
+    for await (const chunk of streamRequestBody(this.#exchange, bytesMax, tooLong)) {
       const bytes = Buffer.from(chunk.buffer, chunk.byteOffset, chunk.length);
       if (scanner !== undefined) await this.#take(scanner, bytes);
       else {
         this.#text.add(bytes);
         // Most bodies have no attachments, and the search for the name is cheap.
         if (this.#namesAttachments(bytes)) {
-          scanner = new ContentScanner(shape);
+          scanner = new InlineAttachmentScanner(shape);
           const before = this.#takeText();
-          for (let at = 0; at < before.length; at += textualBytesMax)
-            await this.#take(scanner, before.subarray(at, at + textualBytesMax));
+          for (let at = 0; at < before.length; at += inlineBytesMax)
+            await this.#take(scanner, before.subarray(at, at + inlineBytesMax));
         }
       }
-      if (this.#text.length > requestBodyBytesMax) throw tooLarge('requestBodyBytesMax', requestBodyBytesMax);
-      share.holds(this.#text.length);
+      if (this.#text.length > requestBodyBytesMax) throw bodyTooLargeError('requestBodyBytesMax', requestBodyBytesMax);
+      share.resize(this.#text.length);
     }
   }
 
@@ -141,37 +145,37 @@ export class LargeContents {
   }
 
   /** The content that a mark stands for. @throws TercetError if it could not be stored */
-  marked(data: string): ArrivingContent | undefined {
-    const arrived = this.#marked.get(data);
-    if (arrived?.refusal !== undefined) throw arrived.refusal;
-    return arrived?.content;
+  contentOf(data: string): IncomingBlob | undefined {
+    const spooled = this.#byPlaceholder.get(data);
+    if (spooled?.refusal !== undefined) throw spooled.refusal;
+    return spooled?.content;
   }
 
   lengthOf(data: string): number | undefined {
-    return this.#marked.get(data)?.content.length;
+    return this.#byPlaceholder.get(data)?.content.length;
   }
 
   /** To be called when the request will write nothing more. */
-  async settle(): Promise<void> {
-    await this.#ending.allDone().catch(() => undefined);
-    await Promise.all(this.#contents.map((content) => content.settle()));
+  async discardUnused(): Promise<void> {
+    await this.#pendingWrites.allDone().catch(() => undefined);
+    await Promise.all(this.#contents.map((content) => content.close()));
   }
 
-  async #take(scanner: ContentScanner, bytes: Buffer): Promise<void> {
-    await yieldIfDue(this.#exchange.tenant);
+  async #take(scanner: InlineAttachmentScanner, bytes: Buffer): Promise<void> {
+    await yieldIfTimeSliceOver(this.#exchange.tenant);
     for (const part of scanner.scan(bytes)) {
       if (part.kind === 'text') this.#text.add(part.bytes);
       else await this.#takeContent(part);
     }
   }
 
-  async #takeContent({ bytes, isLast }: Extract<ScannedPart, { kind: 'content' }>): Promise<void> {
+  async #takeContent({ bytes, isLast }: Extract<AttachmentScanSegment, { kind: 'content' }>): Promise<void> {
     if (this.#current === undefined) {
       this.#begun.add(bytes);
-      if (this.#begun.length <= textualBytesMax && !isLast) return;
-      const begun = this.#begun.joined();
-      this.#begun = new Pieces();
-      if (begun.length <= textualBytesMax) {
+      if (this.#begun.length <= inlineBytesMax && !isLast) return;
+      const begun = this.#begun.toBuffer();
+      this.#begun = new GrowingBuffer();
+      if (begun.length <= inlineBytesMax) {
         this.#text.add(begun);
         return;
       }
@@ -181,20 +185,23 @@ export class LargeContents {
     if (isLast) await this.#end(this.#current);
   }
 
-  #begin(): Current {
+  #begin(): ArrivingAttachment {
     const { attachmentBytesMax } = this.#exchange.contentLimits;
-    const content = this.#database.blobs.arriving(attachmentBytesMax, roomOf(this.#exchange, this.#database));
+    const content = this.#database.blobs.arriving(
+      attachmentBytesMax,
+      reserveStorageQuota(this.#exchange, this.#database),
+    );
     this.#contents.push(content);
     const isRefused = isDatabaseReader(this.#exchange.principal, this.#database.security());
     return {
       content,
-      reader: new Base64Reader(),
+      reader: new StreamingBase64Decoder(),
       isBroken: false,
-      ...(isRefused && { refusal: onlyReads() }),
+      ...(isRefused && { refusal: readOnlyAccessError() }),
     };
   }
 
-  async #store(current: Current, bytes: Uint8Array, isLast: boolean): Promise<void> {
+  async #store(current: ArrivingAttachment, bytes: Uint8Array, isLast: boolean): Promise<void> {
     if (current.isBroken || current.refusal !== undefined) return;
     const decoded = current.reader.read(bytes, isLast);
     if (decoded === undefined) {
@@ -204,26 +211,26 @@ export class LargeContents {
     try {
       await current.content.write(decoded);
     } catch (cause) {
-      if (!(cause instanceof TercetError) || !refusalsOfOne.includes(cause.code)) throw cause;
+      if (!(cause instanceof TercetError) || !perDocumentErrorCodes.includes(cause.code)) throw cause;
       current.refusal = cause;
     }
   }
 
-  async #end(current: Current): Promise<void> {
+  async #end(current: ArrivingAttachment): Promise<void> {
     this.#current = undefined;
     if (current.isBroken) {
-      this.#text.add(brokenMark);
+      this.#text.add(invalidPlaceholder);
       return;
     }
-    const mark = randomBytes(24).toString('base64');
-    this.#marked.set(mark, current);
-    this.#text.add(Buffer.from(mark));
-    if (current.refusal === undefined) await this.#ending.begin(endingBytes, () => current.content.end());
+    const placeholder = randomBytes(24).toString('base64');
+    this.#byPlaceholder.set(placeholder, current);
+    this.#text.add(Buffer.from(placeholder));
+    if (current.refusal === undefined) await this.#pendingWrites.begin(pendingBytesEach, () => current.content.end());
   }
 
   #takeText(): Buffer {
-    const text = this.#text.joined();
-    this.#text = new Pieces();
+    const text = this.#text.toBuffer();
+    this.#text = new GrowingBuffer();
     return text;
   }
 }

@@ -8,7 +8,7 @@
  * a small one. The random steps keep two nodes apart that drew the same beginning, and make the next id hard to guess.
  */
 
-import type { Random } from '../../runtime/ports.ts';
+import type { RandomSource } from '../../runtime/ports.ts';
 
 const countEnd = 0x1_00_00_00;
 const stepDigits = 3;
@@ -16,7 +16,7 @@ const stepDigits = 3;
 const stepsPerDraw = 256;
 
 /** Returns a function that makes the next id. */
-export function ascendingIds(random: Random): () => string {
+export function createAscendingIdGenerator(random: RandomSource): () => string {
   let beginning = '';
   let count = countEnd;
   let drawn = '';

@@ -10,47 +10,52 @@
 import type { IncomingMessage } from 'node:http';
 import { limits } from '../../config/config.ts';
 import { failure, type TercetError } from '../../errors/errors.ts';
-import { inflated } from '../../runtime/gzip-content.ts';
+import { gunzipStream } from '../../runtime/gzip-content.ts';
 import type { Clock } from '../../runtime/ports.ts';
 import { Ticker } from '../../runtime/ticker.ts';
 import type { Tenant } from '../../runtime/time-slices.ts';
-import type { HttpLimits, JsonObject } from '../../services/services.ts';
-import { asObject, parseJson, parseLongJson } from '../input/json-guard.ts';
-import type { JsonWeight } from '../input/json-weight.ts';
-import type { BodyShare } from '../memory/body-memory.ts';
-import { type BodyArrival, type BodyWatch, clientGone, type Exchange } from './exchange.ts';
+import type { ClientJsonDocument, HttpLimits } from '../../services/services.ts';
+import { parseLargeRequestJson, parseRequestJson, requireJsonObject } from '../input/json-guard.ts';
+import type { JsonMemoryEstimate } from '../input/json-weight.ts';
+import type { BodyMemoryReservation } from '../memory/body-memory.ts';
+import {
+  type BodyUploadProgress,
+  clientDisconnectedError,
+  type HttpExchange,
+  type SlowBodyWatchdog,
+} from './exchange.ts';
 
 /** Smaller bodies are kept in memory, so that their requests can begin anew, or go to the next leader. */
-export const heldBytesMax = 65_536;
+export const bufferedBodyBytesMax = 65_536;
 const lingerMs = 2_000;
 /** Levels of nesting around a document, as in `{"docs":[…]}`. parseDocument checks the documents themselves. */
 const envelopeDepth = 4;
 /** Documents are read down to this depth, so that one that is nested too deep is refused alone, and not with its request. */
-export const documentsDepthMax = 1_000;
+export const documentBodyDepthMax = 1_000;
 const watchIntervalMs = 250;
 /** A body may take longer than `requestTimeMsMax` while it arrives at least at this pace. */
 const paceBytesPerSecondMin = 16_384;
 /** Bytes of a streamed body that may wait for the handler before the sender is made to wait. */
 const queueBytesMax = 262_144;
 /** The memory of a piece beside its bytes. A sender may cut his body into single bytes. */
-const pieceBytes = 128;
+const chunkOverheadBytes = 128;
 
 /** What a compressed content holds while it is stored, however short it is: the decoder, and a few chunks for the disk. */
-export const unpackingBytes = 1_000_000;
+export const gunzipMemoryBytes = 1_000_000;
 /** The memory of a larger body stays counted until the request is answered, because its documents need as much again. */
-const passingBytesMax = 1_048_576;
+const releasedEarlyBytesMax = 1_048_576;
 /** A shorter text is parsed at once. It cannot become much more than the buffers of its connection. */
-const unweighedBytesMax = 2_048;
+const unestimatedBytesMax = 2_048;
 /** The shortest member of an object with very many: `"abc":0,`. */
-const memberBytesMin = 8;
+const fieldBytesMin = 8;
 
 /** How long a body may be, and the refusal of a longer one. */
-interface Bound {
+interface BodyLimit {
   readonly bytesMax: number;
   tooLong(): TercetError;
 }
 
-const strangersBound: Bound = {
+const unauthorizedBodyLimit: BodyLimit = {
   bytesMax: limits.strangerBodyBytesMax,
   tooLong: () =>
     failure(
@@ -60,127 +65,141 @@ const strangersBound: Bound = {
     ),
 };
 
-function boundOf({ hasRight }: Exchange, bytesMax: number, tooLong = () => failure('too_large')): Bound {
-  return hasRight || bytesMax <= strangersBound.bytesMax ? { bytesMax, tooLong } : strangersBound;
+function bodyLimitOf({ hasRight }: HttpExchange, bytesMax: number, tooLong = () => failure('too_large')): BodyLimit {
+  return hasRight || bytesMax <= unauthorizedBodyLimit.bytesMax ? { bytesMax, tooLong } : unauthorizedBodyLimit;
 }
 
-export function hasBody(request: IncomingMessage): boolean {
+export function hasRequestBody(request: IncomingMessage): boolean {
   return request.headers['transfer-encoding'] !== undefined || Number(request.headers['content-length'] ?? 0) > 0;
 }
 
 /** Whether the body may be too long to keep. */
-export function hasLongBody(request: IncomingMessage, bytesMax = heldBytesMax): boolean {
+export function hasLargeRequestBody(request: IncomingMessage, bytesMax = bufferedBodyBytesMax): boolean {
   const length = request.headers['content-length'];
-  return hasBody(request) && (length === undefined || Number(length) > bytesMax);
+  return hasRequestBody(request) && (length === undefined || Number(length) > bytesMax);
 }
 
 /** Whether the request has a body that is not in memory, so that only one reader can have it. */
-export function isReadOnce({ heldBody, request }: Exchange): boolean {
-  return heldBody === undefined && hasBody(request);
+export function hasUnbufferedBody({ bufferedBody, request }: HttpExchange): boolean {
+  return bufferedBody === undefined && hasRequestBody(request);
 }
 
 /** The whole body, decompressed. @throws TercetError `too_large`, `request_timeout`, `bad_content_type`, `bad_request` */
-export async function readBody(exchange: Exchange, bytesMax: number, tooLong?: () => TercetError): Promise<Buffer> {
-  if (isGzip(exchange)) return gather(exchange, streamBody(exchange, bytesMax, tooLong), bytesMax, tooLong);
-  return await holdBody(exchange, bytesMax, tooLong);
+export async function readRequestBody(
+  exchange: HttpExchange,
+  bytesMax: number,
+  tooLong?: () => TercetError,
+): Promise<Buffer> {
+  if (isBodyGzipped(exchange))
+    return collectBodyChunks(exchange, streamRequestBody(exchange, bytesMax, tooLong), bytesMax, tooLong);
+  return await bufferRawBody(exchange, bytesMax, tooLong);
 }
 
-/** Reads the body without decompressing it, and keeps a small one for a later reader or for another node. @throws as readBody */
-export async function holdBody(exchange: Exchange, bytesMax: number, tooLong?: () => TercetError): Promise<Buffer> {
-  const bound = boundOf(exchange, bytesMax, tooLong);
-  startReading(exchange, bound);
-  return exchange.heldBody ?? (await collectAndKeep(exchange, bound));
+/** Reads the body without decompressing it, and keeps a small one for a later reader or for another node. @throws as readRequestBody */
+export async function bufferRawBody(
+  exchange: HttpExchange,
+  bytesMax: number,
+  tooLong?: () => TercetError,
+): Promise<Buffer> {
+  const bodyLimit = bodyLimitOf(exchange, bytesMax, tooLong);
+  startReading(exchange, bodyLimit);
+  return exchange.bufferedBody ?? (await collectAndBuffer(exchange, bodyLimit));
 }
 
-async function collectAndKeep(exchange: Exchange, bound: Bound): Promise<Buffer> {
-  const body = await collect(exchange, bound);
-  if (body.length <= heldBytesMax) exchange.heldBody = body;
+async function collectAndBuffer(exchange: HttpExchange, bodyLimit: BodyLimit): Promise<Buffer> {
+  const body = await collect(exchange, bodyLimit);
+  if (body.length <= bufferedBodyBytesMax) exchange.bufferedBody = body;
   return body;
 }
 
-/** Joins pieces of a body, and counts their memory while they come. @throws as readBody, and `service_unavailable` */
-export async function gather(
-  exchange: Exchange,
+/** Joins pieces of a body, and counts their memory while they come. @throws as readRequestBody, and `service_unavailable` */
+export async function collectBodyChunks(
+  exchange: HttpExchange,
   pieces: AsyncIterable<Uint8Array>,
   bytesMax: number,
   tooLong?: () => TercetError,
 ): Promise<Buffer> {
-  const share = arrivingShare(exchange);
-  const gathered = new Pieces();
-  for await (const piece of within(pieces, boundOf(exchange, bytesMax, tooLong))) {
-    gathered.add(piece);
-    share.holds(gathered.length);
+  const reservation = reserveBodyMemory(exchange);
+  const buffer = new GrowingBuffer();
+  for await (const piece of limitBytes(pieces, bodyLimitOf(exchange, bytesMax, tooLong))) {
+    buffer.add(piece);
+    reservation.resize(buffer.length);
   }
-  share.complete();
-  return gathered.joined();
+  reservation.complete();
+  return buffer.toBuffer();
 }
 
 /** Counts the memory of a streamed body until its answer. Its functions throw once the body has lost its room. */
-export function arrivingShare(exchange: Exchange): Pick<BodyShare, 'complete' | 'holds'> {
+export function reserveBodyMemory(exchange: HttpExchange): Pick<BodyMemoryReservation, 'complete' | 'resize'> {
   const { request, shared } = exchange;
-  const share = shared.bodyMemory.share((error) => shared.bodies.breakOff(request, error), limitedTenant(exchange));
+  const reservation = shared.bodyMemory.reserve(
+    (error) => shared.bodyWatchdog.abort(request, error),
+    limitedTenant(exchange),
+  );
   // A compressed body may have arrived long ago, so that no sender is left to break off.
   const mustGoOn = (): void => {
-    shared.bodies.mustBeWhole(request);
+    shared.bodyWatchdog.throwIfAborted(request);
     exchange.mustHaveClient();
   };
-  exchange.whenOver(() => share.release());
+  exchange.whenOver(() => reservation.release());
   return {
-    holds: (bytes) => {
+    resize: (bytes) => {
       mustGoOn();
-      share.holds(bytes);
+      reservation.resize(bytes);
     },
     complete: () => {
       mustGoOn();
-      share.complete();
+      reservation.complete();
     },
   };
 }
 
-function limitedTenant(exchange: Exchange): Tenant | undefined {
+function limitedTenant(exchange: HttpExchange): Tenant | undefined {
   return exchange.principal.isAdmin ? undefined : exchange.tenant;
 }
 
 /**
- * Reads a JSON body of any content type, nested as deep as the limits or `depthMin` allow. @throws as readBody, and
+ * Reads a JSON body of any content type, nested as deep as the limits or `depthMin` allow. @throws as readRequestBody, and
  * `bad_request` for invalid JSON
  */
-export async function readJson(exchange: Exchange, depthMin = 0): Promise<unknown> {
+export async function readJsonBody(exchange: HttpExchange, depthMin = 0): Promise<unknown> {
   const { requestBodyBytesMax } = exchange.services.http.limits;
-  const tooLong = () => tooLarge('requestBodyBytesMax', requestBodyBytesMax);
-  const bytes = await readBody(exchange, requestBodyBytesMax, tooLong);
-  return parseBody(exchange, bytes, { depthMin, contentType: exchange.header('content-type') });
+  const tooLong = () => bodyTooLargeError('requestBodyBytesMax', requestBodyBytesMax);
+  const bytes = await readRequestBody(exchange, requestBodyBytesMax, tooLong);
+  return parseJsonBody(exchange, bytes, { depthMin, contentType: exchange.header('content-type') });
 }
 
 /**
  * Parses JSON of a request, if the node has room for its values. For all but short texts it returns a promise.
  * @throws TercetError `bad_request`, `too_large`, `service_unavailable`
  */
-export function parseBody(
-  exchange: Exchange,
+export function parseJsonBody(
+  exchange: HttpExchange,
   bytes: Buffer,
   { contentType, depthMin }: { readonly depthMin: number; readonly contentType?: string | undefined },
 ): unknown {
   const depthMax = Math.max(exchange.services.http.limits.jsonDepthMax + envelopeDepth, depthMin);
-  if (bytes.length <= unweighedBytesMax) return parseJson(bytes, depthMax, contentType);
+  if (bytes.length <= unestimatedBytesMax) return parseRequestJson(bytes, depthMax, contentType);
   // Nodes copy what one of them has acknowledged, so they do not refuse each other.
-  const admit = exchange.principal.isPeer ? () => undefined : admission(exchange, depthMin === documentsDepthMax);
-  return parseLongJson(bytes, { admit, contentType, depthMax, tenant: exchange.tenant });
+  const admit = exchange.principal.isPeer
+    ? () => undefined
+    : parsedMemoryAdmitter(exchange, depthMin === documentBodyDepthMax);
+  return parseLargeRequestJson(bytes, { admit, contentType, depthMax, tenant: exchange.tenant });
 }
 
 /** Keeps room for the values of a body until the request is answered. */
-function admission(exchange: Exchange, hasDocuments: boolean): (weight: JsonWeight) => void {
+function parsedMemoryAdmitter(exchange: HttpExchange, hasDocuments: boolean): (estimate: JsonMemoryEstimate) => void {
   const { parsedMemory } = exchange.shared;
   const { documentBytesMax } = exchange.contentLimits;
   // The widest object outside of documents is the body of `_revs_diff`.
-  const [limit, membersMax] = !hasDocuments
+  const [limit, fieldsMax] = !hasDocuments
     ? ['comparedRevisionsMax', limits.comparedRevisionsMax]
     : exchange.principal.isAdmin
-      ? ['documentBytesMax', Math.max(limits.objectMembersMax, documentBytesMax / memberBytesMin)]
+      ? ['documentBytesMax', Math.max(limits.objectMembersMax, documentBytesMax / fieldBytesMin)]
       : ['objectMembersMax', limits.objectMembersMax];
-  let share: BodyShare | undefined;
-  exchange.whenOver(() => share?.release());
-  return ({ bytes, members }) => {
+  let reservation: BodyMemoryReservation | undefined;
+  exchange.whenOver(() => reservation?.release());
+  return ({ bytes, widestObjectFields }) => {
     exchange.mustHaveClient();
     if (bytes > parsedMemory.tenantBytesMax) {
       const reason =
@@ -188,10 +207,10 @@ function admission(exchange: Exchange, hasDocuments: boolean): (weight: JsonWeig
         '(parsedMemoryBytesMax). Send fewer at once.';
       throw failure('too_large', reason, { limit: 'parsedMemoryBytesMax' });
     }
-    if (members > membersMax)
+    if (widestObjectFields > fieldsMax)
       throw failure('too_large', `An object of the request has too many fields (${limit}).`, { limit });
-    share?.release();
-    share = parsedMemory.take(bytes, limitedTenant(exchange));
+    reservation?.release();
+    reservation = parsedMemory.reserveAtOnce(bytes, limitedTenant(exchange));
   };
 }
 
@@ -199,13 +218,13 @@ function admission(exchange: Exchange, hasDocuments: boolean): (weight: JsonWeig
  * Reads a JSON object. As in CouchDB, a POST needs a JSON content type, which browsers do not send to another origin without
  * asking.
  */
-export async function readJsonObject(exchange: Exchange, depthMin?: number): Promise<JsonObject> {
-  requireJsonType(exchange);
-  return asObject(await readJson(exchange, depthMin));
+export async function readJsonObjectBody(exchange: HttpExchange, depthMin?: number): Promise<ClientJsonDocument> {
+  requireJsonContentType(exchange);
+  return requireJsonObject(await readJsonBody(exchange, depthMin));
 }
 
 /** Names the limit, and the remedy for the most frequent case. */
-export function tooLarge(limit: keyof HttpLimits, bytesMax: number): TercetError {
+export function bodyTooLargeError(limit: keyof HttpLimits, bytesMax: number): TercetError {
   const what = limit === 'requestBodyBytesMax' ? 'body without its attachments' : 'body with its attachments';
   return failure(
     'too_large',
@@ -215,59 +234,61 @@ export function tooLarge(limit: keyof HttpLimits, bytesMax: number): TercetError
   );
 }
 
-export function tooManyDocuments(): TercetError {
+export function tooManyDocumentsError(): TercetError {
   return failure('too_large', 'The request has too many documents.', { limit: 'bulkDocumentsMax' });
 }
 
-/** As readJsonObject, but an empty body counts as `{}`. */
-export async function readOptionalJsonObject(exchange: Exchange): Promise<JsonObject> {
-  return hasBody(exchange.request) ? readJsonObject(exchange) : {};
+/** As readJsonObjectBody, but an empty body counts as `{}`. */
+export async function readOptionalJsonBody(exchange: HttpExchange): Promise<ClientJsonDocument> {
+  return hasRequestBody(exchange.request) ? readJsonObjectBody(exchange) : {};
 }
 
-export function requireJsonType(exchange: Exchange): void {
-  if (exchange.method !== 'POST' || !hasBody(exchange.request)) return;
+export function requireJsonContentType(exchange: HttpExchange): void {
+  if (exchange.method !== 'POST' || !hasRequestBody(exchange.request)) return;
   const type = exchange.header('content-type') ?? '';
   if (!/^\s*application\/([\w.-]+\+)?json\b/i.test(type)) throw failure('bad_content_type');
 }
 
 /** Streams the decompressed body. The sender waits while the handler is busy. */
-export function streamBody(
-  exchange: Exchange,
+export function streamRequestBody(
+  exchange: HttpExchange,
   bytesMax: number,
   tooLong = () => failure('too_large'),
 ): AsyncIterable<Uint8Array> {
-  const compressed = isGzip(exchange);
-  const sent = streamSentBody(exchange, bytesMax, tooLong);
-  return compressed ? within(inflated(sent), boundOf(exchange, bytesMax, tooLong)) : sent;
+  const compressed = isBodyGzipped(exchange);
+  const sent = streamRawBody(exchange, bytesMax, tooLong);
+  return compressed ? limitBytes(gunzipStream(sent), bodyLimitOf(exchange, bytesMax, tooLong)) : sent;
 }
 
-async function* within(pieces: AsyncIterable<Uint8Array>, bound: Bound): AsyncGenerator<Uint8Array> {
+async function* limitBytes(pieces: AsyncIterable<Uint8Array>, bodyLimit: BodyLimit): AsyncGenerator<Uint8Array> {
   let bytes = 0;
   for await (const piece of pieces) {
     bytes += piece.length;
-    if (bytes > bound.bytesMax) throw bound.tooLong();
+    if (bytes > bodyLimit.bytesMax) throw bodyLimit.tooLong();
     yield piece;
   }
 }
 
-/** As streamBody, without decompressing. */
-export function streamSentBody(
-  exchange: Exchange,
+/** As streamRequestBody, without decompressing. */
+export function streamRawBody(
+  exchange: HttpExchange,
   bytesMax: number,
   tooLong = () => failure('too_large'),
 ): AsyncIterable<Uint8Array> {
-  const bound = boundOf(exchange, bytesMax, tooLong);
-  startReading(exchange, bound);
-  if (exchange.heldBody !== undefined) return inOnePiece(exchange.heldBody);
-  return hasLongBody(exchange.request) ? arriving(exchange, bound) : onceWhole(exchange, bound);
+  const bodyLimit = bodyLimitOf(exchange, bytesMax, tooLong);
+  startReading(exchange, bodyLimit);
+  if (exchange.bufferedBody !== undefined) return singleChunkStream(exchange.bufferedBody);
+  return hasLargeRequestBody(exchange.request)
+    ? streamAsItArrives(exchange, bodyLimit)
+    : yieldWhenComplete(exchange, bodyLimit);
 }
 
-async function* onceWhole(exchange: Exchange, bound: Bound): AsyncGenerator<Uint8Array> {
-  yield await collectAndKeep(exchange, bound);
+async function* yieldWhenComplete(exchange: HttpExchange, bodyLimit: BodyLimit): AsyncGenerator<Uint8Array> {
+  yield await collectAndBuffer(exchange, bodyLimit);
 }
 
 /** Cuts the connection soon if an unread body goes on arriving. */
-export function lingerThenCut({ request, services }: Exchange): void {
+export function lingerThenCloseSocket({ request, services }: HttpExchange): void {
   if (request.complete || request.destroyed || request.socket.destroyed) return;
   request.resume();
   const { socket } = request;
@@ -286,8 +307,11 @@ export function lingerThenCut({ request, services }: Exchange): void {
  * Gives up on senders that are slower than allowed. One timer serves all bodies, because a timer for each request would cost
  * more.
  */
-export function createBodyWatch(clock: Clock, { requestTimeMsMax }: HttpLimits): BodyWatch & { close(): void } {
-  const arrivals = new Set<BodyArrival>();
+export function createSlowBodyWatchdog(
+  clock: Clock,
+  { requestTimeMsMax }: HttpLimits,
+): SlowBodyWatchdog & { close(): void } {
+  const arrivals = new Set<BodyUploadProgress>();
   const broken = new WeakMap<IncomingMessage, TercetError>();
   const ticker = new Ticker(clock, watchIntervalMs, () => {
     const now = clock.monotonic();
@@ -304,7 +328,7 @@ export function createBodyWatch(clock: Clock, { requestTimeMsMax }: HttpLimits):
       ticker.start();
     },
     forget: (arrival) => arrivals.delete(arrival),
-    breakOff: (request, cause) => {
+    abort: (request, cause) => {
       broken.set(request, cause);
       for (const arrival of arrivals) {
         if (arrival.request !== request) continue;
@@ -313,7 +337,7 @@ export function createBodyWatch(clock: Clock, { requestTimeMsMax }: HttpLimits):
       }
       return request.listenerCount('data') === 0;
     },
-    mustBeWhole: (request) => {
+    throwIfAborted: (request) => {
       const cause = broken.get(request);
       if (cause !== undefined) throw cause;
     },
@@ -325,27 +349,33 @@ export function createBodyWatch(clock: Clock, { requestTimeMsMax }: HttpLimits):
  * Decompresses the content of an attachment piece by piece, and counts the memory for that.
  * @throws TercetError `bad_request`, `service_unavailable`
  */
-export async function* unpacked(exchange: Exchange, content: AsyncIterable<Uint8Array>): AsyncGenerator<Uint8Array> {
-  const { bodies, bodyMemory } = exchange.shared;
-  const share = bodyMemory.share((error) => bodies.breakOff(exchange.request, error), limitedTenant(exchange));
+export async function* gunzipAttachment(
+  exchange: HttpExchange,
+  content: AsyncIterable<Uint8Array>,
+): AsyncGenerator<Uint8Array> {
+  const { bodyWatchdog, bodyMemory } = exchange.shared;
+  const reservation = bodyMemory.reserve(
+    (error) => bodyWatchdog.abort(exchange.request, error),
+    limitedTenant(exchange),
+  );
   // The contents of one request have to fit, however low the operator has set the limit.
-  const bytes = Math.min(unpackingBytes, Math.floor(bodyMemory.tenantBytesMax / 16));
+  const bytes = Math.min(gunzipMemoryBytes, Math.floor(bodyMemory.tenantBytesMax / 16));
   const hold = () => {
-    share.holds(bytes);
-    bodies.mustBeWhole(exchange.request);
+    reservation.resize(bytes);
+    bodyWatchdog.throwIfAborted(exchange.request);
   };
   try {
     hold();
-    for await (const piece of inflated(content)) {
+    for await (const piece of gunzipStream(content)) {
       hold();
       yield piece;
     }
   } finally {
-    share.release();
+    reservation.release();
   }
 }
 
-export function isGzip(exchange: Exchange): boolean {
+export function isBodyGzipped(exchange: HttpExchange): boolean {
   const encoding = exchange.header('content-encoding');
   if (encoding === undefined || encoding === 'identity') return false;
   if (encoding === 'gzip' || encoding === 'x-gzip') return true;
@@ -353,17 +383,17 @@ export function isGzip(exchange: Exchange): boolean {
 }
 
 /** Refuses a body by its declared length, before the client is invited to send it. */
-function startReading(exchange: Exchange, { bytesMax, tooLong }: Bound): void {
-  exchange.shared.bodies.mustBeWhole(exchange.request);
+function startReading(exchange: HttpExchange, { bytesMax, tooLong }: BodyLimit): void {
+  exchange.shared.bodyWatchdog.throwIfAborted(exchange.request);
   if (Number(exchange.request.headers['content-length'] ?? 0) > bytesMax) throw tooLong();
-  if (exchange.expectsContinue && exchange.heldBody === undefined) exchange.response.writeContinue();
+  if (exchange.expectsContinue && exchange.bufferedBody === undefined) exchange.response.writeContinue();
 }
 
-function collect(exchange: Exchange, { bytesMax, tooLong }: Bound): Promise<Buffer> {
+function collect(exchange: HttpExchange, { bytesMax, tooLong }: BodyLimit): Promise<Buffer> {
   const { request, shared } = exchange;
   return new Promise((resolve, reject) => {
-    const pieces = new Pieces(Number(request.headers['content-length'] ?? 0));
-    const share = shared.bodyMemory.share((error) => stop(error), limitedTenant(exchange));
+    const buffer = new GrowingBuffer(Number(request.headers['content-length'] ?? 0));
+    const reservation = shared.bodyMemory.reserve((error) => stop(error), limitedTenant(exchange));
     const arrival = {
       request,
       startedAtMs: exchange.services.clock.monotonic(),
@@ -374,27 +404,27 @@ function collect(exchange: Exchange, { bytesMax, tooLong }: Bound): Promise<Buff
     const stop = (error: Error | undefined): void => {
       if (isOver) return;
       isOver = true;
-      shared.bodies.forget(arrival);
+      shared.bodyWatchdog.forget(arrival);
       // A complete body has no more events, so removing its listeners would only cost time.
       if (error !== undefined) request.off('data', onData).off('end', onEnd).off('close', onClose);
-      share.complete();
-      if (error === undefined && arrival.bytes > passingBytesMax) exchange.whenOver(() => share.release());
-      else share.release();
+      reservation.complete();
+      if (error === undefined && arrival.bytes > releasedEarlyBytesMax) exchange.whenOver(() => reservation.release());
+      else reservation.release();
       if (error !== undefined) reject(error);
-      else resolve(pieces.joined());
+      else resolve(buffer.toBuffer());
     };
     const onData = (chunk: Buffer): void => {
       arrival.bytes += chunk.length;
       if (arrival.bytes > bytesMax) stop(tooLong());
       else {
-        pieces.add(chunk);
-        share.holds(arrival.bytes);
+        buffer.add(chunk);
+        reservation.resize(arrival.bytes);
       }
     };
     const onEnd = (): void => stop(undefined);
-    const onClose = (): void => stop(clientGone);
+    const onClose = (): void => stop(clientDisconnectedError);
     request.on('data', onData).on('end', onEnd).on('close', onClose);
-    shared.bodies.watch(arrival);
+    shared.bodyWatchdog.watch(arrival);
     // The client may have gone while its request was checked. No event tells that again.
     if (request.destroyed) onClose();
   });
@@ -407,7 +437,7 @@ function collect(exchange: Exchange, { bytesMax, tooLong }: Bound): Promise<Buff
 const growthFactor = 8;
 
 /** Gathers the pieces of a body in one growing buffer: many small pieces of a large body would need far more memory. */
-export class Pieces {
+export class GrowingBuffer {
   readonly #expected: number;
   #first: Buffer | undefined;
   #buffer: Buffer | undefined;
@@ -429,7 +459,7 @@ export class Pieces {
   }
 
   /** Most bodies are a single piece, which is not copied. */
-  joined(): Buffer {
+  toBuffer(): Buffer {
     return this.#buffer?.subarray(0, this.#length) ?? this.#first ?? Buffer.alloc(0);
   }
 
@@ -438,7 +468,7 @@ export class Pieces {
     if (this.#buffer === undefined || this.#buffer.length < needed) {
       const capacity = Math.max(needed, Math.min(growthFactor * needed, this.#expected || 2 * needed));
       const larger = Buffer.allocUnsafeSlow(capacity);
-      this.joined().copy(larger);
+      this.toBuffer().copy(larger);
       this.#buffer = larger;
       this.#first = undefined;
     }
@@ -446,17 +476,20 @@ export class Pieces {
   }
 }
 
-export async function* inOnePiece(bytes: Buffer): AsyncGenerator<Uint8Array> {
+export async function* singleChunkStream(bytes: Buffer): AsyncGenerator<Uint8Array> {
   yield bytes;
 }
 
-async function* arriving(exchange: Exchange, { bytesMax, tooLong }: Bound): AsyncGenerator<Uint8Array> {
+async function* streamAsItArrives(
+  exchange: HttpExchange,
+  { bytesMax, tooLong }: BodyLimit,
+): AsyncGenerator<Uint8Array> {
   const { request, shared } = exchange;
   const queue: Buffer[] = [];
   let queuedBytes = 0;
   let outcome = 'open' as 'open' | 'complete' | Error;
   let wake: (() => void) | undefined;
-  const settle = (value: 'complete' | Error): void => {
+  const finish = (value: 'complete' | Error): void => {
     if (outcome === 'open') outcome = value;
     wake?.();
   };
@@ -464,27 +497,27 @@ async function* arriving(exchange: Exchange, { bytesMax, tooLong }: Bound): Asyn
     request,
     startedAtMs: exchange.services.clock.monotonic(),
     bytes: 0,
-    giveUp: (cause: TercetError) => settle(cause),
+    giveUp: (cause: TercetError) => finish(cause),
   };
   const onData = (chunk: Buffer): void => {
     arrival.bytes += chunk.length;
-    if (arrival.bytes > bytesMax) settle(tooLong());
+    if (arrival.bytes > bytesMax) finish(tooLong());
     queue.push(chunk);
-    queuedBytes += chunk.length + pieceBytes;
+    queuedBytes += chunk.length + chunkOverheadBytes;
     if (queuedBytes > queueBytesMax) request.pause();
     wake?.();
   };
-  const onEnd = (): void => settle('complete');
-  const onClose = (): void => settle(clientGone);
+  const onEnd = (): void => finish('complete');
+  const onClose = (): void => finish(clientDisconnectedError);
   request.on('data', onData).on('end', onEnd).on('close', onClose);
-  shared.bodies.watch(arrival);
+  shared.bodyWatchdog.watch(arrival);
   if (request.destroyed) onClose();
   try {
     while (true) {
       const chunk = queue.shift();
       if (outcome instanceof Error) throw outcome;
       if (chunk !== undefined) {
-        queuedBytes -= chunk.length + pieceBytes;
+        queuedBytes -= chunk.length + chunkOverheadBytes;
         yield chunk;
       } else if (outcome === 'complete') {
         return;
@@ -496,7 +529,7 @@ async function* arriving(exchange: Exchange, { bytesMax, tooLong }: Bound): Asyn
       }
     }
   } finally {
-    shared.bodies.forget(arrival);
+    shared.bodyWatchdog.forget(arrival);
     request.off('data', onData).off('end', onEnd).off('close', onClose);
   }
 }

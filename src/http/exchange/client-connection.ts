@@ -14,9 +14,9 @@ import type { IncomingMessage } from 'node:http';
 import type { Socket } from 'node:net';
 import { Duplex } from 'node:stream';
 import { assert } from '../../errors/errors.ts';
-import { inNextSlice, isOverdue, type Tenant } from '../../runtime/time-slices.ts';
-import type { ClientSocket, HeardRequest } from '../memory/client-socket.ts';
-import { endOfChunks, endOfHead, endsWithBlankLine, isLineBreak } from './request-ends.ts';
+import { isEventLoopOverdue, queueForNextTimeSlice, type Tenant } from '../../runtime/time-slices.ts';
+import type { ClientSocket, RequestResponsePair } from '../memory/client-socket.ts';
+import { endsWithBlankLine, findEndOfChunkedBody, findEndOfHttpHead, isLineBreakByte } from './request-ends.ts';
 
 const noBytes: Buffer = Buffer.alloc(0);
 /** The socket is read until so many bytes wait, so that the node hears when the client leaves. */
@@ -27,11 +27,11 @@ const quickBytesMax = 2_048;
 const closingTenant: Tenant = 'address:gone';
 
 /** A socket of TCP or TLS, or a stream in memory. */
-export type Transport = Duplex &
+export type SocketTransport = Duplex &
   Pick<Socket, 'bytesRead'> &
   Partial<Pick<Socket, 'remoteAddress' | 'remotePort' | 'localAddress' | 'localPort'>>;
 
-export interface Pacing {
+export interface ClientConnectionHooks {
   readonly tenantOf: (socket: ClientSocket) => Tenant;
   /** Called with the bytes that wait behind an open request, when they are many; with 0 when that ends. */
   readonly onHeld: (socket: ClientSocket, bytes: number) => void;
@@ -42,8 +42,8 @@ export interface Pacing {
 }
 
 /** A socket that HTTP has stopped reading, with the bytes that were read from it and not parsed. */
-export interface Released {
-  readonly socket: Transport;
+export interface ReleasedSocket {
+  readonly socket: SocketTransport;
   readonly head: Buffer;
 }
 
@@ -53,12 +53,12 @@ export class ClientConnection extends Duplex implements ClientSocket {
   readonly localAddress: string | undefined;
   readonly localPort: number | undefined;
   readonly encrypted: boolean;
-  latest: HeardRequest | undefined;
+  latest: RequestResponsePair | undefined;
   /** Whether the parser has the beginning of a head. */
   isInHead = false;
   #hasWholeHead = false;
-  readonly #socket: Transport;
-  readonly #pacing: Pacing;
+  readonly #socket: SocketTransport;
+  readonly #hooks: ClientConnectionHooks;
   #unread = noBytes;
   /** Of the latest request. Not positive for a body in chunks. */
   #bodyBytesLeft = 0;
@@ -67,7 +67,7 @@ export class ClientConnection extends Duplex implements ClientSocket {
   #isWanted = false;
   #waitsForSlice = false;
 
-  constructor(socket: Transport, pacing: Pacing) {
+  constructor(socket: SocketTransport, hooks: ClientConnectionHooks) {
     // Without a buffer of its own, the stream asks for a piece only when the parser has taken the one before it.
     super({ decodeStrings: false, readableHighWaterMark: 0 });
     this.remoteAddress = socket.remoteAddress;
@@ -76,7 +76,7 @@ export class ClientConnection extends Duplex implements ClientSocket {
     this.localPort = socket.localPort;
     this.encrypted = 'encrypted' in socket;
     this.#socket = socket;
-    this.#pacing = pacing;
+    this.#hooks = hooks;
     socket.on('data', this.#onData).on('end', this.#onEnd);
     socket.on('error', this.#onError).on('close', this.#onClose);
     this.on('error', this.#onError);
@@ -86,7 +86,7 @@ export class ClientConnection extends Duplex implements ClientSocket {
     return this.#socket.bytesRead;
   }
 
-  get open(): HeardRequest | undefined {
+  get open(): RequestResponsePair | undefined {
     const response = this.latest?.response;
     return response?.writableFinished || response?.destroyed ? undefined : this.latest;
   }
@@ -99,34 +99,34 @@ export class ClientConnection extends Duplex implements ClientSocket {
   /** Whether the client has sent a further request behind the latest one. */
   get hasSentAhead(): boolean {
     const rest = this.#isInBody ? this.#unread.subarray(Math.max(this.#bodyBytesLeft, 0)) : this.#unread;
-    return (!this.#isInBody || this.#bodyBytesLeft > 0) && !rest.every(isLineBreak);
+    return (!this.#isInBody || this.#bodyBytesLeft > 0) && !rest.every(isLineBreakByte);
   }
 
   /**
    * To be called when the parser has read a head. False: the request must be ignored, and the connection is closed. A lenient
    * parser has then found the end of a head where there is no blank line, and rule 1 cannot be kept.
    */
-  hear(heard: HeardRequest): boolean {
+  beginRequest(parsed: RequestResponsePair): boolean {
     if (this.#isAnswering) {
       this.destroy();
       return false;
     }
-    this.latest = heard;
+    this.latest = parsed;
     this.isInHead = false;
     this.#hasWholeHead = false;
-    this.#bodyBytesLeft = Number(heard.request.headers['content-length'] ?? 0);
+    this.#bodyBytesLeft = Number(parsed.request.headers['content-length'] ?? 0);
     this.#isAnswering = true;
-    heard.response.once('close', this.#onAnswered);
+    parsed.response.once('close', this.#onAnswered);
     return true;
   }
 
   /** Stops reading, and leaves the socket paused. Both still close together. */
-  release(): Released {
+  release(): ReleasedSocket {
     this.#socket.pause().off('data', this.#onData);
     const head = this.#unread;
     this.#unread = noBytes;
     this.#isWanted = false;
-    this.#noteHeld();
+    this.#reportHeldBytes();
     return { socket: this.#socket, head };
   }
 
@@ -195,17 +195,17 @@ export class ClientConnection extends Duplex implements ClientSocket {
   /** A proxy that restarts drops thousands of connections at once, and ending each runs all that listens for it. */
   readonly #onEnd = (): void => {
     const goOn = (): void => {
-      this.#pacing.onHalfClosed(this);
+      this.#hooks.onHalfClosed(this);
       this.#feed();
     };
-    if (isOverdue()) inNextSlice(closingTenant, goOn);
+    if (isEventLoopOverdue()) queueForNextTimeSlice(closingTenant, goOn);
     else goOn();
   };
 
   readonly #onError = (): void => void this.#socket.destroy();
 
   readonly #onClose = (): void => {
-    if (!this.destroyed) inNextSlice(closingTenant, () => this.destroy());
+    if (!this.destroyed) queueForNextTimeSlice(closingTenant, () => this.destroy());
   };
 
   readonly #onAnswered = (): void => {
@@ -221,17 +221,17 @@ export class ClientConnection extends Duplex implements ClientSocket {
   /** Gives the parser its next piece, if it may have one. */
   #feed(): void {
     if (this.#socket.destroyed) return;
-    this.#noteHeld();
+    this.#reportHeldBytes();
     if (!this.#isWanted || this.#waitsForSlice || this.#waitsForAnswer) return;
-    if (this.#hasWholeHead && this.writable) this.#pacing.onUnparsed(this);
-    else if (this.#unread.length > quickBytesMax && isOverdue()) this.#feedInNextSlice();
+    if (this.#hasWholeHead && this.writable) this.#hooks.onUnparsed(this);
+    else if (this.#unread.length > quickBytesMax && isEventLoopOverdue()) this.#feedInNextSlice();
     else if (this.#unread.length > 0) this.#give(this.#nextPiece());
     else if (this.isHalfClosed) this.#give(null);
   }
 
   #feedInNextSlice(): void {
     this.#waitsForSlice = true;
-    inNextSlice(this.#pacing.tenantOf(this), () => {
+    queueForNextTimeSlice(this.#hooks.tenantOf(this), () => {
       this.#waitsForSlice = false;
       this.#feed();
     });
@@ -240,14 +240,18 @@ export class ClientConnection extends Duplex implements ClientSocket {
   #nextPiece(): Buffer {
     const bytes = this.#unread;
     const isInBody = this.#isInBody;
-    const end = !isInBody ? endOfHead(bytes) : this.#bodyBytesLeft > 0 ? this.#bodyBytesLeft : endOfChunks(bytes);
+    const end = !isInBody
+      ? findEndOfHttpHead(bytes)
+      : this.#bodyBytesLeft > 0
+        ? this.#bodyBytesLeft
+        : findEndOfChunkedBody(bytes);
     const piece = end < bytes.length ? bytes.subarray(0, end) : bytes;
     this.#unread = end < bytes.length ? bytes.subarray(end) : noBytes;
     if (this.#unread.length === 0) this.#socket.resume();
     if (isInBody) this.#bodyBytesLeft -= piece.length;
     else {
       // Some clients send a line break after a body.
-      this.isInHead ||= !piece.every(isLineBreak);
+      this.isInHead ||= !piece.every(isLineBreakByte);
       this.#hasWholeHead = this.isInHead && endsWithBlankLine(piece);
     }
     return piece;
@@ -258,15 +262,15 @@ export class ClientConnection extends Duplex implements ClientSocket {
     this.push(piece);
   }
 
-  #noteHeld(): void {
+  #reportHeldBytes(): void {
     const isHeld = this.#unread.length >= readAheadBytes && this.#waitsForAnswer;
-    if (isHeld !== this.#isHeld) this.#pacing.onHeld(this, isHeld ? this.#unread.length : 0);
+    if (isHeld !== this.#isHeld) this.#hooks.onHeld(this, isHeld ? this.#unread.length : 0);
     this.#isHeld = isHeld;
   }
 }
 
 /** The connection that brought a request to a node's server. */
-export function connectionOf({ socket }: IncomingMessage): ClientConnection {
+export function clientConnectionOf({ socket }: IncomingMessage): ClientConnection {
   const connection: Duplex = socket;
   assert(connection instanceof ClientConnection, 'the server gets only connections of this class');
   return connection;

@@ -15,7 +15,7 @@ import { failure, type TercetError } from '../../errors/errors.ts';
 import type { Tenant } from '../../runtime/time-slices.ts';
 import type { ClientSocket } from '../memory/client-socket.ts';
 
-export interface ConnectionSharesContext {
+export interface ConnectionLimiterOptions {
   readonly connectionsMax: number;
   readonly feeds: Pick<ReadonlySet<ServerResponse>, 'has'>;
   /** Has to close the connection at once. @param isSilent the client has not sent a request */
@@ -23,7 +23,7 @@ export interface ConnectionSharesContext {
 }
 
 /** The latest request of a connection. */
-export interface Use {
+export interface ConnectionUsage {
   readonly tenant: Tenant;
   readonly by: 'client' | 'editor' | 'peer';
 }
@@ -31,19 +31,19 @@ export interface Use {
 /** Lower ranks are closed first. */
 const ranks = { idle: 0, lasting: 1, busy: 2, kept: 3 } as const;
 
-export class ConnectionShares {
-  readonly #context: ConnectionSharesContext;
+export class FairConnectionLimiter {
+  readonly #context: ConnectionLimiterOptions;
   /** Oldest first. */
   readonly #sockets = new Set<ClientSocket>();
-  readonly #uses = new WeakMap<ClientSocket, Use>();
+  readonly #usages = new WeakMap<ClientSocket, ConnectionUsage>();
   /** Choosing looks at all connections, so the node makes room for several at once. */
   readonly #shedAtOnce: number;
   readonly #silentKept: number;
-  #arrivalsUntilLook = 0;
+  #arrivalsUntilCheck = 0;
   /** The tenant with more than half of the connections when the node last made room, while the node stays full. */
   #greedy: Tenant | undefined;
 
-  constructor(context: ConnectionSharesContext) {
+  constructor(context: ConnectionLimiterOptions) {
     this.#context = context;
     this.#shedAtOnce = Math.ceil(context.connectionsMax / 200);
     this.#silentKept = Math.max(4, Math.ceil(context.connectionsMax / 20));
@@ -58,10 +58,10 @@ export class ConnectionShares {
     if (this.#sockets.has(socket)) return;
     this.#sockets.add(socket);
     socket.once('close', () => this.remove(socket));
-    this.#arrivalsUntilLook -= 1;
-    if (this.#sockets.size <= this.#context.connectionsMax || this.#arrivalsUntilLook > 0) return;
-    this.#arrivalsUntilLook = this.#shedAtOnce;
-    this.#makeRoom();
+    this.#arrivalsUntilCheck -= 1;
+    if (this.#sockets.size <= this.#context.connectionsMax || this.#arrivalsUntilCheck > 0) return;
+    this.#arrivalsUntilCheck = this.#shedAtOnce;
+    this.#shedConnections();
   }
 
   remove(socket: ClientSocket): void {
@@ -70,25 +70,25 @@ export class ConnectionShares {
 
   /** Whether this request is the first of its connection, and its tenant has to leave the last connections to others. */
   isOneTooMany(socket: ClientSocket, tenant: Tenant): boolean {
-    if (this.#greedy !== tenant || this.#uses.has(socket) || !this.#sockets.has(socket)) return false;
+    if (this.#greedy !== tenant || this.#usages.has(socket) || !this.#sockets.has(socket)) return false;
     if (this.#sockets.size <= this.#context.connectionsMax - this.#shedAtOnce) this.#greedy = undefined;
     return this.#greedy !== undefined;
   }
 
-  note(socket: ClientSocket, use: Use): void {
-    this.#uses.set(socket, use);
+  recordUsage(socket: ClientSocket, usage: ConnectionUsage): void {
+    this.#usages.set(socket, usage);
   }
 
   tenantOf(socket: ClientSocket): Tenant {
-    return this.#uses.get(socket)?.tenant ?? `address:${socket.remoteAddress}`;
+    return this.#usages.get(socket)?.tenant ?? `address:${socket.remoteAddress}`;
   }
 
-  #makeRoom(): void {
+  #shedConnections(): void {
     const { connectionsMax, shed } = this.#context;
     const silent: ClientSocket[] = [];
     const byTenant = new Map<Tenant, ClientSocket[]>();
     for (const socket of this.#sockets) {
-      if (!this.#uses.has(socket) && socket.latest === undefined) silent.push(socket);
+      if (!this.#usages.has(socket) && socket.latest === undefined) silent.push(socket);
       else {
         const tenant = this.tenantOf(socket);
         const held = byTenant.get(tenant);
@@ -99,7 +99,7 @@ export class ConnectionShares {
     this.#greedy = [...byTenant].find(([, held]) => held.length > connectionsMax / 2)?.[0];
     const tooSilent = new Set(silent.slice(0, -this.#silentKept));
     const wanted = this.#sockets.size - connectionsMax - 1 + this.#shedAtOnce;
-    const others = tooSilent.size >= wanted ? [] : this.#inOrder([...byTenant.values()]);
+    const others = tooSilent.size >= wanted ? [] : this.#sheddingOrder([...byTenant.values()]);
     for (const socket of [...tooSilent, ...others].slice(0, wanted)) {
       this.remove(socket);
       shed(socket, tooSilent.has(socket));
@@ -107,7 +107,7 @@ export class ConnectionShares {
   }
 
   /** The connections that may be closed. Each is taken from the tenant that holds most once those before it are gone. */
-  #inOrder(tenants: readonly (readonly ClientSocket[])[]): ClientSocket[] {
+  #sheddingOrder(tenants: readonly (readonly ClientSocket[])[]): ClientSocket[] {
     const candidates = tenants.flatMap((held) =>
       held
         .map((socket, age) => ({ socket, age, rank: this.#rankOf(socket) }))
@@ -120,7 +120,7 @@ export class ConnectionShares {
   }
 
   #rankOf(socket: ClientSocket): number {
-    const by = this.#uses.get(socket)?.by;
+    const by = this.#usages.get(socket)?.by;
     if (by === 'peer') return ranks.kept;
     if (by === 'editor') return ranks.lasting;
     if (socket.open === undefined) return ranks.idle;
@@ -131,7 +131,7 @@ export class ConnectionShares {
   }
 }
 
-export function tooManyConnections(): TercetError {
+export function tooManyConnectionsError(): TercetError {
   const reason = 'This node has too many connections (connectionsMax): ask another node, or try again later.';
   return failure('service_unavailable', reason, { limit: 'connectionsMax', retryAfterSeconds: 5 });
 }

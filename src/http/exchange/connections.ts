@@ -17,38 +17,38 @@
 
 import type { IncomingMessage } from 'node:http';
 import type { Server as SocketServer } from 'node:net';
-import { setImmediate as nextTurn } from 'node:timers/promises';
-import { pause } from '../../runtime/pause.ts';
+import { setImmediate as nextTick } from 'node:timers/promises';
+import { sleepOnClock } from '../../runtime/pause.ts';
 import type { Clock } from '../../runtime/ports.ts';
-import { within } from '../../runtime/within.ts';
+import { awaitWithTimeout } from '../../runtime/within.ts';
 import type { ClientSocket } from '../memory/client-socket.ts';
-import { hasLongBody } from './body.ts';
-import { connectionOf } from './client-connection.ts';
+import { hasLargeRequestBody } from './body.ts';
+import { clientConnectionOf } from './client-connection.ts';
 
-const lookMs = 50;
+const pollIntervalMs = 50;
 /** A connection counts as silent after this many looks in a row found no request. */
-const silentLooksMin = 4;
+const idlePollsMin = 4;
 /** The longest pause between two requests of a busy client that the node waits for. */
 const pauseMsMax = 2_000;
 
-interface Leaving {
+interface Shutdown {
   readonly atMs: number;
   readonly handedOver: Promise<void>;
 }
 
-interface Silence {
+interface IdleState {
   bytesRead: number;
-  looks: number;
+  idlePolls: number;
 }
 
-export class Connections {
+export class ConnectionDrainer {
   readonly #clock: Clock;
-  readonly #sockets = new Map<ClientSocket, Silence>();
-  #leaving: Leaving | undefined;
+  readonly #sockets = new Map<ClientSocket, IdleState>();
+  #leaving: Shutdown | undefined;
   /** Number of connections so far. */
   #seen = 0;
   /** When a client was last told that its connection closes. */
-  #toldAtMs = 0;
+  #closeAnnouncedAtMs = 0;
   #isPortClosed = false;
 
   constructor(clock: Clock) {
@@ -67,7 +67,7 @@ export class Connections {
   add(socket: ClientSocket): void {
     if (this.#sockets.has(socket)) return;
     this.#seen += 1;
-    this.#sockets.set(socket, { bytesRead: 0, looks: 0 });
+    this.#sockets.set(socket, { bytesRead: 0, idlePolls: 0 });
     socket.once('close', () => this.#sockets.delete(socket));
   }
 
@@ -77,7 +77,7 @@ export class Connections {
   }
 
   /** Closes connections at once. */
-  cut(which: 'idle' | 'all'): void {
+  destroy(which: 'idle' | 'all'): void {
     for (const socket of this.#sockets.keys()) if (which === 'all' || socket.open === undefined) socket.destroy();
   }
 
@@ -94,8 +94,8 @@ export class Connections {
    */
   closesAfter(request: IncomingMessage, isTurnedAway: boolean): boolean {
     if (!(isTurnedAway ? this.isLeaving : this.#isPortClosed)) return false;
-    this.#toldAtMs = this.#clock.monotonic();
-    return !connectionOf(request).hasSentAhead;
+    this.#closeAnnouncedAtMs = this.#clock.monotonic();
+    return !clientConnectionOf(request).hasSentAhead;
   }
 
   /** Accepts no more connections. Resolves once all clients are gone, or with the number that is left after `timeMsMax`. */
@@ -107,12 +107,13 @@ export class Connections {
     const closedAtMs = this.#clock.monotonic();
     while (this.#sockets.size > 0 && this.#clock.monotonic() < deadline) {
       // A request that came late shows how long clients pause, and others may pause some times as long.
-      const pauseMs = Math.min(4 * (this.#toldAtMs - closedAtMs), pauseMsMax);
-      const areClientsDone = this.#clock.monotonic() >= Math.min(this.#toldAtMs + pauseMs, deadline - pauseMsMax);
-      for (const [socket, silence] of this.#sockets) {
-        if (this.#silentLooks(socket, silence) >= silentLooksMin && areClientsDone) socket.destroySoon();
+      const pauseMs = Math.min(4 * (this.#closeAnnouncedAtMs - closedAtMs), pauseMsMax);
+      const areClientsDone =
+        this.#clock.monotonic() >= Math.min(this.#closeAnnouncedAtMs + pauseMs, deadline - pauseMsMax);
+      for (const [socket, idleState] of this.#sockets) {
+        if (this.#countIdlePolls(socket, idleState) >= idlePollsMin && areClientsDone) socket.destroySoon();
       }
-      await pause(this.#clock, lookMs);
+      await sleepOnClock(this.#clock, pollIntervalMs);
     }
     return this.#sockets.size;
   }
@@ -125,24 +126,24 @@ export class Connections {
     let before: number;
     do {
       before = this.#seen;
-      await nextTurn();
-      await nextTurn();
+      await nextTick();
+      await nextTick();
     } while (this.#seen > before && this.#clock.monotonic() < deadline);
   }
 
   async #longWritesEnd(timeMsMax: number): Promise<void> {
     const long = [...this.#sockets.keys()]
       .flatMap((socket) => socket.open ?? [])
-      .filter(({ request }) => hasLongBody(request));
+      .filter(({ request }) => hasLargeRequestBody(request));
     if (long.length === 0) return;
     const ended = long.map(({ response }) => new Promise((resolve) => response.once('close', resolve)));
-    await within(this.#clock, timeMsMax, Promise.all(ended));
+    await awaitWithTimeout(this.#clock, timeMsMax, Promise.all(ended));
   }
 
-  #silentLooks(socket: ClientSocket, silence: Silence): number {
-    const isSilent = socket.bytesRead === silence.bytesRead && socket.open === undefined;
-    silence.looks = isSilent ? silence.looks + 1 : 0;
-    silence.bytesRead = socket.bytesRead;
-    return silence.looks;
+  #countIdlePolls(socket: ClientSocket, idleState: IdleState): number {
+    const isSilent = socket.bytesRead === idleState.bytesRead && socket.open === undefined;
+    idleState.idlePolls = isSilent ? idleState.idlePolls + 1 : 0;
+    idleState.bytesRead = socket.bytesRead;
+    return idleState.idlePolls;
   }
 }

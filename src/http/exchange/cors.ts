@@ -1,8 +1,8 @@
 /** Cross-origin requests, as configured: preflights and the headers of ordinary answers. */
 
-import { isLoopback } from '../../config/config.ts';
+import { isLoopbackHost } from '../../config/config.ts';
 import type { CorsSettings } from '../../services/services.ts';
-import type { Exchange } from './exchange.ts';
+import type { HttpExchange } from './exchange.ts';
 
 const exposedHeaders =
   'Content-Type, Content-Length, Accept-Ranges, ETag, Location, Retry-After, X-Couch-Request-ID, Tercet-Missing-Index, Tercet-Subcode';
@@ -11,7 +11,7 @@ const exposedByCluster =
   'Tercet-Consistency, Tercet-Leader, Tercet-Position, Tercet-Quorum, Tercet-Receipt, Tercet-Trace, Tercet-Write';
 
 /** Headers for an answer to another origin. Undefined: the request needs none. */
-export function corsHeaders(exchange: Exchange): readonly string[] | undefined {
+export function corsResponseHeaders(exchange: HttpExchange): readonly string[] | undefined {
   const { cluster, http } = exchange.services;
   const { cors } = http;
   if (cors === undefined) return undefined;
@@ -22,7 +22,7 @@ export function corsHeaders(exchange: Exchange): readonly string[] | undefined {
 }
 
 /** The headers that answer a preflight. Undefined: the request is no preflight, or asks for something that is not allowed. */
-export function preflightHeaders(exchange: Exchange): readonly string[] | undefined {
+export function corsPreflightHeaders(exchange: HttpExchange): readonly string[] | undefined {
   if (exchange.method !== 'OPTIONS') return undefined;
   const { cors } = exchange.services.http;
   const wanted = exchange.header('access-control-request-method');
@@ -39,11 +39,11 @@ export function preflightHeaders(exchange: Exchange): readonly string[] | undefi
 }
 
 function allowedOrigin(cors: CorsSettings, origin: string | undefined): string | undefined {
-  return origin === undefined || allowanceOf(cors, origin) === 'none' ? undefined : origin;
+  return origin === undefined || corsAllowanceOf(cors, origin) === 'none' ? undefined : origin;
 }
 
 /** Whether pages of this origin may use the node, and whether the settings name the origin or allow every page. */
-export function allowanceOf(cors: CorsSettings | undefined, origin: string): 'named' | 'every_page' | 'none' {
+export function corsAllowanceOf(cors: CorsSettings | undefined, origin: string): 'named' | 'every_page' | 'none' {
   if (cors === undefined) return 'none';
   const { origins } = cors;
   if (origins.includes(origin) || (origins.includes('loopback') && isOnLoopback(origin))) return 'named';
@@ -51,7 +51,7 @@ export function allowanceOf(cors: CorsSettings | undefined, origin: string): 'na
 }
 
 function isOnLoopback(origin: string): boolean {
-  return /^https?:/.test(origin) && URL.canParse(origin) && isLoopback(new URL(origin).hostname);
+  return /^https?:/.test(origin) && URL.canParse(origin) && isLoopbackHost(new URL(origin).hostname);
 }
 
 function originHeaders(cors: CorsSettings, origin: string): string[] {
@@ -85,6 +85,6 @@ export const defaultCorsSettings: CorsSettings = {
   maxAgeSeconds: 600,
 };
 
-export function corsSettings(origins: readonly string[]): CorsSettings | undefined {
+export function corsSettingsForOrigins(origins: readonly string[]): CorsSettings | undefined {
   return origins.length === 0 ? undefined : { ...defaultCorsSettings, origins };
 }

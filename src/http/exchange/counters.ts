@@ -1,13 +1,13 @@
 /** Counts this process's answers, for `_stats` and `_prometheus`. */
 
-export interface Counters {
+export interface HttpCounters {
   requests: number;
   readonly methods: Map<string, number>;
   readonly statuses: Map<number, number>;
   /** By the name of the limit that refused. */
   readonly refusals: Map<string, number>;
   /**
-   * Answers that began within each of {@link durationBounds}, but not within the bound before it. The last count is for all
+   * Answers that began within each of {@link latencyBucketBounds}, but not within the bound before it. The last count is for all
    * later ones.
    */
   readonly durationCounts: number[];
@@ -18,36 +18,36 @@ export interface Counters {
 }
 
 /** In seconds: from a read in memory to a write that waits for a leader. */
-export const durationBounds: readonly number[] = [
+export const latencyBucketBounds: readonly number[] = [
   0.001, 0.0025, 0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1, 2.5, 5, 10,
 ];
 
-export function createCounters(): Counters {
+export function createHttpCounters(): HttpCounters {
   return {
     requests: 0,
     methods: new Map(),
     statuses: new Map(),
     refusals: new Map(),
-    durationCounts: [...durationBounds.map(() => 0), 0],
+    durationCounts: [...latencyBucketBounds.map(() => 0), 0],
     durationSum: 0,
   };
 }
 
-export function countDuration(counters: Counters, seconds: number): void {
-  const within = durationBounds.findIndex((bound) => seconds <= bound);
-  counters.durationCounts[within < 0 ? durationBounds.length : within]! += 1;
+export function recordRequestLatency(counters: HttpCounters, seconds: number): void {
+  const bucket = latencyBucketBounds.findIndex((bound) => seconds <= bound);
+  counters.durationCounts[bucket < 0 ? latencyBucketBounds.length : bucket]! += 1;
   counters.durationSum += seconds;
 }
 
-export function countRequest(counters: Counters, method: string): void {
+export function countHttpRequest(counters: HttpCounters, method: string): void {
   counters.requests += 1;
   counters.methods.set(method, (counters.methods.get(method) ?? 0) + 1);
 }
 
-export function countStatus(counters: Counters, status: number): void {
+export function countResponseStatus(counters: HttpCounters, status: number): void {
   counters.statuses.set(status, (counters.statuses.get(status) ?? 0) + 1);
 }
 
-export function countRefusal(counters: Counters, limit: string): void {
+export function countLimitRefusal(counters: HttpCounters, limit: string): void {
   counters.refusals.set(limit, (counters.refusals.get(limit) ?? 0) + 1);
 }

@@ -4,29 +4,29 @@
  */
 
 import type { Databases } from '../../database/databases.ts';
-import type { Random } from '../../runtime/ports.ts';
+import type { RandomSource } from '../../runtime/ports.ts';
 
 /** Deleted databases stay in the log too, so they need a limit of their own. */
 const deletedMax = 100_000;
 
-export interface DatabaseUpdate {
+export interface DatabaseUpdatesFeedEntry {
   readonly name: string;
   readonly kind: 'created' | 'updated' | 'deleted';
   readonly number: number;
 }
 
-export class DatabaseUpdates {
+export class DatabaseUpdatesFeed {
   readonly #process: string;
-  readonly #latest = new Map<string, DatabaseUpdate>();
+  readonly #latest = new Map<string, DatabaseUpdatesFeedEntry>();
   /** In the order of their numbers. Updates that later ones have replaced stay until the list is long enough to be tidied. */
-  #ordered: DatabaseUpdate[] = [];
-  #tidiedLength = 0;
+  #ordered: DatabaseUpdatesFeedEntry[] = [];
+  #compactedLength = 0;
   readonly #listeners = new Set<() => void>();
   readonly #watchers = new Map<string, Set<(name: string) => void>>();
   readonly #stop: () => void;
   #last = 0;
 
-  constructor(databases: Databases, random: Random) {
+  constructor(databases: Databases, random: RandomSource) {
     this.#process = random.hex(6);
     for (const name of databases.names()) this.#record(name, 'created');
     this.#stop = databases.onUpdate(({ name, kind }) => this.#record(name, kind));
@@ -40,7 +40,7 @@ export class DatabaseUpdates {
     return this.#sequence(this.#last);
   }
 
-  sequenceOf(update: DatabaseUpdate): string {
+  sequenceOf(update: DatabaseUpdatesFeedEntry): string {
     return this.#sequence(update.number);
   }
 
@@ -48,7 +48,7 @@ export class DatabaseUpdates {
    * Updates after a sequence, oldest first. There are none after `now`, and a sequence of another process counts as the
    * beginning.
    */
-  after(since: string): DatabaseUpdate[] {
+  after(since: string): DatabaseUpdatesFeedEntry[] {
     const from = this.numberOf(since);
     const start = this.#ordered.findLastIndex((update) => update.number <= from) + 1;
     return this.#ordered.slice(start).filter((update) => this.#latest.get(update.name) === update);
@@ -84,20 +84,20 @@ export class DatabaseUpdates {
     };
   }
 
-  #record(name: string, kind: DatabaseUpdate['kind']): void {
+  #record(name: string, kind: DatabaseUpdatesFeedEntry['kind']): void {
     this.#last += 1;
     const update = { name, kind, number: this.#last };
     this.#latest.set(name, update);
-    if (this.#ordered.push(update) > 2 * this.#tidiedLength + 100) this.#tidy();
+    if (this.#ordered.push(update) > 2 * this.#compactedLength + 100) this.#compact();
     for (const listener of [...this.#listeners]) listener();
     for (const watcher of this.#watchers.get(name) ?? []) watcher(name);
   }
 
-  #tidy(): void {
+  #compact(): void {
     const deleted = this.after('0').filter(({ kind }) => kind === 'deleted');
     for (const { name } of deleted.slice(0, -deletedMax)) this.#latest.delete(name);
     this.#ordered = this.after('0');
-    this.#tidiedLength = this.#ordered.length;
+    this.#compactedLength = this.#ordered.length;
   }
 
   #sequence(number: number): string {

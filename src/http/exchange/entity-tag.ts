@@ -4,15 +4,15 @@
  */
 
 /** The text inside a tag, for `If-Match`. A header that is no tag is returned without surrounding spaces. */
-export function taggedText(header: string): string {
+export function parseEntityTag(header: string): string {
   const [, quoted] = /^(?:W\/)?"(.*)"$/.exec(header.trim()) ?? [];
   return quoted === undefined ? header.trim() : withoutEncoding(quoted);
 }
 
 /** Whether `If-None-Match` names `tag`, which includes its quotes. */
-export function namesTag(header: string, tag: string): boolean {
-  const wanted = taggedText(tag);
-  return header.trim() === '*' || header.split(',').some((candidate) => taggedText(candidate) === wanted);
+export function matchesEntityTag(header: string, tag: string): boolean {
+  const wanted = parseEntityTag(tag);
+  return header.trim() === '*' || header.split(',').some((candidate) => parseEntityTag(candidate) === wanted);
 }
 
 function withoutEncoding(text: string): string {

@@ -5,53 +5,53 @@ import type { IncomingMessage, ServerResponse } from 'node:http';
 import { peerProofHeader } from '../../access/peer-proof.ts';
 import type { Database } from '../../database/database.ts';
 import type { DocumentReader } from '../../database/reading/joined-reads.ts';
-import type { WriteOptions } from '../../database/writing/writes.ts';
+import type { DatabaseWriteOptions } from '../../database/writing/writes.ts';
 import { failure, type TercetError } from '../../errors/errors.ts';
-import type { Mark } from '../../replication/session-marks.ts';
+import type { SessionPosition } from '../../replication/session-marks.ts';
 import type { Tenant } from '../../runtime/time-slices.ts';
-import type { LeaderServices, Principal, Services } from '../../services/services.ts';
-import { parseTarget } from '../input/path.ts';
-import { parseQuery, type Query } from '../input/query.ts';
-import type { AnswerMemory } from '../memory/answer-memory.ts';
-import type { BodyMemory } from '../memory/body-memory.ts';
-import type { Compressors } from '../memory/compressors.ts';
-import type { LargeContents } from './arriving-documents.ts';
-import { connectionOf, type Released } from './client-connection.ts';
-import type { ConnectionShares } from './connection-shares.ts';
-import type { Connections } from './connections.ts';
-import type { Counters } from './counters.ts';
-import type { DatabaseUpdates } from './database-updates.ts';
-import type { Forwarder } from './forwarder.ts';
-import type { Grant, Grants } from './grants.ts';
+import type { LeadershipServices, NodeServices, Principal } from '../../services/services.ts';
+import { parseRequestUrl } from '../input/path.ts';
+import { parseQueryString, type QueryParameters } from '../input/query.ts';
+import type { ResponseMemoryLimiter } from '../memory/answer-memory.ts';
+import type { RequestBodyMemoryLimiter } from '../memory/body-memory.ts';
+import type { CompressionLimiter } from '../memory/compressors.ts';
+import type { AttachmentSpooler } from './arriving-documents.ts';
+import { clientConnectionOf, type ReleasedSocket } from './client-connection.ts';
+import type { FairConnectionLimiter } from './connection-shares.ts';
+import type { ConnectionDrainer } from './connections.ts';
+import type { HttpCounters } from './counters.ts';
+import type { DatabaseUpdatesFeed } from './database-updates.ts';
+import type { RequestForwarder } from './forwarder.ts';
+import type { AccessRevocationMonitor, InFlightAccessGrant } from './grants.ts';
 
 /** The parts that all exchanges of one server share. */
-export interface Shared {
-  readonly services: Services;
-  readonly counters: Counters;
-  readonly updates: DatabaseUpdates;
+export interface HttpServerState {
+  readonly services: NodeServices;
+  readonly counters: HttpCounters;
+  readonly updates: DatabaseUpdatesFeed;
   /** Makes the id of a document that comes without one. */
   readonly newId: () => string;
-  readonly grants: Grants;
-  readonly bodies: BodyWatch;
-  readonly bodyMemory: BodyMemory;
+  readonly grants: AccessRevocationMonitor;
+  readonly bodyWatchdog: SlowBodyWatchdog;
+  readonly bodyMemory: RequestBodyMemoryLimiter;
   /** For the values that the parser makes of bodies. */
-  readonly parsedMemory: BodyMemory;
-  readonly answers: AnswerMemory;
-  readonly compressors: Compressors;
+  readonly parsedMemory: RequestBodyMemoryLimiter;
+  readonly responseMemory: ResponseMemoryLimiter;
+  readonly compressors: CompressionLimiter;
   /** Live feeds, which have no end of their own, each with a function that ends it as if its time were over. */
   readonly feeds: Map<ServerResponse, () => void>;
-  readonly connections: Connections;
-  readonly shares: ConnectionShares;
+  readonly connections: ConnectionDrainer;
+  readonly connectionLimiter: FairConnectionLimiter;
   /** Answers that are cut when the client closes its half of the connection. */
   readonly endWithClient: WeakSet<ServerResponse>;
   /** Log lines about browser pages that were written already, so that each appears once. */
-  readonly toldOfPages: Set<string>;
+  readonly loggedOriginWarnings: Set<string>;
   /** Present together with `services.cluster`. */
-  readonly forwarder: Forwarder | undefined;
+  readonly forwarder: RequestForwarder | undefined;
 }
 
 /** The headers that tell the guarantees of an answer. */
-export interface AnswerMark {
+export interface ConsistencyHeaders {
   /** Changes the status that a handler has chosen. Undefined: it stays. */
   readonly status?: (status: number) => number;
   /** Names and values in turn, computed when the head is sent. */
@@ -59,50 +59,53 @@ export interface AnswerMark {
 }
 
 /** Marks a write: a success becomes 202 if too few replicas confirmed it in time. */
-export function writeMark(receipts: readonly { readonly met: boolean }[], headers: AnswerMark['headers']): AnswerMark {
+export function writeAckHeaders(
+  receipts: readonly { readonly met: boolean }[],
+  headers: ConsistencyHeaders['headers'],
+): ConsistencyHeaders {
   const isMet = () => receipts.every(({ met }) => met);
   return { headers, status: (status) => ((status === 200 || status === 201) && !isMet() ? 202 : status) };
 }
 
 /** The terms on which a handler answers, set by the database's strategy. */
-export interface Terms {
+export interface RequestHandlingOptions {
   /** Options that the request sets for its writes. */
-  readonly writeOptions?: WriteOptions | undefined;
+  readonly writeOptions?: DatabaseWriteOptions | undefined;
   /** Reads documents in the joined state of several replicas, if that is newer than this node's. */
   readonly documents?: DocumentReader | undefined;
-  readonly answerMark?: AnswerMark | undefined;
+  readonly consistencyHeaders?: ConsistencyHeaders | undefined;
   /** `Tercet-Position`. It is computed when the head is sent, so that it is not older than the data. */
   readonly position?: () => string;
   /** The marks of the data that the request has read or written. Undefined: the feed of this replica has all of it. */
-  readonly shown?: ((database: Database) => readonly Mark[] | undefined) | undefined;
+  readonly sessionPositions?: ((database: Database) => readonly SessionPosition[] | undefined) | undefined;
   /** The request can be sent again: if its handler cannot do it here, the leader does. See at-leader.ts. */
   readonly isRepeatable?: boolean | undefined;
   /** Who leads the database, if the request needs its leader. */
-  readonly leadership?: LeaderServices | undefined;
+  readonly leadership?: LeadershipServices | undefined;
 }
 
-export const noTerms: Terms = {};
+export const defaultRequestHandling: RequestHandlingOptions = {};
 
 /** The result of settling a request: the terms for its handler, or `answered` when another node has answered the client. */
-export type Settled = Terms | 'answered';
+export type RequestRoutingResult = RequestHandlingOptions | 'answered';
 
 /** The kind of access that a request needs to a database. */
-export type DatabaseAccess = 'read' | 'write' | 'neither';
+export type ReadWriteIntent = 'read' | 'write' | 'neither';
 
 /** Watches bodies while they arrive; see body.ts. */
-export interface BodyWatch {
-  watch(arrival: BodyArrival): void;
-  forget(arrival: BodyArrival): void;
+export interface SlowBodyWatchdog {
+  watch(arrival: BodyUploadProgress): void;
+  forget(arrival: BodyUploadProgress): void;
   /**
    * Ends a body whose rest cannot be read. Its reader gets the cause, even if it starts to read later. Returns false if no
    * reader can be told.
    */
-  breakOff(request: IncomingMessage, cause: TercetError): boolean;
+  abort(request: IncomingMessage, cause: TercetError): boolean;
   /** @throws TercetError the reason why this body cannot be read */
-  mustBeWhole(request: IncomingMessage): void;
+  throwIfAborted(request: IncomingMessage): void;
 }
 
-export interface BodyArrival {
+export interface BodyUploadProgress {
   readonly request: IncomingMessage;
   readonly startedAtMs: number;
   readonly bytes: number;
@@ -113,16 +116,16 @@ export interface BodyArrival {
  * The client closed its connection, so there is no one to answer. This error ends a handler without a log line. All handlers throw
  * the same one, because thousands of clients may go at once and each new error takes a stack trace.
  */
-export const clientGone = new Error('The client has closed its connection.');
+export const clientDisconnectedError = new Error('The client has closed its connection.');
 
-const nothingAsked: WriteOptions = {};
+const noWriteOptions: DatabaseWriteOptions = {};
 
-const nobodyYet: Principal = { name: undefined, roles: [], isAdmin: false, isPeer: false, by: 'anonymous' };
+const anonymousPrincipal: Principal = { name: undefined, roles: [], isAdmin: false, isPeer: false, by: 'anonymous' };
 
 /** Names the node that forwarded a request. A forwarded request is not forwarded again. */
-export const forwardedHeader = 'tercet-forwarded';
-/** Has {@link Exchange.settledFor} of the node that forwarded a request. */
-export const settledForHeader = 'tercet-settled-for';
+export const forwardedByNodeHeader = 'tercet-forwarded';
+/** Has {@link HttpExchange.routedReference} of the node that forwarded a request. */
+export const routedDatabaseReferenceHeader = 'tercet-settled-for';
 
 /** Clients that can send only GET and POST name the intended method in a header of a POST. */
 const overriddenMethods: ReadonlyMap<string, string> = new Map([
@@ -131,36 +134,36 @@ const overriddenMethods: ReadonlyMap<string, string> = new Map([
   ['HEAD', 'GET'],
 ]);
 
-export interface ExchangeWays {
+export interface HttpExchangeOptions {
   /** The client waits for `100 Continue` before it sends its body. */
   readonly expectsContinue: boolean;
   /** Present when the client wants a WebSocket. Gives the connection to the caller, who then has to answer. */
-  readonly takeOver?: (() => Released) | undefined;
+  readonly takeOver?: (() => ReleasedSocket) | undefined;
 }
 
 /** Notes the steps of a traced write that go over HTTP; see request/tracing.ts. */
 interface RequestTrace {
-  pass(way: 'sent' | 'arrived', kind: 'forward' | 'reply', peer: string): void;
+  recordHop(direction: 'sent' | 'arrived', kind: 'forward' | 'reply', peer: string): void;
   /** Returns the headers to send. */
-  answer(status: number, headers: readonly string[]): readonly string[];
+  recordResponse(status: number, headers: readonly string[]): readonly string[];
 }
 
-export class Exchange {
+export class HttpExchange {
   /** By the monotonic clock. */
   readonly startedAtMs: number;
-  readonly shared: Shared;
-  readonly services: Services;
+  readonly shared: HttpServerState;
+  readonly services: NodeServices;
   readonly request: IncomingMessage;
   readonly response: ServerResponse;
   readonly method: string;
   readonly segments: readonly string[];
-  readonly query: Query;
+  readonly query: QueryParameters;
   readonly expectsContinue: boolean;
-  readonly takeOver: ExchangeWays['takeOver'];
+  readonly takeOver: HttpExchangeOptions['takeOver'];
   /** Set by the gate before any handler runs, and again when the user's roles change. */
-  principal: Principal = nobodyYet;
+  principal: Principal = anonymousPrincipal;
   /** Present for a request that was not answered at once, if its rights can end. */
-  grant: Grant | undefined;
+  grant: InFlightAccessGrant | undefined;
   /** Set by the router once the user is known to have the right to the route. Until then only a small body is read. */
   hasRight = false;
   /** A `Set-Cookie` value for the answer. */
@@ -168,27 +171,27 @@ export class Exchange {
   /** Whether the answer is the last one on its connection. */
   closesConnection: boolean;
   /** Set before a handler runs, from the result of settling the request. */
-  terms: Terms = noTerms;
+  handling: RequestHandlingOptions = defaultRequestHandling;
   /** The replica that the database had when the request was settled. */
   replica: Database | undefined;
   /** The reference that the database had when the request was settled. A switch of strategy raises it. */
-  settledFor: number | undefined;
+  routedReference: number | undefined;
   /** The body as received, if it is small and has been read. It can be forwarded, perhaps twice. */
-  heldBody: Buffer | undefined;
+  bufferedBody: Buffer | undefined;
   /** Attachments of the body that went to the disk while it arrived. */
-  contents: LargeContents | undefined;
+  attachmentSpooler: AttachmentSpooler | undefined;
   /** The sizes up to which this request may write. Only a restore has others than the node. */
   contentLimits: { readonly documentBytesMax: number; readonly attachmentBytesMax: number };
   trace: RequestTrace | undefined;
 
   /** @throws TercetError `bad_request` for a target that cannot be understood */
   constructor(
-    shared: Shared,
+    shared: HttpServerState,
     request: IncomingMessage,
     response: ServerResponse,
-    { expectsContinue, takeOver }: ExchangeWays,
+    { expectsContinue, takeOver }: HttpExchangeOptions,
   ) {
-    const target = parseTarget(request.url ?? '/');
+    const target = parseRequestUrl(request.url ?? '/');
     this.startedAtMs = shared.services.clock.monotonic();
     this.shared = shared;
     this.services = shared.services;
@@ -197,7 +200,7 @@ export class Exchange {
     this.response = response;
     this.method = methodOf(request);
     this.segments = target.segments;
-    this.query = parseQuery(target.query);
+    this.query = parseQueryString(target.query);
     this.expectsContinue = expectsContinue;
     this.takeOver = takeOver;
     // An editor that is turned away may have sent frames already.
@@ -210,17 +213,17 @@ export class Exchange {
     return name === undefined ? `address:${this.request.socket.remoteAddress}` : `user:${name}`;
   }
 
-  get writeOptions(): WriteOptions {
-    return this.terms.writeOptions ?? nothingAsked;
+  get writeOptions(): DatabaseWriteOptions {
+    return this.handling.writeOptions ?? noWriteOptions;
   }
 
-  /** To be called after a wait, so that no more work is done for nobody. @throws clientGone */
+  /** To be called after a wait, so that no more work is done for nobody. @throws clientDisconnectedError */
   mustHaveClient(): void {
-    if (this.response.destroyed) throw clientGone;
+    if (this.response.destroyed) throw clientDisconnectedError;
   }
 
   /** Terms hold only for the replica that they were made for. @throws TercetError `service_unavailable` */
-  mustBeSettledFor(database: Database): void {
+  mustBeRoutedTo(database: Database): void {
     if (this.replica !== undefined && this.replica !== database)
       throw failure('service_unavailable', 'The database was replaced while the request waited; try again.');
   }
@@ -238,7 +241,7 @@ export class Exchange {
    */
   endWithClient(): void {
     this.shared.endWithClient.add(this.response);
-    if (connectionOf(this.request).isHalfClosed) this.response.destroy();
+    if (clientConnectionOf(this.request).isHalfClosed) this.response.destroy();
   }
 
   /** A header that may occur once. */
@@ -256,7 +259,7 @@ function methodOf({ headers, method = 'GET' }: IncomingMessage): string {
 }
 
 /** Node decodes headers as Latin-1. A value that is valid UTF-8 was meant as UTF-8, as curl sends it. */
-export function headerText(value: string): string {
+export function decodeHeaderValue(value: string): string {
   const bytes = Buffer.from(value, 'latin1');
   return isUtf8(bytes) ? bytes.toString('utf8') : value;
 }

@@ -24,18 +24,23 @@
 
 import { type ClientRequest, Agent as HttpAgent, request as httpRequest, type IncomingMessage } from 'node:http';
 import { Agent as HttpsAgent, request as httpsRequest } from 'node:https';
-import { formatOnBehalfOf, onBehalfOfHeader } from '../../access/on-behalf-of.ts';
-import { switched } from '../../database/gate.ts';
+import { formatOnBehalfOfHeader, onBehalfOfHeader } from '../../access/on-behalf-of.ts';
+import { databaseSwitchedError } from '../../database/gate.ts';
 import { failure, TercetError } from '../../errors/errors.ts';
-import { type ConnectOptionsSource, systemConnectOptions } from '../../runtime/certificates.ts';
-import { lookup } from '../../runtime/name-lookups.ts';
+import { defaultTlsConnectOptions, type TlsConnectOptionsSource } from '../../runtime/certificates.ts';
+import { sharedDnsLookup } from '../../runtime/name-lookups.ts';
 import type { Clock } from '../../runtime/ports.ts';
-import { Timers } from '../../runtime/timers.ts';
-import type { LeaderServices } from '../../services/services.ts';
-import { formatPath } from '../input/path.ts';
-import { hasBody, isReadOnce } from './body.ts';
-import { clientGone, type Exchange, forwardedHeader, settledForHeader } from './exchange.ts';
-import { leaderHeader, writeHead } from './respond.ts';
+import { TimerGroup } from '../../runtime/timers.ts';
+import type { LeadershipServices } from '../../services/services.ts';
+import { formatUrlPath } from '../input/path.ts';
+import { hasRequestBody, hasUnbufferedBody } from './body.ts';
+import {
+  clientDisconnectedError,
+  forwardedByNodeHeader,
+  type HttpExchange,
+  routedDatabaseReferenceHeader,
+} from './exchange.ts';
+import { leaderAddressHeader, writeResponseHead } from './respond.ts';
 
 /** How long a replaced leader may take to report the outcome of a request itself. */
 const graceMs = 1_000;
@@ -59,7 +64,7 @@ const notForwarded: ReadonlySet<string> = new Set([
   'x-http-method-override',
   'tercet-peer',
   onBehalfOfHeader,
-  forwardedHeader,
+  forwardedByNodeHeader,
 ]);
 const notRelayed: ReadonlySet<string> = new Set([
   'connection',
@@ -72,12 +77,12 @@ const notRelayed: ReadonlySet<string> = new Set([
   'x-couch-request-id',
 ]);
 
-export interface Destination {
+export interface ForwardingTarget {
   readonly name: string;
   readonly url: string;
 }
 
-export type Forwarded =
+export type ForwardingResult =
   /** The client has the other node's answer, or the part of it that arrived. */
   | { readonly kind: 'answered' }
   /** The other node certainly did nothing, and the client has no answer yet. `isRepeatable`: the body is still available. */
@@ -87,43 +92,49 @@ export type Forwarded =
  * How long to wait. `always`: without a limit. `whileLeading`: until another node leads there. A time: the body is held back until
  * the other node asks for it.
  */
-export type Patience = 'always' | { readonly whileLeading: LeaderServices } | { readonly answerMsMax: number };
+export type ForwardingTimeout =
+  | 'always'
+  | { readonly whileLeading: LeadershipServices }
+  | { readonly answerMsMax: number };
 
-export interface Forwarder {
+export interface RequestForwarder {
   /**
-   * @param patience whether to give up when the other node stops leading, or when it has not begun to answer in time
-   * @throws TercetError, clientGone when the request cannot be tried again
+   * @param timeout whether to give up when the other node stops leading, or when it has not begun to answer in time
+   * @throws TercetError, clientDisconnectedError when the request cannot be tried again
    */
-  forward(exchange: Exchange, to: Destination, patience: Patience): Promise<Forwarded>;
+  forward(exchange: HttpExchange, to: ForwardingTarget, timeout: ForwardingTimeout): Promise<ForwardingResult>;
   close(): void;
 }
 
-interface Waiting {
-  readonly to: Destination;
+interface PendingForward {
+  readonly to: ForwardingTarget;
   readonly outgoing: ClientRequest;
 }
 
-export function createForwarder(clock: Clock, trust: ConnectOptionsSource = systemConnectOptions): Forwarder {
-  const settings = { keepAlive: true, scheduling: 'lifo', lookup } as const;
+export function createRequestForwarder(
+  clock: Clock,
+  trust: TlsConnectOptionsSource = defaultTlsConnectOptions,
+): RequestForwarder {
+  const settings = { keepAlive: true, scheduling: 'lifo', lookup: sharedDnsLookup } as const;
   const agents = { http: new HttpAgent(settings), https: new HttpsAgent(settings) };
-  const watches = new Map<LeaderServices, LeaderWatch>();
-  const watchOf = (leadership: LeaderServices): LeaderWatch => {
+  const watches = new Map<LeadershipServices, LeaderWatch>();
+  const watchOf = (leadership: LeadershipServices): LeaderWatch => {
     const watch = watches.get(leadership) ?? new LeaderWatch(clock, leadership);
     watches.set(leadership, watch);
     return watch;
   };
   return {
-    forward: (exchange, to, patience) => {
+    forward: (exchange, to, timeout) => {
       exchange.endWithClient();
-      exchange.trace?.pass('sent', 'forward', to.name);
+      exchange.trace?.recordHop('sent', 'forward', to.name);
       const agent = to.url.startsWith('https:') ? agents.https : agents.http;
       const outgoing = open(exchange, to, { agent, ...trust() });
-      const isBounded = typeof patience === 'object' && 'answerMsMax' in patience;
-      const isAsked = isBounded || isReadOnce(exchange);
-      if (isAsked) outgoing.setHeader('Expect', '100-continue');
-      if (isBounded) endUnanswered(clock, outgoing, patience.answerMsMax);
-      else if (patience !== 'always') watchOf(patience.whileLeading).add({ to, outgoing });
-      return relay(exchange, to, { outgoing, isAsked });
+      const isBounded = typeof timeout === 'object' && 'answerMsMax' in timeout;
+      const awaitsContinue = isBounded || hasUnbufferedBody(exchange);
+      if (awaitsContinue) outgoing.setHeader('Expect', '100-continue');
+      if (isBounded) abortAfterTimeout(clock, outgoing, timeout.answerMsMax);
+      else if (timeout !== 'always') watchOf(timeout.whileLeading).add({ to, outgoing });
+      return relay(exchange, to, { outgoing, awaitsContinue });
     },
     close: () => {
       for (const watch of watches.values()) watch.close();
@@ -135,19 +146,19 @@ export function createForwarder(clock: Clock, trust: ConnectOptionsSource = syst
 
 /** Ends requests to a node that leads no longer, a moment after another one does. */
 class LeaderWatch {
-  readonly #leadership: LeaderServices;
-  readonly #waiting = new Set<Waiting>();
-  readonly #timers = new Timers();
+  readonly #leadership: LeadershipServices;
+  readonly #waiting = new Set<PendingForward>();
+  readonly #timers = new TimerGroup();
   readonly #stop: () => void;
 
-  constructor(clock: Clock, leadership: LeaderServices) {
+  constructor(clock: Clock, leadership: LeadershipServices) {
     this.#leadership = leadership;
     this.#stop = leadership.onLeaderChange(() => {
       if (this.#waiting.size > 0) this.#timers.after(clock, graceMs, () => void this.#abandonReplaced());
     });
   }
 
-  add(entry: Waiting): void {
+  add(entry: PendingForward): void {
     const forget = () => this.#waiting.delete(entry);
     this.#waiting.add(entry);
     entry.outgoing.once('response', forget).once('close', forget);
@@ -166,21 +177,21 @@ class LeaderWatch {
   }
 }
 
-function endUnanswered(clock: Clock, outgoing: ClientRequest, answerMsMax: number): void {
+function abortAfterTimeout(clock: Clock, outgoing: ClientRequest, answerMsMax: number): void {
   const cancel = clock.after(answerMsMax, () => outgoing.destroy(new Error('no answer in time')));
   outgoing.once('response', cancel).once('close', cancel);
 }
 
 function open(
-  exchange: Exchange,
-  to: Destination,
+  exchange: HttpExchange,
+  to: ForwardingTarget,
   connection: { readonly agent: HttpAgent | HttpsAgent },
 ): ClientRequest {
   const { protocol, hostname, port } = new URL(to.url);
   const send = protocol === 'https:' ? httpsRequest : httpRequest;
   const { method } = exchange;
   const [, query] = /(\?.*)$/s.exec(exchange.request.url ?? '') ?? [];
-  const target = `${formatPath(exchange.segments)}${query ?? ''}`;
+  const target = `${formatUrlPath(exchange.segments)}${query ?? ''}`;
   return send({
     ...connection,
     method,
@@ -191,26 +202,26 @@ function open(
   });
 }
 
-function headersFor(exchange: Exchange, target: string): Record<string, string | string[]> {
+function headersFor(exchange: HttpExchange, target: string): Record<string, string | string[]> {
   const { headers } = exchange.request;
   const kept = Object.entries(headers).filter(
     (entry): entry is [string, string | string[]] => entry[1] !== undefined && !notForwarded.has(entry[0]),
   );
-  const onBehalfOf = formatOnBehalfOf(exchange.principal);
+  const onBehalfOf = formatOnBehalfOfHeader(exchange.principal);
   const { cluster, node } = exchange.services;
   return {
     ...Object.fromEntries(kept),
     ...lengthHeader(exchange),
     [onBehalfOfHeader]: onBehalfOf,
-    [forwardedHeader]: node.name,
-    [settledForHeader]: String(exchange.settledFor ?? 'none'),
+    [forwardedByNodeHeader]: node.name,
+    [routedDatabaseReferenceHeader]: String(exchange.routedReference ?? 'none'),
     ...cluster?.peerHeaders({ method: exchange.method, target, onBehalfOf }),
   };
 }
 
-function lengthHeader({ heldBody, request }: Exchange): Record<string, string> {
-  if (heldBody !== undefined) return { 'content-length': String(heldBody.length) };
-  if (!hasBody(request)) return { 'content-length': '0' };
+function lengthHeader({ bufferedBody, request }: HttpExchange): Record<string, string> {
+  if (bufferedBody !== undefined) return { 'content-length': String(bufferedBody.length) };
+  if (!hasRequestBody(request)) return { 'content-length': '0' };
   const length = request.headers['content-length'];
   return length === undefined ? { 'transfer-encoding': 'chunked' } : { 'content-length': length };
 }
@@ -218,18 +229,22 @@ function lengthHeader({ heldBody, request }: Exchange): Record<string, string> {
 interface Outgoing {
   readonly outgoing: ClientRequest;
   /** Whether the other node has asked for the body. */
-  readonly isAsked: boolean;
+  readonly awaitsContinue: boolean;
 }
 
-function relay(exchange: Exchange, to: Destination, { outgoing, isAsked }: Outgoing): Promise<Forwarded> {
+function relay(
+  exchange: HttpExchange,
+  to: ForwardingTarget,
+  { outgoing, awaitsContinue }: Outgoing,
+): Promise<ForwardingResult> {
   const link = { isConnected: false };
   watchConnecting(exchange.services.clock, outgoing, link);
-  const stopWatching = exchange.whenOver(() => outgoing.destroy(clientGone));
-  let isRepeatable = !isReadOnce(exchange) || isAsked;
-  const notTaken = (error: TercetError): Forwarded => ({ kind: 'not_taken', isRepeatable, error });
-  const answered = new Promise<Forwarded>((resolve, reject) => {
+  const stopWatching = exchange.whenOver(() => outgoing.destroy(clientDisconnectedError));
+  let isRepeatable = !hasUnbufferedBody(exchange) || awaitsContinue;
+  const notTaken = (error: TercetError): ForwardingResult => ({ kind: 'not_taken', isRepeatable, error });
+  const answered = new Promise<ForwardingResult>((resolve, reject) => {
     outgoing.once('response', (reply) => {
-      exchange.trace?.pass('arrived', 'reply', to.name);
+      exchange.trace?.recordHop('arrived', 'reply', to.name);
       if (isNotTaken(reply)) {
         reply.resume();
         resolve(notTaken(failure('not_leader', `${to.name} does not lead any more.`)));
@@ -237,11 +252,11 @@ function relay(exchange: Exchange, to: Destination, { outgoing, isAsked }: Outgo
       }
       if (isSentBack(reply)) {
         reply.resume();
-        reject(switched());
+        reject(databaseSwitchedError());
         return;
       }
       try {
-        relayAnswer(exchange, reply);
+        relayResponse(exchange, reply);
         resolve({ kind: 'answered' });
       } catch (error) {
         reply.destroy();
@@ -249,15 +264,15 @@ function relay(exchange: Exchange, to: Destination, { outgoing, isAsked }: Outgo
       }
     });
     outgoing.on('error', (cause) => {
-      if (cause === clientGone || exchange.response.destroyed) reject(clientGone);
+      if (cause === clientDisconnectedError || exchange.response.destroyed) reject(clientDisconnectedError);
       else if (cause instanceof TercetError) reject(cause);
-      else if (link.isConnected) reject(brokenOff(to, outgoing));
-      else resolve(notTaken(unreachable(to)));
+      else if (link.isConnected) reject(connectionLostError(to, outgoing));
+      else resolve(notTaken(unreachableError(to)));
     });
   });
-  if (isAsked) {
+  if (awaitsContinue) {
     outgoing.once('continue', () => {
-      isRepeatable = !isReadOnce(exchange);
+      isRepeatable = !hasUnbufferedBody(exchange);
       sendBody(exchange, outgoing);
     });
     outgoing.flushHeaders();
@@ -280,20 +295,20 @@ function watchConnecting(clock: Clock, outgoing: ClientRequest, link: { isConnec
   });
 }
 
-function sendBody(exchange: Exchange, outgoing: ClientRequest): void {
-  const { heldBody, request, expectsContinue, response, shared } = exchange;
-  if (!isReadOnce(exchange)) {
-    outgoing.end(heldBody);
+function sendBody(exchange: HttpExchange, outgoing: ClientRequest): void {
+  const { bufferedBody, request, expectsContinue, response, shared } = exchange;
+  if (!hasUnbufferedBody(exchange)) {
+    outgoing.end(bufferedBody);
     return;
   }
   try {
-    shared.bodies.mustBeWhole(request);
+    shared.bodyWatchdog.throwIfAborted(request);
   } catch (cause) {
     outgoing.destroy(cause as TercetError);
     return;
   }
   if (request.destroyed) {
-    outgoing.destroy(clientGone);
+    outgoing.destroy(clientDisconnectedError);
     return;
   }
   if (expectsContinue) response.writeContinue();
@@ -302,7 +317,7 @@ function sendBody(exchange: Exchange, outgoing: ClientRequest): void {
 
 /** The other node refused the request before it began, because it is not the leader. */
 function isNotTaken(reply: IncomingMessage): boolean {
-  return reply.statusCode === 503 && reply.headers[leaderHeader.toLowerCase()] !== undefined;
+  return reply.statusCode === 503 && reply.headers[leaderAddressHeader.toLowerCase()] !== undefined;
 }
 
 /** The database has another strategy there, so this node has to settle the request anew (request/replaced-replica.ts). */
@@ -310,37 +325,37 @@ function isSentBack(reply: IncomingMessage): boolean {
   return reply.statusCode === 503 && reply.headers['tercet-subcode'] === 'switched';
 }
 
-function relayAnswer(exchange: Exchange, reply: IncomingMessage): void {
+function relayResponse(exchange: HttpExchange, reply: IncomingMessage): void {
   const headers: string[] = [];
   for (let at = 0; at < reply.rawHeaders.length; at += 2) {
     const name = reply.rawHeaders[at] ?? '';
     if (!notRelayed.has(name.toLowerCase())) headers.push(name, reply.rawHeaders[at + 1] ?? '');
   }
-  writeHead(exchange, reply.statusCode ?? 502, headers);
+  writeResponseHead(exchange, reply.statusCode ?? 502, headers);
   // The client of a quiet feed learns from the head that it is connected.
   if (reply.headers['content-length'] === undefined) exchange.response.flushHeaders();
-  void passOn(exchange, reply);
+  void pipeResponse(exchange, reply);
 }
 
-async function passOn(exchange: Exchange, reply: IncomingMessage): Promise<void> {
+async function pipeResponse(exchange: HttpExchange, reply: IncomingMessage): Promise<void> {
   const { response, shared } = exchange;
   const answer = { response, target: response };
   // Once the client is gone no one reads the rest, and a live feed would go on for ever.
   exchange.whenOver(() => reply.destroy());
   try {
-    for await (const chunk of reply) await shared.answers.writeAndRest(answer, [chunk]);
-    await shared.answers.end(answer, []);
+    for await (const chunk of reply) await shared.responseMemory.writeAndRest(answer, [chunk]);
+    await shared.responseMemory.end(answer, []);
   } catch {
     // The other node broke off, so this answer is cut too: otherwise it would look complete.
     response.destroy();
   }
 }
 
-function unreachable(to: Destination): TercetError {
+function unreachableError(to: ForwardingTarget): TercetError {
   return failure('no_leader', `${to.name} leads, and cannot be reached; the write did not happen.`);
 }
 
-function brokenOff(to: Destination, outgoing: ClientRequest): TercetError {
+function connectionLostError(to: ForwardingTarget, outgoing: ClientRequest): TercetError {
   return outgoing.writableEnded
     ? failure('write_outcome_unknown', `${to.name} did not answer; the write may or may not have happened.`)
     : failure('service_unavailable', `${to.name} went away before it had the whole request; the write did not happen.`);

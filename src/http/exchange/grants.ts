@@ -16,37 +16,37 @@
  * The node that a client is connected to watches the account. A node to which it forwards the request watches `_security` only.
  */
 
-import { includes, requireDatabaseReader, rightOf } from '../../access/database-security.ts';
+import { effectiveDatabaseRight, includesAccessRight, requireDatabaseReader } from '../../access/database-security.ts';
 import type { SecurityObject } from '../../database/model.ts';
 import { failure, TercetError } from '../../errors/errors.ts';
-import { runInSlices } from '../../runtime/time-slices.ts';
-import type { RightsHolder } from '../../services/collaboration.ts';
-import type { Principal, Services } from '../../services/services.ts';
+import { runInTimeSlices } from '../../runtime/time-slices.ts';
+import type { AccessChangeListener } from '../../services/collaboration.ts';
+import type { NodeServices, Principal } from '../../services/services.ts';
 
 /** Changes within this time share one comparison. It is longer than the time for which written settings, and so admins, are cached. */
-const gatherMs = 250;
+const debounceMs = 250;
 
-export interface Grant {
+export interface InFlightAccessGrant {
   principal: Principal;
   /** The database that the request addresses. */
   readonly database: string | undefined;
   /** Undefined while this node has no such database. */
   security: SecurityObject | undefined;
-  holder: RightsHolder;
+  holder: AccessChangeListener;
 }
 
 /** The grants that depend on one database, and its `_security` when they were last told of a change. */
 interface Watched {
   security: SecurityObject | undefined;
-  readonly grants: Set<Grant>;
+  readonly grants: Set<InFlightAccessGrant>;
 }
 
-type Context = Pick<Services, 'access' | 'clock' | 'databases' | 'reportDefect' | 'sharing'>;
+type Context = Pick<NodeServices, 'access' | 'clock' | 'databases' | 'reportDefect' | 'sharing'>;
 
-export class Grants {
+export class AccessRevocationMonitor {
   readonly #context: Context;
   /** Each open grant, with the names of the databases on which it depends. */
-  readonly #open = new Map<Grant, readonly string[]>();
+  readonly #open = new Map<InFlightAccessGrant, readonly string[]>();
   readonly #watched = new Map<string, Watched>();
   readonly #stops: readonly (() => void)[];
   #changed = new Set<string>();
@@ -56,8 +56,8 @@ export class Grants {
 
   constructor(context: Context) {
     this.#context = context;
-    const note = (name: string) => this.#note(name);
-    this.#stops = [context.databases.onCommit(note), context.databases.follow(note)];
+    const onCommit = (name: string) => this.#onCommit(name);
+    this.#stops = [context.databases.onCommit(onCommit), context.databases.follow(onCommit)];
   }
 
   /** Counts the changes that may have ended a right. */
@@ -72,21 +72,22 @@ export class Grants {
   }
 
   /** Compares the grant after changes of users, and of the `_security` of these databases, until it is released. */
-  keep(grant: Grant, databases: readonly string[]): void {
+  keep(grant: InFlightAccessGrant, databases: readonly string[]): void {
     this.release(grant);
     this.#open.set(grant, databases);
     for (const name of databases) {
       const watched = this.#watched.get(name);
       if (watched !== undefined) watched.grants.add(grant);
-      else this.#watched.set(name, { security: this.securityOf(name), grants: new Set<Grant>().add(grant) });
+      else
+        this.#watched.set(name, { security: this.securityOf(name), grants: new Set<InFlightAccessGrant>().add(grant) });
     }
   }
 
-  has(grant: Grant): boolean {
+  has(grant: InFlightAccessGrant): boolean {
     return this.#open.has(grant);
   }
 
-  release(grant: Grant): void {
+  release(grant: InFlightAccessGrant): void {
     const databases = this.#open.get(grant);
     if (databases === undefined) return;
     this.#open.delete(grant);
@@ -97,7 +98,7 @@ export class Grants {
   }
 
   /** Tells the holder what has become of its rights. A node that cannot read its users ends the grant, too. */
-  compare(grant: Grant, present = this.#context.access.present): void {
+  compare(grant: InFlightAccessGrant, present = this.#context.access.refreshPrincipal): void {
     if (!this.#open.has(grant)) return;
     try {
       const principal = present(grant.principal);
@@ -123,14 +124,18 @@ export class Grants {
   }
 
   /** A loss that leaves the user a reader. @throws TercetError for a loss that does not */
-  #loss(before: Grant, principal: Principal, security: SecurityObject | undefined): TercetError | undefined {
+  #loss(
+    before: InFlightAccessGrant,
+    principal: Principal,
+    security: SecurityObject | undefined,
+  ): TercetError | undefined {
     let hasLost = before.principal.roles.some((role) => !principal.roles.includes(role));
     if (security !== undefined && before.security !== undefined) {
       // A request that had no right so far waits for the gate, or is one that hooks judge.
-      const had = rightOf(before.principal, before.security);
+      const had = effectiveDatabaseRight(before.principal, before.security);
       if (had !== 'none') requireDatabaseReader(principal, security);
       // The leader checks a manager's change when it has its turn.
-      hasLost ||= !includes(rightOf(principal, security), had === 'manage' ? 'write' : had);
+      hasLost ||= !includesAccessRight(effectiveDatabaseRight(principal, security), had === 'manage' ? 'write' : had);
     }
     return hasLost ? failure('forbidden', 'You lost a right while this request was open.') : undefined;
   }
@@ -140,7 +145,7 @@ export class Grants {
   }
 
   /** Runs after every commit. */
-  #note(name: string): void {
+  #onCommit(name: string): void {
     if (name !== '_users') {
       const watched = this.#watched.get(name);
       if (watched === undefined) return;
@@ -160,10 +165,10 @@ export class Grants {
   }
 
   #compareSoon(): void {
-    this.#cancelTimer ??= this.#context.clock.after(gatherMs, () => {
+    this.#cancelTimer ??= this.#context.clock.after(debounceMs, () => {
       const changed = this.#changed;
       this.#changed = new Set();
-      void runInSlices('database:_users', this.#compareAll(changed))
+      void runInTimeSlices('database:_users', this.#compareAll(changed))
         .catch((error: unknown) => this.#report(error))
         .finally(() => {
           this.#cancelTimer = undefined;
@@ -179,7 +184,7 @@ export class Grants {
     // Thousands of devices may share an account.
     const known = new Map<Principal, Principal>();
     const present = (principal: Principal): Principal => {
-      const found = known.get(principal) ?? this.#context.access.present(principal);
+      const found = known.get(principal) ?? this.#context.access.refreshPrincipal(principal);
       known.set(principal, found);
       return found;
     };

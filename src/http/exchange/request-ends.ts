@@ -8,7 +8,7 @@ const lineFeed = 10;
 const blankLine = Buffer.from('\n\r\n');
 
 /** The end of the first blank line, or of all bytes. A line break at the start may complete one that began earlier. */
-export function endOfHead(bytes: Buffer): number {
+export function findEndOfHttpHead(bytes: Buffer): number {
   if (bytes[0] === lineFeed) return 1;
   if (bytes[0] === carriageReturn && bytes[1] === lineFeed) return 2;
   const at = bytes.indexOf(blankLine);
@@ -16,9 +16,9 @@ export function endOfHead(bytes: Buffer): number {
 }
 
 /** A body in chunks ends with a blank line too. The parser skips line breaks after a request, so a run of them needs no cut. */
-export function endOfChunks(bytes: Buffer): number {
-  let end = endOfHead(bytes);
-  while (isLineBreak(bytes[end])) end += 1;
+export function findEndOfChunkedBody(bytes: Buffer): number {
+  let end = findEndOfHttpHead(bytes);
+  while (isLineBreakByte(bytes[end])) end += 1;
   return end;
 }
 
@@ -26,6 +26,6 @@ export function endsWithBlankLine(bytes: Buffer): boolean {
   return bytes.includes(blankLine, -blankLine.length);
 }
 
-export function isLineBreak(byte: number | undefined): boolean {
+export function isLineBreakByte(byte: number | undefined): boolean {
   return byte === carriageReturn || byte === lineFeed;
 }

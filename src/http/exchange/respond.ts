@@ -1,12 +1,12 @@
 /** Sends answers: whole ones in a single write, errors in CouchDB's shape. streamed-answer.ts sends longer ones. */
 
 import { gzip } from 'node:zlib';
-import { failure, TercetError, type WriteOutcome } from '../../errors/errors.ts';
-import { hasBody, lingerThenCut } from './body.ts';
-import { corsHeaders } from './cors.ts';
-import { countDuration, countRefusal, countStatus } from './counters.ts';
-import { namesTag } from './entity-tag.ts';
-import { clientGone, type Exchange } from './exchange.ts';
+import { type FailedWriteOutcome, failure, TercetError } from '../../errors/errors.ts';
+import { hasRequestBody, lingerThenCloseSocket } from './body.ts';
+import { corsResponseHeaders } from './cors.ts';
+import { countLimitRefusal, countResponseStatus, recordRequestLatency } from './counters.ts';
+import { matchesEntityTag } from './entity-tag.ts';
+import { clientDisconnectedError, type HttpExchange } from './exchange.ts';
 
 /** A smaller answer fits into a few packets, and compressing it costs more than it saves. */
 const gzipBytesMin = 4_096;
@@ -18,92 +18,97 @@ const joinedBytesMax = 8_192;
 const bodiless: ReadonlySet<number> = new Set([204, 304]);
 
 /** A header of every refusal by a node that does not lead. */
-export const leaderHeader = 'Tercet-Leader';
+export const leaderAddressHeader = 'Tercet-Leader';
 
 /** A reason may quote a part of the request, which can have megabytes. */
 const reasonLengthMax = 65_536;
 
 const jsonType = 'application/json';
 
-/** Names and values in turn, a form that `writeHead` accepts without building an object. */
-export type Headers = readonly string[];
+/** Names and values in turn, a form that `writeResponseHead` accepts without building an object. */
+export type FlatHeaderList = readonly string[];
 
-const noHeaders: Headers = [];
+const noHeaders: FlatHeaderList = [];
 
 /** Starts an answer; every answer of the node passes here. */
-export function writeHead(exchange: Exchange, status: number, headers: readonly string[]): void {
+export function writeResponseHead(exchange: HttpExchange, status: number, headers: readonly string[]): void {
   const { request, response } = exchange;
-  const { answerMark, position } = exchange.terms;
-  const told = answerMark?.status?.(status) ?? status;
-  countStatus(exchange.shared.counters, told);
-  countDuration(exchange.shared.counters, (exchange.services.clock.monotonic() - exchange.startedAtMs) / 1_000);
-  const cors = corsHeaders(exchange);
+  const { consistencyHeaders, position } = exchange.handling;
+  const finalStatus = consistencyHeaders?.status?.(status) ?? status;
+  countResponseStatus(exchange.shared.counters, finalStatus);
+  recordRequestLatency(exchange.shared.counters, (exchange.services.clock.monotonic() - exchange.startedAtMs) / 1_000);
+  const cors = corsResponseHeaders(exchange);
   let all = cors === undefined ? headers : [...headers, ...cors];
   if (exchange.renewedCookie !== undefined) all = [...all, 'Set-Cookie', exchange.renewedCookie];
-  if (answerMark !== undefined) all = [...all, ...answerMark.headers()];
+  if (consistencyHeaders !== undefined) all = [...all, ...consistencyHeaders.headers()];
   if (position !== undefined) all = [...all, 'Tercet-Position', position()];
-  if (exchange.trace !== undefined) all = exchange.trace.answer(told, all);
+  if (exchange.trace !== undefined) all = exchange.trace.recordResponse(finalStatus, all);
   const requestId = exchange.header('x-couch-request-id');
   if (requestId !== undefined && /^[\w-]{1,36}$/.test(requestId)) all = [...all, 'X-Couch-Request-ID', requestId];
   // A handler may leave a body unread. After the answer the node does not wait much longer for the rest.
-  if (!request.complete && hasBody(request)) response.once('finish', () => lingerThenCut(exchange));
-  if (exchange.shared.connections.closesAfter(request, told === 503) || exchange.closesConnection)
+  if (!request.complete && hasRequestBody(request)) response.once('finish', () => lingerThenCloseSocket(exchange));
+  if (exchange.shared.connections.closesAfter(request, finalStatus === 503) || exchange.closesConnection)
     all = [...all, 'Connection', 'close'];
-  response.writeHead(told, all as string[]);
+  response.writeHead(finalStatus, all as string[]);
 }
 
-export function sendJson(exchange: Exchange, status: number, value: unknown, headers: Headers = noHeaders): void {
+export function sendJsonResponse(
+  exchange: HttpExchange,
+  status: number,
+  value: unknown,
+  headers: FlatHeaderList = noHeaders,
+): void {
   const text = `${JSON.stringify(value)}\n`;
   // Most answers are ASCII, with one byte for each character.
   const isShort = text.length < gzipBytesMin;
   if (isShort && Buffer.byteLength(text) === text.length) finish(exchange, status, jsonType, text, headers);
-  else sendBytes(exchange, status, jsonType, Buffer.from(text), headers);
+  else sendBytesResponse(exchange, status, jsonType, Buffer.from(text), headers);
 }
 
 /** Sends one answer of known bytes, compressed if the client accepts that and it saves enough. */
-export function sendBytes(
-  exchange: Exchange,
+export function sendBytesResponse(
+  exchange: HttpExchange,
   status: number,
   contentType: string,
   bytes: Uint8Array,
-  headers: Headers = noHeaders,
+  headers: FlatHeaderList = noHeaders,
 ): void {
-  const isWorthIt = bytes.length >= gzipBytesMin && exchange.method !== 'HEAD' && acceptsGzip(exchange);
-  const compressed = isWorthIt ? exchange.shared.compressors.begin() : undefined;
-  if (compressed === undefined) {
+  const isWorthIt = bytes.length >= gzipBytesMin && exchange.method !== 'HEAD' && clientAcceptsGzip(exchange);
+  const releaseCompressor = isWorthIt ? exchange.shared.compressors.tryAcquire() : undefined;
+  if (releaseCompressor === undefined) {
     finish(exchange, status, contentType, bytes, headers);
     return;
   }
   gzip(bytes, { level: 1 }, (error, smaller) => {
-    compressed();
+    releaseCompressor();
     if (exchange.response.destroyed) return;
     const encoded = [...headers, 'Content-Encoding', 'gzip', 'Vary', 'Accept-Encoding'];
     try {
       if (error !== null) finish(exchange, status, contentType, bytes, headers);
       else finish(exchange, status, contentType, smaller, encoded);
     } catch (thrown) {
-      answerError(exchange, thrown);
+      respondToThrownError(exchange, thrown);
     }
   });
 }
 
 /** Sends one large answer of known length, uncompressed. */
-export function sendPieces(
-  exchange: Exchange,
+export function sendResponseFromBuffers(
+  exchange: HttpExchange,
   status: number,
   contentType: string,
   pieces: readonly Uint8Array[],
-  headers: Headers = noHeaders,
+  headers: FlatHeaderList = noHeaders,
 ): void {
   const length = pieces.reduce((sum, piece) => sum + piece.length, 0);
-  writeHead(exchange, status, [...wholeHeaders(contentType, length), ...headers]);
+  writeResponseHead(exchange, status, [...contentHeaders(contentType, length), ...headers]);
   const { response, shared } = exchange;
-  void shared.answers.end({ response, target: response }, pieces);
+  void shared.responseMemory.end({ response, target: response }, pieces);
 }
 
 /** An answer without a body: 304, preflights. */
-export function sendEmpty(exchange: Exchange, status: number, headers: Headers = noHeaders): void {
-  writeHead(exchange, status, headers);
+export function sendEmptyResponse(exchange: HttpExchange, status: number, headers: FlatHeaderList = noHeaders): void {
+  writeResponseHead(exchange, status, headers);
   exchange.response.end();
 }
 
@@ -112,9 +117,9 @@ export function sendEmpty(exchange: Exchange, status: number, headers: Headers =
  * the client sees a truncated answer instead of a wrong one that looks complete. The connection is also cut if no answer can be
  * given, so that the client does not wait for one.
  */
-export function answerError(exchange: Exchange, thrown: unknown): void {
+export function respondToThrownError(exchange: HttpExchange, thrown: unknown): void {
   const { request, response } = exchange;
-  if (thrown === clientGone || response.destroyed) {
+  if (thrown === clientDisconnectedError || response.destroyed) {
     request.socket.destroy();
     return;
   }
@@ -124,7 +129,7 @@ export function answerError(exchange: Exchange, thrown: unknown): void {
     return;
   }
   try {
-    sendError(exchange, error);
+    sendErrorResponse(exchange, error);
   } catch (again) {
     reportDefect(exchange, again);
     request.socket.destroy();
@@ -132,7 +137,7 @@ export function answerError(exchange: Exchange, thrown: unknown): void {
 }
 
 /** A refusal whose answer also has a `hint`. Its reason stays as CouchDB words it, because clients compare that. */
-export class HintedError extends TercetError {
+export class ErrorWithHint extends TercetError {
   readonly hint: string;
 
   constructor(refusal: TercetError, hint: string) {
@@ -142,87 +147,91 @@ export class HintedError extends TercetError {
   }
 }
 
-export function sendError(exchange: Exchange, error: TercetError, headers: Headers = noHeaders): void {
+export function sendErrorResponse(
+  exchange: HttpExchange,
+  error: TercetError,
+  headers: FlatHeaderList = noHeaders,
+): void {
   const { request } = exchange;
   const isWrite = exchange.method !== 'GET' && exchange.method !== 'HEAD';
-  if (hasBody(request) && !request.complete) {
+  if (hasRequestBody(request) && !request.complete) {
     // A client that was not told to continue will not send its body, so the start of its next request could not be found.
     if (exchange.expectsContinue) exchange.closesConnection = true;
   }
-  if (error.limit !== undefined) countRefusal(exchange.shared.counters, error.limit);
+  if (error.limit !== undefined) countLimitRefusal(exchange.shared.counters, error.limit);
   let all = isWrite ? [...headers, 'Tercet-Write', writeOutcome(error)] : headers;
   if (error.subcode !== undefined) all = [...all, 'Tercet-Subcode', error.subcode];
   if (error.retryAfterSeconds !== undefined) all = [...all, 'Retry-After', String(error.retryAfterSeconds)];
-  if (error.code === 'not_leader') all = [...all, leaderHeader, leaderAddress(exchange)];
-  const hint = error instanceof HintedError ? error.hint : undefined;
-  sendJson(exchange, error.status, { ...errorRow(error), hint }, all);
+  if (error.code === 'not_leader') all = [...all, leaderAddressHeader, leaderAddress(exchange)];
+  const hint = error instanceof ErrorWithHint ? error.hint : undefined;
+  sendJsonResponse(exchange, error.status, { ...toErrorJson(error), hint }, all);
 }
 
 /** The leader's address, for clients that want to ask it directly. Empty: this node does not know a leader. */
-function leaderAddress(exchange: Exchange): string {
+function leaderAddress(exchange: HttpExchange): string {
   const { cluster, databases, node, region } = exchange.services;
   const isOfRegion = databases.replication(exchange.segments[0] ?? '').region !== undefined;
-  const leader = isOfRegion ? region?.standing().leader : cluster?.status().leader;
+  const leader = isOfRegion ? region?.regionStatus().leader : cluster?.status().leader;
   return node.peers.find((peer) => peer.name === leader)?.url ?? '';
 }
 
 /** A defect may have happened after the write, so only errors from the table promise that the write did not happen. */
-function writeOutcome(error: TercetError): WriteOutcome {
+function writeOutcome(error: TercetError): FailedWriteOutcome {
   return error.code === 'internal_server_error' ? 'unknown' : error.writeOutcome;
 }
 
 /** The row for a failed item inside a larger answer. */
-export function errorRow(error: TercetError): { error: string; reason: string } {
+export function toErrorJson(error: TercetError): { error: string; reason: string } {
   return { error: error.error, reason: error.reason.slice(0, reasonLengthMax) };
 }
 
 /** Any other error is a defect of the program: it is logged here, and the client does not see its details. */
-function asTercetError(exchange: Exchange, thrown: unknown): TercetError {
+function asTercetError(exchange: HttpExchange, thrown: unknown): TercetError {
   if (thrown instanceof TercetError) return thrown;
   reportDefect(exchange, thrown);
   return failure('internal_server_error');
 }
 
-function reportDefect({ method, request, services }: Exchange, thrown: unknown): void {
+function reportDefect({ method, request, services }: HttpExchange, thrown: unknown): void {
   services.reportDefect?.(thrown, `${method} ${request.url ?? ''}`);
 }
 
-export function acceptsGzip(exchange: Exchange): boolean {
+export function clientAcceptsGzip(exchange: HttpExchange): boolean {
   const accepted = exchange.header('accept-encoding');
   return accepted?.includes('gzip') === true && !/gzip\s*;\s*q=0(\.0*)?\s*(,|$)/.test(accepted);
 }
 
 /** Sends 304 if the client already has the version that `etag` (with its quotes) names. */
-export function sendNotModified(exchange: Exchange, etag: string): boolean {
+export function sendIfNotModified(exchange: HttpExchange, etag: string): boolean {
   const known = exchange.header('if-none-match');
   if (known === undefined) return false;
-  if (!namesTag(known, etag)) return false;
-  sendEmpty(exchange, 304, ['ETag', etag]);
+  if (!matchesEntityTag(known, etag)) return false;
+  sendEmptyResponse(exchange, 304, ['ETag', etag]);
   return true;
 }
 
 /** @param content bytes, or text with one byte for each character */
 function finish(
-  exchange: Exchange,
+  exchange: HttpExchange,
   status: number,
   contentType: string,
   content: Uint8Array | string,
-  headers: Headers,
+  headers: FlatHeaderList,
 ): void {
-  const own = wholeHeaders(contentType, content.length);
-  writeHead(exchange, status, headers.length === 0 ? own : own.concat(headers));
+  const own = contentHeaders(contentType, content.length);
+  writeResponseHead(exchange, status, headers.length === 0 ? own : own.concat(headers));
   const { response, shared } = exchange;
   // Node joins a text with the head in one system call, and would send bytes in a second one. Latin-1 keeps every byte.
   if (typeof content === 'string') response.end(content, 'latin1');
   else if (content.length <= joinedBytesMax) response.end(latin1Of(content), 'latin1');
   else {
-    void shared.answers.end({ response, target: response }, [content]);
+    void shared.responseMemory.end({ response, target: response }, [content]);
     return;
   }
-  shared.answers.watch(response);
+  shared.responseMemory.watch(response);
 }
 
-function wholeHeaders(contentType: string, length: number): string[] {
+function contentHeaders(contentType: string, length: number): string[] {
   const size = String(length);
   return ['Content-Type', contentType, 'Content-Length', size, 'Cache-Control', 'must-revalidate'];
 }

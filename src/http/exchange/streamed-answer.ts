@@ -3,13 +3,19 @@
  * client waits. A small answer leaves in one write with its length.
  *
  * A handler adds whole rows with `text` and `bytes`, and awaits `flush()` whenever `isFull`. When the client goes away
- * `flush` throws clientGone, which ends the handler and so frees the data that it was reading.
+ * `flush` throws clientDisconnectedError, which ends the handler and so frees the data that it was reading.
  */
 
 import { createGzip, type Gzip } from 'node:zlib';
-import { yieldIfDue } from '../../runtime/time-slices.ts';
-import type { Exchange } from './exchange.ts';
-import { acceptsGzip, type Headers, sendBytes, sendPieces, writeHead } from './respond.ts';
+import { yieldIfTimeSliceOver } from '../../runtime/time-slices.ts';
+import type { HttpExchange } from './exchange.ts';
+import {
+  clientAcceptsGzip,
+  type FlatHeaderList,
+  sendBytesResponse,
+  sendResponseFromBuffers,
+  writeResponseHead,
+} from './respond.ts';
 
 const chunkBytes = 65_536;
 /** Most answers are far smaller than a chunk, so the first buffer is small. */
@@ -24,42 +30,45 @@ const gzipBytes = 262_144;
 const heldBesideBytes = 131_072;
 const nothing = Buffer.alloc(0);
 
-export interface StreamSettings {
+export interface StreamedResponseOptions {
   readonly status?: number;
   readonly contentType?: string;
-  readonly headers?: Headers;
+  readonly headers?: FlatHeaderList;
   /** Turns compression off, for feeds whose rows must not wait for each other. */
   readonly live?: boolean;
 }
 
 /** Undefined for HEAD, which is answered here, so that no handler reads a list that is not sent. */
-export function startStream(exchange: Exchange, settings: StreamSettings = {}): StreamedAnswer | undefined {
-  if (exchange.method !== 'HEAD') return new StreamedAnswer(exchange, settings);
-  writeHead(exchange, settings.status ?? 200, streamHeaders(settings));
+export function startStreamedResponse(
+  exchange: HttpExchange,
+  settings: StreamedResponseOptions = {},
+): StreamedResponse | undefined {
+  if (exchange.method !== 'HEAD') return new StreamedResponse(exchange, settings);
+  writeResponseHead(exchange, settings.status ?? 200, streamHeaders(settings));
   exchange.response.end();
   return undefined;
 }
 
 /** Sends items with commas between them, in time slices. */
-export async function sendList<Item>(
-  exchange: Exchange,
+export async function streamJsonList<Item>(
+  exchange: HttpExchange,
   { around, status = 200 }: { readonly around: readonly [before: string, after: string]; readonly status?: number },
   items: readonly Item[],
   textOf: (item: Item) => string,
 ): Promise<void> {
-  const answer = new StreamedAnswer(exchange, { status });
-  answer.text(around[0]);
-  for (const [place, item] of items.entries()) {
-    answer.text(place === 0 ? textOf(item) : `,${textOf(item)}`);
-    if (answer.isFull) await answer.flush();
+  const stream = new StreamedResponse(exchange, { status });
+  stream.text(around[0]);
+  for (const [index, item] of items.entries()) {
+    stream.text(index === 0 ? textOf(item) : `,${textOf(item)}`);
+    if (stream.isFull) await stream.flush();
   }
-  answer.text(`${around[1]}\n`);
-  answer.end();
+  stream.text(`${around[1]}\n`);
+  stream.end();
 }
 
-export class StreamedAnswer {
-  readonly #exchange: Exchange;
-  readonly #settings: StreamSettings;
+export class StreamedResponse {
+  readonly #exchange: HttpExchange;
+  readonly #settings: StreamedResponseOptions;
   /** A row may leave in several writes, and nothing else may be written between them. */
   isInsideRow = false;
   /** Complete pieces, which precede the content of the buffer. */
@@ -71,7 +80,7 @@ export class StreamedAnswer {
   #gzip: Gzip | undefined;
   #isWaiting = false;
 
-  constructor(exchange: Exchange, settings: StreamSettings) {
+  constructor(exchange: HttpExchange, settings: StreamedResponseOptions) {
     this.#exchange = exchange;
     this.#settings = settings;
     this.#bufferBytes = settings.live === true ? restingBufferBytes : firstBufferBytes;
@@ -87,11 +96,11 @@ export class StreamedAnswer {
   }
 
   /** If this returns a promise, await it right before reading large data for this answer. */
-  turn(bytes = 0): Promise<void> | undefined {
+  throttle(bytes = 0): Promise<void> | undefined {
     const { response, shared, tenant } = this.#exchange;
-    const pause = yieldIfDue(tenant);
-    if (pause === undefined) return shared.answers.turn(response, bytes);
-    return pause.then(() => shared.answers.turn(response, bytes));
+    const pause = yieldIfTimeSliceOver(tenant);
+    if (pause === undefined) return shared.responseMemory.throttle(response, bytes);
+    return pause.then(() => shared.responseMemory.throttle(response, bytes));
   }
 
   get isFull(): boolean {
@@ -111,8 +120,8 @@ export class StreamedAnswer {
   /** The caller must not change the bytes afterwards. */
   bytes(bytes: Uint8Array): void {
     if (bytes.length >= ownPieceBytesMin) {
-      this.#exchange.shared.answers.read(bytes.length);
-      this.#cut();
+      this.#exchange.shared.responseMemory.countRead(bytes.length);
+      this.#closePiece();
       this.#pieces.push(bytes);
       this.#piecesBytes += bytes.length;
       return;
@@ -126,7 +135,7 @@ export class StreamedAnswer {
    * Hands the gathered rows to the connection, and waits while the client is behind. An answer that is not full has
    * nothing more to send for now, and rests.
    * @param source bytes of the data from which the rows were made, if these are separate and large
-   * @throws clientGone
+   * @throws clientDisconnectedError
    */
   async flush(source = 0): Promise<void> {
     const { response, shared } = this.#exchange;
@@ -137,10 +146,10 @@ export class StreamedAnswer {
     this.#isWaiting = true;
     const target = this.#gzip ?? response;
     const beside = source + heldBesideBytes + (this.#gzip === undefined ? 0 : gzipBytes);
-    if (isFull) await shared.answers.write({ response, target }, pieces, beside);
-    else await shared.answers.writeAndRest({ response, target }, pieces, beside);
+    if (isFull) await shared.responseMemory.write({ response, target }, pieces, beside);
+    else await shared.responseMemory.writeAndRest({ response, target }, pieces, beside);
     this.#isWaiting = false;
-    const pause = isFull ? yieldIfDue(this.#exchange.tenant) : undefined;
+    const pause = isFull ? yieldIfTimeSliceOver(this.#exchange.tenant) : undefined;
     if (pause !== undefined) await pause;
     this.#exchange.mustHaveClient();
   }
@@ -158,31 +167,32 @@ export class StreamedAnswer {
     this.text(text);
     for (const piece of this.#take()) (this.#gzip ?? response).write(piece);
     this.#gzip?.flush();
-    if (response.writableNeedDrain) shared.answers.watch(response);
+    if (response.writableNeedDrain) shared.responseMemory.watch(response);
   }
 
   end(): void {
     const { response, shared } = this.#exchange;
     this.#exchange.mustHaveClient();
     if (!response.headersSent) {
-      this.#endWhole();
+      this.#sendInOnePiece();
     } else {
       // The handler is finished, and the client takes the last bytes in its own time.
-      void shared.answers.end({ response, target: this.#gzip ?? response }, this.#take());
+      void shared.responseMemory.end({ response, target: this.#gzip ?? response }, this.#take());
     }
   }
 
   /** Sends the whole answer with its length, unless it is large and the client accepts compression. */
-  #endWhole(): void {
+  #sendInOnePiece(): void {
     const { status = 200, contentType = 'application/json', headers } = this.#settings;
     const pieces = this.#take();
     const bytes = pieces.reduce((sum, { length }) => sum + length, 0);
-    if (bytes < chunkBytes) sendBytes(this.#exchange, status, contentType, joined(pieces), headers);
-    else if (!acceptsGzip(this.#exchange)) sendPieces(this.#exchange, status, contentType, pieces, headers);
+    if (bytes < chunkBytes) sendBytesResponse(this.#exchange, status, contentType, concatPieces(pieces), headers);
+    else if (!clientAcceptsGzip(this.#exchange))
+      sendResponseFromBuffers(this.#exchange, status, contentType, pieces, headers);
     else {
       this.#begin();
       const { response, shared } = this.#exchange;
-      void shared.answers.end({ response, target: this.#gzip ?? response }, pieces, gzipBytes);
+      void shared.responseMemory.end({ response, target: this.#gzip ?? response }, pieces, gzipBytes);
     }
   }
 
@@ -190,25 +200,25 @@ export class StreamedAnswer {
     const { response } = this.#exchange;
     if (response.headersSent) return;
     const headers = streamHeaders(this.#settings);
-    const isWanted = this.#settings.live !== true && acceptsGzip(this.#exchange);
-    const compressed = isWanted ? this.#exchange.shared.compressors.begin() : undefined;
-    if (compressed === undefined) {
-      writeHead(this.#exchange, this.#settings.status ?? 200, headers);
+    const isWanted = this.#settings.live !== true && clientAcceptsGzip(this.#exchange);
+    const releaseCompressor = isWanted ? this.#exchange.shared.compressors.tryAcquire() : undefined;
+    if (releaseCompressor === undefined) {
+      writeResponseHead(this.#exchange, this.#settings.status ?? 200, headers);
       return;
     }
     headers.push('Content-Encoding', 'gzip', 'Vary', 'Accept-Encoding');
-    writeHead(this.#exchange, this.#settings.status ?? 200, headers);
+    writeResponseHead(this.#exchange, this.#settings.status ?? 200, headers);
     const gzip = createGzip({ level: 1 });
     gzip.pipe(response);
     response.once('close', () => {
       gzip.destroy();
-      compressed();
+      releaseCompressor();
     });
     this.#gzip = gzip;
   }
 
   #take(): readonly Uint8Array[] {
-    this.#cut();
+    this.#closePiece();
     this.#bufferBytes = this.isFull ? chunkBytes : restingBufferBytes;
     if (!this.isFull && this.#buffer.buffer.byteLength > firstBufferBytes) this.#buffer = nothing;
     const pieces = this.#pieces;
@@ -218,7 +228,7 @@ export class StreamedAnswer {
   }
 
   /** Turns the buffer's content into a piece. The connection may keep it for long, so later text goes only behind it. */
-  #cut(): void {
+  #closePiece(): void {
     if (this.#used === 0) return;
     this.#pieces.push(this.#buffer.subarray(0, this.#used));
     this.#piecesBytes += this.#used;
@@ -235,14 +245,14 @@ export class StreamedAnswer {
   }
 }
 
-function streamHeaders(settings: StreamSettings): string[] {
+function streamHeaders(settings: StreamedResponseOptions): string[] {
   const { contentType = 'application/json', headers = [], live } = settings;
   // By default nginx gathers answers, which would delay rows.
   const unbuffered = live === true ? ['X-Accel-Buffering', 'no'] : [];
   return ['Content-Type', contentType, 'Cache-Control', 'must-revalidate', ...unbuffered, ...headers];
 }
 
-function joined(pieces: readonly Uint8Array[]): Uint8Array {
+function concatPieces(pieces: readonly Uint8Array[]): Uint8Array {
   const [first = nothing] = pieces;
   return pieces.length <= 1 ? first : Buffer.concat(pieces);
 }

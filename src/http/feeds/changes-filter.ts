@@ -2,34 +2,39 @@
 
 import { limits } from '../../config/config.ts';
 import type { Database } from '../../database/database.ts';
-import { functionRequest } from '../../database/feed/function-request.ts';
+import { buildFilterFunctionRequest } from '../../database/feed/function-request.ts';
 import type { ChangesFilter } from '../../database/model.ts';
 import { renderDocument } from '../../document/document.ts';
 import { parseFieldPath } from '../../document/json/field-paths.ts';
 import { failure } from '../../errors/errors.ts';
-import { runInSlices } from '../../runtime/time-slices.ts';
-import type { FieldPaths } from '../../selectors/selector-work.ts';
-import { SharedSelector } from '../../selectors/shared-selector.ts';
-import { type FilterWish, filterWish } from '../../services/functions.ts';
-import type { JsonObject } from '../../services/services.ts';
-import type { Exchange } from '../exchange/exchange.ts';
-import { asObject, member, short } from '../input/json-guard.ts';
-import { json, type Query, queryOfBody, queryWith } from '../input/query.ts';
+import { runInTimeSlices } from '../../runtime/time-slices.ts';
+import type { ProjectedFieldPaths } from '../../selectors/selector-work.ts';
+import { TimeLimitedSelector } from '../../selectors/shared-selector.ts';
+import { type ChangesFilterName, parseChangesFilterName } from '../../services/functions.ts';
+import type { ClientJsonDocument } from '../../services/services.ts';
+import type { HttpExchange } from '../exchange/exchange.ts';
+import { checkParameterSize, ownJsonField, requireJsonObject } from '../input/json-guard.ts';
+import {
+  jsonQueryParameter,
+  mergeQueryParameters,
+  type QueryParameters,
+  queryParametersOfBody,
+} from '../input/query.ts';
 
 const secretHeaders = /^(?:authorization|cookie|x-auth-couchdb-token|tercet-.*)$/;
 
-export interface Filtering {
+export interface ChangesFilterAndProjection {
   readonly filter?: ChangesFilter;
   /** Leaves only the `fields` that are named beside a selector. Undefined: documents are shown whole. */
-  readonly shown?: (json: Uint8Array) => Promise<string>;
+  readonly project?: (json: Uint8Array) => Promise<string>;
 }
 
 /** @throws TercetError for filters that do not exist */
-export async function changesFilter(
-  exchange: Exchange,
+export async function buildChangesFilter(
+  exchange: HttpExchange,
   database: Database,
-  { query, body }: { readonly query: Query; readonly body: JsonObject },
-): Promise<Filtering> {
+  { query, body }: { readonly query: QueryParameters; readonly body: ClientJsonDocument },
+): Promise<ChangesFilterAndProjection> {
   const name = query.get('filter');
   switch (name) {
     case undefined:
@@ -37,41 +42,46 @@ export async function changesFilter(
       return {};
     case '_doc_ids': {
       // The list in the body wins, because it may be too long for a URL.
-      const ids = member(body, 'doc_ids') ?? json(query, 'doc_ids');
-      return { filter: { kind: 'ids', ids: await runInSlices(exchange.tenant, setOf(ids)) } };
+      const ids = ownJsonField(body, 'doc_ids') ?? jsonQueryParameter(query, 'doc_ids');
+      return { filter: { kind: 'ids', ids: await runInTimeSlices(exchange.tenant, setOf(ids)) } };
     }
     case '_design':
       return { filter: { kind: 'design' } };
     case '_selector':
       return selectorFilter(exchange, body);
     default: {
-      const wish = filterWish(name, query.get('view'));
-      return { filter: await functionFilter(exchange, database, { wish, body: short(body) }) };
+      const filterName = parseChangesFilterName(name, query.get('view'));
+      return { filter: await functionFilter(exchange, database, { filterName, body: checkParameterSize(body) }) };
     }
   }
 }
 
 async function functionFilter(
-  exchange: Exchange,
+  exchange: HttpExchange,
   database: Database,
-  { wish, body }: { readonly wish: FilterWish; readonly body: JsonObject },
+  { filterName, body }: { readonly filterName: ChangesFilterName; readonly body: ClientJsonDocument },
 ): Promise<ChangesFilter> {
   const { method, principal, query, request: incoming, segments } = exchange;
-  const request = await functionRequest(database, {
+  const request = await buildFilterFunctionRequest(database, {
     author: principal,
     method,
     path: segments,
     rawPath: incoming.url ?? '',
-    query: queryWith(query, queryOfBody({ doc_ids: member(body, 'doc_ids') })),
-    headers: shownHeaders(incoming.headers),
+    query: mergeQueryParameters(query, queryParametersOfBody({ doc_ids: ownJsonField(body, 'doc_ids') })),
+    headers: headersForFunction(incoming.headers),
     body: method === 'POST' ? JSON.stringify(body) : undefined,
     peer: incoming.socket.remoteAddress ?? '',
   });
-  return exchange.services.functions.filter(database, wish, request, principal.isAdmin ? undefined : exchange.tenant);
+  return exchange.services.functions.filter(
+    database,
+    filterName,
+    request,
+    principal.isAdmin ? undefined : exchange.tenant,
+  );
 }
 
 /** Headers with CouchDB's capitals (`User-Agent`), without credentials: other users may have written the filter function. */
-function shownHeaders(headers: Exchange['request']['headers']): Readonly<Record<string, string>> {
+function headersForFunction(headers: HttpExchange['request']['headers']): Readonly<Record<string, string>> {
   return Object.fromEntries(
     Object.entries(headers)
       .filter(([name]) => !secretHeaders.test(name))
@@ -93,19 +103,19 @@ function* setOf(ids: unknown): Generator<void, ReadonlySet<string>> {
   return set;
 }
 
-async function selectorFilter({ tenant }: Exchange, body: JsonObject): Promise<Filtering> {
-  const selector = asObject(member(body, 'selector'), 'Selector error: expected a JSON object');
-  const shared = await SharedSelector.compile(tenant, selector);
-  const paths = fieldPaths(member(body, 'fields') ?? []);
+async function selectorFilter({ tenant }: HttpExchange, body: ClientJsonDocument): Promise<ChangesFilterAndProjection> {
+  const selector = requireJsonObject(ownJsonField(body, 'selector'), 'Selector error: expected a JSON object');
+  const shared = await TimeLimitedSelector.compile(tenant, selector);
+  const paths = fieldPaths(ownJsonField(body, 'fields') ?? []);
   return {
     // A selector may name underscore members too, so it sees the document as clients do.
     filter: { kind: 'matcher', matches: (document) => shared.matches(renderDocument(document)) },
-    ...(paths.length > 0 && { shown: (document) => shared.shown(document, paths) }),
+    ...(paths.length > 0 && { project: (document) => shared.project(document, paths) }),
   };
 }
 
 /** @throws TercetError `bad_request` */
-function fieldPaths(fields: unknown): FieldPaths {
+function fieldPaths(fields: unknown): ProjectedFieldPaths {
   if (!Array.isArray(fields) || !fields.every((field) => typeof field === 'string')) {
     throw failure('bad_request', 'Selector error: fields must be JSON array');
   }

@@ -9,18 +9,18 @@
  * `timeout` limits how long a feed waits for something to happen. Rows that exist are sent however long it takes to find them.
  */
 
-import { afterToken } from '../../access/token-end.ts';
+import { callAfterTokenExpiry } from '../../access/token-end.ts';
 import { limits } from '../../config/config.ts';
 import { failure } from '../../errors/errors.ts';
-import { inNextSlice } from '../../runtime/time-slices.ts';
-import { clientGone, type Exchange } from '../exchange/exchange.ts';
-import { type StreamedAnswer, startStream } from '../exchange/streamed-answer.ts';
-import { count, type Query } from '../input/query.ts';
+import { queueForNextTimeSlice } from '../../runtime/time-slices.ts';
+import { clientDisconnectedError, type HttpExchange } from '../exchange/exchange.ts';
+import { type StreamedResponse, startStreamedResponse } from '../exchange/streamed-answer.ts';
+import { integerQueryParameter, type QueryParameters } from '../input/query.ts';
 
 /** More frequent heartbeats have no use. */
 const heartbeatMsMin = 10;
 
-export type FeedKind = 'normal' | 'longpoll' | 'continuous' | 'eventsource';
+export type ChangesFeedMode = 'normal' | 'longpoll' | 'continuous' | 'eventsource';
 
 interface Timing {
   readonly heartbeatMs: number | undefined;
@@ -28,17 +28,20 @@ interface Timing {
 }
 
 /** Undefined for HEAD, which is answered here. @throws TercetError for invalid parameters */
-export function startFeed(exchange: Exchange, query: Query = exchange.query): Feed | undefined {
-  const kind = feedKind(query.get('feed'));
+export function startFeedResponse(
+  exchange: HttpExchange,
+  query: QueryParameters = exchange.query,
+): ChangesFeedResponse | undefined {
+  const kind = parseFeedMode(query.get('feed'));
   const timing = timingOf(query);
   const since = (kind === 'eventsource' ? exchange.header('last-event-id') : undefined) ?? query.get('last-event-id');
   const contentType = kind === 'eventsource' ? 'text/event-stream' : 'application/json';
-  const answer = startStream(exchange, { contentType, live: kind !== 'normal' });
-  if (answer === undefined) return undefined;
-  return new Feed(exchange, { kind, since: since ?? query.get('since') ?? '0', answer, timing });
+  const stream = startStreamedResponse(exchange, { contentType, live: kind !== 'normal' });
+  if (stream === undefined) return undefined;
+  return new ChangesFeedResponse(exchange, { kind, since: since ?? query.get('since') ?? '0', stream, timing });
 }
 
-function feedKind(name: string | undefined): FeedKind {
+function parseFeedMode(name: string | undefined): ChangesFeedMode {
   switch (name) {
     case undefined:
     case 'normal':
@@ -59,8 +62,8 @@ function feedKind(name: string | undefined): FeedKind {
  * Proxies cut connections that are silent for long, so neither value may exceed its default, except a timeout beside a
  * heartbeat.
  */
-function timingOf(query: Query): Timing {
-  const timeoutMs = count(query, 'timeout');
+function timingOf(query: QueryParameters): Timing {
+  const timeoutMs = integerQueryParameter(query, 'timeout');
   const text = query.get('heartbeat');
   if (text === undefined || text === 'false') {
     const { changesTimeoutMsDefault } = limits;
@@ -79,24 +82,24 @@ function timingOf(query: Query): Timing {
 }
 
 /** How long a feed may wait for news. Undefined: a normal feed does not wait. */
-export function feedPatienceMs(query: Query): number | undefined {
-  if (feedKind(query.get('feed')) === 'normal') return undefined;
+export function feedWaitTimeoutMs(query: QueryParameters): number | undefined {
+  if (parseFeedMode(query.get('feed')) === 'normal') return undefined;
   return timingOf(query).timeoutMs ?? Number.POSITIVE_INFINITY;
 }
 
-export class Feed {
-  readonly kind: FeedKind;
+export class ChangesFeedResponse {
+  readonly kind: ChangesFeedMode;
   readonly since: string;
-  readonly answer: StreamedAnswer;
-  readonly #client = new AbortController();
-  readonly #time = new AbortController();
+  readonly stream: StreamedResponse;
+  readonly #clientAbort = new AbortController();
+  readonly #waitAbort = new AbortController();
   /** Aborts when the client has gone. */
-  readonly signal: AbortSignal = this.#client.signal;
+  readonly signal: AbortSignal = this.#clientAbort.signal;
   /**
    * Aborts when the client has gone, or when the time to wait for news is over: the feed then ends with the rows that it has.
    */
-  readonly patience: AbortSignal = this.#time.signal;
-  readonly #exchange: Exchange;
+  readonly waitSignal: AbortSignal = this.#waitAbort.signal;
+  readonly #exchange: HttpExchange;
   readonly #timing: Timing;
   readonly #stopWatching: () => void;
   #cancelHeartbeat: (() => void) | undefined;
@@ -106,57 +109,57 @@ export class Feed {
   #rowsFlushed = 0;
 
   constructor(
-    exchange: Exchange,
+    exchange: HttpExchange,
     settings: {
-      readonly kind: FeedKind;
+      readonly kind: ChangesFeedMode;
       readonly since: string;
-      readonly answer: StreamedAnswer;
+      readonly stream: StreamedResponse;
       readonly timing: Timing;
     },
   ) {
     this.kind = settings.kind;
     this.since = settings.since;
-    this.answer = settings.answer;
+    this.stream = settings.stream;
     this.#timing = settings.timing;
     this.#exchange = exchange;
     this.#stopWatching = exchange.whenOver(() => {
-      this.#client.abort(clientGone);
-      this.#time.abort(clientGone);
+      this.#clientAbort.abort(clientDisconnectedError);
+      this.#waitAbort.abort(clientDisconnectedError);
     });
   }
 
   /** Sends the head. Before this call the request can still fail with its own status. */
   open(): void {
-    if (this.kind !== 'normal') this.answer.open();
-    if (this.#isEnveloped()) this.answer.text('{"results":[\n');
+    if (this.kind !== 'normal') this.stream.open();
+    if (this.#isEnveloped()) this.stream.text('{"results":[\n');
     this.#startTimers();
   }
 
   /** Adds a row that is complete JSON. */
   row(sequence: string | null, row: string): void {
     this.openRow();
-    this.answer.text(row);
+    this.stream.text(row);
     this.closeRow(sequence);
   }
 
-  /** Begins a row in pieces: call `openRow`, write to `answer`, call `closeRow`. */
+  /** Begins a row in pieces: call `openRow`, write to `stream`, call `closeRow`. */
   openRow(): void {
-    this.answer.isInsideRow = true;
-    if (this.kind === 'eventsource') this.answer.text('data: ');
-    else if (this.#isEnveloped() && this.#rows > 0) this.answer.text(',\n');
+    this.stream.isInsideRow = true;
+    if (this.kind === 'eventsource') this.stream.text('data: ');
+    else if (this.#isEnveloped() && this.#rows > 0) this.stream.text(',\n');
   }
 
   closeRow(sequence: string | null): void {
     this.#rows += 1;
-    this.answer.isInsideRow = false;
-    if (this.kind === 'continuous') this.answer.text('\n');
-    if (this.kind === 'eventsource') this.answer.text(sequence === null ? '\n\n' : `\nid: ${sequence}\n\n`);
+    this.stream.isInsideRow = false;
+    if (this.kind === 'continuous') this.stream.text('\n');
+    if (this.kind === 'eventsource') this.stream.text(sequence === null ? '\n\n' : `\nid: ${sequence}\n\n`);
   }
 
   /** Sends the rows so far without waiting for more, and restarts a live feed's heartbeat. */
   async flush(): Promise<void> {
-    if (this.kind === 'normal' && !this.answer.isFull) return;
-    await this.answer.flush();
+    if (this.kind === 'normal' && !this.stream.isFull) return;
+    await this.stream.flush();
     if (this.#rows === this.#rowsFlushed) return;
     this.#rowsFlushed = this.#rows;
     if (this.#cancelTimeout !== undefined) this.#restartTimeout();
@@ -164,9 +167,9 @@ export class Feed {
 
   end(lastSequence: string, pending: number): void {
     const tail = `"last_seq":${JSON.stringify(lastSequence)},"pending":${pending}}\n`;
-    if (this.#isEnveloped()) this.answer.text(`\n],\n${tail}`);
-    else if (this.kind === 'continuous') this.answer.text(`{${tail}`);
-    this.answer.end();
+    if (this.#isEnveloped()) this.stream.text(`\n],\n${tail}`);
+    else if (this.kind === 'continuous') this.stream.text(`{${tail}`);
+    this.stream.end();
   }
 
   /** Stops timers and listeners. Has to be called in every case. */
@@ -185,20 +188,20 @@ export class Feed {
   }
 
   /** Thousands of feeds with a quick heartbeat would fill the thread. So each waits for a slice, and only then sets its timer. */
-  #beat(heartbeatMs: number): void {
-    inNextSlice(this.#exchange.tenant, () => {
+  #sendHeartbeat(heartbeatMs: number): void {
+    queueForNextTimeSlice(this.#exchange.tenant, () => {
       if (this.#cancelHeartbeat === undefined) return;
-      this.answer.heartbeat(this.kind === 'eventsource' ? 'event: heartbeat\ndata: \n\n' : '\n');
-      this.#beatAfter(heartbeatMs);
+      this.stream.heartbeat(this.kind === 'eventsource' ? 'event: heartbeat\ndata: \n\n' : '\n');
+      this.#scheduleHeartbeat(heartbeatMs);
     });
   }
 
-  #beatAfter(heartbeatMs: number): void {
-    this.#cancelHeartbeat = this.#exchange.services.clock.after(heartbeatMs, () => this.#beat(heartbeatMs));
+  #scheduleHeartbeat(heartbeatMs: number): void {
+    this.#cancelHeartbeat = this.#exchange.services.clock.after(heartbeatMs, () => this.#sendHeartbeat(heartbeatMs));
   }
 
   /** Thousands of feeds may reach their end at the same moment. */
-  readonly #endWait = (): void => inNextSlice(this.#exchange.tenant, () => this.#time.abort());
+  readonly #endWait = (): void => queueForNextTimeSlice(this.#exchange.tenant, () => this.#waitAbort.abort());
 
   #restartTimeout(): void {
     const { timeoutMs } = this.#timing;
@@ -209,15 +212,15 @@ export class Feed {
 
   #startTimers(): void {
     const { heartbeatMs } = this.#timing;
-    if (heartbeatMs !== undefined) this.#beatAfter(heartbeatMs);
+    if (heartbeatMs !== undefined) this.#scheduleHeartbeat(heartbeatMs);
     // A normal feed ends by itself. Its heartbeat is a line break between rows, for clients with a strict filter that finds few
     // of them.
     if (this.kind === 'normal') return;
     const { principal, response, services, shared } = this.#exchange;
     shared.feeds.set(response, this.#endWait);
-    this.#cancelTokenEnd = afterToken(services.clock, principal, this.#endWait);
+    this.#cancelTokenEnd = callAfterTokenExpiry(services.clock, principal, this.#endWait);
     this.#exchange.endWithClient();
-    if (shared.connections.isLeaving) this.#time.abort();
+    if (shared.connections.isLeaving) this.#waitAbort.abort();
     else this.#restartTimeout();
   }
 }

@@ -4,10 +4,10 @@
  */
 
 import type { AckSettings } from '../../database/model.ts';
-import { ackDefault } from '../../database/replication-default.ts';
-import type { AckWish } from '../../database/writing/writes.ts';
-import { oneOf, type Parameters, queryParameters, wholeNumber } from './parameters.ts';
-import type { Query } from './query.ts';
+import { defaultAckSettings } from '../../database/replication-default.ts';
+import type { RequestedAck } from '../../database/writing/writes.ts';
+import { type ParameterSource, parameterSourceOfQuery, readEnumParameter, readIntegerParameter } from './parameters.ts';
+import type { QueryParameters } from './query.ts';
 
 const policies: readonly AckSettings['policy'][] = ['async', 'semi-sync', 'sync'];
 const timeoutActions: readonly AckSettings['onTimeout'][] = ['block', 'degrade', 'fail'];
@@ -15,16 +15,18 @@ const followersMax = 100;
 const timeoutMsMax = 600_000;
 
 /** Members of the JSON form, and parameters of the query. */
-export const ackNames: readonly string[] = ['ack', 'followers', 'on_timeout', 'ack_timeout_ms'];
+export const ackParameterNames: readonly string[] = ['ack', 'followers', 'on_timeout', 'ack_timeout_ms'];
 
 /** The request's wishes for its own write. Undefined: it has none. @throws TercetError `query_parse_error` */
-export function ackWish(query: Query): AckWish | undefined {
-  return ackNames.some((name) => query.has(name)) ? wishIn(queryParameters(query)) : undefined;
+export function parseRequestedAck(query: QueryParameters): RequestedAck | undefined {
+  return ackParameterNames.some((name) => query.has(name))
+    ? readAckParameters(parameterSourceOfQuery(query))
+    : undefined;
 }
 
 /** @throws TercetError as `parameters.complaint` makes it */
-export function ackSettings(parameters: Parameters, base: AckSettings = ackDefault): AckSettings {
-  const { followers, onTimeout, policy, timeoutMs } = wishIn(parameters);
+export function parseAckSettings(parameters: ParameterSource, base: AckSettings = defaultAckSettings): AckSettings {
+  const { followers, onTimeout, policy, timeoutMs } = readAckParameters(parameters);
   return {
     policy: policy ?? base.policy,
     followers: followers ?? base.followers,
@@ -34,7 +36,7 @@ export function ackSettings(parameters: Parameters, base: AckSettings = ackDefau
 }
 
 /** The form in `GET /{db}` and `GET /{db}/_replication`. */
-export function shownAckSettings(ack: AckSettings): object {
+export function ackSettingsToJson(ack: AckSettings): object {
   return {
     ack: ack.policy,
     ...(ack.policy === 'semi-sync' ? { followers: ack.followers } : {}),
@@ -44,18 +46,18 @@ export function shownAckSettings(ack: AckSettings): object {
 }
 
 /** Refuses a number of followers that the policy would ignore, because it would look like a promise. */
-function wishIn(parameters: Parameters): AckWish {
+function readAckParameters(parameters: ParameterSource): RequestedAck {
   const followers = followersOf(parameters);
-  const policy = oneOf(parameters, 'ack', policies) ?? (followers === undefined ? undefined : 'semi-sync');
+  const policy = readEnumParameter(parameters, 'ack', policies) ?? (followers === undefined ? undefined : 'semi-sync');
   if (followers !== undefined && policy !== 'semi-sync') {
-    throw parameters.complaint('`followers` goes with `ack=semi-sync`.');
+    throw parameters.invalid('`followers` goes with `ack=semi-sync`.');
   }
-  const onTimeout = oneOf(parameters, 'on_timeout', timeoutActions);
-  const timeoutMs = wholeNumber(parameters, 'ack_timeout_ms', { max: timeoutMsMax });
+  const onTimeout = readEnumParameter(parameters, 'on_timeout', timeoutActions);
+  const timeoutMs = readIntegerParameter(parameters, 'ack_timeout_ms', { max: timeoutMsMax });
   return { policy, followers, onTimeout, timeoutMs };
 }
 
-function followersOf(parameters: Parameters): number | 'majority' | undefined {
+function followersOf(parameters: ParameterSource): number | 'majority' | undefined {
   if (parameters.read('followers') === 'majority') return 'majority';
-  return wholeNumber(parameters, 'followers', { max: followersMax });
+  return readIntegerParameter(parameters, 'followers', { max: followersMax });
 }

@@ -1,8 +1,8 @@
 import { expect, it } from 'vitest';
-import { Base64Reader } from './base64-reader.ts';
+import { StreamingBase64Decoder } from './base64-reader.ts';
 
 function read(text: string, pieceBytes: number): string | undefined {
-  const reader = new Base64Reader();
+  const reader = new StreamingBase64Decoder();
   const parts: Buffer[] = [];
   for (let at = 0; at < text.length || at === 0; at += pieceBytes) {
     const part = reader.read(Buffer.from(text.slice(at, at + pieceBytes)), at + pieceBytes >= text.length);

@@ -4,7 +4,7 @@ const groups = /^[A-Za-z0-9+/]*={0,2}$/;
 /** An incomplete escape at the end of a piece: `\`, or `\u00`. */
 const begunEscape = /\\(?:u[0-9A-Fa-f]{0,3})?$/;
 
-export class Base64Reader {
+export class StreamingBase64Decoder {
   #rest = '';
   #isOver = false;
 

@@ -1,9 +1,9 @@
 import { describe, expect, it } from 'vitest';
-import { type BodyShape, ContentScanner } from './content-scanner.ts';
+import { type DocumentBodyShape, InlineAttachmentScanner } from './content-scanner.ts';
 
 /** Scans a text in pieces of `pieceBytes`. Gives the contents, and the text with `#` in their place. */
-function scanned(text: string, shape: BodyShape, pieceBytes: number) {
-  const scanner = new ContentScanner(shape);
+function scanned(text: string, shape: DocumentBodyShape, pieceBytes: number) {
+  const scanner = new InlineAttachmentScanner(shape);
   const bytes = Buffer.from(text);
   const contents: string[] = [];
   let rest = '';

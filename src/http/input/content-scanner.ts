@@ -9,9 +9,9 @@
  */
 
 /** Where a body has documents: it is one itself, or an object with a list of them, `docs`. */
-export type BodyShape = 'document' | 'documents';
+export type DocumentBodyShape = 'document' | 'documents';
 
-export type ScannedPart =
+export type AttachmentScanSegment =
   | { readonly kind: 'text'; readonly bytes: Uint8Array }
   /** The bytes between the quotation marks, undecoded. */
   | { readonly kind: 'content'; readonly bytes: Uint8Array; readonly isLast: boolean };
@@ -23,7 +23,7 @@ const [openObject, closeObject, openArray, closeArray] = [...'{}[]'].map(code);
 const [colon, comma] = [...':,'].map(code);
 
 /** The path to a content. Undefined stands for any name. */
-const paths: Readonly<Record<BodyShape, readonly (string | undefined)[]>> = {
+const paths: Readonly<Record<DocumentBodyShape, readonly (string | undefined)[]>> = {
   document: ['_attachments', undefined, 'data'],
   documents: ['docs', undefined, '_attachments', undefined, 'data'],
 };
@@ -35,7 +35,7 @@ interface Level {
   name: string;
 }
 
-export class ContentScanner {
+export class InlineAttachmentScanner {
   readonly #path: readonly (string | undefined)[];
   /** Only the outermost levels are kept. */
   readonly #levels: Level[] = [];
@@ -45,16 +45,16 @@ export class ContentScanner {
   /** The last byte of the string so far is a backslash that escapes the next byte. */
   #isEscaping = false;
 
-  constructor(shape: BodyShape) {
+  constructor(shape: DocumentBodyShape) {
     this.#path = paths[shape];
   }
 
-  *scan(bytes: Buffer): Generator<ScannedPart> {
+  *scan(bytes: Buffer): Generator<AttachmentScanSegment> {
     let textFrom = 0;
     let at = 0;
     while (at < bytes.length) {
       if (this.#inside === 'structure') {
-        at = this.#toString(bytes, at);
+        at = this.#skipToString(bytes, at);
         continue;
       }
       const isContent = this.#inside === 'content';
@@ -77,7 +77,7 @@ export class ContentScanner {
   }
 
   /** Moves through objects and arrays to the next string. Returns the place after its quotation mark. */
-  #toString(bytes: Buffer, from: number): number {
+  #skipToString(bytes: Buffer, from: number): number {
     for (let at = from; at < bytes.length; at += 1) {
       switch (bytes[at]) {
         case quote:

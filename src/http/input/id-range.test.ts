@@ -1,8 +1,8 @@
 import { expect, test } from 'vitest';
-import { idRange, narrowed } from './id-range.ts';
-import { parseQuery } from './query.ts';
+import { clampIdRange, parseDocumentIdRange } from './id-range.ts';
+import { parseQueryString } from './query.ts';
 
-const range = (query: string) => idRange(parseQuery(query));
+const range = (query: string) => parseDocumentIdRange(parseQueryString(query));
 const up = { kind: 'range', descending: false, inclusiveEnd: true };
 const down = { kind: 'range', descending: true, inclusiveEnd: true };
 const nothing = { kind: 'nothing' };
@@ -42,5 +42,5 @@ test.each([
   ['endkey="n"&descending=true&inclusive_end=false', { ...down, startKey: 'p', endKey: 'n', inclusiveEnd: false }],
   ['startkey="n"&descending=true', { ...down, startKey: 'n', endKey: 'm' }],
 ])('%s inside of a narrower list asks for %j', (query, expected) => {
-  expect(narrowed(range(query), limit)).toEqual(expected);
+  expect(clampIdRange(range(query), limit)).toEqual(expected);
 });

@@ -3,9 +3,15 @@
  * and booleans sort before every id, arrays and objects after every id. Null leaves an end open.
  */
 
-import { boundNames, flag, flagUnlessFalse, json, type Query } from './query.ts';
+import {
+  booleanQueryParameter,
+  jsonQueryParameter,
+  type QueryParameters,
+  queryFlagDefaultTrue,
+  rangeBoundParameterNames,
+} from './query.ts';
 
-export type IdRange =
+export type DocumentIdRange =
   | { readonly kind: 'nothing' }
   | {
       readonly kind: 'range';
@@ -23,16 +29,16 @@ type Bound =
   | { readonly kind: 'after_all' };
 
 /** The parameters of a query that set an end, in their order. */
-export function boundsIn(query: Query): readonly string[] {
+export function rangeBoundParametersIn(query: QueryParameters): readonly string[] {
   return [...query.keys()].filter(
-    (name) => boundNames.includes(name) && (name === 'key' || json(query, name) !== null),
+    (name) => rangeBoundParameterNames.includes(name) && (name === 'key' || jsonQueryParameter(query, name) !== null),
   );
 }
 
 /** @throws TercetError `query_parse_error`, `bad_request` */
-export function idRange(query: Query): IdRange {
-  const descending = flag(query, 'descending');
-  const inclusiveEnd = flagUnlessFalse(query, 'inclusive_end');
+export function parseDocumentIdRange(query: QueryParameters): DocumentIdRange {
+  const descending = booleanQueryParameter(query, 'descending');
+  const inclusiveEnd = queryFlagDefaultTrue(query, 'inclusive_end');
   const { start, end } = bounds(query);
   // Null, a number, a list or an object never equals an id.
   if (query.has('key') && start === end && start.kind !== 'id') return { kind: 'nothing' };
@@ -49,7 +55,10 @@ export function idRange(query: Query): IdRange {
 }
 
 /** The part of a range that lies from `startKey` up to but not including `endKey`. */
-export function narrowed(range: IdRange, limit: { readonly startKey: string; readonly endKey: string }): IdRange {
+export function clampIdRange(
+  range: DocumentIdRange,
+  limit: { readonly startKey: string; readonly endKey: string },
+): DocumentIdRange {
   if (range.kind === 'nothing') return range;
   const { descending } = range;
   const low = descending ? range.endKey : range.startKey;
@@ -69,10 +78,10 @@ export function narrowed(range: IdRange, limit: { readonly startKey: string; rea
 }
 
 /** If several names set the same end, the last one wins. `key` sets both. */
-function bounds(query: Query): { readonly start: Bound; readonly end: Bound } {
+function bounds(query: QueryParameters): { readonly start: Bound; readonly end: Bound } {
   let start = idOf(query, 'startkey_docid', 'start_key_doc_id');
   let end = idOf(query, 'endkey_docid', 'end_key_doc_id');
-  for (const name of boundsIn(query)) {
+  for (const name of rangeBoundParametersIn(query)) {
     const named = bound(query, name);
     if (!name.startsWith('end')) start = named;
     if (!name.startsWith('start')) end = named;
@@ -84,13 +93,13 @@ function bounds(query: Query): { readonly start: Bound; readonly end: Bound } {
  * In views these parameters tell apart rows with the same key. Here the keys are ids, so these parameters replace a missing
  * key.
  */
-function idOf(query: Query, ...names: readonly string[]): Bound {
+function idOf(query: QueryParameters, ...names: readonly string[]): Bound {
   const name = names.find((one) => query.has(one));
   return name === undefined ? { kind: 'none' } : { kind: 'id', id: query.get(name) as string };
 }
 
-function bound(query: Query, name: string): Bound {
-  const value = json(query, name);
+function bound(query: QueryParameters, name: string): Bound {
+  const value = jsonQueryParameter(query, name);
   if (typeof value === 'string') return { kind: 'id', id: value };
   return { kind: typeof value === 'object' && value !== null ? 'after_all' : 'before_all' };
 }

@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest';
-import { asObject, member, parseJson } from './json-guard.ts';
+import { ownJsonField, parseRequestJson, requireJsonObject } from './json-guard.ts';
 
-const parse = (text: string | Buffer, depthMax = 4) => parseJson(Buffer.from(text), depthMax);
+const parse = (text: string | Buffer, depthMax = 4) => parseRequestJson(Buffer.from(text), depthMax);
 
 test.each(['{}', '[]', '"a"', '1', 'null', '{"a":[{"b":"]]]]]{{{{"}]}', '"\\"[[[[["', '[[[[1]]]]'])(
   '%s is read as what it says',
@@ -33,9 +33,9 @@ test('brackets inside of strings are no nesting', () => {
 });
 
 test('only objects pass for objects, and inherited names are no members', () => {
-  for (const value of [null, [], 'a', 1]) expect(() => asObject(value)).toThrow('must be a JSON object');
-  const object = asObject(parse('{"__proto__":{"polluted":true}}'));
-  expect(member(object, '__proto__')).toEqual({ polluted: true });
-  expect(member(object, 'constructor')).toBeUndefined();
+  for (const value of [null, [], 'a', 1]) expect(() => requireJsonObject(value)).toThrow('must be a JSON object');
+  const object = requireJsonObject(parse('{"__proto__":{"polluted":true}}'));
+  expect(ownJsonField(object, '__proto__')).toEqual({ polluted: true });
+  expect(ownJsonField(object, 'constructor')).toBeUndefined();
   expect(({} as { polluted?: boolean }).polluted).toBeUndefined();
 });

@@ -1,11 +1,11 @@
 import { expect, it } from 'vitest';
-import { weighJson } from './json-weight.ts';
+import { estimateJsonMemory } from './json-weight.ts';
 
 const list = (count: number, item: (at: number) => string) => Array.from({ length: count }, (_, at) => item(at)).join();
 
 /** The weight for each byte of the text. */
 function density(text: string): number {
-  return [...weighJson(Buffer.from(text), 10)].at(-1)!.bytes / text.length;
+  return [...estimateJsonMemory(Buffer.from(text), 10)].at(-1)!.bytes / text.length;
 }
 
 it.each([

@@ -7,7 +7,7 @@
  */
 
 import { randomInt } from 'node:crypto';
-import { endOfStringBefore } from './long-json.ts';
+import { findJsonStringEndBefore } from './long-json.ts';
 
 const containerBytes = 64;
 /** The place of a value in its array or object, and a number that does not fit there. */
@@ -17,7 +17,7 @@ const newShapeBytes = 200;
 /** A name such as `"30"` is an index, and V8 makes room for the indexes below it. */
 const indexBytes = 320;
 /** An object with more members is a hash table, which has no shape. */
-const shapedMembersMax = 127;
+const shapedFieldsMax = 127;
 const tableEntryBytes = 96;
 /** A number with an exponent or with many digits may be kept as its text. */
 const exactNumberBytes = 56;
@@ -34,29 +34,29 @@ const [arrayBegins, arrayEnds, objectBegins, objectEnds] = [0x5b, 0x5d, 0x7b, 0x
 const shapes = new Int32Array(16_384);
 const seed = randomInt(1, 2 ** 31);
 
-export interface JsonWeight {
+export interface JsonMemoryEstimate {
   bytes: number;
   /** The members of the object that has most. */
-  members: number;
+  widestObjectFields: number;
 }
 
 /**
  * Yields the weight so far after each step, and the whole weight last. It stops where the text is nested too deeply, because the
  * parser stops there too.
  */
-export function* weighJson(text: Uint8Array, depthMax: number): Generator<JsonWeight, void, void> {
-  const scale = new Scale(text, depthMax);
-  while (scale.step()) yield scale;
-  yield scale;
+export function* estimateJsonMemory(text: Uint8Array, depthMax: number): Generator<JsonMemoryEstimate, void, void> {
+  const estimator = new MemoryEstimator(text, depthMax);
+  while (estimator.step()) yield estimator;
+  yield estimator;
 }
 
 function isOfNumber(byte: number): boolean {
   return (byte >= zero && byte <= nine) || byte === point;
 }
 
-class Scale implements JsonWeight {
+class MemoryEstimator implements JsonMemoryEstimate {
   bytes = 0;
-  members = 0;
+  widestObjectFields = 0;
   readonly #text: Uint8Array;
   readonly #depthMax: number;
   /** For each open array or object its shape so far, and then the number of its members. */
@@ -81,7 +81,7 @@ class Scale implements JsonWeight {
       const byte = text[at]!;
       if (this.#isInString || byte === quote) {
         if (!this.#isInString) this.#nameFrom = ++at;
-        at = endOfStringBefore(text, at, until);
+        at = findJsonStringEndBefore(text, at, until);
         this.#isInString = at >= until;
         if (this.#isInString) break;
         this.#nameUntil = at;
@@ -91,7 +91,7 @@ class Scale implements JsonWeight {
         while (at + 1 < until && isOfNumber(text[at + 1]!)) at += 1;
         if (at - from >= digitsHeld || (text[at + 1]! | 0x20) === letterE) bytes += exactNumberBytes;
       } else if (byte === comma) bytes += valueBytes;
-      else if (byte === colon) bytes += this.#member() - stringBytes;
+      else if (byte === colon) bytes += this.#fieldBytes() - stringBytes;
       else if (byte === objectBegins || byte === arrayBegins) {
         bytes += containerBytes;
         if (open.push(seed, 0) > 2 * (this.#depthMax + 1)) return false;
@@ -105,12 +105,12 @@ class Scale implements JsonWeight {
     return at < text.length;
   }
 
-  #member(): number {
+  #fieldBytes(): number {
     const [text, open] = [this.#text, this.#open];
-    const members = open[open.length - 1]! + 1;
-    open[open.length - 1] = members;
-    if (members > this.members) this.members = members;
-    if (members > shapedMembersMax) return tableEntryBytes * (members === shapedMembersMax + 1 ? members : 1);
+    const fields = open[open.length - 1]! + 1;
+    open[open.length - 1] = fields;
+    if (fields > this.widestObjectFields) this.widestObjectFields = fields;
+    if (fields > shapedFieldsMax) return tableEntryBytes * (fields === shapedFieldsMax + 1 ? fields : 1);
     const first = text[this.#nameFrom]!;
     const length = this.#nameUntil - this.#nameFrom;
     if (first === backslash || (first >= zero && first <= nine && length <= 4)) return indexBytes;
@@ -124,11 +124,11 @@ class Scale implements JsonWeight {
     }
     open[open.length - 2] = shape;
     // With one place for each hash, two shapes of an ordinary document would push each other out on one node in a hundred.
-    const place = shape & (shapes.length - 2);
+    const slot = shape & (shapes.length - 2);
     const isIndex = first >= zero && first <= nine;
-    if ((shapes[place] === shape || shapes[place + 1] === shape) && !isIndex) return 0;
-    shapes[place + 1] = shapes[place]!;
-    shapes[place] = shape;
+    if ((shapes[slot] === shape || shapes[slot + 1] === shape) && !isIndex) return 0;
+    shapes[slot + 1] = shapes[slot]!;
+    shapes[slot] = shape;
     return newShapeBytes;
   }
 }

@@ -4,19 +4,23 @@
  */
 
 import type { LeaderlessPreset, LeaderlessSettings } from '../../leaderless/core/leaderless-settings.ts';
-import { presets, replicasDefault, timesDefault } from '../../leaderless/core/presets.ts';
-import { wantedWith } from '../../leaderless/core/wanted-owners.ts';
-import { majorityOf } from '../../replication/quorum.ts';
-import { oneOf, type Parameters, trueOrFalse, wholeNumber } from './parameters.ts';
+import {
+  defaultLeaderlessTimeouts,
+  defaultReplicationFactor,
+  leaderlessPresets,
+} from '../../leaderless/core/presets.ts';
+import { inferDesiredReplicaCount } from '../../leaderless/core/wanted-owners.ts';
+import { majoritySizeOf } from '../../replication/quorum.ts';
+import { type ParameterSource, readBooleanParameter, readEnumParameter, readIntegerParameter } from './parameters.ts';
 
 const presetDefault: LeaderlessPreset = 'dynamo';
-const presetNames = Object.keys(presets) as readonly LeaderlessPreset[];
+const presetNames = Object.keys(leaderlessPresets) as readonly LeaderlessPreset[];
 const hour = 3_600_000;
 const timeoutMsMax = 600_000;
 const yearMs = 365 * 24 * hour;
 
 /** Members of the JSON form, and parameters of the query. */
-export const leaderlessNames: readonly string[] = [
+export const leaderlessParameterNames: readonly string[] = [
   'preset',
   'n',
   'r',
@@ -34,7 +38,7 @@ export const leaderlessNames: readonly string[] = [
   'tombstone_horizon_ms',
 ];
 
-export interface LeaderlessBase {
+export interface LeaderlessSettingsDefaults {
   /** Number of nodes in the cluster. */
   readonly nodes: number;
   /** Present settings, which stay where the request names no other value. Undefined for a new database. */
@@ -42,15 +46,19 @@ export interface LeaderlessBase {
 }
 
 /** Choosing another preset resets its values. @throws TercetError as `parameters.complaint` makes it */
-export function leaderlessSettings(parameters: Parameters, { nodes, present }: LeaderlessBase): LeaderlessSettings {
-  const preset = oneOf(parameters, 'preset', presetNames) ?? present?.preset ?? presetDefault;
-  const ways = present?.preset === preset ? present : presets[preset];
-  const n = replicasOf(parameters, Math.max(nodes, present?.n ?? 0)) ?? present?.n ?? Math.min(replicasDefault, nodes);
-  const nWanted = n === present?.n ? present.nWanted : wantedWith({ n, voters: nodes });
-  const majority = majorityOf(n);
+export function parseLeaderlessSettings(
+  parameters: ParameterSource,
+  { nodes, present }: LeaderlessSettingsDefaults,
+): LeaderlessSettings {
+  const preset = readEnumParameter(parameters, 'preset', presetNames) ?? present?.preset ?? presetDefault;
+  const defaults = present?.preset === preset ? present : leaderlessPresets[preset];
+  const n =
+    replicasOf(parameters, Math.max(nodes, present?.n ?? 0)) ?? present?.n ?? Math.min(defaultReplicationFactor, nodes);
+  const nWanted = n === present?.n ? present.nWanted : inferDesiredReplicaCount({ n, voters: nodes });
+  const majority = majoritySizeOf(n);
   // A majority stays one when `n` changes.
-  const kept = (count?: number) => (present && count === majorityOf(present.n) ? undefined : count);
-  const upToN = (name: string, min: number) => wholeNumber(parameters, name, { min, max: n });
+  const kept = (count?: number) => (present && count === majoritySizeOf(present.n) ? undefined : count);
+  const upToN = (name: string, min: number) => readIntegerParameter(parameters, name, { min, max: n });
   const settings: LeaderlessSettings = {
     preset,
     n,
@@ -59,19 +67,19 @@ export function leaderlessSettings(parameters: Parameters, { nodes, present }: L
     w: upToN('w', 1) ?? kept(present?.w) ?? majority,
     pr: upToN('pr', 0) ?? present?.pr ?? 0,
     pw: upToN('pw', 0) ?? present?.pw ?? 0,
-    quorum: oneOf(parameters, 'quorum', ['strict', 'sloppy']) ?? ways.quorum,
-    resolver: oneOf(parameters, 'resolver', ['siblings', 'last-write-wins', 'merge']) ?? ways.resolver,
-    hints: trueOrFalse(parameters, 'hints') ?? ways.hints,
-    readRepair: oneOf(parameters, 'read_repair', ['off', 'async', 'blocking']) ?? ways.readRepair,
-    antiEntropy: trueOrFalse(parameters, 'anti_entropy') ?? ways.antiEntropy,
+    quorum: readEnumParameter(parameters, 'quorum', ['strict', 'sloppy']) ?? defaults.quorum,
+    resolver: readEnumParameter(parameters, 'resolver', ['siblings', 'last-write-wins', 'merge']) ?? defaults.resolver,
+    hints: readBooleanParameter(parameters, 'hints') ?? defaults.hints,
+    readRepair: readEnumParameter(parameters, 'read_repair', ['off', 'async', 'blocking']) ?? defaults.readRepair,
+    antiEntropy: readBooleanParameter(parameters, 'anti_entropy') ?? defaults.antiEntropy,
     ...timesOf(parameters, present),
   };
-  mustFit(parameters, settings);
+  checkQuorumSizes(parameters, settings);
   return settings;
 }
 
 /** The form in `GET /{db}` and `GET /{db}/_replication`. */
-export function shownLeaderlessSettings(settings: LeaderlessSettings): object {
+export function leaderlessSettingsToJson(settings: LeaderlessSettings): object {
   const { preset, n, r, w, pr, pw, quorum, resolver, hints } = settings;
   return {
     preset,
@@ -92,18 +100,18 @@ export function shownLeaderlessSettings(settings: LeaderlessSettings): object {
   };
 }
 
-function replicasOf(parameters: Parameters, nodes: number): number | undefined {
-  const n = wholeNumber(parameters, 'n', { max: Number.MAX_SAFE_INTEGER });
+function replicasOf(parameters: ParameterSource, nodes: number): number | undefined {
+  const n = readIntegerParameter(parameters, 'n', { max: Number.MAX_SAFE_INTEGER });
   if (n !== undefined && n > nodes) {
-    throw parameters.complaint(`\`n\` must not exceed the number of nodes, which is ${nodes}.`);
+    throw parameters.invalid(`\`n\` must not exceed the number of nodes, which is ${nodes}.`);
   }
   return n;
 }
 
-function timesOf(parameters: Parameters, present: LeaderlessSettings | undefined) {
-  const base = present ?? timesDefault;
-  const timeout = (name: string) => wholeNumber(parameters, name, { max: timeoutMsMax });
-  const window = (name: string) => wholeNumber(parameters, name, { max: yearMs });
+function timesOf(parameters: ParameterSource, present: LeaderlessSettings | undefined) {
+  const base = present ?? defaultLeaderlessTimeouts;
+  const timeout = (name: string) => readIntegerParameter(parameters, name, { max: timeoutMsMax });
+  const window = (name: string) => readIntegerParameter(parameters, name, { max: yearMs });
   return {
     readTimeoutMs: timeout('read_timeout_ms') ?? base.readTimeoutMs,
     writeTimeoutMs: timeout('write_timeout_ms') ?? base.writeTimeoutMs,
@@ -113,18 +121,17 @@ function timesOf(parameters: Parameters, present: LeaderlessSettings | undefined
 }
 
 /** Values that were set one after the other may contradict each other. */
-function mustFit({ complaint }: Parameters, settings: LeaderlessSettings): void {
+function checkQuorumSizes({ invalid }: ParameterSource, settings: LeaderlessSettings): void {
   const { n } = settings;
   for (const name of ['r', 'w', 'pr', 'pw'] as const) {
-    if (settings[name] > n)
-      throw complaint(`\`${name}\` is ${settings[name]} and must not exceed \`n\`, which is ${n}.`);
+    if (settings[name] > n) throw invalid(`\`${name}\` is ${settings[name]} and must not exceed \`n\`, which is ${n}.`);
   }
   for (const [owners, all] of [
     ['pr', 'r'],
     ['pw', 'w'],
   ] as const) {
     if (settings[owners] > settings[all]) {
-      throw complaint(`\`${owners}\` must not exceed \`${all}\`, which is ${settings[all]}.`);
+      throw invalid(`\`${owners}\` must not exceed \`${all}\`, which is ${settings[all]}.`);
     }
   }
 }

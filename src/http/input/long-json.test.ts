@@ -1,10 +1,10 @@
 import fc from 'fast-check';
 import { expect, it, vi } from 'vitest';
-import { canonicalJson, canonicalParts } from '../../document/json/canonical-json.ts';
+import { canonicalJson, canonicalJsonChunks } from '../../document/json/canonical-json.ts';
 import type { JsonObject } from '../../document/json/json-values.ts';
-import { namesInOrder } from '../../document/json/json-values.ts';
-import { parseJson, parseLongJson } from './json-guard.ts';
-import { partBytes, readLongJson } from './long-json.ts';
+import { keysInSourceOrder } from '../../document/json/json-values.ts';
+import { parseLargeRequestJson, parseRequestJson } from './json-guard.ts';
+import { jsonParseChunkBytes, parseJsonIncrementally } from './long-json.ts';
 
 const depthMax = 20;
 const rules = { depthMax, tenant: 'user:anna', admit: () => undefined } as const;
@@ -22,8 +22,8 @@ async function outcome(read: () => unknown): Promise<object> {
 /** Checks that reading in parts gives the same result as reading the whole, also for errors and their places. */
 async function expectSame(text: string): Promise<void> {
   const bytes = Buffer.from(text);
-  const whole = await outcome(() => parseJson(bytes, depthMax));
-  expect(await outcome(() => parseLongJson(bytes, rules))).toEqual(whole);
+  const whole = await outcome(() => parseRequestJson(bytes, depthMax));
+  expect(await outcome(() => parseLargeRequestJson(bytes, rules))).toEqual(whole);
 }
 
 const docs = JSON.stringify(items);
@@ -62,8 +62,8 @@ it('reads in parts what it reads as a whole, wherever something is missing or to
   await fc.assert(
     fc.asyncProperty(change, async ([at, put]) => {
       const bytes = Buffer.from(text.slice(0, at) + put + text.slice(at + 1));
-      const whole = await outcome(() => parseJson(bytes, depthMax));
-      const inParts = await outcome(() => parseLongJson(bytes, rules));
+      const whole = await outcome(() => parseRequestJson(bytes, depthMax));
+      const inParts = await outcome(() => parseLargeRequestJson(bytes, rules));
       expect('value' in whole ? inParts : Object.keys(inParts)).toEqual('value' in whole ? whole : ['error']);
     }),
     { numRuns: 30 },
@@ -77,18 +77,18 @@ it.each([
   ['a string', `"${'é'.repeat(600_000)}"`],
 ])('lets others through between the parts of %s', (_, text) => {
   const parse = vi.spyOn(JSON, 'parse');
-  const steps = [...readLongJson(Buffer.from(text), depthMax)].length;
+  const steps = [...parseJsonIncrementally(Buffer.from(text), depthMax)].length;
   const longest = Math.max(...parse.mock.calls.map(([part]) => part.length));
   parse.mockRestore();
   expect(steps).toBeGreaterThan(15);
-  expect(longest).toBeLessThan(3 * partBytes);
+  expect(longest).toBeLessThan(3 * jsonParseChunkBytes);
 });
 
 it('keeps the order of very many attachments, although JavaScript sorts names that are numbers', async () => {
   const names = Array.from({ length: 20_000 }, (_, number) => String(20_000 - number));
   const text = `{"_attachments":{${names.map((name) => `"${name}":{"follows":true}`)}}}`;
-  const { _attachments } = (await parseLongJson(Buffer.from(text), rules)) as { _attachments: object };
-  expect(namesInOrder(_attachments)).toEqual(names);
+  const { _attachments } = (await parseLargeRequestJson(Buffer.from(text), rules)) as { _attachments: object };
+  expect(keysInSourceOrder(_attachments)).toEqual(names);
 });
 
 it.each([
@@ -96,8 +96,8 @@ it.each([
   ['Latin-1', Buffer.from(lines, 'latin1'), 'application/json; charset=latin1'],
   ['Latin-1 without its name', Buffer.from(`[\n"${long}",\n${lines}]`, 'latin1'), undefined],
 ])('reads %s in parts as it reads it as a whole', async (_, bytes, contentType) => {
-  const whole = await outcome(() => parseJson(bytes, depthMax, contentType));
-  expect(await outcome(() => parseLongJson(bytes, { ...rules, contentType }))).toEqual(whole);
+  const whole = await outcome(() => parseRequestJson(bytes, depthMax, contentType));
+  expect(await outcome(() => parseLargeRequestJson(bytes, { ...rules, contentType }))).toEqual(whole);
 });
 
 it('reads and writes any nesting of long and short values in parts as it does at once', async () => {
@@ -118,9 +118,9 @@ it('reads and writes any nesting of long and short values in parts as it does at
   await fc.assert(
     fc.asyncProperty(value, async (sent) => {
       const bytes = Buffer.from(JSON.stringify({ sent }));
-      const read = (await parseLongJson(bytes, rules)) as JsonObject;
-      expect(JSON.stringify(read) === JSON.stringify(parseJson(bytes, depthMax))).toBe(true);
-      const written = [...canonicalParts(read, ['sent'], depthMax)].join('');
+      const read = (await parseLargeRequestJson(bytes, rules)) as JsonObject;
+      expect(JSON.stringify(read) === JSON.stringify(parseRequestJson(bytes, depthMax))).toBe(true);
+      const written = [...canonicalJsonChunks(read, ['sent'], depthMax)].join('');
       expect(written === canonicalJson({ sent }, depthMax)).toBe(true);
     }),
     { numRuns: 25 },

@@ -14,70 +14,70 @@
 
 import { randomBytes } from 'node:crypto';
 import { limits } from '../../config/config.ts';
-import { JsonFault, setMember } from '../../document/json/json-reader.ts';
-import { readJsonText } from '../../document/json/json-text.ts';
+import { JsonParseError, setOwnProperty } from '../../document/json/json-reader.ts';
+import { parseLosslessJson } from '../../document/json/json-text.ts';
 import type { JsonObject } from '../../document/json/json-values.ts';
-import { keepOrder, namesInOrder } from '../../document/json/json-values.ts';
-import { EncodingFault } from '../../document/text/text-encoding.ts';
+import { keysInSourceOrder, rememberKeyOrder } from '../../document/json/json-values.ts';
+import { CharsetDecodingError } from '../../document/text/text-encoding.ts';
 
 /** A part of this size takes a few milliseconds to parse, whatever is in it. */
-export const partBytes = 65_536;
+export const jsonParseChunkBytes = 65_536;
 /** Only white space, digits or nonsense make a part much longer, and no document has more of them than this. */
 const partBytesMax = limits.documentBytesMax;
 
 const [lineFeed, carriageReturn, quote, comma, backslash, letterU] = [0x0a, 0x0d, 0x22, 0x2c, 0x5c, 0x75];
 const [arrayBegins, arrayEnds, objectBegins, objectEnds] = [0x5b, 0x5d, 0x7b, 0x7d];
 /** Stands for a place in the message of a fault, until the lines before it are counted. */
-const placeMark = /\0(\d+)\0/g;
+const offsetPlaceholder = /\0(\d+)\0/g;
 
 interface Piece {
   /** Start of the piece in the whole text. */
   readonly from: number;
   readonly bytes: Uint8Array;
   /** Whether the bytes were added and do not occur in the whole text. */
-  readonly isMade?: boolean;
+  readonly isSynthetic?: boolean;
 }
 
 /** An array or object whose end has not come yet, or the whole text. */
-interface Open {
+interface OpenContainer {
   readonly start: number;
   /** Start of the text that is neither parsed nor in `pieces`. */
   from: number;
   /** Text that waits to be parsed, with marks for its long values. */
   pieces: Piece[] | undefined;
   /** What its earlier parts had. */
-  gathered: Gathered | undefined;
+  parsedParts: ParsedParts | undefined;
 }
 
-interface Gathered {
+interface ParsedParts {
   readonly items: unknown[];
-  readonly members: object;
+  readonly fields: object;
   /** Kept, because Object.keys takes half a second for a million members. */
   readonly names: string[];
 }
 
 /**
  * @param bytes UTF-8 without a byte-order mark
- * @throws JsonFault, EncodingFault
+ * @throws JsonParseError, CharsetDecodingError
  */
-export function* readLongJson(bytes: Buffer, depthMax: number): Generator<void, unknown, void> {
+export function* parseJsonIncrementally(bytes: Buffer, depthMax: number): Generator<void, unknown, void> {
   try {
-    return yield* new LongText(bytes, depthMax).read();
+    return yield* new IncrementalJsonParser(bytes, depthMax).read();
   } catch (fault) {
-    if (!(fault instanceof JsonFault || fault instanceof EncodingFault)) throw fault;
-    for (const [mark, at] of fault.message.matchAll(placeMark))
-      fault.message = fault.message.replace(mark, yield* lineAndColumn(bytes, Number(at)));
+    if (!(fault instanceof JsonParseError || fault instanceof CharsetDecodingError)) throw fault;
+    for (const [placeholder, at] of fault.message.matchAll(offsetPlaceholder))
+      fault.message = fault.message.replace(placeholder, yield* lineAndColumn(bytes, Number(at)));
     throw fault;
   }
 }
 
-class LongText {
+class IncrementalJsonParser {
   readonly #bytes: Buffer;
   readonly #depthMax: number;
-  readonly #open: Open[] = [opened(0)];
+  readonly #open: OpenContainer[] = [openContainer(0)];
   /** The sender cannot know it, so none of his strings is taken for a mark or a filler. */
   readonly #filler = randomBytes(16).toString('hex');
-  readonly #marked = new Map<unknown, unknown>();
+  readonly #byPlaceholder = new Map<unknown, unknown>();
 
   constructor(bytes: Buffer, depthMax: number) {
     this.#bytes = bytes;
@@ -87,13 +87,13 @@ class LongText {
   *read(): Generator<void, unknown, void> {
     const bytes = this.#bytes;
     for (let at = 0; at < bytes.length; yield) {
-      const until = Math.min(bytes.length, at + partBytes);
+      const until = Math.min(bytes.length, at + jsonParseChunkBytes);
       at = this.#scan(at, until);
       if (at < until) at = bytes[at] === quote ? yield* this.#readString(at) : this.#readPart(at);
     }
     // The parser says what an unfinished array or object lacks.
-    const value = this.#parse(this.#waiting(this.#open.at(-1)!, bytes.length));
-    return this.#marked.get(value) ?? value;
+    const value = this.#parse(this.#takeUnparsed(this.#open.at(-1)!, bytes.length));
+    return this.#byPlaceholder.get(value) ?? value;
   }
 
   /** Stops early at the beginning of a long string, and at the comma or bracket that ends a part. */
@@ -104,17 +104,17 @@ class LongText {
     for (; at < until; at += 1) {
       const byte = bytes[at];
       if (byte === quote) {
-        const end = endOfStringBefore(bytes, at + 1, at + partBytes);
-        if (end >= at + partBytes) return at;
+        const end = findJsonStringEndBefore(bytes, at + 1, at + jsonParseChunkBytes);
+        if (end >= at + jsonParseChunkBytes) return at;
         at = end;
       } else if (byte === arrayBegins || byte === objectBegins) {
-        inner = opened(at);
+        inner = openContainer(at);
         if (open.push(inner) > this.#depthMax + 1)
-          throw new JsonFault('limit', `The JSON is nested deeper than ${this.#depthMax} levels.`);
+          throw new JsonParseError('limit', `The JSON is nested deeper than ${this.#depthMax} levels.`);
       } else if ((byte === comma || byte === arrayEnds || byte === objectEnds) && open.length > 1) {
-        if (inner.pieces !== undefined || at - inner.from >= partBytes) return at;
+        if (inner.pieces !== undefined || at - inner.from >= jsonParseChunkBytes) return at;
         if (byte === comma) continue;
-        if (inner.gathered !== undefined) return at;
+        if (inner.parsedParts !== undefined) return at;
         open.pop();
         inner = open.at(-1)!;
       }
@@ -127,28 +127,33 @@ class LongText {
     const inner = this.#open.at(-1)!;
     const isArray = this.#bytes[inner.start] === arrayBegins;
     const isLast = this.#bytes[at] !== comma;
-    const pieces = this.#waiting(inner, at + 1);
-    if (!isLast) pieces.push(made(at, isArray ? `"${this.#filler}"]` : `"${this.#filler}":0}`));
-    inner.gathered ??= { items: [], members: {}, names: [] };
-    const { items, members, names } = inner.gathered;
+    const pieces = this.#takeUnparsed(inner, at + 1);
+    if (!isLast) pieces.push(syntheticPiece(at, isArray ? `"${this.#filler}"]` : `"${this.#filler}":0}`));
+    inner.parsedParts ??= { items: [], fields: {}, names: [] };
+    const { items, fields, names } = inner.parsedParts;
     if (isArray) {
-      for (const item of this.#parse(pieces) as unknown[]) if (item !== this.#filler) items.push(this.#unmarked(item));
+      for (const item of this.#parse(pieces) as unknown[])
+        if (item !== this.#filler) items.push(this.#resolvePlaceholder(item));
     } else {
       // The parser keeps the order of attachments, and any long object may be that of the attachments.
-      const wrapped = this.#parse([made(inner.start, '{"_attachments":'), ...pieces, made(at, '}')]);
+      const wrapped = this.#parse([
+        syntheticPiece(inner.start, '{"_attachments":'),
+        ...pieces,
+        syntheticPiece(at, '}'),
+      ]);
       const part = (wrapped as { _attachments: JsonObject })._attachments;
-      for (const written of namesInOrder(part)) {
+      for (const written of keysInSourceOrder(part)) {
         if (written === this.#filler) continue;
-        const name = this.#unmarked(written) as string;
-        if (!Object.hasOwn(members, name)) names.push(name);
-        setMember(members, name, this.#unmarked(part[written]));
+        const name = this.#resolvePlaceholder(written) as string;
+        if (!Object.hasOwn(fields, name)) names.push(name);
+        setOwnProperty(fields, name, this.#resolvePlaceholder(part[written]));
       }
     }
     inner.from = at;
     if (isLast) {
       this.#open.pop();
-      if (!isArray) keepOrder(members, names);
-      this.#mark(isArray ? items : members, { from: inner.start, until: at + 1 });
+      if (!isArray) rememberKeyOrder(fields, names);
+      this.#replaceWithPlaceholder(isArray ? items : fields, { from: inner.start, until: at + 1 });
     }
     return at + 1;
   }
@@ -159,33 +164,33 @@ class LongText {
     let text = '';
     for (let from = start + 1; ; yield) {
       const until = endOfStringPart(bytes, from);
-      const end = until < bytes.length ? [made(until, '"')] : [];
-      text += this.#parse([made(start, '"'), { from, bytes: bytes.subarray(from, until) }, ...end]) as string;
+      const end = until < bytes.length ? [syntheticPiece(until, '"')] : [];
+      text += this.#parse([syntheticPiece(start, '"'), { from, bytes: bytes.subarray(from, until) }, ...end]) as string;
       from = until;
       if (bytes[until] !== quote) continue;
-      this.#mark(text, { from: start, until: until + 1 });
+      this.#replaceWithPlaceholder(text, { from: start, until: until + 1 });
       return until + 1;
     }
   }
 
   /** Puts a mark in the place of a value that was read. */
-  #mark(value: unknown, { from, until }: { readonly from: number; readonly until: number }): void {
+  #replaceWithPlaceholder(value: unknown, { from, until }: { readonly from: number; readonly until: number }): void {
     const outer = this.#open.at(-1)!;
-    const mark = `${this.#filler}${this.#marked.size}`;
-    this.#marked.set(mark, value);
-    outer.pieces = [...this.#waiting(outer, from), made(from, `"${mark}"`)];
+    const placeholder = `${this.#filler}${this.#byPlaceholder.size}`;
+    this.#byPlaceholder.set(placeholder, value);
+    outer.pieces = [...this.#takeUnparsed(outer, from), syntheticPiece(from, `"${placeholder}"`)];
     outer.from = until;
   }
 
-  #unmarked(value: unknown): unknown {
-    return typeof value === 'string' && value.startsWith(this.#filler) ? this.#marked.get(value) : value;
+  #resolvePlaceholder(value: unknown): unknown {
+    return typeof value === 'string' && value.startsWith(this.#filler) ? this.#byPlaceholder.get(value) : value;
   }
 
   /** Takes the text that is not parsed yet. It begins with a bracket, and with a filler if a part went before. */
-  #waiting(open: Open, until: number): Piece[] {
-    const { from, gathered, start } = open;
+  #takeUnparsed(open: OpenContainer, until: number): Piece[] {
+    const { from, parsedParts, start } = open;
     const begin = this.#bytes[start] === arrayBegins ? `["${this.#filler}"` : `{"${this.#filler}":0`;
-    const pieces = open.pieces ?? (gathered === undefined ? [] : [made(start, begin)]);
+    const pieces = open.pieces ?? (parsedParts === undefined ? [] : [syntheticPiece(start, begin)]);
     open.pieces = undefined;
     pieces.push({ from, bytes: this.#bytes.subarray(from, until) });
     return pieces;
@@ -193,22 +198,22 @@ class LongText {
 
   #parse(pieces: readonly Piece[]): unknown {
     if (pieces.reduce((sum, { bytes }) => sum + bytes.length, 0) > partBytesMax)
-      throw new JsonFault('limit', `The JSON has more than ${partBytesMax} bytes without a comma or a string.`);
+      throw new JsonParseError('limit', `The JSON has more than ${partBytesMax} bytes without a comma or a string.`);
     const place = (index: number) => `\0${byteOf(pieces, index) ?? this.#bytes.length}\0`;
-    return readJsonText(Buffer.concat(pieces.map(({ bytes }) => bytes)), { ordered: '_attachments', place });
+    return parseLosslessJson(Buffer.concat(pieces.map(({ bytes }) => bytes)), { ordered: '_attachments', place });
   }
 }
 
-function opened(start: number): Open {
-  return { start, from: start, pieces: undefined, gathered: undefined };
+function openContainer(start: number): OpenContainer {
+  return { start, from: start, pieces: undefined, parsedParts: undefined };
 }
 
-function made(from: number, text: string): Piece {
-  return { from, bytes: Buffer.from(text), isMade: true };
+function syntheticPiece(from: number, text: string): Piece {
+  return { from, bytes: Buffer.from(text), isSynthetic: true };
 }
 
 /** The position of the quote that ends a string. If there is none before `until`, a position from there on at which to go on. */
-export function endOfStringBefore(bytes: Uint8Array, from: number, until: number): number {
+export function findJsonStringEndBefore(bytes: Uint8Array, from: number, until: number): number {
   const last = Math.min(until, bytes.length);
   let at = from;
   while (at < last && bytes[at] !== quote) at += bytes[at] === backslash ? 2 : 1;
@@ -217,7 +222,7 @@ export function endOfStringBefore(bytes: Uint8Array, from: number, until: number
 
 /** Where a string ends or can be cut: not inside of an escape, and not between the bytes of a character. */
 function endOfStringPart(bytes: Buffer, from: number): number {
-  const until = Math.min(bytes.length, from + partBytes);
+  const until = Math.min(bytes.length, from + jsonParseChunkBytes);
   let at = from;
   while (at < until && bytes[at] !== quote) at += bytes[at] !== backslash ? 1 : bytes[at + 1] === letterU ? 6 : 2;
   for (let more = 0; more < 3 && isContinuation(bytes[at]); more += 1) at += 1;
@@ -231,9 +236,9 @@ function isContinuation(byte = 0): boolean {
 /** Converts an index in the text of the pieces into a position in the whole text. */
 function byteOf(pieces: readonly Piece[], index: number): number | undefined {
   let left = index;
-  for (const { bytes, from, isMade = false } of pieces) {
+  for (const { bytes, from, isSynthetic = false } of pieces) {
     const text = Buffer.from(bytes).toString();
-    if (left < text.length) return isMade ? from : from + Buffer.byteLength(text.slice(0, left));
+    if (left < text.length) return isSynthetic ? from : from + Buffer.byteLength(text.slice(0, left));
     left -= text.length;
   }
   return undefined;
@@ -249,7 +254,7 @@ function* lineAndColumn(bytes: Buffer, until: number): Generator<void, string, v
       line += 1;
       column = 1;
     } else if (!isContinuation(byte)) column += 1;
-    if (at % partBytes === 0) yield;
+    if (at % jsonParseChunkBytes === 0) yield;
   }
   return `line ${line}, column ${column}`;
 }

@@ -1,6 +1,6 @@
 import fc from 'fast-check';
 import { expect, test } from 'vitest';
-import { boundaryOf, readMultipart } from './multipart-reader.ts';
+import { parseMultipartBoundary, readMultipart } from './multipart-reader.ts';
 
 interface ReadPart {
   readonly headers: Record<string, string>;
@@ -82,9 +82,9 @@ test.each([
   ['multipart/related;boundary="a b;c"', 'a b;c'],
   ['multipart/related; type="x"; BOUNDARY=abc; y=1', 'abc'],
 ])('the boundary of %j is %j', (type, boundary) => {
-  expect(boundaryOf(type)).toBe(boundary);
+  expect(parseMultipartBoundary(type)).toBe(boundary);
 });
 
 test('a multipart type without a boundary is a bad request', () => {
-  expect(() => boundaryOf('multipart/related')).toThrow('no boundary');
+  expect(() => parseMultipartBoundary('multipart/related')).toThrow('no boundary');
 });

@@ -18,7 +18,7 @@ const partHeadBytesMax = 16_384;
 const lineBreak = Buffer.from('\r\n');
 const headEnd = Buffer.from('\r\n\r\n');
 
-export interface Part {
+export interface MultipartPart {
   /** Names in lower case. */
   readonly headers: ReadonlyMap<string, string>;
   /** The part's bytes, once; valid until the next part is asked for. */
@@ -26,7 +26,7 @@ export interface Part {
 }
 
 /** The `boundary` of a multipart Content-Type. @throws TercetError `bad_request` */
-export function boundaryOf(contentType: string): string {
+export function parseMultipartBoundary(contentType: string): string {
   const match = /;\s*boundary=(?:"([^"]{1,70})"|([^\s;"]{1,70}))/i.exec(contentType);
   const boundary = match?.[1] ?? match?.[2];
   if (boundary === undefined) throw failure('bad_request', 'The multipart Content-Type has no boundary.');
@@ -34,7 +34,10 @@ export function boundaryOf(contentType: string): string {
 }
 
 /** @throws TercetError `bad_request` for a body that is cut off or malformed */
-export async function* readMultipart(source: AsyncIterable<Uint8Array>, boundary: string): AsyncGenerator<Part> {
+export async function* readMultipart(
+  source: AsyncIterable<Uint8Array>,
+  boundary: string,
+): AsyncGenerator<MultipartPart> {
   const reader = new DelimitedReader(source, Buffer.from(`\r\n--${boundary}`));
   try {
     await reader.skipPreamble();
@@ -114,12 +117,12 @@ class DelimitedReader {
     await this.#source.return?.();
   }
 
-  async #find(mark: Buffer): Promise<number> {
-    while (!this.#buffer.includes(mark)) {
+  async #find(needle: Buffer): Promise<number> {
+    while (!this.#buffer.includes(needle)) {
       if (this.#buffer.length > partHeadBytesMax) throw malformed();
       await this.#more();
     }
-    return this.#buffer.indexOf(mark);
+    return this.#buffer.indexOf(needle);
   }
 
   async #more(): Promise<void> {

@@ -1,43 +1,43 @@
 /** Settings that come as text in a URL's query, or as JSON values in a body. */
 
 import { failure, type TercetError } from '../../errors/errors.ts';
-import type { JsonObject } from '../../services/services.ts';
-import type { Query } from './query.ts';
+import type { ClientJsonDocument } from '../../services/services.ts';
+import type { QueryParameters } from './query.ts';
 
-export interface Parameters {
+export interface ParameterSource {
   read(name: string): unknown;
   /** `query_parse_error` for a URL, `bad_request` for a body. */
-  complaint(reason: string): TercetError;
+  invalid(reason: string): TercetError;
 }
 
-export function queryParameters(query: Query): Parameters {
+export function parameterSourceOfQuery(query: QueryParameters): ParameterSource {
   return {
     read: (name) => query.get(name),
-    complaint: (reason) => failure('query_parse_error', reason),
+    invalid: (reason) => failure('query_parse_error', reason),
   };
 }
 
-export function objectParameters(object: JsonObject): Parameters {
+export function parameterSourceOfJson(object: ClientJsonDocument): ParameterSource {
   return {
     read: (name) => (Object.hasOwn(object, name) ? object[name] : undefined),
-    complaint: (reason) => failure('bad_request', reason),
+    invalid: (reason) => failure('bad_request', reason),
   };
 }
 
-export function oneOf<Word extends string>(
-  { complaint, read }: Parameters,
+export function readEnumParameter<Value extends string>(
+  { invalid, read }: ParameterSource,
   name: string,
-  words: readonly Word[],
-): Word | undefined {
+  allowed: readonly Value[],
+): Value | undefined {
   const value = read(name);
   if (value === undefined) return undefined;
-  const known = words.find((word) => word === value);
-  if (known === undefined) throw complaint(`\`${name}\` must be one of ${words.join(', ')}.`);
+  const known = allowed.find((candidate) => candidate === value);
+  if (known === undefined) throw invalid(`\`${name}\` must be one of ${allowed.join(', ')}.`);
   return known;
 }
 
-export function wholeNumber(
-  { complaint, read }: Parameters,
+export function readIntegerParameter(
+  { invalid, read }: ParameterSource,
   name: string,
   { min = 1, max }: { readonly min?: number; readonly max: number },
 ): number | undefined {
@@ -45,15 +45,15 @@ export function wholeNumber(
   if (value === undefined) return undefined;
   const number = typeof value === 'string' && /^\d{1,15}$/.test(value) ? Number(value) : value;
   if (typeof number !== 'number' || !Number.isInteger(number) || number < min || number > max) {
-    throw complaint(`\`${name}\` must be a whole number from ${min} to ${max}.`);
+    throw invalid(`\`${name}\` must be a whole number from ${min} to ${max}.`);
   }
   return number;
 }
 
-export function trueOrFalse({ complaint, read }: Parameters, name: string): boolean | undefined {
+export function readBooleanParameter({ invalid, read }: ParameterSource, name: string): boolean | undefined {
   const value = read(name);
   if (value === undefined) return undefined;
   if (value === true || value === 'true') return true;
   if (value === false || value === 'false') return false;
-  throw complaint(`\`${name}\` must be true or false.`);
+  throw invalid(`\`${name}\` must be true or false.`);
 }

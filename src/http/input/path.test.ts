@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest';
-import { documentTarget } from '../request/router.ts';
-import { formatPath, parseTarget } from './path.ts';
+import { parseDocumentPath } from '../request/router.ts';
+import { formatUrlPath, parseRequestUrl } from './path.ts';
 
 test.each([
   ['/', [], ''],
@@ -21,11 +21,11 @@ test.each([
   ['http://other', [], ''],
   ['*', [], ''],
 ])('the target %j has the segments %j and the query %j', (url, segments, query) => {
-  expect(parseTarget(url)).toEqual({ segments, query });
+  expect(parseRequestUrl(url)).toEqual({ segments, query });
 });
 
 test.each(['/%FF', '/db/%E2%82', 'db'])('the target %j is a bad request', (url) => {
-  expect(() => parseTarget(url)).toThrow('bad_request');
+  expect(() => parseRequestUrl(url)).toThrow('bad_request');
 });
 
 test.each([
@@ -34,7 +34,7 @@ test.each([
   [['db', 'x', 'a', '']],
   [[]],
 ])('the path of %j is read as that', (segments) => {
-  expect(parseTarget(formatPath(segments)).segments).toEqual(segments);
+  expect(parseRequestUrl(formatUrlPath(segments)).segments).toEqual(segments);
 });
 
 test.each([
@@ -45,5 +45,5 @@ test.each([
   [['db', '_design/x', 'a.txt'], '_design/x', 'a.txt'],
   [['db', '_local', 'x'], '_local/x', undefined],
 ])('the segments %j name the document %j and the attachment %j', (segments, id, attachment) => {
-  expect(documentTarget(segments)).toEqual({ id, attachment });
+  expect(parseDocumentPath(segments)).toEqual({ id, attachment });
 });

@@ -6,9 +6,9 @@
  */
 
 import { failure } from '../../errors/errors.ts';
-import { decodeForm, decodePercent } from './query.ts';
+import { decodeFormUrlEncoding, decodePercentEncoding } from './query.ts';
 
-export interface Target {
+export interface ParsedRequestUrl {
   /** Decoded; empty for `/`. One trailing slash is dropped. */
   readonly segments: readonly string[];
   /** The text after `?`, not decoded yet. */
@@ -16,11 +16,11 @@ export interface Target {
 }
 
 /** @throws TercetError `bad_request` */
-export function parseTarget(url: string): Target {
+export function parseRequestUrl(url: string): ParsedRequestUrl {
   const origin = url.startsWith('/') ? url : withoutOrigin(url);
-  const question = origin.indexOf('?');
-  const path = question < 0 ? origin : origin.slice(0, question);
-  const query = question < 0 ? '' : origin.slice(question + 1);
+  const queryStart = origin.indexOf('?');
+  const path = queryStart < 0 ? origin : origin.slice(0, queryStart);
+  const query = queryStart < 0 ? '' : origin.slice(queryStart + 1);
   const end = path.endsWith('/') ? path.length - 1 : path.length;
   if (end <= 0) return { segments: [], query };
   const segments = path.slice(1, end).split('/');
@@ -28,13 +28,13 @@ export function parseTarget(url: string): Target {
   // Most paths have nothing to decode, so the array is rewritten only if necessary.
   if (!/[%+]/.test(path)) return { segments, query };
   return {
-    segments: segments.map((part, index) => (index === 0 ? decodePercent(part) : decodeForm(part))),
+    segments: segments.map((part, index) => (index === 0 ? decodePercentEncoding(part) : decodeFormUrlEncoding(part))),
     query,
   };
 }
 
-/** The inverse of {@link parseTarget}. An empty last name gets a slash behind it. */
-export function formatPath(segments: readonly string[]): string {
+/** The inverse of {@link parseRequestUrl}. An empty last name gets a slash behind it. */
+export function formatUrlPath(segments: readonly string[]): string {
   return `/${segments.map(encodeURIComponent).join('/')}${segments.at(-1) === '' ? '/' : ''}`;
 }
 

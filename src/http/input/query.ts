@@ -1,24 +1,30 @@
 /** Query parameters, from the URL or from a JSON body, with CouchDB's error messages. */
 
 import { limits } from '../../config/config.ts';
-import { withPlainNumbers } from '../../document/json/exact-number.ts';
-import { JsonFault } from '../../document/json/json-reader.ts';
-import { readJsonText, writeJsonText } from '../../document/json/json-text.ts';
+import { exactNumbersToDoubles } from '../../document/json/exact-number.ts';
+import { JsonParseError } from '../../document/json/json-reader.ts';
+import { parseLosslessJson, stringifyLosslessJson } from '../../document/json/json-text.ts';
 import { failure } from '../../errors/errors.ts';
 
 /** Every value as it would stand in a URL: JSON parameters as JSON text, all others as plain text. */
-export type Query = ReadonlyMap<string, string>;
+export type QueryParameters = ReadonlyMap<string, string>;
 
-const emptyQuery: Query = new Map();
+const emptyQuery: QueryParameters = new Map();
 
 /** Parameters that set the ends of a range. */
-export const boundNames: readonly string[] = ['key', 'startkey', 'start_key', 'endkey', 'end_key'];
+export const rangeBoundParameterNames: readonly string[] = ['key', 'startkey', 'start_key', 'endkey', 'end_key'];
 
 /** Parameters whose value is JSON, so that a string is written with its quotes. */
-const jsonParameters: ReadonlySet<string> = new Set([...boundNames, 'keys', 'doc_ids', 'open_revs', 'atts_since']);
+const jsonParameterNames: ReadonlySet<string> = new Set([
+  ...rangeBoundParameterNames,
+  'keys',
+  'doc_ids',
+  'open_revs',
+  'atts_since',
+]);
 
 /** @throws TercetError `bad_request` for broken percent-encoding */
-export function parseQuery(text: string): Query {
+export function parseQueryString(text: string): QueryParameters {
   if (text === '') return emptyQuery;
   const query = new Map<string, string>();
   for (const pair of text.split('&')) {
@@ -26,31 +32,31 @@ export function parseQuery(text: string): Query {
     const equals = pair.indexOf('=');
     const name = equals < 0 ? pair : pair.slice(0, equals);
     const value = equals < 0 ? '' : pair.slice(equals + 1);
-    query.set(decodeForm(name), decodeForm(value));
+    query.set(decodeFormUrlEncoding(name), decodeFormUrlEncoding(value));
   }
   return query;
 }
 
 /** Converts a body such as `{"limit": 5, "startkey": "a"}` into a query. */
-export function queryOfBody(body: object): Query {
+export function queryParametersOfBody(body: object): QueryParameters {
   const query = new Map<string, string>();
   for (const [name, value] of Object.entries(body)) {
     // Null is a key like any other. Elsewhere it stands for a member that is left out.
-    if (value === undefined || (value === null && !boundNames.includes(name))) continue;
-    query.set(name, typeof value === 'string' && !jsonParameters.has(name) ? value : writeJsonText(value));
+    if (value === undefined || (value === null && !rangeBoundParameterNames.includes(name))) continue;
+    query.set(name, typeof value === 'string' && !jsonParameterNames.has(name) ? value : stringifyLosslessJson(value));
   }
   return query;
 }
 
 /** Joins two queries. Parameters of the second one win. */
-export function queryWith(query: Query, other: Query): Query {
+export function mergeQueryParameters(query: QueryParameters, other: QueryParameters): QueryParameters {
   return new Map([...[...query].filter(([name]) => !other.has(name)), ...other]);
 }
 
 /**
  * Decodes a part of a path. A `%` that begins no escape stays, as in browsers and CouchDB. @throws TercetError `bad_request`
  */
-export function decodePercent(text: string): string {
+export function decodePercentEncoding(text: string): string {
   if (!text.includes('%')) return text;
   try {
     return decodeURIComponent(text.replace(/%(?![0-9a-f]{2})/gi, '%25'));
@@ -59,12 +65,12 @@ export function decodePercent(text: string): string {
   }
 }
 
-/** As decodePercent, but `+` becomes a space. @throws TercetError `bad_request` */
-export function decodeForm(text: string): string {
-  return decodePercent(text.includes('+') ? text.replaceAll('+', ' ') : text);
+/** As decodePercentEncoding, but `+` becomes a space. @throws TercetError `bad_request` */
+export function decodeFormUrlEncoding(text: string): string {
+  return decodePercentEncoding(text.includes('+') ? text.replaceAll('+', ' ') : text);
 }
 
-export function flag(query: Query, name: string): boolean {
+export function booleanQueryParameter(query: QueryParameters, name: string): boolean {
   const value = query.get(name);
   if (value === undefined) return false;
   // Python clients write `True`.
@@ -75,12 +81,12 @@ export function flag(query: Query, name: string): boolean {
 }
 
 /** A flag that is on unless it is switched off. */
-export function flagUnlessFalse(query: Query, name: string): boolean {
-  return !query.has(name) || flag(query, name);
+export function queryFlagDefaultTrue(query: QueryParameters, name: string): boolean {
+  return !query.has(name) || booleanQueryParameter(query, name);
 }
 
 /** A whole number from 0 up. */
-export function count(query: Query, name: string): number | undefined {
+export function integerQueryParameter(query: QueryParameters, name: string): number | undefined {
   const value = query.get(name);
   if (value === undefined) return undefined;
   if (!/^-?\d+$/.test(value)) {
@@ -93,24 +99,24 @@ export function count(query: Query, name: string): number | undefined {
   return number;
 }
 
-const parsedKeys = new WeakMap<Query, readonly unknown[]>();
+const parsedKeys = new WeakMap<QueryParameters, readonly unknown[]>();
 
 /** Adds `keys` that are parsed already: writing 100,000 of them as text and reading them again would hold up the node. */
-export function queryWithKeys(query: Query, keys: readonly unknown[]): Query {
+export function withKeysParameter(query: QueryParameters, keys: readonly unknown[]): QueryParameters {
   const withKeys = new Map([...query, ['keys', '']]);
   parsedKeys.set(withKeys, keys);
   return withKeys;
 }
 
 /** A parameter whose value is JSON; undefined when it is absent. */
-export function json(query: Query, name: string): unknown {
+export function jsonQueryParameter(query: QueryParameters, name: string): unknown {
   if (name === 'keys' && parsedKeys.has(query)) return parsedKeys.get(query);
   const text = query.get(name);
   if (text === undefined) return undefined;
   try {
-    return withPlainNumbers(readJsonText(Buffer.from(text), { depthMax: limits.jsonDepthMax }));
+    return exactNumbersToDoubles(parseLosslessJson(Buffer.from(text), { depthMax: limits.jsonDepthMax }));
   } catch (cause) {
-    if (!(cause instanceof JsonFault)) throw cause;
+    if (!(cause instanceof JsonParseError)) throw cause;
     // The most frequent mistake is a string without quotes.
     throw failure('bad_request', `Invalid value for JSON parameter: ${name}: ${cause.message}`);
   }

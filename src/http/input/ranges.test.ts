@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { parseRange } from './ranges.ts';
+import { parseRangeHeader } from './ranges.ts';
 
 const everything = { kind: 'everything' };
 const unsatisfiable = { kind: 'unsatisfiable' };
@@ -22,5 +22,5 @@ test.each([
   ['bytes=-', 10, everything],
   ['bytes=a-b', 10, everything],
 ])('the range %j of %d bytes is %j', (header, length, expected) => {
-  expect(parseRange(header, length)).toEqual(expected);
+  expect(parseRangeHeader(header, length)).toEqual(expected);
 });

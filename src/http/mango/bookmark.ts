@@ -4,29 +4,29 @@
  */
 
 import { failure } from '../../errors/errors.ts';
-import { shown } from './request-members.ts';
+import { formatValueForError } from './request-members.ts';
 
-export interface Bookmark {
+export interface PaginationBookmark {
   /** The id of the last document on the page. */
   readonly id: string;
   /** Its row, if an index was read. Undefined: documents were read by id. */
   readonly row?: { readonly design: string; readonly name: string; readonly key: readonly unknown[] };
 }
 
-export function bookmarkText({ id, row }: Bookmark): string {
+export function encodePaginationBookmark({ id, row }: PaginationBookmark): string {
   const parts = row === undefined ? [id] : [id, row.design, row.name, row.key];
   return Buffer.from(JSON.stringify(parts)).toString('base64url');
 }
 
 /** `nil` is the bookmark of a first page without results. @throws TercetError `invalid_bookmark` */
-export function parseBookmark(value: unknown): Bookmark | undefined {
+export function decodePaginationBookmark(value: unknown): PaginationBookmark | undefined {
   if (value === null || value === '' || value === 'nil') return undefined;
   const parts = typeof value === 'string' ? partsOf(value) : [];
   const [id, design, name, key] = parts;
   if (typeof id === 'string' && parts.length === 1) return { id };
   const isRow = typeof design === 'string' && typeof name === 'string' && Array.isArray(key);
   if (typeof id !== 'string' || !isRow || parts.length !== 4) {
-    throw failure('invalid_bookmark', `Invalid bookmark value: ${shown(value)}`);
+    throw failure('invalid_bookmark', `Invalid bookmark value: ${formatValueForError(value)}`);
   }
   return { id, row: { design, name, key } };
 }

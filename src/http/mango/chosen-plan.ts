@@ -1,22 +1,22 @@
 /** Chooses the plan for a request from the indexes of its database, its bookmark and the index that it names. */
 
 import { failure, type TercetError } from '../../errors/errors.ts';
-import { type FieldIndex, type IndexName, isNamed, type Plan } from '../../query/mango/planner.ts';
-import type { FindRequest } from './find-request.ts';
+import { type MangoIndex, type MangoIndexName, matchesIndexName, type QueryPlan } from '../../query/mango/planner.ts';
+import type { MangoFindRequest } from './find-request.ts';
 
 /** @throws TercetError `no_usable_index`, `invalid_index`, `invalid_bookmark` */
-export async function chosenPlan(
+export async function chooseQueryPlan(
   database: string,
-  request: FindRequest,
-  indexes: readonly FieldIndex[],
-): Promise<Plan> {
+  request: MangoFindRequest,
+  indexes: readonly MangoIndex[],
+): Promise<QueryPlan> {
   const { allowFallback, bookmark, selector, wanted } = request;
-  if (bookmark !== undefined) return continuedPlan(request, indexes);
+  if (bookmark !== undefined) return planForBookmark(request, indexes);
   const plan = await selector.plan(wanted, indexes);
-  if (plan === undefined) throw await missingSortIndex(database, request);
+  if (plan === undefined) throw await missingSortIndexError(database, request);
   if (allowFallback || plan.kind === 'nothing') return plan;
-  if (wanted.useIndex !== undefined && !usesNamed(plan, wanted.useIndex)) {
-    const reason = `${shownName(wanted.useIndex)} specified by \`use_index\` could not be found or it is not suitable.`;
+  if (wanted.useIndex !== undefined && !planUsesNamedIndex(plan, wanted.useIndex)) {
+    const reason = `${formatIndexName(wanted.useIndex)} specified by \`use_index\` could not be found or it is not suitable.`;
     throw failure('invalid_index', reason);
   }
   if (plan.kind === 'documents') {
@@ -26,10 +26,10 @@ export async function chosenPlan(
 }
 
 /** A further page keeps the order of the previous one, even if another index would be chosen by now. */
-async function continuedPlan(
-  { bookmark, selector, wanted }: FindRequest,
-  indexes: readonly FieldIndex[],
-): Promise<Plan> {
+async function planForBookmark(
+  { bookmark, selector, wanted }: MangoFindRequest,
+  indexes: readonly MangoIndex[],
+): Promise<QueryPlan> {
   const row = bookmark?.row;
   if (row === undefined) {
     const plan = await selector.plan(wanted, indexes);
@@ -39,7 +39,7 @@ async function continuedPlan(
   } else {
     const plan = await selector.plan(
       { ...wanted, useIndex: row },
-      indexes.filter((index) => isNamed(index, row)),
+      indexes.filter((index) => matchesIndexName(index, row)),
     );
     if (plan?.kind === 'index' || plan?.kind === 'nothing') return plan;
   }
@@ -47,34 +47,34 @@ async function continuedPlan(
   throw failure('invalid_bookmark', reason);
 }
 
-export function usesNamed(plan: Plan, name: IndexName): boolean {
-  return plan.kind === 'index' && isNamed(plan.index, name);
+export function planUsesNamedIndex(plan: QueryPlan, name: MangoIndexName): boolean {
+  return plan.kind === 'index' && matchesIndexName(plan.index, name);
 }
 
 /** The name in CouchDB's messages: `_design/books, by-year`. */
-export function shownName({ design, name }: IndexName): string {
+export function formatIndexName({ design, name }: MangoIndexName): string {
   return name === undefined ? design : `${design}, ${name}`;
 }
 
-async function missingSortIndex(database: string, { selector, wanted }: FindRequest): Promise<TercetError> {
+async function missingSortIndexError(database: string, { selector, wanted }: MangoFindRequest): Promise<TercetError> {
   const [fields] = await selector.missingIndexes(wanted.sort);
-  const request = fields && creation(database, fields);
+  const request = fields && formatCreateIndexRequest(database, fields);
   const reason = 'No index exists for this sort, try indexing by the sort fields.';
   const remedy = request && ` Only an admin of the database or the server adds one. Create it with ${request}`;
   return failure('no_usable_index', reason + (remedy ?? ''));
 }
 
 /** The request that would create an index, for messages. */
-export function creation(database: string, fields: readonly string[]): string {
+export function formatCreateIndexRequest(database: string, fields: readonly string[]): string {
   return `POST /${encodeURIComponent(database)}/_index ${JSON.stringify({ index: { fields } })}`;
 }
 
 /** The requests that would create the indexes for a query that reads all documents. */
-export async function missingCreations(
+export async function formatMissingIndexRequests(
   database: string,
-  { selector, wanted }: FindRequest,
-  plan: Plan,
+  { selector, wanted }: MangoFindRequest,
+  plan: QueryPlan,
 ): Promise<readonly string[]> {
   const missing = plan.kind === 'documents' ? await selector.missingIndexes(wanted.sort) : [];
-  return missing.map((fields) => creation(database, fields));
+  return missing.map((fields) => formatCreateIndexRequest(database, fields));
 }

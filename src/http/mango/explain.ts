@@ -2,17 +2,22 @@
 
 import type { Database } from '../../database/database.ts';
 import { TercetError } from '../../errors/errors.ts';
-import { isNamed, type Plan } from '../../query/mango/planner.ts';
-import type { Analysis } from '../../selectors/selector-work.ts';
-import type { Exchange } from '../exchange/exchange.ts';
-import { sendJson } from '../exchange/respond.ts';
-import { chosenPlan, creation } from './chosen-plan.ts';
-import { type FindRequest, readFindRequest } from './find-request.ts';
-import { indexesFor, type StoredIndex, shownDocuments, shownIndex } from './index-documents.ts';
+import { matchesIndexName, type QueryPlan } from '../../query/mango/planner.ts';
+import type { QueryExplainAnalysis } from '../../selectors/selector-work.ts';
+import type { HttpExchange } from '../exchange/exchange.ts';
+import { sendJsonResponse } from '../exchange/respond.ts';
+import { chooseQueryPlan, formatCreateIndexRequest } from './chosen-plan.ts';
+import { type MangoFindRequest, readMangoFindRequest } from './find-request.ts';
+import {
+  allDocsIndexJson,
+  loadMangoIndexesWithinLimit,
+  mangoIndexToJson,
+  type StoredMangoIndex,
+} from './index-documents.ts';
 
-export async function explain(exchange: Exchange, database: Database): Promise<void> {
-  const request = await readFindRequest(exchange);
-  const indexes = await indexesFor(exchange, database);
+export async function handleMangoExplain(exchange: HttpExchange, database: Database): Promise<void> {
+  const request = await readMangoFindRequest(exchange);
+  const indexes = await loadMangoIndexesWithinLimit(exchange, database);
   const plan = await planOrNone(database, request, indexes);
   const { wanted } = request;
   const { sort, useIndex } = wanted;
@@ -21,9 +26,9 @@ export async function explain(exchange: Exchange, database: Database): Promise<v
   const missing = isServed ? [] : await request.selector.missingIndexes(sort);
   const analysis = await request.selector.analysis(wanted, indexes);
   const selector = await request.selector.normal();
-  sendJson(exchange, 200, {
+  sendJsonResponse(exchange, 200, {
     dbname: database.name,
-    index: plan === undefined ? null : shownChoice(plan, indexes),
+    index: plan === undefined ? null : chosenIndexToJson(plan, indexes),
     partitioned: false,
     selector,
     opts: {
@@ -54,19 +59,21 @@ export async function explain(exchange: Exchange, database: Database): Promise<v
         unindexable_fields: analysis.unindexable,
       },
     ],
-    ...(plan && { ranges: shownRanges(plan), mrargs: viewArguments(request, plan), covering: false }),
-    ...(missing.length > 0 && { missing_indexes: missing.map((each) => creation(database.name, each)) }),
+    ...(plan && { ranges: rangesToJson(plan), mrargs: viewArguments(request, plan), covering: false }),
+    ...(missing.length > 0 && {
+      missing_indexes: missing.map((each) => formatCreateIndexRequest(database.name, each)),
+    }),
   });
 }
 
 /** A sort without an index is not an error here: the answer names the missing index. */
 async function planOrNone(
   database: Database,
-  request: FindRequest,
-  indexes: readonly StoredIndex[],
-): Promise<Plan | undefined> {
+  request: MangoFindRequest,
+  indexes: readonly StoredMangoIndex[],
+): Promise<QueryPlan | undefined> {
   try {
-    return await chosenPlan(database.name, request, indexes);
+    return await chooseQueryPlan(database.name, request, indexes);
   } catch (error) {
     if (error instanceof TercetError && error.code === 'no_usable_index') return undefined;
     throw error;
@@ -74,14 +81,14 @@ async function planOrNone(
 }
 
 /** For a union this is its first index; `ranges` shows all of them. */
-function shownChoice(plan: Plan, indexes: readonly StoredIndex[]): object {
+function chosenIndexToJson(plan: QueryPlan, indexes: readonly StoredMangoIndex[]): object {
   const chosen = plan.kind === 'union' ? plan.scans[0]!.index : plan.kind === 'index' ? plan.index : undefined;
-  const stored = indexes.find((index) => isNamed(index, chosen));
-  return stored === undefined ? shownDocuments : shownIndex(stored);
+  const stored = indexes.find((index) => matchesIndexName(index, chosen));
+  return stored === undefined ? allDocsIndexJson : mangoIndexToJson(stored);
 }
 
 /** The ranges that are read of each index, in order. An end covers all keys that begin with it. */
-function shownRanges(plan: Plan): readonly object[] {
+function rangesToJson(plan: QueryPlan): readonly object[] {
   switch (plan.kind) {
     case 'nothing':
       return [];
@@ -99,9 +106,9 @@ function shownRanges(plan: Plan): readonly object[] {
 }
 
 /** The plan as the parameters of one view, which is all that CouchDB reads. */
-function viewArguments({ conflicts, stable, update, wanted }: FindRequest, plan: Plan): object {
-  const ends = outerEnds(plan);
-  const [start, end] = wanted.descending ? ends.toReversed() : ends;
+function viewArguments({ conflicts, stable, update, wanted }: MangoFindRequest, plan: QueryPlan): object {
+  const bounds = outerBounds(plan);
+  const [start, end] = wanted.descending ? bounds.toReversed() : bounds;
   return {
     include_docs: true,
     view_type: 'map',
@@ -116,8 +123,8 @@ function viewArguments({ conflicts, stable, update, wanted }: FindRequest, plan:
   };
 }
 
-/** The lowest and the highest key of all ranges in the index that {@link shownChoice} shows. */
-function outerEnds(plan: Plan): readonly [low: unknown, high: unknown] {
+/** The lowest and the highest key of all ranges in the index that {@link chosenIndexToJson} shows. */
+function outerBounds(plan: QueryPlan): readonly [low: unknown, high: unknown] {
   const greatest = '<MAX>';
   if (plan.kind === 'nothing') return [null, null];
   if (plan.kind === 'documents') return [plan.ids[0]?.low, plan.ids.at(-1)?.high ?? greatest];
@@ -127,35 +134,35 @@ function outerEnds(plan: Plan): readonly [low: unknown, high: unknown] {
 
 /** The indexes that were not chosen, with the reason in CouchDB's words. The next best comes first. */
 function candidates(
-  { wanted }: FindRequest,
-  plan: Plan | undefined,
-  { analysis, indexes }: { readonly analysis: Analysis; readonly indexes: readonly StoredIndex[] },
+  { wanted }: MangoFindRequest,
+  plan: QueryPlan | undefined,
+  { analysis, indexes }: { readonly analysis: QueryExplainAnalysis; readonly indexes: readonly StoredMangoIndex[] },
 ): readonly object[] {
   const chosen = plan?.kind === 'index' ? plan.index : undefined;
-  const ranked = analysis.ranked.map(({ place, ...rank }) => ({ ...rank, index: indexes[place]! }));
+  const ranked = analysis.ranked.map(({ place: position, ...rank }) => ({ ...rank, index: indexes[position]! }));
   const best = ranked.find(({ index }) => index === chosen);
-  const isExcluded = (index: StoredIndex) =>
-    chosen !== undefined && isNamed(chosen, wanted.useIndex) && !isNamed(index, wanted.useIndex);
+  const isExcluded = (index: StoredMangoIndex) =>
+    chosen !== undefined && matchesIndexName(chosen, wanted.useIndex) && !matchesIndexName(index, wanted.useIndex);
   const others = ranked.flatMap(({ bounded, index, used }) => {
     if (index === chosen) return [];
     const hasLess = best !== undefined && (used < best.used || bounded < best.bounded);
     const hasMore = best !== undefined && index.fields.length > best.index.fields.length;
     const lost = hasLess ? 'less_overlap' : hasMore ? 'too_many_fields' : 'alphabetically_comes_after';
-    return [{ index: shownIndex(index), usable: true, reason: isExcluded(index) ? 'excluded_by_user' : lost }];
+    return [{ index: mangoIndexToJson(index), usable: true, reason: isExcluded(index) ? 'excluded_by_user' : lost }];
   });
   const isByIdAnyway = wanted.sort.every((field) => field === '_id');
   const documents = {
-    index: shownDocuments,
+    index: allDocsIndexJson,
     usable: isByIdAnyway,
     reason: isByIdAnyway ? 'unfavored_type' : 'sort_order_mismatch',
   };
-  const unfit = indexes.flatMap((index, place) => {
-    const reason = analysis.unfit[place];
-    return reason === undefined ? [] : [{ index: shownIndex(index), usable: false, reason }];
+  const unfit = indexes.flatMap((index, position) => {
+    const reason = analysis.unfit[position];
+    return reason === undefined ? [] : [{ index: mangoIndexToJson(index), usable: false, reason }];
   });
   const isAllDocuments = plan?.kind === 'documents';
-  return [...others, ...(isAllDocuments ? [] : [documents]), ...unfit].map(({ index, reason, usable }, place) => ({
+  return [...others, ...(isAllDocuments ? [] : [documents]), ...unfit].map(({ index, reason, usable }, position) => ({
     index,
-    analysis: { usable, reasons: [{ name: reason }], ranking: place + 1 },
+    analysis: { usable, reasons: [{ name: reason }], ranking: position + 1 },
   }));
 }

@@ -4,17 +4,24 @@ import { limits } from '../../config/config.ts';
 import { parseFieldPath } from '../../document/json/field-paths.ts';
 import { isJsonObject, type JsonObject } from '../../document/json/json-values.ts';
 import { failure } from '../../errors/errors.ts';
-import type { IndexName } from '../../query/mango/planner.ts';
-import type { Order } from '../../selectors/selector-work.ts';
-import { SharedSelector } from '../../selectors/shared-selector.ts';
-import { readJsonObject } from '../exchange/body.ts';
-import type { Exchange } from '../exchange/exchange.ts';
-import { member, shortBeside } from '../input/json-guard.ts';
-import { type Bookmark, parseBookmark } from './bookmark.ts';
-import { booleanMember, numberMember, required, requireKnown, shown, sortSpec } from './request-members.ts';
+import type { MangoIndexName } from '../../query/mango/planner.ts';
+import type { QueryPlanOptions } from '../../selectors/selector-work.ts';
+import { TimeLimitedSelector } from '../../selectors/shared-selector.ts';
+import { readJsonObjectBody } from '../exchange/body.ts';
+import type { HttpExchange } from '../exchange/exchange.ts';
+import { ownJsonField, sizeCheckedBodyParameters } from '../input/json-guard.ts';
+import { decodePaginationBookmark, type PaginationBookmark } from './bookmark.ts';
+import {
+  formatValueForError,
+  parseMangoSortSpec,
+  readBooleanField,
+  readIntegerField,
+  readRequiredField,
+  refuseUnknownFields,
+} from './request-members.ts';
 
 const limitDefault = 25;
-const members = [
+const knownFields = [
   'use_index',
   'bookmark',
   'limit',
@@ -31,14 +38,14 @@ const members = [
   'allow_fallback',
 ];
 
-export interface FindRequest {
-  readonly selector: SharedSelector;
-  readonly wanted: Order;
+export interface MangoFindRequest {
+  readonly selector: TimeLimitedSelector;
+  readonly wanted: QueryPlanOptions;
   /** Members of documents that are shown. Undefined: all. */
   readonly fields: readonly string[] | undefined;
   readonly limit: number;
   readonly skip: number;
-  readonly bookmark: Bookmark | undefined;
+  readonly bookmark: PaginationBookmark | undefined;
   /** The bookmark as received, which is returned if there are no more results. */
   readonly bookmarkText: string;
   /** How many replicas are asked for each document. */
@@ -53,36 +60,36 @@ export interface FindRequest {
 }
 
 /** @throws TercetError */
-export async function readFindRequest(exchange: Exchange): Promise<FindRequest> {
-  const body = await readJsonObject(exchange);
-  const selector = required(body, 'selector');
-  requireKnown(shortBeside(body, ['selector']), members);
+export async function readMangoFindRequest(exchange: HttpExchange): Promise<MangoFindRequest> {
+  const body = await readJsonObjectBody(exchange);
+  const selector = readRequiredField(body, 'selector');
+  refuseUnknownFields(sizeCheckedBodyParameters(body, ['selector']), knownFields);
   if (!isJsonObject(selector)) {
-    throw failure('invalid_selector_json', `Selector must be a JSON object, not: ${shown(selector)}`);
+    throw failure('invalid_selector_json', `Selector must be a JSON object, not: ${formatValueForError(selector)}`);
   }
-  if ((member(body, 'partition') ?? '') !== '') {
+  if ((ownJsonField(body, 'partition') ?? '') !== '') {
     throw failure('bad_request', 'Databases have no partitions on this node.');
   }
-  const sort = sortSpec(member(body, 'sort') ?? []);
-  const bookmarkText = member(body, 'bookmark') ?? 'nil';
+  const sort = parseMangoSortSpec(ownJsonField(body, 'sort') ?? []);
+  const bookmarkText = ownJsonField(body, 'bookmark') ?? 'nil';
   return {
-    selector: await SharedSelector.compile(exchange.tenant, selector),
+    selector: await TimeLimitedSelector.compile(exchange.tenant, selector),
     wanted: {
       sort: sort.fields,
       descending: sort.descending,
-      useIndex: indexName(member(body, 'use_index')),
+      useIndex: parseIndexName(ownJsonField(body, 'use_index')),
     },
-    fields: fieldsMember(body),
-    limit: numberMember(body, 'limit', { byDefault: limitDefault, min: 0 }),
-    skip: numberMember(body, 'skip', { byDefault: 0, min: 0 }),
-    bookmark: parseBookmark(bookmarkText),
+    fields: parseProjection(body),
+    limit: readIntegerField(body, 'limit', { byDefault: limitDefault, min: 0 }),
+    skip: readIntegerField(body, 'skip', { byDefault: 0, min: 0 }),
+    bookmark: decodePaginationBookmark(bookmarkText),
     bookmarkText: bookmarkText === '' ? 'nil' : String(bookmarkText),
-    r: numberMember(body, 'r', { byDefault: 1, min: 1 }),
-    conflicts: booleanMember(body, 'conflicts', false),
-    update: booleanMember(body, 'update', true) && !isStale(member(body, 'stale')),
-    stable: booleanMember(body, 'stable', false),
-    executionStats: booleanMember(body, 'execution_stats', false),
-    allowFallback: booleanMember(body, 'allow_fallback', true),
+    r: readIntegerField(body, 'r', { byDefault: 1, min: 1 }),
+    conflicts: readBooleanField(body, 'conflicts', false),
+    update: readBooleanField(body, 'update', true) && !isStale(ownJsonField(body, 'stale')),
+    stable: readBooleanField(body, 'stable', false),
+    executionStats: readBooleanField(body, 'execution_stats', false),
+    allowFallback: readBooleanField(body, 'allow_fallback', true),
   };
 }
 
@@ -90,13 +97,13 @@ export async function readFindRequest(exchange: Exchange): Promise<FindRequest> 
 function isStale(value: unknown): boolean {
   if (value === 'ok') return true;
   if (value === undefined || value === false || value === 'false') return false;
-  throw failure('bad_request', `\`stale\` must be "ok" or false, not ${shown(value)}.`);
+  throw failure('bad_request', `\`stale\` must be "ok" or false, not ${formatValueForError(value)}.`);
 }
 
-function fieldsMember(body: JsonObject): readonly string[] | undefined {
-  const fields = member(body, 'fields') ?? [];
+function parseProjection(body: JsonObject): readonly string[] | undefined {
+  const fields = ownJsonField(body, 'fields') ?? [];
   if (!Array.isArray(fields) || !fields.every((field) => typeof field === 'string')) {
-    throw failure('invalid_fields', `Fields must be an array of strings, not: ${shown(fields)}`);
+    throw failure('invalid_fields', `Fields must be an array of strings, not: ${formatValueForError(fields)}`);
   }
   if (fields.length > limits.shownFieldsMax) {
     throw failure('invalid_fields', `\`fields\` has more than ${limits.shownFieldsMax} names.`, {
@@ -108,15 +115,15 @@ function fieldsMember(body: JsonObject): readonly string[] | undefined {
 }
 
 /** `"design"`, `"design/name"` or `["design", "name"]`; `_design/` may stand in front. @throws TercetError `invalid_index` */
-function indexName(value: unknown): IndexName | undefined {
+function parseIndexName(value: unknown): MangoIndexName | undefined {
   const isText = typeof value === 'string';
   const parts: unknown = isText ? value.replace(/^_design\//, '').split('/') : (value ?? []);
   const isNamed = Array.isArray(parts) && parts.length <= 2 && parts.every((part) => typeof part === 'string');
-  if (!isNamed) throw failure('invalid_index', `Invalid index name: ${shown(value)}`);
+  if (!isNamed) throw failure('invalid_index', `Invalid index name: ${formatValueForError(value)}`);
   const [design, name] = parts;
-  return design === undefined ? undefined : { design: designId(design), name };
+  return design === undefined ? undefined : { design: toDesignDocumentId(design), name };
 }
 
-export function designId(name: string): string {
+export function toDesignDocumentId(name: string): string {
   return name.startsWith('_design/') ? name : `_design/${name}`;
 }

@@ -2,34 +2,36 @@
 
 import type { Database } from '../../database/database.ts';
 import { parseFieldPath } from '../../document/json/field-paths.ts';
-import type { Plan } from '../../query/mango/planner.ts';
-import { renderForReader } from '../documents/document-answer.ts';
-import type { Exchange } from '../exchange/exchange.ts';
-import type { Headers } from '../exchange/respond.ts';
-import { type StreamedAnswer, startStream } from '../exchange/streamed-answer.ts';
-import { type Bookmark, bookmarkText } from './bookmark.ts';
-import { chosenPlan, missingCreations, shownName, usesNamed } from './chosen-plan.ts';
-import { type FindRequest, readFindRequest } from './find-request.ts';
-import { type FindCounts, type Finding, findDocuments } from './found-documents.ts';
-import { indexesFor } from './index-documents.ts';
+import type { QueryPlan } from '../../query/mango/planner.ts';
+import { renderDocumentForReader } from '../documents/document-answer.ts';
+import type { HttpExchange } from '../exchange/exchange.ts';
+import type { FlatHeaderList } from '../exchange/respond.ts';
+import { type StreamedResponse, startStreamedResponse } from '../exchange/streamed-answer.ts';
+import { encodePaginationBookmark, type PaginationBookmark } from './bookmark.ts';
+import { chooseQueryPlan, formatIndexName, formatMissingIndexRequests, planUsesNamedIndex } from './chosen-plan.ts';
+import { type MangoFindRequest, readMangoFindRequest } from './find-request.ts';
+import { type MangoExecutionStats, type MangoQueryExecution, scanQueryCandidates } from './found-documents.ts';
+import { loadMangoIndexesWithinLimit } from './index-documents.ts';
 
 /** Above this number of documents read for each result, CouchDB adds a warning. */
 const readForEachMax = 10;
 /** Proxies refuse answers with long headers. */
 const headerLengthMax = 1_000;
 
-export async function find(exchange: Exchange, database: Database): Promise<void> {
-  const request = await readFindRequest(exchange);
-  const plan = await chosenPlan(database.name, request, await indexesFor(exchange, database));
-  const missing = await missingCreations(database.name, request, plan);
-  const answer = startStream(exchange, { headers: missingHeaders(missing) });
-  if (answer === undefined) return;
-  const counts: FindCounts = { keys: 0, documents: 0, quorumDocuments: 0 };
-  answer.text('{"docs":[');
+export async function handleMangoFind(exchange: HttpExchange, database: Database): Promise<void> {
+  const request = await readMangoFindRequest(exchange);
+  const plan = await chooseQueryPlan(database.name, request, await loadMangoIndexesWithinLimit(exchange, database));
+  const missing = await formatMissingIndexRequests(database.name, request, plan);
+  const stream = startStreamedResponse(exchange, { headers: missingHeaders(missing) });
+  if (stream === undefined) return;
+  const counts: MangoExecutionStats = { keys: 0, documents: 0, quorumDocuments: 0 };
+  stream.text('{"docs":[');
   const skipping = { left: request.skip };
-  const finding = { exchange, database, request, counts, skipping };
-  const { last, results } = await writeDocuments(answer, finding, plan);
-  answer.text(`\n],\n"bookmark":${JSON.stringify(last === undefined ? request.bookmarkText : bookmarkText(last))}`);
+  const execution = { exchange, database, request, counts, skipping };
+  const { last, results } = await streamResults(stream, execution, plan);
+  stream.text(
+    `\n],\n"bookmark":${JSON.stringify(last === undefined ? request.bookmarkText : encodePaginationBookmark(last))}`,
+  );
   if (request.executionStats) {
     const stats = {
       total_keys_examined: counts.keys,
@@ -38,17 +40,17 @@ export async function find(exchange: Exchange, database: Database): Promise<void
       results_returned: results,
       execution_time_ms: exchange.services.clock.monotonic() - exchange.startedAtMs,
     };
-    answer.text(`,\n"execution_stats":${JSON.stringify(stats)}`);
+    stream.text(`,\n"execution_stats":${JSON.stringify(stats)}`);
   }
   const warning = warningsOf(request, plan, (counts.documents + counts.quorumDocuments) / Math.max(1, results));
-  if (warning !== '') answer.text(`,\n"warning":${JSON.stringify(warning)}`);
-  if (missing.length > 0) answer.text(`,\n"missing_indexes":${JSON.stringify(missing)}`);
-  answer.text('}\n');
-  answer.end();
+  if (warning !== '') stream.text(`,\n"warning":${JSON.stringify(warning)}`);
+  if (missing.length > 0) stream.text(`,\n"missing_indexes":${JSON.stringify(missing)}`);
+  stream.text('}\n');
+  stream.end();
 }
 
 /** Clients that show only documents can still tell a developer which index is missing. */
-function missingHeaders(missing: readonly string[]): Headers {
+function missingHeaders(missing: readonly string[]): FlatHeaderList {
   const text = missing.join(', ').replace(/[^ -~]/g, escapedUnit);
   return text === '' || text.length > headerLengthMax ? [] : ['Tercet-Missing-Index', text];
 }
@@ -58,28 +60,28 @@ function escapedUnit(unit: string): string {
   return `\\u${unit.charCodeAt(0).toString(16).padStart(4, '0')}`;
 }
 
-async function writeDocuments(
-  answer: StreamedAnswer,
-  finding: Finding,
-  plan: Plan,
-): Promise<{ readonly results: number; readonly last: Bookmark | undefined }> {
-  const { database, exchange, request, skipping } = finding;
+async function streamResults(
+  stream: StreamedResponse,
+  execution: MangoQueryExecution,
+  plan: QueryPlan,
+): Promise<{ readonly results: number; readonly last: PaginationBookmark | undefined }> {
+  const { database, exchange, request, skipping } = execution;
   const { fields, limit, selector } = request;
   const paths = fields?.map(parseFieldPath);
   let results = 0;
-  let last: Bookmark | undefined;
+  let last: PaginationBookmark | undefined;
   if (limit === 0) return { results, last };
-  for await (const { bookmark, document } of findDocuments(finding, plan)) {
-    const rendered = renderForReader(exchange, database, document);
+  for await (const { bookmark, document } of scanQueryCandidates(execution, plan)) {
+    const rendered = renderDocumentForReader(exchange, database, document);
     if (!(await selector.matches(rendered))) continue;
     if (skipping.left > 0) {
       skipping.left -= 1;
       continue;
     }
-    answer.text(results === 0 ? '\n' : ',\n');
-    if (paths === undefined) answer.bytes(rendered);
-    else answer.text(await selector.shown(rendered, paths));
-    if (answer.isFull) await answer.flush();
+    stream.text(results === 0 ? '\n' : ',\n');
+    if (paths === undefined) stream.bytes(rendered);
+    else stream.text(await selector.project(rendered, paths));
+    if (stream.isFull) await stream.flush();
     last = bookmark;
     results += 1;
     if (results === limit) break;
@@ -88,15 +90,15 @@ async function writeDocuments(
 }
 
 /** Clients compare these texts, so they are CouchDB's. */
-function warningsOf({ wanted: { useIndex } }: FindRequest, plan: Plan, readForEach: number): string {
+function warningsOf({ wanted: { useIndex } }: MangoFindRequest, plan: QueryPlan, readForEach: number): string {
   if (plan.kind === 'nothing') return '';
   const warnings: string[] = [];
-  if (useIndex !== undefined && !usesNamed(plan, useIndex)) {
+  if (useIndex !== undefined && !planUsesNamedIndex(plan, useIndex)) {
     const why =
       useIndex.name === undefined
         ? 'it does not contain a valid index for this query'
         : 'it is not a valid index for this query';
-    warnings.push(`${shownName(useIndex)} was not used because ${why}.`);
+    warnings.push(`${formatIndexName(useIndex)} was not used because ${why}.`);
   }
   if (plan.kind === 'documents') {
     warnings.push('No matching index found, create an index to optimize query time.');

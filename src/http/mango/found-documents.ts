@@ -6,16 +6,16 @@
 import type { Database } from '../../database/database.ts';
 import type { DocumentRevision } from '../../database/model.ts';
 import { failure } from '../../errors/errors.ts';
-import { documentOfKey } from '../../query/mango/covering.ts';
-import type { Interval, Intervals } from '../../query/mango/intervals.ts';
-import type { KeyRange } from '../../query/mango/key-ranges.ts';
-import type { FieldIndex, IndexScan, Plan } from '../../query/mango/planner.ts';
-import { yieldIfDue } from '../../runtime/time-slices.ts';
-import type { OpenIndex } from '../../services/indexes.ts';
-import type { Exchange } from '../exchange/exchange.ts';
-import type { Bookmark } from './bookmark.ts';
-import type { FindRequest } from './find-request.ts';
-import { definitionOf, designIndexes } from './index-documents.ts';
+import { documentFromIndexKey } from '../../query/mango/covering.ts';
+import type { FieldValueInterval, FieldValueIntervals } from '../../query/mango/intervals.ts';
+import type { IndexKeyRange } from '../../query/mango/key-ranges.ts';
+import type { IndexScan, MangoIndex, QueryPlan } from '../../query/mango/planner.ts';
+import { yieldIfTimeSliceOver } from '../../runtime/time-slices.ts';
+import type { IndexSnapshot } from '../../services/indexes.ts';
+import type { HttpExchange } from '../exchange/exchange.ts';
+import type { PaginationBookmark } from './bookmark.ts';
+import type { MangoFindRequest } from './find-request.ts';
+import { cachedIndexDefinitionsOf, mangoIndexDefinitionOf } from './index-documents.ts';
 
 /** Most ids that a union holds in memory. If there are more, all documents are read instead, which needs no such list. */
 const unionIdsMax = 100_000;
@@ -23,67 +23,76 @@ const unionIdsMax = 100_000;
 const rowsAtOnceMax = 4_000;
 /** Ranges that are read at once: each is a question to another thread, and the answers need not wait for each other. */
 const rangesAtOnce = 16;
-const allIds: Intervals = [{ low: null, high: undefined }];
+const allIds: FieldValueIntervals = [{ low: null, high: undefined }];
 
-export interface FoundDocument {
+export interface QueryCandidateDocument {
   readonly document: DocumentRevision;
-  readonly bookmark: Bookmark;
+  readonly bookmark: PaginationBookmark;
 }
 
 /** For `execution_stats`. */
-export interface FindCounts {
+export interface MangoExecutionStats {
   keys: number;
   documents: number;
   quorumDocuments: number;
 }
 
-export interface Finding {
-  readonly exchange: Exchange;
+export interface MangoQueryExecution {
+  readonly exchange: HttpExchange;
   readonly database: Database;
-  readonly request: FindRequest;
-  readonly counts: FindCounts;
+  readonly request: MangoFindRequest;
+  readonly counts: MangoExecutionStats;
   /** Documents that the answer leaves out because of `skip`. Where an index decides, they are not read. */
   readonly skipping: { left: number };
 }
 
-export async function* findDocuments(finding: Finding, plan: Plan): AsyncGenerator<FoundDocument> {
-  const { exchange } = finding;
-  for await (const found of candidates(finding, plan)) {
+export async function* scanQueryCandidates(
+  execution: MangoQueryExecution,
+  plan: QueryPlan,
+): AsyncGenerator<QueryCandidateDocument> {
+  const { exchange } = execution;
+  for await (const found of candidates(execution, plan)) {
     if (found !== undefined) yield found;
-    const pause = yieldIfDue(exchange.tenant);
+    const pause = yieldIfTimeSliceOver(exchange.tenant);
     if (pause !== undefined) await pause;
     exchange.mustHaveClient();
   }
 }
 
 /** Yields undefined for a row without a document, so that the caller can let other requests run. */
-function candidates(finding: Finding, plan: Plan): AsyncIterable<FoundDocument | undefined> | [] {
+function candidates(
+  execution: MangoQueryExecution,
+  plan: QueryPlan,
+): AsyncIterable<QueryCandidateDocument | undefined> | [] {
   switch (plan.kind) {
     case 'nothing':
       return [];
     case 'index':
-      return throughIndex(finding, plan);
+      return scanIndex(execution, plan);
     case 'documents':
-      return byId(finding, plan.ids);
+      return scanById(execution, plan.ids);
     case 'union':
-      return throughUnion(finding, plan.scans);
+      return scanUnion(execution, plan.scans);
   }
 }
 
 // --- by id
 
-async function* byId(finding: Finding, ids: Intervals): AsyncGenerator<FoundDocument | undefined> {
-  const { counts, database, request } = finding;
+async function* scanById(
+  execution: MangoQueryExecution,
+  ids: FieldValueIntervals,
+): AsyncGenerator<QueryCandidateDocument | undefined> {
+  const { counts, database, request } = execution;
   const { descending } = request.wanted;
   const after = request.bookmark?.id;
-  const isSkipped = await skippedByKey(finding, []);
+  const isSkipped = await skippedByKey(execution, []);
   for (const interval of descending ? ids.toReversed() : ids) {
     const range = idRange(interval);
     if (range === undefined) continue;
     const [start, end] = descending ? [range.high, range.low] : [range.low, range.high];
-    const isBehind = (id: string) => after === undefined || compareIds(id, after) * (descending ? -1 : 1) > 0;
-    if (end !== undefined && !isBehind(end)) continue;
-    const startKey = start === undefined || !isBehind(start) ? after : start;
+    const isAfterBookmark = (id: string) => after === undefined || compareIds(id, after) * (descending ? -1 : 1) > 0;
+    if (end !== undefined && !isAfterBookmark(end)) continue;
+    const startKey = start === undefined || !isAfterBookmark(start) ? after : start;
     const query = {
       descending,
       conflicts: request.conflicts,
@@ -93,16 +102,16 @@ async function* byId(finding: Finding, ids: Intervals): AsyncGenerator<FoundDocu
     };
     for await (const rows of database.allDocuments(query)) {
       for (const { document, id } of rows) {
-        const isWanted = document !== undefined && !id.startsWith('_design/') && isBehind(id);
+        const isWanted = document !== undefined && !id.startsWith('_design/') && isAfterBookmark(id);
         if (isWanted) counts.keys += 1;
-        yield isWanted && !(await isSkipped(id, [])) ? await found(finding, document, { id }) : undefined;
+        yield isWanted && !(await isSkipped(id, [])) ? await found(execution, document, { id }) : undefined;
       }
     }
   }
 }
 
 /** Undefined if the interval contains no text. */
-function idRange({ high, low }: Interval): { readonly low?: string; readonly high?: string } | undefined {
+function idRange({ high, low }: FieldValueInterval): { readonly low?: string; readonly high?: string } | undefined {
   const isNone = (low !== null && typeof low === 'object') || (high !== undefined && isBelowTexts(high));
   if (isNone) return undefined;
   return {
@@ -122,41 +131,46 @@ function compareIds(a: string, b: string): number {
 
 // --- through indexes
 
-async function* throughIndex(
-  finding: Finding,
+async function* scanIndex(
+  execution: MangoQueryExecution,
   { index, ranges }: IndexScan,
-): AsyncGenerator<FoundDocument | undefined> {
-  const { counts, request } = finding;
+): AsyncGenerator<QueryCandidateDocument | undefined> {
+  const { counts, request } = execution;
   const { bookmark, wanted } = request;
   const { design, name } = index;
   const after = bookmark?.row && { key: bookmark.row.key, id: bookmark.id };
-  const opened = await openIndex(finding, index);
+  const opened = await openIndex(execution, index);
   const first = Math.min(request.skip + request.limit, rowsAtOnceMax);
-  const isSkipped = await skippedByKey(finding, index.fields);
+  const isSkipped = await skippedByKey(execution, index.fields);
   for await (const { id, key } of rowsOf(opened, { ranges, descending: wanted.descending, after, first })) {
     counts.keys += 1;
-    yield (await isSkipped(id, key)) ? undefined : await foundById(finding, id, { id, row: { design, name, key } });
+    yield (await isSkipped(id, key))
+      ? undefined
+      : await readCandidateById(execution, id, { id, row: { design, name, key } });
   }
 }
 
 /** Whether a key shows that its document is left out: it does not match, or it is one of those that are skipped. */
-async function skippedByKey({ request: { selector }, skipping }: Finding, fields: readonly string[]) {
+async function skippedByKey({ request: { selector }, skipping }: MangoQueryExecution, fields: readonly string[]) {
   const covering = skipping.left === 0 ? undefined : await selector.covering(fields);
   return async (id: string, key: readonly unknown[]): Promise<boolean> => {
     if (skipping.left === 0 || covering === undefined) return false;
-    if (await selector.matches(JSON.stringify(documentOfKey(covering, id, key)))) skipping.left -= 1;
+    if (await selector.matches(JSON.stringify(documentFromIndexKey(covering, id, key)))) skipping.left -= 1;
     return true;
   };
 }
 
 /** Yields documents by id, in the same order as a read of all documents. */
-async function* throughUnion(finding: Finding, scans: readonly IndexScan[]): AsyncGenerator<FoundDocument | undefined> {
-  const { counts, request } = finding;
+async function* scanUnion(
+  execution: MangoQueryExecution,
+  scans: readonly IndexScan[],
+): AsyncGenerator<QueryCandidateDocument | undefined> {
+  const { counts, request } = execution;
   const { descending } = request.wanted;
   const after = request.bookmark?.id;
   const ids = new Set<string>();
   for (const { index, ranges } of scans) {
-    const opened = await openIndex(finding, index);
+    const opened = await openIndex(execution, index);
     for await (const { id } of rowsOf(opened, {
       ranges,
       descending: false,
@@ -166,7 +180,7 @@ async function* throughUnion(finding: Finding, scans: readonly IndexScan[]): Asy
       counts.keys += 1;
       ids.add(id);
       if (ids.size > unionIdsMax) {
-        yield* byId(finding, allIds);
+        yield* scanById(execution, allIds);
         return;
       }
       yield undefined;
@@ -175,18 +189,21 @@ async function* throughUnion(finding: Finding, scans: readonly IndexScan[]): Asy
   const sign = descending ? -1 : 1;
   const inOrder = [...ids].sort((a, b) => sign * compareIds(a, b));
   for (const id of inOrder) {
-    const isBehind = after === undefined || sign * compareIds(id, after) > 0;
-    yield isBehind ? await foundById(finding, id, { id }) : undefined;
+    const isAfterBookmark = after === undefined || sign * compareIds(id, after) > 0;
+    yield isAfterBookmark ? await readCandidateById(execution, id, { id }) : undefined;
   }
 }
 
 /** @throws TercetError the error that keeps the index from being built */
-function openIndex({ database, exchange, request }: Finding, index: FieldIndex): Promise<OpenIndex> {
+function openIndex({ database, exchange, request }: MangoQueryExecution, index: MangoIndex): Promise<IndexSnapshot> {
   const { indexes } = exchange.services;
   if (indexes === undefined) throw failure('service_unavailable', 'This node has no indexes.');
-  const design = designIndexes(database, index.design);
-  const asker = exchange.principal.isAdmin ? undefined : exchange.tenant;
-  return indexes.open(database, definitionOf(index), request.update ? 'true' : 'false', { asker, design });
+  const design = cachedIndexDefinitionsOf(database, index.design);
+  const requester = exchange.principal.isAdmin ? undefined : exchange.tenant;
+  return indexes.open(database, mangoIndexDefinitionOf(index), request.update ? 'true' : 'false', {
+    requester,
+    design,
+  });
 }
 
 interface Row {
@@ -194,17 +211,20 @@ interface Row {
   readonly key: readonly unknown[];
 }
 
-interface RowsWanted {
-  readonly ranges: readonly KeyRange[];
+interface RowScanOptions {
+  readonly ranges: readonly IndexKeyRange[];
   readonly descending: boolean;
   readonly after: Row | undefined;
   /** Rows of a range that are read at first. If they are not enough, each further read asks for more. */
   readonly first: number;
 }
 
-async function* rowsOf(index: OpenIndex, { after, descending, first, ranges }: RowsWanted): AsyncGenerator<Row> {
+async function* rowsOf(
+  index: IndexSnapshot,
+  { after, descending, first, ranges }: RowScanOptions,
+): AsyncGenerator<Row> {
   const waiting = descending ? ranges.toReversed() : [...ranges];
-  const begun: { readonly range: KeyRange; readonly rows: Promise<readonly Row[]> }[] = [];
+  const begun: { readonly range: IndexKeyRange; readonly rows: Promise<readonly Row[]> }[] = [];
   for (;;) {
     for (const range of waiting.splice(0, rangesAtOnce - begun.length)) {
       const rows = readRows(index, range, { after, descending, limit: first });
@@ -225,8 +245,8 @@ async function* rowsOf(index: OpenIndex, { after, descending, first, ranges }: R
 }
 
 async function readRows(
-  index: OpenIndex,
-  { high, low }: KeyRange,
+  index: IndexSnapshot,
+  { high, low }: IndexKeyRange,
   part: { readonly after: Row | undefined; readonly descending: boolean; readonly limit: number },
 ): Promise<readonly Row[]> {
   const [start, end] = part.descending ? [high, low] : [low, high];
@@ -239,20 +259,24 @@ async function readRows(
 
 // --- documents
 
-async function foundById(finding: Finding, id: string, bookmark: Bookmark): Promise<FoundDocument | undefined> {
-  const { conflicts } = finding.request;
-  const [row] = finding.database.allDocumentsByIds([id], { includeDocuments: true, conflicts });
-  return row?.document === undefined ? undefined : found(finding, row.document, bookmark);
+async function readCandidateById(
+  execution: MangoQueryExecution,
+  id: string,
+  bookmark: PaginationBookmark,
+): Promise<QueryCandidateDocument | undefined> {
+  const { conflicts } = execution.request;
+  const [row] = execution.database.allDocumentsByIds([id], { includeDocuments: true, conflicts });
+  return row?.document === undefined ? undefined : found(execution, row.document, bookmark);
 }
 
 /** With `r` above 1 a document of a leaderless database is read from that many replicas. */
 async function found(
-  { counts, database, exchange, request }: Finding,
+  { counts, database, exchange, request }: MangoQueryExecution,
   document: DocumentRevision,
-  bookmark: Bookmark,
-): Promise<FoundDocument | undefined> {
+  bookmark: PaginationBookmark,
+): Promise<QueryCandidateDocument | undefined> {
   const { leaderless } = exchange.services;
-  if (request.r === 1 || leaderless?.place(database.name) === undefined) {
+  if (request.r === 1 || leaderless?.placementOf(database.name) === undefined) {
     counts.documents += 1;
     return { document, bookmark };
   }

@@ -10,108 +10,111 @@
 
 import { limits } from '../../config/config.ts';
 import type { Database } from '../../database/database.ts';
-import { definedOrder } from '../../document/index-definition.ts';
+import { indexFieldOrderOf } from '../../document/index-definition.ts';
 import { parseFieldPath } from '../../document/json/field-paths.ts';
 import { isJsonObject, type JsonObject } from '../../document/json/json-values.ts';
 import { failure, TercetError } from '../../errors/errors.ts';
-import type { FieldIndex } from '../../query/mango/planner.ts';
-import { yieldIfDue } from '../../runtime/time-slices.ts';
-import { SharedSelector } from '../../selectors/shared-selector.ts';
-import type { DesignIndexes, IndexDefinition } from '../../services/indexes.ts';
-import type { Exchange } from '../exchange/exchange.ts';
-import { asObject, member } from '../input/json-guard.ts';
-import { type SortSpec, sortSpec } from './request-members.ts';
+import type { MangoIndex } from '../../query/mango/planner.ts';
+import { yieldIfTimeSliceOver } from '../../runtime/time-slices.ts';
+import { TimeLimitedSelector } from '../../selectors/shared-selector.ts';
+import type { DesignDocumentIndexes, IndexDefinition } from '../../services/indexes.ts';
+import type { HttpExchange } from '../exchange/exchange.ts';
+import { ownJsonField, requireJsonObject } from '../input/json-guard.ts';
+import { type MangoSortSpec, parseMangoSortSpec } from './request-members.ts';
 
-export const indexLanguage = 'query';
+export const mangoDesignLanguage = 'query';
 
-export interface StoredIndex extends FieldIndex {
+export interface StoredMangoIndex extends MangoIndex {
   /** Only for display: an index is read in both directions. */
   readonly descending: boolean;
 }
 
-interface KnownDesign {
+interface CachedDesign {
   readonly revision: string;
-  readonly definitions: DesignIndexes;
-  readonly indexes: readonly StoredIndex[];
+  readonly definitions: DesignDocumentIndexes;
+  readonly indexes: readonly StoredMangoIndex[];
 }
 
-interface KnownDesigns {
+interface CachedDesigns {
   /** The database's count of changes of design documents before they were read. */
   readonly designChanges: number;
-  readonly designs: ReadonlyMap<string, KnownDesign>;
-  readonly indexes: readonly StoredIndex[];
+  readonly designs: ReadonlyMap<string, CachedDesign>;
+  readonly indexes: readonly StoredMangoIndex[];
 }
 
-const known = new WeakMap<Database, KnownDesigns>();
+const cache = new WeakMap<Database, CachedDesigns>();
 
 /** Sorted by design document and name. */
-export async function indexesOf(database: Database): Promise<readonly StoredIndex[]> {
+export async function loadMangoIndexes(database: Database): Promise<readonly StoredMangoIndex[]> {
   const { designChanges } = database;
-  const before = known.get(database);
+  const before = cache.get(database);
   if (before?.designChanges === designChanges) return before.indexes;
-  const now = new Map<string, KnownDesign>();
+  const now = new Map<string, CachedDesign>();
   const range = { startKey: '_design/', endKey: '_design0', inclusiveEnd: false };
   for await (const rows of database.allDocuments(range)) {
     for (const { id, revision } of rows) {
       const design = before?.designs.get(id);
-      now.set(id, design?.revision === revision ? design : knownDesign(revision, await readIndexes(database, id)));
+      now.set(id, design?.revision === revision ? design : toCachedDesign(revision, await readIndexes(database, id)));
     }
   }
   const indexes = [...now.values()].flatMap((design) => design.indexes);
-  known.set(database, { designChanges, designs: now, indexes });
+  cache.set(database, { designChanges, designs: now, indexes });
   return indexes;
 }
 
 /** The indexes for a request that looks at all of them in one step. @throws TercetError `forbidden` */
-export async function indexesFor({ principal }: Exchange, database: Database): Promise<readonly StoredIndex[]> {
-  const indexes = await indexesOf(database);
+export async function loadMangoIndexesWithinLimit(
+  { principal }: HttpExchange,
+  database: Database,
+): Promise<readonly StoredMangoIndex[]> {
+  const indexes = await loadMangoIndexes(database);
   if (indexes.length <= limits.databaseIndexesMax || principal.isAdmin) return indexes;
   const reason = `The database has more than ${limits.databaseIndexesMax} indexes (databaseIndexesMax). Delete some.`;
   throw failure('forbidden', reason, { limit: 'databaseIndexesMax' });
 }
 
-/** The indexes of one design document, as {@link indexesOf} read them last. */
-export function designIndexes(database: Database, design: string): DesignIndexes | undefined {
-  return known.get(database)?.designs.get(design)?.definitions;
+/** The indexes of one design document, as {@link loadMangoIndexes} read them last. */
+export function cachedIndexDefinitionsOf(database: Database, design: string): DesignDocumentIndexes | undefined {
+  return cache.get(database)?.designs.get(design)?.definitions;
 }
 
-function knownDesign(revision: string, indexes: readonly StoredIndex[]): KnownDesign {
-  return { revision, indexes, definitions: indexes.map(definitionOf) };
+function toCachedDesign(revision: string, indexes: readonly StoredMangoIndex[]): CachedDesign {
+  return { revision, indexes, definitions: indexes.map(mangoIndexDefinitionOf) };
 }
 
-async function readIndexes(database: Database, design: string): Promise<readonly StoredIndex[]> {
-  await yieldIfDue(`database:${database.name}`);
+async function readIndexes(database: Database, design: string): Promise<readonly StoredMangoIndex[]> {
+  await yieldIfTimeSliceOver(`database:${database.name}`);
   const outcome = database.read(design);
   if (outcome.kind !== 'found') return [];
-  const body = asObject(JSON.parse(Buffer.from(outcome.document.body).toString()));
-  const views = member(body, 'views');
-  if (member(body, 'language') !== indexLanguage || !isJsonObject(views)) return [];
-  const indexes: StoredIndex[] = [];
+  const body = requireJsonObject(JSON.parse(Buffer.from(outcome.document.body).toString()));
+  const views = ownJsonField(body, 'views');
+  if (ownJsonField(body, 'language') !== mangoDesignLanguage || !isJsonObject(views)) return [];
+  const indexes: StoredMangoIndex[] = [];
   for (const name of Object.keys(views).sort()) {
-    const index = await indexOfView(database, { design, name }, views[name]);
+    const index = await parseMangoIndexFromView(database, { design, name }, views[name]);
     if (index !== undefined) indexes.push(index);
   }
   return indexes;
 }
 
 /** Undefined for a view that is no valid index: replicated design documents are not checked. */
-export async function indexOfView(
+export async function parseMangoIndexFromView(
   database: Database,
   { design, name }: { readonly design: string; readonly name: string },
   view: unknown,
-): Promise<StoredIndex | undefined> {
-  await yieldIfDue(`database:${database.name}`);
-  const map = isJsonObject(view) ? member(view, 'map') : undefined;
-  const mapped = isJsonObject(map) ? member(map, 'fields') : undefined;
+): Promise<StoredMangoIndex | undefined> {
+  await yieldIfTimeSliceOver(`database:${database.name}`);
+  const map = isJsonObject(view) ? ownJsonField(view, 'map') : undefined;
+  const mapped = isJsonObject(map) ? ownJsonField(map, 'fields') : undefined;
   if (!isJsonObject(view) || !isJsonObject(map) || !isJsonObject(mapped)) return undefined;
   try {
-    const order = definedOrder(view, mapped);
-    const { descending, fields } = sortSpec(order.map((field) => ({ [field]: mapped[field] })));
+    const order = indexFieldOrderOf(view, mapped);
+    const { descending, fields } = parseMangoSortSpec(order.map((field) => ({ [field]: mapped[field] })));
     if (fields.length === 0) return undefined;
     for (const field of fields) parseFieldPath(field);
     const filter =
-      (await filterOf(database, member(map, 'partial_filter_selector'))) ??
-      (await filterOf(database, member(map, 'selector')));
+      (await filterOf(database, ownJsonField(map, 'partial_filter_selector'))) ??
+      (await filterOf(database, ownJsonField(map, 'selector')));
     return { design, name, fields, descending, filter };
   } catch (error) {
     if (error instanceof TercetError && error.code !== 'too_many_requests') return undefined;
@@ -121,24 +124,24 @@ export async function indexOfView(
 
 async function filterOf({ name }: Database, selector: unknown): Promise<JsonObject | undefined> {
   if (!isJsonObject(selector) || Object.keys(selector).length === 0) return undefined;
-  return (await SharedSelector.compile(`database:${name}`, selector)).normal();
+  return (await TimeLimitedSelector.compile(`database:${name}`, selector)).normal();
 }
 
 /** The part of an index that decides its rows. */
-export function definitionOf({ fields, filter }: FieldIndex): IndexDefinition {
+export function mangoIndexDefinitionOf({ fields, filter }: MangoIndex): IndexDefinition {
   return { kind: 'fields', fields, filter };
 }
 
 /** An index that a request asks for, before it has a design document. */
-export interface IndexWish {
+export interface CreateIndexRequest {
   /** The definition as the client wrote it. */
   readonly definition: JsonObject;
-  readonly spec: SortSpec;
+  readonly spec: MangoSortSpec;
   /** A normalised selector; empty for none. */
   readonly filter: JsonObject;
 }
 
-export function viewOf({ definition, filter, spec }: IndexWish): JsonObject {
+export function buildMangoIndexView({ definition, filter, spec }: CreateIndexRequest): JsonObject {
   const direction = spec.descending ? 'desc' : 'asc';
   return {
     map: {
@@ -151,7 +154,7 @@ export function viewOf({ definition, filter, spec }: IndexWish): JsonObject {
 }
 
 /** The form in `GET /{db}/_index`. */
-export function shownIndex({ descending, design, fields, filter, name }: StoredIndex): object {
+export function mangoIndexToJson({ descending, design, fields, filter, name }: StoredMangoIndex): object {
   const direction = descending ? 'desc' : 'asc';
   const def = { fields: fields.map((field) => ({ [field]: direction })) };
   return {
@@ -164,7 +167,7 @@ export function shownIndex({ descending, design, fields, filter, name }: StoredI
 }
 
 /** All documents by id: the index that every database has. */
-export const shownDocuments = {
+export const allDocsIndexJson = {
   ddoc: null,
   name: '_all_docs',
   type: 'special',

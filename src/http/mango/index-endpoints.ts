@@ -7,81 +7,96 @@ import type { EditOutcome } from '../../database/model.ts';
 import { checkDocumentId } from '../../document/document.ts';
 import { canonicalJson } from '../../document/json/canonical-json.ts';
 import { parseFieldPath } from '../../document/json/field-paths.ts';
-import { readJsonText } from '../../document/json/json-text.ts';
-import { isJsonObject, type JsonObject, namesInOrder } from '../../document/json/json-values.ts';
+import { parseLosslessJson } from '../../document/json/json-text.ts';
+import { isJsonObject, type JsonObject, keysInSourceOrder } from '../../document/json/json-values.ts';
 import { failure, TercetError } from '../../errors/errors.ts';
-import { normalSelector } from '../../query/mango/normal-selector.ts';
-import { yieldIfDue } from '../../runtime/time-slices.ts';
-import { SharedSelector } from '../../selectors/shared-selector.ts';
-import { requireSmallDefinition } from '../documents/definitions.ts';
-import { requireDesign } from '../documents/design-document.ts';
-import { admit, documentEdit, parseIncoming, writtenRevision } from '../documents/document-input.ts';
-import { readJsonObject } from '../exchange/body.ts';
-import type { Exchange } from '../exchange/exchange.ts';
-import { errorRow, sendJson } from '../exchange/respond.ts';
-import { sendList } from '../exchange/streamed-answer.ts';
-import { asObject, member, short } from '../input/json-guard.ts';
-import { count } from '../input/query.ts';
-import { designId } from './find-request.ts';
+import { normalizeSelector } from '../../query/mango/normal-selector.ts';
+import { yieldIfTimeSliceOver } from '../../runtime/time-slices.ts';
+import { TimeLimitedSelector } from '../../selectors/shared-selector.ts';
+import { limitSystemDocumentSize } from '../documents/definitions.ts';
+import { validateDesignDocument } from '../documents/design-document.ts';
 import {
-  type IndexWish,
-  indexesFor,
-  indexesOf,
-  indexLanguage,
-  type StoredIndex,
-  shownDocuments,
-  shownIndex,
-  viewOf,
+  admitDocumentWrite,
+  buildDocumentEdit,
+  parseIncomingDocument,
+  writtenRevisionOrThrow,
+} from '../documents/document-input.ts';
+import { readJsonObjectBody } from '../exchange/body.ts';
+import type { HttpExchange } from '../exchange/exchange.ts';
+import { sendJsonResponse, toErrorJson } from '../exchange/respond.ts';
+import { streamJsonList } from '../exchange/streamed-answer.ts';
+import { checkParameterSize, ownJsonField, requireJsonObject } from '../input/json-guard.ts';
+import { integerQueryParameter } from '../input/query.ts';
+import { toDesignDocumentId } from './find-request.ts';
+import {
+  allDocsIndexJson,
+  buildMangoIndexView,
+  type CreateIndexRequest,
+  loadMangoIndexes,
+  loadMangoIndexesWithinLimit,
+  mangoDesignLanguage,
+  mangoIndexToJson,
+  type StoredMangoIndex,
 } from './index-documents.ts';
-import { numberMember, required, requireKnown, shown, sortSpec, textMember } from './request-members.ts';
+import {
+  formatValueForError,
+  parseMangoSortSpec,
+  readIntegerField,
+  readRequiredField,
+  readStringField,
+  refuseUnknownFields,
+} from './request-members.ts';
 
 /** Attempts of a write that conflicts with other writes to the same design document. */
 const attemptsMax = 5;
 
-export async function listIndexes(exchange: Exchange, database: Database): Promise<void> {
+export async function handleListIndexes(exchange: HttpExchange, database: Database): Promise<void> {
   if (exchange.segments.length > 2) throw failure('not_found', 'missing');
-  const indexes = [shownDocuments, ...(await indexesFor(exchange, database)).map(shownIndex)];
-  const skip = count(exchange.query, 'skip') ?? 0;
-  const limit = count(exchange.query, 'limit') ?? indexes.length;
+  const indexes = [allDocsIndexJson, ...(await loadMangoIndexesWithinLimit(exchange, database)).map(mangoIndexToJson)];
+  const skip = integerQueryParameter(exchange.query, 'skip') ?? 0;
+  const limit = integerQueryParameter(exchange.query, 'limit') ?? indexes.length;
   const around = [`{"total_rows":${indexes.length},"indexes":[`, ']}'] as const;
-  await sendList(exchange, { around }, indexes.slice(skip, skip + limit), JSON.stringify);
+  await streamJsonList(exchange, { around }, indexes.slice(skip, skip + limit), JSON.stringify);
 }
 
-export async function postIndex(exchange: Exchange, database: Database): Promise<void> {
+export async function handlePostIndex(exchange: HttpExchange, database: Database): Promise<void> {
   const [, , below, ...rest] = exchange.segments;
   if (below === '_bulk_delete' && rest.length === 0) return deleteDesigns(exchange, database);
   if (below !== undefined) throw failure('not_found', 'missing');
   return createIndex(exchange, database);
 }
 
-async function createIndex(exchange: Exchange, database: Database): Promise<void> {
-  const body = await readJsonObject(exchange);
-  requireSmallDefinition(exchange, body, namesInOrder);
-  const definition = required(body, 'index');
-  requireKnown(body, ['index', 'type', 'name', 'ddoc', 'w', 'partitioned']);
-  const type = textMember(body, 'type') ?? 'json';
+async function createIndex(exchange: HttpExchange, database: Database): Promise<void> {
+  const body = await readJsonObjectBody(exchange);
+  limitSystemDocumentSize(exchange, body, keysInSourceOrder);
+  const definition = readRequiredField(body, 'index');
+  refuseUnknownFields(body, ['index', 'type', 'name', 'ddoc', 'w', 'partitioned']);
+  const type = readStringField(body, 'type') ?? 'json';
   if (type === 'text' || type === 'nouveau')
     throw failure('not_implemented', `Indexes of type "${type}" are not offered by this node yet.`);
   if (type !== 'json') throw failure('invalid_index', `Invalid type for index: ${type}`);
-  const wish = await indexWish(exchange, definition);
-  if (member(body, 'partitioned') === true) throw failure('bad_request', 'Databases have no partitions on this node.');
-  numberMember(body, 'w', { byDefault: 2, min: 1 });
-  const named = textMember(body, 'name');
-  const digest = digestOf(named, wish);
+  const request = await parseCreateIndexRequest(exchange, definition);
+  if (ownJsonField(body, 'partitioned') === true)
+    throw failure('bad_request', 'Databases have no partitions on this node.');
+  readIntegerField(body, 'w', { byDefault: 2, min: 1 });
+  const named = readStringField(body, 'name');
+  const digest = digestOf(named, request);
   const name = named ?? digest;
-  const id = designId(textMember(body, 'ddoc') ?? digest);
+  const id = toDesignDocumentId(readStringField(body, 'ddoc') ?? digest);
   checkDocumentId(id, limits.documentIdBytesMax);
-  const indexes = await indexesWith(database, id);
-  const isThere = indexes.some((index) => index.design === id && index.name === name && isSame(index, wish));
-  if (!isThere) await changeViews(exchange, database, id, (views) => ({ ...views, [name]: viewOf(wish) }));
-  sendJson(exchange, 200, { result: isThere ? 'exists' : 'created', id, name });
+  const indexes = await loadIndexesAfterWrites(database, id);
+  const isThere = indexes.some((index) => index.design === id && index.name === name && isSameIndex(index, request));
+  if (!isThere)
+    await changeViews(exchange, database, id, (views) => ({ ...views, [name]: buildMangoIndexView(request) }));
+  sendJsonResponse(exchange, 200, { result: isThere ? 'exists' : 'created', id, name });
 }
 
 /** @throws TercetError `invalid_index`, `invalid_sort_json`, … */
-async function indexWish({ tenant }: Exchange, index: unknown): Promise<IndexWish> {
-  if (!isJsonObject(index)) throw failure('invalid_index', `JSON indexes must be an object, not: ${shown(index)}`);
-  const spec = sortSpec(required(index, 'fields'));
-  requireKnown(index, ['fields', 'partial_filter_selector']);
+async function parseCreateIndexRequest({ tenant }: HttpExchange, index: unknown): Promise<CreateIndexRequest> {
+  if (!isJsonObject(index))
+    throw failure('invalid_index', `JSON indexes must be an object, not: ${formatValueForError(index)}`);
+  const spec = parseMangoSortSpec(readRequiredField(index, 'fields'));
+  refuseUnknownFields(index, ['fields', 'partial_filter_selector']);
   for (const field of spec.fields) parseFieldPath(field);
   const isUsable = spec.fields.length > 0 && spec.fields.length <= limits.indexFieldsMax;
   if (!isUsable)
@@ -92,71 +107,74 @@ async function indexWish({ tenant }: Exchange, index: unknown): Promise<IndexWis
     );
   if (new Set(spec.fields).size < spec.fields.length)
     throw failure('invalid_index', 'An index has each of its fields once.');
-  const filter = member(index, 'partial_filter_selector') ?? {};
+  const filter = ownJsonField(index, 'partial_filter_selector') ?? {};
   if (!isJsonObject(filter)) {
-    throw failure('invalid_selector_json', `Selector must be a JSON object, not: ${shown(filter)}`);
+    throw failure('invalid_selector_json', `Selector must be a JSON object, not: ${formatValueForError(filter)}`);
   }
-  await (await SharedSelector.compile(tenant, filter)).normal();
+  await (await TimeLimitedSelector.compile(tenant, filter)).normal();
   // The stored filter keeps long numbers as they were written.
-  return { definition: index, spec, filter: normalSelector(filter) };
+  return { definition: index, spec, filter: normalizeSelector(filter) };
 }
 
 /** Reads the indexes after recently acknowledged writes to the design document have become visible. */
-async function indexesWith(database: Database, id: string): Promise<readonly StoredIndex[]> {
+async function loadIndexesAfterWrites(database: Database, id: string): Promise<readonly StoredMangoIndex[]> {
   await database.readable(id);
-  return indexesOf(database);
+  return loadMangoIndexes(database);
 }
 
 /** The same definition gets the same name on every node. */
-function digestOf(name: string | undefined, { filter, spec }: IndexWish): string {
+function digestOf(name: string | undefined, { filter, spec }: CreateIndexRequest): string {
   const text = canonicalJson([name ?? null, spec.fields, spec.descending, filter], limits.jsonDepthMax);
   return createHash('sha1').update(text).digest('hex');
 }
 
 /** `/{db}/_index/{ddoc}/json/{name}`, where `_design/` may stand in front of the design document's name. */
-export async function deleteIndex(exchange: Exchange, database: Database): Promise<void> {
+export async function handleDeleteIndex(exchange: HttpExchange, database: Database): Promise<void> {
   const [, , ...named] = exchange.segments;
   const [design, type, name, ...rest] = named[0] === '_design' ? named.slice(1) : named;
   if (design === undefined || type !== 'json' || name === undefined || rest.length > 0)
     throw failure('not_found', 'missing');
-  const id = designId(design);
-  const indexes = await indexesWith(database, id);
+  const id = toDesignDocumentId(design);
+  const indexes = await loadIndexesAfterWrites(database, id);
   if (!indexes.some((index) => index.design === id && index.name === name)) throw failure('not_found', 'missing');
-  await changeViews(exchange, database, id, (views) => without(views, [name]));
-  sendJson(exchange, 200, { ok: true });
+  await changeViews(exchange, database, id, (views) => omitFields(views, [name]));
+  sendJsonResponse(exchange, 200, { ok: true });
 }
 
-function without(views: JsonObject, names: readonly string[]): JsonObject {
+function omitFields(views: JsonObject, names: readonly string[]): JsonObject {
   const gone = new Set(names);
   return Object.fromEntries(Object.entries(views).filter(([name]) => !gone.has(name)));
 }
 
 /** Deletes several design documents. Each is deleted or refused by itself. */
-async function deleteDesigns(exchange: Exchange, database: Database): Promise<void> {
-  const body = await readJsonObject(exchange);
-  const ids = required(body, 'docids');
-  requireKnown(short(body), ['docids', 'w']);
+async function deleteDesigns(exchange: HttpExchange, database: Database): Promise<void> {
+  const body = await readJsonObjectBody(exchange);
+  const ids = readRequiredField(body, 'docids');
+  refuseUnknownFields(checkParameterSize(body), ['docids', 'w']);
   if (!Array.isArray(ids) || !ids.every((id) => typeof id === 'string'))
-    throw failure('bad_request', `\`docids\` must be a list of names, not ${shown(ids)}.`);
+    throw failure('bad_request', `\`docids\` must be a list of names, not ${formatValueForError(ids)}.`);
   const success: object[] = [];
   const fail: object[] = [];
-  for (const id of ids.map(designId)) {
-    await yieldIfDue(exchange.tenant);
+  for (const id of ids.map(toDesignDocumentId)) {
+    await yieldIfTimeSliceOver(exchange.tenant);
     try {
-      const indexes = (await indexesWith(database, id)).filter(({ design }) => design === id);
+      const indexes = (await loadIndexesAfterWrites(database, id)).filter(({ design }) => design === id);
       if (indexes.length === 0) throw failure('not_found', 'missing');
       const names = indexes.map(({ name }) => name);
-      await changeViews(exchange, database, id, (views) => without(views, names));
+      await changeViews(exchange, database, id, (views) => omitFields(views, names));
       success.push({ id, ok: true });
     } catch (error) {
       if (!(error instanceof TercetError) || error.writeOutcome === 'unknown') throw error;
-      fail.push({ id, ...errorRow(error) });
+      fail.push({ id, ...toErrorJson(error) });
     }
   }
-  sendJson(exchange, 200, { success, fail });
+  sendJsonResponse(exchange, 200, { success, fail });
 }
 
-function isSame({ descending, fields, filter = {} }: StoredIndex, { filter: other, spec }: IndexWish): boolean {
+function isSameIndex(
+  { descending, fields, filter = {} }: StoredMangoIndex,
+  { filter: other, spec }: CreateIndexRequest,
+): boolean {
   return textOf([fields, descending, filter]) === textOf([spec.fields, spec.descending, other]);
 }
 
@@ -170,7 +188,7 @@ function textOf(value: unknown): string {
  * @throws TercetError `invalid_ddoc_lang`, `conflict`, …
  */
 async function changeViews(
-  exchange: Exchange,
+  exchange: HttpExchange,
   database: Database,
   id: string,
   change: (views: JsonObject) => JsonObject,
@@ -179,13 +197,13 @@ async function changeViews(
     const outcome = await changeOnce(exchange, database, id, change);
     const isAgain = outcome?.kind === 'failed' && outcome.error.code === 'conflict' && attempt < attemptsMax;
     if (isAgain) continue;
-    writtenRevision(outcome);
+    writtenRevisionOrThrow(outcome);
     return;
   }
 }
 
 async function changeOnce(
-  exchange: Exchange,
+  exchange: HttpExchange,
   database: Database,
   id: string,
   change: (views: JsonObject) => JsonObject,
@@ -193,21 +211,27 @@ async function changeOnce(
   await database.readable(id);
   const present = database.read(id);
   const document = present.kind === 'found' ? present.document : undefined;
-  const before = document === undefined ? { language: indexLanguage } : asObject(readJsonText(document.body));
-  const language = member(before, 'language');
-  if (language !== indexLanguage) {
-    throw failure('invalid_ddoc_lang', `Existing design doc has an invalid language: ${shown(language)}`);
+  const before =
+    document === undefined ? { language: mangoDesignLanguage } : requireJsonObject(parseLosslessJson(document.body));
+  const language = ownJsonField(before, 'language');
+  if (language !== mangoDesignLanguage) {
+    throw failure('invalid_ddoc_lang', `Existing design doc has an invalid language: ${formatValueForError(language)}`);
   }
-  const views = change(asObject(member(before, 'views') ?? {}));
-  const others = without(before, ['views']);
+  const views = change(requireJsonObject(ownJsonField(before, 'views') ?? {}));
+  const others = omitFields(before, ['views']);
   const after = Object.keys(views).length > 0 ? { ...others, views } : others;
   const isEmpty = Object.keys(after).length === 1;
   const revision = document && { _rev: document.revision };
   const value = { ...(isEmpty ? { _deleted: true } : after), _id: id, ...revision };
-  const incoming = await admit(exchange, database, { id, parsed: parseIncoming(exchange, value) }, value);
-  await requireDesign(exchange, incoming);
+  const incoming = await admitDocumentWrite(
+    exchange,
+    database,
+    { id, parsed: parseIncomingDocument(exchange, value) },
+    value,
+  );
+  await validateDesignDocument(exchange, incoming);
   const kept = isEmpty ? [] : (document?.attachments ?? []).map(({ name }) => ({ kind: 'keep', name }) as const);
-  const edit = documentEdit(exchange, incoming, document?.revision, kept);
+  const edit = buildDocumentEdit(exchange, incoming, document?.revision, kept);
   const [outcome] = await database.edit([edit], exchange.writeOptions);
   return outcome;
 }

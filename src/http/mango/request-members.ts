@@ -1,66 +1,66 @@
 /** Reads members of a Mango request, and refuses wrong ones before any document is read. */
 
 import { limits } from '../../config/config.ts';
-import { isLong } from '../../document/json/canonical-json.ts';
+import { isLargeJsonValue } from '../../document/json/canonical-json.ts';
 import type { JsonObject } from '../../document/json/json-values.ts';
 import { failure, type TercetError } from '../../errors/errors.ts';
-import { member } from '../input/json-guard.ts';
+import { ownJsonField } from '../input/json-guard.ts';
 
-const shownLengthMax = 200;
+const formattedLengthMax = 200;
 
 /** @throws TercetError `invalid_key` for an unknown member, which may be misspelt */
-export function requireKnown(body: JsonObject, known: readonly string[]): void {
+export function refuseUnknownFields(body: JsonObject, known: readonly string[]): void {
   const unknown = Object.keys(body).find((name) => !known.includes(name));
   if (unknown !== undefined) throw failure('invalid_key', `Invalid key ${unknown} for this request.`);
 }
 
 /** @throws TercetError `missing_required_key` */
-export function required(body: JsonObject, name: string): unknown {
-  const value = member(body, name);
+export function readRequiredField(body: JsonObject, name: string): unknown {
+  const value = ownJsonField(body, name);
   if (value === undefined) throw failure('missing_required_key', `Missing required key: ${name}`);
   return value;
 }
 
 /** @throws TercetError `bad_request` */
-export function booleanMember(body: JsonObject, name: string, byDefault: boolean): boolean {
-  const value = member(body, name) ?? byDefault;
-  if (typeof value !== 'boolean') throw wrong(name, value, 'true or false');
+export function readBooleanField(body: JsonObject, name: string, byDefault: boolean): boolean {
+  const value = ownJsonField(body, name) ?? byDefault;
+  if (typeof value !== 'boolean') throw invalidFieldError(name, value, 'true or false');
   return value;
 }
 
 /** @throws TercetError `bad_request` */
-export function numberMember(
+export function readIntegerField(
   body: JsonObject,
   name: string,
   { byDefault, min }: { readonly byDefault: number; readonly min: number },
 ): number {
-  const value = member(body, name) ?? byDefault;
+  const value = ownJsonField(body, name) ?? byDefault;
   if (typeof value !== 'number' || !Number.isSafeInteger(value) || value < min) {
-    throw wrong(name, value, `a whole number from ${min} on`);
+    throw invalidFieldError(name, value, `a whole number from ${min} on`);
   }
   return value;
 }
 
 /** @throws TercetError `bad_request` */
-export function textMember(body: JsonObject, name: string): string | undefined {
-  const value = member(body, name);
+export function readStringField(body: JsonObject, name: string): string | undefined {
+  const value = ownJsonField(body, name);
   if (value === undefined) return undefined;
-  if (typeof value !== 'string' || value === '') throw wrong(name, value, 'a text that is not empty');
+  if (typeof value !== 'string' || value === '') throw invalidFieldError(name, value, 'a text that is not empty');
   return value;
 }
 
-function wrong(name: string, value: unknown, expected: string): TercetError {
-  return failure('bad_request', `\`${name}\` must be ${expected}, not ${shown(value)}.`);
+function invalidFieldError(name: string, value: unknown, expected: string): TercetError {
+  return failure('bad_request', `\`${name}\` must be ${expected}, not ${formatValueForError(value)}.`);
 }
 
 /** A value in the form in which messages show it. */
-export function shown(value: unknown): string {
-  if (isLong(value)) return 'a very long value';
+export function formatValueForError(value: unknown): string {
+  if (isLargeJsonValue(value)) return 'a very long value';
   const text = JSON.stringify(value) ?? 'nothing';
-  return text.length <= shownLengthMax ? text : `${text.slice(0, shownLengthMax)}…`;
+  return text.length <= formattedLengthMax ? text : `${text.slice(0, formattedLengthMax)}…`;
 }
 
-export interface SortSpec {
+export interface MangoSortSpec {
   readonly fields: readonly string[];
   readonly descending: boolean;
 }
@@ -69,9 +69,9 @@ export interface SortSpec {
  * Reads `["year", {"title": "asc"}]`, from a query or an index.
  * @throws TercetError `invalid_sort_json`, `invalid_sort_field`, `unsupported_mixed_sort`
  */
-export function sortSpec(value: unknown): SortSpec {
+export function parseMangoSortSpec(value: unknown): MangoSortSpec {
   if (!Array.isArray(value)) {
-    throw failure('invalid_sort_json', `Sort must be an array of sort specs, not: ${shown(value)}`);
+    throw failure('invalid_sort_json', `Sort must be an array of sort specs, not: ${formatValueForError(value)}`);
   }
   if (value.length > limits.shownFieldsMax) {
     const reason = `Sort has more than ${limits.shownFieldsMax} fields (shownFieldsMax).`;
@@ -90,7 +90,7 @@ function fieldAndDirection(spec: unknown): { readonly field: string; readonly di
   const [[field, direction] = ['', '']] = entries;
   const isKnown = direction === 'asc' || direction === 'desc';
   if (entries.length !== 1 || field === '' || !isKnown || Array.isArray(spec)) {
-    throw failure('invalid_sort_field', `Invalid sort field: ${shown(spec)}`);
+    throw failure('invalid_sort_field', `Invalid sort field: ${formatValueForError(spec)}`);
   }
   return { field: field as string, direction };
 }

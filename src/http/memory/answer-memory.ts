@@ -13,7 +13,7 @@ import { MemoryLedger, type MemoryReservation } from '../../runtime/memory-ledge
 import type { Clock } from '../../runtime/ports.ts';
 import { Ticker } from '../../runtime/ticker.ts';
 import type { Tenant } from '../../runtime/time-slices.ts';
-import { AnswerTurns } from './answer-turns.ts';
+import { LargeResponseThrottle } from './answer-turns.ts';
 import type { ClientSocket } from './client-socket.ts';
 
 /** Bytes that a connection gets at once, few enough for a slow client to take them in time. */
@@ -23,7 +23,7 @@ const watchIntervalMs = 1_000;
 type Limit = 'answerMemoryBytesMax' | 'answerTimeMsMax';
 type Holder = ServerResponse | ClientSocket | symbol;
 
-export interface AnswerMemorySettings {
+export interface ResponseMemoryOptions {
   readonly clock: Clock;
   readonly bytesMax: number;
   readonly timeMsMax: number;
@@ -31,16 +31,16 @@ export interface AnswerMemorySettings {
   /** Called for each client that is cut off. */
   readonly onRefusal: (limit: Limit) => void;
   /** Called at most about once a second with the number of clients that were cut off since the last call, and one example. */
-  readonly onCut: (cut: CutClients) => void;
+  readonly onCut: (cut: DroppedClientsReport) => void;
 }
 
-export interface CutClients {
+export interface DroppedClientsReport {
   readonly connections: number;
   readonly client: string;
 }
 
 /** An answer, and the stream that takes its bytes: the answer itself, or a compressor in front of it. */
-interface Target {
+interface ResponseSink {
   readonly response: ServerResponse;
   readonly target: Writable;
 }
@@ -51,36 +51,38 @@ interface Waiting extends MemoryReservation {
   readonly sinceMs: number;
 }
 
-export class AnswerMemory {
-  readonly #settings: AnswerMemorySettings;
+export class ResponseMemoryLimiter {
+  readonly #settings: ResponseMemoryOptions;
   /** Each wait is a new reservation, so the oldest one is that of the client that has taken nothing for the longest time. */
   readonly #ledger = new MemoryLedger<Waiting>();
   readonly #waiting = new Map<Holder, Waiting>();
   /** All holders that have ever waited: each has a listener for its end. */
   readonly #known = new WeakSet<ServerResponse | ClientSocket>();
   readonly #ticker: Ticker;
-  readonly #turns: AnswerTurns;
-  #cut: CutClients | undefined;
+  readonly #throttle: LargeResponseThrottle;
+  #dropped: DroppedClientsReport | undefined;
 
-  constructor(settings: AnswerMemorySettings) {
+  constructor(settings: ResponseMemoryOptions) {
     this.#settings = settings;
-    this.#turns = new AnswerTurns(settings.tenantOf);
-    this.#ticker = new Ticker(settings.clock, Math.min(watchIntervalMs, settings.timeMsMax), () => this.#look());
+    this.#throttle = new LargeResponseThrottle(settings.tenantOf);
+    this.#ticker = new Ticker(settings.clock, Math.min(watchIntervalMs, settings.timeMsMax), () =>
+      this.#checkTimeouts(),
+    );
   }
 
   close(): void {
     this.#ticker.close();
-    this.#tell();
+    this.#reportDropped();
   }
 
-  /** To be called right before an answer reads large data. See {@link AnswerTurns.next}. */
-  turn(response: ServerResponse, bytes = 0): Promise<void> | undefined {
-    return this.#turns.next(response, bytes);
+  /** To be called right before an answer reads large data. See {@link LargeResponseThrottle.next}. */
+  throttle(response: ServerResponse, bytes = 0): Promise<void> | undefined {
+    return this.#throttle.next(response, bytes);
   }
 
   /** Counts bytes as soon as they are read for an answer, so that answers that begin at the same moment wait. */
-  read(bytes: number): void {
-    this.#turns.took(bytes);
+  countRead(bytes: number): void {
+    this.#throttle.countBytes(bytes);
   }
 
   /**
@@ -88,12 +90,12 @@ export class AnswerMemory {
    * bytes count until the next piece takes their place.
    * @param beside bytes that the answer holds in addition
    */
-  async write(answer: Target, pieces: readonly Uint8Array[], beside = 0): Promise<void> {
-    const { response } = answer;
+  async write(sink: ResponseSink, pieces: readonly Uint8Array[], beside = 0): Promise<void> {
+    const { response } = sink;
     const held = beside + bytesOf(pieces);
-    await this.#hand(answer, pieces, held);
-    const turn = this.#turns.next(response);
-    if (turn !== undefined) await this.#holdUntil(turn, response, held);
+    await this.#writeParts(sink, pieces, held);
+    const pause = this.#throttle.next(response);
+    if (pause !== undefined) await this.#holdUntil(pause, response, held);
     if (response.destroyed) this.#release(response);
     else this.#wait(response, response.req.socket, held);
   }
@@ -103,22 +105,22 @@ export class AnswerMemory {
    * while the client is behind. So the node never cuts off a client that has read everything and waits for news.
    * @param beside bytes that the answer holds in addition while the client is behind
    */
-  async writeAndRest({ response, target }: Target, pieces: readonly Uint8Array[], beside = 0): Promise<void> {
+  async writeAndRest({ response, target }: ResponseSink, pieces: readonly Uint8Array[], beside = 0): Promise<void> {
     for (const piece of pieces) {
       target.write(piece);
-      this.#turns.took(piece.length);
+      this.#throttle.countBytes(piece.length);
     }
     if (target.writableNeedDrain) await this.#holdUntil(drained(target, response), response, beside + bytesOf(pieces));
     this.#release(response);
   }
 
   /** Hands over the last bytes. The caller need not wait until the client has taken them. */
-  async end(answer: Target, pieces: readonly Uint8Array[], beside = 0): Promise<void> {
-    const { response, target } = answer;
+  async end(sink: ResponseSink, pieces: readonly Uint8Array[], beside = 0): Promise<void> {
+    const { response, target } = sink;
     const last = pieces.at(-1);
     const isLarge = last !== undefined && last.length > pieceBytes;
     const before = isLarge ? pieces : pieces.slice(0, -1);
-    if (before.length > 0) await this.#hand(answer, before, beside + bytesOf(pieces));
+    if (before.length > 0) await this.#writeParts(sink, before, beside + bytesOf(pieces));
     this.#release(response);
     if (response.destroyed) return;
     // The end goes out in the same system call as the last bytes.
@@ -127,20 +129,20 @@ export class AnswerMemory {
     this.watch(response, target === response ? response.writableLength : pieceBytes);
   }
 
-  async #hand({ response, target }: Target, pieces: readonly Uint8Array[], held: number): Promise<void> {
+  async #writeParts({ response, target }: ResponseSink, pieces: readonly Uint8Array[], held: number): Promise<void> {
     for (const part of inParts(pieces)) {
-      const turn = this.#turns.next(response);
-      if (turn !== undefined) await this.#holdUntil(turn, response, held);
+      const pause = this.#throttle.next(response);
+      if (pause !== undefined) await this.#holdUntil(pause, response, held);
       if (response.destroyed) return;
       const isTaken = target.write(part);
-      this.#turns.took(part.length);
+      this.#throttle.countBytes(part.length);
       if (!isTaken) await this.#holdUntil(drained(target, response), response, held);
     }
   }
 
-  #holdUntil(moment: Promise<void>, response: ServerResponse, bytes: number): Promise<void> {
+  #holdUntil(until: Promise<void>, response: ServerResponse, bytes: number): Promise<void> {
     this.#wait(response, response.req.socket, bytes, this.#settings.clock.monotonic());
-    return moment;
+    return until;
   }
 
   /** Counts bytes that went out without waiting: the end of an answer, or a heartbeat. */
@@ -175,7 +177,7 @@ export class AnswerMemory {
     this.#ledger.reserve(waiting, bytes);
     this.#ticker.start();
     while (this.#ledger.totalBytes > this.#settings.bytesMax)
-      this.#cutOff(this.#ledger.oldestOfLargestTenant()!, 'answerMemoryBytesMax');
+      this.#dropClient(this.#ledger.oldestOfLargestTenant()!, 'answerMemoryBytesMax');
   }
 
   #release(holder: Holder): void {
@@ -185,24 +187,24 @@ export class AnswerMemory {
     this.#ledger.release(waiting);
   }
 
-  #look(): 'again' | 'done' {
+  #checkTimeouts(): 'again' | 'done' {
     const before = this.#settings.clock.monotonic() - this.#settings.timeMsMax;
     for (const waiting of this.#waiting.values())
-      if (waiting.sinceMs < before) this.#cutOff(waiting, 'answerTimeMsMax');
-    this.#tell();
+      if (waiting.sinceMs < before) this.#dropClient(waiting, 'answerTimeMsMax');
+    this.#reportDropped();
     return this.#waiting.size > 0 ? 'again' : 'done';
   }
 
-  #cutOff({ holder, socket }: Waiting, limit: Limit): void {
+  #dropClient({ holder, socket }: Waiting, limit: Limit): void {
     this.#release(holder);
     this.#settings.onRefusal(limit);
-    this.#cut = { connections: (this.#cut?.connections ?? 0) + 1, client: socket.remoteAddress ?? '' };
+    this.#dropped = { connections: (this.#dropped?.connections ?? 0) + 1, client: socket.remoteAddress ?? '' };
     socket.destroy();
   }
 
-  #tell(): void {
-    if (this.#cut !== undefined) this.#settings.onCut(this.#cut);
-    this.#cut = undefined;
+  #reportDropped(): void {
+    if (this.#dropped !== undefined) this.#settings.onCut(this.#dropped);
+    this.#dropped = undefined;
   }
 }
 
@@ -220,15 +222,15 @@ function* inParts(pieces: readonly Uint8Array[]): Generator<Uint8Array> {
 /** Resolves when the target takes more, or when the client is gone. */
 function drained(target: Writable, response: ServerResponse): Promise<void> {
   return new Promise((resolve) => {
-    const settled = (): void => {
-      target.off('drain', settled);
-      response.off('close', settled);
+    const done = (): void => {
+      target.off('drain', done);
+      response.off('close', done);
       resolve();
     };
     if (response.destroyed) resolve();
     else {
-      target.once('drain', settled);
-      response.once('close', settled);
+      target.once('drain', done);
+      response.once('close', done);
     }
   });
 }

@@ -2,7 +2,7 @@
  * Large answers take turns. Reading a document of some megabytes and handing it to its connection blocks the event loop for
  * some milliseconds, so a thousand such requests at once would delay all other clients for seconds.
  *
- *   event loop looks what has arrived → answers read and give out `turnBytesMax` → further ones wait, one goes on at each look
+ *   event loop looks what has arrived → answers read and give out `bytesPerTickMax` → further ones wait, one goes on at each look
  *                                     → writes and new small requests are served at once
  *
  * Time slices cannot do this job: an attachment is read in another thread, and takes memory long before it takes time. Tenants
@@ -15,12 +15,12 @@ import type { Tenant } from '../../runtime/time-slices.ts';
 import type { ClientSocket } from './client-socket.ts';
 
 /** Most bytes that answers read and send before the event loop looks for new requests. One more piece may exceed this. */
-const turnBytesMax = 2_097_152;
+const bytesPerTickMax = 2_097_152;
 
-export class AnswerTurns {
+export class LargeResponseThrottle {
   /** Bytes that were read and sent since the last look. */
   #bytes = 0;
-  #isLookDue = false;
+  #isTickScheduled = false;
   readonly #waiting = new FairQueue<() => void>();
   readonly #tenantOf: (socket: ClientSocket) => Tenant;
 
@@ -29,9 +29,9 @@ export class AnswerTurns {
   }
 
   /** Counts bytes that were read for an answer, or went to its connection. */
-  took(bytes: number): void {
+  countBytes(bytes: number): void {
     this.#bytes += bytes;
-    this.#awaitLook();
+    this.#scheduleTick();
   }
 
   /**
@@ -40,8 +40,8 @@ export class AnswerTurns {
    * @param bytes that the answer is going to read, if known
    */
   next(response: ServerResponse, bytes = 0): Promise<void> | undefined {
-    if (this.#bytes < turnBytesMax || response.destroyed) {
-      if (bytes > 0) this.took(bytes);
+    if (this.#bytes < bytesPerTickMax || response.destroyed) {
+      if (bytes > 0) this.countBytes(bytes);
       return undefined;
     }
     const tenant = this.#tenantOf(response.req.socket);
@@ -56,15 +56,15 @@ export class AnswerTurns {
     });
   }
 
-  #awaitLook(): void {
-    if (this.#isLookDue) return;
-    this.#isLookDue = true;
+  #scheduleTick(): void {
+    if (this.#isTickScheduled) return;
+    this.#isTickScheduled = true;
     setImmediate(() => this.#waiting.shift()?.());
     // This runs after the answer that went on has sent its piece, so that the piece does not count against the next ones.
     setImmediate(() => {
       this.#bytes = 0;
-      this.#isLookDue = false;
-      if (this.#waiting.size > 0) this.#awaitLook();
+      this.#isTickScheduled = false;
+      if (this.#waiting.size > 0) this.#scheduleTick();
     });
   }
 }

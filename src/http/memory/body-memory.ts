@@ -19,24 +19,24 @@ const retryAfterSeconds = 1;
 const tenantPart = 0.75;
 
 /** The memory of one request's body. */
-export interface BodyShare {
+export interface BodyMemoryReservation {
   /** Reports the present number of bytes. Calls `giveUp` of the bodies that have to make room, which may be this one. */
-  holds(bytes: number): void;
+  resize(bytes: number): void;
   /** Marks the body as complete: it cannot be refused for lack of room any more. */
   complete(): void;
   release(): void;
 }
 
-interface Holding extends MemoryReservation {
+interface ArrivingBody extends MemoryReservation {
   readonly giveUp: (error: TercetError) => void;
 }
 
-export class BodyMemory {
+export class RequestBodyMemoryLimiter {
   readonly #bytesMax: number;
   readonly #limit: string;
   readonly #ledger = new MemoryLedger();
   /** Incomplete bodies; those whose senders have been silent for longest come first. */
-  readonly #arriving = new Set<Holding>();
+  readonly #arriving = new Set<ArrivingBody>();
 
   /** @param limit the name of `bytesMax` in the table of limits */
   constructor(bytesMax: number, limit = 'bodyMemoryBytesMax') {
@@ -53,53 +53,53 @@ export class BodyMemory {
    * @param giveUp ends the reading of this body, whose share is then released
    * @param tenant undefined for an admin or a peer, who may use all the room
    */
-  share(giveUp: (error: TercetError) => void, tenant?: Tenant): BodyShare {
-    const holding: Holding = { bytes: 0, tenant, giveUp };
+  reserve(giveUp: (error: TercetError) => void, tenant?: Tenant): BodyMemoryReservation {
+    const body: ArrivingBody = { bytes: 0, tenant, giveUp };
     return {
-      holds: (bytes) => {
+      resize: (bytes) => {
         if (bytes <= smallBytesMax) return;
-        this.#arriving.delete(holding);
-        this.#arriving.add(holding);
-        this.#ledger.reserve(holding, bytes);
-        this.#makeRoom(holding);
+        this.#arriving.delete(body);
+        this.#arriving.add(body);
+        this.#ledger.reserve(body, bytes);
+        this.#evictUntilFits(body);
       },
-      complete: () => this.#arriving.delete(holding),
-      release: () => this.#release(holding),
+      complete: () => this.#arriving.delete(body),
+      release: () => this.#release(body),
     };
   }
 
   /** Counts bytes that are needed at once. @throws TercetError `service_unavailable` */
-  take(bytes: number, tenant?: Tenant): BodyShare {
+  reserveAtOnce(bytes: number, tenant?: Tenant): BodyMemoryReservation {
     let refused: TercetError | undefined;
-    const share = this.share((error) => {
+    const reservation = this.reserve((error) => {
       refused = error;
     }, tenant);
-    share.holds(bytes);
-    share.complete();
+    reservation.resize(bytes);
+    reservation.complete();
     if (refused !== undefined) throw refused;
-    return share;
+    return reservation;
   }
 
-  #makeRoom(holding: Holding): void {
-    const { tenant } = holding;
+  #evictUntilFits(body: ArrivingBody): void {
+    const { tenant } = body;
     for (const silent of this.#arriving) {
       const { totalBytes } = this.#ledger;
       // A body that is alone in the memory may fill it, so that the largest body fits.
-      const own = tenant === undefined || holding.bytes === totalBytes ? 0 : this.#ledger.bytesOf(tenant);
+      const own = tenant === undefined || body.bytes === totalBytes ? 0 : this.#ledger.bytesOf(tenant);
       if (own <= (this.#bytesMax - (totalBytes - own)) * tenantPart) return;
       // The refusal of another tenant's body would not help a tenant who has too much.
       if (own > this.tenantBytesMax && silent.tenant !== tenant) continue;
       this.#release(silent);
-      silent.giveUp(this.#noRoom());
+      silent.giveUp(this.#memoryFullError());
     }
   }
 
-  #release(holding: Holding): void {
-    this.#arriving.delete(holding);
-    this.#ledger.release(holding);
+  #release(body: ArrivingBody): void {
+    this.#arriving.delete(body);
+    this.#ledger.release(body);
   }
 
-  #noRoom(): TercetError {
+  #memoryFullError(): TercetError {
     const reason = `The node is busy with other large requests (${this.#limit}). Nothing was written; try again.`;
     return failure('service_unavailable', reason, { retryAfterSeconds, limit: this.#limit });
   }

@@ -5,11 +5,11 @@
 
 const compressingMax = 16;
 
-export class Compressors {
+export class CompressionLimiter {
   #running = 0;
 
   /** Takes a place, and returns a function that gives it back once. Undefined: all places are taken. */
-  begin(): (() => void) | undefined {
+  tryAcquire(): (() => void) | undefined {
     if (this.#running >= compressingMax) return undefined;
     this.#running += 1;
     return () => {

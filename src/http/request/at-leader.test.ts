@@ -1,9 +1,9 @@
 import { expect, test } from 'vitest';
 import { TestClock } from '../../../test/support/test-clock.ts';
 import { failure } from '../../errors/errors.ts';
-import type { LeaderServices } from '../../services/services.ts';
-import type { Exchange } from '../exchange/exchange.ts';
-import { goToLeader } from './at-leader.ts';
+import type { LeadershipServices } from '../../services/services.ts';
+import type { HttpExchange } from '../exchange/exchange.ts';
+import { forwardUnlessLeader } from './at-leader.ts';
 
 test('a node that leaves its group while a request waits for the next leader refuses that request alone', async () => {
   const left = failure('service_unavailable', 'This node is entering its region; try again.');
@@ -13,16 +13,16 @@ test('a node that leaves its group while a request waits for the next leader ref
     onLeaderChange: () => {
       throw left;
     },
-  } as unknown as LeaderServices;
+  } as unknown as LeadershipServices;
   const forward = async () => ({ kind: 'failed', isRepeatable: true, error: failure('not_leader') });
   const clock = new TestClock();
   const exchange = {
     services: { clock },
     header: () => undefined,
-    heldBody: new Uint8Array(0),
-    shared: { bodies: { mustBeWhole: () => undefined }, forwarder: { forward } },
-  } as unknown as Exchange;
-  await expect(goToLeader(exchange, group)).rejects.toBe(left);
+    bufferedBody: new Uint8Array(0),
+    shared: { bodyWatchdog: { throwIfAborted: () => undefined }, forwarder: { forward } },
+  } as unknown as HttpExchange;
+  await expect(forwardUnlessLeader(exchange, group)).rejects.toBe(left);
   // A timer that outlives the request would throw here, and in a node it would end the process.
   expect(() => clock.pass(150)).not.toThrow();
 });

@@ -16,23 +16,23 @@
  */
 
 import { failure } from '../../errors/errors.ts';
-import { connectionOf } from '../exchange/client-connection.ts';
-import { allowanceOf } from '../exchange/cors.ts';
-import type { Exchange } from '../exchange/exchange.ts';
+import { clientConnectionOf } from '../exchange/client-connection.ts';
+import { corsAllowanceOf } from '../exchange/cors.ts';
+import type { HttpExchange } from '../exchange/exchange.ts';
 
 const readingMethods: ReadonlySet<string> = new Set(['GET', 'HEAD', 'OPTIONS']);
 const loopbackHost = /^(?:localhost|127(?:\.\d{1,3}){3}|\[::1\])(?::\d{1,5})?$/i;
 
 /** Limits log lines, so that a client that invents origins cannot fill the log. */
-const toldMax = 100;
-const shownOriginLengthMax = 200;
+const warningsMax = 100;
+const loggedOriginLengthMax = 200;
 
 /** @throws TercetError `forbidden` for a write from a page that is not allowed to */
-export function refuseForeignPage(exchange: Exchange): void {
+export function rejectCrossOriginWrite(exchange: HttpExchange): void {
   const origin = exchange.header('origin');
   if (origin === undefined || isOwnOrigin(exchange, origin)) return;
-  if (allowanceOf(exchange.services.http.cors, origin) !== 'none') return;
-  tellOnce(exchange, `a page of ${shown(origin)} is refused: ${remedy(origin)}`);
+  if (corsAllowanceOf(exchange.services.http.cors, origin) !== 'none') return;
+  warnOnce(exchange, `a page of ${truncate(origin)} is refused: ${remedy(origin)}`);
   // Browsers ask for no permission before they open a WebSocket, and let every page read what comes.
   if (readingMethods.has(exchange.method) && exchange.takeOver === undefined) return;
   throw failure(
@@ -44,53 +44,53 @@ export function refuseForeignPage(exchange: Exchange): void {
 function remedy(origin: string): string {
   return origin === 'null'
     ? 'files and sandboxed frames have no origin of their own, and only --cors-origins "*" lets them in'
-    : `add ${shown(origin)} to --cors-origins`;
+    : `add ${truncate(origin)} to --cors-origins`;
 }
 
 /** The cookies of this request, unless its page may not use the session. */
-export function countingCookies(exchange: Exchange): string | undefined {
+export function cookiesIfOriginTrusted(exchange: HttpExchange): string | undefined {
   const { cookie } = exchange.request.headers;
   const origin = exchange.header('origin');
   if (cookie === undefined || origin === undefined || isOwnOrigin(exchange, origin)) return cookie;
-  if (allowanceOf(exchange.services.http.cors, origin) === 'named') return cookie;
+  if (corsAllowanceOf(exchange.services.http.cors, origin) === 'named') return cookie;
   const page = hostOf(origin);
   if (page !== undefined && hostsAskedFor(exchange).some(({ hostname }) => hostname === page.hostname)) {
     return cookie;
   }
-  tellOnce(
+  warnOnce(
     exchange,
-    `a page of ${shown(origin)} asks with a cookie, which "*" gives no rights: add ${shown(origin)} to --cors-origins`,
+    `a page of ${truncate(origin)} asks with a cookie, which "*" gives no rights: add ${truncate(origin)} to --cors-origins`,
   );
   return undefined;
 }
 
 /** Logs why the next request of a page will be anonymous although the page has just signed in. */
-export function tellOfLostCookie(exchange: Exchange): void {
+export function warnOfCrossSiteCookie(exchange: HttpExchange): void {
   const origin = exchange.header('origin');
   if (origin === undefined || exchange.header('sec-fetch-site') !== 'cross-site') return;
-  const host = shown(exchange.header('host') ?? '');
-  tellOnce(
+  const host = truncate(exchange.header('host') ?? '');
+  warnOnce(
     exchange,
-    `a page of ${shown(origin)} signed in at ${host}, and its browser keeps no cookie for another site: ` +
+    `a page of ${truncate(origin)} signed in at ${host}, and its browser keeps no cookie for another site: ` +
       'use one host name for both (localhost and 127.0.0.1 are two), or sign in with Basic',
   );
 }
 
 /** Whether the client speaks TLS, to this node or to a proxy. */
-export function isBehindTls({ request }: Exchange): boolean {
-  if (connectionOf(request).encrypted) return true;
+export function isBehindTls({ request }: HttpExchange): boolean {
+  if (clientConnectionOf(request).encrypted) return true;
   const { headers } = request;
   const proto = headers['x-forwarded-proto'] ?? /(?:^|[;,\s])proto="?(\w+)/i.exec(headers.forwarded ?? '')?.[1];
   return /^https\b/i.test(String(proto ?? ''));
 }
 
 /** The path below which a proxy offers this node, without a slash at the end. Undefined: no proxy tells a plain path. */
-export function forwardedPrefix(exchange: Exchange): string | undefined {
+export function proxyPathPrefixOf(exchange: HttpExchange): string | undefined {
   return /^((?:\/[\w.~%@:+-]+)+)\/?$/.exec(exchange.header('x-forwarded-prefix') ?? '')?.[1];
 }
 
 /** For nodes where everybody is admin. @throws TercetError `forbidden` */
-export function requireLoopbackHost(exchange: Exchange): void {
+export function requireLoopbackHost(exchange: HttpExchange): void {
   const hosts = hostHeaders(exchange);
   if (hosts.every((host) => loopbackHost.test(host))) return;
   throw failure(
@@ -99,7 +99,7 @@ export function requireLoopbackHost(exchange: Exchange): void {
   );
 }
 
-function isOwnOrigin(exchange: Exchange, origin: string): boolean {
+function isOwnOrigin(exchange: HttpExchange, origin: string): boolean {
   if (exchange.header('sec-fetch-site') === 'same-origin') return true;
   const page = hostOf(origin);
   if (page === undefined) return false;
@@ -111,7 +111,7 @@ function isOwnOrigin(exchange: Exchange, origin: string): boolean {
 }
 
 /** Browsers leave out port 80 only. This node has another port, so a proxy has dropped it, as nginx does with `$host`. */
-function isPortLeftOut({ request }: Exchange, { port }: URL): boolean {
+function isPortLeftOut({ request }: HttpExchange, { port }: URL): boolean {
   return port === '' && request.socket.localPort !== 80;
 }
 
@@ -119,7 +119,7 @@ function hostOf(origin: string): URL | undefined {
   return /^https?:/i.test(origin) && URL.canParse(origin) ? new URL(origin) : undefined;
 }
 
-function hostsAskedFor(exchange: Exchange): readonly URL[] {
+function hostsAskedFor(exchange: HttpExchange): readonly URL[] {
   return hostHeaders(exchange)
     .map((host) => `http://${host}`)
     .filter((url) => URL.canParse(url))
@@ -127,7 +127,7 @@ function hostsAskedFor(exchange: Exchange): readonly URL[] {
 }
 
 /** The host names to which the client sent the request, as reported by a proxy if there is one. */
-function hostHeaders({ request: { headers } }: Exchange): readonly string[] {
+function hostHeaders({ request: { headers } }: HttpExchange): readonly string[] {
   // Most requests come without a proxy, and a node without an admin asks for each.
   if (headers.forwarded === undefined && headers['x-forwarded-host'] === undefined) {
     return headers.host ? [headers.host] : [];
@@ -137,12 +137,12 @@ function hostHeaders({ request: { headers } }: Exchange): readonly string[] {
   return [headers.host, forwarded, ...others].map((host) => host?.trim() ?? '').filter((host) => host !== '');
 }
 
-function tellOnce({ services, shared: { toldOfPages } }: Exchange, text: string): void {
-  if (toldOfPages.has(text) || toldOfPages.size >= toldMax) return;
-  toldOfPages.add(text);
-  services.reportPage?.(text);
+function warnOnce({ services, shared: { loggedOriginWarnings } }: HttpExchange, text: string): void {
+  if (loggedOriginWarnings.has(text) || loggedOriginWarnings.size >= warningsMax) return;
+  loggedOriginWarnings.add(text);
+  services.reportBlockedWebPage?.(text);
 }
 
-function shown(text: string): string {
-  return text.slice(0, shownOriginLengthMax);
+function truncate(text: string): string {
+  return text.slice(0, loggedOriginLengthMax);
 }

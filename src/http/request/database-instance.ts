@@ -5,13 +5,13 @@
  */
 
 import type { Database } from '../../database/database.ts';
-import { instanceName, instanceOf } from '../../database/instance.ts';
-import { digest128 } from '../../runtime/digest.ts';
-import type { Exchange } from '../exchange/exchange.ts';
+import { couchInstanceStartTimeOf, identityForInstanceStartTime } from '../../database/instance.ts';
+import { sha256Digest128 } from '../../runtime/digest.ts';
+import type { HttpExchange } from '../exchange/exchange.ts';
 
-export function instanceStartTime({ services }: Exchange, { incarnation, name }: Database): string {
+export function databaseInstanceStartTime({ services }: HttpExchange, { incarnation, name }: Database): string {
   const replication = services.databases.replication(name);
   // Where each replica counts its changes by itself, incarnations differ between nodes, so the identity is used.
   const identity = 'identity' in replication ? replication.identity : incarnation;
-  return instanceOf(instanceName(identity, replication), digest128);
+  return couchInstanceStartTimeOf(identityForInstanceStartTime(identity, replication), sha256Digest128);
 }

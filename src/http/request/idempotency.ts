@@ -11,23 +11,23 @@
  */
 
 import { failure } from '../../errors/errors.ts';
-import { digest128 } from '../../runtime/digest.ts';
-import type { Exchange } from '../exchange/exchange.ts';
+import { sha256Digest128 } from '../../runtime/digest.ts';
+import type { HttpExchange } from '../exchange/exchange.ts';
 
 const keyLengthMax = 255;
 
 /**
  * The key of an edit of this request. Undefined: the client sent none.
- * @param place the position of the edit, if the request has several
+ * @param editIndex the position of the edit, if the request has several
  * @throws TercetError `bad_request`
  */
-export function idempotencyKeyOf(exchange: Exchange, place = 0): string | undefined {
+export function idempotencyKeyOf(exchange: HttpExchange, editIndex = 0): string | undefined {
   const header = exchange.header('idempotency-key');
   if (header === undefined) return undefined;
   // The header's string should have quotes, but many clients leave them out.
   const key = /^"(.*)"$/.exec(header)?.[1] ?? header;
   if (key === '' || key.length > keyLengthMax || !/^[\x20-\x7e]+$/.test(key))
     throw failure('bad_request', `Idempotency-Key must be 1 to ${keyLengthMax} printable ASCII characters.`);
-  const parts = JSON.stringify([exchange.principal.name ?? null, key, place]);
-  return digest128(Buffer.from(parts));
+  const parts = JSON.stringify([exchange.principal.name ?? null, key, editIndex]);
+  return sha256Digest128(Buffer.from(parts));
 }

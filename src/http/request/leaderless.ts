@@ -13,26 +13,26 @@
  */
 
 import type { Database } from '../../database/database.ts';
-import type { QuorumReceipt, QuorumWish } from '../../database/writing/writes.ts';
+import type { QuorumWriteReceipt, RequestedQuorum } from '../../database/writing/writes.ts';
 import { failure, type TercetError } from '../../errors/errors.ts';
-import type { Mark } from '../../replication/session-marks.ts';
-import type { LeaderlessPlace, LeaderlessServices, QuorumReadAnswer } from '../../services/leaderless-services.ts';
+import type { SessionPosition } from '../../replication/session-marks.ts';
+import type { LeaderlessPlacement, LeaderlessServices, QuorumReadResult } from '../../services/leaderless-services.ts';
 import type { ClusterServices } from '../../services/services.ts';
 import {
-  type DatabaseAccess,
-  type Exchange,
-  forwardedHeader,
-  noTerms,
-  type Settled,
-  type Terms,
-  writeMark,
+  defaultRequestHandling,
+  forwardedByNodeHeader,
+  type HttpExchange,
+  type ReadWriteIntent,
+  type RequestHandlingOptions,
+  type RequestRoutingResult,
+  writeAckHeaders,
 } from '../exchange/exchange.ts';
-import { oneOf, queryParameters, wholeNumber } from '../input/parameters.ts';
-import { holdSmallBody } from './at-leader.ts';
-import { inSession } from './session.ts';
+import { parameterSourceOfQuery, readEnumParameter, readIntegerParameter } from '../input/parameters.ts';
+import { bufferBodyIfSmall } from './at-leader.ts';
+import { withSessionConsistency } from './session.ts';
 
 /** Endpoints that give the same answer on all nodes, or that concern one node only. */
-const anywhere: ReadonlySet<string> = new Set([
+const anyNodeEndpoints: ReadonlySet<string> = new Set([
   '_replication',
   '_security',
   '_people',
@@ -43,43 +43,43 @@ const anywhere: ReadonlySet<string> = new Set([
 ]);
 
 /** Endpoints for data that each replica has by itself. */
-const ofOneReplica: ReadonlySet<string> = new Set(['_local', '_local_docs', '_quarantine']);
+const perReplicaEndpoints: ReadonlySet<string> = new Set(['_local', '_local_docs', '_quarantine']);
 
 const countNames = ['n', 'r', 'w', 'pr', 'pw'] as const;
 
 /** @throws TercetError at once, even though other errors reject the promise */
-export function settleLeaderless(
-  exchange: Exchange,
+export function routeLeaderlessRequest(
+  exchange: HttpExchange,
   cluster: ClusterServices,
-  access: DatabaseAccess,
-): Settled | Promise<Settled> {
+  access: ReadWriteIntent,
+): RequestRoutingResult | Promise<RequestRoutingResult> {
   const [name = '', second] = exchange.segments;
   const { leaderless } = exchange.services;
-  const place = leaderless?.place(name);
-  if (leaderless === undefined || place === undefined) return noTerms;
-  if (second !== undefined && anywhere.has(second)) return noTerms;
-  mustBelong(exchange, cluster, access);
-  if (isForClient(exchange)) return aloneTerms(exchange, place, access);
-  const wish = quorumWish(exchange, place);
-  if (!place.isOwner && exchange.takeOver !== undefined) throw noReplica(place);
-  if (!place.isWhole && exchange.takeOver !== undefined) throw notWhole();
-  if (!place.isOwner || (!place.isWhole && needsWholeReplica(exchange, access)))
-    return passOn(exchange, leaderless, { name, place });
+  const placement = leaderless?.placementOf(name);
+  if (leaderless === undefined || placement === undefined) return defaultRequestHandling;
+  if (second !== undefined && anyNodeEndpoints.has(second)) return defaultRequestHandling;
+  rejectIfRemoved(exchange, cluster, access);
+  if (isClientCoordinated(exchange)) return singleReplicaHandling(exchange, placement, access);
+  const requestedQuorum = parseRequestedQuorum(exchange, placement);
+  if (!placement.isOwner && exchange.takeOver !== undefined) throw noReplicaError(placement);
+  if (!placement.isCaughtUp && exchange.takeOver !== undefined) throw bootstrappingError();
+  if (!placement.isOwner || (!placement.isCaughtUp && needsReadyReplica(exchange, access)))
+    return forwardToOwner(exchange, leaderless, { name, placement });
   switch (access) {
     case 'write':
-      return inSession(exchange, {
+      return withSessionConsistency(exchange, {
         access,
-        settle: () => writeTerms(exchange, place, wish),
+        route: () => writeHandling(exchange, placement, requestedQuorum),
         needsHere: () => false,
       });
     case 'read':
-      return inSession(exchange, {
+      return withSessionConsistency(exchange, {
         access,
-        settle: () => settleRead(exchange, leaderless, { name, place, wish }),
-        needsHere: (mark) => !isMetByQuorum(exchange, { name, place, wish }, mark),
+        route: () => routeRead(exchange, leaderless, { name, placement, requestedQuorum }),
+        needsHere: (position) => !isMetByQuorum(exchange, { name, placement, requestedQuorum }, position),
       });
     case 'neither':
-      return noTerms;
+      return defaultRequestHandling;
   }
 }
 
@@ -87,16 +87,16 @@ export function settleLeaderless(
  * Whether the request relies on all documents of one replica. Lists, feeds and queries do. So does a write, because a replica that is
  * bootstrapping may lack a validation function.
  */
-function needsWholeReplica(exchange: Exchange, access: DatabaseAccess): boolean {
+function needsReadyReplica(exchange: HttpExchange, access: ReadWriteIntent): boolean {
   const [second = ''] = (exchange.segments[1] ?? '').split('/', 1);
-  return access !== 'neither' && documentId(exchange) === undefined && !ofOneReplica.has(second);
+  return access !== 'neither' && documentId(exchange) === undefined && !perReplicaEndpoints.has(second);
 }
 
 /**
  * Refuses requests on a node that was removed from the cluster: no other node would hear of its writes, and its data may be
  * long out of date, which only `eventual` reads allow. @throws TercetError `removed_from_cluster`
  */
-function mustBelong({ query }: Exchange, cluster: ClusterServices, access: DatabaseAccess): void {
+function rejectIfRemoved({ query }: HttpExchange, cluster: ClusterServices, access: ReadWriteIntent): void {
   const advice = cluster.removal();
   if (advice === undefined) return;
   const mayBeOld = access === 'read' && query.get('consistency') === 'eventual';
@@ -106,70 +106,78 @@ function mustBelong({ query }: Exchange, cluster: ClusterServices, access: Datab
 // --- the client coordinates
 
 /** @throws TercetError `query_parse_error` */
-function isForClient({ query }: Exchange): boolean {
+function isClientCoordinated({ query }: HttpExchange): boolean {
   if (!query.has('coordinator')) return false;
-  const parameters = queryParameters(query);
-  if (oneOf(parameters, 'coordinator', ['node', 'client']) === 'node') return false;
+  const parameters = parameterSourceOfQuery(query);
+  if (readEnumParameter(parameters, 'coordinator', ['node', 'client']) === 'node') return false;
   const name = countNames.find((count) => query.has(count));
   if (name === undefined) return true;
-  throw parameters.complaint(`\`${name}\` is the client's own business where it coordinates.`);
+  throw parameters.invalid(`\`${name}\` is the client's own business where it coordinates.`);
 }
 
 /**
  * Terms for a client that coordinates: the request concerns this replica alone. No other replica is written to or asked, and no
  * hint is kept.
  */
-function aloneTerms(exchange: Exchange, place: LeaderlessPlace, access: DatabaseAccess): Terms {
-  if (!place.isOwner) throw noReplica(place);
-  const { n } = place.settings;
+function singleReplicaHandling(
+  exchange: HttpExchange,
+  placement: LeaderlessPlacement,
+  access: ReadWriteIntent,
+): RequestHandlingOptions {
+  if (!placement.isOwner) throw noReplicaError(placement);
+  const { n } = placement.settings;
   const { name } = exchange.services.node;
   const isRead = access === 'read';
-  const needsAll = documentId(exchange) !== undefined || needsWholeReplica(exchange, access);
-  if (needsAll && !place.isWhole) throw notWhole();
-  if (isRead) return readTerms(`eventual; r=1/${n}; ${name}`);
+  const needsAll = documentId(exchange) !== undefined || needsReadyReplica(exchange, access);
+  if (needsAll && !placement.isCaughtUp) throw bootstrappingError();
+  if (isRead) return readHandling(`eventual; r=1/${n}; ${name}`);
   return {
     writeOptions: { coordinator: 'client' },
-    answerMark: { headers: () => ['Tercet-Quorum', `w=1/${n}; ${name}`] },
+    consistencyHeaders: { headers: () => ['Tercet-Quorum', `w=1/${n}; ${name}`] },
   };
 }
 
-function notWhole(): TercetError {
+function bootstrappingError(): TercetError {
   return failure(
     'service_unavailable',
     'This replica is bootstrapping, and has only a part of the database: ask another owner.',
   );
 }
 
-function noReplica({ owners }: LeaderlessPlace): TercetError {
+function noReplicaError({ owners }: LeaderlessPlacement): TercetError {
   const names = owners.join(', ');
   return failure('service_unavailable', `This node has no replica of the database; ${names} have.`);
 }
 
 /** The counts that the request names. @throws TercetError `query_parse_error` */
-function quorumWish(exchange: Exchange, { settings: { n } }: LeaderlessPlace): QuorumWish {
+function parseRequestedQuorum(exchange: HttpExchange, { settings: { n } }: LeaderlessPlacement): RequestedQuorum {
   const { query } = exchange;
-  if (!countNames.some((name) => query.has(name))) return noWish;
-  const parameters = queryParameters(query);
-  const counts: { -readonly [Name in keyof QuorumWish]: QuorumWish[Name] } = {};
+  if (!countNames.some((name) => query.has(name))) return noRequestedQuorum;
+  const parameters = parameterSourceOfQuery(query);
+  const counts: { -readonly [Name in keyof RequestedQuorum]: RequestedQuorum[Name] } = {};
   for (const name of countNames) {
-    counts[name] = wholeNumber(parameters, name, { min: name.startsWith('p') ? 0 : 1, max: n });
+    counts[name] = readIntegerParameter(parameters, name, { min: name.startsWith('p') ? 0 : 1, max: n });
   }
   if (counts.n !== undefined && counts.n !== n) {
-    throw parameters.complaint(`\`n\` is ${n} for this database, and cannot be another one for a request.`);
+    throw parameters.invalid(`\`n\` is ${n} for this database, and cannot be another one for a request.`);
   }
   return counts;
 }
 
-const noWish: QuorumWish = {};
+const noRequestedQuorum: RequestedQuorum = {};
 
 // --- writes
 
-function writeTerms({ services }: Exchange, { owners: all, settings }: LeaderlessPlace, quorum: QuorumWish): Terms {
-  const receipts: QuorumReceipt[] = [];
+function writeHandling(
+  { services }: HttpExchange,
+  { owners: all, settings }: LeaderlessPlacement,
+  quorum: RequestedQuorum,
+): RequestHandlingOptions {
+  const receipts: QuorumWriteReceipt[] = [];
   return {
     writeOptions: { quorum, onQuorum: (receipt) => receipts.push(receipt) },
-    answerMark: writeMark(receipts, () => quorumHeader(receipts, quorum.w ?? settings.w)),
-    shown: () =>
+    consistencyHeaders: writeAckHeaders(receipts, () => quorumHeader(receipts, quorum.w ?? settings.w)),
+    sessionPositions: () =>
       receipts.length === 0
         ? [heldBy(all)]
         : receipts.map(({ owners }) => heldBy(owners.length > 0 ? owners : [services.node.name])),
@@ -177,78 +185,86 @@ function writeTerms({ services }: Exchange, { owners: all, settings }: Leaderles
 }
 
 /** A write in several parts reports the part that reached the fewest replicas. */
-function quorumHeader(receipts: readonly QuorumReceipt[], w: number): string[] {
+function quorumHeader(receipts: readonly QuorumWriteReceipt[], w: number): string[] {
   const [first, ...others] = receipts;
   if (first === undefined) return [];
   const least = others.reduce((a, b) => (b.reached < a.reached ? b : a), first);
-  const who = [...least.owners.toSorted(), ...least.standIns.map((node) => `${node} stands in`)].join(',');
+  const who = [...least.owners.toSorted(), ...least.fallbackNodes.map((node) => `${node} stands in`)].join(',');
   const met = least.met ? '' : `; asked=${w}`;
   return ['Tercet-Quorum', `w=${least.reached}/${least.n}${met}; ${who}`];
 }
 
 // --- reads
 
-interface Reading {
+interface LeaderlessRead {
   readonly name: string;
-  readonly place: LeaderlessPlace;
-  readonly wish: QuorumWish;
+  readonly placement: LeaderlessPlacement;
+  readonly requestedQuorum: RequestedQuorum;
 }
 
-function settleRead(
-  exchange: Exchange,
+function routeRead(
+  exchange: HttpExchange,
   leaderless: LeaderlessServices,
-  { name, place, wish }: Reading,
-): Terms | Promise<Terms> {
+  { name, placement, requestedQuorum }: LeaderlessRead,
+): RequestHandlingOptions | Promise<RequestHandlingOptions> {
   const level = exchange.query.get('consistency');
   if (level !== undefined && level !== 'eventual') {
     throw failure('query_parse_error', 'A leaderless database reads by quorum: ask for `r` replicas.');
   }
   const id = documentId(exchange);
-  const r = level === 'eventual' ? 1 : (wish.r ?? place.settings.r);
-  if (id === undefined || (r === 1 && place.isWhole)) {
-    if (id === undefined && (wish.r ?? 1) > 1) {
+  const r = level === 'eventual' ? 1 : (requestedQuorum.r ?? placement.settings.r);
+  if (id === undefined || (r === 1 && placement.isCaughtUp)) {
+    if (id === undefined && (requestedQuorum.r ?? 1) > 1) {
       throw failure('query_parse_error', '`r` is for single documents; lists and feeds are of one replica.');
     }
-    return readTerms(`eventual; r=1/${place.settings.n}; ${exchange.services.node.name}`);
+    return readHandling(`eventual; r=1/${placement.settings.n}; ${exchange.services.node.name}`);
   }
-  const placeBefore = exchange.services.databases.get(name).place;
-  return leaderless.read(name, id, wish).then((answer) => ({
-    ...readTerms(`quorum; r=${answer.from.length}/${answer.n}; ${answer.from.toSorted().join(',')}`),
+  const sequenceBefore = exchange.services.databases.get(name).place;
+  return leaderless.read(name, id, requestedQuorum).then((answer) => ({
+    ...readHandling(`quorum; r=${answer.from.length}/${answer.n}; ${answer.from.toSorted().join(',')}`),
     documents: answer.reader,
-    shown: (database) => {
+    sessionPositions: (database) => {
       // The document may have changed here while the others were asked.
-      if (answer.isAgreed && !database.feed.mayHaveChangedSince(id, placeBefore)) return [heldBy(answer.from)];
-      return marksOfJoin(database, answer, exchange.services.node.name);
+      if (answer.isAgreed && !database.feed.mayHaveChangedSince(id, sequenceBefore)) return [heldBy(answer.from)];
+      return positionsOfJoinedRead(database, answer, exchange.services.node.name);
     },
   }));
 }
 
 /** Each replica that has answered may be the only one with a part of the document. */
-function marksOfJoin(database: Database, { from, reader }: QuorumReadAnswer, self: string): readonly Mark[] {
+function positionsOfJoinedRead(
+  database: Database,
+  { from, reader }: QuorumReadResult,
+  self: string,
+): readonly SessionPosition[] {
   const others = reader === undefined ? [] : from.filter((node) => node !== self);
-  return [database.feed.visibleMark(), ...others.map((node) => heldBy([node]))];
+  return [database.feed.visiblePosition(), ...others.map((node) => heldBy([node]))];
 }
 
-function heldBy(nodes: readonly string[]): Mark {
+function heldBy(nodes: readonly string[]): SessionPosition {
   return { kind: 'holders', nodes };
 }
 
 /** Whether every quorum that can answer this read has a node that holds the data of the mark. */
-function isMetByQuorum(exchange: Exchange, { place: { owners, settings }, wish }: Reading, mark: Mark): boolean {
+function isMetByQuorum(
+  exchange: HttpExchange,
+  { placement: { owners, settings }, requestedQuorum }: LeaderlessRead,
+  position: SessionPosition,
+): boolean {
   const isByOwners =
     settings.quorum === 'strict' && documentId(exchange) !== undefined && !exchange.query.has('consistency');
-  if (!isByOwners || mark.kind !== 'holders') return false;
-  return owners.filter((owner) => !mark.nodes.includes(owner)).length < (wish.r ?? settings.r);
+  if (!isByOwners || position.kind !== 'holders') return false;
+  return owners.filter((owner) => !position.nodes.includes(owner)).length < (requestedQuorum.r ?? settings.r);
 }
 
-function readTerms(consistency: string): Terms {
+function readHandling(consistency: string): RequestHandlingOptions {
   return {
-    answerMark: { headers: () => ['Tercet-Consistency', consistency] },
+    consistencyHeaders: { headers: () => ['Tercet-Consistency', consistency] },
   };
 }
 
 /** The document that a GET reads. Undefined for lists, feeds and documents that stay on one replica. */
-function documentId({ method, segments }: Exchange): string | undefined {
+function documentId({ method, segments }: HttpExchange): string | undefined {
   const [, second, third] = segments;
   if (second === undefined || (method !== 'GET' && method !== 'HEAD')) return undefined;
   if (!second.startsWith('_')) return second;
@@ -259,18 +275,18 @@ function documentId({ method, segments }: Exchange): string | undefined {
 // --- elsewhere
 
 /** Takes the request to an owner, and to the next one as long as it was certainly not begun. */
-async function passOn(
-  exchange: Exchange,
+async function forwardToOwner(
+  exchange: HttpExchange,
   leaderless: LeaderlessServices,
-  { name, place }: { readonly name: string; readonly place: LeaderlessPlace },
-): Promise<Settled> {
+  { name, placement }: { readonly name: string; readonly placement: LeaderlessPlacement },
+): Promise<RequestRoutingResult> {
   const { forwarder } = exchange.shared;
-  const refusal = () => (place.isOwner ? notWhole() : noReplica(place));
+  const refusal = () => (placement.isOwner ? bootstrappingError() : noReplicaError(placement));
   if (forwarder === undefined) throw refusal();
   // This error makes the node that has forwarded the request ask the next owner.
-  if (exchange.header(forwardedHeader) !== undefined) throw failure('not_leader', refusal().reason);
+  if (exchange.header(forwardedByNodeHeader) !== undefined) throw failure('not_leader', refusal().reason);
   const reachable = leaderless.reachableOwners(name);
-  const isRepeatable = await holdSmallBody(exchange);
+  const isRepeatable = await bufferBodyIfSmall(exchange);
   for (const owner of reachable) {
     const url = exchange.services.node.peers.find((peer) => peer.name === owner)?.url;
     if (url === undefined) continue;
@@ -278,5 +294,8 @@ async function passOn(
     if (forwarded.kind === 'answered') return 'answered';
     if (!isRepeatable) break;
   }
-  throw failure('service_unavailable', `None of the database's replicas (${place.owners.join(', ')}) can be reached.`);
+  throw failure(
+    'service_unavailable',
+    `None of the database's replicas (${placement.owners.join(', ')}) can be reached.`,
+  );
 }

@@ -2,19 +2,28 @@
 
 import { failure } from '../../errors/errors.ts';
 import type { ClusterServices } from '../../services/services.ts';
-import { type DatabaseAccess, type Exchange, noTerms, type Terms } from '../exchange/exchange.ts';
+import {
+  defaultRequestHandling,
+  type HttpExchange,
+  type ReadWriteIntent,
+  type RequestHandlingOptions,
+} from '../exchange/exchange.ts';
 
 /**
  * Refuses a write that would be lost: no other node copies writes that this node takes after its removal from the cluster, or
  * right before. Peers may still write their checkpoints.
  * @throws TercetError `removed_from_cluster`, `service_unavailable`
  */
-export function settleMultiLeader(exchange: Exchange, cluster: ClusterServices, access: DatabaseAccess): Terms {
+export function routeMultiLeaderRequest(
+  exchange: HttpExchange,
+  cluster: ClusterServices,
+  access: ReadWriteIntent,
+): RequestHandlingOptions {
   const { principal, segments, services } = exchange;
-  if (principal.isPeer || segments[1] === '_local' || access !== 'write') return noTerms;
+  if (principal.isPeer || segments[1] === '_local' || access !== 'write') return defaultRequestHandling;
   const advice = cluster.removal();
   if (advice !== undefined) throw failure('removed_from_cluster', advice);
-  if (services.departures?.isLeaving() !== true) return noTerms;
+  if (services.departures?.isLeaving() !== true) return defaultRequestHandling;
   const reason = `${services.node.name} is being removed from the cluster: ask another node.`;
   throw failure('service_unavailable', reason, { retryAfterSeconds: 1 });
 }

@@ -1,26 +1,26 @@
 /** Gives a request that stays open its grant, and ends the request with it. The rules and their numbers are in exchange/grants.ts. */
 
 import type { TercetError } from '../../errors/errors.ts';
-import type { RightsHolder } from '../../services/collaboration.ts';
+import type { AccessChangeListener } from '../../services/collaboration.ts';
 import type { Principal } from '../../services/services.ts';
-import { hasBody } from '../exchange/body.ts';
-import type { Exchange } from '../exchange/exchange.ts';
-import type { Grant, Grants } from '../exchange/grants.ts';
-import { accessOf, changesPeople } from './settling.ts';
+import { hasRequestBody } from '../exchange/body.ts';
+import type { HttpExchange } from '../exchange/exchange.ts';
+import type { AccessRevocationMonitor, InFlightAccessGrant } from '../exchange/grants.ts';
+import { isSharingChangeRequest, readWriteIntentOf } from './settling.ts';
 
 /** Endpoints of the node whose POST only reads. */
 const readingPosts: ReadonlySet<string> = new Set(['_news', '_db_updates', '_dbs_info']);
 
 /** Watches the rights of a request until it is answered. The router calls this when it has begun the request. */
-export function keepRights(exchange: Exchange, addressed: string | undefined): void {
+export function abortRequestIfAccessRevoked(exchange: HttpExchange, addressed: string | undefined): void {
   const { principal, request, response, shared } = exchange;
   if (exchange.grant !== undefined || response.writableEnded || response.destroyed) return;
   if (principal.isPeer || principal.by === 'admin-party') return;
   const { grants } = shared;
   // Rule 5. A loss that this node learns late may be older than the request.
-  const database = changesPeople(exchange) ? undefined : addressed;
+  const database = isSharingChangeRequest(exchange) ? undefined : addressed;
   const holder = new OpenExchange(exchange);
-  const grant: Grant = { principal, database, security: grants.securityOf(database), holder };
+  const grant: InFlightAccessGrant = { principal, database, security: grants.securityOf(database), holder };
   exchange.grant = grant;
   grants.keep(grant, database === undefined ? [] : [database]);
   // The answer to an editor closes with the editor's connection.
@@ -35,28 +35,28 @@ export function keepRights(exchange: Exchange, addressed: string | undefined): v
 }
 
 /** A function of its own, so that the listener does not keep the exchange in memory. */
-function releaseOf(grants: Grants, grant: Grant): () => void {
+function releaseOf(grants: AccessRevocationMonitor, grant: InFlightAccessGrant): () => void {
   return () => grants.release(grant);
 }
 
 /** For an answer about several databases: calls back when the user's rights in one of them may have changed. */
-export function watchRights(exchange: Exchange, databases: readonly string[], onChange: () => void): void {
+export function watchAccessChanges(exchange: HttpExchange, databases: readonly string[], onChange: () => void): void {
   const { grant, shared } = exchange;
   if (grant === undefined || !shared.grants.has(grant)) return;
   grant.holder = new OpenExchange(exchange, onChange);
   shared.grants.keep(grant, databases);
 }
 
-class OpenExchange implements RightsHolder {
-  readonly #exchange: Exchange;
+class OpenExchange implements AccessChangeListener {
+  readonly #exchange: HttpExchange;
   readonly #onChange: (() => void) | undefined;
   /** Whether the handler lacks a part of the body. */
   isArriving: boolean;
 
-  constructor(exchange: Exchange, onChange?: () => void) {
+  constructor(exchange: HttpExchange, onChange?: () => void) {
     this.#exchange = exchange;
     this.#onChange = onChange;
-    this.isArriving = hasBody(exchange.request) && !exchange.request.readableEnded;
+    this.isArriving = hasRequestBody(exchange.request) && !exchange.request.readableEnded;
   }
 
   changed(principal: Principal, loss: TercetError | undefined): void {
@@ -68,13 +68,13 @@ class OpenExchange implements RightsHolder {
   ended(cause: TercetError): void {
     const { request, response, shared } = this.#exchange;
     // The reader of the body answers with the cause, and nothing is written.
-    const isRefused = this.isArriving && shared.bodies.breakOff(request, cause);
+    const isRefused = this.isArriving && shared.bodyWatchdog.abort(request, cause);
     // Rule 3.
     if (this.#isWrite() && (isRefused || !this.isArriving)) return;
     response.destroy();
   }
 
   #isWrite(): boolean {
-    return accessOf(this.#exchange) === 'write' && !readingPosts.has(this.#exchange.segments[0] ?? '');
+    return readWriteIntentOf(this.#exchange) === 'write' && !readingPosts.has(this.#exchange.segments[0] ?? '');
   }
 }

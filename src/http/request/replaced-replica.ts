@@ -7,28 +7,30 @@
  * sends it back (settling.ts): its own answer could show revisions and a feed that the client's node does not have.
  */
 
-import { leaderWaitMs } from '../../config/config.ts';
+import { leaderWaitTimeoutMs } from '../../config/config.ts';
 import { TercetError } from '../../errors/errors.ts';
-import { within } from '../../runtime/within.ts';
-import { isReadOnce } from '../exchange/body.ts';
-import { type Exchange, noTerms } from '../exchange/exchange.ts';
-import { outcomeOf } from './switching.ts';
+import { awaitWithTimeout } from '../../runtime/within.ts';
+import { hasUnbufferedBody } from '../exchange/body.ts';
+import { defaultRequestHandling, type HttpExchange } from '../exchange/exchange.ts';
+import { awaitStrategySwitchOutcome } from './switching.ts';
 
 type Outcome = void | Promise<void>;
 
 /** Makes no promise of its own for a request that is answered or refused at once. */
-export function unlessReplaced(exchange: Exchange, attempt: () => Outcome, again: () => Outcome): Outcome {
+export function retryIfReplicaReplaced(exchange: HttpExchange, attempt: () => Outcome, again: () => Outcome): Outcome {
   const refused = (error: unknown): Promise<void> => {
     const { replica, segments, services } = exchange;
     const mayBeReplaced = replica !== undefined && (replica.isRetired || replica.gate.isClosed);
-    if (!mayBeReplaced || !mayBeginAnew(exchange, error)) throw error;
+    if (!mayBeReplaced || !isRetryable(exchange, error)) throw error;
     // If the replacement takes long, the client had better ask another node.
-    return within(services.clock, leaderWaitMs, outcomeOf(exchange, replica)).then(() => {
-      if (services.databases.get(segments[0]!) === replica) throw error;
-      exchange.mustHaveClient();
-      exchange.terms = noTerms;
-      return again();
-    });
+    return awaitWithTimeout(services.clock, leaderWaitTimeoutMs, awaitStrategySwitchOutcome(exchange, replica)).then(
+      () => {
+        if (services.databases.get(segments[0]!) === replica) throw error;
+        exchange.mustHaveClient();
+        exchange.handling = defaultRequestHandling;
+        return again();
+      },
+    );
   };
   try {
     return attempt()?.catch(refused);
@@ -37,7 +39,7 @@ export function unlessReplaced(exchange: Exchange, attempt: () => Outcome, again
   }
 }
 
-function mayBeginAnew(exchange: Exchange, error: unknown): boolean {
+function isRetryable(exchange: HttpExchange, error: unknown): boolean {
   const { request, response } = exchange;
   const isUnread = request.readableFlowing === null && !request.readableDidRead;
   return (
@@ -45,6 +47,6 @@ function mayBeginAnew(exchange: Exchange, error: unknown): boolean {
     error.status === 503 &&
     error.writeOutcome === 'did_not_happen' &&
     !response.headersSent &&
-    (isUnread || !isReadOnce(exchange))
+    (isUnread || !hasUnbufferedBody(exchange))
   );
 }

@@ -4,11 +4,11 @@
  */
 
 import type { Database } from '../../database/database.ts';
-import type { Exchange } from '../exchange/exchange.ts';
+import type { HttpExchange } from '../exchange/exchange.ts';
 
 /** Undefined: no revision is missing, or this node has no peers. */
-export function fetchMissing(
-  { principal, services: { roamingClients } }: Exchange,
+export function fetchMissingRevisions(
+  { principal, services: { roamingClients } }: HttpExchange,
   database: Database,
   named: ReadonlyMap<string, readonly string[]>,
 ): Promise<void> | undefined {

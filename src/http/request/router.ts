@@ -6,120 +6,120 @@
 import type { Database } from '../../database/database.ts';
 import { isSystemDatabase } from '../../database/databases.ts';
 import { failure } from '../../errors/errors.ts';
-import { yieldIfDue } from '../../runtime/time-slices.ts';
+import { yieldIfTimeSliceOver } from '../../runtime/time-slices.ts';
 import type { ClusterServices, Principal } from '../../services/services.ts';
-import { tooManyConnections } from '../exchange/connection-shares.ts';
-import { preflightHeaders } from '../exchange/cors.ts';
-import type { Exchange, Settled } from '../exchange/exchange.ts';
-import { sendEmpty, sendError } from '../exchange/respond.ts';
-import { orAtLeader } from './at-leader.ts';
-import { beforeRefusal } from './current-refusal.ts';
-import { requireDeviceUser } from './device-user.ts';
+import { tooManyConnectionsError } from '../exchange/connection-shares.ts';
+import { corsPreflightHeaders } from '../exchange/cors.ts';
+import type { HttpExchange, RequestRoutingResult } from '../exchange/exchange.ts';
+import { sendEmptyResponse, sendErrorResponse } from '../exchange/respond.ts';
+import { handleOrForwardToLeader } from './at-leader.ts';
+import { catchUpBeforeDenyingAccess } from './current-refusal.ts';
+import { requireDeviceUserSignedIn } from './device-user.ts';
 import {
-  admitPrincipal,
-  admitToDatabase,
-  authenticate,
-  type DatabaseLevel,
-  documentHooks,
-  isSignUp,
-  requireServerLevel,
-  type ServerLevel,
+  authenticateRequest,
+  authorizeDatabaseRequest,
+  type DatabaseAccessLevel,
+  documentAccessHooksOf,
+  isAllowedSignUp,
+  requireServerAccessLevel,
+  type ServerAccessLevel,
+  setRequestPrincipal,
 } from './gate.ts';
-import { keepRights } from './open-rights.ts';
-import { unlessReplaced } from './replaced-replica.ts';
-import { accessOf, settle } from './settling.ts';
-import { duringSwitch } from './switching.ts';
-import { beginTrace, traceHeader } from './tracing.ts';
+import { abortRequestIfAccessRevoked } from './open-rights.ts';
+import { retryIfReplicaReplaced } from './replaced-replica.ts';
+import { readWriteIntentOf, routeByStrategy } from './settling.ts';
+import { handleDuringStrategySwitch } from './switching.ts';
+import { beginWriteTrace, traceRequestHeader } from './tracing.ts';
 
 type Outcome = void | Promise<void>;
 
 export interface ServerEndpoint {
-  readonly level: ServerLevel;
-  handle(exchange: Exchange): Outcome;
+  readonly level: ServerAccessLevel;
+  handle(exchange: HttpExchange): Outcome;
 }
 
 export interface DatabaseEndpoint {
-  readonly level: DatabaseLevel;
-  handle(exchange: Exchange, database: Database): Outcome;
+  readonly level: DatabaseAccessLevel;
+  handle(exchange: HttpExchange, database: Database): Outcome;
 }
 
 /** Names a document and perhaps one of its attachments. */
-export interface DocumentTarget {
+export interface DocumentOrAttachmentPath {
   readonly id: string;
   readonly attachment: string | undefined;
 }
 
 export interface DocumentEndpoint {
-  readonly level: DatabaseLevel;
-  handle(exchange: Exchange, database: Database, target: DocumentTarget): Outcome;
+  readonly level: DatabaseAccessLevel;
+  handle(exchange: HttpExchange, database: Database, target: DocumentOrAttachmentPath): Outcome;
 }
 
 /** By method; HEAD is GET unless it has its own row. */
-export type Methods<Endpoint> = ReadonlyMap<string, Endpoint>;
+export type EndpointsByMethod<Endpoint> = ReadonlyMap<string, Endpoint>;
 
-export interface Routes {
-  readonly root: Methods<ServerEndpoint>;
+export interface HttpRouteTable {
+  readonly root: EndpointsByMethod<ServerEndpoint>;
   /** By the first segment; what follows is in `exchange.segments`. */
-  readonly server: ReadonlyMap<string, Methods<ServerEndpoint>>;
+  readonly server: ReadonlyMap<string, EndpointsByMethod<ServerEndpoint>>;
   /** Names that tools expect. They are endpoints of the node unless a database has that name. */
-  readonly unlessDatabase: ReadonlyMap<string, Methods<ServerEndpoint>>;
+  readonly unlessDatabase: ReadonlyMap<string, EndpointsByMethod<ServerEndpoint>>;
   /** Requests that create a database, or that do not need it to exist. */
-  readonly databaseName: Methods<ServerEndpoint>;
-  readonly database: Methods<DatabaseEndpoint>;
+  readonly databaseName: EndpointsByMethod<ServerEndpoint>;
+  readonly database: EndpointsByMethod<DatabaseEndpoint>;
   /** By the segment after the database's name. */
-  readonly inDatabase: ReadonlyMap<string, Methods<DatabaseEndpoint>>;
+  readonly inDatabase: ReadonlyMap<string, EndpointsByMethod<DatabaseEndpoint>>;
   /** Names in `server` and `inDatabase` whose handlers read further segments. All other names end the path. */
   readonly open: ReadonlySet<string>;
   readonly signUp: DatabaseEndpoint['handle'];
-  readonly document: Methods<DocumentEndpoint>;
-  readonly attachment: Methods<DocumentEndpoint>;
+  readonly document: EndpointsByMethod<DocumentEndpoint>;
+  readonly attachment: EndpointsByMethod<DocumentEndpoint>;
   /** Paths below a design document, by their first segment. */
-  readonly inDesign: ReadonlyMap<string, Methods<DatabaseEndpoint>>;
+  readonly inDesign: ReadonlyMap<string, EndpointsByMethod<DatabaseEndpoint>>;
 }
 
 /** An orchestrator restarts a node whose probes wait. */
 const probes: ReadonlySet<string | undefined> = new Set(['livez', 'readyz', '_up']);
 
 /** Answers the request. Throws or rejects with the error to be sent. */
-export function dispatch(routes: Routes, exchange: Exchange): Outcome {
-  const preflight = preflightHeaders(exchange);
-  if (preflight !== undefined) return sendEmpty(exchange, 204, preflight);
+export function dispatchRequest(routes: HttpRouteTable, exchange: HttpExchange): Outcome {
+  const preflight = corsPreflightHeaders(exchange);
+  if (preflight !== undefined) return sendEmptyResponse(exchange, 204, preflight);
   const first = exchange.segments[0];
-  if (first === '_session' && exchange.segments.length === 1) return serve(routes, exchange, first);
-  const principal = authenticate(exchange);
+  if (first === '_session' && exchange.segments.length === 1) return serveLogin(routes, exchange, first);
+  const principal = authenticateRequest(exchange);
   if (principal instanceof Promise) {
     // The account may have changed while the password was checked.
-    return principal.then((known) => begin(routes, exchange, exchange.services.access.present(known)));
+    return principal.then((known) => begin(routes, exchange, exchange.services.access.refreshPrincipal(known)));
   }
   return begin(routes, exchange, principal);
 }
 
 /** Once its tenant is known, a request gets its share of the connections and of the main thread. */
-function begin(routes: Routes, exchange: Exchange, principal: Principal): Outcome {
-  admitPrincipal(exchange, principal);
-  requireDeviceUser(exchange, exchange.query.get('device_user'));
+function begin(routes: HttpRouteTable, exchange: HttpExchange, principal: Principal): Outcome {
+  setRequestPrincipal(exchange, principal);
+  requireDeviceUserSignedIn(exchange, exchange.query.get('device_user'));
   const { request, segments, shared, tenant } = exchange;
   const isUrgent = principal.isPeer || (probes.has(segments[0]) && segments.length === 1 && isReading(exchange));
-  if (!isUrgent && shared.shares.isOneTooMany(request.socket, tenant)) {
+  if (!isUrgent && shared.connectionLimiter.isOneTooMany(request.socket, tenant)) {
     exchange.closesConnection = true;
-    throw tooManyConnections();
+    throw tooManyConnectionsError();
   }
   const client = exchange.takeOver === undefined ? 'client' : 'editor';
-  shared.shares.note(request.socket, { tenant, by: principal.isPeer ? 'peer' : client });
-  const pause = isUrgent ? undefined : yieldIfDue(tenant);
+  shared.connectionLimiter.recordUsage(request.socket, { tenant, by: principal.isPeer ? 'peer' : client });
+  const pause = isUrgent ? undefined : yieldIfTimeSliceOver(tenant);
   if (pause === undefined) return routeWithRights(routes, exchange);
   return pause.then(() => {
     exchange.mustHaveClient();
     // The account may have changed while the request waited.
-    exchange.principal = exchange.services.access.present(principal);
+    exchange.principal = exchange.services.access.refreshPrincipal(principal);
     return routeWithRights(routes, exchange);
   });
 }
 
-function routeWithRights(routes: Routes, exchange: Exchange): Outcome {
+function routeWithRights(routes: HttpRouteTable, exchange: HttpExchange): Outcome {
   const first = exchange.segments[0];
   const outcome = route(routes, exchange, first);
-  keepRights(exchange, first === undefined || isOfServer(first) ? undefined : first);
+  abortRequestIfAccessRevoked(exchange, first === undefined || isOfServer(first) ? undefined : first);
   return outcome;
 }
 
@@ -128,112 +128,114 @@ function isOfServer(first: string): boolean {
 }
 
 /** GET and HEAD of the session show the user of the credentials. Signing in and out must work with expired ones. */
-async function serve(routes: Routes, exchange: Exchange, name: string): Promise<void> {
-  const endpoint = select(exchange, routes.server.get(name) ?? new Map<string, ServerEndpoint>());
+async function serveLogin(routes: HttpRouteTable, exchange: HttpExchange, name: string): Promise<void> {
+  const endpoint = selectEndpoint(exchange, routes.server.get(name) ?? new Map<string, ServerEndpoint>());
   if (endpoint === undefined) return;
-  if (endpoint.level !== 'nobody_asked') admitPrincipal(exchange, await authenticate(exchange));
+  if (endpoint.level !== 'nobody_asked') setRequestPrincipal(exchange, await authenticateRequest(exchange));
   await endpoint.handle(exchange);
 }
 
-function route(routes: Routes, exchange: Exchange, first: string | undefined): Outcome {
+function route(routes: HttpRouteTable, exchange: HttpExchange, first: string | undefined): Outcome {
   if (first === undefined) return onServer(exchange, routes.root);
   if (isOfServer(first)) {
     const methods = routes.server.get(first);
-    if (methods === undefined || isBelow(routes, exchange, 0)) throw failure('not_found', 'missing');
+    if (methods === undefined || hasExtraSegments(routes, exchange, 0)) throw failure('not_found', 'missing');
     return onServer(exchange, methods);
   }
   const ready =
-    exchange.request.headers[traceHeader] === undefined
+    exchange.request.headers[traceRequestHeader] === undefined
       ? rightsReady(exchange, first)
-      : beginTrace(exchange, documentTarget(exchange.segments).id).then(() => rightsReady(exchange, first));
+      : beginWriteTrace(exchange, parseDocumentPath(exchange.segments).id).then(() => rightsReady(exchange, first));
   return ready === undefined
     ? inDatabase(routes, exchange, first)
     : ready.then(() => inDatabase(routes, exchange, first));
 }
 
 /** Lets a request wait for rights that may be on their way to this node. */
-function rightsReady(exchange: Exchange, name: string): Promise<unknown> | undefined {
-  return userDatabaseReady(exchange, name) ?? beforeRefusal(exchange, name);
+function rightsReady(exchange: HttpExchange, name: string): Promise<unknown> | undefined {
+  return userDatabaseReady(exchange, name) ?? catchUpBeforeDenyingAccess(exchange, name);
 }
 
 /** An admin who creates the database of a user does not wait for the cluster to do the same. */
 function userDatabaseReady(
-  { method, principal, segments, services }: Exchange,
+  { method, principal, segments, services }: HttpExchange,
   name: string,
 ): Promise<void> | undefined {
   const isCreation = segments.length === 1 && method === 'PUT';
   return isCreation ? undefined : services.userDatabases?.whenReady(name, principal);
 }
 
-function onServer(exchange: Exchange, methods: Methods<ServerEndpoint>): Outcome {
-  const endpoint = select(exchange, methods);
+function onServer(exchange: HttpExchange, methods: EndpointsByMethod<ServerEndpoint>): Outcome {
+  const endpoint = selectEndpoint(exchange, methods);
   if (endpoint === undefined) return;
-  requireServerLevel(exchange, endpoint.level);
+  requireServerAccessLevel(exchange, endpoint.level);
   exchange.hasRight = exchange.principal.isAdmin || exchange.principal.name !== undefined;
   return endpoint.handle(exchange);
 }
 
-function inDatabase(routes: Routes, exchange: Exchange, name: string): Outcome {
+function inDatabase(routes: HttpRouteTable, exchange: HttpExchange, name: string): Outcome {
   const { cluster, databases } = exchange.services;
   const isAlone = exchange.segments.length === 1;
   if (isAlone && routes.unlessDatabase.has(name) && !databases.has(name) && isReading(exchange)) {
-    return onServer(exchange, routes.unlessDatabase.get(name) as Methods<ServerEndpoint>);
+    return onServer(exchange, routes.unlessDatabase.get(name) as EndpointsByMethod<ServerEndpoint>);
   }
-  if (cluster === undefined) return ofDatabase(routes, exchange, name);
+  if (cluster === undefined) return throttleAndDispatch(routes, exchange, name);
   const attempt = () =>
-    unlessReplaced(
+    retryIfReplicaReplaced(
       exchange,
-      () => settleAndAnswer(routes, exchange, cluster),
+      () => routeAndHandle(routes, exchange, cluster),
       () => inDatabase(routes, exchange, name),
     );
-  return databases.replication(name).switching === undefined ? attempt() : duringSwitch(exchange, cluster, attempt);
+  return databases.replication(name).switching === undefined
+    ? attempt()
+    : handleDuringStrategySwitch(exchange, cluster, attempt);
 }
 
-function settleAndAnswer(routes: Routes, exchange: Exchange, cluster: ClusterServices): Outcome {
+function routeAndHandle(routes: HttpRouteTable, exchange: HttpExchange, cluster: ClusterServices): Outcome {
   const name = exchange.segments[0]!;
-  const handle = (settled: Settled): Outcome => {
-    if (settled === 'answered') return;
-    exchange.terms = settled;
-    const answer = () => ofDatabase(routes, exchange, name);
-    const { isRepeatable = false, leadership = cluster } = settled;
-    return isRepeatable ? orAtLeader(exchange, leadership, answer) : answer();
+  const handle = (routed: RequestRoutingResult): Outcome => {
+    if (routed === 'answered') return;
+    exchange.handling = routed;
+    const answer = () => throttleAndDispatch(routes, exchange, name);
+    const { isRepeatable = false, leadership = cluster } = routed;
+    return isRepeatable ? handleOrForwardToLeader(exchange, leadership, answer) : answer();
   };
-  const settling = settle(exchange, cluster, name);
-  return settling instanceof Promise ? settling.then(handle) : handle(settling);
+  const routing = routeByStrategy(exchange, cluster, name);
+  return routing instanceof Promise ? routing.then(handle) : handle(routing);
 }
 
 /** Whether the path has segments after the one at `index`, which would name nothing. */
-function isBelow(routes: Routes, { segments }: Exchange, index: number): boolean {
+function hasExtraSegments(routes: HttpRouteTable, { segments }: HttpExchange, index: number): boolean {
   return segments.length > index + 1 && !routes.open.has(segments[index] as string);
 }
 
-function isReading({ method }: Exchange): boolean {
+function isReading({ method }: HttpExchange): boolean {
   return method === 'GET' || method === 'HEAD';
 }
 
 /** A request that may read much waits for its turn before it reads anything. */
-function ofDatabase(routes: Routes, exchange: Exchange, name: string): Outcome {
+function throttleAndDispatch(routes: HttpRouteTable, exchange: HttpExchange, name: string): Outcome {
   const { response, shared } = exchange;
-  const turn = accessOf(exchange) === 'read' ? shared.answers.turn(response) : undefined;
-  if (turn === undefined) return inTurn(routes, exchange, name);
-  return turn.then(() => {
+  const pause = readWriteIntentOf(exchange) === 'read' ? shared.responseMemory.throttle(response) : undefined;
+  if (pause === undefined) return dispatchInDatabase(routes, exchange, name);
+  return pause.then(() => {
     exchange.mustHaveClient();
-    return inTurn(routes, exchange, name);
+    return dispatchInDatabase(routes, exchange, name);
   });
 }
 
-function inTurn(routes: Routes, exchange: Exchange, name: string): Outcome {
+function dispatchInDatabase(routes: HttpRouteTable, exchange: HttpExchange, name: string): Outcome {
   const { segments, method } = exchange;
   const second = segments[1];
   if (second === undefined && routes.databaseName.has(method)) return onServer(exchange, routes.databaseName);
   const database = exchange.services.databases.get(name);
-  exchange.mustBeSettledFor(database);
-  if (isSignUp(exchange, database)) return routes.signUp(exchange, database);
+  exchange.mustBeRoutedTo(database);
+  if (isAllowedSignUp(exchange, database)) return routes.signUp(exchange, database);
   if (second === undefined) return onDatabase(exchange, database, routes.database, routes.databaseName.keys());
   if (second.startsWith('_')) {
     const methods = routes.inDatabase.get(second);
     if (methods !== undefined) {
-      if (isBelow(routes, exchange, 1)) throw failure('not_found', 'missing');
+      if (hasExtraSegments(routes, exchange, 1)) throw failure('not_found', 'missing');
       return onDatabase(exchange, database, methods);
     }
     if (second === '_design' && segments.length > 3) {
@@ -241,36 +243,36 @@ function inTurn(routes: Routes, exchange: Exchange, name: string): Outcome {
       if (below !== undefined) return onDatabase(exchange, database, below);
     }
   }
-  const target = documentTarget(segments);
-  const endpoint = select(exchange, target.attachment === undefined ? routes.document : routes.attachment);
+  const target = parseDocumentPath(segments);
+  const endpoint = selectEndpoint(exchange, target.attachment === undefined ? routes.document : routes.attachment);
   if (endpoint === undefined) return;
-  admitToDatabase(exchange, database, endpoint.level, accessOf(exchange));
-  // Hooks do not check local documents: see requireLocalDocuments.
+  authorizeDatabaseRequest(exchange, database, endpoint.level, readWriteIntentOf(exchange));
+  // Hooks do not check local documents: see requireLocalDocumentAccess.
   if (!target.id.startsWith('_local/')) {
-    documentHooks(exchange, database)?.beforeRead(target.id, exchange.principal);
+    documentAccessHooksOf(exchange, database)?.beforeRead(target.id, exchange.principal);
   }
   exchange.hasRight = true;
   return endpoint.handle(exchange, database, target);
 }
 
 function onDatabase(
-  exchange: Exchange,
+  exchange: HttpExchange,
   database: Database,
-  methods: Methods<DatabaseEndpoint>,
+  methods: EndpointsByMethod<DatabaseEndpoint>,
   alsoAllowed: Iterable<string> = [],
 ): Outcome {
-  const endpoint = select(exchange, methods, alsoAllowed);
+  const endpoint = selectEndpoint(exchange, methods, alsoAllowed);
   if (endpoint === undefined) return;
-  admitToDatabase(exchange, database, endpoint.level, accessOf(exchange));
+  authorizeDatabaseRequest(exchange, database, endpoint.level, readWriteIntentOf(exchange));
   // Where hooks decide, the gate lets everybody pass. Only a user who posts one document may be writing his own.
   const { principal, segments } = exchange;
   const mayBeOwn = segments.length === 1 && principal.name !== undefined;
-  exchange.hasRight = principal.isAdmin || mayBeOwn || documentHooks(exchange, database) === undefined;
+  exchange.hasRight = principal.isAdmin || mayBeOwn || documentAccessHooksOf(exchange, database) === undefined;
   return endpoint.handle(exchange, database);
 }
 
 /** `_design/x` and `_local/x` are ids of two segments, unless the client encoded their slash. */
-export function documentTarget(segments: readonly string[]): DocumentTarget {
+export function parseDocumentPath(segments: readonly string[]): DocumentOrAttachmentPath {
   const second = segments[1] as string;
   const isReserved = second === '_design' || second === '_local';
   const idSegments = isReserved ? 2 : 1;
@@ -280,9 +282,9 @@ export function documentTarget(segments: readonly string[]): DocumentTarget {
 }
 
 /** The endpoint for the request's method; answers 405 itself when there is none. */
-function select<Endpoint>(
-  exchange: Exchange,
-  methods: Methods<Endpoint>,
+function selectEndpoint<Endpoint>(
+  exchange: HttpExchange,
+  methods: EndpointsByMethod<Endpoint>,
   alsoAllowed: Iterable<string> = [],
 ): Endpoint | undefined {
   const { method } = exchange;
@@ -291,6 +293,6 @@ function select<Endpoint>(
   const allowed = [...methods.keys(), ...alsoAllowed];
   if (allowed.includes('GET') && !allowed.includes('HEAD')) allowed.push('HEAD');
   const reason = `Only ${allowed.toSorted().join(',')} allowed`;
-  sendError(exchange, failure('method_not_allowed', reason), ['Allow', allowed.toSorted().join(', ')]);
+  sendErrorResponse(exchange, failure('method_not_allowed', reason), ['Allow', allowed.toSorted().join(', ')]);
   return undefined;
 }

@@ -5,109 +5,134 @@
 
 import type { Database } from '../../database/database.ts';
 import { failure, TercetError } from '../../errors/errors.ts';
-import { formatMarks, type Mark, parseMarks, type SentMarks } from '../../replication/session-marks.ts';
-import type { Sessions } from '../../services/sessions.ts';
-import type { DatabaseAccess, Exchange, Settled, Terms } from '../exchange/exchange.ts';
-import { hasDatabaseLevel, requireDatabaseLevel } from './gate.ts';
+import {
+  type ClientSessionPositions,
+  formatSessionPositions,
+  parseSessionPositions,
+  type SessionPosition,
+} from '../../replication/session-marks.ts';
+import type { SessionConsistencyService } from '../../services/sessions.ts';
+import type {
+  HttpExchange,
+  ReadWriteIntent,
+  RequestHandlingOptions,
+  RequestRoutingResult,
+} from '../exchange/exchange.ts';
+import { hasDatabaseAccessLevel, requireDatabaseAccessLevel } from './gate.ts';
 
-export const notReached = 'This node has not got as far as Tercet-After says.';
-const nothingSent: SentMarks = { inLog: [], marks: [] };
+export const sessionNotReachedMessage = 'This node has not got as far as Tercet-After says.';
+const nothingSent: ClientSessionPositions = { inLog: [], positions: [] };
 
 /** The marks of a request whose data this replica has, and the others. */
 interface Progress {
-  readonly reached: readonly Mark[];
-  readonly open: readonly Mark[];
+  readonly reached: readonly SessionPosition[];
+  readonly open: readonly SessionPosition[];
 }
 
 const noProgress: Progress = { reached: [], open: [] };
 
 interface SessionStep {
-  readonly access: DatabaseAccess;
+  readonly access: ReadWriteIntent;
   /** The step of the database's strategy. */
-  readonly settle: () => Settled | Promise<Settled>;
+  readonly route: () => RequestRoutingResult | Promise<RequestRoutingResult>;
   /** Whether the request needs the data of this mark on this replica. Default: it does. */
-  readonly needsHere?: (mark: Mark) => boolean;
+  readonly needsHere?: (sent: SessionPosition) => boolean;
 }
 
 /** @throws TercetError `bad_request` for a read, which would otherwise be weaker than its client believes */
-export function sentMarks(exchange: Exchange, access: DatabaseAccess, database?: string): SentMarks {
+export function parseSessionHeader(
+  exchange: HttpExchange,
+  access: ReadWriteIntent,
+  database?: string,
+): ClientSessionPositions {
   const text = exchange.header('tercet-after');
-  const sent = text === undefined ? nothingSent : parseMarks(text, database);
+  const sent = text === undefined ? nothingSent : parseSessionPositions(text, database);
   if (sent !== undefined || access !== 'read') return sent ?? nothingSent;
   const reason = 'Tercet-After must be a position from the Tercet-Position header of an answer.';
   throw failure('bad_request', reason, { subcode: 'session_unreadable' });
 }
 
 /** Makes no promise of its own for a request without marks. */
-export function inSession(exchange: Exchange, step: SessionStep): Settled | Promise<Settled> {
+export function withSessionConsistency(
+  exchange: HttpExchange,
+  step: SessionStep,
+): RequestRoutingResult | Promise<RequestRoutingResult> {
   const { databases, node, sessions } = exchange.services;
-  if (sessions === undefined || step.access === 'neither') return step.settle();
+  if (sessions === undefined || step.access === 'neither') return step.route();
   const database = databases.get(exchange.segments[0]!);
   const replication = databases.replication(database.name);
   const identity = 'identity' in replication ? replication.identity.slice(0, 8) : '0';
-  const { marks } = sentMarks(exchange, step.access, identity);
-  const withPosition = (terms: Settled, progress: Progress): Settled => {
-    if (terms === 'answered') return terms;
+  const { positions } = parseSessionHeader(exchange, step.access, identity);
+  const withPosition = (handling: RequestRoutingResult, progress: Progress): RequestRoutingResult => {
+    if (handling === 'answered') return handling;
     // A position counts the writes of the database, so strangers get none.
-    if (!hasDatabaseLevel(exchange, database, 'document')) return terms;
+    if (!hasDatabaseAccessLevel(exchange, database, 'document')) return handling;
     const position = () => {
-      const given = marksOfAnswer(terms.shown?.(database) ?? [database.feed.visibleMark()], progress);
-      if (marks.length > 0) sessions.spread(database, given);
-      return formatMarks(given, { database: identity, node: node.name, stamp: sessions.stamp });
+      const given = positionsOfResponse(
+        handling.sessionPositions?.(database) ?? [database.feed.visiblePosition()],
+        progress,
+      );
+      if (positions.length > 0) sessions.spread(database, given);
+      return formatSessionPositions(given, { database: identity, node: node.name, stamp: sessions.stamp });
     };
     // Every request passes here, and a spread would be slow (decision 32).
-    const { answerMark, documents, isRepeatable, leadership, shown, writeOptions } = terms;
+    const { consistencyHeaders, documents, isRepeatable, leadership, sessionPositions, writeOptions } = handling;
     return {
-      answerMark,
+      consistencyHeaders,
       documents,
       isRepeatable,
       leadership,
       position,
-      shown,
+      sessionPositions,
       writeOptions,
-    } satisfies Record<keyof Terms, unknown>;
+    } satisfies Record<keyof RequestHandlingOptions, unknown>;
   };
-  const settle = (progress: Progress) => {
-    const settled = step.settle();
-    return settled instanceof Promise
-      ? settled.then((terms) => withPosition(terms, progress))
-      : withPosition(settled, progress);
+  const route = (progress: Progress) => {
+    const routed = step.route();
+    return routed instanceof Promise
+      ? routed.then((handling) => withPosition(handling, progress))
+      : withPosition(routed, progress);
   };
-  if (marks.length === 0) return settle(noProgress);
+  if (positions.length === 0) return route(noProgress);
   // Only a client that may use the database makes nodes ask each other.
-  requireDatabaseLevel(exchange, database, 'document');
-  return reachAll(sessions, database, marks, step).then((progress) => {
-    exchange.mustBeSettledFor(databases.get(database.name));
-    return settle(progress);
+  requireDatabaseAccessLevel(exchange, database, 'document');
+  return reachAll(sessions, database, positions, step).then((progress) => {
+    exchange.mustBeRoutedTo(databases.get(database.name));
+    return route(progress);
   });
 }
 
 async function reachAll(
-  sessions: Sessions,
+  sessions: SessionConsistencyService,
   database: Database,
-  marks: readonly Mark[],
+  positions: readonly SessionPosition[],
   { access, needsHere = () => true }: SessionStep,
 ): Promise<Progress> {
-  const reached: Mark[] = [];
-  const open = marks.filter((mark) => !needsHere(mark));
+  const reached: SessionPosition[] = [];
+  const open = positions.filter((sent) => !needsHere(sent));
   let why = 'The nodes that have the data are out of reach or far ahead: try again, or ask another node.';
-  const reach = async (mark: Mark) => {
-    const alike = await sessions
-      .reach(database, mark, access === 'read' ? 'for_holders' : 'briefly')
+  const reach = async (sent: SessionPosition) => {
+    const equivalent = await sessions
+      .reach(database, sent, access === 'read' ? 'for_holders' : 'briefly')
       .catch((cause: unknown) => {
         if (!(cause instanceof TercetError) || cause.status !== 503) throw cause;
         why = cause.reason;
       });
-    if (alike !== undefined) reached.push(...alike);
+    if (equivalent !== undefined) reached.push(...equivalent);
     else if (access === 'read')
-      throw failure('consistency_unavailable', `${notReached} ${why}`, { subcode: 'session_not_reached' });
-    else open.push(mark);
+      throw failure('consistency_unavailable', `${sessionNotReachedMessage} ${why}`, {
+        subcode: 'session_not_reached',
+      });
+    else open.push(sent);
   };
-  await Promise.all(marks.filter(needsHere).map(reach));
+  await Promise.all(positions.filter(needsHere).map(reach));
   return { reached, open };
 }
 
 /** A mark in this replica's own feed includes all marks that the replica had reached before. */
-function marksOfAnswer(shown: readonly Mark[], { open, reached }: Progress): readonly Mark[] {
-  return shown.some(({ kind }) => kind !== 'holders') ? [...shown, ...open] : [...shown, ...open, ...reached];
+function positionsOfResponse(
+  visible: readonly SessionPosition[],
+  { open, reached }: Progress,
+): readonly SessionPosition[] {
+  return visible.some(({ kind }) => kind !== 'holders') ? [...visible, ...open] : [...visible, ...open, ...reached];
 }

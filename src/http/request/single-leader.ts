@@ -8,41 +8,41 @@
  * Upkeep of one replica (compaction) needs neither.
  */
 
-import { formatOnBehalfOf } from '../../access/on-behalf-of.ts';
-import { leaderWaitMs } from '../../config/config.ts';
-import { lateHeader } from '../../database/writing/late-revision.ts';
-import type { WriteReceipt } from '../../database/writing/writes.ts';
-import { failure, type Subcode, TercetError } from '../../errors/errors.ts';
-import { later } from '../../replication/position.ts';
-import type { GroupPosition, LeaderServices } from '../../services/services.ts';
+import { formatOnBehalfOfHeader } from '../../access/on-behalf-of.ts';
+import { leaderWaitTimeoutMs } from '../../config/config.ts';
+import { lateRevisionsHeader } from '../../database/writing/late-revision.ts';
+import type { WriteAckReceipt } from '../../database/writing/writes.ts';
+import { type ErrorSubcode, failure, TercetError } from '../../errors/errors.ts';
+import { laterLogPosition } from '../../replication/position.ts';
+import type { GroupLogPosition, LeadershipServices } from '../../services/services.ts';
 import {
-  type DatabaseAccess,
-  type Exchange,
-  forwardedHeader,
-  noTerms,
-  type Settled,
-  type Terms,
-  writeMark,
+  defaultRequestHandling,
+  forwardedByNodeHeader,
+  type HttpExchange,
+  type ReadWriteIntent,
+  type RequestHandlingOptions,
+  type RequestRoutingResult,
+  writeAckHeaders,
 } from '../exchange/exchange.ts';
-import { missingVotes } from '../exchange/silence.ts';
-import { ackWish } from '../input/ack-parameters.ts';
-import { count, flag } from '../input/query.ts';
-import { causeHere, goToLeader, holdSmallBody, readBarrier } from './at-leader.ts';
-import { notReached, sentMarks } from './session.ts';
+import { explainLostQuorum } from '../exchange/silence.ts';
+import { parseRequestedAck } from '../input/ack-parameters.ts';
+import { booleanQueryParameter, integerQueryParameter } from '../input/query.ts';
+import { awaitReadBarrier, bufferBodyIfSmall, forwardUnlessLeader, localCauseOfNoLeader } from './at-leader.ts';
+import { parseSessionHeader, sessionNotReachedMessage } from './session.ts';
 
 /** @throws TercetError at once, even though other errors reject the promise */
-export function settleSingleLeader(
-  exchange: Exchange,
-  cluster: LeaderServices,
-  access: DatabaseAccess,
-): Settled | Promise<Settled> {
+export function routeSingleLeaderRequest(
+  exchange: HttpExchange,
+  cluster: LeadershipServices,
+  access: ReadWriteIntent,
+): RequestRoutingResult | Promise<RequestRoutingResult> {
   switch (access) {
     case 'read':
-      return settleRead(exchange, cluster);
+      return awaitReadConsistency(exchange, cluster);
     case 'write':
-      return settleWrite(exchange, cluster);
+      return routeWrite(exchange, cluster);
     case 'neither':
-      return noTerms;
+      return defaultRequestHandling;
   }
 }
 
@@ -51,69 +51,74 @@ export function settleSingleLeader(
 /** The sender needs no word of overtaken revisions, whose tombstones keep their content. */
 const isLate = { onOvertaken: () => {} };
 
-async function settleWrite(exchange: Exchange, cluster: LeaderServices): Promise<Settled> {
-  const ack = ackWish(exchange.query);
-  const wantsReceipt = flag(exchange.query, 'receipt');
+async function routeWrite(exchange: HttpExchange, cluster: LeadershipServices): Promise<RequestRoutingResult> {
+  const ack = parseRequestedAck(exchange.query);
+  const wantsReceipt = booleanQueryParameter(exchange.query, 'receipt');
   const { connections } = exchange.shared;
-  if (connections.isLeaving && !(await holdSmallBody(exchange))) await connections.mayWriteLong(exchange.startedAtMs);
-  const deadline = exchange.services.clock.monotonic() + leaderWaitMs;
-  const place = await cluster.leader(leaderWaitMs);
-  const isForwarded = place.kind === 'there' && mayForwardEdit(exchange, cluster) && (await holdSmallBody(exchange));
-  const isKept = place.kind === 'here' && mayGoOnElsewhere(exchange, cluster) && (await holdSmallBody(exchange));
+  if (connections.isLeaving && !(await bufferBodyIfSmall(exchange)))
+    await connections.mayWriteLong(exchange.startedAtMs);
+  const deadline = exchange.services.clock.monotonic() + leaderWaitTimeoutMs;
+  const leader = await cluster.leader(leaderWaitTimeoutMs);
+  const isForwarded =
+    leader.kind === 'there' && mayForwardEdit(exchange, cluster) && (await bufferBodyIfSmall(exchange));
+  const isKept = leader.kind === 'here' && mayGoOnElsewhere(exchange, cluster) && (await bufferBodyIfSmall(exchange));
   const isRepeatable = isForwarded || isKept;
-  const isElsewhere = !isRepeatable && place.kind !== 'here';
-  if (isElsewhere && (await goToLeader(exchange, cluster, { deadline })) === 'answered') return 'answered';
-  const receipts: WriteReceipt[] = [];
+  const isElsewhere = !isRepeatable && leader.kind !== 'here';
+  if (isElsewhere && (await forwardUnlessLeader(exchange, cluster, { deadline })) === 'answered') return 'answered';
+  const receipts: WriteAckReceipt[] = [];
   return {
     isRepeatable,
     leadership: cluster,
     writeOptions: {
       ack,
-      onBehalfOf: isForwarded ? formatOnBehalfOf(exchange.principal) : undefined,
+      onBehalfOf: isForwarded ? formatOnBehalfOfHeader(exchange.principal) : undefined,
       onReceipt: (receipt) => receipts.push(receipt),
-      ...(exchange.principal.isPeer && exchange.header(lateHeader) !== undefined && isLate),
+      ...(exchange.principal.isPeer && exchange.header(lateRevisionsHeader) !== undefined && isLate),
     },
-    answerMark: writeMark(receipts, () => (wantsReceipt ? receiptHeader(receipts) : [])),
+    consistencyHeaders: writeAckHeaders(receipts, () => (wantsReceipt ? receiptHeader(receipts) : [])),
     position: () =>
       formatGroupPosition(
-        [...receipts, ...sentMarks(exchange, 'write').inLog].reduce(later, cluster.visiblePosition()),
+        [...receipts, ...parseSessionHeader(exchange, 'write').inLog].reduce(
+          laterLogPosition,
+          cluster.visiblePosition(),
+        ),
       ),
-    shown: ({ incarnation: feed }) => {
-      if (receipts.length > 0) return [{ kind: 'entry', feed, through: receipts.reduce(later).index }];
+    sessionPositions: ({ incarnation: feed }) => {
+      if (receipts.length > 0) return [{ kind: 'entry', feed, through: receipts.reduce(laterLogPosition).index }];
       return undefined;
     },
   };
 }
 
 /** Whether a leader that hands over may take the request to the next one. For a forwarded request the follower does that. */
-function mayGoOnElsewhere(exchange: Exchange, cluster: LeaderServices): boolean {
+function mayGoOnElsewhere(exchange: HttpExchange, cluster: LeadershipServices): boolean {
   const { forwarder } = exchange.shared;
-  const isBrought = exchange.header(forwardedHeader) !== undefined;
-  return forwarder !== undefined && !isBrought && cluster.followerWrites === 'forward';
+  const wasForwarded = exchange.header(forwardedByNodeHeader) !== undefined;
+  return forwarder !== undefined && !wasForwarded && cluster.followerWrites === 'forward';
 }
 
 /**
  * Whether the request is one document in JSON, PUT under an ordinary id or POSTed. Its handler may still find that it is no
  * plain edit.
  */
-function mayForwardEdit(exchange: Exchange, cluster: LeaderServices): boolean {
+function mayForwardEdit(exchange: HttpExchange, cluster: LeadershipServices): boolean {
   const { method, segments } = exchange;
   const [name = '', id, ...below] = segments;
   const isDocument =
     (method === 'POST' && id === undefined) ||
     (method === 'PUT' && id !== undefined && !id.startsWith('_') && below.length === 0);
   const isMultipart = exchange.header('content-type')?.toLowerCase().startsWith('multipart/') === true;
-  const isHere = exchange.header(forwardedHeader) === undefined && cluster.followerWrites === 'forward';
+  const isHere = exchange.header(forwardedByNodeHeader) === undefined && cluster.followerWrites === 'forward';
   return cluster.forwardsEdits && isHere && isDocument && !isMultipart && !name.startsWith('_');
 }
 
-function receiptHeader(receipts: readonly WriteReceipt[]): string[] {
+function receiptHeader(receipts: readonly WriteAckReceipt[]): string[] {
   // For a write in several entries the last receipt says most, but one that missed its policy comes first.
   const last = receipts.find(({ met }) => !met) ?? receipts.at(-1);
-  return last === undefined ? [] : ['Tercet-Receipt', shownReceipt(last)];
+  return last === undefined ? [] : ['Tercet-Receipt', formatReceipt(last)];
 }
 
-function shownReceipt({ met, policy, term, index, durableOn, elapsedMs }: WriteReceipt): string {
+function formatReceipt({ met, policy, term, index, durableOn, elapsedMs }: WriteAckReceipt): string {
   const milliseconds = Math.round(elapsedMs * 1_000) / 1_000;
   return JSON.stringify({ met, policy, term, index, durable_on: durableOn, milliseconds });
 }
@@ -121,24 +126,27 @@ function shownReceipt({ met, policy, term, index, durableOn, elapsedMs }: WriteR
 // --- reads
 
 /** @throws TercetError `consistency_unavailable`, `bad_request`, `query_parse_error`, ... */
-export async function settleRead(exchange: Exchange, cluster: LeaderServices): Promise<Terms> {
+export async function awaitReadConsistency(
+  exchange: HttpExchange,
+  cluster: LeadershipServices,
+): Promise<RequestHandlingOptions> {
   const level = exchange.query.get('consistency') ?? 'linearizable';
-  const give = giver(exchange, level);
-  const { inLog } = sentMarks(exchange, 'read');
+  const awaitLevel = consistencyWaiter(exchange, level);
+  const { inLog } = parseSessionHeader(exchange, 'read');
   if (inLog.length > 0)
-    await reach(exchange, cluster, inLog.reduce(later)).catch(
-      refused(exchange, cluster, notReached, 'session_not_reached'),
+    await awaitPosition(exchange, cluster, inLog.reduce(laterLogPosition)).catch(
+      consistencyRefusal(exchange, cluster, sessionNotReachedMessage, 'session_not_reached'),
     );
-  const given = await give(cluster);
+  const achieved = await awaitLevel(cluster);
   return {
-    answerMark: { headers: () => ['Tercet-Consistency', given] },
+    consistencyHeaders: { headers: () => ['Tercet-Consistency', achieved] },
     position: () => formatGroupPosition(cluster.visiblePosition()),
   };
 }
 
 /** Waits for the requested level of consistency, and returns its description for the answer. */
-function giver(exchange: Exchange, level: string): (cluster: LeaderServices) => Promise<string> {
-  const stalenessMsMax = count(exchange.query, 'max_staleness_ms');
+function consistencyWaiter(exchange: HttpExchange, level: string): (cluster: LeadershipServices) => Promise<string> {
+  const stalenessMsMax = integerQueryParameter(exchange.query, 'max_staleness_ms');
   if ((level === 'bounded') !== (stalenessMsMax !== undefined)) {
     throw failure('query_parse_error', '`consistency=bounded` and `max_staleness_ms` go together.');
   }
@@ -150,57 +158,61 @@ function giver(exchange: Exchange, level: string): (cluster: LeaderServices) => 
     case 'bounded':
       return (cluster) => bounded(exchange, cluster, stalenessMsMax ?? 0);
     case 'eventual':
-      return (cluster) => Promise.resolve(`eventual${shownStaleness(cluster.stalenessMs())}`);
+      return (cluster) => Promise.resolve(`eventual${formatStaleness(cluster.stalenessMs())}`);
     default:
       throw failure('query_parse_error', '`consistency` must be one of linearizable, session, bounded, eventual.');
   }
 }
 
-async function linearizable(exchange: Exchange, cluster: LeaderServices, reason: string): Promise<string> {
-  const { by } = await readBarrier(exchange, cluster).catch(refused(exchange, cluster, reason));
+async function linearizable(exchange: HttpExchange, cluster: LeadershipServices, reason: string): Promise<string> {
+  const { by } = await awaitReadBarrier(exchange, cluster).catch(consistencyRefusal(exchange, cluster, reason));
   return `linearizable;by=${by}`;
 }
 
 /** A replica that is too old for the request is brought up to date first. */
-async function bounded(exchange: Exchange, cluster: LeaderServices, stalenessMsMax: number): Promise<string> {
+async function bounded(exchange: HttpExchange, cluster: LeadershipServices, stalenessMsMax: number): Promise<string> {
   const stalenessMs = cluster.stalenessMs();
   if (stalenessMs !== undefined && stalenessMs <= stalenessMsMax) {
-    return `bounded${shownStaleness(stalenessMs)}`;
+    return `bounded${formatStaleness(stalenessMs)}`;
   }
   const age = stalenessMs === undefined ? 'of unknown age' : `${Math.ceil(stalenessMs)} ms old`;
   return linearizable(exchange, cluster, `The data on this node is ${age}.`);
 }
 
-function shownStaleness(stalenessMs: number | undefined): string {
+function formatStaleness(stalenessMs: number | undefined): string {
   return stalenessMs === undefined ? '' : `;staleness-ms=${Math.ceil(stalenessMs)}`;
 }
 
-async function reach(exchange: Exchange, cluster: LeaderServices, position: GroupPosition): Promise<void> {
+async function awaitPosition(
+  exchange: HttpExchange,
+  cluster: LeadershipServices,
+  position: GroupLogPosition,
+): Promise<void> {
   const { databases, region } = exchange.services;
   if (cluster === region?.leadership || databases.replication(exchange.segments[0]!).past !== undefined) {
     // The position may be of another log. A barrier reaches every position that this log has given out.
-    await cluster.waitForPosition(position, 0).catch(() => readBarrier(exchange, cluster));
+    await cluster.waitForPosition(position, 0).catch(() => awaitReadBarrier(exchange, cluster));
   } else if (position.term >= cluster.visiblePosition().term || !isBeforeCreation(exchange, position)) {
-    await cluster.waitForPosition(position, leaderWaitMs);
+    await cluster.waitForPosition(position, leaderWaitTimeoutMs);
   }
 }
 
 /** A position of an earlier term may have been lost with its leader. That does not matter to a database that was created later. */
-function isBeforeCreation({ segments: [name = ''], services }: Exchange, { term }: GroupPosition): boolean {
+function isBeforeCreation({ segments: [name = ''], services }: HttpExchange, { term }: GroupLogPosition): boolean {
   const { reference = 0 } = services.databases.replication(name);
   return services.cluster?.status().epochs.some((epoch) => epoch.term > term && epoch.firstIndex <= reference) === true;
 }
 
 /** An operating error becomes a refusal that names other levels to ask for. A defect stays a defect. */
-function refused(
-  exchange: Exchange,
-  cluster: LeaderServices,
+function consistencyRefusal(
+  exchange: HttpExchange,
+  cluster: LeadershipServices,
   reason: string,
-  subcode?: Subcode,
+  subcode?: ErrorSubcode,
 ): (cause: unknown) => never {
   return (cause) => {
     if (!(cause instanceof TercetError) || cause.code === 'removed_from_cluster') throw cause;
-    const advice = causeHere(exchange) ?? missingVotes(exchange.services, cluster);
+    const advice = localCauseOfNoLeader(exchange) ?? explainLostQuorum(exchange.services, cluster);
     const why = [reason, cause.reason, advice].filter(Boolean).join(' ');
     throw failure('consistency_unavailable', `${why} A weaker \`consistency\` may be available.`, {
       subcode,
@@ -209,6 +221,6 @@ function refused(
 }
 
 /** Opaque for clients; equal on all nodes. */
-function formatGroupPosition({ term, index }: GroupPosition): string {
+function formatGroupPosition({ term, index }: GroupLogPosition): string {
   return `${term}-${index}`;
 }

@@ -1,8 +1,8 @@
 import { expect, it, vi } from 'vitest';
 import { openTestDatabases } from '../../../test/support/memory-database.ts';
-import { switched } from '../../database/gate.ts';
+import { databaseSwitchedError } from '../../database/gate.ts';
 import { failure } from '../../errors/errors.ts';
-import { duringSwitch } from './switching.ts';
+import { handleDuringStrategySwitch } from './switching.ts';
 
 it('refuses a waiting write when the successor of its database cannot be opened', async () => {
   const databases = await openTestDatabases();
@@ -15,10 +15,13 @@ it('refuses a waiting write when the successor of its database cannot be opened'
     return opened();
   });
   const exchange = { method: 'PUT', segments: ['notes', 'a'], services: { databases } };
-  const answer = duringSwitch(exchange as never, {} as never, () => {}).catch((error: unknown) => error);
+  const answer = handleDuringStrategySwitch(exchange as never, {} as never, () => {}).catch((error: unknown) => error);
 
   vi.spyOn(databases, 'load').mockRejectedValue(failure('damaged_data'));
-  const exchanging = databases.exchange({ placed: [], dropped: ['notes'], refusal: switched() }, async () => false);
+  const exchanging = databases.exchange(
+    { placed: [], dropped: ['notes'], refusal: databaseSwitchedError() },
+    async () => false,
+  );
   await expect(exchanging).rejects.toMatchObject({ code: 'damaged_data' });
   expect(await answer).toMatchObject({ status: 503 });
 });

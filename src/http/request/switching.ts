@@ -8,45 +8,48 @@
  */
 
 import type { Database } from '../../database/database.ts';
-import { isSwitched } from '../../database/gate.ts';
+import { isDatabaseSwitchedError } from '../../database/gate.ts';
 import { failure, TercetError } from '../../errors/errors.ts';
 import type { ClusterServices } from '../../services/services.ts';
-import { hasLongBody } from '../exchange/body.ts';
-import type { Exchange } from '../exchange/exchange.ts';
-import { readBarrier } from './at-leader.ts';
-import { accessOf } from './settling.ts';
+import { hasLargeRequestBody } from '../exchange/body.ts';
+import type { HttpExchange } from '../exchange/exchange.ts';
+import { awaitReadBarrier } from './at-leader.ts';
+import { readWriteIntentOf } from './settling.ts';
 
 /** @param attempt settles the request and answers it */
-export async function duringSwitch(
-  exchange: Exchange,
+export async function handleDuringStrategySwitch(
+  exchange: HttpExchange,
   cluster: ClusterServices,
   attempt: () => void | Promise<void>,
 ): Promise<void> {
   const name = exchange.segments[0]!;
   await admit(exchange, cluster, name);
   // A write with a long body cannot begin anew, so the gate gives it a moment to end.
-  if (!hasLongBody(exchange.request) || accessOf(exchange) !== 'write') return attempt();
+  if (!hasLargeRequestBody(exchange.request) || readWriteIntentOf(exchange) !== 'write') return attempt();
   return exchange.services.databases.get(name).gate.expect((async () => attempt())());
 }
 
-async function admit(exchange: Exchange, cluster: ClusterServices, name: string): Promise<void> {
+async function admit(exchange: HttpExchange, cluster: ClusterServices, name: string): Promise<void> {
   const { query, segments, services } = exchange;
   const { databases } = services;
   // An admin may look at a switch, or cancel it, while it is closed.
   if (segments[1] === '_replication' && exchange.method !== 'PUT') return databases.exchanged();
-  if (accessOf(exchange) !== 'read') {
-    while (databases.get(name).gate.isClosed) await outcomeOf(exchange, databases.get(name));
+  if (readWriteIntentOf(exchange) !== 'read') {
+    while (databases.get(name).gate.isClosed) await awaitStrategySwitchOutcome(exchange, databases.get(name));
   } else if (databases.get(name).gate.isClosed) {
-    if (query.get('consistency') !== 'eventual') await readBarrier(exchange, cluster).catch(unconfirmed);
+    if (query.get('consistency') !== 'eventual') await awaitReadBarrier(exchange, cluster).catch(unconfirmed);
     await databases.exchanged();
   }
   exchange.mustHaveClient();
 }
 
 /** Resolves when the replica is open, or another one has taken its place. */
-export async function outcomeOf({ services: { databases } }: Exchange, replica: Database): Promise<void> {
+export async function awaitStrategySwitchOutcome(
+  { services: { databases } }: HttpExchange,
+  replica: Database,
+): Promise<void> {
   await replica.gate.opened().catch(async (cause: unknown) => {
-    if (!isSwitched(cause)) throw cause;
+    if (!isDatabaseSwitchedError(cause)) throw cause;
     await databases.exchanged();
     // The retired replica stays if the disk fails while the node opens the successor.
     if (databases.get(replica.name) === replica) throw cause;

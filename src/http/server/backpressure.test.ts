@@ -7,15 +7,15 @@ import { type AddressInfo, connect } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { text } from 'node:stream/consumers';
-import { setImmediate as nextTurn } from 'node:timers/promises';
+import { setImmediate as nextTick } from 'node:timers/promises';
 import { connect as connectTls } from 'node:tls';
 import fc from 'fast-check';
 import { afterAll, describe, expect, it, onTestFinished } from 'vitest';
 import { createAuthority } from '../../../test/certificates.ts';
 import { systemClock } from '../../runtime/system-clock.ts';
 import type { TlsServices } from '../../services/tls-services.ts';
-import { ClientConnection, connectionOf, type Pacing } from '../exchange/client-connection.ts';
-import { createListener } from './listener.ts';
+import { ClientConnection, type ClientConnectionHooks, clientConnectionOf } from '../exchange/client-connection.ts';
+import { createTcpListener } from './listener.ts';
 
 const floodBytes = 4_000_000;
 /** A few reads of a socket. */
@@ -29,7 +29,7 @@ afterAll(() => rmSync(directory, { recursive: true }));
 const authority = createAuthority(directory);
 const { cert, key } = authority.issue('node');
 const tls: TlsServices = {
-  shown: { cert: readFileSync(cert), key: readFileSync(key), validUntilMs: 0, renewFromMs: 0 },
+  serverCertificate: { cert: readFileSync(cert), key: readFileSync(key), validUntilMs: 0, renewFromMs: 0 },
   isOptional: true,
   onRenewed: () => undefined,
   trust: () => ({}),
@@ -38,13 +38,13 @@ const tls: TlsServices = {
 describe.each(['HTTP', 'HTTPS', 'HTTP beside HTTPS'])('over %s', (protocol) => {
   async function connected(answer?: RequestListener) {
     const server = createServer();
-    const pacing: Pacing = {
+    const pacing: ClientConnectionHooks = {
       tenantOf: () => 'user:anna',
       onHeld: () => undefined,
       onUnparsed: (socket) => socket.destroy(),
       onHalfClosed: () => undefined,
     };
-    const listener = createListener({
+    const listener = createTcpListener({
       clock: systemClock,
       tls: protocol === 'HTTP' ? undefined : tls,
       timeoutMs: 60_000,
@@ -55,7 +55,7 @@ describe.each(['HTTP', 'HTTPS', 'HTTP beside HTTPS'])('over %s', (protocol) => {
       },
     });
     server.on('request', (request, response) => {
-      expect(connectionOf(request).hear({ request, response })).toBe(true);
+      expect(clientConnectionOf(request).beginRequest({ request, response })).toBe(true);
       answer?.(request, response);
     });
     await once(listener.listen(0, '127.0.0.1'), 'listening');
@@ -74,28 +74,28 @@ describe.each(['HTTP', 'HTTPS', 'HTTP beside HTTPS'])('over %s', (protocol) => {
     client.write(flood);
     const [request] = await once(server, 'request');
     // A server that goes on reading takes at least 16 KB in each turn.
-    for (let turn = 0; turn < 200; turn += 1) await nextTurn();
+    for (let tick = 0; tick < 200; tick += 1) await nextTick();
     return request;
   }
 
   it('each of a thousand requests in one read has a turn of its own', async () => {
-    const turns: number[] = [];
-    let turn = 0;
+    const ticks: number[] = [];
+    let tick = 0;
     const { client } = await connected((_request, response) => {
-      turns.push(turn);
+      ticks.push(tick);
       response.end();
     });
     client.resume().write(small.repeat(1_000));
-    for (; turns.length < 1_000; turn += 1) await nextTurn();
-    expect(new Set(turns).size).toBeGreaterThan(900);
+    for (; ticks.length < 1_000; tick += 1) await nextTick();
+    expect(new Set(ticks).size).toBeGreaterThan(900);
   });
 
   it('bodies that arrive together and keep the main thread busy leave turns to others', async () => {
     const body = 'x'.repeat(10_000);
-    const turns: number[] = [];
-    let turn = 0;
+    const ticks: number[] = [];
+    let tick = 0;
     const takeSlowly = () => {
-      turns.push(turn);
+      ticks.push(tick);
       for (const end = performance.now() + 30; performance.now() < end; );
     };
     const clients = [];
@@ -105,10 +105,10 @@ describe.each(['HTTP', 'HTTPS', 'HTTP beside HTTPS'])('over %s', (protocol) => {
       await once(server, 'request');
       clients.push(client.setNoDelay());
     }
-    await nextTurn();
+    await nextTick();
     for (const client of clients) client.write(body);
-    for (; turns.length < clients.length; turn += 1) await nextTurn();
-    expect(new Set(turns).size).toBeGreaterThan(3);
+    for (; ticks.length < clients.length; tick += 1) await nextTick();
+    expect(new Set(ticks).size).toBeGreaterThan(3);
   });
 
   it('requests that a client sends ahead arrive whole and in order, wherever the network cuts them', async () => {
@@ -139,13 +139,13 @@ describe.each(['HTTP', 'HTTPS', 'HTTP beside HTTPS'])('over %s', (protocol) => {
         const first = Math.min(all.length - after.length - body.length + cuts[0], second);
         for (const piece of [all.slice(0, first), all.slice(first, second)]) {
           client.write(piece);
-          await nextTurn();
-          await nextTurn();
+          await nextTick();
+          await nextTick();
         }
         rest = all.slice(second);
       }
       client.write(rest);
-      while (bodies.length < requests.length && !client.destroyed) await nextTurn();
+      while (bodies.length < requests.length && !client.destroyed) await nextTick();
       expect(bodies).toEqual(requests.map(({ parts }) => parts.join('')));
     });
     await fc.assert(property, { numRuns: 150 });

@@ -6,8 +6,8 @@
 import type { Duplex } from 'node:stream';
 import { failure, type TercetError } from '../../errors/errors.ts';
 import type { Clock } from '../../runtime/ports.ts';
-import type { Shared } from '../exchange/exchange.ts';
-import type { ClientSocket, HeardRequest } from '../memory/client-socket.ts';
+import type { HttpServerState } from '../exchange/exchange.ts';
+import type { ClientSocket, RequestResponsePair } from '../memory/client-socket.ts';
 
 const lingerMs = 1_000;
 /** How long an answer on its way may take on a connection whose further bytes cannot be read. */
@@ -22,51 +22,55 @@ interface ParserError extends Error {
 const finishing = new WeakSet<ClientSocket>();
 
 /** Unreadable bytes may be the body of a request that has been carried out already. Its client gets that answer, and no other. */
-export function answerParserError(thrown: Error, socket: ClientSocket, { bodies, services }: Shared): void {
+export function respondToHttpParseError(
+  thrown: Error,
+  socket: ClientSocket,
+  { bodyWatchdog, services }: HttpServerState,
+): void {
   if (finishing.has(socket)) return;
   const error = errorFor(thrown as ParserError);
   const { clock } = services;
   const { latest, open } = socket;
   if (!socket.writable) socket.destroy();
   else if (open !== undefined) {
-    const isTold = !open.request.complete && bodies.breakOff(open.request, error);
-    if (!isTold && isOnlyBeingRead(open)) endWith(clock, socket, error);
+    const isReaderNotified = !open.request.complete && bodyWatchdog.abort(open.request, error);
+    if (!isReaderNotified && isOnlyBeingRead(open)) endSocketWithError(clock, socket, error);
     else endAfter(clock, open, socket);
   } else if (latest?.request.complete === false) {
     // These bytes are the rest of a body whose request has its answer.
     endSoon(clock, socket);
-  } else endWith(clock, socket, error);
+  } else endSocketWithError(clock, socket, error);
 }
 
 /** A body that never ends leaves no room for another request, and its handler writes nothing until the end. */
-function isOnlyBeingRead({ request, response }: HeardRequest): boolean {
+function isOnlyBeingRead({ request, response }: RequestResponsePair): boolean {
   return !request.complete && !response.headersSent && request.listenerCount('data') > 0;
 }
 
-function endAfter(clock: Clock, { response }: HeardRequest, socket: ClientSocket): void {
+function endAfter(clock: Clock, { response }: RequestResponsePair, socket: ClientSocket): void {
   finishing.add(socket);
-  cutAfter(clock, socket, answerMsMax);
+  destroyAfter(clock, socket, answerMsMax);
   response.once('finish', () => endSoon(clock, socket));
 }
 
 /** Sends the last answer on a connection that no handler uses. */
-export function endWith(clock: Clock, socket: Duplex, error: TercetError): void {
-  endSoon(clock, socket, rawAnswer(error));
+export function endSocketWithError(clock: Clock, socket: Duplex, error: TercetError): void {
+  endSoon(clock, socket, rawResponse(error));
 }
 
-/** Like {@link endWith}, where the connection has to be gone at once. A client that is still sending may miss the answer. */
-export function cutWith(socket: Duplex, error: TercetError): void {
-  if (socket.writable) socket.write(rawAnswer(error));
+/** Like {@link endSocketWithError}, where the connection has to be gone at once. A client that is still sending may miss the answer. */
+export function destroySocketWithError(socket: Duplex, error: TercetError): void {
+  if (socket.writable) socket.write(rawResponse(error));
   socket.destroy();
 }
 
 function endSoon(clock: Clock, socket: Duplex, last?: string): void {
   socket.end(last);
   // Closing at once, with unread bytes left, would reset the connection and lose the answer.
-  cutAfter(clock, socket, lingerMs);
+  destroyAfter(clock, socket, lingerMs);
 }
 
-function cutAfter(clock: Clock, socket: Duplex, delayMs: number): void {
+function destroyAfter(clock: Clock, socket: Duplex, delayMs: number): void {
   if (socket.destroyed) return;
   const cancel = clock.after(delayMs, () => socket.destroy());
   socket.once('close', cancel);
@@ -90,11 +94,11 @@ function errorFor(error: ParserError): TercetError {
     case 'HPE_UNEXPECTED_TRANSFER_ENCODING':
       return failure('bad_request', 'The length of the request body is not stated in one valid way.');
     default:
-      return notHttp();
+      return invalidHttpError();
   }
 }
 
-export function notHttp(): TercetError {
+export function invalidHttpError(): TercetError {
   return failure('bad_request', 'The request is not valid HTTP/1.1.');
 }
 
@@ -102,7 +106,7 @@ function looksLikeRequest(packet: Buffer | undefined): boolean {
   return packet !== undefined && /^[A-Z-]{1,32} \S+ HTTP\/1\.[01]\r?\n/.test(packet.toString('latin1', 0, 8_192));
 }
 
-function rawAnswer(error: TercetError): string {
+function rawResponse(error: TercetError): string {
   const body = `${JSON.stringify({ error: error.error, reason: error.reason })}\n`;
   return [
     `HTTP/1.1 ${error.status} ${error.error}`,

@@ -5,14 +5,14 @@
 
 import type { IncomingMessage } from 'node:http';
 import { failure } from '../../errors/errors.ts';
-import { forwardedHeader } from '../exchange/exchange.ts';
+import { forwardedByNodeHeader } from '../exchange/exchange.ts';
 
 /** Room for the headers that forwarding adds. */
-export const forwardingBytes = 8_192;
+export const forwardingHeadersBytesMax = 8_192;
 
 /** Counts as Node's parser does: the target, and the names and values of headers. @throws TercetError `headers_too_large` */
-export function refuseLongHead({ headers, rawHeaders, url = '' }: IncomingMessage, bytesMax: number): void {
+export function rejectOversizedHeaders({ headers, rawHeaders, url = '' }: IncomingMessage, bytesMax: number): void {
   let bytes = url.length;
   for (const text of rawHeaders) bytes += text.length;
-  if (bytes > bytesMax && headers[forwardedHeader] === undefined) throw failure('headers_too_large');
+  if (bytes > bytesMax && headers[forwardedByNodeHeader] === undefined) throw failure('headers_too_large');
 }

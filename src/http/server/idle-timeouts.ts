@@ -1,28 +1,28 @@
 /**
  * Ends connections that have no open request: after `headerTimeMsMax` if the head of a request is due, and otherwise after
- * {@link keepAliveMs}. Node does this only for a server that has a port of its own. One timer serves all connections.
+ * {@link httpKeepAliveMs}. Node does this only for a server that has a port of its own. One timer serves all connections.
  */
 
 import { failure } from '../../errors/errors.ts';
 import type { Clock } from '../../runtime/ports.ts';
 import { Ticker } from '../../runtime/ticker.ts';
 import type { ClientConnection } from '../exchange/client-connection.ts';
-import type { HeardRequest } from '../memory/client-socket.ts';
-import { endWith } from './client-errors.ts';
+import type { RequestResponsePair } from '../memory/client-socket.ts';
+import { endSocketWithError } from './client-errors.ts';
 
 /** How long a connection stays open without a request. */
-export const keepAliveMs = 75_000;
+export const httpKeepAliveMs = 75_000;
 /** A request that was sent at the last moment which the answer named is still on its way then. */
 const lateRequestMs = 1_000;
 
 interface Wait {
   /** The connection's latest request when the timer last looked, what it was doing then, and since when. */
-  latest: HeardRequest | undefined;
+  latest: RequestResponsePair | undefined;
   state: 'answering' | 'idle' | 'head';
   sinceMs: number;
 }
 
-export class IdleTimeouts {
+export class IdleConnectionTimeouts {
   readonly #clock: Clock;
   readonly #headerTimeMsMax: number;
   readonly #waits = new Map<ClientConnection, Wait>();
@@ -31,7 +31,7 @@ export class IdleTimeouts {
   constructor(clock: Clock, headerTimeMsMax: number) {
     this.#clock = clock;
     this.#headerTimeMsMax = headerTimeMsMax;
-    this.#ticker = new Ticker(clock, Math.min(1_000, Math.ceil(headerTimeMsMax / 4)), () => this.#look());
+    this.#ticker = new Ticker(clock, Math.min(1_000, Math.ceil(headerTimeMsMax / 4)), () => this.#checkTimeouts());
   }
 
   add(connection: ClientConnection): void {
@@ -44,7 +44,7 @@ export class IdleTimeouts {
     this.#ticker.close();
   }
 
-  #look(): 'again' | 'done' {
+  #checkTimeouts(): 'again' | 'done' {
     const nowMs = this.#clock.monotonic();
     const late = [...this.#waits].filter(([connection, wait]) => this.#isLate(connection, wait, nowMs));
     // A node that was paused or overloaded has to read what arrived in time. Two turns include one look at all connections.
@@ -56,7 +56,8 @@ export class IdleTimeouts {
     for (const [connection, wait] of late) {
       if (!this.#waits.has(connection) || !this.#isLate(connection, wait, nowMs)) continue;
       this.#waits.delete(connection);
-      if (wait.state === 'head' && connection.writable) endWith(this.#clock, connection, failure('request_timeout'));
+      if (wait.state === 'head' && connection.writable)
+        endSocketWithError(this.#clock, connection, failure('request_timeout'));
       else connection.destroy();
     }
   }
@@ -67,6 +68,6 @@ export class IdleTimeouts {
     const state = open !== undefined ? 'answering' : isInHead || latest === undefined ? 'head' : 'idle';
     if (state !== wait.state || latest !== wait.latest) Object.assign(wait, { latest, state, sinceMs: nowMs });
     if (state === 'answering') return false;
-    return nowMs - wait.sinceMs > (state === 'head' ? this.#headerTimeMsMax : keepAliveMs + lateRequestMs);
+    return nowMs - wait.sinceMs > (state === 'head' ? this.#headerTimeMsMax : httpKeepAliveMs + lateRequestMs);
   }
 }

@@ -16,7 +16,7 @@ export interface InProcessInit extends RequestInit {
 export type InProcessFetch = (input: Request | string | URL, init?: InProcessInit) => Promise<Response>;
 
 /** These headers describe one connection, so they are not passed on. */
-const ofConnection: ReadonlySet<string> = new Set([
+const hopByHopHeaders: ReadonlySet<string> = new Set([
   'connection',
   'expect',
   'keep-alive',
@@ -25,9 +25,9 @@ const ofConnection: ReadonlySet<string> = new Set([
 ]);
 const bodiless: ReadonlySet<number> = new Set([204, 205, 304]);
 
-export class InProcessClients {
+export class InProcessHttpClient {
   readonly #server: HttpServer;
-  readonly #lines = new Set<LineEnd>();
+  readonly #sockets = new Set<MemorySocket>();
   #isClosed = false;
 
   constructor(server: HttpServer) {
@@ -40,45 +40,45 @@ export class InProcessClients {
     const signal = init.signal ?? (input instanceof Request ? input : request).signal;
     signal.throwIfAborted();
     if (this.#isClosed) throw new TypeError('fetch failed', { cause: new Error('The node is closed.') });
-    const line = this.#connect(init.remoteAddress ?? '127.0.0.1');
+    const socket = this.#connect(init.remoteAddress ?? '127.0.0.1');
     const { pathname, search } = new URL(request.url);
     const outgoing = send({
       method: request.method,
       path: pathname + search,
       headers: headersOf(request, init),
-      createConnection: () => line,
+      createConnection: () => socket,
     });
     return new Promise((resolve, reject) => {
       let incoming: IncomingMessage | undefined;
       const abort = () => (incoming ?? outgoing).destroy(signal.reason);
       signal.addEventListener('abort', abort);
-      line.once('close', () => signal.removeEventListener('abort', abort));
+      socket.once('close', () => signal.removeEventListener('abort', abort));
       outgoing.on('error', (cause) =>
         reject(signal.aborted ? signal.reason : new TypeError('fetch failed', { cause })),
       );
       outgoing.once('response', (answer) => {
         incoming = answer;
-        answer.once('close', () => line.destroy());
+        answer.once('close', () => socket.destroy());
         resolve(responseOf(answer, request.method, signal));
       });
       if (request.body === null) return void outgoing.end();
       const body = Readable.fromWeb(request.body as NodeStream);
       body.on('error', (error) => outgoing.destroy(error)).pipe(outgoing);
-      line.once('close', () => body.destroy());
+      socket.once('close', () => body.destroy());
     });
   };
 
   close(): void {
     this.#isClosed = true;
-    for (const line of this.#lines) line.destroy();
+    for (const socket of this.#sockets) socket.destroy();
   }
 
-  #connect(remoteAddress: string): LineEnd {
-    const near = new LineEnd(remoteAddress);
-    const far = new LineEnd(remoteAddress);
+  #connect(remoteAddress: string): MemorySocket {
+    const near = new MemorySocket(remoteAddress);
+    const far = new MemorySocket(remoteAddress);
     [near.other, far.other] = [far, near];
-    this.#lines.add(far);
-    far.once('close', () => this.#lines.delete(far));
+    this.#sockets.add(far);
+    far.once('close', () => this.#sockets.delete(far));
     this.#server.accept(far);
     return near;
   }
@@ -86,7 +86,7 @@ export class InProcessClients {
 
 function headersOf(request: Request, { body }: RequestInit): Record<string, string> {
   const { host, protocol } = new URL(request.url);
-  const given = Object.fromEntries([...request.headers].filter(([name]) => !ofConnection.has(name)));
+  const given = Object.fromEntries([...request.headers].filter(([name]) => !hopByHopHeaders.has(name)));
   const headers: Record<string, string> = { host, ...given };
   if (protocol === 'https:') headers['x-forwarded-proto'] ??= 'https';
   // With a length, the node can refuse a body early, and send a short one to the next leader.
@@ -100,7 +100,7 @@ function headersOf(request: Request, { body }: RequestInit): Record<string, stri
 function responseOf(answer: IncomingMessage, method: string, signal: AbortSignal): Response {
   const { statusCode: status = 500, statusMessage: statusText = '' } = answer;
   const headers = Object.entries(answer.headersDistinct).flatMap(([name, values = []]) =>
-    ofConnection.has(name) ? [] : values.map((value): [string, string] => [name, value]),
+    hopByHopHeaders.has(name) ? [] : values.map((value): [string, string] => [name, value]),
   );
   if (method === 'HEAD' || bodiless.has(status)) {
     answer.resume();
@@ -122,9 +122,9 @@ function responseOf(answer: IncomingMessage, method: string, signal: AbortSignal
 }
 
 /** One end of a connection in memory, with the members of a socket that the server uses. A slow reader holds the writer up. */
-class LineEnd extends Duplex {
+class MemorySocket extends Duplex {
   readonly remoteAddress: string;
-  other: LineEnd = this;
+  other: MemorySocket = this;
   bytesRead = 0;
   #wakeWriter: (() => void) | undefined;
 

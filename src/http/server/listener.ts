@@ -12,11 +12,11 @@ import { createServer as createTlsServer } from 'node:tls';
 import { failure } from '../../errors/errors.ts';
 import type { Clock } from '../../runtime/ports.ts';
 import type { TlsServices } from '../../services/tls-services.ts';
-import { endWith } from './client-errors.ts';
+import { endSocketWithError } from './client-errors.ts';
 
 const handshake = 22;
 
-export interface ListenerContext {
+export interface TcpListenerOptions {
   readonly clock: Clock;
   readonly tls: TlsServices | undefined;
   /** The time that a client has for its first byte, and again for its handshake. */
@@ -27,20 +27,20 @@ export interface ListenerContext {
   readonly onReady: (socket: Socket, arrived?: Socket) => void;
 }
 
-export function createListener(context: ListenerContext): Server {
+export function createTcpListener(context: TcpListenerOptions): Server {
   const { onReady, tls } = context;
-  const accept = tls?.shown === undefined ? onReady : tlsAcceptor(context, tls);
+  const accept = tls?.serverCertificate === undefined ? onReady : tlsAcceptor(context, tls);
   // A client may close its half after its last request, and still wait for the answer.
   return createServer({ allowHalfOpen: true, noDelay: true }, accept);
 }
 
 function tlsAcceptor(
-  { clock, onArriving, onReady, timeoutMs }: ListenerContext,
+  { clock, onArriving, onReady, timeoutMs }: TcpListenerOptions,
   tls: TlsServices,
 ): (socket: Socket) => void {
   /** Connections in their handshake, by their addresses. A TLS socket does not tell which one it wraps. */
-  const shaking = new Map<string, Socket>();
-  const { cert, key } = tls.shown ?? {};
+  const handshaking = new Map<string, Socket>();
+  const { cert, key } = tls.serverCertificate ?? {};
   const options = {
     cert,
     key,
@@ -49,14 +49,14 @@ function tlsAcceptor(
   };
   const server = createTlsServer(options, (socket) => {
     socket.allowHalfOpen = true;
-    onReady(socket, shaking.get(addressesOf(socket)));
+    onReady(socket, handshaking.get(addressesOf(socket)));
   });
   server.on('tlsClientError', (_error, socket) => socket.destroy());
   tls.onRenewed((renewed) => server.setSecureContext({ cert: renewed.cert, key: renewed.key }));
   const shakeHands = (socket: Socket): void => {
     const addresses = addressesOf(socket);
-    shaking.set(addresses, socket);
-    socket.once('close', () => shaking.get(addresses) === socket && shaking.delete(addresses));
+    handshaking.set(addresses, socket);
+    socket.once('close', () => handshaking.get(addresses) === socket && handshaking.delete(addresses));
     // A client that closes its half cannot finish the handshake.
     socket.allowHalfOpen = false;
     server.emit('connection', socket);
@@ -67,12 +67,17 @@ function tlsAcceptor(
     onFirstByte(clock, socket, timeoutMs, (byte) => {
       if (byte === handshake) shakeHands(socket);
       else if (tls.isOptional) onReady(socket, socket);
-      else endWith(clock, socket, failure('bad_request', 'This node speaks HTTPS: begin the URL with https://.'));
+      else
+        endSocketWithError(
+          clock,
+          socket,
+          failure('bad_request', 'This node speaks HTTPS: begin the URL with https://.'),
+        );
     });
   };
 }
 
-function onFirstByte(clock: Clock, socket: Socket, timeoutMs: number, heard: (byte: number) => void): void {
+function onFirstByte(clock: Clock, socket: Socket, timeoutMs: number, onByte: (byte: number) => void): void {
   const forget = clock.after(timeoutMs, () => socket.destroy());
   socket.once('close', forget);
   socket.once('readable', () => {
@@ -82,7 +87,7 @@ function onFirstByte(clock: Clock, socket: Socket, timeoutMs: number, heard: (by
     const first = bytes?.[0];
     if (bytes === null || first === undefined) return void socket.destroy();
     socket.unshift(bytes);
-    heard(first);
+    onByte(first);
   });
 }
 

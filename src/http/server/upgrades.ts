@@ -4,16 +4,17 @@
  */
 
 import type { IncomingMessage } from 'node:http';
-import { asksForPeerStream } from '../../peers/peer-handshake.ts';
-import { hasBody } from '../exchange/body.ts';
+import { isPeerUpgradeHeader } from '../../peers/peer-handshake.ts';
+import { hasRequestBody } from '../exchange/body.ts';
 
 const editorPath = /^\/[^/?]+\/_collaborate\//;
 
 /** Undefined: the request is answered as if it had not asked (RFC 9110 §7.8). curl asks for HTTP/2 like this. */
-export function upgradeOf(request: IncomingMessage): 'peer' | 'editor' | undefined {
+export function requestedProtocolUpgrade(request: IncomingMessage): 'peer' | 'editor' | undefined {
   const { headers, method, url = '' } = request;
   const { upgrade } = headers;
-  if (upgrade === undefined || !/\bupgrade\b/i.test(headers.connection ?? '') || hasBody(request)) return undefined;
-  if (asksForPeerStream(upgrade)) return 'peer';
+  if (upgrade === undefined || !/\bupgrade\b/i.test(headers.connection ?? '') || hasRequestBody(request))
+    return undefined;
+  if (isPeerUpgradeHeader(upgrade)) return 'peer';
   return method === 'GET' && upgrade.toLowerCase() === 'websocket' && editorPath.test(url) ? 'editor' : undefined;
 }

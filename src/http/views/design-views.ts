@@ -4,41 +4,41 @@ import type { Database } from '../../database/database.ts';
 import type { DocumentRevision } from '../../database/model.ts';
 import { isJsonObject, type JsonObject } from '../../document/json/json-values.ts';
 import { failure } from '../../errors/errors.ts';
-import { yieldIfDue } from '../../runtime/time-slices.ts';
-import type { DesignIndexes, IndexDefinition, IndexReduce } from '../../services/indexes.ts';
-import { member } from '../input/json-guard.ts';
-import { definitionOf, indexLanguage, indexOfView } from '../mango/index-documents.ts';
+import { yieldIfTimeSliceOver } from '../../runtime/time-slices.ts';
+import type { DesignDocumentIndexes, IndexDefinition, ReduceFunctionSource } from '../../services/indexes.ts';
+import { ownJsonField } from '../input/json-guard.ts';
+import { mangoDesignLanguage, mangoIndexDefinitionOf, parseMangoIndexFromView } from '../mango/index-documents.ts';
 
-export interface View {
+export interface MapReduceView {
   readonly definition: IndexDefinition;
-  readonly reduce: IndexReduce | undefined;
+  readonly reduce: ReduceFunctionSource | undefined;
 }
 
-export interface DesignViews {
+export interface DesignDocumentViews {
   readonly language: string;
-  readonly views: ReadonlyMap<string, View>;
+  readonly views: ReadonlyMap<string, MapReduceView>;
   /** In the order of the views. */
-  readonly definitions: DesignIndexes;
+  readonly definitions: DesignDocumentIndexes;
 }
 
-interface KnownDesign {
+interface CachedDesign {
   readonly revision: string;
-  readonly views: Promise<DesignViews>;
+  readonly views: Promise<DesignDocumentViews>;
 }
 
 const designsMax = 100;
-const known = new WeakMap<Database, Map<string, KnownDesign>>();
+const cache = new WeakMap<Database, Map<string, CachedDesign>>();
 
 /** @throws TercetError `not_found` */
-export async function designViews(database: Database, name: string): Promise<DesignViews> {
+export async function loadDesignDocumentViews(database: Database, name: string): Promise<DesignDocumentViews> {
   const outcome = database.read(`_design/${name}`);
   if (outcome.kind !== 'found') throw failure('not_found', outcome.kind);
-  const designs = known.get(database) ?? new Map<string, KnownDesign>();
+  const designs = cache.get(database) ?? new Map<string, CachedDesign>();
   const before = designs.get(name);
   if (before?.revision === outcome.document.revision) return before.views;
   const views = readViews(database, outcome.document);
   if (designs.size === designsMax) designs.clear();
-  known.set(database, designs.set(name, { revision: outcome.document.revision, views }));
+  cache.set(database, designs.set(name, { revision: outcome.document.revision, views }));
   return views.catch((error: unknown) => {
     designs.delete(name);
     throw error;
@@ -46,7 +46,7 @@ export async function designViews(database: Database, name: string): Promise<Des
 }
 
 /** Indexes that the design documents of a database define, for views and for queries. */
-export async function definitionsInUse(database: Database): Promise<readonly IndexDefinition[]> {
+export async function listIndexDefinitionsInUse(database: Database): Promise<readonly IndexDefinition[]> {
   const found: IndexDefinition[] = [];
   const range = { startKey: '_design/', endKey: '_design0', inclusiveEnd: false, includeDocuments: true };
   for await (const rows of database.allDocuments(range)) {
@@ -56,19 +56,22 @@ export async function definitionsInUse(database: Database): Promise<readonly Ind
   return found;
 }
 
-async function readViews(database: Database, { body, id }: DocumentRevision): Promise<DesignViews> {
-  await yieldIfDue(`database:${database.name}`);
+async function readViews(database: Database, { body, id }: DocumentRevision): Promise<DesignDocumentViews> {
+  await yieldIfTimeSliceOver(`database:${database.name}`);
   const design = JSON.parse(Buffer.from(body).toString()) as JsonObject;
   const language = typeof design.language === 'string' ? design.language : 'javascript';
   const written = objectIn(design, 'views');
   // A function can load the modules in `views.lib`. Other changes of the design document leave the index valid.
   const library = 'lib' in written ? { views: { lib: written.lib } } : {};
-  const views = new Map<string, View>();
+  const views = new Map<string, MapReduceView>();
   for (const name of Object.keys(written)) {
     const view = objectIn(written, name);
     const reduce = typeof view.reduce === 'string' ? { source: view.reduce, library } : undefined;
-    const index = language === indexLanguage ? await indexOfView(database, { design: id, name }, view) : undefined;
-    if (index !== undefined) views.set(name, { definition: definitionOf(index), reduce });
+    const index =
+      language === mangoDesignLanguage
+        ? await parseMangoIndexFromView(database, { design: id, name }, view)
+        : undefined;
+    if (index !== undefined) views.set(name, { definition: mangoIndexDefinitionOf(index), reduce });
     else if (name !== 'lib' && typeof view.map === 'string')
       views.set(name, {
         definition: { kind: 'map', source: view.map, library, ...optionsOf({ design, view }) },
@@ -88,6 +91,6 @@ function optionsOf({ design, view }: { readonly design: JsonObject; readonly vie
 }
 
 function objectIn(object: JsonObject, name: string): JsonObject {
-  const value = member(object, name);
+  const value = ownJsonField(object, name);
   return isJsonObject(value) ? value : {};
 }

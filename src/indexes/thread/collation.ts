@@ -4,12 +4,12 @@ import { existsSync, readFileSync } from 'node:fs';
 import { createRequire } from 'node:module';
 import { dirname, join } from 'node:path';
 import { gunzipSync } from 'node:zlib';
-import type { CollationData } from '../../query/text-order.ts';
+import type { UnicodeCollationTable } from '../../query/text-order.ts';
 
 const manifest = createRequire(import.meta.url).resolve('tercet/package.json');
 
-export function readCollation(): CollationData {
+export function loadCollationTable(): UnicodeCollationTable {
   const file = join(dirname(manifest), 'dist', 'collation', 'root.json.gz');
   if (!existsSync(file)) throw new Error(`The table of the sort order ${file} is missing: run "npm run build".`);
-  return JSON.parse(gunzipSync(readFileSync(file)).toString()) as CollationData;
+  return JSON.parse(gunzipSync(readFileSync(file)).toString()) as UnicodeCollationTable;
 }

@@ -5,53 +5,53 @@
  *            number  │ its rows: row-keys.ts
  */
 
-import { supplementsFor } from '../../functions/supplements.ts';
-import { digest128 } from '../../runtime/digest.ts';
-import type { IndexDefinition, IndexReduce } from '../../services/indexes.ts';
-import type { PlainLevel } from '../../store/plain-level.ts';
-import type { IndexedDatabase, IndexRequest } from '../questions.ts';
-import { indexKeyRange, u32 } from './row-keys.ts';
+import { sandboxPolyfillsFor } from '../../functions/supplements.ts';
+import { sha256Digest128 } from '../../runtime/digest.ts';
+import type { IndexDefinition, ReduceFunctionSource } from '../../services/indexes.ts';
+import type { IndexLevelDb } from '../../store/plain-level.ts';
+import type { IndexedReplicaIdentity, IndexRequestOfKind } from '../questions.ts';
+import { encodeUint32, indexKeyRange } from './row-keys.ts';
 
 const lastNumberKey = Buffer.of(0, 0, 0, 0);
 
 export class IndexCatalog {
-  readonly #level: PlainLevel;
+  readonly #level: IndexLevelDb;
   readonly #close: (index: number) => void;
 
   /** @param close called before an index is removed */
-  constructor(level: PlainLevel, close: (index: number) => void) {
+  constructor(level: IndexLevelDb, close: (index: number) => void) {
     this.#level = level;
     this.#close = close;
   }
 
-  async find(database: IndexedDatabase, definition: IndexDefinition): Promise<number | undefined> {
+  async find(database: IndexedReplicaIdentity, definition: IndexDefinition): Promise<number | undefined> {
     return (await this.#level.get(catalogKey(database, definition)))?.readUInt32BE();
   }
 
   async nextNumber(): Promise<number> {
     const last = await this.#level.get(lastNumberKey);
     const number = (last?.readUInt32BE() ?? 0) + 1;
-    await this.#level.put(lastNumberKey, u32(number));
+    await this.#level.put(lastNumberKey, encodeUint32(number));
     return number;
   }
 
-  add(database: IndexedDatabase, definition: IndexDefinition, number: number): Promise<void> {
-    return this.#level.put(catalogKey(database, definition), entry(number));
+  add(database: IndexedReplicaIdentity, definition: IndexDefinition, number: number): Promise<void> {
+    return this.#level.put(catalogKey(database, definition), encodeEntry(number));
   }
 
   async indexesOf(database: number): Promise<readonly number[]> {
-    return (await this.#entriesOf(database)).map(([, value]) => entryIn(value).number);
+    return (await this.#entriesOf(database)).map(([, value]) => decodeEntry(value).number);
   }
 
-  async keep({ database, definitions, nowMs, unusedMsMax }: IndexRequest<'keep'>): Promise<void> {
+  async keep({ database, definitions, nowMs, unusedMsMax }: IndexRequestOfKind<'keep'>): Promise<void> {
     const kept = new Set(definitions.map((definition) => catalogKey(database, definition).toString('latin1')));
     for (const [key, value] of await this.#entriesOf(database.number)) {
-      const { number, unusedSinceMs } = entryIn(value);
+      const { number, unusedSinceMs } = decodeEntry(value);
       const isUsed = kept.has(key.toString('latin1'));
-      if (isUsed && unusedSinceMs !== undefined) await this.#level.put(key, entry(number));
+      if (isUsed && unusedSinceMs !== undefined) await this.#level.put(key, encodeEntry(number));
       if (isUsed) continue;
       if (nowMs - (unusedSinceMs ?? nowMs) >= unusedMsMax) await this.#remove(key, number);
-      else if (unusedSinceMs === undefined) await this.#level.put(key, entry(number, nowMs));
+      else if (unusedSinceMs === undefined) await this.#level.put(key, encodeEntry(number, nowMs));
     }
   }
 
@@ -59,7 +59,7 @@ export class IndexCatalog {
     const range = { gte: databasePrefix(0), lt: Buffer.of(0, 0, 0, 0, 2) };
     for (const [key, value] of await this.#level.iterator(range).all()) {
       const database = key.readUInt32BE(databasePrefix(0).length - 4);
-      if (!numbers.has(database)) await this.#remove(key, entryIn(value).number);
+      if (!numbers.has(database)) await this.#remove(key, decodeEntry(value).number);
     }
   }
 
@@ -75,15 +75,15 @@ export class IndexCatalog {
 }
 
 /** The name under which the reductions of a user's function are stored. */
-export function reductionNameOf(reduce: IndexReduce): string {
+export function reduceFunctionDigest(reduce: ReduceFunctionSource): string {
   return digestOf(withEdition(reduce));
 }
 
 function databasePrefix(number: number): Buffer {
-  return Buffer.concat([Buffer.of(0, 0, 0, 0, 1), u32(number)]);
+  return Buffer.concat([Buffer.of(0, 0, 0, 0, 1), encodeUint32(number)]);
 }
 
-function catalogKey({ incarnation, number }: IndexedDatabase, definition: IndexDefinition): Buffer {
+function catalogKey({ incarnation, number }: IndexedReplicaIdentity, definition: IndexDefinition): Buffer {
   const digest = Buffer.from(digestOf([incarnation, withEdition(definition)]), 'hex');
   return Buffer.concat([databasePrefix(number), digest]);
 }
@@ -93,25 +93,27 @@ function catalogKey({ incarnation, number }: IndexedDatabase, definition: IndexD
  * them a new edition, so that they alone are computed again. Edition 2 covers selectors, and functions with dates, languages or
  * `RegExp`.
  */
-function withEdition(definition: IndexDefinition | IndexReduce): object {
+function withEdition(definition: IndexDefinition | ReduceFunctionSource): object {
   const isSecond =
-    'source' in definition ? supplementsFor(JSON.stringify(definition)).length > 0 : definition.filter !== undefined;
+    'source' in definition
+      ? sandboxPolyfillsFor(JSON.stringify(definition)).length > 0
+      : definition.filter !== undefined;
   return isSecond ? { ...definition, edition: 2 } : definition;
 }
 
 function digestOf(value: unknown): string {
-  return digest128(Buffer.from(JSON.stringify(value)));
+  return sha256Digest128(Buffer.from(JSON.stringify(value)));
 }
 
 /** The entry of an index in the catalog. @param unusedSinceMs the time since which no design document names the index */
-function entry(number: number, unusedSinceMs?: number): Buffer {
-  if (unusedSinceMs === undefined) return u32(number);
+function encodeEntry(number: number, unusedSinceMs?: number): Buffer {
+  if (unusedSinceMs === undefined) return encodeUint32(number);
   const since = Buffer.alloc(8);
   since.writeDoubleBE(unusedSinceMs);
-  return Buffer.concat([u32(number), since]);
+  return Buffer.concat([encodeUint32(number), since]);
 }
 
-function entryIn(value: Buffer): { readonly number: number; readonly unusedSinceMs?: number } {
+function decodeEntry(value: Buffer): { readonly number: number; readonly unusedSinceMs?: number } {
   const number = value.readUInt32BE();
   return value.length === 4 ? { number } : { number, unusedSinceMs: value.readDoubleBE(4) };
 }

@@ -5,21 +5,21 @@
  */
 
 import { failure } from '../../errors/errors.ts';
-import type { PlainLevel } from '../../store/plain-level.ts';
+import type { IndexLevelDb } from '../../store/plain-level.ts';
 import type { IndexCatalog } from './index-catalog.ts';
-import type { IndexedDocument } from './row-index.ts';
+import type { DocumentIndexRows } from './row-index.ts';
 import { indexKeyRange } from './row-keys.ts';
 
 /** About what the keys of a row take besides its own key and id. */
 const rowBytes = 30;
 
-export class IndexSizes {
-  readonly #level: PlainLevel;
+export class IndexSizeTracker {
+  readonly #level: IndexLevelDb;
   readonly #catalog: IndexCatalog;
   /** By the number of the database. */
   readonly #written = new Map<number, number>();
 
-  constructor(level: PlainLevel, catalog: IndexCatalog) {
+  constructor(level: IndexLevelDb, catalog: IndexCatalog) {
     this.#level = level;
     this.#catalog = catalog;
   }
@@ -38,7 +38,7 @@ export class IndexSizes {
 
   /** @throws TercetError `quota_exceeded` */
   async admit(
-    documents: readonly IndexedDocument[],
+    documents: readonly DocumentIndexRows[],
     { bytesMax, database }: { readonly database: number; readonly bytesMax: number },
   ): Promise<void> {
     let wanted = 0;

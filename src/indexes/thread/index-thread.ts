@@ -2,36 +2,36 @@
 
 import { workerData } from 'node:worker_threads';
 import { TercetError } from '../../errors/errors.ts';
-import { endOnlyAtSafepoints } from '../../runtime/safepoints.ts';
-import type { ThreadData } from '../../runtime/thread.ts';
-import { answerQuestions } from '../../runtime/thread-port.ts';
-import { discardPlainLevel, failureOfLevel } from '../../store/plain-level.ts';
-import { IndexClosed, type IndexQuestion, type ToldError } from '../questions.ts';
-import { IndexWork, type IndexWorkOptions } from './index-work.ts';
+import { enableThreadSafepoints } from '../../runtime/safepoints.ts';
+import type { WorkerThreadData } from '../../runtime/thread.ts';
+import { serveThreadRequests } from '../../runtime/thread-port.ts';
+import { classifyLevelDbError, deleteIndexLevelDb } from '../../store/plain-level.ts';
+import { IndexNotOpenError, type IndexThreadError, type IndexThreadRequest } from '../questions.ts';
+import { IndexRequestHandler, type IndexThreadOptions } from './index-work.ts';
 
-const { data: options, state } = workerData as ThreadData<IndexWorkOptions>;
-endOnlyAtSafepoints(state);
-let work: Promise<IndexWork> | undefined;
+const { data: options, state } = workerData as WorkerThreadData<IndexThreadOptions>;
+enableThreadSafepoints(state);
+let handler: Promise<IndexRequestHandler> | undefined;
 
-answerQuestions<IndexQuestion>(async (question, giveSign) => {
-  work ??= IndexWork.begin(options);
+serveThreadRequests<IndexThreadRequest>(async (request, reportProgress) => {
+  handler ??= IndexRequestHandler.begin(options);
   try {
-    return await (await work).answer(question, giveSign);
+    return await (await handler).handle(request, reportProgress);
   } catch (error) {
-    const failed = failureOfLevel(error);
+    const failed = classifyLevelDbError(error);
     if (failed === undefined) throw error;
     // LevelDB accepts no more writes after a failed one, so it is reopened. Damaged indexes are built again.
-    const opened = work;
-    work = undefined;
+    const opened = handler;
+    handler = undefined;
     await opened.then((one) => one.close()).catch(() => undefined);
     if (failed.kind !== 'damaged') throw failed.error;
-    if (options.directory !== undefined) await discardPlainLevel(options.directory);
-    throw new IndexClosed();
+    if (options.directory !== undefined) await deleteIndexLevelDb(options.directory);
+    throw new IndexNotOpenError();
   }
-}, told);
+}, serializeError);
 
-function told(error: unknown): ToldError {
+function serializeError(error: unknown): IndexThreadError {
   if (error instanceof TercetError) return { code: error.code, reason: error.reason };
   const reason = error instanceof Error ? (error.stack ?? error.message) : String(error);
-  return { code: 'defect', reason, isClosed: error instanceof IndexClosed };
+  return { code: 'defect', reason, isClosed: error instanceof IndexNotOpenError };
 }

@@ -1,24 +1,24 @@
 /** Turns documents into rows for batch-indexing.ts: by the map function of a view, or by the fields of a Mango index. */
 
-import { parseFieldPath, valueAt } from '../../document/json/field-paths.ts';
-import { FunctionFault } from '../../functions/sandbox.ts';
+import { parseFieldPath, valueAtFieldPath } from '../../document/json/field-paths.ts';
+import { SandboxFault } from '../../functions/sandbox.ts';
 import { compileSelector } from '../../query/selector.ts';
-import { interruptible } from '../../runtime/safepoints.ts';
+import { runInterruptibly } from '../../runtime/safepoints.ts';
 import type { IndexDefinition } from '../../services/indexes.ts';
-import type { EmittedRow } from './row-index.ts';
-import type { CompiledFunction } from './user-reducer.ts';
+import type { EmittedViewRow } from './row-index.ts';
+import type { CompiledSandboxFunction } from './user-reducer.ts';
 
 const rowsPerDocumentMax = 10_000;
 /** The rows of one document together. The main thread passes each row on in one piece. */
 const emittedLengthMax = 16_000_000;
 
 /** The rows of a document, or the reason why it has none. */
-export type Mapped = readonly EmittedRow[] | Failed;
+export type MapFunctionResult = readonly EmittedViewRow[] | Failed;
 
-export interface Mapper {
-  readonly mapOne: (text: string) => Mapped;
+export interface IndexRowMapper {
+  readonly mapOne: (text: string) => MapFunctionResult;
   /** Faster for many documents. Undefined: one of them failed, and mapping them one by one gives the others their rows. */
-  readonly mapAll?: (texts: readonly string[]) => readonly Mapped[] | undefined;
+  readonly mapAll?: (texts: readonly string[]) => readonly MapFunctionResult[] | undefined;
   readonly close?: () => void;
 }
 
@@ -27,16 +27,16 @@ interface Failed {
   readonly isOverLimit?: boolean;
 }
 
-export function functionMapper(open: () => CompiledFunction): Mapper {
+export function createViewMapper(open: () => CompiledSandboxFunction): IndexRowMapper {
   let { number, sandbox } = open();
-  const mapTexts = (texts: readonly string[]): readonly Mapped[] | FunctionFault => {
+  const mapTexts = (texts: readonly string[]): readonly MapFunctionResult[] | SandboxFault => {
     if (texts.length === 0) return [];
     try {
       const text = sandbox.call('map', number, `[${texts.join(',')}]`, rowsPerDocumentMax, emittedLengthMax);
       const found = JSON.parse(text) as readonly (readonly [unknown, unknown][] | Failed)[];
       return found.map((rows) => ('error' in rows ? rows : rows.map(([key, value]) => ({ key, value }))));
     } catch (error) {
-      if (!(error instanceof FunctionFault)) throw error;
+      if (!(error instanceof SandboxFault)) throw error;
       // The failed function may have left the sandbox in any state, so a new one is opened.
       sandbox.close();
       ({ number, sandbox } = open());
@@ -46,23 +46,26 @@ export function functionMapper(open: () => CompiledFunction): Mapper {
   return {
     mapOne: (text) => {
       const mapped = mapTexts([text]);
-      return mapped instanceof FunctionFault ? { error: mapped.message, isOverLimit: true } : mapped[0]!;
+      return mapped instanceof SandboxFault ? { error: mapped.message, isOverLimit: true } : mapped[0]!;
     },
     mapAll: (texts) => {
       const mapped = mapTexts(texts);
-      return mapped instanceof FunctionFault ? undefined : mapped;
+      return mapped instanceof SandboxFault ? undefined : mapped;
     },
     close: () => sandbox.close(),
   };
 }
 
-export function fieldMapper({ fields, filter }: Extract<IndexDefinition, { kind: 'fields' }>): Mapper {
+export function createMangoIndexMapper({
+  fields,
+  filter,
+}: Extract<IndexDefinition, { kind: 'fields' }>): IndexRowMapper {
   const paths = fields.map(parseFieldPath);
-  const matches = filter === undefined ? () => true : interruptible(() => compileSelector(filter));
-  const rowsOf = (text: string): Mapped => {
+  const matches = filter === undefined ? () => true : runInterruptibly(() => compileSelector(filter));
+  const rowsOf = (text: string): MapFunctionResult => {
     const document: unknown = JSON.parse(text);
-    const key = paths.map((path) => valueAt(document, path));
+    const key = paths.map((path) => valueAtFieldPath(document, path));
     return key.includes(undefined) || !matches(document) ? [] : [{ key, value: null }];
   };
-  return { mapOne: (text) => interruptible(() => rowsOf(text)) };
+  return { mapOne: (text) => runInterruptibly(() => rowsOf(text)) };
 }

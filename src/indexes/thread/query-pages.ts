@@ -3,11 +3,11 @@
 import { randomInt } from 'node:crypto';
 import { isJsonObject } from '../../document/json/json-values.ts';
 import { failure } from '../../errors/errors.ts';
-import type { Reducer } from '../../query/built-in-reduces.ts';
-import type { ReducedGroup } from '../../services/indexes.ts';
-import { type IndexRequest, type Page, turnMs } from '../questions.ts';
-import type { RowIndex } from './row-index.ts';
-import { isOverflow } from './user-reducer.ts';
+import type { ViewReducer } from '../../query/built-in-reduces.ts';
+import type { ReducedViewRow } from '../../services/indexes.ts';
+import { type IndexRequestOfKind, type IndexResultPage, indexTimeSliceMs } from '../questions.ts';
+import type { IndexRowStore } from './row-index.ts';
+import { isReduceOverflow } from './user-reducer.ts';
 
 /** A longer reduction leaves the thread as text, because the main thread would take long to build its objects. */
 const builtLengthMax = 10_000;
@@ -19,7 +19,7 @@ interface Cursor {
   readonly items: AsyncIterator<unknown>;
 }
 
-export class QueryPages {
+export class IndexQueryPager {
   readonly #cursors = new Map<number, Cursor>();
   /** A query may still have a cursor of an earlier thread, which must not name another query's rows. */
   #lastCursor = randomInt(2 ** 47);
@@ -29,44 +29,47 @@ export class QueryPages {
     return [...this.#cursors.values()].some((cursor) => cursor.index === index);
   }
 
-  async rows(rows: RowIndex<unknown>, { index, query }: IndexRequest<'rows'>): Promise<Page<unknown>> {
+  async rows(
+    rows: IndexRowStore<unknown>,
+    { index, query }: IndexRequestOfKind<'rows'>,
+  ): Promise<IndexResultPage<unknown>> {
     const { descending, limit = Number.POSITIVE_INFINITY, skip = 0 } = query;
     const range = rows.keys.rangeOf(query);
     const items = skip === 0 ? await rows.shortPage(range, { descending, limit }) : undefined;
-    const shown = query.namesDocuments === true ? withNamedDocument : (row: string) => row;
-    if (items !== undefined) return { items: items.map(shown), cursor: undefined };
-    async function* shownRows(): AsyncGenerator<string> {
+    const format = query.namesDocuments === true ? withNamedDocument : (row: string) => row;
+    if (items !== undefined) return { items: items.map(format), cursor: undefined };
+    async function* formattedRows(): AsyncGenerator<string> {
       let left = limit;
       if (left === 0) return;
       for await (const text of rows.rows(range, { descending, skip })) {
-        yield shown(text);
+        yield format(text);
         if (--left === 0) return;
       }
     }
-    return this.#page({ index, items: shownRows() });
+    return this.#page({ index, items: formattedRows() });
   }
 
   groups(
-    rows: RowIndex<unknown>,
-    { index, level, query }: IndexRequest<'groups'>,
-    reducer: Reducer,
-  ): Promise<Page<unknown>> {
+    rows: IndexRowStore<unknown>,
+    { index, level, query }: IndexRequestOfKind<'groups'>,
+    reducer: ViewReducer,
+  ): Promise<IndexResultPage<unknown>> {
     const { finish } = reducer;
-    async function* finished(): AsyncGenerator<ReducedGroup> {
+    async function* finished(): AsyncGenerator<ReducedViewRow> {
       const { descending } = query;
       for await (const { key, value } of rows.groups(rows.keys.rangeOf(query), {
         descending,
         level,
         reducer,
       }))
-        yield isOverflow(value)
+        yield isReduceOverflow(value)
           ? { key: null, error: 'reduce_overflow_error', reason: value.reduce_overflow_error }
-          : shownGroup(key, finish === undefined ? value : finish(value));
+          : toReducedGroup(key, finish === undefined ? value : finish(value));
     }
     return this.#page({ index, items: finished() });
   }
 
-  next(number: number): Promise<Page<unknown>> {
+  next(number: number): Promise<IndexResultPage<unknown>> {
     const cursor = this.#cursors.get(number);
     if (cursor === undefined) throw failure('service_unavailable', 'The query was interrupted: ask again.');
     this.#cursors.delete(number);
@@ -78,10 +81,10 @@ export class QueryPages {
     this.#cursors.delete(number);
   }
 
-  async #page(cursor: Cursor): Promise<Page<unknown>> {
+  async #page(cursor: Cursor): Promise<IndexResultPage<unknown>> {
     const { items } = cursor;
     const page: unknown[] = [];
-    const endsAt = performance.now() + turnMs;
+    const endsAt = performance.now() + indexTimeSliceMs;
     let bytes = 0;
     while (bytes < pageBytes && page.length < pageItemsMax) {
       const { done, value } = await items.next();
@@ -96,7 +99,7 @@ export class QueryPages {
   }
 }
 
-/** See `RowQuery.namesDocuments`. */
+/** See `IndexRowQuery.namesDocuments`. */
 function withNamedDocument(row: string): string {
   const { id, value } = JSON.parse(row) as { readonly id: string; readonly value: unknown };
   const { _id, _rev } = isJsonObject(value) ? value : {};
@@ -104,7 +107,7 @@ function withNamedDocument(row: string): string {
   return `${JSON.stringify(named)}\n${row}`;
 }
 
-function shownGroup(key: unknown, value: unknown): ReducedGroup {
+function toReducedGroup(key: unknown, value: unknown): ReducedViewRow {
   const valueJson = JSON.stringify(value);
   return valueJson?.length > builtLengthMax ? { key, valueJson } : { key, value };
 }

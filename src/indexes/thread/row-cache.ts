@@ -5,13 +5,13 @@
  * The key is the stretch itself. A change of its rows replaces that object (row-index.ts), so an entry is never out of date.
  */
 
-import { countLeading } from './row-summaries.ts';
+import { findPartitionPoint } from './row-summaries.ts';
 
 /** About the memory of a row beside the characters of its key and text. */
 const rowOverheadBytes = 64;
 
 /** The rows of one stretch, in order. */
-export class StretchRows {
+export class CachedIndexRows {
   /** Each key has one character for each byte, so it sorts as its bytes do, in a fraction of a Buffer's memory. */
   readonly #keys: string[] = [];
   readonly #texts: string[] = [];
@@ -30,35 +30,35 @@ export class StretchRows {
 
   #rowsBefore(bound: Buffer): number {
     const wanted = bound.toString('latin1');
-    return countLeading(this.#keys, (key) => key < wanted);
+    return findPartitionPoint(this.#keys, (key) => key < wanted);
   }
 }
 
-export class RowCache {
+export class IndexRowCache {
   readonly #bytesMax: number;
   /** The least recently used stretch comes first. */
-  readonly #kept = new Map<object, StretchRows>();
+  readonly #kept = new Map<object, CachedIndexRows>();
   #bytes = 0;
 
   constructor(bytesMax = 32_000_000) {
     this.#bytesMax = bytesMax;
   }
 
-  get(stretch: object): StretchRows | undefined {
-    const rows = this.#kept.get(stretch);
-    if (rows !== undefined) this.keep(stretch, rows);
+  get(span: object): CachedIndexRows | undefined {
+    const rows = this.#kept.get(span);
+    if (rows !== undefined) this.keep(span, rows);
     return rows;
   }
 
-  keep(stretch: object, rows: StretchRows): void {
-    this.forget(stretch);
-    this.#kept.set(stretch, rows);
+  keep(span: object, rows: CachedIndexRows): void {
+    this.forget(span);
+    this.#kept.set(span, rows);
     this.#bytes += rows.bytes;
     while (this.#bytes > this.#bytesMax) this.forget(this.#kept.keys().next().value!);
   }
 
-  forget(stretch: object): void {
-    this.#bytes -= this.#kept.get(stretch)?.bytes ?? 0;
-    this.#kept.delete(stretch);
+  forget(span: object): void {
+    this.#bytes -= this.#kept.get(span)?.bytes ?? 0;
+    this.#kept.delete(span);
   }
 }

@@ -1,17 +1,17 @@
 /** Reduces the rows of a range to groups, for row-index.ts. A stretch that lies within one group gives its stored reduction. */
 
-import type { ReducedRow, Reducer } from '../../query/built-in-reduces.ts';
-import { coversRange, intersectRanges, type RowKeys, type RowRange } from './row-keys.ts';
-import { rowOf, type StoredRows, type StretchList } from './row-summaries.ts';
+import type { ReduceInputRow, ViewReducer } from '../../query/built-in-reduces.ts';
+import { type IndexKeyLayout, type IndexRowKeyRange, intersectKeyRanges, keyRangeContains } from './row-keys.ts';
+import { type IndexRowSpanList, parseIndexRow, type StoredIndexRows } from './row-summaries.ts';
 
-export interface GroupOptions {
+export interface ReduceGroupingOptions {
   readonly descending: boolean;
   /** Number of array elements that form a group. 0: all rows together; undefined: the whole key. */
   readonly level: number | undefined;
-  readonly reducer: Reducer;
+  readonly reducer: ViewReducer;
 }
 
-export interface Group {
+export interface KeyGroupReduction {
   /** The key of its first row. */
   readonly key: unknown;
   readonly value: unknown;
@@ -20,53 +20,53 @@ export interface Group {
 /** A group whose rows are being read. */
 interface OpenGroup {
   readonly key: unknown;
-  readonly range: RowRange;
-  readonly rows: ReducedRow[];
+  readonly range: IndexRowKeyRange;
+  readonly rows: ReduceInputRow[];
   readonly reductions: unknown[];
 }
 
 /** An index as it was at one time. */
 interface IndexSnapshot {
-  readonly keys: RowKeys;
-  readonly stretches: StretchList;
+  readonly keys: IndexKeyLayout;
+  readonly spans: IndexRowSpanList;
   /** Reads in the direction of the query. */
-  readonly scan: (range: RowRange) => StoredRows;
+  readonly scan: (range: IndexRowKeyRange) => StoredIndexRows;
 }
 
 /** Groups in the order of their keys, or in reverse. Rows are reduced in the order of their keys in both cases. */
-export async function* reduceToGroups(
-  { keys, scan, stretches }: IndexSnapshot,
-  range: RowRange,
-  { descending, level, reducer }: GroupOptions,
-): AsyncIterable<Group> {
+export async function* reduceRowsByGroup(
+  { keys, scan, spans }: IndexSnapshot,
+  range: IndexRowKeyRange,
+  { descending, level, reducer }: ReduceGroupingOptions,
+): AsyncIterable<KeyGroupReduction> {
   const ascending = <Item>(items: Item[]) => (descending ? items.reverse() : items);
   const reduceRows = ({ reductions, rows }: OpenGroup) => {
     if (rows.length > 0) reductions.push(reducer.reduce(ascending(rows.splice(0))));
   };
-  const closed = (group: OpenGroup): Group => {
+  const finishGroup = (group: OpenGroup): KeyGroupReduction => {
     reduceRows(group);
     const { key, reductions } = group;
     return { key, value: reductions.length === 1 ? reductions[0] : reducer.rereduce(ascending(reductions)) };
   };
   let group: OpenGroup | undefined;
-  for (const [{ summary }, bounds] of stretches.within(range, descending)) {
-    if (group && summary && coversRange(range, bounds) && coversRange(group.range, bounds)) {
+  for (const [{ summary }, bounds] of spans.overlapping(range, descending)) {
+    if (group && summary && keyRangeContains(range, bounds) && keyRangeContains(group.range, bounds)) {
       if (summary.count === 0) continue;
       reduceRows(group);
       group.reductions.push(summary.reductions[reducer.name]);
       continue;
     }
-    for await (const [key, text] of scan(intersectRanges(range, bounds))) {
-      const row = rowOf(text);
+    for await (const [key, text] of scan(intersectKeyRanges(range, bounds))) {
+      const row = parseIndexRow(text);
       if (group === undefined || !isWithin(key, group.range)) {
-        if (group !== undefined) yield closed(group);
+        if (group !== undefined) yield finishGroup(group);
         group = { key: row.key, range: keys.groupRange(key, level), rows: [row], reductions: [] };
       } else group.rows.push(row);
     }
   }
-  if (group !== undefined) yield closed(group);
+  if (group !== undefined) yield finishGroup(group);
 }
 
-function isWithin(key: Buffer, { from, to }: RowRange): boolean {
+function isWithin(key: Buffer, { from, to }: IndexRowKeyRange): boolean {
   return Buffer.compare(key, from) >= 0 && Buffer.compare(key, to) < 0;
 }

@@ -4,19 +4,19 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import fc from 'fast-check';
 import { afterEach, expect, it } from 'vitest';
-import type { ReducedRow, Reducer } from '../../query/built-in-reduces.ts';
-import { SortKeys } from '../../query/sort-key.ts';
-import { TextOrder } from '../../query/text-order.ts';
-import { openPlainLevel, type PlainLevel } from '../../store/plain-level.ts';
-import { readCollation } from './collation.ts';
-import { RowCache } from './row-cache.ts';
-import type { Group } from './row-groups.ts';
-import { type EmittedRow, RowIndex } from './row-index.ts';
+import type { ReduceInputRow, ViewReducer } from '../../query/built-in-reduces.ts';
+import { SortKeyEncoder } from '../../query/sort-key.ts';
+import { TextCollationEncoder } from '../../query/text-order.ts';
+import { type IndexLevelDb, openIndexLevelDb } from '../../store/plain-level.ts';
+import { loadCollationTable } from './collation.ts';
+import { IndexRowCache } from './row-cache.ts';
+import type { KeyGroupReduction } from './row-groups.ts';
+import { type EmittedViewRow, IndexRowStore } from './row-index.ts';
 
-const sortKeys = new SortKeys(new TextOrder(readCollation()));
-const byKey = (a: unknown, b: unknown) => Buffer.compare(sortKeys.of(a), sortKeys.of(b));
+const sortKeys = new SortKeyEncoder(new TextCollationEncoder(loadCollationTable()));
+const byKey = (a: unknown, b: unknown) => Buffer.compare(sortKeys.encode(a), sortKeys.encode(b));
 
-const sum: Reducer = {
+const sum: ViewReducer = {
   name: 'sum',
   reduce: (rows) => rows.reduce((total, { value }) => total + (value as number), 0),
   rereduce: (reductions) => reductions.reduce((total: number, one) => total + (one as number), 0),
@@ -27,9 +27,9 @@ afterEach(async () => {
   for (const close of closers.splice(0)) await close();
 });
 
-async function openLevel(): Promise<PlainLevel> {
+async function openLevel(): Promise<IndexLevelDb> {
   const directory = await mkdtemp(join(tmpdir(), 'tercet-index-'));
-  const level = await openPlainLevel(directory);
+  const level = await openIndexLevelDb(directory);
   closers.push(async () => {
     await level.close();
     rmSync(directory, { recursive: true });
@@ -45,13 +45,13 @@ async function all<Item>(items: AsyncIterable<Item>): Promise<Item[]> {
 
 /** The expected content of an index, computed from all rows. */
 class Model {
-  readonly #rows = new Map<string, readonly EmittedRow[]>();
+  readonly #rows = new Map<string, readonly EmittedViewRow[]>();
 
-  put(id: string, rows: readonly EmittedRow[]): void {
+  put(id: string, rows: readonly EmittedViewRow[]): void {
     this.#rows.set(id, rows);
   }
 
-  rows(): ReducedRow[] {
+  rows(): ReduceInputRow[] {
     const listed = [...this.#rows].flatMap(([id, rows]) => rows.map((row) => ({ id, ...row })));
     return listed
       .sort(
@@ -63,7 +63,7 @@ class Model {
       .map(({ id, key, value }) => ({ id, key, value }));
   }
 
-  groups(rows: readonly ReducedRow[], level: number | undefined): Group[] {
+  groups(rows: readonly ReduceInputRow[], level: number | undefined): KeyGroupReduction[] {
     const groups: { name: unknown; key: unknown; value: number }[] = [];
     for (const { key, value } of rows) {
       const name = level === 0 ? null : Array.isArray(key) && level !== undefined ? key.slice(0, level) : key;
@@ -91,14 +91,14 @@ it('says what all rows together say, after any history', async () => {
   await fc.assert(
     fc.asyncProperty(fc.array(step, { minLength: 1, maxLength: 5 }), async (steps) => {
       number += 1;
-      let index = await RowIndex.open<number>(level, number, sortKeys);
+      let index = await IndexRowStore.open<number>(level, number, sortKeys);
       const model = new Model();
       for (const [at, { change, isRefreshed, isReopened }] of steps.entries()) {
         const latest = new Map(change.map((one) => [one.id, one]));
         await index.apply([...latest.values()], at);
         for (const one of latest.values()) model.put(one.id, one.rows);
         if (isRefreshed) await index.refresh(sum, 100);
-        if (isReopened) index = await RowIndex.open<number>(level, number, sortKeys);
+        if (isReopened) index = await IndexRowStore.open<number>(level, number, sortKeys);
         const expected = model.rows();
         const full = index.keys.rows;
         const texts = await all(index.rows(full, { descending: false }));
@@ -143,7 +143,7 @@ it('says what all rows together say, after any history', async () => {
 });
 
 it('keeps the last rows of a document that a batch has twice', async () => {
-  const index = await RowIndex.open<number>(await openLevel(), 1, sortKeys);
+  const index = await IndexRowStore.open<number>(await openLevel(), 1, sortKeys);
   const emitted = (...keys: number[]) => ({ id: 'a', rows: keys.map((one) => ({ key: one, value: 1 })) });
   await index.apply([emitted(1, 2), emitted(3)], 1);
   const texts = await all(index.rows(index.keys.rows, { descending: false }));
@@ -157,7 +157,7 @@ it('gives the same short pages and counts through its cache, also after changes 
   const query = fc.record({ key, descending: fc.boolean(), limit: fc.nat(150) });
   const steps = fc.array(fc.tuple(change, fc.array(query)), { minLength: 2, maxLength: 4 });
   const property = fc.asyncProperty(steps, fc.constantFrom(10_000, 1e6), async (history, bytesMax) => {
-    const index = await RowIndex.open<number>(level, ++number, sortKeys, new RowCache(bytesMax));
+    const index = await IndexRowStore.open<number>(level, ++number, sortKeys, new IndexRowCache(bytesMax));
     await index.apply(fc.sample(fc.record({ id, rows }), { numRuns: 300, seed: number }), 0);
     for (const [changed, queries] of history) {
       await index.apply(changed, 0);

@@ -10,31 +10,45 @@
  * 3. A reader that goes on in a later request keeps the snapshot and the list of stretches with which it began.
  */
 
-import type { Reducer } from '../../query/built-in-reduces.ts';
-import { compareValues } from '../../query/collation.ts';
-import type { SortKeys } from '../../query/sort-key.ts';
-import type { PlainLevel, PlainSnapshot } from '../../store/plain-level.ts';
-import { RowCache, StretchRows } from './row-cache.ts';
-import { type Group, type GroupOptions, reduceToGroups } from './row-groups.ts';
-import { coversRange, indexKeyRange, intersectRanges, RowKeys, type RowRange, withKind } from './row-keys.ts';
-import { type StoredRows, type Stretch, StretchList, stretchBytes, stretchRows, summarised } from './row-summaries.ts';
+import type { ViewReducer } from '../../query/built-in-reduces.ts';
+import { compareCollatedStrictly } from '../../query/collation.ts';
+import type { SortKeyEncoder } from '../../query/sort-key.ts';
+import type { IndexLevelDb, IndexLevelDbSnapshot } from '../../store/plain-level.ts';
+import { CachedIndexRows, IndexRowCache } from './row-cache.ts';
+import { type KeyGroupReduction, type ReduceGroupingOptions, reduceRowsByGroup } from './row-groups.ts';
+import {
+  IndexKeyLayout,
+  type IndexRowKeyRange,
+  indexKeyRange,
+  intersectKeyRanges,
+  keyRangeContains,
+  replaceIndexKeyKind,
+} from './row-keys.ts';
+import {
+  type IndexRowSpan,
+  IndexRowSpanList,
+  indexSpanBytesMax,
+  indexSpanRowsMax,
+  type StoredIndexRows,
+  summarizeRowSpans,
+} from './row-summaries.ts';
 
 /** Entries that are read at once: few at first, since most queries want a page. */
 const entriesAtFirst = 125;
 const entriesAtOnceMax = 2_000;
 const bytesAtOnceMax = 131_072;
 /** A longer page is read in one scan, which is quicker than many reads of stretches. */
-const shortPageStretchesMax = 6;
+const shortPageSpansMax = 6;
 
-export interface EmittedRow {
+export interface EmittedViewRow {
   readonly key: unknown;
   readonly value: unknown;
 }
 
 /** All rows that a document has from now on. */
-export interface IndexedDocument {
+export interface DocumentIndexRows {
   readonly id: string;
-  readonly rows: readonly EmittedRow[];
+  readonly rows: readonly EmittedViewRow[];
 }
 
 interface StoredHeader<Header> {
@@ -42,35 +56,38 @@ interface StoredHeader<Header> {
   readonly about: Header | undefined;
 }
 
-export class RowIndex<Header> {
-  readonly keys: RowKeys;
-  readonly #level: PlainLevel;
+export class IndexRowStore<Header> {
+  readonly keys: IndexKeyLayout;
+  readonly #level: IndexLevelDb;
   readonly #number: number;
-  readonly #cache: RowCache;
+  readonly #cache: IndexRowCache;
   #header: StoredHeader<Header> | undefined;
-  #stretches: StretchList;
+  #spans: IndexRowSpanList;
 
-  private constructor(level: PlainLevel, number: number, sortKeys: SortKeys, cache: RowCache) {
-    this.keys = new RowKeys(number, sortKeys);
+  private constructor(level: IndexLevelDb, number: number, sortKeys: SortKeyEncoder, cache: IndexRowCache) {
+    this.keys = new IndexKeyLayout(number, sortKeys);
     this.#level = level;
     this.#number = number;
     this.#cache = cache;
-    this.#stretches = new StretchList([], this.keys.rows);
+    this.#spans = new IndexRowSpanList([], this.keys.rows);
   }
 
   static async open<Header>(
-    level: PlainLevel,
+    level: IndexLevelDb,
     number: number,
-    sortKeys: SortKeys,
-    cache = new RowCache(),
-  ): Promise<RowIndex<Header>> {
-    const index = new RowIndex<Header>(level, number, sortKeys, cache);
+    sortKeys: SortKeyEncoder,
+    cache = new IndexRowCache(),
+  ): Promise<IndexRowStore<Header>> {
+    const index = new IndexRowStore<Header>(level, number, sortKeys, cache);
     const stored = await level.get(index.keys.header);
     index.#header = stored && (JSON.parse(stored.toString()) as StoredHeader<Header>);
-    const found: Stretch[] = [];
-    for await (const [key, value] of index.#scan(index.keys.stretches))
-      found.push({ from: withKind(key, 'row'), summary: value.length === 0 ? undefined : JSON.parse(value) });
-    index.#stretches = new StretchList(found, index.keys.rows);
+    const found: IndexRowSpan[] = [];
+    for await (const [key, value] of index.#scan(index.keys.spans))
+      found.push({
+        from: replaceIndexKeyKind(key, 'row'),
+        summary: value.length === 0 ? undefined : JSON.parse(value),
+      });
+    index.#spans = new IndexRowSpanList(found, index.keys.rows);
     return index;
   }
 
@@ -90,7 +107,7 @@ export class RowIndex<Header> {
    * @param options.areNew none of these documents has rows yet
    */
   async apply(
-    changed: readonly IndexedDocument[],
+    changed: readonly DocumentIndexRows[],
     header: Header | undefined,
     { areNew = false }: { readonly areNew?: boolean } = {},
   ): Promise<void> {
@@ -100,41 +117,41 @@ export class RowIndex<Header> {
     let count = this.rowCount;
     const documentKeys = documents.map(({ id }) => this.keys.ofDocument(id));
     const former = areNew ? [] : await this.#level.getMany(documentKeys);
-    documents.forEach(({ id, rows }, place) => {
-      for (const rowKey of this.keys.keysIn(former[place])) {
+    documents.forEach(({ id, rows }, position) => {
+      for (const rowKey of this.keys.unpackKeys(former[position])) {
         batch.del(rowKey);
         count -= 1;
-        stale.add(this.#stretches.positionOf(rowKey));
+        stale.add(this.#spans.positionOf(rowKey));
       }
       const ordered = inOrder(rows);
       const rowKeys = rows.length > 0 ? this.keys.ofRows(id, ordered) : [];
       rowKeys.forEach((rowKey, at) => {
         batch.put(rowKey, Buffer.from(rowText(id, ordered[at]!)));
-        stale.add(this.#stretches.positionOf(rowKey));
+        stale.add(this.#spans.positionOf(rowKey));
       });
       count += rows.length;
-      if (rows.length > 0) batch.put(documentKeys[place]!, this.keys.packed(rowKeys));
-      else if (former[place] !== undefined) batch.del(documentKeys[place]!);
+      if (rows.length > 0) batch.put(documentKeys[position]!, this.keys.packKeys(rowKeys));
+      else if (former[position] !== undefined) batch.del(documentKeys[position]!);
     });
-    const stretches = this.#stretches.all.map((stretch, place) => {
-      if (stretch.summary === undefined || !stale.has(place)) return stretch;
-      this.#cache.forget(stretch);
-      batch.put(withKind(stretch.from, 'stretch'), Buffer.alloc(0));
-      return { from: stretch.from, summary: undefined };
+    const spans = this.#spans.all.map((span, position) => {
+      if (span.summary === undefined || !stale.has(position)) return span;
+      this.#cache.forget(span);
+      batch.put(replaceIndexKeyKind(span.from, 'span'), Buffer.alloc(0));
+      return { from: span.from, summary: undefined };
     });
     const stored = { rows: count, about: header };
     batch.put(this.keys.header, Buffer.from(JSON.stringify(stored)));
     await batch.write({ sync: false });
     this.#header = stored;
-    this.#stretches = new StretchList(stretches, this.keys.rows);
+    this.#spans = new IndexRowSpanList(spans, this.keys.rows);
   }
 
   /** The texts of rows, in order. @param options.skip leaves out so many rows at the beginning */
   async *rows(
-    range: RowRange,
+    range: IndexRowKeyRange,
     { descending, skip = 0 }: { readonly descending: boolean; readonly skip?: number },
   ): AsyncIterable<string> {
-    const rest = skip === 0 ? range : await this.#behind(range, { descending, skip });
+    const rest = skip === 0 ? range : await this.#rangeAfterSkip(range, { descending, skip });
     for await (const [, text] of this.#scan(rest, descending)) yield text;
   }
 
@@ -143,17 +160,17 @@ export class RowIndex<Header> {
    * {@link rows} has to read them.
    */
   async shortPage(
-    range: RowRange,
+    range: IndexRowKeyRange,
     { descending, limit }: { readonly descending: boolean; readonly limit: number },
   ): Promise<string[] | undefined> {
-    const spanned = this.#stretches.positionOf(range.to) - this.#stretches.positionOf(range.from);
-    if (Math.min(spanned, limit / stretchRows) >= shortPageStretchesMax) return undefined;
+    const spanned = this.#spans.positionOf(range.to) - this.#spans.positionOf(range.from);
+    if (Math.min(spanned, limit / indexSpanRowsMax) >= shortPageSpansMax) return undefined;
     const page: string[] = [];
     let bytes = 0;
-    for (const [stretch, bounds] of this.#stretches.within(range, descending)) {
+    for (const [span, bounds] of this.#spans.overlapping(range, descending)) {
       if (page.length >= limit) break;
-      if (stretch.summary === undefined || bytes > stretchBytes) return undefined;
-      const rows = await this.#rowsOf(stretch, bounds);
+      if (span.summary === undefined || bytes > indexSpanBytesMax) return undefined;
+      const rows = await this.#rowsOf(span, bounds);
       const texts = rows.between(range.from, range.to);
       page.push(...(descending ? texts.reverse() : texts));
       bytes += rows.bytes;
@@ -162,27 +179,27 @@ export class RowIndex<Header> {
   }
 
   /** The rows of a stretch that is not stale. */
-  async #rowsOf(stretch: Stretch, bounds: RowRange): Promise<StretchRows> {
-    const known = this.#cache.get(stretch);
+  async #rowsOf(span: IndexRowSpan, bounds: IndexRowKeyRange): Promise<CachedIndexRows> {
+    const known = this.#cache.get(span);
     if (known !== undefined) return known;
-    const rows = new StretchRows();
+    const rows = new CachedIndexRows();
     for await (const [key, text] of this.#scan(bounds)) rows.add(key, text);
-    this.#cache.keep(stretch, rows);
+    this.#cache.keep(span, rows);
     return rows;
   }
 
   /** The part of a range behind its first rows. Stretches whose rows are counted are passed over as a whole. */
-  async #behind(
-    range: RowRange,
+  async #rangeAfterSkip(
+    range: IndexRowKeyRange,
     { descending, skip }: { readonly descending: boolean; readonly skip: number },
-  ): Promise<RowRange> {
+  ): Promise<IndexRowKeyRange> {
     let left = skip;
-    for (const [{ summary }, bounds] of this.#stretches.within(range, descending)) {
-      if (summary !== undefined && summary.count <= left && coversRange(range, bounds)) {
+    for (const [{ summary }, bounds] of this.#spans.overlapping(range, descending)) {
+      if (summary !== undefined && summary.count <= left && keyRangeContains(range, bounds)) {
         left -= summary.count;
         continue;
       }
-      for await (const [key] of this.#scan(intersectRanges(range, bounds), descending)) {
+      for await (const [key] of this.#scan(intersectKeyRanges(range, bounds), descending)) {
         if (left-- > 0) continue;
         // With a zero at its end, a key becomes the first one behind itself.
         return descending ? { ...range, to: Buffer.concat([key, Buffer.of(0)]) } : { ...range, from: key };
@@ -192,27 +209,27 @@ export class RowIndex<Header> {
   }
 
   /** Number of rows in a range. */
-  async count(range: RowRange): Promise<number> {
+  async count(range: IndexRowKeyRange): Promise<number> {
     await this.refresh(undefined);
-    const stretches = this.#stretches;
-    const [first, last] = [stretches.positionOf(range.from), stretches.positionOf(range.to)];
+    const spans = this.#spans;
+    const [first, last] = [spans.positionOf(range.from), spans.positionOf(range.to)];
     let sum = 0;
     // Only the rows of stretches that are not within the range as a whole are counted one by one.
     for (let at = first; at <= last; at++) {
-      const stretch = stretches.all[at]!;
-      if ((at > first && at < last) || coversRange(range, stretches.boundsAt(at))) sum += stretch.summary!.count;
+      const span = spans.all[at]!;
+      if ((at > first && at < last) || keyRangeContains(range, spans.boundsAt(at))) sum += span.summary!.count;
       else if (Buffer.compare(range.from, range.to) < 0)
-        sum += (await this.#rowsOf(stretch, stretches.boundsAt(at))).between(range.from, range.to).length;
+        sum += (await this.#rowsOf(span, spans.boundsAt(at))).between(range.from, range.to).length;
     }
     return sum;
   }
 
-  async *groups(range: RowRange, options: GroupOptions): AsyncIterable<Group> {
+  async *groups(range: IndexRowKeyRange, options: ReduceGroupingOptions): AsyncIterable<KeyGroupReduction> {
     await this.refresh(options.reducer);
     const snapshot = this.#level.snapshot();
-    const scan = (part: RowRange) => this.#scan(part, options.descending, snapshot);
+    const scan = (part: IndexRowKeyRange) => this.#scan(part, options.descending, snapshot);
     try {
-      yield* reduceToGroups({ keys: this.keys, scan, stretches: this.#stretches }, range, options);
+      yield* reduceRowsByGroup({ keys: this.keys, scan, spans: this.#spans }, range, options);
     } finally {
       await snapshot.close();
     }
@@ -225,47 +242,47 @@ export class RowIndex<Header> {
    * @returns whether all stretches are fresh
    */
   async refresh(
-    reducer: Reducer | undefined,
+    reducer: ViewReducer | undefined,
     rowsMax = Number.POSITIVE_INFINITY,
     endsAt = Number.POSITIVE_INFINITY,
   ): Promise<boolean> {
-    const isFresh = ({ summary }: Stretch) =>
+    const isFresh = ({ summary }: IndexRowSpan) =>
       summary !== undefined && (reducer === undefined || summary.count === 0 || reducer.name in summary.reductions);
-    const { all } = this.#stretches;
+    const { all } = this.#spans;
     if (all.every(isFresh)) return true;
     const batch = this.#level.batch();
-    const refreshed: Stretch[] = [];
+    const refreshed: IndexRowSpan[] = [];
     let rows = 0;
     const isEnough = () => rows >= rowsMax || (rows > 0 && performance.now() > endsAt);
     for (let at = 0; at < all.length; ) {
-      const stretch = all[at]!;
-      if (isFresh(stretch) || isEnough()) {
-        refreshed.push(stretch);
+      const span = all[at]!;
+      if (isFresh(span) || isEnough()) {
+        refreshed.push(span);
         at += 1;
         continue;
       }
       const begins = at;
       while (at < all.length && !isFresh(all[at]!)) at += 1;
       const run = all.slice(begins, at);
-      const stored = this.#scan({ from: stretch.from, to: this.#stretches.boundsAt(at - 1).to });
-      for await (const { from, place, summary } of summarised(run, stored, reducer)) {
+      const stored = this.#scan({ from: span.from, to: this.#spans.boundsAt(at - 1).to });
+      for await (const { from, place, summary } of summarizeRowSpans(run, stored, reducer)) {
         const before = run[place]!;
         if (isEnough()) {
           // A later call refreshes the rest, which may begin in the middle of a long stretch.
           const isBegun = from !== before.from;
-          if (isBegun) batch.put(withKind(from, 'stretch'), Buffer.alloc(0));
+          if (isBegun) batch.put(replaceIndexKeyKind(from, 'span'), Buffer.alloc(0));
           refreshed.push(isBegun ? { from, summary: undefined } : before, ...run.slice(place + 1));
           break;
         }
-        if (from === before.from) batch.del(withKind(from, 'stretch'));
+        if (from === before.from) batch.del(replaceIndexKeyKind(from, 'span'));
         if (summary.count === 0 && refreshed.length > 0) continue;
-        batch.put(withKind(from, 'stretch'), Buffer.from(JSON.stringify(summary)));
+        batch.put(replaceIndexKeyKind(from, 'span'), Buffer.from(JSON.stringify(summary)));
         refreshed.push({ from, summary });
         rows += summary.count;
       }
     }
     await batch.write({ sync: false });
-    this.#stretches = new StretchList(refreshed, this.keys.rows);
+    this.#spans = new IndexRowSpanList(refreshed, this.keys.rows);
     return refreshed.every(isFresh);
   }
 
@@ -273,10 +290,10 @@ export class RowIndex<Header> {
   async clear(): Promise<void> {
     await this.#level.clear(indexKeyRange(this.#number));
     this.#header = undefined;
-    this.#stretches = new StretchList([], this.keys.rows);
+    this.#spans = new IndexRowSpanList([], this.keys.rows);
   }
 
-  async *#scan({ from, to }: RowRange, reverse = false, snapshot?: PlainSnapshot): StoredRows {
+  async *#scan({ from, to }: IndexRowKeyRange, reverse = false, snapshot?: IndexLevelDbSnapshot): StoredIndexRows {
     // LevelDB returns texts much faster than bytes.
     const options = {
       gte: from,
@@ -310,10 +327,10 @@ export class RowIndex<Header> {
 }
 
 /** Sorts the rows of one document with the same key by their values. */
-function inOrder(rows: readonly EmittedRow[]): readonly EmittedRow[] {
-  return rows.length < 2 ? rows : rows.toSorted((a, b) => compareValues(a.value, b.value));
+function inOrder(rows: readonly EmittedViewRow[]): readonly EmittedViewRow[] {
+  return rows.length < 2 ? rows : rows.toSorted((a, b) => compareCollatedStrictly(a.value, b.value));
 }
 
-function rowText(id: string, { key, value }: EmittedRow): string {
+function rowText(id: string, { key, value }: EmittedViewRow): string {
   return `{"id":${JSON.stringify(id)},"key":${JSON.stringify(key)},"value":${JSON.stringify(value)}}`;
 }

@@ -1,28 +1,32 @@
 /** A user's reduce function, with the interface of a built-in one. */
 
 import { failure } from '../../errors/errors.ts';
-import { FunctionFault, type Sandbox } from '../../functions/sandbox.ts';
-import type { Reducer } from '../../query/built-in-reduces.ts';
-import type { GiveSign } from '../questions.ts';
+import { type JavaScriptSandbox, SandboxFault } from '../../functions/sandbox.ts';
+import type { ViewReducer } from '../../query/built-in-reduces.ts';
+import type { ReportIndexProgress } from '../questions.ts';
 
 /** A longer reduction must be at most half as long as its input. Otherwise queries would carry whole documents. */
 const reductionLengthMin = 4_906;
 
 /** A user's function, by its number in a sandbox of its own. */
-export interface CompiledFunction {
-  readonly sandbox: Sandbox;
+export interface CompiledSandboxFunction {
+  readonly sandbox: JavaScriptSandbox;
   readonly number: number;
 }
 
-export function userReducer(name: string, { number, sandbox }: CompiledFunction, giveSign: GiveSign): Reducer {
+export function createCustomReducer(
+  name: string,
+  { number, sandbox }: CompiledSandboxFunction,
+  reportProgress: ReportIndexProgress,
+): ViewReducer {
   const call = (keys: string, values: string, isRereduce: boolean): unknown => {
     // A user's function may never return, so each call is announced first.
-    giveSign('reduce');
+    reportProgress('reduce');
     let text: string;
     try {
       text = sandbox.call('reduce', number, keys, values, isRereduce);
     } catch (error) {
-      if (!(error instanceof FunctionFault)) throw error;
+      if (!(error instanceof SandboxFault)) throw error;
       // As in CouchDB, a function that throws reduces its group to null, and other groups are not affected.
       if (error.kind === 'thrown') return null;
       throw failure('function_failed', `The reduce function failed: ${error.message}.`);
@@ -37,11 +41,11 @@ export function userReducer(name: string, { number, sandbox }: CompiledFunction,
     name,
     reduce: (rows) =>
       call(JSON.stringify(rows.map(({ id, key }) => [key, id])), JSON.stringify(rows.map(({ value }) => value)), false),
-    rereduce: (reductions) => reductions.find(isOverflow) ?? call('null', JSON.stringify(reductions), true),
+    rereduce: (reductions) => reductions.find(isReduceOverflow) ?? call('null', JSON.stringify(reductions), true),
   };
 }
 
 /** Whether this is the mark that is stored in place of a reduction that grew too much. */
-export function isOverflow(reduction: unknown): reduction is { readonly reduce_overflow_error: string } {
+export function isReduceOverflow(reduction: unknown): reduction is { readonly reduce_overflow_error: string } {
   return typeof reduction === 'object' && reduction !== null && 'reduce_overflow_error' in reduction;
 }

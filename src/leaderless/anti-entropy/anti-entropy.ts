@@ -6,39 +6,39 @@
  */
 
 import type { Database } from '../../database/database.ts';
-import { noDatabase, TercetError } from '../../errors/errors.ts';
+import { databaseNotFoundError, TercetError } from '../../errors/errors.ts';
 import { BackgroundTask } from '../../runtime/background-task.ts';
-import type { Log } from '../../runtime/log.ts';
-import type { Clock, Random } from '../../runtime/ports.ts';
-import { Room } from '../../runtime/room.ts';
-import { eachSideBySide } from '../../runtime/side-by-side.ts';
-import type { SessionCounts } from '../core/anti-entropy.ts';
-import type { Liveness } from '../owners/liveness.ts';
-import type { ReplicaSet, ReplicaSets } from '../owners/replica-sets.ts';
-import { Comparison, type ComparisonContext, type ComparisonResult } from './comparison.ts';
-import { DueRounds } from './due-rounds.ts';
-import type { Forgetting } from './forgetting.ts';
-import type { Roots } from './roots.ts';
+import type { Logger } from '../../runtime/log.ts';
+import type { Clock, RandomSource } from '../../runtime/ports.ts';
+import { Semaphore } from '../../runtime/room.ts';
+import { forEachConcurrently } from '../../runtime/side-by-side.ts';
+import type { AntiEntropyRoundCounts } from '../core/anti-entropy.ts';
+import type { PeerLivenessMonitor } from '../owners/liveness.ts';
+import type { ReplicaSet, ReplicaSetRegistry } from '../owners/replica-sets.ts';
+import { AntiEntropyRound, type AntiEntropyRoundContext, type AntiEntropyRoundResult } from './comparison.ts';
+import { DueAntiEntropyRounds } from './due-rounds.ts';
+import type { TombstoneCollector } from './forgetting.ts';
+import type { MerkleRootComparer } from './roots.ts';
 
-export interface AntiEntropyOptions {
-  readonly sets: ReplicaSets;
-  readonly roots: Roots;
-  readonly comparison: ComparisonContext;
-  readonly liveness: Liveness;
-  readonly forgetting: Forgetting;
+export interface AntiEntropySchedulerOptions {
+  readonly sets: ReplicaSetRegistry;
+  readonly roots: MerkleRootComparer;
+  readonly comparison: AntiEntropyRoundContext;
+  readonly liveness: PeerLivenessMonitor;
+  readonly tombstoneCollector: TombstoneCollector;
   readonly clock: Clock;
-  readonly random: Pick<Random, 'next'>;
-  readonly log: Log;
+  readonly random: Pick<RandomSource, 'next'>;
+  readonly log: Logger;
   /** Approximate time between two scheduled rounds with the same peer. */
   readonly intervalMs: number;
   /** Delay after a peer came back; hints reach it meanwhile. */
-  readonly returnMs: number;
+  readonly peerReturnDelayMs: number;
   /** Called after a round, when the peer has everything up to this sequence of this node's feed. */
   readonly onCaughtUp: (database: Database, peer: string, sequence: string) => void;
 }
 
 /** A round that ended. */
-export interface PastRound extends ComparisonResult {
+export interface FinishedAntiEntropyRound extends AntiEntropyRoundResult {
   readonly peer: string;
   /** Wall-clock milliseconds. */
   readonly startedAtMs: number;
@@ -46,7 +46,7 @@ export interface PastRound extends ComparisonResult {
 }
 
 /** A round that is under way. */
-export interface PresentRound extends SessionCounts {
+export interface ActiveAntiEntropyRound extends AntiEntropyRoundCounts {
   readonly database: string;
   readonly peer: string;
   readonly startedAtMs: number;
@@ -56,50 +56,50 @@ export interface PresentRound extends SessionCounts {
 const comparedAtOnce = 500;
 /** Rounds that copy at the same time share their fsyncs, and each of them holds a batch of documents in memory. */
 const copyingAtOnce = 8;
-const noCounts: SessionCounts = { questions: 0, buckets: 0, fetched: 0, sent: 0 };
+const noCounts: AntiEntropyRoundCounts = { questions: 0, buckets: 0, fetched: 0, sent: 0 };
 
-export class AntiEntropy extends BackgroundTask {
-  readonly #options: AntiEntropyOptions;
-  readonly #due: DueRounds;
+export class AntiEntropyScheduler extends BackgroundTask {
+  readonly #options: AntiEntropySchedulerOptions;
+  readonly #due: DueAntiEntropyRounds;
   /** The last round with each peer. */
-  readonly #past = new WeakMap<Database, readonly PastRound[]>();
+  readonly #lastRounds = new WeakMap<Database, readonly FinishedAntiEntropyRound[]>();
   readonly #counts = { equal: 0, repaired: 0, failed: 0 };
-  readonly #present = new Map<Database, PresentRound>();
+  readonly #activeRounds = new Map<Database, ActiveAntiEntropyRound>();
   /** The end of the last round that copies, or waits to. Two at once would fetch the same documents. */
   readonly #copying = new Map<Database, Promise<unknown>>();
-  readonly #room = new Room(copyingAtOnce);
-  #turn = 0;
+  readonly #copySemaphore = new Semaphore(copyingAtOnce);
+  #peerRotation = 0;
 
-  constructor(options: AntiEntropyOptions) {
+  constructor(options: AntiEntropySchedulerOptions) {
     const { clock, intervalMs, random } = options;
     super({
       clock,
-      run: () => this.#takeTurn(),
+      run: () => this.#compareWithNextPeer(),
       onFailure: (error) => this.#report(error),
       pace: () => ({
         afterMs: (intervalMs / Math.max(2, this.#reachablePeers().length)) * (0.75 + random.next() / 2),
       }),
     });
     this.#options = options;
-    this.#due = new DueRounds(options.sets);
+    this.#due = new DueAntiEntropyRounds(options.sets);
   }
 
   /**
    * Schedules a comparison soon after a peer came back, to find writes that it missed and that no hint names. It covers all
    * databases, because a peer that restarted has forgotten how far it is in the feeds of this node.
    */
-  back(peer: string): void {
-    const { clock, random, returnMs, sets } = this.#options;
-    clock.after(returnMs * (0.5 + random.next()), () => {
-      this.#noteDue();
+  onPeerReturned(peer: string): void {
+    const { clock, random, peerReturnDelayMs, sets } = this.#options;
+    clock.after(peerReturnDelayMs * (0.5 + random.next()), () => {
+      this.#collectDue();
       for (const set of sets.all()) this.#due.add(set, peer);
       this.#compareDue(peer).catch((error: unknown) => this.#report(error));
     });
   }
 
   /** Compares with one other owner, now. @throws TercetError */
-  async compare(set: ReplicaSet, peer: string): Promise<PastRound> {
-    const { clock, forgetting, log } = this.#options;
+  async compare(set: ReplicaSet, peer: string): Promise<FinishedAntiEntropyRound> {
+    const { clock, tombstoneCollector, log } = this.#options;
     const { database } = set;
     const { name, place } = database;
     const startedAtMs = clock.now();
@@ -107,70 +107,70 @@ export class AntiEntropy extends BackgroundTask {
     const result = await this.#run(set, peer);
     const round = { peer, startedAtMs, elapsedMs: clock.monotonic() - beganMs, ...result };
     this.#counts[result.outcome] += 1;
-    this.#past.set(
+    this.#lastRounds.set(
       database,
-      this.past(database)
+      this.lastRounds(database)
         .filter((other) => other.peer !== peer)
         .concat(round),
     );
     if (result.outcome !== 'equal') log.info({ database: name, ...round }, 'compared with a replica');
-    if (!hasAll(result)) return round;
-    const forgotten = await forgetting.compared(set, peer, place);
+    if (!isPeerCaughtUp(result)) return round;
+    const forgotten = await tombstoneCollector.collectAfterRound(set, peer, place);
     if (forgotten > 0) log.info({ database: name, forgotten }, 'forgot deletions that everybody knows of');
     return round;
   }
 
   /** Compares a database with all other owners, now. @throws TercetError */
-  async runNow(name: string): Promise<readonly PastRound[]> {
+  async runNow(name: string): Promise<readonly FinishedAntiEntropyRound[]> {
     const { sets } = this.#options;
     const set = sets.of(name);
-    if (set === undefined) throw noDatabase();
-    const rounds: PastRound[] = [];
+    if (set === undefined) throw databaseNotFoundError();
+    const rounds: FinishedAntiEntropyRound[] = [];
     for (const peer of set.owners) if (peer !== sets.self) rounds.push(await this.compare(set, peer));
     return rounds;
   }
 
   /** Does the same as {@link runNow} for many databases, and leaves out those that are deleted before their turn. @throws TercetError */
-  async runAll(names: readonly string[]): Promise<ReadonlyMap<string, readonly PastRound[]>> {
-    const rounds = new Map<string, readonly PastRound[]>();
-    await eachSideBySide(names, comparedAtOnce, async (name) => {
+  async runAll(names: readonly string[]): Promise<ReadonlyMap<string, readonly FinishedAntiEntropyRound[]>> {
+    const rounds = new Map<string, readonly FinishedAntiEntropyRound[]>();
+    await forEachConcurrently(names, comparedAtOnce, async (name) => {
       if (this.#options.sets.of(name) !== undefined) rounds.set(name, await this.runNow(name));
     });
     return rounds;
   }
 
   /** Counted since the node started. */
-  counts(): Readonly<Record<PastRound['outcome'], number>> {
+  counts(): Readonly<Record<FinishedAntiEntropyRound['outcome'], number>> {
     return { ...this.#counts };
   }
 
-  present(): readonly PresentRound[] {
-    return [...this.#present.values()];
+  activeRounds(): readonly ActiveAntiEntropyRound[] {
+    return [...this.#activeRounds.values()];
   }
 
-  past(database: Database): readonly PastRound[] {
-    return this.#past.get(database) ?? [];
+  lastRounds(database: Database): readonly FinishedAntiEntropyRound[] {
+    return this.#lastRounds.get(database) ?? [];
   }
 
   #reachablePeers(): readonly string[] {
     return this.#due.peers().filter((peer) => !this.#options.liveness.isSuspected(peer));
   }
 
-  async #takeTurn(): Promise<void> {
-    this.#noteDue();
-    this.#turn += 1;
+  async #compareWithNextPeer(): Promise<void> {
+    this.#collectDue();
+    this.#peerRotation += 1;
     const peers = this.#reachablePeers();
-    if (peers.length > 0) await this.#compareDue(peers[this.#turn % peers.length]!);
+    if (peers.length > 0) await this.#compareDue(peers[this.#peerRotation % peers.length]!);
   }
 
-  #noteDue(): void {
-    const { forgetting, sets } = this.#options;
-    const aged = forgetting.takeDue().flatMap((name) => sets.of(name) ?? []);
+  #collectDue(): void {
+    const { tombstoneCollector, sets } = this.#options;
+    const aged = tombstoneCollector.takeDue().flatMap((name) => sets.of(name) ?? []);
     for (const set of [...sets.takeChanged(), ...aged]) this.#due.add(set);
   }
 
   #compareDue(peer: string): Promise<void> {
-    return eachSideBySide(this.#due.take(peer), comparedAtOnce, async (name) => {
+    return forEachConcurrently(this.#due.take(peer), comparedAtOnce, async (name) => {
       const set = this.#due.current(name, peer);
       if (set === undefined || this.isClosed) return;
       const round = this.#options.liveness.isSuspected(peer)
@@ -180,7 +180,7 @@ export class AntiEntropy extends BackgroundTask {
     });
   }
 
-  async #run(set: ReplicaSet, peer: string): Promise<ComparisonResult> {
+  async #run(set: ReplicaSet, peer: string): Promise<AntiEntropyRoundResult> {
     const roots = await this.#options.roots.compare(set, peer);
     switch (roots.kind) {
       case 'equal':
@@ -194,11 +194,11 @@ export class AntiEntropy extends BackgroundTask {
       case 'unanswered':
         return failedRound(roots.reason);
       case 'may_differ':
-        return this.#copyInTurn(set, peer);
+        return this.#enqueueCopy(set, peer);
     }
   }
 
-  #copyInTurn(set: ReplicaSet, peer: string): Promise<ComparisonResult> {
+  #enqueueCopy(set: ReplicaSet, peer: string): Promise<AntiEntropyRoundResult> {
     const { database } = set;
     const copy = () => this.#copy(set, peer);
     const round = this.#copying.get(database)?.then(copy, copy) ?? copy();
@@ -208,22 +208,23 @@ export class AntiEntropy extends BackgroundTask {
     });
   }
 
-  async #copy(set: ReplicaSet, peer: string): Promise<ComparisonResult> {
+  async #copy(set: ReplicaSet, peer: string): Promise<AntiEntropyRoundResult> {
     const { clock, comparison, onCaughtUp } = this.#options;
     const { database } = set;
-    const leave = await this.#room.enter(1);
+    const release = await this.#copySemaphore.acquire(1);
     try {
       if (this.isClosed) return failedRound('the node is stopping');
       const sequence = database.currentSequence();
       const about = { database: database.name, peer, startedAtMs: clock.now() };
-      const show = (counts: SessionCounts) => void this.#present.set(database, { ...about, ...counts });
-      show(noCounts);
-      const result = await new Comparison(comparison, set, peer).run(show);
-      if (hasAll(result)) onCaughtUp(database, peer, sequence);
+      const publishProgress = (counts: AntiEntropyRoundCounts) =>
+        void this.#activeRounds.set(database, { ...about, ...counts });
+      publishProgress(noCounts);
+      const result = await new AntiEntropyRound(comparison, set, peer).run(publishProgress);
+      if (isPeerCaughtUp(result)) onCaughtUp(database, peer, sequence);
       return result;
     } finally {
-      this.#present.delete(database);
-      leave();
+      this.#activeRounds.delete(database);
+      release();
     }
   }
 
@@ -235,10 +236,10 @@ export class AntiEntropy extends BackgroundTask {
 }
 
 /** Whether the peer has everything that this replica had when the round began. */
-function hasAll({ isRejected, outcome }: ComparisonResult): boolean {
+function isPeerCaughtUp({ isRejected, outcome }: AntiEntropyRoundResult): boolean {
   return outcome !== 'failed' && !isRejected;
 }
 
-function failedRound(error: string): ComparisonResult {
+function failedRound(error: string): AntiEntropyRoundResult {
   return { outcome: 'failed', error, comparedBytes: 0, isRejected: false, ...noCounts };
 }

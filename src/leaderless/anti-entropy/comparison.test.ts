@@ -1,11 +1,11 @@
 import { afterEach, expect, test, vi } from 'vitest';
-import { closeReplicaNodes, startReplicas } from '../../../test/support/leaderless-nodes.ts';
-import { answerComparison } from './comparison.ts';
+import { closeLeaderlessNodes, startLeaderlessNodes } from '../../../test/support/leaderless-nodes.ts';
+import { handleMerkleTreeRequest } from './comparison.ts';
 
-afterEach(closeReplicaNodes);
+afterEach(closeLeaderlessNodes);
 
 test('reads the buckets of a question side by side', async () => {
-  const { database } = (await startReplicas(1))[0]!;
+  const { database } = (await startLeaderlessNodes(1))[0]!;
   const read = vi.spyOn(database.leaderless!.tree, 'entries');
   const begunAtFirstEnd = new Promise((resolve) => {
     read.mockImplementationOnce(async () => {
@@ -14,6 +14,6 @@ test('reads the buckets of a question side by side', async () => {
       return [];
     });
   });
-  await answerComparison({ database }, { kind: 'buckets', buckets: [1, 2, 3], marks: [] });
+  await handleMerkleTreeRequest({ database }, { kind: 'buckets', buckets: [1, 2, 3], marks: [] });
   expect(await begunAtFirstEnd).toBe(3);
 });

@@ -1,33 +1,33 @@
 /** Fetches documents that the disk damaged here from the other owners: all leaves, with their stamps, and graves. */
 
 import type { ReplicatedRevision } from '../../database/model.ts';
-import type { Copies } from '../../database/repair/mending.ts';
-import type { Joining } from '../messages/joining.ts';
-import type { ReplicaCaller } from '../messages/replica-caller.ts';
-import type { HeldDocument, ToldDocument } from '../messages/revision-codec.ts';
+import type { PeerDocumentCopies } from '../../database/repair/mending.ts';
+import type { RemoteRevisionApplier } from '../messages/joining.ts';
+import type { ReplicaRpcClient } from '../messages/replica-caller.ts';
+import type { ReplicaDocumentLeaves, ReplicaDocumentResponse } from '../messages/revision-codec.ts';
 import type { ReplicaSet } from '../owners/replica-sets.ts';
 
-export interface CopiesContext {
+export interface OwnerCopiesContext {
   readonly self: string;
-  readonly caller: Pick<ReplicaCaller, 'documents'>;
-  readonly joining: Pick<Joining, 'fetchContents'>;
+  readonly caller: Pick<ReplicaRpcClient, 'documents'>;
+  readonly applier: Pick<RemoteRevisionApplier, 'fetchAttachments'>;
 }
 
 /** Asks every owner, since each may have leaves that no other has. */
-export async function copiesFromOwners(
-  context: CopiesContext,
+export async function fetchCopiesFromOwners(
+  context: OwnerCopiesContext,
   set: ReplicaSet,
   ids: readonly string[],
-): Promise<Copies> {
+): Promise<PeerDocumentCopies> {
   const revisions = new Map<string, readonly ReplicatedRevision[]>();
-  const graves = new Map<string, HeldDocument['grave']>();
+  const graves = new Map<string, ReplicaDocumentLeaves['grave']>();
   const silent: string[] = [];
   for (const node of set.owners.filter((owner) => owner !== context.self)) {
-    const told = await documentsAt(context, node, set, ids);
-    if (told === undefined) silent.push(node);
-    for (const [at, each] of (told ?? []).entries()) {
+    const documents = await fetchDocumentsFrom(context, node, set, ids);
+    if (documents === undefined) silent.push(node);
+    for (const [at, each] of (documents ?? []).entries()) {
       const id = ids[at]!;
-      await context.joining.fetchContents(node, set, each.revisions);
+      await context.applier.fetchAttachments(node, set, each.revisions);
       const known = revisions.get(id) ?? [];
       const more = each.revisions.filter((one) => !known.some(({ revision }) => revision === one.revision));
       if (more.length > 0) revisions.set(id, [...known, ...more]);
@@ -39,22 +39,22 @@ export async function copiesFromOwners(
 }
 
 /** Undefined: the node does not answer, or does not send everything. */
-async function documentsAt(
-  { caller }: CopiesContext,
+async function fetchDocumentsFrom(
+  { caller }: OwnerCopiesContext,
   node: string,
   { identity }: ReplicaSet,
   ids: readonly string[],
-): Promise<readonly HeldDocument[] | undefined> {
-  const told: HeldDocument[] = [];
+): Promise<readonly ReplicaDocumentLeaves[] | undefined> {
+  const documents: ReplicaDocumentLeaves[] = [];
   // The documents are asked for one by one: an answer with several large ones would leave some out.
   for (const id of ids) {
-    const answer = await new Promise<ToldDocument | undefined>((resolve) => {
+    const response = await new Promise<ReplicaDocumentResponse | undefined>((resolve) => {
       caller.documents(node, [{ identity, id }], (reply) =>
         resolve(reply.kind === 'answered' ? reply.answers[0] : undefined),
       );
     });
-    if (answer === undefined || typeof answer === 'string') return undefined;
-    told.push(answer);
+    if (response === undefined || typeof response === 'string') return undefined;
+    documents.push(response);
   }
-  return told;
+  return documents;
 }

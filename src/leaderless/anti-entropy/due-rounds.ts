@@ -8,14 +8,14 @@
  * 2. It stays due until a round that began afterwards finds the two replicas equal.
  */
 
-import type { ReplicaSet, ReplicaSets } from '../owners/replica-sets.ts';
+import type { ReplicaSet, ReplicaSetRegistry } from '../owners/replica-sets.ts';
 
-export class DueRounds {
-  readonly #sets: ReplicaSets;
+export class DueAntiEntropyRounds {
+  readonly #sets: ReplicaSetRegistry;
   /** Names of databases, by peer. */
   readonly #due = new Map<string, Set<string>>();
 
-  constructor(sets: ReplicaSets) {
+  constructor(sets: ReplicaSetRegistry) {
     this.#sets = sets;
   }
 

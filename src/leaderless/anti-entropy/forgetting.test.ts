@@ -1,15 +1,20 @@
 import { afterEach, expect, it } from 'vitest';
 import {
-  closeReplicaNodes,
-  type ReplicaNode,
-  startReplica,
-  startReplicas,
+  closeLeaderlessNodes,
+  type LeaderlessTestNode,
+  startLeaderlessNode,
+  startLeaderlessNodes,
 } from '../../../test/support/leaderless-nodes.ts';
-import { bodyOf, edit, revisionOf, write } from '../../../test/support/memory-database.ts';
+import {
+  documentEdit,
+  encodeTestBody,
+  writeDocument,
+  writtenRevisionOf,
+} from '../../../test/support/memory-database.ts';
 import type { Revision } from '../../document/graph/revision.ts';
 import { systemClock } from '../../runtime/system-clock.ts';
 
-afterEach(closeReplicaNodes);
+afterEach(closeLeaderlessNodes);
 
 const hourMs = 3_600_000;
 const names = ['n1', 'n2', 'n3'];
@@ -19,15 +24,15 @@ async function started() {
   let aheadMs = 0;
   const clock = { ...systemClock, now: () => systemClock.now() + aheadMs };
   const quiet = { hints: false, antiEntropy: false, readRepair: 'off', tombstoneHorizonMs: hourMs } as const;
-  const nodes = await startReplicas(3, quiet, clock);
-  const [n1, n2, n3] = nodes as [ReplicaNode, ReplicaNode, ReplicaNode];
-  const [made] = await n1.database.edit([edit('c1', { alive: true })], { quorum: { w: 3 } });
-  const { settings } = n1.replicas.place('carts')!;
+  const nodes = await startLeaderlessNodes(3, quiet, clock);
+  const [n1, n2, n3] = nodes as [LeaderlessTestNode, LeaderlessTestNode, LeaderlessTestNode];
+  const [made] = await n1.database.edit([documentEdit('c1', { alive: true })], { quorum: { w: 3 } });
+  const { settings } = n1.replicas.placementOf('carts')!;
   return {
     n1,
     n2,
     n3,
-    first: revisionOf(made),
+    first: writtenRevisionOf(made),
     again: { names, settings, clock },
     hourPasses: () => {
       aheadMs += 1.1 * hourMs;
@@ -35,17 +40,17 @@ async function started() {
   };
 }
 
-function counts({ database }: ReplicaNode) {
+function counts({ database }: LeaderlessTestNode) {
   return database.leaderless!.counts();
 }
 
-async function forgottenOn(node: ReplicaNode): Promise<number> {
+async function forgottenOn(node: LeaderlessTestNode): Promise<number> {
   await node.replicas.compareNow('carts');
   return counts(node).graves;
 }
 
-function remove({ database }: ReplicaNode, id: string, base: Revision) {
-  return database.edit([edit(id, {}, base, true)]);
+function remove({ database }: LeaderlessTestNode, id: string, base: Revision) {
+  return database.edit([documentEdit(id, {}, base, true)]);
 }
 
 it('forgets a deletion once it is old and every owner has it; who brings back the dead is asked', async () => {
@@ -55,14 +60,14 @@ it('forgets a deletion once it is old and every owner has it; who brings back th
   hourPasses();
   expect([await forgottenOn(n1), await forgottenOn(n2)]).toEqual([0, 0]);
 
-  const back = await startReplica('n3', { ...again, store: n3.store });
+  const back = await startLeaderlessNode('n3', { ...again, store: n3.store });
   for (const node of [n1, n2, back]) expect(await forgottenOn(node)).toBe(1);
   expect((await n1.replicas.compareNow('carts')).map(({ outcome }) => outcome)).toEqual(['equal', 'equal']);
 
   const edited = 'e'.repeat(32);
   const path = { start: 2, ids: [edited, first.slice(2)] };
   const old = { id: 'c1', revision: `2-${edited}` as Revision, path, deleted: false, attachments: [] };
-  await back.database.insert([{ ...old, body: bodyOf({ phone: true }) }]);
+  await back.database.insert([{ ...old, body: encodeTestBody({ phone: true }) }]);
   expect(counts(back)).toMatchObject({ graves: 1, quarantined: 1 });
   expect(back.database.read('c1').kind).not.toBe('found');
 });
@@ -76,7 +81,7 @@ it('keeps a deletion that is young, and those that a checkpoint is not past, unt
   hourPasses();
   await n1.database.writeLocal('_local/other', undefined, Buffer.from('{"last_seq":"0-feed"}'));
   expect([await forgottenOn(n1), await forgottenOn(n2)]).toEqual([0, 1]);
-  const second = await write(n1.database, 'c2', {});
+  const second = await writeDocument(n1.database, 'c2', {});
   await n1.database.writeLocal('_local/phone', written.revision, read(n1.database.currentSequence()));
   expect(await forgottenOn(n1)).toBe(1);
 

@@ -1,26 +1,30 @@
 import { afterEach, expect, it, vi } from 'vitest';
-import { closeReplicaNodes, type ReplicaNode, startReplica } from '../../../test/support/leaderless-nodes.ts';
-import { edit, revisionOf } from '../../../test/support/memory-database.ts';
-import { messages } from '../../peers/messages.ts';
+import {
+  closeLeaderlessNodes,
+  type LeaderlessTestNode,
+  startLeaderlessNode,
+} from '../../../test/support/leaderless-nodes.ts';
+import { documentEdit, writtenRevisionOf } from '../../../test/support/memory-database.ts';
+import { peerMessages } from '../../peers/messages.ts';
 import { PeerRefusal } from '../../peers/peer-acceptor.ts';
 import type { Clock } from '../../runtime/ports.ts';
 import { systemClock } from '../../runtime/system-clock.ts';
 import { systemRandom } from '../../runtime/system-random.ts';
-import { settingsFrom } from '../core/presets.ts';
+import { buildLeaderlessSettings } from '../core/presets.ts';
 
-afterEach(closeReplicaNodes);
+afterEach(closeLeaderlessNodes);
 
 const hourMs = 3_600_000;
-const patience = { timeout: 20_000, interval: 5 };
+const waitOptions = { timeout: 20_000, interval: 5 };
 const names = ['n1', 'n2'];
-const settings = settingsFrom(
+const settings = buildLeaderlessSettings(
   { w: 2, r: 2, hints: false, tombstoneHorizonMs: hourMs, writeTimeoutMs: 20_000, readTimeoutMs: 20_000 },
   2,
 );
 const people = Array.from({ length: 100 }, (_, at) => `person-${at}`);
 const alone = { coordinator: 'client' } as const;
 
-function create({ databases }: ReplicaNode, name: string) {
+function create({ databases }: LeaderlessTestNode, name: string) {
   const owners = names.map((node) => ({ node, disk: '00000000' }));
   const replication = { strategy: 'leaderless', reference: 2, identity: name, settings, owners } as const;
   return databases.create(name, { incarnation: systemRandom.hex(8), replication });
@@ -29,80 +33,80 @@ function create({ databases }: ReplicaNode, name: string) {
 /** A clock on which the test decides when anti-entropy takes a turn. The rounds after the return of a peer never begin. */
 function steppedClock() {
   let aheadMs = 0;
-  let takeTurn: (() => void) | undefined;
+  let dueRound: (() => void) | undefined;
   const clock: Clock = {
     // The failure detector suspects no peer, however busy the machine is.
     monotonic: () => 0,
     now: () => systemClock.now() + aheadMs,
     after: (delayMs, callback) => {
       if (delayMs < 1_000) return systemClock.after(delayMs, callback);
-      if (delayMs > 20_000 && delayMs < 60_000) takeTurn = callback;
+      if (delayMs > 20_000 && delayMs < 60_000) dueRound = callback;
       return () => {};
     },
   };
-  async function turn(): Promise<void> {
-    const due = takeTurn!;
-    takeTurn = undefined;
+  async function runRound(): Promise<void> {
+    const due = dueRound!;
+    dueRound = undefined;
     due();
-    await vi.waitUntil(() => takeTurn, patience);
+    await vi.waitUntil(() => dueRound, waitOptions);
   }
   const hourPasses = () => {
     aheadMs += 1.1 * hourMs;
   };
-  return { clock, turn, hourPasses };
+  return { clock, runRound, hourPasses };
 }
 
 /** Two nodes with a database for each person. Only n1 takes turns, and `asked` has the kinds of its requests. */
 async function started() {
-  const { clock, hourPasses, turn } = steppedClock();
+  const { clock, hourPasses, runRound } = steppedClock();
   const asked: number[] = [];
   const refused = new Set<number>();
   const onRequest = (kind: number) => {
     asked.push(kind);
     if (refused.has(kind)) throw new PeerRefusal('not now');
   };
-  const n1 = await startReplica('n1', { names, settings, clock });
-  const n2 = await startReplica('n2', { names, settings, clock: steppedClock().clock, onRequest });
+  const n1 = await startLeaderlessNode('n1', { names, settings, clock });
+  const n2 = await startLeaderlessNode('n2', { names, settings, clock: steppedClock().clock, onRequest });
   for (const name of people) await Promise.all([create(n1, name), create(n2, name)]);
-  return { asked, clock, hourPasses, n1, n2, refused, turn };
+  return { asked, clock, hourPasses, n1, n2, refused, runRound };
 }
 
 it('compares all databases in one message, and then neither asks about them nor looks at them', async () => {
-  const { asked, n1, turn } = await started();
-  await turn();
-  expect(asked.splice(0)).toEqual([messages.replicaRoots.kind]);
-  n1.replicas.sets.unfilled();
+  const { asked, n1, runRound } = await started();
+  await runRound();
+  expect(asked.splice(0)).toEqual([peerMessages.replicaRoots.kind]);
+  n1.replicas.sets.bootstrapping();
   const looks = vi.spyOn(n1.databases, 'replication');
-  await turn();
-  await turn();
+  await runRound();
+  await runRound();
   expect(asked).toEqual([]);
   expect(looks).not.toHaveBeenCalled();
 });
 
 it('repairs what nobody reads, also after a round that failed', async () => {
-  const { asked, n1, n2, refused, turn } = await started();
-  await turn();
-  await n1.databases.get('person-7').edit([edit('note', {})], alone);
-  refused.add(messages.replicaInsert.kind);
-  await turn();
+  const { asked, n1, n2, refused, runRound } = await started();
+  await runRound();
+  await n1.databases.get('person-7').edit([documentEdit('note', {})], alone);
+  refused.add(peerMessages.replicaInsert.kind);
+  await runRound();
   expect(n2.databases.get('person-7').documentCount()).toBe(0);
-  refused.delete(messages.replicaInsert.kind);
-  await turn();
+  refused.delete(peerMessages.replicaInsert.kind);
+  await runRound();
   expect(n2.databases.get('person-7').documentCount()).toBe(1);
-  await turn();
+  await runRound();
   asked.length = 0;
-  await turn();
+  await runRound();
   expect(asked).toEqual([]);
 });
 
 it('finds after a restart what the node had not compared yet, and what only the other one has', async () => {
-  const { clock, n1, n2, turn } = await started();
-  await turn();
-  await n1.databases.get('person-1').edit([edit('here', {})], alone);
-  await n2.databases.get('person-2').edit([edit('there', {})], alone);
+  const { clock, n1, n2, runRound } = await started();
+  await runRound();
+  await n1.databases.get('person-1').edit([documentEdit('here', {})], alone);
+  await n2.databases.get('person-2').edit([documentEdit('there', {})], alone);
   await n1.close();
-  const back = await startReplica('n1', { names, settings, clock, store: n1.store });
-  await turn();
+  const back = await startLeaderlessNode('n1', { names, settings, clock, store: n1.store });
+  await runRound();
   expect(n2.databases.get('person-1').documentCount()).toBe(1);
   expect(back.databases.get('person-2').documentCount()).toBe(1);
 });
@@ -111,18 +115,18 @@ it.each([
   ['no reader', undefined],
   ['a reader that never came back', '_local/phone'],
 ])('forgets a deletion that grows old in an unused database with %s', async (_, checkpoint) => {
-  const { asked, hourPasses, n1, turn } = await started();
+  const { asked, hourPasses, n1, runRound } = await started();
   const database = n1.databases.get('person-3');
-  const [made] = await database.edit([edit('note', {})]);
+  const [made] = await database.edit([documentEdit('note', {})]);
   const place = Buffer.from(JSON.stringify({ last_seq: database.currentSequence() }));
   if (checkpoint !== undefined) await database.writeLocal(checkpoint, undefined, place);
-  await database.edit([edit('note', {}, revisionOf(made), true)]);
-  await turn();
+  await database.edit([documentEdit('note', {}, writtenRevisionOf(made), true)]);
+  await runRound();
   asked.length = 0;
-  await turn();
+  await runRound();
   expect([asked, database.tombstoneCount()]).toEqual([[], 1]);
   hourPasses();
-  await turn();
+  await runRound();
   expect(database.tombstoneCount()).toBe(0);
 });
 
@@ -143,11 +147,16 @@ it('reaches the quorum with a write and a read that overtake the creation of the
       return { index: 1 } as never;
     },
   };
-  const n1 = await startReplica('n1', { names, settings });
-  const n2: ReplicaNode = await startReplica('n2', { names, settings, cluster, clock: steppedClock().clock });
+  const n1 = await startLeaderlessNode('n1', { names, settings });
+  const n2: LeaderlessTestNode = await startLeaderlessNode('n2', {
+    names,
+    settings,
+    cluster,
+    clock: steppedClock().clock,
+  });
   const onQuorum = vi.fn();
   unheard.push('written');
-  await (await create(n1, 'written')).edit([edit('note', {})], { onQuorum });
+  await (await create(n1, 'written')).edit([documentEdit('note', {})], { onQuorum });
   expect(onQuorum).toHaveBeenCalledWith(expect.objectContaining({ met: true, reached: 2 }));
   unheard.push('read');
   await create(n1, 'read');

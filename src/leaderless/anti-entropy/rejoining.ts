@@ -8,135 +8,146 @@ import { TercetError } from '../../errors/errors.ts';
 import { PeerRequestError } from '../../peers/peer-link.ts';
 import { type PeerRequester, requestPeer } from '../../peers/typed-requests.ts';
 import { BackgroundTask } from '../../runtime/background-task.ts';
-import type { Log } from '../../runtime/log.ts';
+import type { Logger } from '../../runtime/log.ts';
 import type { Clock } from '../../runtime/ports.ts';
-import { eachSideBySide } from '../../runtime/side-by-side.ts';
-import type { FillProgress } from '../../services/leaderless-services.ts';
-import { type AskedOwner, Filling, mayFill, peersToRejoin } from '../core/rejoining.ts';
-import { replicaQuestionMessage, type ToldStanding } from '../messages/questions.ts';
-import type { Liveness } from '../owners/liveness.ts';
-import type { ReplicaSet, ReplicaSets } from '../owners/replica-sets.ts';
-import type { AntiEntropy } from './anti-entropy.ts';
+import { forEachConcurrently } from '../../runtime/side-by-side.ts';
+import type { ReplicaBootstrapProgress } from '../../services/leaderless-services.ts';
+import {
+  type BootstrapSourceReport,
+  bootstrapSourcesNeeded,
+  canBootstrapFromOwner,
+  ReplicaBootstrapState,
+} from '../core/rejoining.ts';
+import { type ReplicaReadinessReport, replicaControlMessage } from '../messages/questions.ts';
+import type { PeerLivenessMonitor } from '../owners/liveness.ts';
+import type { ReplicaSet, ReplicaSetRegistry } from '../owners/replica-sets.ts';
+import type { AntiEntropyScheduler } from './anti-entropy.ts';
 
-export interface RejoiningOptions {
-  readonly sets: ReplicaSets;
-  readonly antiEntropy: Pick<AntiEntropy, 'compare'>;
-  readonly liveness: Pick<Liveness, 'isSuspected'>;
+export interface ReplicaBootstrapperOptions {
+  readonly sets: ReplicaSetRegistry;
+  readonly antiEntropy: Pick<AntiEntropyScheduler, 'compare'>;
+  readonly liveness: Pick<PeerLivenessMonitor, 'isSuspected'>;
   /** Whether the node still replays the cluster's log, and so may know the owners of long ago. */
   readonly isReplaying: () => boolean;
   readonly transport: PeerRequester;
   readonly clock: Clock;
-  readonly log: Log;
+  readonly log: Logger;
   readonly onDefect: (error: unknown) => void;
   /** Time between two attempts. */
   readonly retryMs: number;
 }
 
 /** Small databases that are filled at the same time share their frames and fsyncs. */
-const filledAtOnce = 32;
+const bootstrappedAtOnce = 32;
 
-/** See FillProgress. */
-interface Fill {
+/** See ReplicaBootstrapProgress. */
+interface Bootstrap {
   readonly startedAtMs: number;
-  readonly filling: Filling;
-  present: string | null;
+  readonly state: ReplicaBootstrapState;
+  currentSource: string | null;
   expected: number | null;
   error: string | null;
 }
 
-export class Rejoining extends BackgroundTask {
-  readonly #options: RejoiningOptions;
+export class ReplicaBootstrapper extends BackgroundTask {
+  readonly #options: ReplicaBootstrapperOptions;
   /** By identity of the database. */
-  readonly #fills = new Map<string, Fill>();
+  readonly #bootstraps = new Map<string, Bootstrap>();
 
-  constructor(options: RejoiningOptions) {
+  constructor(options: ReplicaBootstrapperOptions) {
     const { clock, onDefect, retryMs } = options;
-    super({ clock, run: () => this.#fillAll(), onFailure: onDefect, pace: { beatMs: retryMs } });
+    super({ clock, run: () => this.#bootstrapAll(), onFailure: onDefect, pace: { beatMs: retryMs } });
     this.#options = options;
   }
 
   /** Undefined: the replica has everything that it once acknowledged, or this node is no owner. */
-  progress(set: ReplicaSet): FillProgress | undefined {
-    if (!set.isOwner || set.isWhole) return undefined;
-    const { error, expected, filling, present, startedAtMs } = this.#fillOf(set);
-    const taken = filling.taken();
-    const needed = Math.max(0, peersToRejoin(set.settings) - taken.filter(({ isWhole }) => isWhole).length);
+  progress(set: ReplicaSet): ReplicaBootstrapProgress | undefined {
+    if (!set.isOwner || set.isCaughtUp) return undefined;
+    const { error, expected, state, currentSource, startedAtMs } = this.#bootstrapOf(set);
+    const taken = state.copiedSources();
+    const needed = Math.max(0, bootstrapSourcesNeeded(set.settings) - taken.filter(({ isWhole }) => isWhole).length);
     const documents = set.database.documentCount();
-    return { startedAtMs, present, taken, needed, documents, expected, error };
+    return { startedAtMs, present: currentSource, taken, needed, documents, expected, error };
   }
 
-  async #fillAll(): Promise<void> {
+  async #bootstrapAll(): Promise<void> {
     const { isReplaying, log, sets } = this.#options;
     if (isReplaying()) return;
-    await eachSideBySide(sets.unfilled(), filledAtOnce, async (set) => {
+    await forEachConcurrently(sets.bootstrapping(), bootstrappedAtOnce, async (set) => {
       if (this.isClosed) return;
-      const fill = this.#fillOf(set);
+      const bootstrap = this.#bootstrapOf(set);
       try {
-        await this.#fill(set, fill);
+        await this.#bootstrap(set, bootstrap);
       } catch (error) {
         // The database was deleted, the disk refuses, or the peer went away: the next attempt tries again.
         if (!(error instanceof TercetError || error instanceof PeerRequestError)) throw error;
-        fill.error = error.message;
+        bootstrap.error = error.message;
         log.warn({ err: error, database: set.database.name }, 'a replica cannot bootstrap yet');
       } finally {
-        fill.present = null;
+        bootstrap.currentSource = null;
       }
     });
   }
 
-  #fillOf(set: ReplicaSet): Fill {
-    const known = this.#fills.get(set.identity);
-    if (known?.filling.isFor(set) === true) return known;
+  #bootstrapOf(set: ReplicaSet): Bootstrap {
+    const known = this.#bootstraps.get(set.identity);
+    if (known?.state.isFor(set) === true) return known;
     const startedAtMs = this.#options.clock.now();
-    const filling = new Filling(set);
-    const fill: Fill = { startedAtMs, filling, present: null, expected: null, error: null };
-    this.#fills.set(set.identity, fill);
-    return fill;
+    const state = new ReplicaBootstrapState(set);
+    const bootstrap: Bootstrap = { startedAtMs, state, currentSource: null, expected: null, error: null };
+    this.#bootstraps.set(set.identity, bootstrap);
+    return bootstrap;
   }
 
-  async #fill(set: ReplicaSet, fill: Fill): Promise<void> {
+  async #bootstrap(set: ReplicaSet, bootstrap: Bootstrap): Promise<void> {
     const { antiEntropy, liveness, log, sets } = this.#options;
-    const { filling } = fill;
-    const isEnough = () => filling.isEnough(set.settings, sets.byIdentity(set.identity) ?? set);
+    const { state } = bootstrap;
+    const isEnough = () => state.isComplete(set.settings, sets.byIdentity(set.identity) ?? set);
     for (const peer of set.owners) {
-      if (peer === sets.self || !filling.mayGain(peer) || liveness.isSuspected(peer)) continue;
-      fill.present = peer;
-      const { documents, ...asked } = await this.#standing(set, peer);
-      if (!mayFill(asked, sets.self)) continue;
-      fill.expected = Math.max(fill.expected ?? 0, documents);
+      if (peer === sets.self || !state.needsCopyFrom(peer) || liveness.isSuspected(peer)) continue;
+      bootstrap.currentSource = peer;
+      const { documents, ...source } = await this.#requestReadiness(set, peer);
+      if (!canBootstrapFromOwner(source, sets.self)) continue;
+      bootstrap.expected = Math.max(bootstrap.expected ?? 0, documents);
       const { error = null, outcome } = await antiEntropy.compare(set, peer);
-      fill.error = error;
-      if (outcome !== 'failed') filling.took(asked);
+      bootstrap.error = error;
+      if (outcome !== 'failed') state.recordCopied(source);
       if (isEnough()) break;
     }
     if (!isEnough()) return;
-    if (filling.findsLoss(sets.beganEmpty(set))) {
-      await set.database.noteLostData();
+    if (state.isDataLost(sets.beganEmpty(set))) {
+      await set.database.recordLostData();
       log.warn({ database: set.database.name }, 'all copies of a database were lost: restore it from a backup');
     }
     await set.database.leaderless?.noteWhole(set.since);
-    sets.notedWhole(set);
-    set.database.settleConflicts();
-    this.#fills.delete(set.identity);
-    log.info({ database: set.database.name, from: filling.taken().map(({ node }) => node) }, 'a replica has caught up');
+    sets.onCaughtUp(set);
+    set.database.resolveConflicts();
+    this.#bootstraps.delete(set.identity);
+    log.info(
+      { database: set.database.name, from: state.copiedSources().map(({ node }) => node) },
+      'a replica has caught up',
+    );
   }
 
   /** Has to be asked before the comparison, which then finds everything that the peer had when it answered. */
-  async #standing({ identity }: ReplicaSet, node: string): Promise<AskedOwner & { readonly documents: number }> {
+  async #requestReadiness(
+    { identity }: ReplicaSet,
+    node: string,
+  ): Promise<BootstrapSourceReport & { readonly documents: number }> {
     const { sets, transport } = this.#options;
-    const told = await askStanding(transport, { peer: node, identity });
-    const { documents = 0, hasLostData = false, isWhole = false, owners = [sets.self] } = told ?? {};
+    const report = await requestReplicaReadiness(transport, { peer: node, identity });
+    const { documents = 0, hasLostData = false, isWhole = false, owners = [sets.self] } = report ?? {};
     return { node, documents, hasLostData, isWhole, owners };
   }
 }
 
 /** Undefined: the peer sent another kind of answer. @throws PeerRequestError */
-export async function askStanding(
+export async function requestReplicaReadiness(
   transport: PeerRequester,
   { identity, peer }: Readonly<Record<'identity' | 'peer', string>>,
   timeoutMs?: number,
-): Promise<ToldStanding | undefined> {
-  const question = { op: 'standing', identity } as const;
-  const answer = await requestPeer(transport, peer, replicaQuestionMessage, question, timeoutMs);
-  return answer.kind === 'standing' ? answer : undefined;
+): Promise<ReplicaReadinessReport | undefined> {
+  const request = { op: 'standing', identity } as const;
+  const response = await requestPeer(transport, peer, replicaControlMessage, request, timeoutMs);
+  return response.kind === 'standing' ? response : undefined;
 }

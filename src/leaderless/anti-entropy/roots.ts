@@ -7,17 +7,17 @@
  */
 
 import type { Database } from '../../database/database.ts';
-import { treeIsBeingBuilt } from '../../database/leaderless/leaderless.ts';
+import { merkleTreeNotReadyMessage } from '../../database/leaderless/leaderless.ts';
 import { TercetError } from '../../errors/errors.ts';
 import { ByteReader, ByteWriter } from '../../peers/message-bytes.ts';
-import { messages } from '../../peers/messages.ts';
+import { peerMessages } from '../../peers/messages.ts';
 import type { PeerTransport } from '../../peers/peer-transport.ts';
 import type { Clock } from '../../runtime/ports.ts';
-import { sumBytes } from '../core/hash-buckets.ts';
-import { CallBatches } from '../messages/call-batches.ts';
+import { merkleSumBytes } from '../core/hash-buckets.ts';
+import { PeerCallBatcher } from '../messages/call-batches.ts';
 import type { ReplicaSet } from '../owners/replica-sets.ts';
 
-interface ToldRoot {
+interface RootRequest {
   readonly identity: string;
   readonly root: string;
   readonly sequence: string;
@@ -28,22 +28,22 @@ type RootOutcome =
   | { readonly kind: 'may_differ' }
   | { readonly kind: 'unanswered'; readonly reason: string };
 
-interface RootsContext {
+interface RootComparerContext {
   readonly transport: Pick<PeerTransport, 'request'>;
   readonly clock: Pick<Clock, 'monotonic'>;
   readonly onDefect: (error: unknown) => void;
 }
 
-const answerMsMax = 15_000;
+const responseTimeoutMs = 15_000;
 
-export class Roots {
-  readonly #batches: CallBatches<ToldRoot, boolean>;
+export class MerkleRootComparer {
+  readonly #batches: PeerCallBatcher<RootRequest, boolean>;
 
-  constructor({ clock, onDefect, transport }: RootsContext) {
-    this.#batches = new CallBatches({
-      send: (peer, roots) => askRoots(transport, peer, roots),
+  constructor({ clock, onDefect, transport }: RootComparerContext) {
+    this.#batches = new PeerCallBatcher({
+      send: (peer, roots) => requestRootComparison(transport, peer, roots),
       bytesOf,
-      gather: 'turn',
+      flushAfter: 'turn',
       now: () => clock.monotonic(),
       onReply: () => {},
       onDefect,
@@ -53,44 +53,46 @@ export class Roots {
   /** Compares the root that the replica has at the call. */
   compare({ database, identity }: ReplicaSet, peer: string): Promise<RootOutcome> {
     if (database.leaderless?.isTreeStale === true)
-      return Promise.resolve({ kind: 'unanswered', reason: treeIsBeingBuilt });
-    const told = { identity, root: rootOf(database), sequence: database.currentSequence() };
+      return Promise.resolve({ kind: 'unanswered', reason: merkleTreeNotReadyMessage });
+    const request = { identity, root: rootOf(database), sequence: database.currentSequence() };
     return new Promise((resolve) => {
-      this.#batches.ask(peer, [told], (reply) => {
+      this.#batches.call(peer, [request], (reply) => {
         if (reply.kind === 'unanswered') resolve(reply);
-        else resolve(reply.answers[0] ? { kind: 'equal', comparedBytes: bytesOf(told) + 1 } : { kind: 'may_differ' });
+        else
+          resolve(reply.answers[0] ? { kind: 'equal', comparedBytes: bytesOf(request) + 1 } : { kind: 'may_differ' });
       });
     });
   }
 }
 
-async function askRoots(
-  transport: RootsContext['transport'],
+async function requestRootComparison(
+  transport: RootComparerContext['transport'],
   peer: string,
-  roots: readonly ToldRoot[],
+  roots: readonly RootRequest[],
 ): Promise<readonly boolean[]> {
-  const writer = new ByteWriter(roots.reduce((sum, told) => sum + bytesOf(told), 0));
+  const writer = new ByteWriter(roots.reduce((sum, request) => sum + bytesOf(request), 0));
   for (const { identity, root, sequence } of roots) writer.utf8(identity).hex(root).utf8(sequence);
-  const answer = await transport.request(peer, messages.replicaRoots.kind, writer.written(), {
-    timeoutMs: answerMsMax,
+  const answer = await transport.request(peer, peerMessages.replicaRoots.kind, writer.written(), {
+    timeoutMs: responseTimeoutMs,
   });
   return Array.from(answer, (byte) => byte === 1);
 }
 
-/** Answers the question of another node. @throws GarbageError */
-export async function answerRoots(
+/** Answers the question of another node. @throws MalformedMessageError */
+export async function handleMerkleRootsRequest(
   bytes: Uint8Array,
   databaseOf: (identity: string) => Database | undefined,
 ): Promise<Uint8Array> {
   const reader = new ByteReader(bytes);
-  const roots: ToldRoot[] = [];
-  while (!reader.isAtEnd) roots.push({ identity: reader.utf8(), root: reader.hex(sumBytes), sequence: reader.utf8() });
-  const answers = await Promise.all(roots.map((told) => confirm(databaseOf(told.identity), told)));
+  const roots: RootRequest[] = [];
+  while (!reader.isAtEnd)
+    roots.push({ identity: reader.utf8(), root: reader.hex(merkleSumBytes), sequence: reader.utf8() });
+  const answers = await Promise.all(roots.map((request) => confirmEqualRoot(databaseOf(request.identity), request)));
   return Uint8Array.from(answers, Number);
 }
 
 /** Whether the roots are equal. Readers of this replica's feed can then continue in that of the asker. */
-async function confirm(database: Database | undefined, { root, sequence }: ToldRoot): Promise<boolean> {
+async function confirmEqualRoot(database: Database | undefined, { root, sequence }: RootRequest): Promise<boolean> {
   if (database === undefined || database.leaderless?.isTreeStale === true || rootOf(database) !== root) return false;
   try {
     await database.feed.hasCaughtUpWith(sequence);
@@ -106,6 +108,6 @@ function rootOf({ leaderless }: Database): string {
   return leaderless!.tree.sums(0, [0])[0]!;
 }
 
-function bytesOf({ identity, sequence }: ToldRoot): number {
-  return 4 + sumBytes + Buffer.byteLength(identity) + Buffer.byteLength(sequence);
+function bytesOf({ identity, sequence }: RootRequest): number {
+  return 4 + merkleSumBytes + Buffer.byteLength(identity) + Buffer.byteLength(sequence);
 }

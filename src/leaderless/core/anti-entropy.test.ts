@@ -1,86 +1,101 @@
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
-import { held } from '../../../test/support/short-revisions.ts';
+import { leafWithPath } from '../../../test/support/short-revisions.ts';
 import type { Revision } from '../../document/graph/revision.ts';
-import { emptyGraph, type RevisionGraph } from '../../document/graph/revision-graph.ts';
-import { addPath, pathOf } from '../../document/graph/revision-path.ts';
-import { treeLeaves } from '../../document/graph/tree-projection.ts';
-import { digest128 } from '../../runtime/digest.ts';
+import { emptyRevisionGraph, type RevisionGraph } from '../../document/graph/revision-graph.ts';
+import { addRevisionPath, revisionPathOf } from '../../document/graph/revision-path.ts';
+import { revisionTreeLeavesOf } from '../../document/graph/tree-projection.ts';
+import { sha256Digest128 } from '../../runtime/digest.ts';
 import {
-  type Answer,
-  answerOf,
-  nodesOf,
-  type Question,
-  type SessionEffect,
-  type SessionEvent,
-  type SessionOptions,
-  sessionDefaults,
-  startSession,
-  stepSession,
+  type AntiEntropyEffect,
+  type AntiEntropyEvent,
+  type AntiEntropyRequestLimits,
+  buildMerkleTreeResponse,
+  defaultAntiEntropyLimits,
+  type MerkleTreeRequest,
+  type MerkleTreeResponse,
+  requestedMerkleNodes,
+  startAntiEntropyRound,
+  stepAntiEntropyRound,
 } from './anti-entropy.ts';
-import type { BucketEntry, NamedRevisions } from './bucket-entries.ts';
-import { BucketSums } from './bucket-sums.ts';
-import { bucketCount, bucketOf, contributionOf, idDigestOf, Sums } from './hash-buckets.ts';
+import type { DocumentRevisionIds, MerkleBucketEntry } from './bucket-entries.ts';
+import { MerkleBucketSums } from './bucket-sums.ts';
+import {
+  documentMerkleHash,
+  hashDocumentId,
+  MerkleSumArray,
+  merkleBucketCount,
+  merkleBucketOf,
+} from './hash-buckets.ts';
 
 /** A replica reduced to its revision graphs and their sums. */
 class Replica {
   readonly graphs = new Map<string, RevisionGraph>();
-  readonly #tree = new BucketSums();
-  readonly #buckets = new Sums(bucketCount);
+  readonly #tree = new MerkleBucketSums();
+  readonly #buckets = new MerkleSumArray(merkleBucketCount);
 
   write(id: string, ...path: readonly string[]): void {
-    this.join(id, held(...path).path);
+    this.join(id, leafWithPath(...path).path);
   }
 
-  join(id: string, path: ReturnType<typeof pathOf>): void {
-    const idDigest = idDigestOf(id, digest128);
+  join(id: string, path: ReturnType<typeof revisionPathOf>): void {
+    const idDigest = hashDocumentId(id, sha256Digest128);
     const before = this.graphs.get(id);
-    const { graph } = addPath(before ?? emptyGraph, path, { deleted: false, stored: true }, digest128);
+    const { graph } = addRevisionPath(
+      before ?? emptyRevisionGraph,
+      path,
+      { deleted: false, stored: true },
+      sha256Digest128,
+    );
     this.graphs.set(id, graph);
-    const contribution = (of: RevisionGraph) => contributionOf(idDigest, leavesOfTree(of), digest128);
-    if (before !== undefined) this.#buckets.subtract(bucketOf(idDigest), contribution(before));
-    this.#buckets.add(bucketOf(idDigest), contribution(graph));
-    this.#tree.set(bucketOf(idDigest), this.#buckets, bucketOf(idDigest));
+    const contribution = (of: RevisionGraph) => documentMerkleHash(idDigest, leavesOfTree(of), sha256Digest128);
+    if (before !== undefined) this.#buckets.subtract(merkleBucketOf(idDigest), contribution(before));
+    this.#buckets.add(merkleBucketOf(idDigest), contribution(graph));
+    this.#tree.set(merkleBucketOf(idDigest), this.#buckets, merkleBucketOf(idDigest));
   }
 
   sums(level: number, indexes: readonly number[]): readonly string[] {
     return indexes.map((index) => this.#tree.hex(level, index));
   }
 
-  entries(buckets: readonly number[]): BucketEntry[] {
-    return [...this.graphs].flatMap(([id, graph]): BucketEntry[] =>
-      buckets.includes(bucketOf(idDigestOf(id, digest128)))
+  entries(buckets: readonly number[]): MerkleBucketEntry[] {
+    return [...this.graphs].flatMap(([id, graph]): MerkleBucketEntry[] =>
+      buckets.includes(merkleBucketOf(hashDocumentId(id, sha256Digest128)))
         ? [{ kind: 'document', id, leaves: leavesOfTree(graph) }]
         : [],
     );
   }
 
-  take(from: Replica, wanted: readonly NamedRevisions[]): void {
+  take(from: Replica, wanted: readonly DocumentRevisionIds[]): void {
     for (const { id, revisions } of wanted) {
-      for (const revision of revisions) this.join(id, pathOf(from.graphs.get(id)!, revision));
+      for (const revision of revisions) this.join(id, revisionPathOf(from.graphs.get(id)!, revision));
     }
   }
 }
 
 function leavesOfTree(graph: RevisionGraph): readonly Revision[] {
-  return treeLeaves(graph, digest128).map((leaf) => leaf.revision);
+  return revisionTreeLeavesOf(graph, sha256Digest128).map((leaf) => leaf.revision);
 }
 
-function sumsOf(question: Question, of: Replica): readonly string[] {
-  const { level, indexes } = nodesOf(question);
+function sumsOf(request: MerkleTreeRequest, of: Replica): readonly string[] {
+  const { level, indexes } = requestedMerkleNodes(request);
   return of.sums(level, indexes);
 }
 
-function answered(question: Question, by: Replica): Answer {
-  const entries = question.kind === 'buckets' ? by.entries(question.buckets) : [];
-  return answerOf(question, { root: by.sums(0, [0])[0]!, sums: sumsOf(question, by), entries }, digest128);
+function responseTo(request: MerkleTreeRequest, by: Replica): MerkleTreeResponse {
+  const entries = request.kind === 'buckets' ? by.entries(request.buckets) : [];
+  return buildMerkleTreeResponse(
+    request,
+    { root: by.sums(0, [0])[0]!, sums: sumsOf(request, by), entries },
+    sha256Digest128,
+  );
 }
 
-function done(effect: SessionEffect, ours: Replica, theirs: Replica): SessionEvent {
+function done(effect: AntiEntropyEffect, ours: Replica, theirs: Replica): AntiEntropyEvent {
   switch (effect.kind) {
     case 'ask': {
-      const { question } = effect;
-      return { kind: 'answered', answer: answered(question, theirs), own: sumsOf(question, ours) };
+      const { request } = effect;
+      return { kind: 'answered', response: responseTo(request, theirs), own: sumsOf(request, ours) };
     }
     case 'read':
       return { kind: 'read', entries: ours.entries(effect.buckets) };
@@ -98,9 +113,9 @@ function done(effect: SessionEffect, ours: Replica, theirs: Replica): SessionEve
   }
 }
 
-function round(ours: Replica, theirs: Replica, options: SessionOptions = sessionDefaults) {
-  let { session, effect } = startSession(ours.sums(0, [0])[0]!, options, digest128);
-  while (effect.kind !== 'end') ({ session, effect } = stepSession(session, done(effect, ours, theirs)));
+function round(ours: Replica, theirs: Replica, options: AntiEntropyRequestLimits = defaultAntiEntropyLimits) {
+  let { state, effect } = startAntiEntropyRound(ours.sums(0, [0])[0]!, options, sha256Digest128);
+  while (effect.kind !== 'end') ({ state, effect } = stepAntiEntropyRound(state, done(effect, ours, theirs)));
   return effect;
 }
 
@@ -130,7 +145,7 @@ describe('a round of anti-entropy', () => {
     ours.write('a', '1-a');
     theirs.write('a', '2-b', '1-a');
     round(ours, theirs);
-    expect(treeLeaves(ours.graphs.get('a')!, digest128).map((leaf) => leaf.revision)).toEqual(['2-b']);
+    expect(revisionTreeLeavesOf(ours.graphs.get('a')!, sha256Digest128).map((leaf) => leaf.revision)).toEqual(['2-b']);
   });
 
   it('makes any two replicas equal, in questions of any size', () => {
@@ -141,8 +156,8 @@ describe('a round of anti-entropy', () => {
       generation: fc.integer({ min: 1, max: 3 }),
     });
     const sizes = fc.record({
-      nodesPerQuestionMax: fc.integer({ min: 1, max: 3 }),
-      bucketsPerQuestionMax: fc.integer({ min: 1, max: 3 }),
+      nodesPerRequestMax: fc.integer({ min: 1, max: 3 }),
+      bucketsPerRequestMax: fc.integer({ min: 1, max: 3 }),
     });
     fc.assert(
       fc.property(fc.array(edit, { maxLength: 20 }), sizes, (edits, options) => {
@@ -180,14 +195,14 @@ describe('a round of anti-entropy', () => {
   it('ends, and says so, when anything fails or the other talks nonsense', () => {
     const [ours, theirs] = [new Replica(), new Replica()];
     theirs.write('a', '1-a');
-    const { session } = startSession(ours.sums(0, [0])[0]!, sessionDefaults, digest128);
-    expect(stepSession(session, { kind: 'failed' }).effect).toMatchObject({ kind: 'end', outcome: 'failed' });
-    const nonsense: Answer[] = [
+    const { state } = startAntiEntropyRound(ours.sums(0, [0])[0]!, defaultAntiEntropyLimits, sha256Digest128);
+    expect(stepAntiEntropyRound(state, { kind: 'failed' }).effect).toMatchObject({ kind: 'end', outcome: 'failed' });
+    const nonsense: MerkleTreeResponse[] = [
       { kind: 'buckets', entries: [], lacking: [] },
       { kind: 'sums', sums: [] },
     ];
-    for (const answer of nonsense) {
-      const { effect } = stepSession(session, { kind: 'answered', answer, own: ours.sums(1, [0]) });
+    for (const response of nonsense) {
+      const { effect } = stepAntiEntropyRound(state, { kind: 'answered', response, own: ours.sums(1, [0]) });
       expect(effect).toMatchObject({ outcome: 'failed' });
     }
   });

@@ -12,7 +12,7 @@
  *                                     ◄──      entries that we lack, marks that it lacks
  *     dig, fetch, send, bury
  *
- * The other side only answers questions ({@link answerOf}) and remembers nothing, so a round may end at any moment and leaves
+ * The other side only answers questions ({@link buildMerkleTreeResponse}) and remembers nothing, so a round may end at any moment and leaves
  * nothing behind. Revisions are joined by unions: a tree that changes meanwhile costs another comparison, but causes no error.
  * Below the root only 64 bits of each sum are compared. Two different sums agree in those by an accident of 1 in 2^64; the next
  * change to any document below them shows the difference.
@@ -26,43 +26,46 @@
  * Left out: reading the tree and its buckets, bodies, the wire, and the times of rounds. Their pace is in token-bucket.ts.
  */
 
-import type { Digest } from '../../document/graph/revision.ts';
+import type { DigestFunction } from '../../document/graph/revision.ts';
 import { assert } from '../../errors/errors.ts';
 import {
-  type BucketDifferences,
-  type BucketEntry,
-  differencesOf,
-  markOf,
-  type NamedRevisions,
-  unmatched,
+  bucketEntryFingerprint,
+  type DocumentRevisionIds,
+  diffMerkleBucketEntries,
+  findUnmatchedBucketEntries,
+  type MerkleBucketDifferences,
+  type MerkleBucketEntry,
 } from './bucket-entries.ts';
-import type { Grave } from './graves.ts';
-import { fanOut } from './hash-buckets.ts';
+import type { DeletedDocumentGrave } from './graves.ts';
+import { merkleTreeFanOut } from './hash-buckets.ts';
 
-export type Question =
+export type MerkleTreeRequest =
   | { readonly kind: 'root'; readonly root: string }
   /** Asks for the sums below these nodes. */
   | { readonly kind: 'children'; readonly level: number; readonly indexes: readonly number[] }
   | { readonly kind: 'buckets'; readonly buckets: readonly number[]; readonly marks: readonly string[] };
 
-export type Answer =
+export type MerkleTreeResponse =
   | { readonly kind: 'equal' }
   /** The sums of the question's {@link nodesOf}, 16 hex digits each. */
   | { readonly kind: 'sums'; readonly sums: readonly string[] }
   | {
       readonly kind: 'buckets';
-      readonly entries: readonly BucketEntry[];
+      readonly entries: readonly MerkleBucketEntry[];
       readonly lacking: readonly string[];
     };
 
-export interface SessionOptions {
-  readonly nodesPerQuestionMax: number;
-  readonly bucketsPerQuestionMax: number;
+export interface AntiEntropyRequestLimits {
+  readonly nodesPerRequestMax: number;
+  readonly bucketsPerRequestMax: number;
 }
 
-export const sessionDefaults: SessionOptions = { nodesPerQuestionMax: 256, bucketsPerQuestionMax: 128 };
+export const defaultAntiEntropyLimits: AntiEntropyRequestLimits = {
+  nodesPerRequestMax: 256,
+  bucketsPerRequestMax: 128,
+};
 
-export interface SessionCounts {
+export interface AntiEntropyRoundCounts {
   readonly questions: number;
   /** Number of buckets with a difference. */
   readonly buckets: number;
@@ -71,15 +74,15 @@ export interface SessionCounts {
   readonly sent: number;
 }
 
-export type SessionEffect =
-  | { readonly kind: 'ask'; readonly question: Question }
+export type AntiEntropyEffect =
+  | { readonly kind: 'ask'; readonly request: MerkleTreeRequest }
   /** Read this replica's entries of these buckets. */
   | { readonly kind: 'read'; readonly buckets: readonly number[] }
-  | Exchange
+  | TransferEffect
   | {
       readonly kind: 'end';
       readonly outcome: 'equal' | 'repaired' | 'failed';
-      readonly counts: SessionCounts;
+      readonly counts: AntiEntropyRoundCounts;
       /** The other replica refused for good to join a revision that it was sent. */
       readonly isRejected: boolean;
     };
@@ -89,20 +92,20 @@ export type SessionEffect =
  * fetched revision may supersede one that was to be sent. The driver answers each effect once it is durable on the side that
  * receives it.
  */
-type Exchange =
+type TransferEffect =
   /** Take over graves, and judge this replica's documents by them. */
-  | { readonly kind: 'dig'; readonly graves: readonly Grave[] }
+  | { readonly kind: 'dig'; readonly graves: readonly DeletedDocumentGrave[] }
   /** Join the revisions that the other replica has of these documents. */
-  | { readonly kind: 'fetch'; readonly documents: readonly NamedRevisions[] }
+  | { readonly kind: 'fetch'; readonly documents: readonly DocumentRevisionIds[] }
   /** Send those of these revisions that are still leaves here. */
-  | { readonly kind: 'send'; readonly documents: readonly NamedRevisions[] }
+  | { readonly kind: 'send'; readonly documents: readonly DocumentRevisionIds[] }
   /** Send graves to the other replica. */
-  | { readonly kind: 'bury'; readonly graves: readonly Grave[] };
+  | { readonly kind: 'bury'; readonly graves: readonly DeletedDocumentGrave[] };
 
-export type SessionEvent =
-  /** `own`: this replica's sums of the question's {@link nodesOf}, as 32 or 16 hex digits. */
-  | { readonly kind: 'answered'; readonly answer: Answer; readonly own: readonly string[] }
-  | { readonly kind: 'read'; readonly entries: readonly BucketEntry[] }
+export type AntiEntropyEvent =
+  /** `own`: this replica's sums of the question's {@link requestedMerkleNodes}, as 32 or 16 hex digits. */
+  | { readonly kind: 'answered'; readonly response: MerkleTreeResponse; readonly own: readonly string[] }
+  | { readonly kind: 'read'; readonly entries: readonly MerkleBucketEntry[] }
   | { readonly kind: 'exchanged'; readonly isRejected?: boolean }
   /** Any step failed: the round is over, and the next one finds the differences that are left. */
   | { readonly kind: 'failed' };
@@ -112,149 +115,168 @@ interface Frontier {
   readonly indexes: readonly number[];
 }
 
-export interface Session {
-  readonly options: SessionOptions;
-  readonly digest: Digest;
+export interface AntiEntropyRoundState {
+  readonly options: AntiEntropyRequestLimits;
+  readonly digest: DigestFunction;
   /** Nodes that differ and whose children were not compared yet; the deepest come last. */
   readonly frontiers: readonly Frontier[];
   readonly buckets: readonly number[];
-  readonly underWay: SessionEffect;
+  readonly underWay: AntiEntropyEffect;
   /** This replica's entries of the buckets that the last question named. */
-  readonly entries: readonly BucketEntry[];
+  readonly entries: readonly MerkleBucketEntry[];
   /** Exchanges that are still to be made for the buckets that were compared last. */
-  readonly exchanges: readonly Exchange[];
+  readonly transfers: readonly TransferEffect[];
   readonly isRejected: boolean;
-  readonly counts: SessionCounts;
+  readonly counts: AntiEntropyRoundCounts;
 }
 
-export interface SessionStep {
-  readonly session: Session;
-  readonly effect: SessionEffect;
+export interface AntiEntropyStep {
+  readonly state: AntiEntropyRoundState;
+  readonly effect: AntiEntropyEffect;
 }
 
 const bucketLevel = 4;
-const markDigits = 16;
+const fingerprintDigits = 16;
 
 /** @param root of this replica's tree, 32 hex digits */
-export function startSession(root: string, options: SessionOptions, digest: Digest): SessionStep {
-  const effect: SessionEffect = { kind: 'ask', question: { kind: 'root', root } };
+export function startAntiEntropyRound(
+  root: string,
+  options: AntiEntropyRequestLimits,
+  digest: DigestFunction,
+): AntiEntropyStep {
+  const effect: AntiEntropyEffect = { kind: 'ask', request: { kind: 'root', root } };
   const counts = { questions: 1, buckets: 0, fetched: 0, sent: 0 };
-  const rest = { frontiers: [], buckets: [], entries: [], exchanges: [], isRejected: false };
-  return { session: { options, digest, ...rest, underWay: effect, counts }, effect };
+  const rest = { frontiers: [], buckets: [], entries: [], transfers: [], isRejected: false };
+  return { state: { options, digest, ...rest, underWay: effect, counts }, effect };
 }
 
-export function stepSession(session: Session, event: SessionEvent): SessionStep {
-  assert(session.underWay.kind !== 'end', 'a session that ended is over');
+export function stepAntiEntropyRound(state: AntiEntropyRoundState, event: AntiEntropyEvent): AntiEntropyStep {
+  assert(state.underWay.kind !== 'end', 'a session that ended is over');
   switch (event.kind) {
     case 'answered':
-      return withAnswer(session, event.answer, event.own);
+      return onResponse(state, event.response, event.own);
     case 'read':
-      return withEntries(session, event.entries);
+      return onEntriesRead(state, event.entries);
     case 'exchanged':
-      return proceed({ ...session, isRejected: session.isRejected || event.isRejected === true });
+      return proceed({ ...state, isRejected: state.isRejected || event.isRejected === true });
     case 'failed':
-      return ended(session, 'failed');
+      return endRound(state, 'failed');
   }
 }
 
 /** The nodes whose sums a question is about, in the order of the answer; both sides read them from their trees. */
-export function nodesOf(question: Question): Frontier {
-  if (question.kind === 'buckets') return { level: bucketLevel, indexes: [] };
-  const { level, indexes } = question.kind === 'root' ? { level: 0, indexes: [0] } : question;
-  const children = indexes.flatMap((index) => Array.from({ length: fanOut }, (_, child) => index * fanOut + child));
+export function requestedMerkleNodes(request: MerkleTreeRequest): Frontier {
+  if (request.kind === 'buckets') return { level: bucketLevel, indexes: [] };
+  const { level, indexes } = request.kind === 'root' ? { level: 0, indexes: [0] } : request;
+  const children = indexes.flatMap((index) =>
+    Array.from({ length: merkleTreeFanOut }, (_, child) => index * merkleTreeFanOut + child),
+  );
   return { level: level + 1, indexes: children };
 }
 
-/** The state from which the other side answers: its root, the sums of {@link nodesOf}, the entries of the buckets. */
-export interface Told {
+/** The state from which the other side answers: its root, the sums of {@link requestedMerkleNodes}, the entries of the buckets. */
+export interface LocalMerkleTreeData {
   readonly root: string;
   readonly sums: readonly string[];
-  readonly entries: readonly BucketEntry[];
+  readonly entries: readonly MerkleBucketEntry[];
 }
 
-export function answerOf(question: Question, { root, sums, entries }: Told, digest: Digest): Answer {
-  if (question.kind === 'buckets') return { kind: 'buckets', ...unmatched(entries, question.marks, digest) };
-  if (question.kind === 'root' && question.root === root) return { kind: 'equal' };
-  return { kind: 'sums', sums: sums.map(shortened) };
+export function buildMerkleTreeResponse(
+  request: MerkleTreeRequest,
+  { root, sums, entries }: LocalMerkleTreeData,
+  digest: DigestFunction,
+): MerkleTreeResponse {
+  if (request.kind === 'buckets')
+    return { kind: 'buckets', ...findUnmatchedBucketEntries(entries, request.marks, digest) };
+  if (request.kind === 'root' && request.root === root) return { kind: 'equal' };
+  return { kind: 'sums', sums: sums.map(truncateSum) };
 }
 
-function withAnswer(session: Session, answer: Answer, own: readonly string[]): SessionStep {
-  const { underWay } = session;
-  if (underWay.kind !== 'ask') return ended(session, 'failed');
-  const { question } = underWay;
-  if (answer.kind === 'equal' && question.kind === 'root') return ended(session, 'equal');
-  if (answer.kind === 'buckets' && question.kind === 'buckets') return compared(session, answer);
-  const { level, indexes } = nodesOf(question);
-  const isWhole = answer.kind === 'sums' && answer.sums.length === indexes.length && own.length === indexes.length;
-  if (!isWhole || question.kind === 'buckets') return ended(session, 'failed');
-  const differing = indexes.filter((_, place) => answer.sums[place] !== shortened(own[place]!));
-  if (level === bucketLevel) return proceed({ ...session, buckets: [...session.buckets, ...differing] });
-  return proceed({ ...session, frontiers: [...session.frontiers, { level, indexes: differing }] });
+function onResponse(
+  state: AntiEntropyRoundState,
+  response: MerkleTreeResponse,
+  own: readonly string[],
+): AntiEntropyStep {
+  const { underWay } = state;
+  if (underWay.kind !== 'ask') return endRound(state, 'failed');
+  const { request } = underWay;
+  if (response.kind === 'equal' && request.kind === 'root') return endRound(state, 'equal');
+  if (response.kind === 'buckets' && request.kind === 'buckets') return onBucketsResponse(state, response);
+  const { level, indexes } = requestedMerkleNodes(request);
+  const isComplete =
+    response.kind === 'sums' && response.sums.length === indexes.length && own.length === indexes.length;
+  if (!isComplete || request.kind === 'buckets') return endRound(state, 'failed');
+  const differing = indexes.filter((_, at) => response.sums[at] !== truncateSum(own[at]!));
+  if (level === bucketLevel) return proceed({ ...state, buckets: [...state.buckets, ...differing] });
+  return proceed({ ...state, frontiers: [...state.frontiers, { level, indexes: differing }] });
 }
 
-function withEntries(session: Session, entries: readonly BucketEntry[]): SessionStep {
-  assert(session.underWay.kind === 'read', 'entries were asked for');
-  const { buckets } = session.underWay;
-  const marks = entries.map((entry) => markOf(entry, session.digest));
-  return asked({ ...session, entries }, { kind: 'buckets', buckets, marks });
+function onEntriesRead(state: AntiEntropyRoundState, entries: readonly MerkleBucketEntry[]): AntiEntropyStep {
+  assert(state.underWay.kind === 'read', 'entries were asked for');
+  const { buckets } = state.underWay;
+  const fingerprints = entries.map((entry) => bucketEntryFingerprint(entry, state.digest));
+  return sendRequest({ ...state, entries }, { kind: 'buckets', buckets, marks: fingerprints });
 }
 
-function compared(session: Session, answer: Extract<Answer, { kind: 'buckets' }>): SessionStep {
-  const lacking = new Set(answer.lacking);
-  const ours = session.entries.filter((entry) => lacking.has(markOf(entry, session.digest)));
-  const exchanges = exchangesOf(differencesOf(ours, answer.entries));
-  const counts = { ...session.counts };
-  for (const exchange of exchanges) {
-    if (exchange.kind === 'fetch') counts.fetched += exchange.documents.length;
-    if (exchange.kind === 'send') counts.sent += exchange.documents.length;
+function onBucketsResponse(
+  state: AntiEntropyRoundState,
+  response: Extract<MerkleTreeResponse, { kind: 'buckets' }>,
+): AntiEntropyStep {
+  const missing = new Set(response.lacking);
+  const ours = state.entries.filter((entry) => missing.has(bucketEntryFingerprint(entry, state.digest)));
+  const transfers = transfersOf(diffMerkleBucketEntries(ours, response.entries));
+  const counts = { ...state.counts };
+  for (const transfer of transfers) {
+    if (transfer.kind === 'fetch') counts.fetched += transfer.documents.length;
+    if (transfer.kind === 'send') counts.sent += transfer.documents.length;
   }
-  return proceed({ ...session, exchanges, entries: [], counts });
+  return proceed({ ...state, transfers, entries: [], counts });
 }
 
-function exchangesOf(differences: BucketDifferences): readonly Exchange[] {
-  const all: readonly Exchange[] = [
+function transfersOf(differences: MerkleBucketDifferences): readonly TransferEffect[] {
+  const all: readonly TransferEffect[] = [
     { kind: 'dig', graves: differences.dig },
     { kind: 'fetch', documents: differences.fetch },
     { kind: 'send', documents: differences.send },
     { kind: 'bury', graves: differences.bury },
   ];
-  return all.filter((exchange) => ('graves' in exchange ? exchange.graves : exchange.documents).length > 0);
+  return all.filter((transfer) => ('graves' in transfer ? transfer.graves : transfer.documents).length > 0);
 }
 
 /** Chooses the next step: exchanges that are left, then buckets that are known to differ, then the deepest nodes. */
-function proceed(session: Session): SessionStep {
-  const { options, buckets, exchanges, frontiers, counts } = session;
-  const [exchange, ...later] = exchanges;
-  if (exchange !== undefined) return during({ ...session, exchanges: later }, exchange);
+function proceed(state: AntiEntropyRoundState): AntiEntropyStep {
+  const { options, buckets, transfers, frontiers, counts } = state;
+  const [transfer, ...later] = transfers;
+  if (transfer !== undefined) return startEffect({ ...state, transfers: later }, transfer);
   if (buckets.length > 0) {
-    const now = buckets.slice(0, options.bucketsPerQuestionMax);
+    const now = buckets.slice(0, options.bucketsPerRequestMax);
     const counted = { ...counts, buckets: counts.buckets + now.length };
     const rest = buckets.slice(now.length);
-    return during({ ...session, buckets: rest, counts: counted }, { kind: 'read', buckets: now });
+    return startEffect({ ...state, buckets: rest, counts: counted }, { kind: 'read', buckets: now });
   }
   const deepest = frontiers.at(-1);
-  if (deepest === undefined) return ended(session, 'repaired');
+  if (deepest === undefined) return endRound(state, 'repaired');
   const others = frontiers.slice(0, -1);
-  const indexes = deepest.indexes.slice(0, options.nodesPerQuestionMax);
-  if (indexes.length === 0) return proceed({ ...session, frontiers: others });
+  const indexes = deepest.indexes.slice(0, options.nodesPerRequestMax);
+  if (indexes.length === 0) return proceed({ ...state, frontiers: others });
   const left = { level: deepest.level, indexes: deepest.indexes.slice(indexes.length) };
-  const question: Question = { kind: 'children', level: deepest.level, indexes };
-  return asked({ ...session, frontiers: [...others, left] }, question);
+  const request: MerkleTreeRequest = { kind: 'children', level: deepest.level, indexes };
+  return sendRequest({ ...state, frontiers: [...others, left] }, request);
 }
 
-function asked(session: Session, question: Question): SessionStep {
-  const { counts } = session;
-  return during({ ...session, counts: { ...counts, questions: counts.questions + 1 } }, { kind: 'ask', question });
+function sendRequest(state: AntiEntropyRoundState, request: MerkleTreeRequest): AntiEntropyStep {
+  const { counts } = state;
+  return startEffect({ ...state, counts: { ...counts, questions: counts.questions + 1 } }, { kind: 'ask', request });
 }
 
-function ended(session: Session, outcome: 'equal' | 'repaired' | 'failed'): SessionStep {
-  return during(session, { kind: 'end', outcome, counts: session.counts, isRejected: session.isRejected });
+function endRound(state: AntiEntropyRoundState, outcome: 'equal' | 'repaired' | 'failed'): AntiEntropyStep {
+  return startEffect(state, { kind: 'end', outcome, counts: state.counts, isRejected: state.isRejected });
 }
 
-function during(session: Session, effect: SessionEffect): SessionStep {
-  return { session: { ...session, underWay: effect }, effect };
+function startEffect(state: AntiEntropyRoundState, effect: AntiEntropyEffect): AntiEntropyStep {
+  return { state: { ...state, underWay: effect }, effect };
 }
 
-function shortened(sum: string): string {
-  return sum.slice(0, markDigits);
+function truncateSum(sum: string): string {
+  return sum.slice(0, fingerprintDigits);
 }

@@ -1,16 +1,16 @@
 /** How many items go to another replica at once: a frame has a limit, and its receiver reads all of it in one step. */
 
-export interface BatchLimits {
+export interface ReplicaBatchLimits {
   readonly itemsMax: number;
   /** A larger item goes alone. */
   readonly bytesMax: number;
 }
 
 /** Far below the limit of a frame, so that clients' writes do not wait long behind a batch. */
-export const batchBytesMax = 4 * 1_048_576;
+export const replicaBatchBytesMax = 4 * 1_048_576;
 
 /** How many items form the next batch, by their sizes in bytes: at least one. Reads no more sizes than it needs. */
-export function batchLength(sizes: Iterable<number>, { bytesMax, itemsMax }: BatchLimits): number {
+export function countItemsInNextBatch(sizes: Iterable<number>, { bytesMax, itemsMax }: ReplicaBatchLimits): number {
   let length = 0;
   let bytes = 0;
   for (const size of sizes) {

@@ -11,81 +11,84 @@
  *     bury    c: the other replica gets the grave
  */
 
-import type { Digest, Revision } from '../../document/graph/revision.ts';
-import type { Grave } from './graves.ts';
-import { contributionOf, idDigestOf } from './hash-buckets.ts';
+import type { DigestFunction, Revision } from '../../document/graph/revision.ts';
+import type { DeletedDocumentGrave } from './graves.ts';
+import { documentMerkleHash, hashDocumentId } from './hash-buckets.ts';
 
 /** The entries that add to a bucket's sum: documents, with their leaves as CouchDB's clients see them, and graves. */
-export type BucketEntry =
+export type MerkleBucketEntry =
   | { readonly kind: 'document'; readonly id: string; readonly leaves: readonly Revision[] }
-  | ({ readonly kind: 'grave' } & Grave);
+  | ({ readonly kind: 'grave' } & DeletedDocumentGrave);
 
 /** Revisions of one document. */
-export interface NamedRevisions {
+export interface DocumentRevisionIds {
   readonly id: string;
   readonly revisions: readonly Revision[];
 }
 
-export interface BucketDifferences {
+export interface MerkleBucketDifferences {
   /** Revisions that the other replica has and this one may lack. */
-  readonly fetch: readonly NamedRevisions[];
+  readonly fetch: readonly DocumentRevisionIds[];
   /**
    * Revisions that this replica has and the other one may lack. The driver skips those that a grave or a fetched revision has
    * ended meanwhile.
    */
-  readonly send: readonly NamedRevisions[];
+  readonly send: readonly DocumentRevisionIds[];
   /** Graves of the other replica that differ: they are joined with this one's, and judge its documents. */
-  readonly dig: readonly Grave[];
+  readonly dig: readonly DeletedDocumentGrave[];
   /** Graves of this replica that differ. */
-  readonly bury: readonly Grave[];
+  readonly bury: readonly DeletedDocumentGrave[];
 }
 
 /** A mark has 16 hex digits. */
-export function markOf(entry: BucketEntry, digest: Digest): string {
-  const idDigest = entry.kind === 'grave' ? entry.idDigest : idDigestOf(entry.id, digest);
-  return contributionOf(idDigest, entry.leaves, digest).slice(0, 16);
+export function bucketEntryFingerprint(entry: MerkleBucketEntry, digest: DigestFunction): string {
+  const idDigest = entry.kind === 'grave' ? entry.idDigest : hashDocumentId(entry.id, digest);
+  return documentMerkleHash(idDigest, entry.leaves, digest).slice(0, 16);
 }
 
-/** This replica's entries that `marks` does not name, and those of `marks` that it does not have. */
-export function unmatched(
-  entries: readonly BucketEntry[],
-  marks: readonly string[],
-  digest: Digest,
-): { readonly entries: readonly BucketEntry[]; readonly lacking: readonly string[] } {
-  const theirs = new Set(marks);
-  const ours = entries.map((entry) => markOf(entry, digest));
+/** This replica's entries that `fingerprints` does not name, and those of `fingerprints` that it does not have. */
+export function findUnmatchedBucketEntries(
+  entries: readonly MerkleBucketEntry[],
+  fingerprints: readonly string[],
+  digest: DigestFunction,
+): { readonly entries: readonly MerkleBucketEntry[]; readonly lacking: readonly string[] } {
+  const theirs = new Set(fingerprints);
+  const ours = entries.map((entry) => bucketEntryFingerprint(entry, digest));
   const known = new Set(ours);
   return {
     entries: entries.filter((_, index) => !theirs.has(ours[index]!)),
-    lacking: marks.filter((mark) => !known.has(mark)),
+    lacking: fingerprints.filter((fingerprint) => !known.has(fingerprint)),
   };
 }
 
 /** `ours` are the entries that the other replica lacks, `theirs` those that this one lacks, both of the same buckets. */
-export function differencesOf(ours: readonly BucketEntry[], theirs: readonly BucketEntry[]): BucketDifferences {
+export function diffMerkleBucketEntries(
+  ours: readonly MerkleBucketEntry[],
+  theirs: readonly MerkleBucketEntry[],
+): MerkleBucketDifferences {
   const ourLeaves = leavesById(ours);
   const theirLeaves = leavesById(theirs);
   return {
-    fetch: beyond(theirLeaves, ourLeaves),
-    send: beyond(ourLeaves, theirLeaves),
+    fetch: subtractLeaves(theirLeaves, ourLeaves),
+    send: subtractLeaves(ourLeaves, theirLeaves),
     dig: gravesOf(theirs),
     bury: gravesOf(ours),
   };
 }
 
-function leavesById(entries: readonly BucketEntry[]): ReadonlyMap<string, readonly Revision[]> {
+function leavesById(entries: readonly MerkleBucketEntry[]): ReadonlyMap<string, readonly Revision[]> {
   return new Map(entries.flatMap((entry) => (entry.kind === 'document' ? [[entry.id, entry.leaves] as const] : [])));
 }
 
-function gravesOf(entries: readonly BucketEntry[]): readonly Grave[] {
+function gravesOf(entries: readonly MerkleBucketEntry[]): readonly DeletedDocumentGrave[] {
   return entries.flatMap((entry) => (entry.kind === 'grave' ? [entry] : []));
 }
 
 /** The revisions of each document that are in `some` and not in `others`. */
-function beyond(
+function subtractLeaves(
   some: ReadonlyMap<string, readonly Revision[]>,
   others: ReadonlyMap<string, readonly Revision[]>,
-): readonly NamedRevisions[] {
+): readonly DocumentRevisionIds[] {
   return [...some].flatMap(([id, leaves]) => {
     const known = new Set(others.get(id));
     const revisions = leaves.filter((leaf) => !known.has(leaf));

@@ -1,16 +1,16 @@
 import { expect, it } from 'vitest';
-import { digest128 } from '../../runtime/digest.ts';
-import { BucketSums } from './bucket-sums.ts';
-import { bucketCount, bucketOf, fanOut, idDigestOf, Sums } from './hash-buckets.ts';
+import { sha256Digest128 } from '../../runtime/digest.ts';
+import { MerkleBucketSums } from './bucket-sums.ts';
+import { hashDocumentId, MerkleSumArray, merkleBucketCount, merkleBucketOf, merkleTreeFanOut } from './hash-buckets.ts';
 
 it.each([0, 1, 5, 4_000, 6_000])('has at every level the sum of the %i contributions below', (count) => {
-  const tree = new BucketSums();
-  const levels = [0, 1, 2, 3, 4].map((level) => ({ level, sums: new Sums(fanOut ** level) }));
-  const nodeOf = (bucket: number, level: number) => Math.floor(bucket / fanOut ** (4 - level));
-  const contributions = Array.from({ length: count }, (_, at) => idDigestOf(`${at}`, digest128));
-  const edges = [bucketCount - 1, 0, 4_095, 4_096];
-  const buckets = contributions.map((contribution, at) => edges[at] ?? bucketOf(contribution));
-  const one = new Sums(1);
+  const tree = new MerkleBucketSums();
+  const levels = [0, 1, 2, 3, 4].map((level) => ({ level, sums: new MerkleSumArray(merkleTreeFanOut ** level) }));
+  const nodeOf = (bucket: number, level: number) => Math.floor(bucket / merkleTreeFanOut ** (4 - level));
+  const contributions = Array.from({ length: count }, (_, at) => hashDocumentId(`${at}`, sha256Digest128));
+  const edges = [merkleBucketCount - 1, 0, 4_095, 4_096];
+  const buckets = contributions.map((contribution, at) => edges[at] ?? merkleBucketOf(contribution));
+  const one = new MerkleSumArray(1);
   for (const [at, bucket] of buckets.entries()) {
     tree.copyTo(one, 0, bucket);
     one.add(0, contributions[at]!);

@@ -10,61 +10,61 @@
  * The levels above are not kept. A comparison adds up the buckets below the nodes that it asks for.
  */
 
-import { bucketCount, fanOut, Sums } from './hash-buckets.ts';
+import { MerkleSumArray, merkleBucketCount, merkleTreeFanOut } from './hash-buckets.ts';
 
 /** A tree with more buckets in use has a sum for every bucket, because inserting into a longer list would slow writes down. */
 const listedMax = 4_096;
 /** V8 keeps an array of up to 64 bytes inside its object. */
-const roomFirst = 4;
-const zero = new Sums(1);
+const initialCapacity = 4;
+const zero = new MerkleSumArray(1);
 const noBuckets = new Uint16Array(0);
 
-export class BucketSums {
+export class MerkleBucketSums {
   /** The bucket of each place in `#sums`. Undefined: every bucket has the place of its number. */
   #buckets: Uint16Array | undefined = noBuckets;
   #sums = zero;
   #listed = 0;
 
   /** Makes the sum at `index` of `target` that of a bucket. */
-  copyTo(target: Sums, index: number, bucket: number): void {
-    const place = this.#placeFrom(bucket);
-    if (this.#isAt(place, bucket)) target.copy(index, this.#sums, place);
+  copyTo(target: MerkleSumArray, index: number, bucket: number): void {
+    const slot = this.#slotFrom(bucket);
+    if (this.#isAt(slot, bucket)) target.copy(index, this.#sums, slot);
     else target.copy(index, zero, 0);
   }
 
   /** Makes the sum of a bucket that at `index` of `source`. */
-  set(bucket: number, source: Sums, index: number): void {
-    let place = this.#placeFrom(bucket);
-    if (this.#buckets !== undefined && !this.#isAt(place, bucket)) {
+  set(bucket: number, source: MerkleSumArray, index: number): void {
+    let slot = this.#slotFrom(bucket);
+    if (this.#buckets !== undefined && !this.#isAt(slot, bucket)) {
       if (source.isZero(index)) return;
-      place = this.#insert(this.#buckets, place, bucket);
+      slot = this.#insert(this.#buckets, slot, bucket);
     }
-    this.#sums.copy(place, source, index);
+    this.#sums.copy(slot, source, index);
   }
 
   /** The sum of a node of the tree, as 32 hex digits. Level 0 is the root. */
   hex(level: number, index: number): string {
-    const width = bucketCount / fanOut ** level;
-    const end = this.#placeFrom((index + 1) * width);
-    const sum = new Sums(1);
-    for (let place = this.#placeFrom(index * width); place < end; place++) sum.addSum(0, this.#sums, place);
+    const width = merkleBucketCount / merkleTreeFanOut ** level;
+    const end = this.#slotFrom((index + 1) * width);
+    const sum = new MerkleSumArray(1);
+    for (let slot = this.#slotFrom(index * width); slot < end; slot++) sum.addSum(0, this.#sums, slot);
     return sum.hex(0);
   }
 
   /** A copy in which every bucket has the place of its number. */
-  all(): Sums {
-    const all = new Sums(bucketCount);
-    const end = this.#placeFrom(bucketCount);
-    for (let place = 0; place < end; place++) all.copy(this.#buckets?.[place] ?? place, this.#sums, place);
+  all(): MerkleSumArray {
+    const all = new MerkleSumArray(merkleBucketCount);
+    const end = this.#slotFrom(merkleBucketCount);
+    for (let slot = 0; slot < end; slot++) all.copy(this.#buckets?.[slot] ?? slot, this.#sums, slot);
     return all;
   }
 
-  #isAt(place: number, bucket: number): boolean {
-    return this.#buckets === undefined || (place < this.#listed && this.#buckets[place] === bucket);
+  #isAt(slot: number, bucket: number): boolean {
+    return this.#buckets === undefined || (slot < this.#listed && this.#buckets[slot] === bucket);
   }
 
   /** The place of this bucket, or of the next one that is listed. */
-  #placeFrom(bucket: number): number {
+  #slotFrom(bucket: number): number {
     const buckets = this.#buckets;
     if (buckets === undefined) return bucket;
     let low = 0;
@@ -77,24 +77,24 @@ export class BucketSums {
   }
 
   /** Makes room for a bucket that belongs at this place of the list. Returns the place of its sum. */
-  #insert(listed: Uint16Array, place: number, bucket: number): number {
+  #insert(listed: Uint16Array, slot: number, bucket: number): number {
     if (this.#listed === listedMax) {
       this.#sums = this.all();
       this.#buckets = undefined;
       return bucket;
     }
     const buckets = this.#listed < listed.length ? listed : this.#grow(listed);
-    buckets.copyWithin(place + 1, place, this.#listed);
-    this.#sums.moveUp(place, this.#listed);
-    buckets[place] = bucket;
+    buckets.copyWithin(slot + 1, slot, this.#listed);
+    this.#sums.moveUp(slot, this.#listed);
+    buckets[slot] = bucket;
     this.#listed += 1;
-    return place;
+    return slot;
   }
 
   #grow(full: Uint16Array): Uint16Array {
-    const room = Math.max(roomFirst, 2 * full.length);
-    this.#sums = this.#sums.grownTo(room);
-    this.#buckets = new Uint16Array(room);
+    const capacity = Math.max(initialCapacity, 2 * full.length);
+    this.#sums = this.#sums.grownTo(capacity);
+    this.#buckets = new Uint16Array(capacity);
     this.#buckets.set(full);
     return this.#buckets;
   }

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { beforeOwnerMore, withOwnerLess, withOwnerMore } from './changing-owners.ts';
+import { quorumsAfterAddingOwner, quorumsAfterRemovingOwner, quorumsBeforeAddingOwner } from './changing-owners.ts';
 
 interface Counts {
   readonly n: number;
@@ -31,8 +31,8 @@ function meets(
 
 test.each(all)('one owner more than n=$n r=$r w=$w: reads meet writes by the old and the new counts', (old) => {
   const owners = [0, 1, 2].slice(0, old.n);
-  const prepared = beforeOwnerMore(old) ?? old;
-  const next = withOwnerMore(prepared);
+  const prepared = quorumsBeforeAddingOwner(old) ?? old;
+  const next = quorumsAfterAddingOwner(prepared);
   const more = [...owners, 3];
   expect(meets({ ...old, asks: owners }, { ...prepared, takes: owners })).toBe(true);
   expect(meets({ ...prepared, asks: owners }, { ...old, takes: owners })).toBe(true);
@@ -46,7 +46,7 @@ test.each(all)('one owner more than n=$n r=$r w=$w: reads meet writes by the old
 test.each(all.filter(({ n }) => n > 1))('one owner less than n=$n r=$r w=$w: what it confirmed is still met', (old) => {
   const owners = [0, 1, 2].slice(0, old.n);
   const stay = owners.slice(1);
-  const next = withOwnerLess(old);
+  const next = quorumsAfterRemovingOwner(old);
   // The removed owner's copies do not count any more, and a write that it alone had is lost.
   const left = { ...old, w: old.w - 1 };
   if (left.w > 0) expect(meets({ ...next, asks: stay }, { ...left, takes: stay })).toBe(true);

@@ -9,29 +9,29 @@
  * Databases whose reads may miss writes anyway stay that way.
  */
 
-import { majorityOf } from '../../replication/quorum.ts';
+import { majoritySizeOf } from '../../replication/quorum.ts';
 import type { LeaderlessSettings } from './leaderless-settings.ts';
 
-type Counts = Pick<LeaderlessSettings, 'n' | 'r' | 'w' | 'pr' | 'pw'>;
+type QuorumSizes = Pick<LeaderlessSettings, 'n' | 'r' | 'w' | 'pr' | 'pw'>;
 
-export function withOwnerMore<Settings extends Counts>(settings: Settings): Settings {
+export function quorumsAfterAddingOwner<Settings extends QuorumSizes>(settings: Settings): Settings {
   const n = settings.n + 1;
-  const w = Math.max(settings.w, majorityOf(n));
-  return { ...settings, n, w, r: meets(settings) ? Math.max(settings.r, n - w + 1) : settings.r };
+  const w = Math.max(settings.w, majoritySizeOf(n));
+  return { ...settings, n, w, r: doQuorumsOverlap(settings) ? Math.max(settings.r, n - w + 1) : settings.r };
 }
 
 /** The settings that every node must use before an owner is added. Undefined: the present ones are enough. */
-export function beforeOwnerMore<Settings extends Counts>(settings: Settings): Settings | undefined {
+export function quorumsBeforeAddingOwner<Settings extends QuorumSizes>(settings: Settings): Settings | undefined {
   // A node that does not know the new owner never asks it, so its reads have to meet the other W - 1 replicas with the write.
-  const r = settings.n - (withOwnerMore(settings).w - 1) + 1;
-  return meets(settings) && settings.r < r ? { ...settings, r } : undefined;
+  const r = settings.n - (quorumsAfterAddingOwner(settings).w - 1) + 1;
+  return doQuorumsOverlap(settings) && settings.r < r ? { ...settings, r } : undefined;
 }
 
 /** The settings after an owner was removed for good, together with the copies that only it had confirmed. */
-export function withOwnerLess<Settings extends Counts>(settings: Settings): Settings {
+export function quorumsAfterRemovingOwner<Settings extends QuorumSizes>(settings: Settings): Settings {
   const n = settings.n - 1;
   const atMost = (count: number) => Math.min(n, count);
-  const r = meets(settings) ? Math.max(settings.r, settings.n - settings.w + 1) : settings.r;
+  const r = doQuorumsOverlap(settings) ? Math.max(settings.r, settings.n - settings.w + 1) : settings.r;
   return {
     ...settings,
     n,
@@ -42,6 +42,6 @@ export function withOwnerLess<Settings extends Counts>(settings: Settings): Sett
   };
 }
 
-function meets({ n, r, w }: Counts): boolean {
+function doQuorumsOverlap({ n, r, w }: QuorumSizes): boolean {
   return r + w > n;
 }

@@ -16,7 +16,7 @@
  * only heartbeats are samples.
  */
 
-export interface DetectorOptions {
+export interface FailureDetectorOptions {
   /** How often peers promise to be heard. */
   readonly heartbeatMs: number;
   /** A longer silence is an outage, and no measure of how regularly a peer is heard. */
@@ -30,7 +30,7 @@ export interface DetectorOptions {
   readonly slowMsMin: number;
 }
 
-export const detectorDefaults: DetectorOptions = {
+export const failureDetectorDefaults: FailureDetectorOptions = {
   heartbeatMs: 1_000,
   intervalMsMax: 10_000,
   phiMax: 8,
@@ -39,7 +39,7 @@ export const detectorDefaults: DetectorOptions = {
   slowMsMin: 20,
 };
 
-export type PeerVerdict = 'alive' | 'slow' | 'suspected';
+export type PeerLivenessStatus = 'alive' | 'slow' | 'suspected';
 
 interface PeerHistory {
   readonly intervals: number[];
@@ -56,10 +56,10 @@ const lateQuantile = 0.95;
 const lateFactor = 1.5;
 
 export class FailureDetector {
-  readonly #options: DetectorOptions;
+  readonly #options: FailureDetectorOptions;
   readonly #peers = new Map<string, PeerHistory>();
 
-  constructor(options: DetectorOptions) {
+  constructor(options: FailureDetectorOptions) {
     this.#options = options;
   }
 
@@ -88,7 +88,7 @@ export class FailureDetector {
   }
 
   /** The peer answered a request, after so long. */
-  answered(peer: string, latencyMs: number, nowMs: number): void {
+  recordResponse(peer: string, latencyMs: number, nowMs: number): void {
     const history = this.#peers.get(peer);
     if (history === undefined) return;
     history.heardAt = Math.max(history.heardAt, nowMs);
@@ -112,7 +112,7 @@ export class FailureDetector {
     return exponentOf(nowMs - heardAt, mean, spread);
   }
 
-  verdict(peer: string, nowMs: number): PeerVerdict {
+  statusOf(peer: string, nowMs: number): PeerLivenessStatus {
     // Engines may round logarithms differently, so the verdict uses none. At phi 8 that moves the limit by less than 1e-8.
     if (this.#exponent(peer, nowMs) >= this.#options.phiMax * Math.LN10) return 'suspected';
     const { slowFactor, slowMsMin } = this.#options;
@@ -127,17 +127,17 @@ export class FailureDetector {
   }
 
   /** Time after which an answer of this peer counts as late, and another peer is asked as well. */
-  lateAfterMs(peer: string, bounds: { readonly msMin: number; readonly msMax: number }): number {
+  hedgeDelayMs(peer: string, bounds: { readonly msMin: number; readonly msMax: number }): number {
     const usual = quantile(this.#latenciesOf(peer), lateQuantile);
     return usual === 0 ? bounds.msMax : Math.min(bounds.msMax, Math.max(bounds.msMin, usual * lateFactor));
   }
 
   /** Sorts peers by which one to ask first: alive, then slow, then suspected ones, each group by latency. Equal ones keep their order. */
-  preferred(peers: readonly string[], nowMs: number): readonly string[] {
+  sortByPreference(peers: readonly string[], nowMs: number): readonly string[] {
     const rank = { alive: 0, slow: 1, suspected: 2 };
     const scored = peers.map((peer) => ({
       peer,
-      rank: rank[this.verdict(peer, nowMs)],
+      rank: rank[this.statusOf(peer, nowMs)],
       latency: this.latencyMs(peer),
     }));
     scored.sort((a, b) => a.rank - b.rank || a.latency - b.latency);

@@ -19,16 +19,22 @@
  */
 
 import type { RevisionPath } from '../../document/document.ts';
-import { stem, withoutRevisions } from '../../document/graph/graph-trimming.ts';
-import { compareRevisions, digestOf, generationOf, type Revision } from '../../document/graph/revision.ts';
-import { graphOf, nodeOf, type RevisionGraph, type RevisionNode, union } from '../../document/graph/revision-graph.ts';
-import { hasDerivedForm } from '../../document/graph/tree-projection.ts';
+import { purgeLeafRevisions, stemRevisionGraph } from '../../document/graph/graph-trimming.ts';
+import { compareRevisions, generationOf, type Revision, revisionDigestOf } from '../../document/graph/revision.ts';
+import {
+  buildRevisionGraph,
+  findRevisionNode,
+  type RevisionGraph,
+  type RevisionNode,
+  unionRevisionGraphs,
+} from '../../document/graph/revision-graph.ts';
+import { looksLikeDerivedTombstone } from '../../document/graph/tree-projection.ts';
 
-export interface Grave {
+export interface DeletedDocumentGrave {
   readonly idDigest: string;
   /** The tombstones with which the document ended. */
   readonly leaves: readonly Revision[];
-  /** The tombstones and their ancestors, as {@link graveGraph} shortens them. */
+  /** The tombstones and their ancestors, as {@link trimGraphForGrave} shortens them. */
   readonly graph: RevisionGraph;
 }
 
@@ -36,39 +42,42 @@ export interface Grave {
 export const graveRevisionsMax = 256;
 
 /** The graph of a dead document without contents. Of long paths only the newest part is kept. */
-export function graveGraph(graph: RevisionGraph): RevisionGraph {
+export function trimGraphForGrave(graph: RevisionGraph): RevisionGraph {
   const limit = Math.max(1, Math.floor(graveRevisionsMax / Math.max(1, graph.leaves.length)));
-  const { leaves, nodes } = stem(graph, limit);
+  const { leaves, nodes } = stemRevisionGraph(graph, limit);
   return { nodes: nodes.map(withoutContent), leaves: leaves.map(withoutContent) };
 }
 
-export function graveOf(idDigest: string, graph: RevisionGraph): Grave {
+export function createDocumentGrave(idDigest: string, graph: RevisionGraph): DeletedDocumentGrave {
   return { idDigest, leaves: graph.leaves.map(({ revision }) => revision), graph };
 }
 
 /** A grave of which only the tombstones are known. */
-export function tombstonesGraph(tombstones: readonly Revision[]): RevisionGraph {
+export function graphFromTombstones(tombstones: readonly Revision[]): RevisionGraph {
   const falling = tombstones.toSorted((a, b) => compareRevisions(b, a));
-  return graphOf(falling.map((revision) => ({ revision, parents: [], deleted: true, stored: false })));
+  return buildRevisionGraph(falling.map((revision) => ({ revision, parents: [], deleted: true, stored: false })));
 }
 
 /** The union of two graves of one document. Gives `known` itself when the other one adds nothing. */
-export function mergedGrave(known: RevisionGraph, other: RevisionGraph): RevisionGraph {
-  const joined = union(known, other);
+export function mergeGraveGraphs(known: RevisionGraph, other: RevisionGraph): RevisionGraph {
+  const joined = unionRevisionGraphs(known, other);
   if (joined === known) return known;
-  const merged = graveGraph(joined);
-  return merged.nodes.length === known.nodes.length && union(known, merged) === known ? known : merged;
+  const merged = trimGraphForGrave(joined);
+  return merged.nodes.length === known.nodes.length && unionRevisionGraphs(known, merged) === known ? known : merged;
 }
 
 /** The properties of a revision that decide its judgement. */
-export interface JudgedRevision {
+export interface RevisionAncestry {
   readonly deleted: boolean;
   readonly path: RevisionPath;
   readonly parents?: readonly Revision[] | undefined;
 }
 
 /** Judges a revision that the grave does not know; `tombstones` are those of the grave. */
-export function judgeArrival(arrival: JudgedRevision, tombstones: readonly Revision[]): 'apply' | 'quarantine' {
+export function decideApplyOrQuarantine(
+  arrival: RevisionAncestry,
+  tombstones: readonly Revision[],
+): 'apply' | 'quarantine' {
   return arrival.deleted || isMadeFrom(arrival, tombstones) ? 'apply' : 'quarantine';
 }
 
@@ -76,17 +85,17 @@ export function judgeArrival(arrival: JudgedRevision, tombstones: readonly Revis
  * Removes leaves that graves declare dead from those that replicas hold together. If one live leaf was made from a tombstone,
  * the document was written anew, and all leaves stay.
  */
-export function believedLeaves<Leaf extends JudgedRevision>(
+export function dropResurrectedLeaves<Leaf extends RevisionAncestry>(
   leaves: readonly Leaf[],
   tombstones: readonly Revision[],
 ): readonly Leaf[] {
   if (tombstones.length === 0) return leaves;
-  const isAnew = leaves.some((leaf) => !leaf.deleted && isMadeFrom(leaf, tombstones));
-  return isAnew ? leaves : leaves.filter((leaf) => leaf.deleted);
+  const isRecreated = leaves.some((leaf) => !leaf.deleted && isMadeFrom(leaf, tombstones));
+  return isRecreated ? leaves : leaves.filter((leaf) => leaf.deleted);
 }
 
 /** The judgement of this replica's document by the grave of another replica. */
-export type Burial =
+export type KeepOrBuryDecision =
   /**
    * The document was written anew after the deletion, or is dead here too. It stays, and its graph takes over the grave's
    * ancestors.
@@ -95,35 +104,37 @@ export type Burial =
   /** The document is dead. `live` are the revisions that go to quarantine; it is empty when none is left alive. */
   | { readonly kind: 'bury'; readonly live: readonly RevisionNode[]; readonly grave: RevisionGraph };
 
-export function burialOf(here: RevisionGraph, grave: RevisionGraph): Burial {
-  const joined = union(here, grave);
+export function reconcileWithRemoteGrave(here: RevisionGraph, grave: RevisionGraph): KeepOrBuryDecision {
+  const joined = unionRevisionGraphs(here, grave);
   const live = joined.leaves.filter((leaf) => !leaf.deleted);
   const tombstones = new Set(grave.leaves.map(({ revision }) => revision));
-  const isNews = grave.leaves.some(({ revision }) => !hasDerivedForm(revision) && nodeOf(here, revision) === undefined);
-  const isYounger = live.some((leaf) => descendsFrom(joined, leaf, tombstones));
+  const hasUnknownTombstone = grave.leaves.some(
+    ({ revision }) => !looksLikeDerivedTombstone(revision) && findRevisionNode(here, revision) === undefined,
+  );
+  const isRecreated = live.some((leaf) => descendsFrom(joined, leaf, tombstones));
   // A replica that knows as much as the grave forgets the document in its own time.
-  if (isYounger || (live.length === 0 && !isNews)) return { kind: 'keep', graph: joined };
-  const dead = withoutRevisions(
+  if (isRecreated || (live.length === 0 && !hasUnknownTombstone)) return { kind: 'keep', graph: joined };
+  const dead = purgeLeafRevisions(
     joined,
     live.map(({ revision }) => revision),
   );
-  return { kind: 'bury', live, grave: graveGraph(dead) };
+  return { kind: 'bury', live, grave: trimGraphForGrave(dead) };
 }
 
-function isMadeFrom({ path, parents = [] }: JudgedRevision, tombstones: readonly Revision[]): boolean {
+function isMadeFrom({ path, parents = [] }: RevisionAncestry, tombstones: readonly Revision[]): boolean {
   return tombstones.some((tombstone) => {
     const back = path.start - generationOf(tombstone);
-    return path.ids[back] === digestOf(tombstone) || parents.includes(tombstone);
+    return path.ids[back] === revisionDigestOf(tombstone) || parents.includes(tombstone);
   });
 }
 
 /** Follows all parents. Children stand before their parents in a graph, so one pass finds all ancestors. */
 function descendsFrom(graph: RevisionGraph, leaf: RevisionNode, ancestors: ReadonlySet<Revision>): boolean {
-  const lineage = new Set<Revision>(leaf.parents);
+  const reached = new Set<Revision>(leaf.parents);
   for (const { parents, revision } of graph.nodes) {
-    if (lineage.has(revision)) for (const parent of parents) lineage.add(parent);
+    if (reached.has(revision)) for (const parent of parents) reached.add(parent);
   }
-  return [...lineage].some((revision) => ancestors.has(revision));
+  return [...reached].some((revision) => ancestors.has(revision));
 }
 
 function withoutContent(node: RevisionNode): RevisionNode {

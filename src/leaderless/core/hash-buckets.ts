@@ -16,14 +16,14 @@
  * overlook its own writes.
  */
 
-import type { Digest, Revision } from '../../document/graph/revision.ts';
-import { hasDerivedForm } from '../../document/graph/tree-projection.ts';
+import type { DigestFunction, Revision } from '../../document/graph/revision.ts';
+import { looksLikeDerivedTombstone } from '../../document/graph/tree-projection.ts';
 
-export const bucketCount = 65_536;
+export const merkleBucketCount = 65_536;
 /** Children of an inner node. */
-export const fanOut = 16;
-/** Bytes of a sum as {@link Sums.write} lays it out. */
-export const sumBytes = 16;
+export const merkleTreeFanOut = 16;
+/** Bytes of a sum as {@link MerkleSumArray.write} lays it out. */
+export const merkleSumBytes = 16;
 
 const encoder = new TextEncoder();
 const scratch = new Uint8Array(4_096);
@@ -33,12 +33,12 @@ const nine = 0x39;
 const letters = 0x61 - 10;
 
 /** Digest of a document's id, 32 hex digits. A replica keeps it after it has forgotten the id. */
-export function idDigestOf(id: string, digest: Digest): string {
+export function hashDocumentId(id: string, digest: DigestFunction): string {
   return digest(bytesOf(id));
 }
 
 /** The number of the bucket, 0 to 65,535. */
-export function bucketOf(idDigest: string): number {
+export function merkleBucketOf(idDigest: string): number {
   return wordOf(idDigest, 0) >>> 16;
 }
 
@@ -47,7 +47,7 @@ export function bucketOf(idDigest: string): number {
  * Derived tombstones are left out, because one replica may store a tombstone that another one only derives
  * (document/graph/tree-projection.ts).
  */
-export function contributionOf(idDigest: string, leaves: readonly Revision[], digest: Digest): string {
+export function documentMerkleHash(idDigest: string, leaves: readonly Revision[], digest: DigestFunction): string {
   return digest(bytesOf(`${idDigest}\n${textOf(leaves)}`));
 }
 
@@ -55,20 +55,20 @@ export function contributionOf(idDigest: string, leaves: readonly Revision[], di
  * Digest of a document's leaves on one replica, 32 hex digits, which digest reads compare. Unlike a contribution it does not
  * cover the id: the question has named the document.
  */
-export function digestOfLeaves(leaves: readonly Revision[], digest: Digest): string {
+export function hashLeafRevisions(leaves: readonly Revision[], digest: DigestFunction): string {
   return digest(bytesOf(textOf(leaves)));
 }
 
 function textOf(leaves: readonly Revision[]): string {
   if (leaves.length === 1) return leaves[0]!;
   return leaves
-    .filter((leaf) => !hasDerivedForm(leaf))
+    .filter((leaf) => !looksLikeDerivedTombstone(leaf))
     .sort()
     .join(',');
 }
 
 /** Sums of 128 bits, four words each, the highest first. */
-export class Sums {
+export class MerkleSumArray {
   readonly #words: Uint32Array;
 
   constructor(count: number) {
@@ -92,7 +92,7 @@ export class Sums {
   }
 
   /** Adds a sum of `other` to the sum at `index`. */
-  addSum(index: number, other: Sums, otherIndex: number): void {
+  addSum(index: number, other: MerkleSumArray, otherIndex: number): void {
     const from = other.#words;
     const at = otherIndex * 4;
     this.#addWords(index, from[at]!, from[at + 1]!, from[at + 2]!, from[at + 3]!);
@@ -107,7 +107,7 @@ export class Sums {
   }
 
   /** Makes the sum at `index` that of `other`. */
-  copy(index: number, other: Sums, otherIndex: number): void {
+  copy(index: number, other: MerkleSumArray, otherIndex: number): void {
     const [from, to] = [otherIndex * 4, index * 4];
     for (let word = 0; word < 4; word++) this.#words[to + word] = other.#words[from + word]!;
   }
@@ -123,27 +123,27 @@ export class Sums {
   }
 
   /** A copy with room for more sums. */
-  grownTo(count: number): Sums {
-    const grown = new Sums(count);
+  grownTo(count: number): MerkleSumArray {
+    const grown = new MerkleSumArray(count);
     grown.#words.set(this.#words);
     return grown;
   }
 
-  /** Takes the sum at `index` from 16 bytes of `bytes`, as {@link Sums.write} wrote them. */
+  /** Takes the sum at `index` from 16 bytes of `bytes`, as {@link MerkleSumArray.write} wrote them. */
   read(index: number, bytes: Uint8Array, at: number): void {
-    const view = new DataView(bytes.buffer, bytes.byteOffset + at, sumBytes);
+    const view = new DataView(bytes.buffer, bytes.byteOffset + at, merkleSumBytes);
     for (let word = 0; word < 4; word++) this.#words[index * 4 + word] = view.getUint32(word * 4);
   }
 
   /** Writes the sum at `index` as 16 bytes, big endian. */
   write(index: number, bytes: Uint8Array, at: number): void {
-    let place = at;
+    let offset = at;
     for (let word = index * 4; word < index * 4 + 4; word++) {
       const value = this.#words[word]!;
-      bytes[place++] = value >>> 24;
-      bytes[place++] = value >>> 16;
-      bytes[place++] = value >>> 8;
-      bytes[place++] = value;
+      bytes[offset++] = value >>> 24;
+      bytes[offset++] = value >>> 16;
+      bytes[offset++] = value >>> 8;
+      bytes[offset++] = value;
     }
   }
 

@@ -7,22 +7,22 @@
  */
 
 import type { RevisionPath } from '../../document/document.ts';
-import type { Digest, Revision } from '../../document/graph/revision.ts';
+import type { DigestFunction, Revision } from '../../document/graph/revision.ts';
 import {
   addRevision,
-  emptyGraph,
-  graphOf,
-  leavesOf,
+  buildRevisionGraph,
+  emptyRevisionGraph,
+  graphLeavesOf,
   type RevisionGraph,
-  union,
+  unionRevisionGraphs,
 } from '../../document/graph/revision-graph.ts';
-import { missing, nodesOfPath } from '../../document/graph/revision-path.ts';
-import { derivedTombstone } from '../../document/graph/tree-projection.ts';
+import { revisionPathToNodes, revisionsMissingFromGraph } from '../../document/graph/revision-path.ts';
+import { derivedTombstoneIdOf } from '../../document/graph/tree-projection.ts';
 import { compareLeaves } from '../../document/graph/winner.ts';
-import type { Steps } from './steps.ts';
+import type { PausableWork } from './steps.ts';
 
 /** A revision with the data that joins it into a graph. Types that extend this add bodies and attachments. */
-export interface HeldRevision {
+export interface RevisionWithPath {
   readonly revision: Revision;
   readonly deleted: boolean;
   /** From the revision back to its oldest known ancestor. */
@@ -32,48 +32,55 @@ export interface HeldRevision {
 }
 
 /** The graph that follows from these leaves and their paths. Graphs are joined in pairs, because a busy document has hundreds. */
-export function* graphOfHeld(held: readonly HeldRevision[], digest: Digest): Steps<RevisionGraph> {
+export function* buildGraphFromLeaves(
+  held: readonly RevisionWithPath[],
+  digest: DigestFunction,
+): PausableWork<RevisionGraph> {
   const merged = new Set(held.flatMap(({ parents = [] }) => parents.slice(1)));
   const graphs: RevisionGraph[] = [];
   for (const { deleted, parents, path, revision } of held) {
-    const nodes = nodesOfPath(path, { deleted, stored: true });
+    const nodes = revisionPathToNodes(path, { deleted, stored: true });
     const parent = nodes[1]?.revision;
     // A merge that is here implies the ends of its branches.
-    const isImplied = parent !== undefined && merged.has(parent) && derivedTombstone(parent, digest) === revision;
-    const chain = graphOf(isImplied ? nodes.slice(1) : nodes);
+    const isImplied = parent !== undefined && merged.has(parent) && derivedTombstoneIdOf(parent, digest) === revision;
+    const chain = buildRevisionGraph(isImplied ? nodes.slice(1) : nodes);
     const isMerge = parents !== undefined && parents.length > 1;
     graphs.push(isMerge ? addRevision(chain, { revision, parents, deleted, stored: true }).graph : chain);
     yield;
   }
   for (let at = 0; at + 1 < graphs.length; at += 2) {
-    graphs.push(union(graphs[at]!, graphs[at + 1]!));
-    graphs.fill(emptyGraph, at, at + 2);
+    graphs.push(unionRevisionGraphs(graphs[at]!, graphs[at + 1]!));
+    graphs.fill(emptyRevisionGraph, at, at + 2);
     yield;
   }
-  return graphs.at(-1) ?? emptyGraph;
+  return graphs.at(-1) ?? emptyRevisionGraph;
 }
 
 /**
  * The leaves that remain when replicas join what they hold, best first: the winner, the other live leaves, the tombstones. No
  * leaf supersedes another.
  */
-export function* unionOfHeld<Held extends HeldRevision>(
-  answers: readonly (readonly Held[])[],
-  digest: Digest,
-): Steps<readonly Held[]> {
+export function* unionReplicaLeaves<Leaf extends RevisionWithPath>(
+  leavesByReplica: readonly (readonly Leaf[])[],
+  digest: DigestFunction,
+): PausableWork<readonly Leaf[]> {
   // The leaves of a single replica need no union.
-  if (answers.length === 1) return answers[0]!.toSorted(compareLeaves);
-  const all = new Map(answers.flat().map((held) => [held.revision, held] as const));
-  return leavesOf(yield* graphOfHeld([...all.values()], digest)).flatMap((leaf) => all.get(leaf.revision) ?? []);
+  if (leavesByReplica.length === 1) return leavesByReplica[0]!.toSorted(compareLeaves);
+  const all = new Map(leavesByReplica.flat().map((held) => [held.revision, held] as const));
+  return graphLeavesOf(yield* buildGraphFromLeaves([...all.values()], digest)).flatMap(
+    (leaf) => all.get(leaf.revision) ?? [],
+  );
 }
 
 /** Those of `leaves` that a replica with the leaves `held` lacks. */
-export function* lackingOf<Held extends HeldRevision>(
-  leaves: readonly Held[],
-  held: readonly HeldRevision[],
-  digest: Digest,
-): Steps<readonly Held[]> {
+export function* findLeavesMissingOnReplica<Leaf extends RevisionWithPath>(
+  leaves: readonly Leaf[],
+  held: readonly RevisionWithPath[],
+  digest: DigestFunction,
+): PausableWork<readonly Leaf[]> {
   const revisions = leaves.map((leaf) => leaf.revision);
-  const lacking = new Set(missing(yield* graphOfHeld(held, digest), revisions, digest).missing);
-  return leaves.filter((leaf) => lacking.has(leaf.revision));
+  const missingRevisions = new Set(
+    revisionsMissingFromGraph(yield* buildGraphFromLeaves(held, digest), revisions, digest).missing,
+  );
+  return leaves.filter((leaf) => missingRevisions.has(leaf.revision));
 }

@@ -22,7 +22,7 @@
  */
 
 import { assert } from '../../errors/errors.ts';
-import { type BatchLimits, batchBytesMax, batchLength } from './batches.ts';
+import { countItemsInNextBatch, type ReplicaBatchLimits, replicaBatchBytesMax } from './batches.ts';
 
 /** The properties of a hint that the book counts. */
 export interface HintSize {
@@ -31,32 +31,32 @@ export interface HintSize {
   readonly bytes: number;
 }
 
-export interface HintLimits {
+export interface HintedHandoffLimits {
   /** Most bytes of all owners' hints together. */
   readonly bytesMax: number;
   /** Limits of one batch; its items are hints. */
-  readonly batch: BatchLimits;
+  readonly batch: ReplicaBatchLimits;
   /** Delay after the first failure; each further failure doubles it. */
   readonly backOffMsMin: number;
   readonly backOffMsMax: number;
 }
 
-export const hintLimitsDefault: HintLimits = {
+export const defaultHintedHandoffLimits: HintedHandoffLimits = {
   bytesMax: 256 * 1_048_576,
-  batch: { itemsMax: 500, bytesMax: batchBytesMax },
+  batch: { itemsMax: 500, bytesMax: replicaBatchBytesMax },
   backOffMsMin: 500,
   backOffMsMax: 60_000,
 };
 
 /** The hints that are kept for one owner. */
-export interface Backlog {
+export interface HintBacklog {
   readonly hints: number;
   readonly bytes: number;
   /** Number of tries that failed since the last success. */
   readonly failures: number;
 }
 
-interface Kept {
+interface OwnerBacklog {
   hints: number;
   bytes: number;
   failures: number;
@@ -66,17 +66,17 @@ interface Kept {
 }
 
 /** When something happens: monotonic milliseconds, and a number that is uniform in [0, 1). */
-export interface Moment {
+export interface HintRetryTimeAndJitter {
   readonly nowMs: number;
   readonly random: number;
 }
 
-export class HintBook {
-  readonly #limits: HintLimits;
-  readonly #backlogs = new Map<string, Kept>();
+export class HintDeliveryScheduler {
+  readonly #limits: HintedHandoffLimits;
+  readonly #backlogs = new Map<string, OwnerBacklog>();
   #bytes = 0;
 
-  constructor(limits: HintLimits) {
+  constructor(limits: HintedHandoffLimits) {
     this.#limits = limits;
   }
 
@@ -84,103 +84,103 @@ export class HintBook {
    * `full`: there is not enough room for all of them, and none is kept. The first try waits a little, because the owner has
    * just failed.
    */
-  keep(hints: readonly HintSize[], moment: Moment): 'kept' | 'full' {
+  reserve(hints: readonly HintSize[], timing: HintRetryTimeAndJitter): 'kept' | 'full' {
     const bytes = hints.reduce((sum, hint) => sum + hint.bytes, 0);
     if (this.#bytes + bytes > this.#limits.bytesMax) return 'full'; // Invariant 1.
-    for (const hint of hints) this.#count(hint, this.#afterMs(0, moment));
+    for (const hint of hints) this.#count(hint, this.#nextAttemptAtMs(0, timing));
     return 'kept';
   }
 
   /** Counts a hint from before the start of the process, even beyond the limit. Its first try is due at once. */
-  found(hint: HintSize): void {
+  countExisting(hint: HintSize): void {
     this.#count(hint, 0);
   }
 
   /** Uncounts hints that were delivered, have expired or are void. */
   removed(hints: readonly HintSize[]): void {
     for (const { owner, bytes } of hints) {
-      const kept = this.#backlogs.get(owner);
-      assert(kept !== undefined && kept.hints > 0, 'a hint that is removed was counted before');
-      kept.hints -= 1;
-      kept.bytes -= bytes;
+      const backlog = this.#backlogs.get(owner);
+      assert(backlog !== undefined && backlog.hints > 0, 'a hint that is removed was counted before');
+      backlog.hints -= 1;
+      backlog.bytes -= bytes;
       this.#bytes -= bytes;
-      if (kept.hints === 0 && !kept.isUnderWay) this.#backlogs.delete(owner);
+      if (backlog.hints === 0 && !backlog.isUnderWay) this.#backlogs.delete(owner);
     }
   }
 
   /** Begins a batch if the owner is due. The batch is under way until {@link delivered} or {@link failed} ends it. */
   begin(owner: string, nowMs: number): boolean {
-    const kept = this.#backlogs.get(owner);
-    if (kept === undefined || kept.hints === 0 || kept.isUnderWay || nowMs < kept.notBeforeMs) return false;
-    kept.isUnderWay = true; // Invariant 2.
+    const backlog = this.#backlogs.get(owner);
+    if (backlog === undefined || backlog.hints === 0 || backlog.isUnderWay || nowMs < backlog.notBeforeMs) return false;
+    backlog.isUnderWay = true; // Invariant 2.
     return true;
   }
 
-  /** How many hints of these sizes, oldest first, are one batch; see {@link batchLength}. */
+  /** How many hints of these sizes, oldest first, are one batch; see {@link countItemsInNextBatch}. */
   batchLength(sizes: Iterable<number>): number {
-    return batchLength(sizes, this.#limits.batch);
+    return countItemsInNextBatch(sizes, this.#limits.batch);
   }
 
   /** Ends a batch that reached its owner, or that had nothing to bring. The remaining hints are due at once. */
   delivered(owner: string): void {
-    this.#end(owner, (kept) => {
-      kept.failures = 0;
-      kept.notBeforeMs = 0;
+    this.#end(owner, (backlog) => {
+      backlog.failures = 0;
+      backlog.notBeforeMs = 0;
     });
   }
 
   /** Ends a batch that did not reach its owner. */
-  failed(owner: string, moment: Moment): void {
-    this.#end(owner, (kept) => {
-      kept.notBeforeMs = this.#afterMs(kept.failures, moment);
-      kept.failures += 1;
+  failed(owner: string, timing: HintRetryTimeAndJitter): void {
+    this.#end(owner, (backlog) => {
+      backlog.notBeforeMs = this.#nextAttemptAtMs(backlog.failures, timing);
+      backlog.failures += 1;
     });
   }
 
   /** Makes the owner's hints due at once, since it answers again. */
-  ownerIsBack(owner: string): void {
-    const kept = this.#backlogs.get(owner);
-    if (kept === undefined) return;
-    kept.failures = 0;
-    kept.notBeforeMs = 0;
+  onOwnerReturned(owner: string): void {
+    const backlog = this.#backlogs.get(owner);
+    if (backlog === undefined) return;
+    backlog.failures = 0;
+    backlog.notBeforeMs = 0;
   }
 
   /** When {@link begin} will succeed, in monotonic milliseconds. Undefined: there are no hints, or a batch is under way. */
   dueAt(owner: string): number | undefined {
-    const kept = this.#backlogs.get(owner);
-    return kept === undefined || kept.isUnderWay ? undefined : kept.notBeforeMs;
+    const backlog = this.#backlogs.get(owner);
+    return backlog === undefined || backlog.isUnderWay ? undefined : backlog.notBeforeMs;
   }
 
   /** By owner. Owners without hints are left out. */
-  backlogs(): ReadonlyMap<string, Backlog> {
-    const kept = [...this.#backlogs].filter(([, { hints }]) => hints > 0);
-    return new Map(kept.map(([owner, { bytes, failures, hints }]) => [owner, { bytes, failures, hints }]));
+  backlogs(): ReadonlyMap<string, HintBacklog> {
+    const pending = [...this.#backlogs].filter(([, { hints }]) => hints > 0);
+    return new Map(pending.map(([owner, { bytes, failures, hints }]) => [owner, { bytes, failures, hints }]));
   }
 
   #count({ bytes, owner }: HintSize, notBeforeMs: number): void {
     const none = { hints: 0, bytes: 0, failures: 0, isUnderWay: false, notBeforeMs };
-    const kept = this.#backlogs.get(owner) ?? none;
-    this.#backlogs.set(owner, kept);
-    kept.hints += 1;
-    kept.bytes += bytes;
+    const backlog = this.#backlogs.get(owner) ?? none;
+    this.#backlogs.set(owner, backlog);
+    backlog.hints += 1;
+    backlog.bytes += bytes;
     this.#bytes += bytes;
   }
 
-  #end(owner: string, note: (kept: Kept) => void): void {
-    const kept = this.#backlogs.get(owner);
-    assert(kept?.isUnderWay === true, 'a batch that ends was begun');
-    kept.isUnderWay = false;
-    note(kept);
-    if (kept.hints === 0) this.#backlogs.delete(owner);
+  #end(owner: string, update: (backlog: OwnerBacklog) => void): void {
+    const backlog = this.#backlogs.get(owner);
+    assert(backlog?.isUnderWay === true, 'a batch that ends was begun');
+    backlog.isUnderWay = false;
+    update(backlog);
+    if (backlog.hints === 0) this.#backlogs.delete(owner);
   }
 
-  #afterMs(failures: number, { nowMs, random }: Moment): number {
+  #nextAttemptAtMs(failures: number, { nowMs, random }: HintRetryTimeAndJitter): number {
     const { backOffMsMax, backOffMsMin } = this.#limits;
     return nowMs + Math.min(backOffMsMax, backOffMsMin * 2 ** Math.min(failures, 30)) * (0.5 + random / 2);
   }
 }
 
 /** Takes wall-clock milliseconds; `windowMs` is how long the database keeps hints. A clock that went back expires none. */
-export function isHintOld(keptAtMs: number, windowMs: number, nowMs: number): boolean {
+export function isHintExpired(keptAtMs: number, windowMs: number, nowMs: number): boolean {
   return nowMs - keptAtMs > windowMs;
 }

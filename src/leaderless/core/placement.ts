@@ -11,16 +11,16 @@
  * changes, so at most one owner changes. Names decide the placement, so a node with a wiped disk still owns the same databases.
  */
 
-import type { Digest } from '../../document/graph/revision.ts';
+import type { DigestFunction } from '../../document/graph/revision.ts';
 
-export interface Placement {
+export interface ReplicaPlacement {
   /** Nodes that hold the database. The order says nothing about their speed. */
   readonly owners: readonly string[];
   /** Nodes that may take a write for an owner that does not answer, in this order. */
-  readonly standIns: readonly string[];
+  readonly fallbackNodes: readonly string[];
 }
 
-export interface PlacementQuestion {
+export interface ReplicaPlacementInput {
   /** Names the database for as long as it exists, equally on all nodes. */
   readonly database: string;
   /** Names of all nodes, in any order. */
@@ -31,14 +31,17 @@ export interface PlacementQuestion {
 
 const encoder = new TextEncoder();
 
-export function placementOf({ database, nodes, n }: PlacementQuestion, digest: Digest): Placement {
+export function computeReplicaPlacement(
+  { database, nodes, n }: ReplicaPlacementInput,
+  digest: DigestFunction,
+): ReplicaPlacement {
   const scored = nodes.map((node) => ({
     node,
     score: digest(encoder.encode(JSON.stringify([database, node]))),
   }));
   scored.sort((a, b) => compareTexts(a.score, b.score) || compareTexts(a.node, b.node));
   const ordered = scored.map(({ node }) => node);
-  return { owners: ordered.slice(0, n), standIns: ordered.slice(n) };
+  return { owners: ordered.slice(0, n), fallbackNodes: ordered.slice(n) };
 }
 
 function compareTexts(a: string, b: string): number {

@@ -12,12 +12,12 @@
  */
 
 import { failure } from '../../errors/errors.ts';
-import { majorityOf } from '../../replication/quorum.ts';
+import { majoritySizeOf } from '../../replication/quorum.ts';
 import type { LeaderlessPreset, LeaderlessSettings } from './leaderless-settings.ts';
 
-type Ways = Pick<LeaderlessSettings, 'quorum' | 'resolver' | 'hints' | 'readRepair' | 'antiEntropy'>;
+type PresetSettings = Pick<LeaderlessSettings, 'quorum' | 'resolver' | 'hints' | 'readRepair' | 'antiEntropy'>;
 
-export const presets: Readonly<Record<LeaderlessPreset, Ways>> = {
+export const leaderlessPresets: Readonly<Record<LeaderlessPreset, PresetSettings>> = {
   dynamo: { quorum: 'sloppy', resolver: 'siblings', hints: true, readRepair: 'async', antiEntropy: true },
   riak: { quorum: 'sloppy', resolver: 'siblings', hints: true, readRepair: 'async', antiEntropy: true },
   cassandra: {
@@ -30,9 +30,9 @@ export const presets: Readonly<Record<LeaderlessPreset, Ways>> = {
   voldemort: { quorum: 'strict', resolver: 'siblings', hints: true, readRepair: 'async', antiEntropy: false },
 };
 
-export const replicasDefault = 3;
+export const defaultReplicationFactor = 3;
 const hourMs = 3_600_000;
-export const timesDefault = {
+export const defaultLeaderlessTimeouts = {
   readTimeoutMs: 2_000,
   writeTimeoutMs: 5_000,
   hintWindowMs: 3 * hourMs,
@@ -44,19 +44,25 @@ export const timesDefault = {
  * others. By default `n` is the number of nodes, three at most, and `r` and `w` are majorities of `n`.
  * @throws TercetError `bad_request` when the counts contradict each other
  */
-export function settingsFrom(wishes: Partial<LeaderlessSettings>, nodes: number): LeaderlessSettings {
-  const preset = wishes.preset ?? 'dynamo';
-  const n = wishes.n ?? Math.min(replicasDefault, nodes);
-  const majority = majorityOf(n);
+export function buildLeaderlessSettings(requested: Partial<LeaderlessSettings>, nodes: number): LeaderlessSettings {
+  const preset = requested.preset ?? 'dynamo';
+  const n = requested.n ?? Math.min(defaultReplicationFactor, nodes);
+  const majority = majoritySizeOf(n);
   const counts = {
     n,
-    r: wishes.r ?? majority,
-    w: wishes.w ?? majority,
-    pr: wishes.pr ?? 0,
-    pw: wishes.pw ?? 0,
+    r: requested.r ?? majority,
+    w: requested.w ?? majority,
+    pr: requested.pr ?? 0,
+    pw: requested.pw ?? 0,
   };
-  const given = Object.fromEntries(Object.entries(wishes).filter(([, value]) => value !== undefined));
-  const settings: LeaderlessSettings = { preset, ...presets[preset], ...timesDefault, ...given, ...counts };
+  const given = Object.fromEntries(Object.entries(requested).filter(([, value]) => value !== undefined));
+  const settings: LeaderlessSettings = {
+    preset,
+    ...leaderlessPresets[preset],
+    ...defaultLeaderlessTimeouts,
+    ...given,
+    ...counts,
+  };
   if (n > nodes) throw failure('bad_request', `n=${n} replicas need as many nodes; the cluster has ${nodes}.`);
   checkSettings(settings);
   return settings;
@@ -81,7 +87,7 @@ function checkSettings(settings: LeaderlessSettings): void {
 }
 
 /** The counts that one request names; the database's settings supply the others. */
-export interface QuorumWishes {
+export interface QuorumOverrides {
   readonly n?: number | undefined;
   readonly r?: number | undefined;
   readonly w?: number | undefined;
@@ -94,11 +100,11 @@ export interface QuorumWishes {
  * other requests ask.
  * @throws TercetError `bad_request`
  */
-export function settingsOfRequest(settings: LeaderlessSettings, wishes: QuorumWishes): LeaderlessSettings {
-  if (wishes.n !== undefined && wishes.n !== settings.n) {
+export function applyQuorumOverrides(settings: LeaderlessSettings, overrides: QuorumOverrides): LeaderlessSettings {
+  if (overrides.n !== undefined && overrides.n !== settings.n) {
     throw failure('bad_request', `This database has n=${settings.n} replicas; a request cannot change that.`);
   }
-  const { r = settings.r, w = settings.w, pr = settings.pr, pw = settings.pw } = wishes;
+  const { r = settings.r, w = settings.w, pr = settings.pr, pw = settings.pw } = overrides;
   // Most requests name no counts.
   if (r === settings.r && w === settings.w && pr === settings.pr && pw === settings.pw) return settings;
   const changed = { ...settings, r, w, pr, pw };
@@ -107,7 +113,7 @@ export function settingsOfRequest(settings: LeaderlessSettings, wishes: QuorumWi
 }
 
 /** Whether every read of this kind meets every acknowledged write in at least one replica. */
-export function overlaps({ n, r, w, pr, pw, quorum }: LeaderlessSettings): boolean {
+export function doReadWriteQuorumsOverlap({ n, r, w, pr, pw, quorum }: LeaderlessSettings): boolean {
   return quorum === 'strict' ? r + w > n : pr + pw > n;
 }
 

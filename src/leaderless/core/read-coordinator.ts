@@ -21,22 +21,22 @@
  *    The replica that holds it is told of the grave: until then a read of other replicas would give another answer.
  * 5. With blocking repair the answer waits until R replicas hold all of it, so that no later read can see less.
  *
- * Left out: bodies (types that extend `Held` add them), deadlines (the driver calls `readIsLate` and `closeRead`), and the
+ * Left out: bodies (types that extend `Leaf` add them), deadlines (the driver calls `onReplicaReadLate` and `closeQuorumRead`), and the
  * transport of repairs.
  */
 
-import type { Digest, Revision } from '../../document/graph/revision.ts';
-import { hasDerivedForm } from '../../document/graph/tree-projection.ts';
-import { believedLeaves } from './graves.ts';
-import { type HeldRevision, lackingOf, unionOfHeld } from './held-revisions.ts';
+import type { DigestFunction, Revision } from '../../document/graph/revision.ts';
+import { looksLikeDerivedTombstone } from '../../document/graph/tree-projection.ts';
+import { dropResurrectedLeaves } from './graves.ts';
+import { findLeavesMissingOnReplica, type RevisionWithPath, unionReplicaLeaves } from './held-revisions.ts';
 import type { LeaderlessSettings, QuorumKind } from './leaderless-settings.ts';
-import type { Steps } from './steps.ts';
+import type { PausableWork } from './steps.ts';
 
-export interface ReadPlan {
+export interface QuorumReadPlan {
   /** All N owners in the order in which to ask them: this node's replica first, then the fastest. */
   readonly owners: readonly string[];
   /** Nodes to ask when owners do not answer, if the quorum is sloppy. */
-  readonly standIns: readonly string[];
+  readonly fallbackNodes: readonly string[];
   readonly r: number;
   readonly pr: number;
   readonly quorum: QuorumKind;
@@ -45,7 +45,7 @@ export interface ReadPlan {
   readonly digests: boolean;
 }
 
-export type ReadReply<Held extends HeldRevision> =
+export type ReplicaReadReply<Leaf extends RevisionWithPath> =
   /**
    * All leaves, tombstones included, and their digest as below; no leaves when the replica does not know the document. If only
    * a grave is left, `grave` has its tombstones, and the digest is that of the tombstones.
@@ -54,7 +54,7 @@ export type ReadReply<Held extends HeldRevision> =
       readonly kind: 'full';
       readonly from: string;
       readonly digest: string | undefined;
-      readonly held: readonly Held[];
+      readonly held: readonly Leaf[];
       readonly grave?: readonly Revision[] | undefined;
     }
   /** See digestOfLeaves. Undefined: the replica does not know the document. */
@@ -62,42 +62,42 @@ export type ReadReply<Held extends HeldRevision> =
   /** The replica cannot answer: it is away, or is still being filled after it lost its disk. */
   | { readonly kind: 'refused'; readonly from: string }
   /** The replica has stored a repair: these leaves, and these tombstones as a grave. */
-  | ({ readonly kind: 'repaired'; readonly from: string } & Omit<Repair<Held>, 'to'>);
+  | ({ readonly kind: 'repaired'; readonly from: string } & Omit<ReadRepair<Leaf>, 'to'>);
 
-export interface ReadAsk {
+export interface ReplicaReadRequest {
   readonly to: string;
   readonly want: 'full' | 'digest';
 }
 
 /** The state of the document on one replica. */
-interface Holding<Held> {
-  readonly held: readonly Held[];
+interface DocumentState<Leaf> {
+  readonly held: readonly Leaf[];
   readonly grave: readonly Revision[];
 }
 
-interface Asked<Held> {
-  readonly want: ReadAsk['want'];
+interface ReplicaProgress<Leaf> {
+  readonly want: ReplicaReadRequest['want'];
   readonly status: 'waiting' | 'late' | 'answered' | 'refused';
   /** The digest that the replica sent, and its leaves if it sent them. */
   readonly digest: string | undefined;
-  readonly holding: Holding<Held> | undefined;
+  readonly documentState: DocumentState<Leaf> | undefined;
 }
 
-export interface ReadState<Held extends HeldRevision> {
-  readonly plan: ReadPlan;
-  readonly digest: Digest;
-  readonly asked: ReadonlyMap<string, Asked<Held>>;
+export interface QuorumReadState<Leaf extends RevisionWithPath> {
+  readonly plan: QuorumReadPlan;
+  readonly digest: DigestFunction;
+  readonly asked: ReadonlyMap<string, ReplicaProgress<Leaf>>;
   /** Leaves by their digest. They also tell the state of replicas that sent only the same digest. */
-  readonly known: ReadonlyMap<string, Holding<Held>>;
+  readonly known: ReadonlyMap<string, DocumentState<Leaf>>;
   readonly closed: boolean;
 }
 
-export interface ReadStep<Held extends HeldRevision> {
-  readonly state: ReadState<Held>;
-  readonly asks: readonly ReadAsk[];
+export interface QuorumReadStep<Leaf extends RevisionWithPath> {
+  readonly state: QuorumReadState<Leaf>;
+  readonly requests: readonly ReplicaReadRequest[];
 }
 
-export type ReadOutcome<Held> =
+export type QuorumReadOutcome<Leaf> =
   | { readonly kind: 'open' }
   /**
    * `leaves` are in order, best first, and empty when no replica knows the document. `grave` has the tombstones of all its
@@ -105,102 +105,115 @@ export type ReadOutcome<Held> =
    */
   | {
       readonly kind: 'answered';
-      readonly leaves: readonly Held[];
+      readonly leaves: readonly Leaf[];
       readonly grave: readonly Revision[];
       readonly from: readonly string[];
     }
   /** Too few replicas answered, or, with blocking repair, too few have stored the answer. */
   | { readonly kind: 'unreached'; readonly from: readonly string[]; readonly during: 'read' | 'repair' };
 
-export interface Repair<Held> {
+export interface ReadRepair<Leaf> {
   readonly to: string;
-  readonly revisions: readonly Held[];
+  readonly revisions: readonly Leaf[];
   /** Tombstones to bury the receiver's live revisions, which other replicas know to be dead. Otherwise empty. */
   readonly grave: readonly Revision[];
 }
 
-const notAnswered = { digest: undefined, holding: undefined };
-const nothing = { held: [], grave: [] };
+const notAnswered = { digest: undefined, documentState: undefined };
+const noDocument = { held: [], grave: [] };
 
 /** Asks R replicas, the first for its leaves. */
-export function startRead<Held extends HeldRevision>(plan: ReadPlan, digest: Digest): ReadStep<Held> {
-  return askedEnough({
+export function startQuorumRead<Leaf extends RevisionWithPath>(
+  plan: QuorumReadPlan,
+  digest: DigestFunction,
+): QuorumReadStep<Leaf> {
+  return requestUntilQuorum({
     state: { plan, digest, asked: new Map(), known: new Map(), closed: false },
-    asks: [],
+    requests: [],
   });
 }
 
-export function* addReadReply<Held extends HeldRevision>(
-  state: ReadState<Held>,
-  reply: ReadReply<Held>,
-): Steps<ReadStep<Held>> {
+export function* addQuorumReadReply<Leaf extends RevisionWithPath>(
+  state: QuorumReadState<Leaf>,
+  reply: ReplicaReadReply<Leaf>,
+): PausableWork<QuorumReadStep<Leaf>> {
   const before = state.asked.get(reply.from);
-  if (before === undefined) return { state, asks: [] };
+  if (before === undefined) return { state, requests: [] };
   switch (reply.kind) {
     case 'repaired':
-      return { state: withAsked(state, reply.from, yield* repaired(state, before, reply)), asks: [] };
+      return { state: withProgress(state, reply.from, yield* applyRepair(state, before, reply)), requests: [] };
     case 'refused':
-      if (before.holding !== undefined) return { state, asks: [] };
-      return decided(withAsked(state, reply.from, { ...before, status: 'refused' }));
+      if (before.documentState !== undefined) return { state, requests: [] };
+      return resolveDigestMismatch(withProgress(state, reply.from, { ...before, status: 'refused' }));
     case 'digest':
       // The replica is sending its leaves, so its earlier digest adds nothing.
-      if (before.want === 'full') return { state, asks: [] };
-      return decided(
-        withAsked(state, reply.from, {
+      if (before.want === 'full') return { state, requests: [] };
+      return resolveDigestMismatch(
+        withProgress(state, reply.from, {
           ...before,
           status: 'answered',
           digest: reply.digest,
-          holding: undefined,
+          documentState: undefined,
         }),
       );
     case 'full': {
       const { digest, held, grave = [] } = reply;
       const same = digest === undefined ? undefined : state.known.get(digest);
       // The digest of a grave equals that of its tombstones, but a grave does not hold them as leaves.
-      const holding = same?.held.length === held.length ? same : { held, grave };
-      const known = digest === undefined ? state.known : new Map(state.known).set(digest, holding);
-      return decided(withAsked({ ...state, known }, reply.from, { want: 'full', status: 'answered', digest, holding }));
+      const documentState = same?.held.length === held.length ? same : { held, grave };
+      const known = digest === undefined ? state.known : new Map(state.known).set(digest, documentState);
+      return resolveDigestMismatch(
+        withProgress({ ...state, known }, reply.from, { want: 'full', status: 'answered', digest, documentState }),
+      );
     }
   }
 }
 
 /** The replica answers later than it usually does, so another one is asked as well (speculative retry). */
-export function readIsLate<Held extends HeldRevision>(state: ReadState<Held>, node: string): ReadStep<Held> {
+export function onReplicaReadLate<Leaf extends RevisionWithPath>(
+  state: QuorumReadState<Leaf>,
+  node: string,
+): QuorumReadStep<Leaf> {
   const before = state.asked.get(node);
-  if (before?.status !== 'waiting') return { state, asks: [] };
-  return decided(withAsked(state, node, { ...before, status: 'late' }));
+  if (before?.status !== 'waiting') return { state, requests: [] };
+  return resolveDigestMismatch(withProgress(state, node, { ...before, status: 'late' }));
 }
 
 /**
  * Voids the answer of a node that was removed from the cluster, and asks another one: the node that takes its place need not
  * have that answer.
  */
-export function readIsVoid<Held extends HeldRevision>(state: ReadState<Held>, node: string): ReadStep<Held> {
+export function discardReplicaReadReply<Leaf extends RevisionWithPath>(
+  state: QuorumReadState<Leaf>,
+  node: string,
+): QuorumReadStep<Leaf> {
   const before = state.asked.get(node);
-  if (before?.status !== 'answered') return { state, asks: [] };
-  return decided(withAsked(state, node, { ...before, status: 'refused' }));
+  if (before?.status !== 'answered') return { state, requests: [] };
+  return resolveDigestMismatch(withProgress(state, node, { ...before, status: 'refused' }));
 }
 
 /** Ends the read. Later answers are still taken, and lead to repairs. */
-export function closeRead<Held extends HeldRevision>(state: ReadState<Held>): ReadState<Held> {
+export function closeQuorumRead<Leaf extends RevisionWithPath>(state: QuorumReadState<Leaf>): QuorumReadState<Leaf> {
   return { ...state, closed: true };
 }
 
-function isReadEnough<Held extends HeldRevision>(state: ReadState<Held>): boolean {
+function isQuorumMet<Leaf extends RevisionWithPath>(state: QuorumReadState<Leaf>): boolean {
   const { plan } = state;
-  const from = countedOf(state);
+  const from = countedReplicas(state);
   return from.length >= plan.r && from.filter((node) => plan.owners.includes(node)).length >= plan.pr;
 }
 
-export function* readOutcome<Held extends HeldRevision>(state: ReadState<Held>): Steps<ReadOutcome<Held>> {
+export function* decideQuorumRead<Leaf extends RevisionWithPath>(
+  state: QuorumReadState<Leaf>,
+): PausableWork<QuorumReadOutcome<Leaf>> {
   const { plan, asked, closed } = state;
-  const from = countedOf(state);
-  if (!isReadEnough(state)) {
+  const from = countedReplicas(state);
+  if (!isQuorumMet(state)) {
     const isOver = closed || ![...asked.values()].some(isStillOpen);
     return isOver ? { kind: 'unreached', from, during: 'read' } : { kind: 'open' };
   }
   if (plan.readRepair === 'blocking') {
-    const stale = new Set((yield* readRepairs(state)).map(({ to }) => to));
+    const stale = new Set((yield* planReadRepairs(state)).map(({ to }) => to));
     const fresh = from.filter((node) => !stale.has(node));
     if (fresh.length < plan.r) {
       return closed ? { kind: 'unreached', from: fresh, during: 'repair' } : { kind: 'open' }; // Invariant 5.
@@ -213,23 +226,26 @@ export function* readOutcome<Held extends HeldRevision>(state: ReadState<Held>):
  * Repairs for all replicas that have answered so far, late ones included; none before R have. A replica that sent only a digest
  * unlike all others is sent all leaves.
  */
-export function* readRepairs<Held extends HeldRevision>(state: ReadState<Held>): Steps<readonly Repair<Held>[]> {
+export function* planReadRepairs<Leaf extends RevisionWithPath>(
+  state: QuorumReadState<Leaf>,
+): PausableWork<readonly ReadRepair<Leaf>[]> {
   const { plan, asked, digest } = state;
-  if (plan.readRepair === 'off' || !isReadEnough(state)) return [];
+  if (plan.readRepair === 'off' || !isQuorumMet(state)) return [];
   const answers = [...asked].filter(([, { status }]) => status === 'answered');
-  const holdings = new Set(answers.map(([, ask]) => holdingOf(state, ask)));
+  const documentStates = new Set(answers.map(([, progress]) => documentStateOf(state, progress)));
   // Replicas that agree need no repair, also when they agree on a grave.
-  if (holdings.size === 1) return [];
+  if (documentStates.size === 1) return [];
   const leaves = yield* unionOf(state);
   const dead = graveIn(state);
-  const repairs: Repair<Held>[] = [];
-  for (const [to, ask] of answers) {
-    const holding = holdingOf(state, ask);
-    const lacking = holding === undefined ? leaves : yield* lackingOf(leaves, holding.held, digest);
-    const revisions = lacking.filter(({ revision }) => !isKnownDead(revision, holding));
+  const repairs: ReadRepair<Leaf>[] = [];
+  for (const [to, progress] of answers) {
+    const documentState = documentStateOf(state, progress);
+    const missing =
+      documentState === undefined ? leaves : yield* findLeavesMissingOnReplica(leaves, documentState.held, digest);
+    const revisions = missing.filter(({ revision }) => !isKnownDead(revision, documentState));
     // The leaves that are sent may end the receiver's live revisions already: then it needs no grave.
     const isBuried = dead.length > 0 && leaves.every(isDeleted);
-    const left = isBuried ? yield* unionOfHeld([holding?.held ?? [], revisions], digest) : [];
+    const left = isBuried ? yield* unionReplicaLeaves([documentState?.held ?? [], revisions], digest) : [];
     const grave = left.every(isDeleted) ? [] : dead;
     if (revisions.length > 0 || grave.length > 0) repairs.push({ to, revisions, grave });
   }
@@ -237,100 +253,112 @@ export function* readRepairs<Held extends HeldRevision>(state: ReadState<Held>):
 }
 
 /** A grave knows its own tombstones. It does not need tombstones that only end the branches of a merge. */
-function isKnownDead<Held>(revision: Revision, holding: Holding<Held> | undefined): boolean {
-  if (holding === undefined || holding.grave.length === 0) return false;
-  return holding.grave.includes(revision) || hasDerivedForm(revision);
+function isKnownDead<Leaf>(revision: Revision, documentState: DocumentState<Leaf> | undefined): boolean {
+  if (documentState === undefined || documentState.grave.length === 0) return false;
+  return documentState.grave.includes(revision) || looksLikeDerivedTombstone(revision);
 }
 
-function isDeleted({ deleted }: HeldRevision): boolean {
+function isDeleted({ deleted }: RevisionWithPath): boolean {
   return deleted;
 }
 
 /** Replicas whose leaves are known, and so are part of the answer. */
-function countedOf<Held extends HeldRevision>(state: ReadState<Held>): readonly string[] {
-  return [...state.asked].flatMap(([node, ask]) =>
-    ask.status === 'answered' && holdingOf(state, ask) !== undefined ? [node] : [],
+function countedReplicas<Leaf extends RevisionWithPath>(state: QuorumReadState<Leaf>): readonly string[] {
+  return [...state.asked].flatMap(([node, progress]) =>
+    progress.status === 'answered' && documentStateOf(state, progress) !== undefined ? [node] : [],
   );
 }
 
 /** Leaves out revisions that a grave declares dead: their replica was away when the others forgot the tombstone. */
-function* unionOf<Held extends HeldRevision>(state: ReadState<Held>): Steps<readonly Held[]> {
-  const leaves = yield* unionOfHeld(
-    holdingsIn(state).map(({ held }) => held),
+function* unionOf<Leaf extends RevisionWithPath>(state: QuorumReadState<Leaf>): PausableWork<readonly Leaf[]> {
+  const leaves = yield* unionReplicaLeaves(
+    documentStatesIn(state).map(({ held }) => held),
     state.digest,
   );
-  return believedLeaves(leaves, graveIn(state));
+  return dropResurrectedLeaves(leaves, graveIn(state));
 }
 
-function graveIn<Held extends HeldRevision>(state: ReadState<Held>): readonly Revision[] {
-  return [...new Set(holdingsIn(state).flatMap(({ grave }) => grave))];
+function graveIn<Leaf extends RevisionWithPath>(state: QuorumReadState<Leaf>): readonly Revision[] {
+  return [...new Set(documentStatesIn(state).flatMap(({ grave }) => grave))];
 }
 
-function holdingsIn<Held extends HeldRevision>({ asked }: ReadState<Held>): readonly Holding<Held>[] {
-  return [...new Set([...asked.values()].flatMap(({ holding = [] }) => holding))];
+function documentStatesIn<Leaf extends RevisionWithPath>({
+  asked,
+}: QuorumReadState<Leaf>): readonly DocumentState<Leaf>[] {
+  return [...new Set([...asked.values()].flatMap(({ documentState = [] }) => documentState))];
 }
 
 /** The leaves that a replica sent, or those that another replica with the same digest sent. */
-function holdingOf<Held extends HeldRevision>(
-  { known }: ReadState<Held>,
-  { holding, digest }: Asked<Held>,
-): Holding<Held> | undefined {
-  return holding ?? (digest === undefined ? nothing : known.get(digest));
+function documentStateOf<Leaf extends RevisionWithPath>(
+  { known }: QuorumReadState<Leaf>,
+  { documentState, digest }: ReplicaProgress<Leaf>,
+): DocumentState<Leaf> | undefined {
+  return documentState ?? (digest === undefined ? noDocument : known.get(digest));
 }
 
 /** After a repair the replica holds its own leaves and those it was sent, except those that its new grave ended. */
-function* repaired<Held extends HeldRevision>(
-  state: ReadState<Held>,
-  ask: Asked<Held>,
-  { grave, revisions }: Omit<Repair<Held>, 'to'>,
-): Steps<Asked<Held>> {
-  const before = holdingOf(state, ask) ?? nothing;
-  const held = yield* unionOfHeld([before.held, revisions], state.digest);
-  if (grave.length === 0) return { ...ask, want: 'full', holding: { held, grave: before.grave } };
+function* applyRepair<Leaf extends RevisionWithPath>(
+  state: QuorumReadState<Leaf>,
+  progress: ReplicaProgress<Leaf>,
+  { grave, revisions }: Omit<ReadRepair<Leaf>, 'to'>,
+): PausableWork<ReplicaProgress<Leaf>> {
+  const before = documentStateOf(state, progress) ?? noDocument;
+  const held = yield* unionReplicaLeaves([before.held, revisions], state.digest);
+  if (grave.length === 0) return { ...progress, want: 'full', documentState: { held, grave: before.grave } };
   const dead = held.filter(isDeleted).map(({ revision }) => revision);
-  return { ...ask, want: 'full', holding: { held: [], grave: [...before.grave, ...grave, ...dead] } };
+  return { ...progress, want: 'full', documentState: { held: [], grave: [...before.grave, ...grave, ...dead] } };
 }
 
 /** If digests disagree, asks one replica of each digest for its leaves. */
-function decided<Held extends HeldRevision>(state: ReadState<Held>): ReadStep<Held> {
-  const isFullUnderWay = [...state.asked.values()].some((ask) => ask.want === 'full' && ask.status === 'waiting');
+function resolveDigestMismatch<Leaf extends RevisionWithPath>(state: QuorumReadState<Leaf>): QuorumReadStep<Leaf> {
+  const isFullUnderWay = [...state.asked.values()].some(
+    (progress) => progress.want === 'full' && progress.status === 'waiting',
+  );
   // The leaves that are on their way may have the digest in question, so nothing is asked before they arrive.
-  if (state.closed || isFullUnderWay) return askedEnough({ state, asks: [] });
-  const asks: ReadAsk[] = [];
+  if (state.closed || isFullUnderWay) return requestUntilQuorum({ state, requests: [] });
+  const requests: ReplicaReadRequest[] = [];
   const kinds = new Set<string | undefined>();
   let next = state;
-  for (const [to, ask] of state.asked) {
-    if (ask.status !== 'answered' || holdingOf(state, ask) !== undefined || kinds.has(ask.digest)) continue;
-    kinds.add(ask.digest);
-    next = withAsked(next, to, { ...ask, want: 'full', status: 'waiting' });
-    asks.push({ to, want: 'full' });
+  for (const [to, progress] of state.asked) {
+    if (progress.status !== 'answered' || documentStateOf(state, progress) !== undefined || kinds.has(progress.digest))
+      continue;
+    kinds.add(progress.digest);
+    next = withProgress(next, to, { ...progress, want: 'full', status: 'waiting' });
+    requests.push({ to, want: 'full' });
   }
-  return askedEnough({ state: next, asks });
+  return requestUntilQuorum({ state: next, requests });
 }
 
 /** Asks further replicas until enough have answered or are likely to answer in time. */
-function askedEnough<Held extends HeldRevision>({ state, asks }: ReadStep<Held>): ReadStep<Held> {
+function requestUntilQuorum<Leaf extends RevisionWithPath>({
+  state,
+  requests,
+}: QuorumReadStep<Leaf>): QuorumReadStep<Leaf> {
   const { plan, closed } = state;
-  if (closed) return { state, asks };
-  const more = [...asks];
+  if (closed) return { state, requests };
+  const more = [...requests];
   let next = state;
-  const candidates = plan.quorum === 'sloppy' ? [...plan.owners, ...plan.standIns] : plan.owners;
+  const candidates = plan.quorum === 'sloppy' ? [...plan.owners, ...plan.fallbackNodes] : plan.owners;
   for (const to of candidates) {
     if (next.asked.has(to)) continue;
-    const hopeful = [...next.asked].filter(([, { status }]) => status === 'waiting' || status === 'answered');
-    const owners = hopeful.filter(([node]) => plan.owners.includes(node)).length;
-    if (hopeful.length >= plan.r && owners >= plan.pr) break;
-    const want = plan.digests && hopeful.some(([, ask]) => ask.want === 'full') ? 'digest' : 'full';
-    next = withAsked(next, to, { want, status: 'waiting', ...notAnswered });
+    const expected = [...next.asked].filter(([, { status }]) => status === 'waiting' || status === 'answered');
+    const owners = expected.filter(([node]) => plan.owners.includes(node)).length;
+    if (expected.length >= plan.r && owners >= plan.pr) break;
+    const want = plan.digests && expected.some(([, progress]) => progress.want === 'full') ? 'digest' : 'full';
+    next = withProgress(next, to, { want, status: 'waiting', ...notAnswered });
     more.push({ to, want });
   }
-  return { state: next, asks: more };
+  return { state: next, requests: more };
 }
 
-function isStillOpen<Held>({ status }: Asked<Held>): boolean {
+function isStillOpen<Leaf>({ status }: ReplicaProgress<Leaf>): boolean {
   return status === 'waiting' || status === 'late';
 }
 
-function withAsked<Held extends HeldRevision>(state: ReadState<Held>, node: string, ask: Asked<Held>): ReadState<Held> {
-  return { ...state, asked: new Map(state.asked).set(node, ask) };
+function withProgress<Leaf extends RevisionWithPath>(
+  state: QuorumReadState<Leaf>,
+  node: string,
+  progress: ReplicaProgress<Leaf>,
+): QuorumReadState<Leaf> {
+  return { ...state, asked: new Map(state.asked).set(node, progress) };
 }

@@ -1,6 +1,11 @@
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
-import { Filling, mayCount, mayFill, peersToRejoin } from './rejoining.ts';
+import {
+  bootstrapSourcesNeeded,
+  canBootstrapFromOwner,
+  hasEnoughBootstrapSources,
+  ReplicaBootstrapState,
+} from './rejoining.ts';
 
 describe('an empty replica', () => {
   it('has met a holder of every write that more than one replica acknowledged, whichever peers it asked', () => {
@@ -17,7 +22,7 @@ describe('an empty replica', () => {
     fc.assert(
       fc.property(cases, ({ n, w, order }) => {
         // The wiped replica had confirmed the write too, so peers 0 to w - 2 hold it.
-        const asked = order.slice(0, peersToRejoin({ n, w }));
+        const asked = order.slice(0, bootstrapSourcesNeeded({ n, w }));
         expect(asked.some((peer) => peer < w - 1)).toBe(true);
       }),
     );
@@ -25,36 +30,36 @@ describe('an empty replica', () => {
 
   it('counts again once enough of those that know their state gave it everything, or all others did', () => {
     const settings = { n: 5, w: 3 };
-    expect(mayCount(settings, { whole: 2, all: 3 })).toBe(false);
-    expect(mayCount(settings, { whole: 3, all: 3 })).toBe(true);
-    expect(mayCount(settings, { whole: 0, all: 3 })).toBe(false);
-    expect(mayCount(settings, { whole: 0, all: 4 })).toBe(true);
+    expect(hasEnoughBootstrapSources(settings, { caughtUp: 2, all: 3 })).toBe(false);
+    expect(hasEnoughBootstrapSources(settings, { caughtUp: 3, all: 3 })).toBe(true);
+    expect(hasEnoughBootstrapSources(settings, { caughtUp: 0, all: 3 })).toBe(false);
+    expect(hasEnoughBootstrapSources(settings, { caughtUp: 0, all: 4 })).toBe(true);
   });
 
   it('asks all others where one copy was enough, and nobody where it is alone', () => {
-    expect(peersToRejoin({ n: 3, w: 1 })).toBe(2);
-    expect(peersToRejoin({ n: 1, w: 1 })).toBe(0);
+    expect(bootstrapSourcesNeeded({ n: 3, w: 1 })).toBe(2);
+    expect(bootstrapSourcesNeeded({ n: 1, w: 1 })).toBe(0);
   });
 
   it('takes everything again from one that did not know its own state, and once from one that did', () => {
-    const filling = new Filling({ owners: ['n1', 'n2', 'n3'], since: '' });
-    filling.took({ node: 'n2', isWhole: true });
-    filling.took({ node: 'n3', isWhole: false });
-    expect(['n2', 'n3'].map((node) => filling.mayGain(node))).toEqual([false, true]);
+    const bootstrap = new ReplicaBootstrapState({ owners: ['n1', 'n2', 'n3'], since: '' });
+    bootstrap.recordCopied({ node: 'n2', isWhole: true });
+    bootstrap.recordCopied({ node: 'n3', isWhole: false });
+    expect(['n2', 'n3'].map((node) => bootstrap.needsCopyFrom(node))).toEqual([false, true]);
   });
 
   it('does not count what it took before an owner was replaced, or it became one another time', () => {
-    const place = { owners: ['n1', 'n2', 'n3'], since: '7' };
-    const filling = new Filling(place);
-    for (const node of ['n2', 'n3']) filling.took({ node, isWhole: true });
-    const isEnough = (now: typeof place) => filling.isEnough({ n: 3, w: 2 }, now);
-    expect(isEnough(place)).toBe(true);
-    expect(isEnough({ ...place, owners: ['n1', 'n2', 'n4'] })).toBe(false);
-    expect(isEnough({ ...place, since: '12' })).toBe(false);
+    const ownership = { owners: ['n1', 'n2', 'n3'], since: '7' };
+    const bootstrap = new ReplicaBootstrapState(ownership);
+    for (const node of ['n2', 'n3']) bootstrap.recordCopied({ node, isWhole: true });
+    const isEnough = (now: typeof ownership) => bootstrap.isComplete({ n: 3, w: 2 }, now);
+    expect(isEnough(ownership)).toBe(true);
+    expect(isEnough({ ...ownership, owners: ['n1', 'n2', 'n4'] })).toBe(false);
+    expect(isEnough({ ...ownership, since: '12' })).toBe(false);
   });
 
   it('is not filled by an owner that does not know of it yet', () => {
-    expect(mayFill({ owners: ['n2', 'n3', 'n4'] }, 'n1')).toBe(false);
-    expect(mayFill({ owners: ['n1', 'n2', 'n3'] }, 'n1')).toBe(true);
+    expect(canBootstrapFromOwner({ owners: ['n2', 'n3', 'n4'] }, 'n1')).toBe(false);
+    expect(canBootstrapFromOwner({ owners: ['n1', 'n2', 'n3'] }, 'n1')).toBe(true);
   });
 });

@@ -13,25 +13,28 @@
  */
 
 /** Number of whole replicas from which an empty one must have taken everything. */
-export function peersToRejoin({ n, w }: { readonly n: number; readonly w: number }): number {
+export function bootstrapSourcesNeeded({ n, w }: { readonly n: number; readonly w: number }): number {
   return Math.min(n - 1, n - w + 1);
 }
 
 /** Number of replicas from which an empty one has taken everything. */
-export interface TakenFrom {
+export interface BootstrapSourceCounts {
   /** Replicas that have everything they once acknowledged. */
-  readonly whole: number;
+  readonly caughtUp: number;
   /** All replicas, including those that were empty themselves. */
   readonly all: number;
 }
 
 /** Whether the replica may count towards R again. After all others were asked, no replica can have more. */
-export function mayCount(settings: { readonly n: number; readonly w: number }, taken: TakenFrom): boolean {
-  return taken.whole >= peersToRejoin(settings) || taken.all >= settings.n - 1;
+export function hasEnoughBootstrapSources(
+  settings: { readonly n: number; readonly w: number },
+  taken: BootstrapSourceCounts,
+): boolean {
+  return taken.caughtUp >= bootstrapSourcesNeeded(settings) || taken.all >= settings.n - 1;
 }
 
 /** The answer of an owner before everything is taken from it. */
-export interface AskedOwner {
+export interface BootstrapSourceReport {
   readonly node: string;
   /** Whether it has everything that it once acknowledged. */
   readonly isWhole: boolean;
@@ -42,57 +45,57 @@ export interface AskedOwner {
 }
 
 /** The place for which a replica is filled. */
-export interface FilledPlace {
+export interface BootstrapOwnerSet {
   readonly owners: readonly string[];
   /** See ReplicaSet: changes whenever the replica becomes an owner again, or loses its disk. */
   readonly since: string;
 }
 
 /** How an empty replica is filled, for as long as its place and the other owners stay the same. */
-export class Filling {
-  readonly #place: FilledPlace;
+export class ReplicaBootstrapState {
+  readonly #ownership: BootstrapOwnerSet;
   /** By owner from which everything was taken: whether that owner was whole. */
-  readonly #taken = new Map<string, boolean>();
+  readonly #copied = new Map<string, boolean>();
   /** Those of these owners that have noted a loss. */
-  readonly #withLoss = new Set<string>();
+  readonly #sourcesWithLoss = new Set<string>();
 
-  constructor({ owners, since }: FilledPlace) {
-    this.#place = { owners, since };
+  constructor({ owners, since }: BootstrapOwnerSet) {
+    this.#ownership = { owners, since };
   }
 
   /**
    * Whether the progress still counts. Another node in the place of an owner may have other writes, and in another place of
    * this replica the others may have confirmed writes without it.
    */
-  isFor({ owners, since }: FilledPlace): boolean {
-    return this.#place.since === since && this.#place.owners.join() === owners.join();
+  isFor({ owners, since }: BootstrapOwnerSet): boolean {
+    return this.#ownership.since === since && this.#ownership.owners.join() === owners.join();
   }
 
   /** Whether that owner may have writes that were not taken from it yet. */
-  mayGain(from: string): boolean {
-    return this.#taken.get(from) !== true;
+  needsCopyFrom(from: string): boolean {
+    return this.#copied.get(from) !== true;
   }
 
   /** Notes that everything was taken from an owner, after it gave this answer. */
-  took({ hasLostData, isWhole, node }: Omit<AskedOwner, 'owners'>): void {
-    this.#taken.set(node, isWhole);
-    if (hasLostData === true) this.#withLoss.add(node);
+  recordCopied({ hasLostData, isWhole, node }: Omit<BootstrapSourceReport, 'owners'>): void {
+    this.#copied.set(node, isWhole);
+    if (hasLostData === true) this.#sourcesWithLoss.add(node);
   }
 
   /** Whether the earlier documents are lost, once enough was taken. @param beganEmpty whether the replica had none of them */
-  findsLoss(beganEmpty: boolean): boolean {
-    const hadSource = this.taken().some(({ isWhole, node }) => isWhole && !this.#withLoss.has(node));
-    return !hadSource && (beganEmpty || this.#withLoss.size > 0);
+  isDataLost(beganEmpty: boolean): boolean {
+    const hadSource = this.copiedSources().some(({ isWhole, node }) => isWhole && !this.#sourcesWithLoss.has(node));
+    return !hadSource && (beganEmpty || this.#sourcesWithLoss.size > 0);
   }
 
-  taken(): readonly Omit<AskedOwner, 'owners'>[] {
-    return [...this.#taken].map(([node, isWhole]) => ({ node, isWhole }));
+  copiedSources(): readonly Omit<BootstrapSourceReport, 'owners'>[] {
+    return [...this.#copied].map(([node, isWhole]) => ({ node, isWhole }));
   }
 
   /** Whether the replica may count towards R again, in its present place. */
-  isEnough(settings: { readonly n: number; readonly w: number }, now: FilledPlace): boolean {
-    const whole = [...this.#taken.values()].filter(Boolean).length;
-    return this.isFor(now) && mayCount(settings, { whole, all: this.#taken.size });
+  isComplete(settings: { readonly n: number; readonly w: number }, now: BootstrapOwnerSet): boolean {
+    const caughtUp = [...this.#copied.values()].filter(Boolean).length;
+    return this.isFor(now) && hasEnoughBootstrapSources(settings, { caughtUp, all: this.#copied.size });
   }
 }
 
@@ -100,6 +103,6 @@ export class Filling {
  * Whether a replica may be filled from this owner. An owner that does not know `self` as one may still confirm writes without
  * it.
  */
-export function mayFill({ owners }: Pick<AskedOwner, 'owners'>, self: string): boolean {
+export function canBootstrapFromOwner({ owners }: Pick<BootstrapSourceReport, 'owners'>, self: string): boolean {
   return owners.includes(self);
 }

@@ -12,13 +12,13 @@
  */
 
 /** An owner that did not answer, or that does not know yet what it has to know first. */
-export interface Hindrance {
+export interface OwnerReplacementBlocker {
   readonly kind: 'silent' | 'uninformed';
   readonly node: string;
 }
 
 /** The report of a node about itself. */
-interface ToldOwnership {
+interface OwnershipReport {
   /** The nodes that it counts as members of the cluster. */
   readonly members?: readonly string[] | undefined;
   /** Whether it counts itself as an owner. */
@@ -26,24 +26,24 @@ interface ToldOwnership {
 }
 
 /** Undefined: the place may be taken. Other removed owners are not asked, and are not among `others`. */
-export function hindranceOf({
+export function findOwnerReplacementBlocker({
   by,
-  gone,
+  removedOwner,
   others,
-  standings,
+  readinessByNode,
 }: {
-  readonly gone: string;
+  readonly removedOwner: string;
   /** The node that is to take the place. */
   readonly by: string;
   /** All other owners that are members. */
   readonly others: readonly string[];
-  readonly standings: ReadonlyMap<string, ToldOwnership>;
-}): Hindrance | undefined {
+  readonly readinessByNode: ReadonlyMap<string, OwnershipReport>;
+}): OwnerReplacementBlocker | undefined {
   for (const node of [...others, by]) {
-    const { isOwner = false, members } = standings.get(node) ?? {};
+    const { isOwner = false, members } = readinessByNode.get(node) ?? {};
     if (members === undefined) return { kind: 'silent', node };
     // A node whose disk was lost may not know any member yet, not even itself.
-    const isInformed = members.includes(node) && !members.includes(gone);
+    const isInformed = members.includes(node) && !members.includes(removedOwner);
     if (!isInformed || (node === by && isOwner)) return { kind: 'uninformed', node };
   }
   return undefined;

@@ -1,8 +1,8 @@
 /** Work that yields wherever its driver may turn to something else. A node runs it in time slices. */
-export type Steps<Result> = Generator<void, Result, void>;
+export type PausableWork<Result> = Generator<void, Result, void>;
 
 /** Runs the work to its end, for a driver that has its thread to itself. */
-export function withoutPause<Result>(steps: Steps<Result>): Result {
+export function runWithoutPausing<Result>(steps: PausableWork<Result>): Result {
   for (;;) {
     const step = steps.next();
     if (step.done === true) return step.value;

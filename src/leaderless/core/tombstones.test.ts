@@ -1,17 +1,17 @@
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
-import { type Checkpoint, horizonOf, oldTombstones } from './tombstones.ts';
+import { computeTombstoneHorizon, type FeedReaderCheckpoint, selectExpiredTombstones } from './tombstones.ts';
 
 const nowMs = 1_000_000;
 const horizonMs = 1_000;
 const times = { nowMs, horizonMs };
 
-function checkpoint(through: number, quietMs = 0): Checkpoint {
+function checkpoint(through: number, quietMs = 0): FeedReaderCheckpoint {
   return { through, movedAtMs: nowMs - quietMs };
 }
 
-function horizon(sequence: number, owners: readonly (number | undefined)[], ...checkpoints: Checkpoint[]) {
-  return horizonOf({ sequence, owners, checkpoints, ...times });
+function horizon(sequence: number, owners: readonly (number | undefined)[], ...checkpoints: FeedReaderCheckpoint[]) {
+  return computeTombstoneHorizon({ sequence, owners, checkpoints, ...times });
 }
 
 describe('the horizon below which tombstones are forgotten', () => {
@@ -53,16 +53,16 @@ describe('tombstones below the horizon', () => {
 
   it('are due once they are older than the time for which unknown readers are waited for', () => {
     const found = { dead: [dead(3, 1_001), dead(5, 5_000)], through: 9 };
-    expect(oldTombstones(found, times)).toEqual({ due: found.dead, through: 9 });
+    expect(selectExpiredTombstones(found, times)).toEqual({ due: found.dead, through: 9 });
   });
 
   it('are looked at again from the first young one on', () => {
     const found = { dead: [dead(3, 1_001), dead(5, 1_000), dead(7, 5_000)], through: 9 };
-    expect(oldTombstones(found, times)).toEqual({ due: [found.dead[0]], through: 4 });
+    expect(selectExpiredTombstones(found, times)).toEqual({ due: [found.dead[0]], through: 4 });
   });
 
   it('are never due when nobody knows how old they are, nor looked at again', () => {
     const found = { dead: [dead(3), dead(5, 2_000), dead(7)], through: 9 };
-    expect(oldTombstones(found, times)).toEqual({ due: [found.dead[1]], through: 9 });
+    expect(selectExpiredTombstones(found, times)).toEqual({ due: [found.dead[1]], through: 9 });
   });
 });

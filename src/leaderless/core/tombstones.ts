@@ -19,7 +19,7 @@
  */
 
 /** The known progress of a reader of this replica's changes feed. */
-export interface Checkpoint {
+export interface FeedReaderCheckpoint {
   /** Place in the feed up to which the reader has everything. */
   readonly through: number;
   /** Wall-clock milliseconds of its last movement. */
@@ -27,12 +27,12 @@ export interface Checkpoint {
 }
 
 /** Wall-clock milliseconds, and how long a tombstone is kept for readers without a checkpoint. */
-export interface HorizonTimes {
+export interface TombstoneExpiryTimes {
   readonly nowMs: number;
   readonly horizonMs: number;
 }
 
-export interface HorizonQuestion extends HorizonTimes {
+export interface TombstoneHorizonInput extends TombstoneExpiryTimes {
   /** The last place in this replica's changes feed. */
   readonly sequence: number;
   /**
@@ -40,17 +40,23 @@ export interface HorizonQuestion extends HorizonTimes {
    * so there is no limit to how long they are waited for.
    */
   readonly owners: readonly (number | undefined)[];
-  readonly checkpoints: readonly Checkpoint[];
+  readonly checkpoints: readonly FeedReaderCheckpoint[];
 }
 
 /** The last place in the feed up to which tombstones may be forgotten. */
-export function horizonOf({ checkpoints, horizonMs, nowMs, owners, sequence }: HorizonQuestion): number {
+export function computeTombstoneHorizon({
+  checkpoints,
+  horizonMs,
+  nowMs,
+  owners,
+  sequence,
+}: TombstoneHorizonInput): number {
   const awaited = checkpoints.filter(({ movedAtMs }) => nowMs - movedAtMs <= horizonMs);
-  const places = [...owners.map((through = 0) => through), ...awaited.map(({ through }) => through)];
-  return Math.min(sequence, ...places);
+  const positions = [...owners.map((through = 0) => through), ...awaited.map(({ through }) => through)];
+  return Math.min(sequence, ...positions);
 }
 
-export interface Tombstone {
+export interface TombstoneFeedEntry {
   /** Its place in this replica's changes feed. */
   readonly sequence: number;
   /**
@@ -64,9 +70,9 @@ export interface Tombstone {
  * Chooses the tombstones that are old enough, and the place from which the next round has to look again. `found` are the
  * tombstones below the horizon, in the order of the feed.
  */
-export function oldTombstones<Found extends Tombstone>(
+export function selectExpiredTombstones<Found extends TombstoneFeedEntry>(
   found: { readonly dead: readonly Found[]; readonly through: number },
-  { horizonMs, nowMs }: HorizonTimes,
+  { horizonMs, nowMs }: TombstoneExpiryTimes,
 ): { readonly due: readonly Found[]; readonly through: number } {
   const timed = found.dead.filter(({ deletedAtMs }) => deletedAtMs !== undefined);
   const young = timed.findIndex(({ deletedAtMs = nowMs }) => nowMs - deletedAtMs <= horizonMs);
@@ -76,8 +82,11 @@ export function oldTombstones<Found extends Tombstone>(
 }
 
 /** The time at which the next of these deletions, or movements of checkpoints, becomes old. Infinity when all are old. */
-export function nextLookMs(momentsMs: readonly number[], { horizonMs, nowMs }: HorizonTimes): number {
-  return momentsMs
+export function nextTombstoneCheckAtMs(
+  timestampsMs: readonly number[],
+  { horizonMs, nowMs }: TombstoneExpiryTimes,
+): number {
+  return timestampsMs
     .filter((ms) => nowMs - ms <= horizonMs)
     .reduce((first, ms) => Math.min(first, ms + horizonMs + 1), Number.POSITIVE_INFINITY);
 }

@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest';
 import type { LeaderlessSettings } from './leaderless-settings.ts';
-import { ownersWanted } from './wanted-owners.ts';
+import { desiredReplicaCountOf } from './wanted-owners.ts';
 
 const voters = ['n1', 'n2', 'n3'];
 const sinceIndex = 50;
@@ -14,5 +14,5 @@ test.for([
   ['has outlived the founders', ['n2'], [], 10, 3],
 ] as const)('infers the wanted owners of an old database that %s', ([, owners, founders, reference, wanted]) => {
   const settings = { n: owners.length } as LeaderlessSettings;
-  expect(ownersWanted({ owners, reference, settings }, { founders, sinceIndex, voters })).toBe(wanted);
+  expect(desiredReplicaCountOf({ owners, reference, settings }, { founders, sinceIndex, voters })).toBe(wanted);
 });

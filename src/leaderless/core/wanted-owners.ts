@@ -11,10 +11,10 @@
  */
 
 import type { LeaderlessSettings } from './leaderless-settings.ts';
-import { replicasDefault } from './presets.ts';
+import { defaultReplicationFactor } from './presets.ts';
 
 /** The facts from which the age of a voter follows. */
-export interface Seniority {
+export interface VoterSeniority {
   readonly voters: readonly string[];
   /** The voters that founded the cluster. They are older than every database. */
   readonly founders: readonly string[];
@@ -30,13 +30,16 @@ interface OwnedDatabase {
 }
 
 /** The wish behind an `n` that was set in a cluster with so many voters. */
-export function wantedWith({ n, voters }: { readonly n: number; readonly voters: number }): number {
-  return n < voters ? n : Math.max(n, replicasDefault);
+export function inferDesiredReplicaCount({ n, voters }: { readonly n: number; readonly voters: number }): number {
+  return n < voters ? n : Math.max(n, defaultReplicationFactor);
 }
 
-export function ownersWanted({ owners, reference, settings }: OwnedDatabase, seniority: Seniority): number {
+export function desiredReplicaCountOf(
+  { owners, reference, settings }: OwnedDatabase,
+  seniority: VoterSeniority,
+): number {
   const { n, nWanted } = settings;
   if (nWanted !== undefined) return Math.max(n, nWanted);
   const older = reference > seniority.sinceIndex ? seniority.voters : seniority.founders;
-  return wantedWith({ n, voters: new Set([...owners, ...older]).size });
+  return inferDesiredReplicaCount({ n, voters: new Set([...owners, ...older]).size });
 }

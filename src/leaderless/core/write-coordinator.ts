@@ -18,17 +18,17 @@
  * 4. The confirmation of a node that is removed from the cluster is void, unless the client has its answer already.
  * 5. Only a write that is stored somewhere gets hints: a write that failed must not appear later.
  *
- * Left out: revisions and bodies, deadlines (the driver calls `writeIsLate` and `closeWrite`), and the storage of hints
+ * Left out: revisions and bodies, deadlines (the driver calls `onReplicaWriteLate` and `closeQuorumWrite`), and the storage of hints
  * (hints.ts).
  */
 
 import type { QuorumKind } from './leaderless-settings.ts';
 
-export interface WritePlan {
+export interface QuorumWritePlan {
   /** All N owners; see placement.ts. */
   readonly owners: readonly string[];
   /** In the order in which to ask them. */
-  readonly standIns: readonly string[];
+  readonly fallbackNodes: readonly string[];
   readonly w: number;
   readonly pw: number;
   readonly quorum: QuorumKind;
@@ -37,45 +37,45 @@ export interface WritePlan {
 }
 
 /** `refused`: the node definitely does not have the write. `unknown`: it may have it, but its answer was lost or never came. */
-export interface WriteReply {
+export interface ReplicaWriteReply {
   readonly from: string;
   readonly kind: 'durable' | 'refused' | 'unknown';
 }
 
-export interface WriteSend {
+export interface ReplicaWriteRequest {
   readonly to: string;
   /** The owner for which `to` stands in, and for which it keeps the write as a hint. */
-  readonly standsInFor: string | undefined;
+  readonly fallbackFor: string | undefined;
 }
 
 const nobody: readonly string[] = [];
 
-type AskStatus = 'waiting' | 'late' | WriteReply['kind'];
+type RequestStatus = 'waiting' | 'late' | ReplicaWriteReply['kind'];
 
-interface Asked {
+interface ReplicaProgress {
   readonly node: string;
   /** The node itself, or the owner for which it stands in. */
   readonly owner: string;
-  readonly status: AskStatus;
+  readonly status: RequestStatus;
 }
 
-export interface WriteState {
-  readonly plan: WritePlan;
+export interface QuorumWriteState {
+  readonly plan: QuorumWritePlan;
   /** Each node once, in the order of asking. The list is short enough to search. */
-  readonly asked: readonly Asked[];
+  readonly asked: readonly ReplicaProgress[];
   /** Time is up: nodes that have not answered by now do not count. */
   readonly closed: boolean;
 }
 
-export interface WriteStep {
-  readonly state: WriteState;
-  readonly sends: readonly WriteSend[];
+export interface QuorumWriteStep {
+  readonly state: QuorumWriteState;
+  readonly sends: readonly ReplicaWriteRequest[];
 }
 
 /** The nodes that had the write on disk at the time of the answer. */
-export interface WriteReceipt {
+export interface QuorumWriteAcks {
   readonly owners: readonly string[];
-  readonly standIns: readonly string[];
+  readonly fallbackNodes: readonly string[];
   /** How many of the N count towards W. */
   readonly reached: number;
 }
@@ -87,63 +87,63 @@ export interface WriteReceipt {
  * - `unknown`: no node said that it has the write, and some node may have it.
  * - `failed`: the write is definitely stored nowhere.
  */
-export type WriteOutcome =
+export type QuorumWriteOutcome =
   | { readonly kind: 'open' }
-  | { readonly kind: 'met' | 'partial' | 'unknown' | 'failed'; readonly receipt: WriteReceipt };
+  | { readonly kind: 'met' | 'partial' | 'unknown' | 'failed'; readonly receipt: QuorumWriteAcks };
 
 /** Sends the write to all owners, the coordinator's own disk included if it is one. */
-export function startWrite(plan: WritePlan): WriteStep {
-  const asked: Asked[] = [];
-  const sends: WriteSend[] = [];
+export function startQuorumWrite(plan: QuorumWritePlan): QuorumWriteStep {
+  const asked: ReplicaProgress[] = [];
+  const sends: ReplicaWriteRequest[] = [];
   for (const owner of plan.owners) {
     asked.push({ node: owner, owner, status: 'waiting' });
-    sends.push({ to: owner, standsInFor: undefined });
+    sends.push({ to: owner, fallbackFor: undefined });
   }
-  let step: WriteStep = { state: { plan, asked, closed: false }, sends };
+  let step: QuorumWriteStep = { state: { plan, asked, closed: false }, sends };
   for (const owner of plan.owners) {
-    if (plan.suspected.includes(owner)) step = joined(step, replaced(step.state, owner));
+    if (plan.suspected.includes(owner)) step = concatSteps(step, sendToFallback(step.state, owner));
   }
   return step;
 }
 
-export function addWriteReply(state: WriteState, reply: WriteReply): WriteStep {
-  const before = askOf(state, reply.from);
+export function addQuorumWriteReply(state: QuorumWriteState, reply: ReplicaWriteReply): QuorumWriteStep {
+  const before = progressOf(state, reply.from);
   // A durable write stays durable, even if a repeated or delayed answer says otherwise.
   if (before === undefined || before.status === 'durable') return { state, sends: [] };
   const next = withStatus(state, reply.from, reply.kind);
-  return reply.kind === 'durable' ? { state: next, sends: [] } : replaced(next, before.owner);
+  return reply.kind === 'durable' ? { state: next, sends: [] } : sendToFallback(next, before.owner);
 }
 
 /** The node answers later than it usually does: its answer still counts, but a stand-in is asked too. */
-export function writeIsLate(state: WriteState, node: string): WriteStep {
-  const before = askOf(state, node);
+export function onReplicaWriteLate(state: QuorumWriteState, node: string): QuorumWriteStep {
+  const before = progressOf(state, node);
   if (before?.status !== 'waiting') return { state, sends: [] };
-  return replaced(withStatus(state, node, 'late'), before.owner);
+  return sendToFallback(withStatus(state, node, 'late'), before.owner);
 }
 
 /**
  * Voids the confirmation of a node that was removed from the cluster. The other owners may already have filled the node that
  * takes its place, and that node does not hear of writes that they take afterwards.
  */
-export function writeIsVoid(state: WriteState, node: string): WriteState {
-  return askOf(state, node)?.status === 'durable' ? withStatus(state, node, 'unknown') : state;
+export function discardReplicaWriteAck(state: QuorumWriteState, node: string): QuorumWriteState {
+  return progressOf(state, node)?.status === 'durable' ? withStatus(state, node, 'unknown') : state;
 }
 
 /** Ends the write: owners that do not have it now get hints. Later answers are still taken, and settle hints. */
-export function closeWrite(state: WriteState): WriteState {
+export function closeQuorumWrite(state: QuorumWriteState): QuorumWriteState {
   return { ...state, closed: true };
 }
 
-function isEnough({ pw, w }: WritePlan, { owners, reached }: WriteReceipt): boolean {
+function isQuorumMet({ pw, w }: QuorumWritePlan, { owners, reached }: QuorumWriteAcks): boolean {
   return reached >= w && owners.length >= pw;
 }
 
-const open: WriteOutcome = { kind: 'open' };
+const open: QuorumWriteOutcome = { kind: 'open' };
 
-export function writeOutcome(state: WriteState): WriteOutcome {
+export function decideQuorumWrite(state: QuorumWriteState): QuorumWriteOutcome {
   const receipt = receiptOf(state);
-  if (isEnough(state.plan, receipt)) return { kind: 'met', receipt };
-  if (!state.closed && mayBecomeEnough(state)) return open;
+  if (isQuorumMet(state.plan, receipt)) return { kind: 'met', receipt };
+  if (!state.closed && mayStillMeetQuorum(state)) return open;
   const statuses = state.asked.map(({ status }) => status);
   if (statuses.includes('durable')) return { kind: 'partial', receipt };
   // W cannot be reached any more, but another answer may show whether the write is stored at all.
@@ -155,70 +155,76 @@ export function writeOutcome(state: WriteState): WriteOutcome {
  * Owners for which the coordinator must keep a hint at present, in the order of the owners. An owner that answers after all
  * leaves this list, and its hint may go.
  */
-export function owedHints(state: WriteState): readonly string[] {
+export function ownersNeedingHints(state: QuorumWriteState): readonly string[] {
   const { asked, closed, plan } = state;
   if (!asked.some(({ status }) => status === 'durable')) return []; // Invariant 5.
   return plan.owners.filter((owner) => {
-    const status = askOf(state, owner)?.status;
-    if (status === 'durable' || holdsFor(state, owner).length > 0) return false;
+    const status = progressOf(state, owner)?.status;
+    if (status === 'durable' || durableFallbacksOf(state, owner).length > 0) return false;
     return closed || status !== 'waiting' || plan.suspected.includes(owner);
   });
 }
 
-function receiptOf(state: WriteState): WriteReceipt {
+function receiptOf(state: QuorumWriteState): QuorumWriteAcks {
   const { asked, plan } = state;
-  const owners = plan.owners.filter((owner) => askOf(state, owner)?.status === 'durable');
+  const owners = plan.owners.filter((owner) => progressOf(state, owner)?.status === 'durable');
   // Most writes have no stand-ins.
-  if (asked.length === plan.owners.length) return { owners, standIns: nobody, reached: owners.length };
-  const standIns = plan.owners.flatMap((owner) => holdsFor(state, owner));
-  const stoodFor = plan.owners.filter((owner) => !owners.includes(owner) && holdsFor(state, owner).length > 0);
+  if (asked.length === plan.owners.length) return { owners, fallbackNodes: nobody, reached: owners.length };
+  const fallbackNodes = plan.owners.flatMap((owner) => durableFallbacksOf(state, owner));
+  const coveredOwners = plan.owners.filter(
+    (owner) => !owners.includes(owner) && durableFallbacksOf(state, owner).length > 0,
+  );
   // Invariants 1 and 2.
-  const reached = owners.length + (plan.quorum === 'sloppy' ? stoodFor.length : 0);
-  return { owners, standIns, reached };
+  const reached = owners.length + (plan.quorum === 'sloppy' ? coveredOwners.length : 0);
+  return { owners, fallbackNodes, reached };
 }
 
 /** Stand-ins that have stored the write for this owner. */
-function holdsFor({ asked }: WriteState, owner: string): readonly string[] {
+function durableFallbacksOf({ asked }: QuorumWriteState, owner: string): readonly string[] {
   return asked.flatMap(({ node, owner: of, status }) =>
     of === owner && node !== owner && status === 'durable' ? [node] : [],
   );
 }
 
 /** Whether the answers that are still missing could be enough. */
-function mayBecomeEnough({ asked, plan }: WriteState): boolean {
-  const mayCount = (status: AskStatus) => status === 'durable' || mayStillAnswer(status);
+function mayStillMeetQuorum({ asked, plan }: QuorumWriteState): boolean {
+  const mayCount = (status: RequestStatus) => status === 'durable' || mayStillAnswer(status);
   const owners = asked.filter(({ node, owner, status }) => node === owner && mayCount(status)).length;
   if (asked.length === plan.owners.length) return owners >= plan.w && owners >= plan.pw;
-  const slots = plan.owners.filter((owner) => asked.some((ask) => ask.owner === owner && mayCount(ask.status))).length;
+  const slots = plan.owners.filter((owner) =>
+    asked.some((progress) => progress.owner === owner && mayCount(progress.status)),
+  ).length;
   return slots >= plan.w && owners >= plan.pw;
 }
 
-function mayStillAnswer(status: AskStatus): boolean {
+function mayStillAnswer(status: RequestStatus): boolean {
   return status === 'waiting' || status === 'late';
 }
 
 /** Asks the next stand-in for an owner, unless one has been asked already or none is left. */
-function replaced(state: WriteState, owner: string): WriteStep {
+function sendToFallback(state: QuorumWriteState, owner: string): QuorumWriteStep {
   const { asked, plan } = state;
   if (plan.quorum === 'strict' || state.closed) return { state, sends: [] };
-  const isStoodFor = asked.some(
+  const hasFallback = asked.some(
     ({ node, owner: of, status }) => of === owner && node !== owner && (status === 'waiting' || status === 'durable'),
   );
-  const next = plan.standIns.find((node) => askOf(state, node) === undefined);
-  if (isStoodFor || next === undefined) return { state, sends: [] };
-  const grown: readonly Asked[] = [...asked, { node: next, owner, status: 'waiting' }];
-  return { state: { ...state, asked: grown }, sends: [{ to: next, standsInFor: owner }] };
+  const next = plan.fallbackNodes.find((node) => progressOf(state, node) === undefined);
+  if (hasFallback || next === undefined) return { state, sends: [] };
+  const grown: readonly ReplicaProgress[] = [...asked, { node: next, owner, status: 'waiting' }];
+  return { state: { ...state, asked: grown }, sends: [{ to: next, fallbackFor: owner }] };
 }
 
-function askOf({ asked }: WriteState, node: string): Asked | undefined {
-  return asked.find((ask) => ask.node === node);
+function progressOf({ asked }: QuorumWriteState, node: string): ReplicaProgress | undefined {
+  return asked.find((progress) => progress.node === node);
 }
 
-function withStatus({ asked, closed, plan }: WriteState, node: string, status: AskStatus): WriteState {
-  const changed = asked.map((ask) => (ask.node === node ? { node, owner: ask.owner, status } : ask));
+function withStatus({ asked, closed, plan }: QuorumWriteState, node: string, status: RequestStatus): QuorumWriteState {
+  const changed = asked.map((progress) =>
+    progress.node === node ? { node, owner: progress.owner, status } : progress,
+  );
   return { plan, asked: changed, closed };
 }
 
-function joined(first: WriteStep, then: WriteStep): WriteStep {
+function concatSteps(first: QuorumWriteStep, then: QuorumWriteStep): QuorumWriteStep {
   return { state: then.state, sends: [...first.sends, ...then.sends] };
 }

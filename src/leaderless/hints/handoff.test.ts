@@ -1,22 +1,22 @@
 import { expect, test } from 'vitest';
 import { systemClock } from '../../runtime/system-clock.ts';
-import { atTurnEnd } from '../../runtime/turn-end.ts';
-import { Handoff, type HandoffOptions } from './handoff.ts';
-import type { Hint } from './hint-store.ts';
+import { runAtEndOfTick } from '../../runtime/turn-end.ts';
+import { HintedHandoff, type HintedHandoffOptions } from './handoff.ts';
+import type { HandoffHint } from './hint-store.ts';
 
 test('stores the waiting hints when it closes, and none of a write that ends later', async () => {
   const stored: string[] = [];
-  const handoff = new Handoff({
+  const handoff = new HintedHandoff({
     clock: systemClock,
-    book: { dueAt: () => undefined },
-    store: { add: async (hints: readonly Hint[]) => stored.push(...hints.map(({ id }) => id)) },
-  } as unknown as HandoffOptions);
+    scheduler: { dueAt: () => undefined },
+    store: { add: async (hints: readonly HandoffHint[]) => stored.push(...hints.map(({ id }) => id)) },
+  } as unknown as HintedHandoffOptions);
   const keep = (id: string) =>
-    handoff.keep('n2', { database: { name: 'carts' }, identity: 'carts-1' } as never, [{ id } as never]);
+    handoff.enqueueHints('n2', { database: { name: 'carts' }, identity: 'carts-1' } as never, [{ id } as never]);
   keep('early');
   await handoff.close();
   expect(stored).toEqual(['early']);
   keep('late');
-  await new Promise<void>(atTurnEnd);
+  await new Promise<void>(runAtEndOfTick);
   expect(stored).toEqual(['early']);
 });

@@ -3,10 +3,10 @@ import { failure } from '../../errors/errors.ts';
 import type { Clock } from '../../runtime/ports.ts';
 import { systemClock } from '../../runtime/system-clock.ts';
 import { createMemoryStore, type MemoryStore } from '../../store/memory-store.ts';
-import { HintBook, hintLimitsDefault } from '../core/hints.ts';
-import { type Hint, type HintStore, openHintStore, type StoredHint } from './hint-store.ts';
+import { defaultHintedHandoffLimits, HintDeliveryScheduler } from '../core/hints.ts';
+import { type HandoffHint, type HintStore, openHintStore, type StoredHandoffHint } from './hint-store.ts';
 
-const hint = (owner: string, id: string, identity = 'f00'): Hint => {
+const hint = (owner: string, id: string, identity = 'f00'): HandoffHint => {
   return { owner, database: 'carts', identity, id, revision: '1-a' };
 };
 const windows = { windowMsOf: () => 1_000, windowMsMin: 1_000 };
@@ -18,13 +18,13 @@ interface TestOptions {
 }
 
 async function open({ store = createMemoryStore(), clock = systemClock, bytesMax = 1e6 }: TestOptions = {}) {
-  const book = new HintBook({ ...hintLimitsDefault, bytesMax });
+  const scheduler = new HintDeliveryScheduler({ ...defaultHintedHandoffLimits, bytesMax });
   const random = { next: () => 0.5 };
-  return { book, hints: await openHintStore({ store, clock, random, book }) };
+  return { scheduler, hints: await openHintStore({ store, clock, random, scheduler }) };
 }
 
-async function allOf(hints: HintStore, owner: string): Promise<StoredHint[]> {
-  const all: StoredHint[] = [];
+async function allOf(hints: HintStore, owner: string): Promise<StoredHandoffHint[]> {
+  const all: StoredHandoffHint[] = [];
   for await (const part of hints.ofOwner(owner)) all.push(...part);
   return all;
 }
@@ -35,11 +35,11 @@ async function idsOf(hints: HintStore, owner: string): Promise<string[]> {
 
 describe('the hint store', () => {
   it("gives an owner's hints oldest first, and nobody else's", async () => {
-    const { book, hints } = await open();
+    const { scheduler, hints } = await open();
     await hints.add([hint('n3', 'b'), hint('n2', 'x'), hint('n3', 'a')]);
     await hints.add([hint('n3', 'c'), hint('n30', 'y'), hint('n', 'z')]);
     expect(await idsOf(hints, 'n3')).toEqual(['b', 'a', 'c']);
-    expect([...book.backlogs().keys()].sort()).toEqual(['n', 'n2', 'n3', 'n30']);
+    expect([...scheduler.backlogs().keys()].sort()).toEqual(['n', 'n2', 'n3', 'n30']);
   });
 
   it('has after a crash what was durable, counted, and goes on numbering behind it', async () => {
@@ -47,28 +47,28 @@ describe('the hint store', () => {
     const before = await open({ store });
     await before.hints.add([hint('n3', 'a'), hint('n3', 'b')]);
     store = store.crash();
-    const { book, hints } = await open({ store });
-    expect(book.backlogs()).toEqual(before.book.backlogs());
-    expect(book.dueAt('n3')).toBe(0);
+    const { scheduler, hints } = await open({ store });
+    expect(scheduler.backlogs()).toEqual(before.scheduler.backlogs());
+    expect(scheduler.dueAt('n3')).toBe(0);
     await hints.add([hint('n3', 'c')]);
     expect(await idsOf(hints, 'n3')).toEqual(['a', 'b', 'c']);
   });
 
   it('counts what was delivered once, however often it is removed', async () => {
-    const { book, hints } = await open();
+    const { scheduler, hints } = await open();
     await hints.add([hint('n3', 'a'), hint('n3', 'b')]);
     const [first] = await allOf(hints, 'n3');
     await Promise.all([hints.remove([first!], 'delivered'), hints.remove([first!], 'delivered')]);
     await hints.remove([first!], 'delivered');
     expect(hints.counters()).toMatchObject({ stored: 2, delivered: 1 });
-    expect(book.backlogs().get('n3')?.hints).toBe(1);
+    expect(scheduler.backlogs().get('n3')?.hints).toBe(1);
   });
 
   it('refuses what does not fit, and takes it once there is room', async () => {
-    const { book, hints } = await open({ bytesMax: 300 });
+    const { scheduler, hints } = await open({ bytesMax: 300 });
     expect(await hints.add([hint('n3', 'a'), hint('n3', 'b')])).toBe('stored');
     expect(await hints.add([hint('n2', 'b'), hint('n2', 'c')])).toBe('refused');
-    expect([...book.backlogs().keys()]).toEqual(['n3']);
+    expect([...scheduler.backlogs().keys()]).toEqual(['n3']);
     await hints.remove(await allOf(hints, 'n3'), 'delivered');
     expect(await hints.add([hint('n2', 'b'), hint('n2', 'c')])).toBe('stored');
     expect(hints.counters()).toMatchObject({ stored: 4, refused: 2, delivered: 2 });
@@ -76,7 +76,7 @@ describe('the hint store', () => {
 
   it('removes what is older than its database keeps hints, and what has no database any more', async () => {
     let now = 0;
-    const { book, hints } = await open({ clock: { ...systemClock, now: () => now } });
+    const { scheduler, hints } = await open({ clock: { ...systemClock, now: () => now } });
     await hints.add([hint('n3', 'gone', 'dropped'), hint('n3', 'old'), hint('n3', 'patient', 'long')]);
     await hints.add([hint('n2', 'old')]);
     now = 800;
@@ -88,7 +88,7 @@ describe('the hint store', () => {
     };
     await hints.expire({ ...windows, windowMsOf });
     expect(await idsOf(hints, 'n3')).toEqual(['patient', 'young', 'later']);
-    expect([...book.backlogs()].map(([owner, { hints: count }]) => [owner, count])).toEqual([['n3', 3]]);
+    expect([...scheduler.backlogs()].map(([owner, { hints: count }]) => [owner, count])).toEqual([['n3', 3]]);
     expect(hints.counters()).toMatchObject({ expired: 2, discarded: 1 });
     now = 2_000;
     await hints.expire({ ...windows, windowMsOf });
@@ -102,9 +102,9 @@ describe('the hint store', () => {
         if (isFull) throw failure('insufficient_storage');
       },
     });
-    const { book, hints } = await open({ store, bytesMax: 200 });
+    const { scheduler, hints } = await open({ store, bytesMax: 200 });
     await expect(hints.add([hint('n3', 'a')])).rejects.toMatchObject({ status: 507 });
-    expect(book.backlogs().size).toBe(0);
+    expect(scheduler.backlogs().size).toBe(0);
     isFull = false;
     expect(await hints.add([hint('n3', 'a')])).toBe('stored');
   });

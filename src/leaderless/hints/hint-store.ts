@@ -15,17 +15,23 @@
  */
 
 import { TercetError } from '../../errors/errors.ts';
-import type { Clock, Random } from '../../runtime/ports.ts';
-import { hintKey, hintKeyParts, hintsOf, hintsRange, keyName } from '../../store/keys.ts';
-import type { Entry, Operation, Store } from '../../store/store.ts';
-import { type Backlog, type HintBook, type HintSize, isHintOld } from '../core/hints.ts';
+import type { Clock, RandomSource } from '../../runtime/ports.ts';
+import {
+  handoffHintKey,
+  handoffHintKeyRange,
+  hintKeyRangeOfOwner,
+  parseHandoffHintKey,
+  storeKeyToString,
+} from '../../store/keys.ts';
+import type { KeyValueStore, StoreEntry, StoreOperation } from '../../store/store.ts';
+import { type HintBacklog, type HintDeliveryScheduler, type HintSize, isHintExpired } from '../core/hints.ts';
 
 /** Most hints in one batch of removals. */
 const REMOVED_PER_BATCH = 1_000;
 /** Approximate bytes of an entry beside its key and value. */
 const ENTRY_BYTES = 16;
 
-export interface Hint {
+export interface HandoffHint {
   /** Name of the node that missed the write. */
   readonly owner: string;
   readonly database: string;
@@ -35,7 +41,7 @@ export interface Hint {
   readonly revision: string;
 }
 
-export interface StoredHint extends Hint {
+export interface StoredHandoffHint extends HandoffHint {
   /** Numbers rise with each stored hint, so an owner's hints are in the order of their storing. */
   readonly number: number;
   /** Wall-clock milliseconds. */
@@ -43,21 +49,21 @@ export interface StoredHint extends Hint {
 }
 
 /** Why a hint left the store. `handed_on`: moved to the node that took the owner's place. */
-export type HintEnd = 'delivered' | 'expired' | 'discarded' | 'handed_on';
+export type HintRemovalReason = 'delivered' | 'expired' | 'discarded' | 'handed_on';
 
 /** Counted since the node started. */
-export type HintCounters = Readonly<Record<'stored' | 'refused' | HintEnd, number>>;
+export type HintCounters = Readonly<Record<'stored' | 'refused' | HintRemovalReason, number>>;
 
 export interface HintStoreOptions {
-  readonly store: Store;
+  readonly store: KeyValueStore;
   readonly clock: Clock;
-  readonly random: Pick<Random, 'next'>;
+  readonly random: Pick<RandomSource, 'next'>;
   /** Counts the stored hints and their bytes. */
-  readonly book: HintBook;
+  readonly scheduler: HintDeliveryScheduler;
 }
 
 /** How long hints are kept. */
-export interface HintWindows {
+export interface HintRetentionWindows {
   /** How long a database keeps hints, by its identity. Undefined: the database is gone, and the hint is void. */
   readonly windowMsOf: (identity: string) => number | undefined;
   /** The shortest window of all databases: no younger hint has expired. */
@@ -67,7 +73,7 @@ export interface HintWindows {
 export class HintStore {
   readonly #options: HintStoreOptions;
   /** Keys that are being removed, so that removing a hint twice counts once. */
-  readonly #leaving = new Set<string>();
+  readonly #removing = new Set<string>();
   readonly #counters = { stored: 0, refused: 0, delivered: 0, expired: 0, discarded: 0, handed_on: 0 };
   #lastNumber = 0;
 
@@ -80,15 +86,15 @@ export class HintStore {
    * Resolves once the hints are durable, all of them, or with `refused` when they do not fit: none is stored then.
    * @throws TercetError of the store
    */
-  async add(hints: readonly Hint[]): Promise<'stored' | 'refused'> {
+  async add(hints: readonly HandoffHint[]): Promise<'stored' | 'refused'> {
     const storedAtMs = this.#options.clock.now();
-    const operations = hints.map((hint): Operation & { readonly kind: 'put' } => {
+    const operations = hints.map((hint): StoreOperation & { readonly kind: 'put' } => {
       this.#lastNumber += 1;
-      return { kind: 'put', key: hintKey(hint.owner, this.#lastNumber), value: encodeHint(hint, storedAtMs) };
+      return { kind: 'put', key: handoffHintKey(hint.owner, this.#lastNumber), value: encodeHint(hint, storedAtMs) };
     });
-    const { book, clock, random, store } = this.#options;
+    const { scheduler, clock, random, store } = this.#options;
     const sizes = operations.map(sizeOf);
-    if (book.keep(sizes, { nowMs: clock.monotonic(), random: random.next() }) === 'full') {
+    if (scheduler.reserve(sizes, { nowMs: clock.monotonic(), random: random.next() }) === 'full') {
       this.#counters.refused += hints.length;
       return 'refused';
     }
@@ -96,8 +102,8 @@ export class HintStore {
       await store.commit(operations);
     } catch (cause) {
       // If the outcome of the write is unknown, its room stays reserved until the next start.
-      const isThere = cause instanceof TercetError && cause.error === 'write_outcome_unknown';
-      if (!isThere) book.removed(sizes);
+      const mayBeStored = cause instanceof TercetError && cause.error === 'write_outcome_unknown';
+      if (!mayBeStored) scheduler.removed(sizes);
       throw cause;
     }
     this.#counters.stored += hints.length;
@@ -105,43 +111,46 @@ export class HintStore {
   }
 
   /** The hints of an owner, oldest first, as they were at the call. */
-  async *ofOwner(owner: string): AsyncIterable<readonly StoredHint[]> {
-    for await (const entries of this.#options.store.scan(hintsOf(owner))) yield entries.map(decodeHint);
+  async *ofOwner(owner: string): AsyncIterable<readonly StoredHandoffHint[]> {
+    for await (const entries of this.#options.store.scan(hintKeyRangeOfOwner(owner))) yield entries.map(decodeHint);
   }
 
   /**
    * Removes hints that were delivered, have expired or are void. Skips hints that are already gone.
    */
-  async remove(hints: readonly StoredHint[], why: HintEnd): Promise<void> {
-    const keys = hints.map(({ owner, number }) => hintKey(owner, number));
+  async remove(hints: readonly StoredHandoffHint[], reason: HintRemovalReason): Promise<void> {
+    const keys = hints.map(({ owner, number }) => handoffHintKey(owner, number));
     for (let at = 0; at < keys.length; at += REMOVED_PER_BATCH) {
-      await this.#removeBatch(keys.slice(at, at + REMOVED_PER_BATCH), why);
+      await this.#removeBatch(keys.slice(at, at + REMOVED_PER_BATCH), reason);
     }
   }
 
   /** Why a hint must be dropped without a delivery. Undefined: it is still valid. */
-  endOf({ identity, storedAtMs }: StoredHint, { windowMsOf }: HintWindows): HintEnd | undefined {
+  dropReasonOf(
+    { identity, storedAtMs }: StoredHandoffHint,
+    { windowMsOf }: HintRetentionWindows,
+  ): HintRemovalReason | undefined {
     const windowMs = windowMsOf(identity);
     if (windowMs === undefined) return 'discarded';
-    return isHintOld(storedAtMs, windowMs, this.#options.clock.now()) ? 'expired' : undefined;
+    return isHintExpired(storedAtMs, windowMs, this.#options.clock.now()) ? 'expired' : undefined;
   }
 
   /** Removes those of these hints that have expired or are void. */
-  async removeEnded(hints: readonly StoredHint[], windows: HintWindows): Promise<void> {
-    for (const why of ['expired', 'discarded'] as const) {
-      const ended = hints.filter((hint) => this.endOf(hint, windows) === why);
-      await this.remove(ended, why);
+  async removeInvalid(hints: readonly StoredHandoffHint[], windows: HintRetentionWindows): Promise<void> {
+    for (const reason of ['expired', 'discarded'] as const) {
+      const ended = hints.filter((hint) => this.dropReasonOf(hint, windows) === reason);
+      await this.remove(ended, reason);
     }
   }
 
   /** Removes all hints that have expired or are void. */
-  async expire(windows: HintWindows): Promise<void> {
-    for (const owner of this.#options.book.backlogs().keys()) await this.#expireOwner(owner, windows);
+  async expire(windows: HintRetentionWindows): Promise<void> {
+    for (const owner of this.#options.scheduler.backlogs().keys()) await this.#expireOwner(owner, windows);
   }
 
   /** Hints and bytes for each owner. */
-  backlogs(): ReadonlyMap<string, Backlog> {
-    return this.#options.book.backlogs();
+  backlogs(): ReadonlyMap<string, HintBacklog> {
+    return this.#options.scheduler.backlogs();
   }
 
   counters(): HintCounters {
@@ -149,38 +158,38 @@ export class HintStore {
   }
 
   /** For {@link openHintStore} only. */
-  found(entry: Entry): void {
-    this.#lastNumber = Math.max(this.#lastNumber, hintKeyParts(entry.key).number);
-    this.#options.book.found(sizeOf(entry));
+  countExisting(entry: StoreEntry): void {
+    this.#lastNumber = Math.max(this.#lastNumber, parseHandoffHintKey(entry.key).number);
+    this.#options.scheduler.countExisting(sizeOf(entry));
   }
 
   /** An owner's hints are in the order of their age, so the first one that every database keeps ends the search. */
-  async #expireOwner(owner: string, windows: HintWindows): Promise<void> {
+  async #expireOwner(owner: string, windows: HintRetentionWindows): Promise<void> {
     for await (const hints of this.ofOwner(owner)) {
       const nowMs = this.#options.clock.now();
-      const young = hints.findIndex(({ storedAtMs }) => !isHintOld(storedAtMs, windows.windowMsMin, nowMs));
-      const looked = young < 0 ? hints : hints.slice(0, young);
-      await this.removeEnded(looked, windows);
+      const young = hints.findIndex(({ storedAtMs }) => !isHintExpired(storedAtMs, windows.windowMsMin, nowMs));
+      const candidates = young < 0 ? hints : hints.slice(0, young);
+      await this.removeInvalid(candidates, windows);
       if (young >= 0) return;
     }
   }
 
-  async #removeBatch(keys: readonly Uint8Array[], why: HintEnd): Promise<void> {
-    const { book, store } = this.#options;
-    const leaving: Entry[] = [];
+  async #removeBatch(keys: readonly Uint8Array[], reason: HintRemovalReason): Promise<void> {
+    const { scheduler, store } = this.#options;
+    const removing: StoreEntry[] = [];
     for (const key of keys) {
       const value = store.get(key);
-      if (value === undefined || this.#leaving.has(keyName(key))) continue;
-      this.#leaving.add(keyName(key));
-      leaving.push({ key, value });
+      if (value === undefined || this.#removing.has(storeKeyToString(key))) continue;
+      this.#removing.add(storeKeyToString(key));
+      removing.push({ key, value });
     }
-    if (leaving.length === 0) return;
+    if (removing.length === 0) return;
     try {
-      await store.commit(leaving.map(({ key }) => ({ kind: 'delete', key })));
-      book.removed(leaving.map(sizeOf));
-      this.#counters[why] += leaving.length;
+      await store.commit(removing.map(({ key }) => ({ kind: 'delete', key })));
+      scheduler.removed(removing.map(sizeOf));
+      this.#counters[reason] += removing.length;
     } finally {
-      for (const { key } of leaving) this.#leaving.delete(keyName(key));
+      for (const { key } of removing) this.#removing.delete(storeKeyToString(key));
     }
   }
 }
@@ -188,18 +197,18 @@ export class HintStore {
 /** Opens the store and counts its hints, which reads each of them once. */
 export async function openHintStore(options: HintStoreOptions): Promise<HintStore> {
   const hints = new HintStore(options);
-  const lost: Operation[] = [];
-  const scan = options.store.scan(hintsRange, { onLost: ({ key }) => lost.push({ kind: 'delete', key }) });
-  for await (const entries of scan) for (const entry of entries) hints.found(entry);
+  const lost: StoreOperation[] = [];
+  const scan = options.store.scan(handoffHintKeyRange, { onLost: ({ key }) => lost.push({ kind: 'delete', key }) });
+  for await (const entries of scan) for (const entry of entries) hints.countExisting(entry);
   // Anti-entropy finds the writes that these hints named.
   if (lost.length > 0) await options.store.commit(lost);
   return hints;
 }
 
-type HintHeader = Pick<StoredHint, 'database' | 'identity' | 'id' | 'revision' | 'storedAtMs'>;
+type HintHeader = Pick<StoredHandoffHint, 'database' | 'identity' | 'id' | 'revision' | 'storedAtMs'>;
 
 /** u32 length of the header · header (JSON) */
-function encodeHint(hint: Hint, storedAtMs: number): Uint8Array {
+function encodeHint(hint: HandoffHint, storedAtMs: number): Uint8Array {
   const { database, identity, id, revision } = hint;
   const header: HintHeader = { database, identity, id, revision, storedAtMs };
   const text = Buffer.from(JSON.stringify(header));
@@ -209,13 +218,13 @@ function encodeHint(hint: Hint, storedAtMs: number): Uint8Array {
   return bytes;
 }
 
-function decodeHint({ key, value }: Entry): StoredHint {
+function decodeHint({ key, value }: StoreEntry): StoredHandoffHint {
   const bytes = Buffer.from(value.buffer, value.byteOffset, value.byteLength);
   const header = JSON.parse(bytes.toString('utf8', 4, 4 + bytes.readUInt32BE())) as HintHeader;
-  return { ...hintKeyParts(key), ...header };
+  return { ...parseHandoffHintKey(key), ...header };
 }
 
 /** Approximate bytes of a hint in the store. */
-function sizeOf({ key, value }: Entry): HintSize {
-  return { owner: hintKeyParts(key).owner, bytes: key.length + value.length + ENTRY_BYTES };
+function sizeOf({ key, value }: StoreEntry): HintSize {
+  return { owner: parseHandoffHintKey(key).owner, bytes: key.length + value.length + ENTRY_BYTES };
 }

@@ -7,16 +7,16 @@
  */
 
 import { ByteReader, ByteWriter } from '../../peers/message-bytes.ts';
-import { GarbageError } from '../../peers/peer-frames.ts';
+import { MalformedMessageError } from '../../peers/peer-frames.ts';
 
-export interface DocumentName {
-  /** See SharedIdentity in database/model.ts. */
+export interface QualifiedDocumentId {
+  /** See ClusterDatabaseIdentity in database/model.ts. */
   readonly identity: string;
   readonly id: string;
 }
 
 /** The answer of a replica to one revision that it was sent. */
-export type Verdict =
+export type ReplicaInsertResult =
   /** The revision is durable there, from now on or since earlier. */
   | { readonly kind: 'kept' }
   /** The replica knows no revision of the path, and the path was not sent whole. */
@@ -28,8 +28,8 @@ export type Verdict =
   /** The replica cannot take the revision now. `mayBeKept`: the disk failed, so the revision may or may not be stored. */
   | { readonly kind: 'refused'; readonly reason: string; readonly mayBeKept: boolean };
 
-/** The state of one document on a replica; see digestOfLeaves in leaderless/core/hash-buckets.ts. */
-export type ToldDigest =
+/** The state of one document on a replica; see hashLeafRevisions in leaderless/core/hash-buckets.ts. */
+export type DigestReadResponse =
   | { readonly kind: 'digest'; readonly digest: string }
   | { readonly kind: 'no_document' }
   /** The database is not here, or is not filled yet: see leaderless/core/rejoining.ts. */
@@ -47,63 +47,63 @@ const hasDigest = 1;
 const noDatabase = 2;
 const digestBytes = 16;
 
-const keptVerdict: Verdict = { kind: 'kept' };
+const keptResult: ReplicaInsertResult = { kind: 'kept' };
 
-export function encodeNames(names: readonly DocumentName[]): Uint8Array {
+export function encodeQualifiedDocumentIds(names: readonly QualifiedDocumentId[]): Uint8Array {
   const identities = [...new Set(names.map(({ identity }) => identity))];
-  const places = new Map(identities.map((identity, place) => [identity, place]));
+  const indexes = new Map(identities.map((identity, index) => [identity, index]));
   const idBytes = names.reduce((sum, { id }) => sum + 4 + 3 * id.length, 2);
   const writer = new ByteWriter(identities.reduce((sum, { length }) => sum + 2 + 3 * length, idBytes));
   writer.u16(identities.length);
   for (const identity of identities) writer.utf8(identity);
-  for (const { identity, id } of names) writer.u16(places.get(identity) as number).utf8(id);
+  for (const { identity, id } of names) writer.u16(indexes.get(identity) as number).utf8(id);
   return writer.written();
 }
 
-/** @throws GarbageError */
-export function decodeNames(bytes: Uint8Array): DocumentName[] {
+/** @throws MalformedMessageError */
+export function decodeQualifiedDocumentIds(bytes: Uint8Array): QualifiedDocumentId[] {
   const reader = new ByteReader(bytes);
   const identities = reader.utf8s(reader.u16());
-  const names: DocumentName[] = [];
+  const names: QualifiedDocumentId[] = [];
   while (!reader.isAtEnd) {
     const identity = identities[reader.u16()];
-    if (identity === undefined) throw new GarbageError('a document of a database that was not named');
+    if (identity === undefined) throw new MalformedMessageError('a document of a database that was not named');
     names.push({ identity, id: reader.utf8() });
   }
   return names;
 }
 
-export function encodeVerdicts(verdicts: readonly Verdict[]): Uint8Array {
-  const texts = verdicts.map(textOf);
+export function encodeReplicaInsertResults(results: readonly ReplicaInsertResult[]): Uint8Array {
+  const texts = results.map(textOf);
   const writer = new ByteWriter(texts.reduce((sum, { length }) => sum + 3 + 3 * length, 0));
-  for (const [index, verdict] of verdicts.entries()) {
-    writer.u8(codeOf(verdict));
-    if (verdict.kind !== 'kept' && verdict.kind !== 'lacks_path') writer.utf8(texts[index] as string);
+  for (const [index, result] of results.entries()) {
+    writer.u8(codeOf(result));
+    if (result.kind !== 'kept' && result.kind !== 'lacks_path') writer.utf8(texts[index] as string);
   }
   return writer.written();
 }
 
-/** @throws GarbageError */
-export function decodeVerdicts(bytes: Uint8Array): Verdict[] {
+/** @throws MalformedMessageError */
+export function decodeReplicaInsertResults(bytes: Uint8Array): ReplicaInsertResult[] {
   const reader = new ByteReader(bytes);
-  const verdicts: Verdict[] = [];
-  while (!reader.isAtEnd) verdicts.push(readVerdict(reader));
-  return verdicts;
+  const results: ReplicaInsertResult[] = [];
+  while (!reader.isAtEnd) results.push(readResult(reader));
+  return results;
 }
 
-export function encodeDigests(documents: readonly ToldDigest[]): Uint8Array {
+export function encodeDigestReadResponses(documents: readonly DigestReadResponse[]): Uint8Array {
   const writer = new ByteWriter(documents.length * (1 + digestBytes));
-  for (const told of documents) {
-    if (told.kind === 'digest') writer.u8(hasDigest).hex(told.digest);
-    else writer.u8(told.kind === 'no_document' ? noDocument : noDatabase);
+  for (const response of documents) {
+    if (response.kind === 'digest') writer.u8(hasDigest).hex(response.digest);
+    else writer.u8(response.kind === 'no_document' ? noDocument : noDatabase);
   }
   return writer.written();
 }
 
-/** @throws GarbageError */
-export function decodeDigests(bytes: Uint8Array): ToldDigest[] {
+/** @throws MalformedMessageError */
+export function decodeDigestReadResponses(bytes: Uint8Array): DigestReadResponse[] {
   const reader = new ByteReader(bytes);
-  const documents: ToldDigest[] = [];
+  const documents: DigestReadResponse[] = [];
   while (!reader.isAtEnd) {
     const code = reader.u8();
     if (code === hasDigest) documents.push({ kind: 'digest', digest: reader.hex(digestBytes) });
@@ -113,8 +113,8 @@ export function decodeDigests(bytes: Uint8Array): ToldDigest[] {
   return documents;
 }
 
-function codeOf(verdict: Verdict): number {
-  switch (verdict.kind) {
+function codeOf(result: ReplicaInsertResult): number {
+  switch (result.kind) {
     case 'kept':
       return kept;
     case 'lacks_path':
@@ -122,22 +122,22 @@ function codeOf(verdict: Verdict): number {
     case 'lacks_contents':
       return lacksContents;
     case 'refused':
-      return verdict.mayBeKept ? failed : refused;
+      return result.mayBeKept ? failed : refused;
     case 'rejected':
       return rejected;
   }
 }
 
-function textOf(verdict: Verdict): string {
-  if (verdict.kind === 'lacks_contents') return verdict.blobs.join(' ');
-  return 'reason' in verdict ? verdict.reason : '';
+function textOf(result: ReplicaInsertResult): string {
+  if (result.kind === 'lacks_contents') return result.blobs.join(' ');
+  return 'reason' in result ? result.reason : '';
 }
 
-function readVerdict(reader: ByteReader): Verdict {
+function readResult(reader: ByteReader): ReplicaInsertResult {
   const code = reader.u8();
   switch (code) {
     case kept:
-      return keptVerdict;
+      return keptResult;
     case lacksPath:
       return { kind: 'lacks_path' };
     case lacksContents:
@@ -148,6 +148,6 @@ function readVerdict(reader: ByteReader): Verdict {
     case rejected:
       return { kind: 'rejected', reason: reader.utf8() };
     default:
-      throw new GarbageError(`a verdict of kind ${code}`);
+      throw new MalformedMessageError(`a verdict of kind ${code}`);
   }
 }

@@ -12,21 +12,21 @@
  * Questions have callbacks, not promises of their own: each caller gets the answers to its own items, in order.
  */
 
-import { GarbageError } from '../../peers/peer-frames.ts';
+import { MalformedMessageError } from '../../peers/peer-frames.ts';
 import { PeerRequestError } from '../../peers/peer-link.ts';
-import { atTurnEnd } from '../../runtime/turn-end.ts';
+import { runAtEndOfTick } from '../../runtime/turn-end.ts';
 
 /** A question without an answer. `not_delivered`: the peer certainly did not begin it. */
-export interface Unanswered {
+export interface PeerCallFailure {
   readonly delivery: 'not_delivered' | 'unknown';
   readonly reason: string;
 }
 
-export type Reply<Answer> =
+export type BatchedPeerReply<Answer> =
   | { readonly kind: 'answered'; readonly answers: readonly Answer[]; readonly elapsedMs: number }
-  | ({ readonly kind: 'unanswered' } & Unanswered);
+  | ({ readonly kind: 'unanswered' } & PeerCallFailure);
 
-export interface CallBatchesOptions<Item, Answer> {
+export interface PeerCallBatcherOptions<Item, Answer> {
   /** Resolves with as many answers as there are items. Rejects with PeerRequestError. */
   readonly send: (peer: string, items: readonly Item[]) => Promise<readonly Answer[]>;
   readonly bytesOf: (item: Item) => number;
@@ -34,7 +34,7 @@ export interface CallBatchesOptions<Item, Answer> {
    * When a frame is closed: at the end of the callback that asks, or at the end of the event loop's turn, in which other
    * connections may ask too.
    */
-  readonly gather: 'callback' | 'turn';
+  readonly flushAfter: 'callback' | 'turn';
   /** Most frames on their way to one peer at a time, for peers that answer one after the other anyway. Default: no limit. */
   readonly framesMax?: number;
   readonly now: () => number;
@@ -43,32 +43,32 @@ export interface CallBatchesOptions<Item, Answer> {
   readonly onDefect: (error: unknown) => void;
 }
 
-interface Waiting<Item, Answer> {
+interface PendingCall<Item, Answer> {
   readonly items: readonly Item[];
-  readonly done: (reply: Reply<Answer>) => void;
+  readonly done: (reply: BatchedPeerReply<Answer>) => void;
 }
 
 const frameBytes = 1_000_000;
 const frameItemsMax = 1_024;
 
-export class CallBatches<Item, Answer> {
-  readonly #options: CallBatchesOptions<Item, Answer>;
-  readonly #waiting = new Map<string, Waiting<Item, Answer>[]>();
+export class PeerCallBatcher<Item, Answer> {
+  readonly #options: PeerCallBatcherOptions<Item, Answer>;
+  readonly #waiting = new Map<string, PendingCall<Item, Answer>[]>();
   /** Frames without an answer so far, by peer. */
-  readonly #underWay = new Map<string, number>();
+  readonly #framesInFlight = new Map<string, number>();
   #isFlushDue = false;
 
-  constructor(options: CallBatchesOptions<Item, Answer>) {
+  constructor(options: PeerCallBatcherOptions<Item, Answer>) {
     this.#options = options;
   }
 
   /** Calls `done` once, never before this method returns. */
-  ask(peer: string, items: readonly Item[], done: (reply: Reply<Answer>) => void): void {
+  call(peer: string, items: readonly Item[], done: (reply: BatchedPeerReply<Answer>) => void): void {
     if (!this.#isFlushDue) {
       this.#isFlushDue = true;
       const flush = () => this.#flush();
-      if (this.#options.gather === 'callback') queueMicrotask(flush);
-      else atTurnEnd(flush);
+      if (this.#options.flushAfter === 'callback') queueMicrotask(flush);
+      else runAtEndOfTick(flush);
     }
     const queue = this.#waiting.get(peer);
     if (queue === undefined) this.#waiting.set(peer, [{ items, done }]);
@@ -77,21 +77,21 @@ export class CallBatches<Item, Answer> {
 
   #flush(): void {
     this.#isFlushDue = false;
-    for (const peer of [...this.#waiting.keys()]) this.#leave(peer);
+    for (const peer of [...this.#waiting.keys()]) this.#sendWaiting(peer);
   }
 
   /** Sends the waiting questions to a peer, unless enough frames are on their way there. */
-  #leave(peer: string): void {
+  #sendWaiting(peer: string): void {
     const { framesMax = Number.POSITIVE_INFINITY } = this.#options;
     const queue = this.#waiting.get(peer);
-    if (queue === undefined || (this.#underWay.get(peer) ?? 0) >= framesMax) return;
+    if (queue === undefined || (this.#framesInFlight.get(peer) ?? 0) >= framesMax) return;
     this.#waiting.delete(peer);
-    for (const frame of this.#inFrames(queue)) void this.#send(peer, frame);
+    for (const frame of this.#splitIntoFrames(queue)) void this.#send(peer, frame);
   }
 
   /** The items of one question stay together. */
-  #inFrames(queue: readonly Waiting<Item, Answer>[]): Waiting<Item, Answer>[][] {
-    const frames: Waiting<Item, Answer>[][] = [];
+  #splitIntoFrames(queue: readonly PendingCall<Item, Answer>[]): PendingCall<Item, Answer>[][] {
+    const frames: PendingCall<Item, Answer>[][] = [];
     let bytes = 0;
     let count = 0;
     for (const waiting of queue) {
@@ -107,13 +107,13 @@ export class CallBatches<Item, Answer> {
     return frames;
   }
 
-  async #send(peer: string, frame: readonly Waiting<Item, Answer>[]): Promise<void> {
+  async #send(peer: string, frame: readonly PendingCall<Item, Answer>[]): Promise<void> {
     const items: Item[] = [];
     for (const { items: own } of frame) for (const item of own) items.push(item);
-    this.#underWay.set(peer, (this.#underWay.get(peer) ?? 0) + 1);
-    const reply = await this.#replyTo(peer, items);
-    this.#underWay.set(peer, this.#underWay.get(peer)! - 1);
-    this.#leave(peer);
+    this.#framesInFlight.set(peer, (this.#framesInFlight.get(peer) ?? 0) + 1);
+    const reply = await this.#request(peer, items);
+    this.#framesInFlight.set(peer, this.#framesInFlight.get(peer)! - 1);
+    this.#sendWaiting(peer);
     let at = 0;
     for (const { done, items: own } of frame) {
       if (reply.kind === 'unanswered') done(reply);
@@ -125,13 +125,13 @@ export class CallBatches<Item, Answer> {
     }
   }
 
-  async #replyTo(peer: string, items: readonly Item[]): Promise<Reply<Answer>> {
+  async #request(peer: string, items: readonly Item[]): Promise<BatchedPeerReply<Answer>> {
     const { now, onReply, onDefect, send } = this.#options;
     const beganMs = now();
     try {
       const answers = await send(peer, items);
       const elapsedMs = now() - beganMs;
-      if (answers.length !== items.length) throw new GarbageError('an answer to other questions');
+      if (answers.length !== items.length) throw new MalformedMessageError('an answer to other questions');
       onReply(peer, 'answered', elapsedMs);
       return { kind: 'answered', answers, elapsedMs };
     } catch (error) {

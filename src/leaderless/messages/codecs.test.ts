@@ -1,22 +1,27 @@
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
-import type { WholeRevision } from '../../database/reading/whole-documents.ts';
-import { type Revision, revisionOf } from '../../document/graph/revision.ts';
-import { graphOf } from '../../document/graph/revision-graph.ts';
-import { GarbageError } from '../../peers/peer-frames.ts';
-import { graveOf } from '../core/graves.ts';
+import type { FullRevision } from '../../database/reading/whole-documents.ts';
+import { formatRevisionId, type Revision } from '../../document/graph/revision.ts';
+import { buildRevisionGraph } from '../../document/graph/revision-graph.ts';
+import { MalformedMessageError } from '../../peers/peer-frames.ts';
+import { createDocumentGrave } from '../core/graves.ts';
 import {
-  decodeDigests,
-  decodeNames,
-  decodeVerdicts,
-  encodeDigests,
-  encodeNames,
-  encodeVerdicts,
-  type Verdict,
+  decodeDigestReadResponses,
+  decodeQualifiedDocumentIds,
+  decodeReplicaInsertResults,
+  encodeDigestReadResponses,
+  encodeQualifiedDocumentIds,
+  encodeReplicaInsertResults,
+  type ReplicaInsertResult,
 } from './answer-codec.ts';
-import { decodeComparisonAnswer, encodeComparisonAnswer } from './comparison-codec.ts';
-import { heardGrave, toldGrave } from './questions.ts';
-import { decodeDocuments, decodeInserts, encodeDocuments, encodeInserts } from './revision-codec.ts';
+import { decodeMerkleTreeResponse, encodeMerkleTreeResponse } from './comparison-codec.ts';
+import { graveFromJson, graveToJson } from './questions.ts';
+import {
+  decodeDocumentResponses,
+  decodeReplicaInserts,
+  encodeDocumentResponses,
+  encodeReplicaInserts,
+} from './revision-codec.ts';
 
 const hex = fc.string({ unit: fc.constantFrom(...'0123456789abcdef'), minLength: 32, maxLength: 32 });
 const pathId = fc.oneof(hex, fc.constantFrom('abc', 'A-B_c.d', 'F'.repeat(32)));
@@ -28,7 +33,7 @@ const attachment = fc.record({
   revpos: fc.nat(9),
   blob: fc.record({ blob: hex, digest: text, length: fc.nat() }),
 });
-const revision: fc.Arbitrary<WholeRevision> = fc
+const revision: fc.Arbitrary<FullRevision> = fc
   .record({
     id: text,
     ids: fc.array(pathId, { minLength: 1, maxLength: 30 }),
@@ -45,7 +50,7 @@ const revision: fc.Arbitrary<WholeRevision> = fc
     const parents = ['4-a', '3-b'].map((parent) => parent as Revision);
     return {
       ...rest,
-      revision: revisionOf(start, ids[0]!),
+      revision: formatRevisionId(start, ids[0]!),
       path: { start, ids },
       body: Buffer.from(body),
       ...(isMerge && { parents }),
@@ -63,7 +68,7 @@ describe('frames between replicas', () => {
   it('carry revisions as they are, long paths cut off unless they are to be whole', () => {
     fc.assert(
       fc.property(fc.array(item, { maxLength: 6 }), (items) => {
-        const arrived = decodeInserts(encodeInserts(items));
+        const arrived = decodeReplicaInserts(encodeReplicaInserts(items));
         for (const [index, { identity, owner, isWhole, revision: sent }] of items.entries()) {
           const got = arrived[index]!;
           const ids = isWhole || sent.path.ids.length <= 16 ? sent.path.ids : sent.path.ids.slice(0, 8);
@@ -84,7 +89,7 @@ describe('frames between replicas', () => {
     fc.assert(
       fc.property(item, (sent) => {
         const bare = { ...sent, revision: { ...sent.revision, marks: undefined } };
-        expect(encodeInserts([sent], true)).toEqual(encodeInserts([bare]));
+        expect(encodeReplicaInserts([sent], true)).toEqual(encodeReplicaInserts([bare]));
       }),
     );
   });
@@ -92,10 +97,10 @@ describe('frames between replicas', () => {
   it('carry whole documents', () => {
     const grave = fc.array(fc.constantFrom('4-a' as Revision, '5-b' as Revision), { maxLength: 2 });
     const held = fc.record({ revisions: fc.array(revision, { maxLength: 3 }), grave });
-    const told = fc.oneof(held, fc.constantFrom('not_now' as const, 'no_database' as const));
+    const response = fc.oneof(held, fc.constantFrom('not_now' as const, 'no_database' as const));
     fc.assert(
-      fc.property(fc.array(told, { maxLength: 4 }), (documents) => {
-        expect(decodeDocuments(encodeDocuments(documents))).toEqual(documents);
+      fc.property(fc.array(response, { maxLength: 4 }), (documents) => {
+        expect(decodeDocumentResponses(encodeDocumentResponses(documents))).toEqual(documents);
       }),
       { numRuns: 100 },
     );
@@ -103,7 +108,7 @@ describe('frames between replicas', () => {
 
   it('carry graves with their ways back', () => {
     const chain = ['4-d', '3-0123456789abcdef0123456789abcdef', '2-b'] as Revision[];
-    const graph = graphOf(
+    const graph = buildRevisionGraph(
       chain.map((each, at) => ({
         revision: each,
         parents: chain.slice(at + 1, at + 2),
@@ -111,15 +116,15 @@ describe('frames between replicas', () => {
         stored: false,
       })),
     );
-    const grave = graveOf('0a'.repeat(16), graph);
+    const grave = createDocumentGrave('0a'.repeat(16), graph);
     const entries = [
       { kind: 'grave', ...grave },
       { kind: 'document', id: 'ü', leaves: chain },
     ] as const;
     const answer = { kind: 'buckets', entries, lacking: ['0b'.repeat(8)] } as const;
-    expect(decodeComparisonAnswer(encodeComparisonAnswer(answer))).toEqual(answer);
-    expect(heardGrave(toldGrave(grave))).toEqual(grave);
-    expect(() => heardGrave({ idDigest: grave.idDigest, graph: 'AAAA' })).toThrow(GarbageError);
+    expect(decodeMerkleTreeResponse(encodeMerkleTreeResponse(answer))).toEqual(answer);
+    expect(graveFromJson(graveToJson(grave))).toEqual(grave);
+    expect(() => graveFromJson({ idDigest: grave.idDigest, graph: 'AAAA' })).toThrow(MalformedMessageError);
   });
 
   it('carry names, digests and verdicts', () => {
@@ -128,14 +133,14 @@ describe('frames between replicas', () => {
       { identity: 'b', id: 'ü'.repeat(300) },
       { identity: 'a', id: '' },
     ];
-    expect(decodeNames(encodeNames(names))).toEqual(names);
+    expect(decodeQualifiedDocumentIds(encodeQualifiedDocumentIds(names))).toEqual(names);
     const digests = [
       { kind: 'digest', digest: '0a'.repeat(16) },
       { kind: 'no_document' },
       { kind: 'no_database' },
     ] as const;
-    expect(decodeDigests(encodeDigests(digests))).toEqual(digests);
-    const verdicts: Verdict[] = [
+    expect(decodeDigestReadResponses(encodeDigestReadResponses(digests))).toEqual(digests);
+    const results: ReplicaInsertResult[] = [
       { kind: 'kept' },
       { kind: 'lacks_path' },
       { kind: 'lacks_contents', blobs: ['ab', 'cd'] },
@@ -143,25 +148,25 @@ describe('frames between replicas', () => {
       { kind: 'refused', reason: '', mayBeKept: true },
       { kind: 'rejected', reason: 'it is in quarantine' },
     ];
-    expect(decodeVerdicts(encodeVerdicts(verdicts))).toEqual(verdicts);
+    expect(decodeReplicaInsertResults(encodeReplicaInsertResults(results))).toEqual(results);
   });
 
   it('are refused where they end too early or name what was not said', () => {
-    const sent: WholeRevision = {
+    const sent: FullRevision = {
       id: 'x',
-      revision: revisionOf(1, 'a'),
+      revision: formatRevisionId(1, 'a'),
       path: { start: 1, ids: ['a'] },
       deleted: false,
       attachments: [],
       body: Buffer.from('{}'),
     };
-    const bytes = encodeInserts([{ identity: 'a', revision: sent }]);
+    const bytes = encodeReplicaInserts([{ identity: 'a', revision: sent }]);
     for (let length = 1; length < bytes.length; length += 1) {
       // Cut between two revisions it is a shorter list; there is only one here.
       if (length === 5) continue;
-      expect(() => decodeInserts(bytes.subarray(0, length))).toThrow(GarbageError);
+      expect(() => decodeReplicaInserts(bytes.subarray(0, length))).toThrow(MalformedMessageError);
     }
-    expect(() => decodeNames(Uint8Array.of(0, 0, 0, 1, 0, 0))).toThrow(GarbageError);
-    expect(() => decodeVerdicts(Uint8Array.of(9))).toThrow(GarbageError);
+    expect(() => decodeQualifiedDocumentIds(Uint8Array.of(0, 0, 0, 1, 0, 0))).toThrow(MalformedMessageError);
+    expect(() => decodeReplicaInsertResults(Uint8Array.of(9))).toThrow(MalformedMessageError);
   });
 });

@@ -9,12 +9,12 @@
  *              u8 1: 16 bytes of digest of the id │ u32 graph, as document/graph/graph-codec.ts writes it
  */
 
-import { encodeGraph } from '../../document/graph/graph-codec.ts';
+import { encodeRevisionGraph } from '../../document/graph/graph-codec.ts';
 import type { Revision } from '../../document/graph/revision.ts';
 import { ByteReader, ByteWriter } from '../../peers/message-bytes.ts';
-import { GarbageError } from '../../peers/peer-frames.ts';
-import type { Answer, Question } from '../core/anti-entropy.ts';
-import type { BucketEntry } from '../core/bucket-entries.ts';
+import { MalformedMessageError } from '../../peers/peer-frames.ts';
+import type { MerkleTreeRequest, MerkleTreeResponse } from '../core/anti-entropy.ts';
+import type { MerkleBucketEntry } from '../core/bucket-entries.ts';
 import { graveFromBytes } from './questions.ts';
 
 const rootPart = 0;
@@ -23,85 +23,85 @@ const bucketsPart = 2;
 const equalPart = 0;
 const sumsPart = 1;
 const rootBytes = 16;
-const markBytes = 8;
+const fingerprintBytes = 8;
 /** Most bytes of one revision in a graph: its digest is text of 64 characters at most. */
 const nodeBytesMax = 96;
 
-export function encodeComparison(identity: string, question: Question): Uint8Array {
-  const writer = new ByteWriter(32 + 3 * identity.length + numbersIn(question));
+export function encodeMerkleTreeRequest(identity: string, request: MerkleTreeRequest): Uint8Array {
+  const writer = new ByteWriter(32 + 3 * identity.length + payloadBytesOf(request));
   writer.utf8(identity);
-  switch (question.kind) {
+  switch (request.kind) {
     case 'root':
-      return writer.u8(rootPart).hex(question.root).written();
+      return writer.u8(rootPart).hex(request.root).written();
     case 'children':
-      writer.u8(childrenPart).u8(question.level);
-      writeIndexes(writer, question.indexes);
+      writer.u8(childrenPart).u8(request.level);
+      writeIndexes(writer, request.indexes);
       return writer.written();
     case 'buckets':
       writer.u8(bucketsPart);
-      writeIndexes(writer, question.buckets);
-      writeMarks(writer, question.marks);
+      writeIndexes(writer, request.buckets);
+      writeFingerprints(writer, request.marks);
       return writer.written();
   }
 }
 
-/** @throws GarbageError */
-export function decodeComparison(bytes: Uint8Array): {
+/** @throws MalformedMessageError */
+export function decodeMerkleTreeRequest(bytes: Uint8Array): {
   readonly identity: string;
-  readonly question: Question;
+  readonly request: MerkleTreeRequest;
 } {
   const reader = new ByteReader(bytes);
   const identity = reader.utf8();
   const part = reader.u8();
-  if (part === rootPart) return { identity, question: { kind: 'root', root: reader.hex(rootBytes) } };
+  if (part === rootPart) return { identity, request: { kind: 'root', root: reader.hex(rootBytes) } };
   if (part === childrenPart) {
-    return { identity, question: { kind: 'children', level: reader.u8(), indexes: readIndexes(reader) } };
+    return { identity, request: { kind: 'children', level: reader.u8(), indexes: readIndexes(reader) } };
   }
-  if (part !== bucketsPart) throw new GarbageError(`a comparison of kind ${part}`);
-  return { identity, question: { kind: 'buckets', buckets: readIndexes(reader), marks: readMarks(reader) } };
+  if (part !== bucketsPart) throw new MalformedMessageError(`a comparison of kind ${part}`);
+  return { identity, request: { kind: 'buckets', buckets: readIndexes(reader), marks: readFingerprints(reader) } };
 }
 
-export function encodeComparisonAnswer(answer: Answer): Uint8Array {
-  switch (answer.kind) {
+export function encodeMerkleTreeResponse(response: MerkleTreeResponse): Uint8Array {
+  switch (response.kind) {
     case 'equal':
       return Uint8Array.of(equalPart);
     case 'sums': {
-      const writer = new ByteWriter(1 + markBytes * answer.sums.length).u8(sumsPart);
-      for (const sum of answer.sums) writer.hex(sum);
+      const writer = new ByteWriter(1 + fingerprintBytes * response.sums.length).u8(sumsPart);
+      for (const sum of response.sums) writer.hex(sum);
       return writer.written();
     }
     case 'buckets': {
-      const { entries, lacking } = answer;
-      const bytesMax = entries.reduce((sum, entry) => sum + bytesOf(entry), 5 + markBytes * lacking.length);
+      const { entries, lacking: missing } = response;
+      const bytesMax = entries.reduce((sum, entry) => sum + bytesOf(entry), 5 + fingerprintBytes * missing.length);
       const writer = new ByteWriter(bytesMax).u8(bucketsPart);
-      writeMarks(writer, lacking);
+      writeFingerprints(writer, missing);
       for (const entry of entries) writeEntry(writer, entry);
       return writer.written();
     }
   }
 }
 
-/** @throws GarbageError */
-export function decodeComparisonAnswer(bytes: Uint8Array): Answer {
+/** @throws MalformedMessageError */
+export function decodeMerkleTreeResponse(bytes: Uint8Array): MerkleTreeResponse {
   const reader = new ByteReader(bytes);
   const part = reader.u8();
   if (part === equalPart) return { kind: 'equal' };
   if (part === sumsPart) {
     const sums: string[] = [];
-    while (!reader.isAtEnd) sums.push(reader.hex(markBytes));
+    while (!reader.isAtEnd) sums.push(reader.hex(fingerprintBytes));
     return { kind: 'sums', sums };
   }
-  if (part !== bucketsPart) throw new GarbageError(`an answer to a comparison of kind ${part}`);
-  const lacking = readMarks(reader);
-  const entries: BucketEntry[] = [];
+  if (part !== bucketsPart) throw new MalformedMessageError(`an answer to a comparison of kind ${part}`);
+  const missing = readFingerprints(reader);
+  const entries: MerkleBucketEntry[] = [];
   while (!reader.isAtEnd) entries.push(readEntry(reader));
-  return { kind: 'buckets', entries, lacking };
+  return { kind: 'buckets', entries, lacking: missing };
 }
 
-function numbersIn(question: Question): number {
-  if (question.kind === 'root') return rootBytes;
-  if (question.kind === 'children') return 4 * question.indexes.length;
-  return 4 * question.buckets.length + markBytes * question.marks.length;
+function payloadBytesOf(request: MerkleTreeRequest): number {
+  if (request.kind === 'root') return rootBytes;
+  if (request.kind === 'children') return 4 * request.indexes.length;
+  return 4 * request.buckets.length + fingerprintBytes * request.marks.length;
 }
 
 function writeIndexes(writer: ByteWriter, indexes: readonly number[]): void {
@@ -115,27 +115,27 @@ function readIndexes(reader: ByteReader): readonly number[] {
   return indexes;
 }
 
-function writeMarks(writer: ByteWriter, marks: readonly string[]): void {
-  writer.u32(marks.length);
-  for (const mark of marks) writer.hex(mark);
+function writeFingerprints(writer: ByteWriter, fingerprints: readonly string[]): void {
+  writer.u32(fingerprints.length);
+  for (const fingerprint of fingerprints) writer.hex(fingerprint);
 }
 
-function readMarks(reader: ByteReader): readonly string[] {
-  const marks: string[] = [];
-  for (let left = reader.u32(); left > 0; left--) marks.push(reader.hex(markBytes));
-  return marks;
+function readFingerprints(reader: ByteReader): readonly string[] {
+  const fingerprints: string[] = [];
+  for (let left = reader.u32(); left > 0; left--) fingerprints.push(reader.hex(fingerprintBytes));
+  return fingerprints;
 }
 
-function bytesOf(entry: BucketEntry): number {
+function bytesOf(entry: MerkleBucketEntry): number {
   if (entry.kind === 'grave') {
     return entry.graph.nodes.reduce((sum, node) => sum + nodeBytesMax * (1 + node.parents.length), 32);
   }
   return entry.leaves.reduce((sum, leaf) => sum + 2 + 3 * leaf.length, 5 + 3 * entry.id.length);
 }
 
-function writeEntry(writer: ByteWriter, entry: BucketEntry): void {
+function writeEntry(writer: ByteWriter, entry: MerkleBucketEntry): void {
   if (entry.kind === 'grave') {
-    const graph = encodeGraph(entry.graph);
+    const graph = encodeRevisionGraph(entry.graph);
     writer.u8(1).hex(entry.idDigest).u32(graph.length).bytes(graph);
     return;
   }
@@ -143,7 +143,7 @@ function writeEntry(writer: ByteWriter, entry: BucketEntry): void {
   for (const leaf of entry.leaves) writer.utf8(leaf);
 }
 
-function readEntry(reader: ByteReader): BucketEntry {
+function readEntry(reader: ByteReader): MerkleBucketEntry {
   if (reader.u8() === 1) {
     const idDigest = reader.hex(rootBytes);
     return { kind: 'grave', ...graveFromBytes(idDigest, reader.bytes(reader.u32())) };

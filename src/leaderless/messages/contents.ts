@@ -9,16 +9,16 @@
 import type { Database } from '../../database/database.ts';
 import { TercetError } from '../../errors/errors.ts';
 import { ByteReader, ByteWriter } from '../../peers/message-bytes.ts';
-import { messages } from '../../peers/messages.ts';
+import { peerMessages } from '../../peers/messages.ts';
 import { PeerRefusal } from '../../peers/peer-acceptor.ts';
-import { GarbageError } from '../../peers/peer-frames.ts';
+import { MalformedMessageError } from '../../peers/peer-frames.ts';
 import { PeerRequestError } from '../../peers/peer-link.ts';
 import type { PeerTransport } from '../../peers/peer-transport.ts';
-import { SideBySide } from '../../runtime/side-by-side.ts';
+import { BoundedTaskGroup } from '../../runtime/side-by-side.ts';
 
-const chunkMsMax = 10_000;
+const chunkTimeoutMs = 10_000;
 /** Most bytes on their way to one receiver for one write. */
-const broughtTogetherBytes = 1_000_000;
+const inFlightBytesMax = 1_000_000;
 const chunkPart = 0;
 const endPart = 1;
 const nothing = new Uint8Array(0);
@@ -29,7 +29,7 @@ interface Source {
   readonly database: Database;
 }
 
-export class ContentSender {
+export class AttachmentSender {
   readonly #transport: Pick<PeerTransport, 'request'>;
   readonly #onDefect: (error: unknown) => void;
 
@@ -39,47 +39,47 @@ export class ContentSender {
   }
 
   /** Calls `then` when the contents are there, or when sending them failed: the receiver's next answer tells which. */
-  bring(to: string, source: Source, blobs: readonly string[], then: () => void): void {
+  send(to: string, source: Source, blobs: readonly string[], then: () => void): void {
     if (blobs.length === 0) then();
-    else void this.#bring(to, source, blobs).then(then);
+    else void this.#sendAll(to, source, blobs).then(then);
   }
 
-  async #bring(to: string, source: Source, blobs: readonly string[]): Promise<void> {
-    const bringing = new SideBySide(broughtTogetherBytes);
+  async #sendAll(to: string, source: Source, blobs: readonly string[]): Promise<void> {
+    const sending = new BoundedTaskGroup(inFlightBytesMax);
     try {
       for (const blob of new Set(blobs)) {
         const { length } = source.database.blobs.chunksOf(blob);
-        await bringing.begin(length, () => this.#bringOne(to, source, blob));
+        await sending.begin(length, () => this.#sendBlob(to, source, blob));
       }
-      await bringing.allDone();
+      await sending.allDone();
     } catch (error) {
       // The content was deleted there, or arrived here meanwhile.
       if (!(error instanceof PeerRequestError || error instanceof TercetError)) this.#onDefect(error);
     }
   }
 
-  async #bringOne(to: string, { identity, database }: Source, blob: string): Promise<void> {
+  async #sendBlob(to: string, { identity, database }: Source, blob: string): Promise<void> {
     const { chunkSet, count, digest, length } = database.blobs.chunksOf(blob);
     for (let index = 0; index < count; index += 1) {
       const bytes = database.blobs.chunk(chunkSet, index);
       const frame = new ByteWriter(16 + 3 * (identity.length + chunkSet.length) + bytes.length);
       frame.u8(chunkPart).utf8(identity).utf8(chunkSet).u32(index).bytes(bytes);
-      await this.#transport.request(to, messages.replicaContent.kind, frame.written(), {
-        timeoutMs: chunkMsMax,
+      await this.#transport.request(to, peerMessages.replicaContent.kind, frame.written(), {
+        timeoutMs: chunkTimeoutMs,
       });
     }
     const texts = [identity, chunkSet, blob, digest];
     const end = new ByteWriter(24 + texts.reduce((sum, text) => sum + 3 * text.length, 0));
     end.u8(endPart);
     for (const text of texts) end.utf8(text);
-    await this.#transport.request(to, messages.replicaContent.kind, end.f64(length).written(), {
-      timeoutMs: chunkMsMax,
+    await this.#transport.request(to, peerMessages.replicaContent.kind, end.f64(length).written(), {
+      timeoutMs: chunkTimeoutMs,
     });
   }
 }
 
-/** Stores one part of a content, durably. @throws GarbageError, PeerRefusal */
-export async function takeContent(
+/** Stores one part of a content, durably. @throws MalformedMessageError, PeerRefusal */
+export async function receiveAttachmentChunk(
   bytes: Uint8Array,
   databaseOf: (identity: string) => Database | undefined,
 ): Promise<Uint8Array> {
@@ -95,6 +95,6 @@ export async function takeContent(
   } else if (part === endPart) {
     const [blob, digest] = [reader.utf8(), reader.utf8()];
     await database.blobs.installRecord({ blob, digest, length: reader.f64() }, chunkSet);
-  } else throw new GarbageError(`part ${part} of a content`);
+  } else throw new MalformedMessageError(`part ${part} of a content`);
   return nothing;
 }

@@ -4,18 +4,18 @@
  */
 
 import type { Database } from '../../database/database.ts';
-import type { WholeRevision } from '../../database/reading/whole-documents.ts';
-import type { WriteReply } from '../core/write-coordinator.ts';
-import type { OwnedDatabase, ReplicaSet } from '../owners/replica-sets.ts';
-import type { Verdict } from './answer-codec.ts';
-import type { Reply } from './call-batches.ts';
-import type { ContentSender } from './contents.ts';
-import type { ReplicaCaller } from './replica-caller.ts';
+import type { FullRevision } from '../../database/reading/whole-documents.ts';
+import type { ReplicaWriteReply } from '../core/write-coordinator.ts';
+import type { LeaderlessDatabaseHandle, ReplicaSet } from '../owners/replica-sets.ts';
+import type { ReplicaInsertResult } from './answer-codec.ts';
+import type { BatchedPeerReply } from './call-batches.ts';
+import type { AttachmentSender } from './contents.ts';
+import type { ReplicaRpcClient } from './replica-caller.ts';
 
-export interface Parcel<Told = WholeRevision, Own extends OwnedDatabase = Database> {
+export interface RevisionDeliveryRequest<Leaf = FullRevision, Own extends LeaderlessDatabaseHandle = Database> {
   readonly to: string;
   readonly set: Pick<ReplicaSet<Own>, 'identity' | 'database'>;
-  readonly revisions: readonly Told[];
+  readonly revisions: readonly Leaf[];
   /** The owner for which the receiver stands in. */
   readonly owner?: string | undefined;
 }
@@ -26,12 +26,12 @@ export interface Parcel<Told = WholeRevision, Own extends OwnedDatabase = Databa
  * - `refused`: the receiver has none of them, and may be asked again.
  * - `unknown`: the receiver may have them.
  */
-export type DeliveryOutcome = WriteReply['kind'] | 'rejected';
+export type RevisionDeliveryOutcome = ReplicaWriteReply['kind'] | 'rejected';
 
 /** Calls back once, never before it returns. */
-export type SendParcel<Told = WholeRevision, Own extends OwnedDatabase = Database> = (
-  parcel: Parcel<Told, Own>,
-  done: (outcome: DeliveryOutcome) => void,
+export type SendRevisionsToReplica<Leaf = FullRevision, Own extends LeaderlessDatabaseHandle = Database> = (
+  request: RevisionDeliveryRequest<Leaf, Own>,
+  done: (outcome: RevisionDeliveryOutcome) => void,
 ) => void;
 
 /** Approximate bytes of a revision without its body, its path and its list of attachments. */
@@ -39,10 +39,10 @@ const revisionBytes = 200;
 const idBytes = 17;
 
 /** Approximate bytes on the wire. */
-export function bytesOf(revisions: readonly WholeRevision[]): number {
-  return revisions.reduce((sum, { attachments, body, id, marks, path }) => {
-    const beside = revisionBytes * (1 + attachments.length) + id.length + idBytes * path.ids.length;
-    return sum + beside + body.length + (marks?.length ?? 0);
+export function estimateRevisionWireBytes(revisions: readonly FullRevision[]): number {
+  return revisions.reduce((sum, { attachments, body, id, marks: fieldVersions, path }) => {
+    const overhead = revisionBytes * (1 + attachments.length) + id.length + idBytes * path.ids.length;
+    return sum + overhead + body.length + (fieldVersions?.length ?? 0);
   }, 0);
 }
 
@@ -50,51 +50,54 @@ export function bytesOf(revisions: readonly WholeRevision[]): number {
 const idLoadBytes = 150;
 
 /** The size by which frames with whole paths are cut, so that none takes long to make or to read. */
-export function loadOf(revisions: readonly WholeRevision[]): number {
-  return revisions.reduce((sum, { path }) => sum + idLoadBytes * path.ids.length, bytesOf(revisions));
+export function estimateRevisionEncodingCost(revisions: readonly FullRevision[]): number {
+  return revisions.reduce((sum, { path }) => sum + idLoadBytes * path.ids.length, estimateRevisionWireBytes(revisions));
 }
 
 /** How often the sender supplies a missing path or missing contents. */
-const suppliesMax = 2;
+const resendsMax = 2;
 
-export class Delivery {
-  readonly #caller: ReplicaCaller;
-  readonly #contents: ContentSender;
+export class ReplicaRevisionSender {
+  readonly #caller: ReplicaRpcClient;
+  readonly #contents: AttachmentSender;
 
-  constructor(caller: ReplicaCaller, contents: ContentSender) {
+  constructor(caller: ReplicaRpcClient, contents: AttachmentSender) {
     this.#caller = caller;
     this.#contents = contents;
   }
 
-  readonly send: SendParcel = (parcel, done) => this.#send(parcel, suppliesMax, done);
+  readonly send: SendRevisionsToReplica = (request, done) => this.#send(request, resendsMax, done);
 
-  #send(parcel: Parcel, suppliesLeft: number, done: (outcome: DeliveryOutcome) => void): void {
-    const { owner, revisions, set, to } = parcel;
-    const isWhole = suppliesLeft < suppliesMax;
+  #send(request: RevisionDeliveryRequest, resendsLeft: number, done: (outcome: RevisionDeliveryOutcome) => void): void {
+    const { owner, revisions, set, to } = request;
+    const isWhole = resendsLeft < resendsMax;
     const items = revisions.map((revision) => ({ identity: set.identity, revision, isWhole, owner }));
     this.#caller.insert(to, items, (reply) => {
-      const outcome = outcomeOf(reply, suppliesLeft);
+      const outcome = outcomeOf(reply, resendsLeft);
       if (outcome !== 'supply') return done(outcome);
       const answers = reply.kind === 'answered' ? reply.answers : [];
-      const blobs = answers.flatMap((verdict) => (verdict.kind === 'lacks_contents' ? verdict.blobs : []));
-      const lacking = revisions.filter((_, at) => answers[at]?.kind !== 'kept');
-      this.#contents.bring(to, set, blobs, () => {
-        this.#send({ ...parcel, revisions: lacking }, suppliesLeft - 1, (later) => {
+      const blobs = answers.flatMap((result) => (result.kind === 'lacks_contents' ? result.blobs : []));
+      const missing = revisions.filter((_, at) => answers[at]?.kind !== 'kept');
+      this.#contents.send(to, set, blobs, () => {
+        this.#send({ ...request, revisions: missing }, resendsLeft - 1, (later) => {
           // The revisions that it took in the first answer are there, whatever happened to the rest.
-          done(later === 'refused' && lacking.length < revisions.length ? 'unknown' : later);
+          done(later === 'refused' && missing.length < revisions.length ? 'unknown' : later);
         });
       });
     });
   }
 }
 
-function outcomeOf(reply: Reply<Verdict>, suppliesLeft: number): DeliveryOutcome | 'supply' {
+function outcomeOf(
+  reply: BatchedPeerReply<ReplicaInsertResult>,
+  resendsLeft: number,
+): RevisionDeliveryOutcome | 'supply' {
   if (reply.kind === 'unanswered') return reply.delivery === 'not_delivered' ? 'refused' : 'unknown';
   const { answers } = reply;
   if (answers.every(({ kind }) => kind === 'kept')) return 'durable';
-  if (answers.some(({ kind }) => kind.startsWith('lacks_')) && suppliesLeft > 0) return 'supply';
+  if (answers.some(({ kind }) => kind.startsWith('lacks_')) && resendsLeft > 0) return 'supply';
   if (answers.every(({ kind }) => kind === 'kept' || kind === 'rejected')) return 'rejected';
   // The receiver keeps the revisions that it took, even if it rejected others.
-  const isNowhere = answers.every((verdict) => verdict.kind === 'refused' && !verdict.mayBeKept);
+  const isNowhere = answers.every((result) => result.kind === 'refused' && !result.mayBeKept);
   return isNowhere ? 'refused' : 'unknown';
 }

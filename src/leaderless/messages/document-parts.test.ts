@@ -1,30 +1,30 @@
 import { afterEach, describe, expect, it } from 'vitest';
-import { closeReplicaNodes, startReplica } from '../../../test/support/leaderless-nodes.ts';
-import { arrival } from '../../../test/support/memory-database.ts';
-import { until } from '../../../test/support/peer-nodes.ts';
+import { closeLeaderlessNodes, startLeaderlessNode } from '../../../test/support/leaderless-nodes.ts';
+import { replicatedRevision } from '../../../test/support/memory-database.ts';
+import { retryUntilPassing } from '../../../test/support/peer-nodes.ts';
 import type { Database } from '../../database/database.ts';
-import type { QuorumReceipt } from '../../database/writing/writes.ts';
+import type { QuorumWriteReceipt } from '../../database/writing/writes.ts';
 import type { LeaderlessSettings } from '../core/leaderless-settings.ts';
-import { settingsFrom } from '../core/presets.ts';
-import { gatherParts } from './document-parts.ts';
+import { buildLeaderlessSettings } from '../core/presets.ts';
+import { fetchDocumentInParts } from './document-parts.ts';
 
-afterEach(closeReplicaNodes);
+afterEach(closeLeaderlessNodes);
 
 const names = ['n1', 'n2'];
 /** Five of them are more than a frame carries. */
 const siblings = Array.from({ length: 5 }, (_, n) => {
   const text = `${n}`.repeat(3_000_000);
-  return arrival('c1', 1, [`${n + 1}`.repeat(32)], { text });
+  return replicatedRevision('c1', 1, [`${n + 1}`.repeat(32)], { text });
 });
 const revisions = siblings.map(({ revision }) => revision);
 
-async function startPair(wishes: Partial<LeaderlessSettings> = {}) {
+async function startPair(requested: Partial<LeaderlessSettings> = {}) {
   const quiet = { hints: false, readRepair: 'off', antiEntropy: false } as const;
   const times = { readTimeoutMs: 20_000, writeTimeoutMs: 20_000 };
-  const settings = settingsFrom({ preset: 'voldemort', ...times, ...quiet, ...wishes }, 2);
+  const settings = buildLeaderlessSettings({ preset: 'voldemort', ...times, ...quiet, ...requested }, 2);
   const limits = { frameBytesMax: 10_000_000 };
-  const n1 = await startReplica('n1', { names, settings, limits });
-  return [n1, await startReplica('n2', { names, settings, limits })] as const;
+  const n1 = await startLeaderlessNode('n1', { names, settings, limits });
+  return [n1, await startLeaderlessNode('n2', { names, settings, limits })] as const;
 }
 
 function leavesOf(database: Database): readonly string[] {
@@ -46,8 +46,8 @@ describe('siblings that are more than a frame carries', () => {
     const [n1, n2] = await startPair({ readRepair: 'blocking' });
     await n1.database.insert(siblings, { coordinator: 'client' });
     expect((await n1.replicas.read('carts', 'c1', { r: 2 })).from.toSorted()).toEqual(names);
-    await until(() => expect(leavesOf(n2.database)).toEqual(revisions));
-    const other = arrival('c1', 1, ['e'.repeat(32)], {});
+    await retryUntilPassing(() => expect(leavesOf(n2.database)).toEqual(revisions));
+    const other = replicatedRevision('c1', 1, ['e'.repeat(32)], {});
     await n1.database.insert([other], { coordinator: 'client' });
     await n2.replicas.read('carts', 'c1', { r: 2 });
     expect(leavesOf(n2.database)).toEqual([...revisions, other.revision]);
@@ -55,8 +55,8 @@ describe('siblings that are more than a frame carries', () => {
 
   it('are confirmed when they are written at once', async () => {
     const [n1, n2] = await startPair();
-    const receipts: QuorumReceipt[] = [];
-    const onQuorum = (receipt: QuorumReceipt) => receipts.push(receipt);
+    const receipts: QuorumWriteReceipt[] = [];
+    const onQuorum = (receipt: QuorumWriteReceipt) => receipts.push(receipt);
     await n1.database.insert(siblings, { quorum: { w: 2 }, onQuorum });
     expect(receipts).toMatchObject([{ met: true, reached: 2 }]);
     expect(leavesOf(n2.database)).toEqual(revisions);
@@ -72,7 +72,7 @@ describe('a document in parts', () => {
       { isLast: true, leaves: [revisions[0], revisions[2]], revisions: [c] },
     ] as never[];
     const asked: unknown[] = [];
-    const held = await gatherParts(async (known) => {
+    const held = await fetchDocumentInParts(async (known) => {
       asked.push(known);
       return parts.shift()!;
     });
@@ -82,10 +82,10 @@ describe('a document in parts', () => {
 
   it('is not asked for without end', async () => {
     const part = { isLast: false, leaves: [revisions[1]], revisions: [b] } as never;
-    await expect(gatherParts(async () => part)).rejects.toThrow('a part of a document with nothing in it');
+    await expect(fetchDocumentInParts(async () => part)).rejects.toThrow('a part of a document with nothing in it');
   });
 
   it('is not there when it goes away meanwhile', async () => {
-    expect(await gatherParts(async () => 'no_database')).toBe('no_database');
+    expect(await fetchDocumentInParts(async () => 'no_database')).toBe('no_database');
   });
 });

@@ -13,43 +13,43 @@
  *             revision each, as revision-codec.ts writes them
  */
 
-import type { WholeRevision } from '../../database/reading/whole-documents.ts';
+import type { FullRevision } from '../../database/reading/whole-documents.ts';
 import type { Revision } from '../../document/graph/revision.ts';
 import { ByteReader, ByteWriter } from '../../peers/message-bytes.ts';
-import { GarbageError } from '../../peers/peer-frames.ts';
-import type { DocumentName } from './answer-codec.ts';
-import { decodeDocuments, encodeDocuments, type HeldDocument } from './revision-codec.ts';
+import { MalformedMessageError } from '../../peers/peer-frames.ts';
+import type { QualifiedDocumentId } from './answer-codec.ts';
+import { decodeDocumentResponses, encodeDocumentResponses, type ReplicaDocumentLeaves } from './revision-codec.ts';
 
-export interface PartQuestion extends DocumentName {
+export interface DocumentPartRequest extends QualifiedDocumentId {
   /** Only a replica that may count for a read answers such a question. */
   readonly isRead: boolean;
   readonly known: readonly Revision[];
 }
 
-export interface DocumentPart {
+export interface DocumentPartResponse {
   readonly isLast: boolean;
   /** All leaves of the document. */
   readonly leaves: readonly Revision[];
   /** Some of the leaves that the asker does not know. */
-  readonly revisions: readonly WholeRevision[];
+  readonly revisions: readonly FullRevision[];
 }
 
-/** @throws GarbageError, and all errors of `ask` */
-export async function gatherParts(
-  ask: (known: readonly Revision[]) => Promise<DocumentPart | 'no_database'>,
-): Promise<HeldDocument | 'no_database'> {
-  const gathered = new Map<Revision, WholeRevision>();
+/** @throws MalformedMessageError, and all errors of `requestPart` */
+export async function fetchDocumentInParts(
+  requestPart: (known: readonly Revision[]) => Promise<DocumentPartResponse | 'no_database'>,
+): Promise<ReplicaDocumentLeaves | 'no_database'> {
+  const received = new Map<Revision, FullRevision>();
   for (;;) {
-    const before = gathered.size;
-    const part = await ask([...gathered.keys()]);
+    const before = received.size;
+    const part = await requestPart([...received.keys()]);
     if (part === 'no_database') return part;
-    for (const revision of part.revisions) gathered.set(revision.revision, revision);
-    if (part.isLast) return { revisions: part.leaves.flatMap((leaf) => gathered.get(leaf) ?? []), grave: [] };
-    if (gathered.size === before) throw new GarbageError('a part of a document with nothing in it');
+    for (const revision of part.revisions) received.set(revision.revision, revision);
+    if (part.isLast) return { revisions: part.leaves.flatMap((leaf) => received.get(leaf) ?? []), grave: [] };
+    if (received.size === before) throw new MalformedMessageError('a part of a document with nothing in it');
   }
 }
 
-export function encodePartQuestion({ id, identity, isRead, known }: PartQuestion): Uint8Array {
+export function encodeDocumentPartRequest({ id, identity, isRead, known }: DocumentPartRequest): Uint8Array {
   const writer = new ByteWriter(8 + 3 * (identity.length + id.length) + bytesOfNames(known));
   writer
     .utf8(identity)
@@ -59,8 +59,8 @@ export function encodePartQuestion({ id, identity, isRead, known }: PartQuestion
   return writer.written();
 }
 
-/** @throws GarbageError */
-export function decodePartQuestion(bytes: Uint8Array): PartQuestion {
+/** @throws MalformedMessageError */
+export function decodeDocumentPartRequest(bytes: Uint8Array): DocumentPartRequest {
   const reader = new ByteReader(bytes);
   const [identity, id, isRead] = [reader.utf8(), reader.utf8(), reader.u8() === 1];
   const known: Revision[] = [];
@@ -68,10 +68,10 @@ export function decodePartQuestion(bytes: Uint8Array): PartQuestion {
   return { identity, id, isRead, known };
 }
 
-export function encodePart(part: DocumentPart | 'no_database', isOldest = false): Uint8Array {
+export function encodeDocumentPartResponse(part: DocumentPartResponse | 'no_database', isOldest = false): Uint8Array {
   if (part === 'no_database') return Uint8Array.of(notHere);
   const { isLast, leaves, revisions } = part;
-  const held = encodeDocuments(
+  const held = encodeDocumentResponses(
     revisions.map((revision) => ({ revisions: [revision], grave: [] })),
     isOldest,
   );
@@ -81,14 +81,16 @@ export function encodePart(part: DocumentPart | 'no_database', isOldest = false)
   return writer.bytes(held).written();
 }
 
-/** @throws GarbageError */
-export function decodePart(bytes: Uint8Array): DocumentPart | 'no_database' {
+/** @throws MalformedMessageError */
+export function decodeDocumentPartResponse(bytes: Uint8Array): DocumentPartResponse | 'no_database' {
   const reader = new ByteReader(bytes);
   const code = reader.u8();
   if (code === notHere) return 'no_database';
   const leaves: Revision[] = [];
   for (let left = reader.u32(); left > 0; left--) leaves.push(reader.utf8() as Revision);
-  const revisions = decodeDocuments(reader.rest()).flatMap((told) => (typeof told === 'string' ? [] : told.revisions));
+  const revisions = decodeDocumentResponses(reader.rest()).flatMap((document) =>
+    typeof document === 'string' ? [] : document.revisions,
+  );
   return { isLast: code === last, leaves, revisions };
 }
 

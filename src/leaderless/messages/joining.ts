@@ -1,63 +1,63 @@
 /** Joins revisions of other replicas into this node's replica, contents of attachments first. */
 
-import { togetherWhileRoom } from '../../database/conflicts/siblings.ts';
-import { committedOf } from '../../database/leaderless/leaderless.ts';
-import type { WholeRevision } from '../../database/reading/whole-documents.ts';
-import { applyTogether } from '../../database/writing/apply.ts';
-import { inTurns } from '../../database/writing/turn-cost.ts';
+import { takeDocumentsUntilBatchFull } from '../../database/conflicts/siblings.ts';
+import { leaderlessReadContextOf } from '../../database/leaderless/leaderless.ts';
+import type { FullRevision } from '../../database/reading/whole-documents.ts';
+import { applyReplicatedRevisions } from '../../database/writing/apply.ts';
+import { processInWriteBatches } from '../../database/writing/turn-cost.ts';
 import type { Revision } from '../../document/graph/revision.ts';
 import { TercetError } from '../../errors/errors.ts';
 import { PeerRequestError } from '../../peers/peer-link.ts';
 import { type PeerRequester, requestPeer } from '../../peers/typed-requests.ts';
-import type { Log } from '../../runtime/log.ts';
+import type { Logger } from '../../runtime/log.ts';
 import type { Clock } from '../../runtime/ports.ts';
-import { within } from '../../runtime/within.ts';
-import { isLost } from '../../store/changed-on-disk.ts';
-import { graveOf, tombstonesGraph } from '../core/graves.ts';
-import { idDigestOf } from '../core/hash-buckets.ts';
+import { awaitWithTimeout } from '../../runtime/within.ts';
+import { isDamagedDataError } from '../../store/changed-on-disk.ts';
+import { createDocumentGrave, graphFromTombstones } from '../core/graves.ts';
+import { hashDocumentId } from '../core/hash-buckets.ts';
 import type { ReplicaSet } from '../owners/replica-sets.ts';
-import { replicaQuestionMessage, toldGrave } from './questions.ts';
-import type { ReplicaCaller } from './replica-caller.ts';
-import type { ToldDocument } from './revision-codec.ts';
+import { graveToJson, replicaControlMessage } from './questions.ts';
+import type { ReplicaRpcClient } from './replica-caller.ts';
+import type { ReplicaDocumentResponse } from './revision-codec.ts';
 
-export interface JoiningOptions {
+export interface RemoteRevisionApplierOptions {
   readonly self: string;
   readonly transport: PeerRequester;
-  readonly caller: ReplicaCaller;
+  readonly caller: ReplicaRpcClient;
   readonly clock: Clock;
-  readonly log: Log;
+  readonly log: Logger;
 }
 
-export type JoinOutcome = 'durable' | 'rejected' | 'not_now';
+export type RevisionApplyOutcome = 'durable' | 'rejected' | 'not_now';
 
-type Joinable = Pick<ReplicaSet, 'database' | 'identity'>;
+type ReplicaTarget = Pick<ReplicaSet, 'database' | 'identity'>;
 
-const contentsMsMax = 60_000;
+const attachmentsTimeoutMs = 60_000;
 /** How long a write waits for the other replicas to send the revision that it is based on. */
 const catchUpMsMax = 1_000;
 
-export class Joining {
-  readonly #options: JoiningOptions;
+export class RemoteRevisionApplier {
+  readonly #options: RemoteRevisionApplierOptions;
 
-  constructor(options: JoiningOptions) {
+  constructor(options: RemoteRevisionApplierOptions) {
     this.#options = options;
   }
 
   /** `rejected`: this replica will never take some of the revisions. `not_now`: a later try may succeed. */
-  async joinHere({ database }: Joinable, revisions: readonly WholeRevision[]): Promise<JoinOutcome> {
+  async applyLocally({ database }: ReplicaTarget, revisions: readonly FullRevision[]): Promise<RevisionApplyOutcome> {
     try {
       const settings = database.applySettings();
-      const outcomes = await inTurns(revisions, (rest) =>
-        database.submit((turn) =>
-          applyTogether(
-            turn,
-            togetherWhileRoom(turn, rest, ({ id }) => id),
+      const outcomes = await processInWriteBatches(revisions, (rest) =>
+        database.submit((batch) =>
+          applyReplicatedRevisions(
+            batch,
+            takeDocumentsUntilBatchFull(batch, rest, ({ id }) => id),
             settings,
           ),
         ),
       );
       const failed = outcomes.filter((outcome) => outcome.kind === 'failed');
-      if (failed.some(({ error }) => error.code === 'missing_stub' || isLost(error))) return 'not_now';
+      if (failed.some(({ error }) => error.code === 'missing_stub' || isDamagedDataError(error))) return 'not_now';
       return failed.length === 0 ? 'durable' : 'rejected';
     } catch (error) {
       if (!(error instanceof TercetError)) throw error;
@@ -67,17 +67,17 @@ export class Joining {
   }
 
   /** Fetches contents that revisions name and that are not here. The join notices contents that could not be fetched. */
-  async fetchContents(
+  async fetchAttachments(
     from: string,
-    { database, identity }: Joinable,
-    revisions: readonly WholeRevision[],
+    { database, identity }: ReplicaTarget,
+    revisions: readonly FullRevision[],
   ): Promise<void> {
     const named = revisions.flatMap(({ attachments }) => attachments.map(({ blob }) => blob.blob));
     const blobs = [...new Set(named)].filter((blob) => !database.blobs.isWhole(blob));
     if (blobs.length === 0) return;
-    const question = { op: 'contents', identity, blobs } as const;
+    const request = { op: 'contents', identity, blobs } as const;
     try {
-      await requestPeer(this.#options.transport, from, replicaQuestionMessage, question, contentsMsMax);
+      await requestPeer(this.#options.transport, from, replicaControlMessage, request, attachmentsTimeoutMs);
     } catch (error) {
       if (!(error instanceof PeerRequestError)) throw error;
       this.#options.log.warn({ err: error, from }, 'contents of attachments cannot be had from a replica');
@@ -88,18 +88,21 @@ export class Joining {
    * Tells a replica, this one or another, that a document is forgotten elsewhere. Resolves with whether the replica knows that
    * now.
    */
-  async bury(
+  async sendGrave(
     to: string,
-    { database, identity }: Joinable,
+    { database, identity }: ReplicaTarget,
     id: string,
     tombstones: readonly Revision[],
   ): Promise<boolean> {
     const { log, self, transport } = this.#options;
-    const grave = graveOf(idDigestOf(id, committedOf(database).digest), tombstonesGraph(tombstones));
+    const grave = createDocumentGrave(
+      hashDocumentId(id, leaderlessReadContextOf(database).digest),
+      graphFromTombstones(tombstones),
+    );
     try {
       if (to === self) return (await database.leaderless?.bury([grave])) === 0;
-      const question = { op: 'bury', identity, graves: [toldGrave(grave)] } as const;
-      await requestPeer(transport, to, replicaQuestionMessage, question);
+      const request = { op: 'bury', identity, graves: [graveToJson(grave)] } as const;
+      await requestPeer(transport, to, replicaControlMessage, request);
       return true;
     } catch (error) {
       if (!(error instanceof TercetError || error instanceof PeerRequestError)) throw error;
@@ -110,38 +113,38 @@ export class Joining {
 
   /** Joins the revisions of these documents from all other owners that answer in time. */
   catchUp(set: ReplicaSet, ids: readonly string[]): Promise<void> {
-    return this.#ofOthers(set, ids, async (node, answers) => {
-      const revisions = answers.flatMap((told) => (typeof told === 'string' ? [] : told.revisions));
+    return this.#fetchFromOtherOwners(set, ids, async (node, responses) => {
+      const revisions = responses.flatMap((response) => (typeof response === 'string' ? [] : response.revisions));
       if (revisions.length === 0) return;
-      await this.fetchContents(node, set, revisions);
-      await this.joinHere(set, revisions);
+      await this.fetchAttachments(node, set, revisions);
+      await this.applyLocally(set, revisions);
     });
   }
 
   /** Takes over the graves of this document from all other owners that answer in time. Resolves with whether there is one. */
-  async hearGraves(set: ReplicaSet, id: string): Promise<boolean> {
+  async fetchGraves(set: ReplicaSet, id: string): Promise<boolean> {
     let isBuried = false;
-    await this.#ofOthers(set, [id], async (_, [told]) => {
-      if (told === undefined || typeof told === 'string' || told.grave.length === 0) return;
-      if (await this.bury(this.#options.self, set, id, told.grave)) isBuried = true;
+    await this.#fetchFromOtherOwners(set, [id], async (_, [response]) => {
+      if (response === undefined || typeof response === 'string' || response.grave.length === 0) return;
+      if (await this.sendGrave(this.#options.self, set, id, response.grave)) isBuried = true;
     });
     return isBuried;
   }
 
-  async #ofOthers(
+  async #fetchFromOtherOwners(
     set: ReplicaSet,
     ids: readonly string[],
-    take: (node: string, answers: readonly ToldDocument[]) => Promise<void>,
+    take: (node: string, responses: readonly ReplicaDocumentResponse[]) => Promise<void>,
   ): Promise<void> {
     const { caller, clock, self } = this.#options;
     const others = set.owners.filter((node) => node !== self);
     const names = ids.map((id) => ({ identity: set.identity, id }));
-    const asking = others.map(async (node) => {
-      const answers = await new Promise<readonly ToldDocument[]>((resolve) => {
+    const fetches = others.map(async (node) => {
+      const responses = await new Promise<readonly ReplicaDocumentResponse[]>((resolve) => {
         caller.documents(node, names, (reply) => resolve(reply.kind === 'answered' ? reply.answers : []));
       });
-      await take(node, answers);
+      await take(node, responses);
     });
-    await within(clock, catchUpMsMax, Promise.all(asking));
+    await awaitWithTimeout(clock, catchUpMsMax, Promise.all(fetches));
   }
 }

@@ -12,14 +12,14 @@ type Transport = Pick<PeerTransport, 'send' | 'request' | 'reportMalformed' | 'l
 const reason = 'it is no member of the cluster';
 
 /** Also drops answers that arrive after the node was removed. */
-export function membersOnly(transport: Transport, isMember: (node: string) => boolean): Transport {
+export function restrictTransportToMembers(transport: Transport, isMember: (node: string) => boolean): Transport {
   return {
     send: (peer, kind, bytes, order) => (isMember(peer) ? transport.send(peer, kind, bytes, order) : 'link_down'),
     request: async (peer, kind, bytes, options) => {
       if (!isMember(peer)) throw new PeerRequestError('link_down', 'not_delivered', `${peer}: ${reason}`);
-      const answer = await transport.request(peer, kind, bytes, options);
+      const response = await transport.request(peer, kind, bytes, options);
       if (!isMember(peer)) throw new PeerRequestError('link_lost', 'unknown', `${peer}: ${reason}`);
-      return answer;
+      return response;
     },
     reportMalformed: (error) => transport.reportMalformed(error),
     linkState: (peer) => (isMember(peer) ? transport.linkState(peer) : { kind: 'down', reason, isRefused: true }),
@@ -27,6 +27,6 @@ export function membersOnly(transport: Transport, isMember: (node: string) => bo
 }
 
 /** @throws PeerRefusal */
-export function mustBeMember(node: string, isMember: (node: string) => boolean): void {
+export function requireClusterMember(node: string, isMember: (node: string) => boolean): void {
   if (!isMember(node)) throw new PeerRefusal(`${node}: ${reason}`);
 }

@@ -5,20 +5,20 @@
 
 import { TercetError } from '../../errors/errors.ts';
 import type { Clock } from '../../runtime/ports.ts';
-import { within } from '../../runtime/within.ts';
+import { awaitWithTimeout } from '../../runtime/within.ts';
 import type { ClusterServices } from '../../services/services.ts';
 
 /** Questions about other databases may share the frame, and have to wait, too. */
 const waitMsMax = 2_000;
 
 /** Resolves when this node has all databases that existed at the call, or cannot get them soon. */
-export async function hearOfNewDatabases(
+export async function waitForNewDatabases(
   cluster: Pick<ClusterServices, 'leader' | 'readBarrier'>,
   clock: Clock,
 ): Promise<void> {
   try {
     if ((await cluster.leader(0)).kind === 'none') return;
-    await within(clock, waitMsMax, cluster.readBarrier());
+    await awaitWithTimeout(clock, waitMsMax, cluster.readBarrier());
   } catch (error) {
     // Leaderless databases work without a leader. The asker then hears that the database is not here.
     if (!(error instanceof TercetError)) throw error;

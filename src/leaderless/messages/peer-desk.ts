@@ -1,95 +1,105 @@
 /** Handles the questions of other nodes about leaderless databases. */
 
 import type { Database } from '../../database/database.ts';
-import { treeIsBeingBuilt } from '../../database/leaderless/leaderless.ts';
-import { purgeInTurn } from '../../database/writing/local-writes.ts';
+import { merkleTreeNotReadyMessage } from '../../database/leaderless/leaderless.ts';
+import { applyPurgeRequest } from '../../database/writing/local-writes.ts';
 import { TercetError } from '../../errors/errors.ts';
-import type { Answering, Inbox, PeerRequest } from '../../peers/inbox.ts';
-import { messages } from '../../peers/messages.ts';
-import { asRefusal, PeerRefusal } from '../../peers/peer-acceptor.ts';
-import { answerComparison } from '../anti-entropy/comparison.ts';
-import { answerRoots } from '../anti-entropy/roots.ts';
-import type { ReplicaSets } from '../owners/replica-sets.ts';
-import { decodeComparison, encodeComparisonAnswer } from './comparison-codec.ts';
-import { type ContentSender, takeContent } from './contents.ts';
-import { mustBeMember } from './members-only.ts';
-import { type Answer, heardGrave, type Question, replicaQuestionMessage, type ToldStanding } from './questions.ts';
-import type { ReplicaServer } from './replica-server.ts';
+import type { PeerInbox, PeerInboxRequestHandler, PeerRequestSpec } from '../../peers/inbox.ts';
+import { peerMessages } from '../../peers/messages.ts';
+import { PeerRefusal, toPeerRefusal } from '../../peers/peer-acceptor.ts';
+import { handleMerkleTreeRequest } from '../anti-entropy/comparison.ts';
+import { handleMerkleRootsRequest } from '../anti-entropy/roots.ts';
+import type { ReplicaSetRegistry } from '../owners/replica-sets.ts';
+import { decodeMerkleTreeRequest, encodeMerkleTreeResponse } from './comparison-codec.ts';
+import { type AttachmentSender, receiveAttachmentChunk } from './contents.ts';
+import { requireClusterMember } from './members-only.ts';
+import {
+  graveFromJson,
+  type ReplicaControlRequest,
+  type ReplicaControlResponse,
+  type ReplicaReadinessReport,
+  replicaControlMessage,
+} from './questions.ts';
+import type { ReplicaRpcServer } from './replica-server.ts';
 
-export interface PeerDeskContext {
-  readonly server: ReplicaServer;
-  readonly contents: ContentSender;
-  readonly sets: ReplicaSets;
+export interface ReplicaRequestRouterContext {
+  readonly server: ReplicaRpcServer;
+  readonly attachments: AttachmentSender;
+  readonly sets: ReplicaSetRegistry;
   /** @throws TercetError of the store */
-  readonly standing: (identity: string) => Promise<ToldStanding>;
+  readonly readiness: (identity: string) => Promise<ReplicaReadinessReport>;
 }
 
-export class PeerDesk {
-  readonly #context: PeerDeskContext;
+export class ReplicaRequestRouter {
+  readonly #context: ReplicaRequestRouterContext;
 
-  constructor(context: PeerDeskContext) {
+  constructor(context: ReplicaRequestRouterContext) {
     this.#context = context;
   }
 
-  listen(inbox: Inbox): void {
+  listen(inbox: PeerInbox): void {
     const { server, sets } = this.#context;
     const isMember = (node: string) => sets.isMember(node);
-    const answer = (message: PeerRequest, handler: Answering) =>
-      inbox.answer(message, (from, bytes, isOldest) => {
-        mustBeMember(from, isMember);
+    const route = (message: PeerRequestSpec, handler: PeerInboxRequestHandler) =>
+      inbox.handleRequest(message, (from, bytes, isOldest) => {
+        requireClusterMember(from, isMember);
         return handler(from, bytes, isOldest);
       });
-    answer(messages.replicaInsert, (from, bytes) => server.insert(from, bytes));
-    answer(messages.replicaDigests, (from, bytes) => server.digests(from, bytes));
-    answer(messages.replicaDocuments, (_, bytes, isOldest) => server.documents(bytes, isOldest));
-    answer(messages.replicaRead, (from, bytes, isOldest) => server.read(from, bytes, isOldest));
-    answer(messages.replicaPart, (from, bytes, isOldest) => server.part(from, bytes, isOldest));
-    answer(messages.replicaContent, (_, bytes) => takeContent(bytes, (identity) => sets.databaseOf(identity)));
-    answer(messages.replicaRoots, (_, bytes) => answerRoots(bytes, (identity) => sets.databaseOf(identity)));
-    answer(messages.replicaCompare, (_, bytes) => this.#compare(bytes));
-    inbox.answer(replicaQuestionMessage, (from, question) => {
-      mustBeMember(from, isMember);
-      return this.#answer(from, question);
+    route(peerMessages.replicaInsert, (from, bytes) => server.insert(from, bytes));
+    route(peerMessages.replicaDigests, (from, bytes) => server.digests(from, bytes));
+    route(peerMessages.replicaDocuments, (_, bytes, isOldest) => server.documents(bytes, isOldest));
+    route(peerMessages.replicaRead, (from, bytes, isOldest) => server.read(from, bytes, isOldest));
+    route(peerMessages.replicaPart, (from, bytes, isOldest) => server.part(from, bytes, isOldest));
+    route(peerMessages.replicaContent, (_, bytes) =>
+      receiveAttachmentChunk(bytes, (identity) => sets.databaseOf(identity)),
+    );
+    route(peerMessages.replicaRoots, (_, bytes) =>
+      handleMerkleRootsRequest(bytes, (identity) => sets.databaseOf(identity)),
+    );
+    route(peerMessages.replicaCompare, (_, bytes) => this.#compare(bytes));
+    inbox.handleRequest(replicaControlMessage, (from, request) => {
+      requireClusterMember(from, isMember);
+      return this.#handleControlRequest(from, request);
     });
   }
 
   async #compare(bytes: Uint8Array): Promise<Uint8Array> {
-    const { identity, question } = decodeComparison(bytes);
+    const { identity, request } = decodeMerkleTreeRequest(bytes);
     const database = this.#databaseOf(identity);
-    if (database.leaderless?.isTreeStale === true) throw new PeerRefusal(treeIsBeingBuilt);
-    return encodeComparisonAnswer(await answerComparison({ database }, question));
+    if (database.leaderless?.isTreeStale === true) throw new PeerRefusal(merkleTreeNotReadyMessage);
+    return encodeMerkleTreeResponse(await handleMerkleTreeRequest({ database }, request));
   }
 
-  async #answer(from: string, question: Question): Promise<Answer> {
-    switch (question.op) {
+  async #handleControlRequest(from: string, request: ReplicaControlRequest): Promise<ReplicaControlResponse> {
+    switch (request.op) {
       case 'contents': {
-        const { identity, blobs } = question;
+        const { identity, blobs } = request;
         const database = this.#databaseOf(identity);
         await new Promise<void>((resolve) => {
-          this.#context.contents.bring(from, { identity, database }, blobs, resolve);
+          this.#context.attachments.send(from, { identity, database }, blobs, resolve);
         });
         return { kind: 'done' };
       }
       case 'bury': {
-        const { leaderless } = this.#databaseOf(question.identity);
-        await leaderless?.bury(question.graves.map(heardGrave)).catch((error: unknown) => {
-          throw asRefusal(error);
+        const { leaderless } = this.#databaseOf(request.identity);
+        await leaderless?.bury(request.graves.map(graveFromJson)).catch((error: unknown) => {
+          throw toPeerRefusal(error);
         });
         return { kind: 'done' };
       }
       case 'standing':
-        return { kind: 'standing', ...(await this.#standing(question.identity)) };
+        return { kind: 'standing', ...(await this.#readiness(request.identity)) };
       case 'purge': {
-        const database = this.#databaseOf(question.identity);
-        const request = new Map(question.request);
-        const purged = await database.submit((turn) => purgeInTurn(turn, request, database.inTurn));
+        const database = this.#databaseOf(request.identity);
+        const revisionsById = new Map(request.request);
+        const purged = await database.submit((batch) => applyPurgeRequest(batch, revisionsById, database.batchContext));
         return { kind: 'purged', purged: [...purged] };
       }
     }
   }
 
-  #standing(identity: string): Promise<ToldStanding> {
-    return this.#context.standing(identity).catch((error: unknown) => {
+  #readiness(identity: string): Promise<ReplicaReadinessReport> {
+    return this.#context.readiness(identity).catch((error: unknown) => {
       if (error instanceof TercetError) throw new PeerRefusal(error.message);
       throw error;
     });

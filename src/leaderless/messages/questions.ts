@@ -1,24 +1,24 @@
 /** The rare requests between leaderless replicas, as JSON. peer-desk.ts answers them. */
 
 import { DamagedGraphError } from '../../document/graph/graph-bytes.ts';
-import { decodeGraph, encodeGraph } from '../../document/graph/graph-codec.ts';
+import { decodeRevisionGraph, encodeRevisionGraph } from '../../document/graph/graph-codec.ts';
 import type { Revision } from '../../document/graph/revision.ts';
-import { json, type ValueOf } from '../../peers/json-shapes.ts';
-import { GarbageError } from '../../peers/peer-frames.ts';
-import { declareRequest } from '../../peers/typed-requests.ts';
-import type { FillProgress } from '../../services/leaderless-services.ts';
-import { type Grave, graveOf } from '../core/graves.ts';
+import { type DecodedValueOf, json } from '../../peers/json-shapes.ts';
+import { MalformedMessageError } from '../../peers/peer-frames.ts';
+import { declarePeerRequest } from '../../peers/typed-requests.ts';
+import type { ReplicaBootstrapProgress } from '../../services/leaderless-services.ts';
+import { createDocumentGrave, type DeletedDocumentGrave } from '../core/graves.ts';
 
-export type Question = ValueOf<typeof replicaQuestionMessage.request>;
-export type Answer = ValueOf<typeof replicaQuestionMessage.response>;
-export type ToldStanding = Omit<Extract<Answer, { kind: 'standing' }>, 'kind'>;
-type ToldGrave = ValueOf<typeof grave>;
+export type ReplicaControlRequest = DecodedValueOf<typeof replicaControlMessage.request>;
+export type ReplicaControlResponse = DecodedValueOf<typeof replicaControlMessage.response>;
+export type ReplicaReadinessReport = Omit<Extract<ReplicaControlResponse, { kind: 'standing' }>, 'kind'>;
+type GraveJson = DecodedValueOf<typeof grave>;
 
 const identity = json.string;
 /** `graph` is in base64, as document/graph/graph-codec.ts writes it. */
 const grave = json.object({ idDigest: json.string, graph: json.string });
 
-const fill = json.objectOf<FillProgress>({
+const bootstrapProgress = json.objectOf<ReplicaBootstrapProgress>({
   startedAtMs: json.number,
   present: json.string.nullable(),
   taken: json.array(json.object({ node: json.string, isWhole: json.boolean })),
@@ -28,7 +28,7 @@ const fill = json.objectOf<FillProgress>({
   error: json.string.nullable(),
 });
 
-export const replicaQuestionMessage = declareRequest('replicaQuestion', {
+export const replicaControlMessage = declarePeerRequest('replicaControl', {
   request: json.union('op', {
     /** Asks for attachment contents: their chunks come as frames of their own, before the answer. */
     contents: { identity, blobs: json.strings },
@@ -44,7 +44,7 @@ export const replicaQuestionMessage = declareRequest('replicaQuestion', {
     /** A node without the database tells only `isWhole` and `members`. */
     standing: {
       isWhole: json.boolean,
-      fill: fill.optional(),
+      fill: bootstrapProgress.optional(),
       /** Number of live documents on the replica. */
       documents: json.number.optional(),
       /** Whether it has noted that all copies were lost. Nodes before 0.5.0 never say so. */
@@ -61,21 +61,21 @@ export const replicaQuestionMessage = declareRequest('replicaQuestion', {
   timeoutMs: 5_000,
 });
 
-export function toldGrave({ graph, idDigest }: Grave): ToldGrave {
-  return { idDigest, graph: Buffer.from(encodeGraph(graph)).toString('base64') };
+export function graveToJson({ graph, idDigest }: DeletedDocumentGrave): GraveJson {
+  return { idDigest, graph: Buffer.from(encodeRevisionGraph(graph)).toString('base64') };
 }
 
-/** @throws GarbageError */
-export function heardGrave({ graph, idDigest }: ToldGrave): Grave {
+/** @throws MalformedMessageError */
+export function graveFromJson({ graph, idDigest }: GraveJson): DeletedDocumentGrave {
   return graveFromBytes(idDigest, Buffer.from(graph, 'base64'));
 }
 
-/** @throws GarbageError */
-export function graveFromBytes(idDigest: string, bytes: Uint8Array): Grave {
+/** @throws MalformedMessageError */
+export function graveFromBytes(idDigest: string, bytes: Uint8Array): DeletedDocumentGrave {
   try {
-    return graveOf(idDigest, decodeGraph(bytes));
+    return createDocumentGrave(idDigest, decodeRevisionGraph(bytes));
   } catch (cause) {
-    if (cause instanceof DamagedGraphError) throw new GarbageError('a grave that is none', { cause });
+    if (cause instanceof DamagedGraphError) throw new MalformedMessageError('a grave that is none', { cause });
     throw cause;
   }
 }

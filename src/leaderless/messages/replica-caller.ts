@@ -3,30 +3,30 @@
  * fit into one frame go in several, one after the other.
  */
 
-import { messages } from '../../peers/messages.ts';
+import { peerMessages } from '../../peers/messages.ts';
 import { PeerRequestError } from '../../peers/peer-link.ts';
 import type { PeerTransport } from '../../peers/peer-transport.ts';
-import { batchBytesMax, batchLength } from '../core/batches.ts';
+import { countItemsInNextBatch, replicaBatchBytesMax } from '../core/batches.ts';
 import {
-  type DocumentName,
-  decodeDigests,
-  decodeVerdicts,
-  encodeNames,
-  type ToldDigest,
-  type Verdict,
+  type DigestReadResponse,
+  decodeDigestReadResponses,
+  decodeReplicaInsertResults,
+  encodeQualifiedDocumentIds,
+  type QualifiedDocumentId,
+  type ReplicaInsertResult,
 } from './answer-codec.ts';
-import { CallBatches, type Reply } from './call-batches.ts';
-import { bytesOf, loadOf } from './delivery.ts';
-import { decodePart, encodePartQuestion, gatherParts } from './document-parts.ts';
+import { type BatchedPeerReply, PeerCallBatcher } from './call-batches.ts';
+import { estimateRevisionEncodingCost, estimateRevisionWireBytes } from './delivery.ts';
+import { decodeDocumentPartResponse, encodeDocumentPartRequest, fetchDocumentInParts } from './document-parts.ts';
 import {
-  decodeDocuments,
-  encodeInserts,
-  type InsertItem,
-  type SentDocument,
-  type ToldDocument,
+  decodeDocumentResponses,
+  encodeReplicaInserts,
+  type ReplicaDocumentResponse,
+  type ReplicaInsertItem,
+  type WireDocumentResponse,
 } from './revision-codec.ts';
 
-export interface ReplicaCallerOptions {
+export interface ReplicaRpcClientOptions {
   readonly transport: Pick<PeerTransport, 'request' | 'linkState'>;
   readonly now: () => number;
   readonly onReply: (peer: string, reply: 'answered' | 'unanswered', elapsedMs: number) => void;
@@ -34,93 +34,113 @@ export interface ReplicaCallerOptions {
 }
 
 /** No question waits longer than this for its answer, whatever the settings of a database. */
-const answerMsMax = 10_000;
+const responseTimeoutMs = 10_000;
 const revisionBytes = 64;
 /** Digests are answered at once: waiting for the frame before costs less than sending one frame for each question. */
 const digestFramesMax = 1;
 
-export class ReplicaCaller {
+export class ReplicaRpcClient {
   readonly #request: (peer: string, kind: number, bytes: Uint8Array) => Promise<Uint8Array>;
   readonly #onDefect: (error: unknown) => void;
-  readonly #inserts: CallBatches<InsertItem, Verdict>;
-  readonly #digests: CallBatches<DocumentName, ToldDigest>;
-  readonly #documents: CallBatches<DocumentName, SentDocument>;
-  readonly #reads: CallBatches<DocumentName, SentDocument>;
+  readonly #inserts: PeerCallBatcher<ReplicaInsertItem, ReplicaInsertResult>;
+  readonly #digests: PeerCallBatcher<QualifiedDocumentId, DigestReadResponse>;
+  readonly #documents: PeerCallBatcher<QualifiedDocumentId, WireDocumentResponse>;
+  readonly #reads: PeerCallBatcher<QualifiedDocumentId, WireDocumentResponse>;
 
-  constructor({ transport, ...rest }: ReplicaCallerOptions) {
+  constructor({ transport, ...rest }: ReplicaRpcClientOptions) {
     const request = (peer: string, kind: number, bytes: Uint8Array) =>
-      transport.request(peer, kind, bytes, { timeoutMs: answerMsMax });
+      transport.request(peer, kind, bytes, { timeoutMs: responseTimeoutMs });
     this.#request = request;
     this.#onDefect = rest.onDefect;
-    this.#inserts = new CallBatches({
+    this.#inserts = new PeerCallBatcher({
       ...rest,
       // One turn of a database makes all its questions in one callback, so waiting longer would gather nothing more.
-      gather: 'callback',
+      flushAfter: 'callback',
       bytesOf: ({ revision }) => revisionBytes + revision.body.length + (revision.marks?.length ?? 0),
       send: async (peer, items) => {
         const link = transport.linkState(peer);
-        const bytes = encodeInserts(items, link.kind === 'up' && link.isOldest === true);
-        return decodeVerdicts(await request(peer, messages.replicaInsert.kind, bytes));
+        const bytes = encodeReplicaInserts(items, link.kind === 'up' && link.isOldest === true);
+        return decodeReplicaInsertResults(await request(peer, peerMessages.replicaInsert.kind, bytes));
       },
     });
-    this.#digests = new CallBatches({
+    this.#digests = new PeerCallBatcher({
       ...rest,
-      gather: 'turn',
+      flushAfter: 'turn',
       framesMax: digestFramesMax,
       bytesOf: () => revisionBytes,
-      send: async (peer, names) => decodeDigests(await request(peer, messages.replicaDigests.kind, encodeNames(names))),
+      send: async (peer, names) =>
+        decodeDigestReadResponses(
+          await request(peer, peerMessages.replicaDigests.kind, encodeQualifiedDocumentIds(names)),
+        ),
     });
     const documents = (kind: number) =>
-      new CallBatches<DocumentName, SentDocument>({
+      new PeerCallBatcher<QualifiedDocumentId, WireDocumentResponse>({
         ...rest,
-        gather: 'turn',
+        flushAfter: 'turn',
         bytesOf: () => revisionBytes,
-        send: async (peer, names) => decodeDocuments(await request(peer, kind, encodeNames(names))),
+        send: async (peer, names) =>
+          decodeDocumentResponses(await request(peer, kind, encodeQualifiedDocumentIds(names))),
       });
-    this.#documents = documents(messages.replicaDocuments.kind);
-    this.#reads = documents(messages.replicaRead.kind);
+    this.#documents = documents(peerMessages.replicaDocuments.kind);
+    this.#reads = documents(peerMessages.replicaRead.kind);
   }
 
   /** Sends revisions to be joined. The verdict `kept` means that the revision is durable there. */
-  insert(peer: string, items: readonly InsertItem[], done: (reply: Reply<Verdict>) => void): void {
-    const first = items.length === 1 ? 1 : batchLength(items.map(insertBytesOf), insertLimits);
-    if (first === items.length) return this.#inserts.ask(peer, items, done);
-    this.#inserts.ask(peer, items.slice(0, first), (reply) => {
+  insert(
+    peer: string,
+    items: readonly ReplicaInsertItem[],
+    done: (reply: BatchedPeerReply<ReplicaInsertResult>) => void,
+  ): void {
+    const first = items.length === 1 ? 1 : countItemsInNextBatch(items.map(insertBytesOf), insertLimits);
+    if (first === items.length) return this.#inserts.call(peer, items, done);
+    this.#inserts.call(peer, items.slice(0, first), (reply) => {
       if (reply.kind === 'unanswered') return done(reply);
-      this.insert(peer, items.slice(first), (rest) => done(bothOf(reply, rest)));
+      this.insert(peer, items.slice(first), (rest) => done(concatReplies(reply, rest)));
     });
   }
 
-  /** Asks for the digest of a document, as digestOfLeaves computes it. */
-  digest(peer: string, name: DocumentName, done: (reply: Reply<ToldDigest>) => void): void {
-    this.#digests.ask(peer, [name], done);
+  /** Asks for the digest of a document, as hashLeafRevisions computes it. */
+  digest(peer: string, name: QualifiedDocumentId, done: (reply: BatchedPeerReply<DigestReadResponse>) => void): void {
+    this.#digests.call(peer, [name], done);
   }
 
   /** Asks for all leaves of a document. Only a replica that may count for a read answers. */
-  read(peer: string, name: DocumentName, done: (reply: Reply<ToldDocument>) => void): void {
-    this.#reads.ask(peer, [name], (reply) => this.#gather({ peer, names: [name], isRead: true }, reply, done));
+  read(
+    peer: string,
+    name: QualifiedDocumentId,
+    done: (reply: BatchedPeerReply<ReplicaDocumentResponse>) => void,
+  ): void {
+    this.#reads.call(peer, [name], (reply) => this.#fetchParts({ peer, names: [name], isRead: true }, reply, done));
   }
 
   /** Asks for all leaves of documents. */
-  documents(peer: string, names: readonly DocumentName[], done: (reply: Reply<ToldDocument>) => void): void {
-    this.#documents.ask(peer, names, (reply) => this.#gather({ peer, names, isRead: false }, reply, done));
+  documents(
+    peer: string,
+    names: readonly QualifiedDocumentId[],
+    done: (reply: BatchedPeerReply<ReplicaDocumentResponse>) => void,
+  ): void {
+    this.#documents.call(peer, names, (reply) => this.#fetchParts({ peer, names, isRead: false }, reply, done));
   }
 
   /** When documents come in parts, gathers the first of them; the caller has to ask for the others again. */
-  #gather(asked: Asked, reply: Reply<SentDocument>, done: (reply: Reply<ToldDocument>) => void): void {
+  #fetchParts(
+    request: DocumentsRequest,
+    reply: BatchedPeerReply<WireDocumentResponse>,
+    done: (reply: BatchedPeerReply<ReplicaDocumentResponse>) => void,
+  ): void {
     const at = reply.kind === 'answered' ? reply.answers.indexOf('in_parts') : -1;
-    if (reply.kind === 'unanswered' || at < 0) return done(reply as Reply<ToldDocument>);
-    const { isRead, names, peer } = asked;
+    if (reply.kind === 'unanswered' || at < 0) return done(reply as BatchedPeerReply<ReplicaDocumentResponse>);
+    const { isRead, names, peer } = request;
     const { id, identity } = names[at]!;
-    const parts = gatherParts(async (known) => {
-      const question = encodePartQuestion({ identity, id, isRead, known });
-      return decodePart(await this.#request(peer, messages.replicaPart.kind, question));
+    const parts = fetchDocumentInParts(async (known) => {
+      const bytes = encodeDocumentPartRequest({ identity, id, isRead, known });
+      return decodeDocumentPartResponse(await this.#request(peer, peerMessages.replicaPart.kind, bytes));
     });
     parts.then(
-      (gathered) => {
-        const answers = reply.answers.map((told, index) => {
-          if (index === at) return gathered;
-          return told === 'in_parts' ? 'not_now' : told;
+      (document) => {
+        const answers = reply.answers.map((response, index) => {
+          if (index === at) return document;
+          return response === 'in_parts' ? 'not_now' : response;
         });
         done({ ...reply, answers });
       },
@@ -132,20 +152,23 @@ export class ReplicaCaller {
   }
 }
 
-interface Asked {
+interface DocumentsRequest {
   readonly peer: string;
-  readonly names: readonly DocumentName[];
+  readonly names: readonly QualifiedDocumentId[];
   readonly isRead: boolean;
 }
 
-const insertLimits = { itemsMax: Number.POSITIVE_INFINITY, bytesMax: 2 * batchBytesMax };
+const insertLimits = { itemsMax: Number.POSITIVE_INFINITY, bytesMax: 2 * replicaBatchBytesMax };
 
-function insertBytesOf({ isWhole, revision }: InsertItem): number {
-  return isWhole ? loadOf([revision]) : bytesOf([revision]);
+function insertBytesOf({ isWhole, revision }: ReplicaInsertItem): number {
+  return isWhole ? estimateRevisionEncodingCost([revision]) : estimateRevisionWireBytes([revision]);
 }
 
 /** The first revisions stay stored, whatever happens to the rest, so a missing second answer means `unknown`. */
-function bothOf(first: Extract<Reply<Verdict>, { kind: 'answered' }>, rest: Reply<Verdict>): Reply<Verdict> {
+function concatReplies(
+  first: Extract<BatchedPeerReply<ReplicaInsertResult>, { kind: 'answered' }>,
+  rest: BatchedPeerReply<ReplicaInsertResult>,
+): BatchedPeerReply<ReplicaInsertResult> {
   if (rest.kind === 'unanswered') return { ...rest, delivery: 'unknown' };
   const elapsedMs = first.elapsedMs + rest.elapsedMs;
   return { kind: 'answered', answers: [...first.answers, ...rest.answers], elapsedMs };

@@ -9,32 +9,37 @@
  * revision.
  */
 
-import { type PreparedRevision, prepareRevision, readRevision, writeRevision } from '../../cluster/revision-bytes.ts';
-import type { WholeRevision } from '../../database/reading/whole-documents.ts';
+import {
+  decodeWireRevision,
+  encodeWireRevision,
+  prepareRevisionForEncoding,
+  type RevisionReadyToEncode,
+} from '../../cluster/revision-bytes.ts';
+import type { FullRevision } from '../../database/reading/whole-documents.ts';
 import type { Revision } from '../../document/graph/revision.ts';
 import { ByteReader, ByteWriter } from '../../peers/message-bytes.ts';
-import { GarbageError } from '../../peers/peer-frames.ts';
+import { MalformedMessageError } from '../../peers/peer-frames.ts';
 
-export interface InsertItem {
-  /** See SharedIdentity in database/model.ts. */
+export interface ReplicaInsertItem {
+  /** See ClusterDatabaseIdentity in database/model.ts. */
   readonly identity: string;
-  readonly revision: WholeRevision;
+  readonly revision: FullRevision;
   /** Whether the whole path is sent, not only its newest part. */
   readonly isWhole?: boolean;
   readonly owner?: string | undefined;
 }
 
-export interface ArrivedRevision extends InsertItem {
+export interface ReceivedReplicaInsert extends ReplicaInsertItem {
   readonly isWhole: boolean;
 }
 
 /** Number of ids that are sent at first of a longer path. */
-const idsAtFirst = 8;
+const shortPathLength = 8;
 
 /** @param isOldest see cluster/revision-bytes.ts */
-export function encodeInserts(items: readonly InsertItem[], isOldest = false): Uint8Array {
+export function encodeReplicaInserts(items: readonly ReplicaInsertItem[], isOldest = false): Uint8Array {
   const identities = [...new Set(items.map(({ identity }) => identity))];
-  const places = new Map(identities.map((identity, place) => [identity, place]));
+  const indexes = new Map(identities.map((identity, index) => [identity, index]));
   const prepared = items.map((item) => prepare(item, isOldest));
   const named = [...identities, ...items.map(({ owner = '' }) => owner)];
   const bytesMax = prepared.reduce((sum, each) => sum + each.bytesMax + 3, 2 + 2 * named.length);
@@ -42,91 +47,91 @@ export function encodeInserts(items: readonly InsertItem[], isOldest = false): U
   writer.u16(identities.length);
   for (const identity of identities) writer.utf8(identity);
   for (const [index, { identity, owner }] of items.entries()) {
-    writer.u16(places.get(identity) as number).u8(owner === undefined ? 0 : 1);
+    writer.u16(indexes.get(identity) as number).u8(owner === undefined ? 0 : 1);
     if (owner !== undefined) writer.utf8(owner);
-    writeRevision(writer, prepared[index] as PreparedRevision);
+    encodeWireRevision(writer, prepared[index] as RevisionReadyToEncode);
   }
   return writer.written();
 }
 
-/** The results are views of `bytes`. @throws GarbageError */
-export function decodeInserts(bytes: Uint8Array): ArrivedRevision[] {
+/** The results are views of `bytes`. @throws MalformedMessageError */
+export function decodeReplicaInserts(bytes: Uint8Array): ReceivedReplicaInsert[] {
   const reader = new ByteReader(bytes);
   const identities = reader.utf8s(reader.u16());
-  const items: ArrivedRevision[] = [];
+  const items: ReceivedReplicaInsert[] = [];
   while (!reader.isAtEnd) {
     const identity = identities[reader.u16()];
-    if (identity === undefined) throw new GarbageError('a revision of a database that was not named');
+    if (identity === undefined) throw new MalformedMessageError('a revision of a database that was not named');
     const owner = reader.u8() === 0 ? undefined : reader.utf8();
-    const { isWhole, revision } = readRevision(reader);
-    items.push({ identity, revision, isWhole, owner });
+    const { hasFullPath, revision } = decodeWireRevision(reader);
+    items.push({ identity, revision, isWhole: hasFullPath, owner });
   }
   return items;
 }
 
 /** All leaves of a document, or the tombstones of its grave. */
-export interface HeldDocument<Told = WholeRevision> {
-  readonly revisions: readonly Told[];
+export interface ReplicaDocumentLeaves<Leaf = FullRevision> {
+  readonly revisions: readonly Leaf[];
   readonly grave: readonly Revision[];
 }
 
 /** `not_now`: the answer was full, ask again. `no_database`: the database is not here or, for a read, not filled yet. */
-export type ToldDocument<Told = WholeRevision> = HeldDocument<Told> | 'not_now' | 'no_database';
+export type ReplicaDocumentResponse<Leaf = FullRevision> = ReplicaDocumentLeaves<Leaf> | 'not_now' | 'no_database';
 
 /** A document as it is sent. `in_parts`: it does not fit into one answer, so the asker fetches it as document-parts.ts says. */
-export type SentDocument = ToldDocument | 'in_parts';
+export type WireDocumentResponse = ReplicaDocumentResponse | 'in_parts';
 
 /** Each document with all of its leaves. */
-export function encodeDocuments(documents: readonly SentDocument[], isOldest = false): Uint8Array {
-  const prepared = documents.map((told) =>
-    typeof told === 'string'
+export function encodeDocumentResponses(documents: readonly WireDocumentResponse[], isOldest = false): Uint8Array {
+  const prepared = documents.map((response) =>
+    typeof response === 'string'
       ? []
-      : told.revisions.map((revision) => prepare({ identity: '', revision, isWhole: true }, isOldest)),
+      : response.revisions.map((revision) => prepare({ identity: '', revision, isWhole: true }, isOldest)),
   );
-  const graves = documents.flatMap((told) => (typeof told === 'string' ? [] : told.grave));
+  const graves = documents.flatMap((response) => (typeof response === 'string' ? [] : response.grave));
   const graveBytes = graves.reduce((sum, { length }) => sum + 2 + 3 * length, 6 * documents.length);
   const bytesMax = prepared.flat().reduce((sum, each) => sum + each.bytesMax, graveBytes);
   const writer = new ByteWriter(bytesMax);
-  for (const [index, told] of documents.entries()) {
-    if (typeof told === 'string') {
-      writer.u32(codes[told]);
+  for (const [index, response] of documents.entries()) {
+    if (typeof response === 'string') {
+      writer.u32(codes[response]);
       continue;
     }
-    writer.u32(told.revisions.length).u16(told.grave.length);
-    for (const tombstone of told.grave) writer.utf8(tombstone);
-    for (const revision of prepared[index] as readonly PreparedRevision[]) writeRevision(writer, revision);
+    writer.u32(response.revisions.length).u16(response.grave.length);
+    for (const tombstone of response.grave) writer.utf8(tombstone);
+    for (const revision of prepared[index] as readonly RevisionReadyToEncode[]) encodeWireRevision(writer, revision);
   }
   return writer.written();
 }
 
-/** @throws GarbageError */
-export function decodeDocuments(bytes: Uint8Array): SentDocument[] {
+/** @throws MalformedMessageError */
+export function decodeDocumentResponses(bytes: Uint8Array): WireDocumentResponse[] {
   const reader = new ByteReader(bytes);
-  const documents: SentDocument[] = [];
+  const documents: WireDocumentResponse[] = [];
   while (!reader.isAtEnd) {
     const count = reader.u32();
-    const word = words.find((each) => codes[each] === count);
-    if (word !== undefined) documents.push(word);
-    else documents.push(readHeld(reader, count));
+    const status = statuses.find((each) => codes[each] === count);
+    if (status !== undefined) documents.push(status);
+    else documents.push(readLeaves(reader, count));
   }
   return documents;
 }
 
 /** Codes that stand in place of the number of revisions. */
 const codes = { not_now: 0xffff_ffff, no_database: 0xffff_fffe, in_parts: 0xffff_fffd } as const;
-const words = ['not_now', 'no_database', 'in_parts'] as const;
+const statuses = ['not_now', 'no_database', 'in_parts'] as const;
 
 /** Reads one revision at a time, so that a wrong count allocates no memory. */
-function readHeld(reader: ByteReader, count: number): HeldDocument {
+function readLeaves(reader: ByteReader, count: number): ReplicaDocumentLeaves {
   const grave: Revision[] = [];
   for (let left = reader.u16(); left > 0; left--) grave.push(reader.utf8() as Revision);
-  const revisions: WholeRevision[] = [];
-  while (revisions.length < count) revisions.push(readRevision(reader).revision);
+  const revisions: FullRevision[] = [];
+  while (revisions.length < count) revisions.push(decodeWireRevision(reader).revision);
   return { revisions, grave };
 }
 
-function prepare({ revision, isWhole = false }: InsertItem, isOldest: boolean): PreparedRevision {
+function prepare({ revision, isWhole = false }: ReplicaInsertItem, isOldest: boolean): RevisionReadyToEncode {
   const { ids } = revision.path;
-  const sent = isWhole || ids.length <= 2 * idsAtFirst ? ids : ids.slice(0, idsAtFirst);
-  return prepareRevision(revision, sent, isOldest);
+  const sent = isWhole || ids.length <= 2 * shortPathLength ? ids : ids.slice(0, shortPathLength);
+  return prepareRevisionForEncoding(revision, sent, isOldest);
 }

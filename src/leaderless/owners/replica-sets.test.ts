@@ -1,26 +1,26 @@
 import { describe, expect, it } from 'vitest';
 import { openTestDatabases } from '../../../test/support/memory-database.ts';
-import type { Replication } from '../../database/model.ts';
-import { digest128 } from '../../runtime/digest.ts';
+import type { DatabaseReplicationConfig } from '../../database/model.ts';
+import { sha256Digest128 } from '../../runtime/digest.ts';
 import { createMemoryStore } from '../../store/memory-store.ts';
-import { placementOf } from '../core/placement.ts';
-import { settingsFrom } from '../core/presets.ts';
-import { ReplicaSets } from './replica-sets.ts';
+import { computeReplicaPlacement } from '../core/placement.ts';
+import { buildLeaderlessSettings } from '../core/presets.ts';
+import { ReplicaSetRegistry } from './replica-sets.ts';
 
-const settings = settingsFrom({}, 3);
+const settings = buildLeaderlessSettings({}, 3);
 const inLog = { strategy: 'leaderless', reference: 1, identity: 'carts-1', settings } as const;
 const owners = ['n2', 'n4', 'n1'].map((node) => ({ node, disk: '00000000' }));
 
-async function setsOf(replication: Replication) {
+async function setsOf(replication: DatabaseReplicationConfig) {
   const databases = await openTestDatabases(createMemoryStore());
   await databases.create('carts', { incarnation: 'abcd', replication });
   let nodes: readonly string[] = ['n1', 'n2', 'n3', 'n4'];
-  const sets = new ReplicaSets({
+  const sets = new ReplicaSetRegistry({
     self: 'n1',
     disk: '00000000',
     nodes: () => nodes,
     members: () => nodes,
-    digest: digest128,
+    digest: sha256Digest128,
   });
   sets.begin(databases);
   return {
@@ -34,23 +34,23 @@ async function setsOf(replication: Replication) {
 describe('the replicas of a database', () => {
   it('stay where they were placed while nodes come and go, and only the stand-ins are others', async () => {
     const { become, sets } = await setsOf({ ...inLog, owners });
-    expect(sets.of('carts')).toMatchObject({ owners: ['n2', 'n4', 'n1'], standIns: ['n3'], isOwner: true });
+    expect(sets.of('carts')).toMatchObject({ owners: ['n2', 'n4', 'n1'], fallbackNodes: ['n3'], isOwner: true });
     for (let count = 5; count < 12; count += 1) {
       const nodes = Array.from({ length: count }, (_, at) => `n${at + 1}`);
       become(nodes);
       const set = sets.of('carts');
       expect(set?.owners).toEqual(['n2', 'n4', 'n1']);
-      expect(set?.standIns.toSorted()).toEqual(nodes.filter((node) => !set?.owners.includes(node)).sort());
+      expect(set?.fallbackNodes.toSorted()).toEqual(nodes.filter((node) => !set?.owners.includes(node)).sort());
     }
     become(['n1', 'n3']);
-    expect(sets.of('carts')).toMatchObject({ owners: ['n2', 'n4', 'n1'], standIns: ['n3'] });
+    expect(sets.of('carts')).toMatchObject({ owners: ['n2', 'n4', 'n1'], fallbackNodes: ['n3'] });
   });
 
   it('follow the nodes in a database of before owners were chosen', async () => {
     const { become, sets } = await setsOf(inLog);
     const nodes = ['n1', 'n2', 'n3', 'n4', 'n5', 'n6'];
     become(nodes);
-    const placed = placementOf({ database: 'carts-1', nodes, n: 3 }, digest128);
+    const placed = computeReplicaPlacement({ database: 'carts-1', nodes, n: 3 }, sha256Digest128);
     expect(sets.of('carts')).toMatchObject(placed);
   });
 });

@@ -2,26 +2,26 @@
 
 import type { Database } from '../../database/database.ts';
 import type { Databases } from '../../database/databases.ts';
-import type { LeaderlessPart } from '../../database/leaderless/leaderless.ts';
-import type { ReplicaOwner, Replication } from '../../database/model.ts';
-import type { Digest } from '../../document/graph/revision.ts';
+import type { LeaderlessReplicaState } from '../../database/leaderless/leaderless.ts';
+import type { DatabaseReplicationConfig, LeaderlessReplicaOwner } from '../../database/model.ts';
+import type { DigestFunction } from '../../document/graph/revision.ts';
 import type { LeaderlessSettings } from '../core/leaderless-settings.ts';
-import { type Placement, type PlacementQuestion, placementOf } from '../core/placement.ts';
+import { computeReplicaPlacement, type ReplicaPlacement, type ReplicaPlacementInput } from '../core/placement.ts';
 
 /** The properties of a database that decide what its replica may answer. */
-export interface OwnedDatabase {
+export interface LeaderlessDatabaseHandle {
   readonly name: string;
-  readonly leaderless: Pick<LeaderlessPart, 'wholeSince'> | undefined;
+  readonly leaderless: Pick<LeaderlessReplicaState, 'wholeSince'> | undefined;
 }
 
 /** The part of the node's databases that is used here; the simulator has its own. */
-interface DatabasesOf<Own extends OwnedDatabase>
+interface DatabasesOf<Own extends LeaderlessDatabaseHandle>
   extends Pick<Databases, 'follow' | 'has' | 'nameOf' | 'names' | 'onCommit' | 'replication'> {
   get(name: string): Own;
 }
 
 /** One leaderless database as this node sees it now. */
-export interface ReplicaSet<Own extends OwnedDatabase = Database> extends Placement {
+export interface ReplicaSet<Own extends LeaderlessDatabaseHandle = Database> extends ReplicaPlacement {
   readonly database: Own;
   /** Names the database on all nodes, for as long as it exists. */
   readonly identity: string;
@@ -32,7 +32,7 @@ export interface ReplicaSet<Own extends OwnedDatabase = Database> extends Placem
    * Whether this node is an owner that has everything it once acknowledged. False while a lost disk is being filled again, and
    * for a new owner until it is filled or as long as it has not heard that it is one.
    */
-  readonly isWhole: boolean;
+  readonly isCaughtUp: boolean;
   /**
    * Names the moment at which this node took another owner's place, and its disk if that was replaced since; empty for a
    * founding owner.
@@ -40,7 +40,7 @@ export interface ReplicaSet<Own extends OwnedDatabase = Database> extends Placem
   readonly since: string;
 }
 
-export interface ReplicaSetsOptions {
+export interface ReplicaSetRegistryOptions {
   readonly self: string;
   /** Id of this node's disk, as the list of owners notes it. */
   readonly disk: string;
@@ -50,34 +50,34 @@ export interface ReplicaSetsOptions {
   readonly nodes: () => readonly string[];
   /** Names of the members that have documents. The array is the same one until the members change. */
   readonly members: () => readonly string[];
-  readonly digest: Digest;
+  readonly digest: DigestFunction;
 }
 
 /** A set, and what it was computed from. */
-interface KnownSet<Own extends OwnedDatabase> {
+interface CachedSet<Own extends LeaderlessDatabaseHandle> {
   readonly set: ReplicaSet<Own>;
-  readonly replication: Replication;
+  readonly replication: DatabaseReplicationConfig;
   readonly nodes: readonly string[];
   readonly renewed: string | undefined;
 }
 
-type LeaderlessReplication = Extract<Replication, { readonly settings: LeaderlessSettings }>;
+type LeaderlessReplication = Extract<DatabaseReplicationConfig, { readonly settings: LeaderlessSettings }>;
 
-export class ReplicaSets<Own extends OwnedDatabase = Database> {
-  readonly #options: ReplicaSetsOptions;
-  readonly #sets = new Map<string, KnownSet<Own>>();
+export class ReplicaSetRegistry<Own extends LeaderlessDatabaseHandle = Database> {
+  readonly #options: ReplicaSetRegistryOptions;
+  readonly #sets = new Map<string, CachedSet<Own>>();
   /** Names of the databases that changed since {@link takeChanged} was called. */
   readonly #changed = new Set<string>();
   /** Names of all databases whose replica has to be filled, and of those for which that is not known yet. */
-  readonly #maybeUnfilled = new Set<string>();
+  readonly #maybeBootstrapping = new Set<string>();
   readonly #replacedNodes = new Set<string>();
   #hintWindowMsMin = Number.POSITIVE_INFINITY;
-  /** The nodes and the disk, as {@link #noticeSurroundings} saw them last. */
-  #surroundings: string | undefined;
+  /** The nodes and the disk, as {@link #checkNodesAndDisk} saw them last. */
+  #nodesAndDisk: string | undefined;
   #databases: DatabasesOf<Own> | undefined;
   #stops: readonly (() => void)[] = [];
 
-  constructor(options: ReplicaSetsOptions) {
+  constructor(options: ReplicaSetRegistryOptions) {
     this.#options = options;
   }
 
@@ -85,7 +85,7 @@ export class ReplicaSets<Own extends OwnedDatabase = Database> {
   begin(databases: DatabasesOf<Own>): void {
     this.#databases = databases;
     this.#stops = [
-      databases.follow((name) => this.#notice(name)),
+      databases.follow((name) => this.#invalidate(name)),
       databases.onCommit((name) => {
         if (databases.replication(name).settings !== undefined) this.#changed.add(name);
       }),
@@ -114,13 +114,13 @@ export class ReplicaSets<Own extends OwnedDatabase = Database> {
     const known = this.#sets.get(name);
     const isSame = known?.replication === replication && known.set.database === database && known.renewed === renewed;
     if (isSame && areSame(known.nodes, nodes)) return known.set;
-    const { owners, standIns } = this.#placementOf(replication, nodes);
+    const { owners, fallbackNodes } = this.#placementOf(replication, nodes);
     const isOwner = owners.includes(this.self);
     const own = replication.owners?.find(({ node }) => node === this.self);
     const joined = own?.joined ?? '';
     const since = renewed === undefined ? joined : `${joined}#${renewed}`;
-    const isWhole = isOwner && this.#isWhole(own, database, since);
-    const set = { owners, standIns, database, identity, settings, isOwner, isWhole, since };
+    const isCaughtUp = isOwner && this.#isCaughtUp(own, database, since);
+    const set = { owners, fallbackNodes, database, identity, settings, isOwner, isCaughtUp, since };
     this.#sets.set(name, { set, replication, nodes, renewed });
     return set;
   }
@@ -137,7 +137,7 @@ export class ReplicaSets<Own extends OwnedDatabase = Database> {
   }
 
   /** Rereads the database after the note that it is whole became durable: from now on it counts for reads. */
-  notedWhole({ database }: ReplicaSet<Own>): void {
+  onCaughtUp({ database }: ReplicaSet<Own>): void {
     this.#sets.delete(database.name);
   }
 
@@ -159,7 +159,7 @@ export class ReplicaSets<Own extends OwnedDatabase = Database> {
 
   /** Whether a node may count this replica for a read. The replica must have everything that it once acknowledged. */
   mayRead(identity: string, node: string): boolean {
-    return this.byIdentity(identity)?.isWhole === true && this.isOwner(identity, node);
+    return this.byIdentity(identity)?.isCaughtUp === true && this.isOwner(identity, node);
   }
 
   /** Whether this node became an owner of the database with another disk. */
@@ -200,53 +200,56 @@ export class ReplicaSets<Own extends OwnedDatabase = Database> {
 
   /** The databases that had a commit, or may have other owners or settings, since the last call; all at the first call. */
   takeChanged(): readonly ReplicaSet<Own>[] {
-    this.#noticeSurroundings();
+    this.#checkNodesAndDisk();
     const names = [...this.#changed];
     this.#changed.clear();
     return names.flatMap((name) => this.of(name) ?? []);
   }
 
   /** The databases of which this node is an owner whose replica is not whole. */
-  unfilled(): readonly ReplicaSet<Own>[] {
-    this.#noticeSurroundings();
-    const unfilled: ReplicaSet<Own>[] = [];
-    for (const name of this.#maybeUnfilled) {
+  bootstrapping(): readonly ReplicaSet<Own>[] {
+    this.#checkNodesAndDisk();
+    const bootstrapping: ReplicaSet<Own>[] = [];
+    for (const name of this.#maybeBootstrapping) {
       const set = this.of(name);
-      if (set?.isOwner === true && !set.isWhole) unfilled.push(set);
-      else this.#maybeUnfilled.delete(name);
+      if (set?.isOwner === true && !set.isCaughtUp) bootstrapping.push(set);
+      else this.#maybeBootstrapping.delete(name);
     }
-    return unfilled;
+    return bootstrapping;
   }
 
-  #notice(name: string): void {
+  #invalidate(name: string): void {
     this.#sets.delete(name);
     const { owners = [], settings } = this.#databases?.replication(name) ?? {};
     if (settings === undefined) return;
     this.#changed.add(name);
-    this.#maybeUnfilled.add(name);
+    this.#maybeBootstrapping.add(name);
     this.#hintWindowMsMin = Math.min(this.#hintWindowMsMin, settings.hintWindowMs);
     for (const { replaced = [] } of owners) for (const node of replaced) this.#replacedNodes.add(node);
   }
 
   /** Other nodes, or a disk that turned out to have forgotten writes, may change every set. */
-  #noticeSurroundings(): void {
+  #checkNodesAndDisk(): void {
     const { nodes, renewedDisk } = this.#options;
-    const before = this.#surroundings;
-    this.#surroundings = JSON.stringify([nodes(), renewedDisk?.()]);
-    if (before === undefined || before === this.#surroundings) return;
-    for (const name of this.#databases?.names() ?? []) this.#notice(name);
+    const before = this.#nodesAndDisk;
+    this.#nodesAndDisk = JSON.stringify([nodes(), renewedDisk?.()]);
+    if (before === undefined || before === this.#nodesAndDisk) return;
+    for (const name of this.#databases?.names() ?? []) this.#invalidate(name);
   }
 
   /** Chosen owners stay; only the stand-ins follow the nodes. */
-  #placementOf({ identity, owners, settings: { n } }: LeaderlessReplication, nodes: readonly string[]): Placement {
+  #placementOf(
+    { identity, owners, settings: { n } }: LeaderlessReplication,
+    nodes: readonly string[],
+  ): ReplicaPlacement {
     const { digest } = this.#options;
     return owners === undefined
-      ? placementOf({ database: identity, nodes, n }, digest)
-      : placedAround(owners, { database: identity, nodes, n: 0 }, digest);
+      ? computeReplicaPlacement({ database: identity, nodes, n }, digest)
+      : placementWithFixedOwners(owners, { database: identity, nodes, n: 0 }, digest);
   }
 
   /** A replica on its founding disk is whole. On any other disk it is whole once it was filled. */
-  #isWhole(own: ReplicaOwner | undefined, { leaderless }: Own, since: string): boolean {
+  #isCaughtUp(own: LeaderlessReplicaOwner | undefined, { leaderless }: Own, since: string): boolean {
     const disk = this.#options.renewedDisk?.() ?? this.#options.disk;
     if (own === undefined || (own.joined === undefined && own.disk === disk)) return true;
     return leaderless?.wholeSince() === since;
@@ -257,12 +260,12 @@ function areSame(nodes: readonly string[], others: readonly string[]): boolean {
   return nodes.length === others.length && nodes.every((node, at) => node === others[at]);
 }
 
-function placedAround(
+function placementWithFixedOwners(
   chosen: NonNullable<LeaderlessReplication['owners']>,
-  question: PlacementQuestion,
-  digest: Digest,
-): Placement {
+  input: ReplicaPlacementInput,
+  digest: DigestFunction,
+): ReplicaPlacement {
   const owners = chosen.map(({ node }) => node);
-  const { standIns } = placementOf(question, digest);
-  return { owners, standIns: standIns.filter((node) => !owners.includes(node)) };
+  const { fallbackNodes } = computeReplicaPlacement(input, digest);
+  return { owners, fallbackNodes: fallbackNodes.filter((node) => !owners.includes(node)) };
 }

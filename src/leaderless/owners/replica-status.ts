@@ -2,35 +2,35 @@
 
 import { TercetError } from '../../errors/errors.ts';
 import { PeerRequestError } from '../../peers/peer-link.ts';
-import type { FillProgress, ReplicaStatus } from '../../services/leaderless-services.ts';
+import type { LeaderlessReplicaStatus, ReplicaBootstrapProgress } from '../../services/leaderless-services.ts';
 import type { ActiveTask } from '../../services/services.ts';
-import type { PresentRound } from '../anti-entropy/anti-entropy.ts';
-import { askStanding, type Rejoining } from '../anti-entropy/rejoining.ts';
-import type { ToldStanding } from '../messages/questions.ts';
-import type { ReplicasParts } from '../replicas.ts';
+import type { ActiveAntiEntropyRound } from '../anti-entropy/anti-entropy.ts';
+import { type ReplicaBootstrapper, requestReplicaReadiness } from '../anti-entropy/rejoining.ts';
+import type { ReplicaReadinessReport } from '../messages/questions.ts';
+import type { LeaderlessComponents } from '../replicas.ts';
 import type { ReplicaSet } from './replica-sets.ts';
 
-const standingMsMax = 1_000;
+const readinessTimeoutMs = 1_000;
 /** Phi is cut off here: for a dead peer it grows without end. */
-export const phiShownMax = 1_000;
+export const reportedPhiMax = 1_000;
 
-export function replicaStatuses(
+export function listReplicaStatuses(
   set: ReplicaSet,
-  { antiEntropy, hints, liveness, self }: Pick<ReplicasParts, 'antiEntropy' | 'hints' | 'liveness' | 'self'>,
-): readonly ReplicaStatus[] {
+  { antiEntropy, hints, liveness, self }: Pick<LeaderlessComponents, 'antiEntropy' | 'hints' | 'liveness' | 'self'>,
+): readonly LeaderlessReplicaStatus[] {
   const healths = new Map(liveness.health().map((health) => [health.peer, health]));
-  const rounds = new Map(antiEntropy.past(set.database).map((round) => [round.peer, round]));
-  return [...set.owners, ...set.standIns].map((node): ReplicaStatus => {
+  const rounds = new Map(antiEntropy.lastRounds(set.database).map((round) => [round.peer, round]));
+  return [...set.owners, ...set.fallbackNodes].map((node): LeaderlessReplicaStatus => {
     const health = healths.get(node);
-    const tally = hints.backlogs().get(node);
+    const backlog = hints.backlogs().get(node);
     return {
       node,
       kind: set.owners.includes(node) ? 'owner' : 'stand-in',
-      health: node === self ? 'here' : (health?.verdict ?? 'no_link'),
-      phi: Math.min(health?.phi ?? 0, phiShownMax),
+      health: node === self ? 'here' : (health?.status ?? 'no_link'),
+      phi: Math.min(health?.phi ?? 0, reportedPhiMax),
       latencyMs: health?.latencyMs ?? 0,
-      hints: tally?.hints ?? 0,
-      hintBytes: tally?.bytes ?? 0,
+      hints: backlog?.hints ?? 0,
+      hintBytes: backlog?.bytes ?? 0,
       compared: rounds.get(node),
     };
   });
@@ -40,50 +40,57 @@ export function replicaStatuses(
  * What an owner reports of its own replica, after all earlier writes are durable: a comparison that follows finds them all. A
  * node without the database reports that it knows nothing. @throws TercetError of the store
  */
-export async function standingHere(
+export async function reportLocalReplicaReadiness(
   set: ReplicaSet | undefined,
-  { rejoining, members }: { readonly rejoining: Pick<Rejoining, 'progress'>; readonly members: readonly string[] },
-): Promise<ToldStanding> {
+  {
+    bootstrapper,
+    members,
+  }: { readonly bootstrapper: Pick<ReplicaBootstrapper, 'progress'>; readonly members: readonly string[] },
+): Promise<ReplicaReadinessReport> {
   if (set === undefined) return { isWhole: false, members };
   await set.database.ensureFullCommit();
-  const fill = rejoining.progress(set);
-  const { database, isOwner, isWhole, owners } = set;
+  const progress = bootstrapper.progress(set);
+  const { database, isOwner, isCaughtUp, owners } = set;
   const content = { documents: database.documentCount(), hasLostData: database.hasLostData };
-  return { isOwner, isWhole, owners, ...content, members, ...(fill && { fill }) };
+  return { isOwner, isWhole: isCaughtUp, owners, ...content, members, ...(progress && { fill: progress }) };
 }
 
-interface StandingParts extends Pick<ReplicasParts, 'liveness' | 'rejoining' | 'self' | 'transport'> {
+interface ReadinessComponents extends Pick<LeaderlessComponents, 'liveness' | 'bootstrapper' | 'self' | 'transport'> {
   readonly members: readonly string[];
 }
 
 /** Asks these nodes for the state of their replicas. Nodes that do not answer in time are left out. */
-export async function replicaStandings(
+export async function collectReplicaReadiness(
   set: ReplicaSet,
   nodes: readonly string[],
-  { liveness, members, rejoining, self, transport }: StandingParts,
-): Promise<ReadonlyMap<string, ToldStanding>> {
-  const ask = async (peer: string): Promise<ToldStanding | undefined> => {
+  { liveness, members, bootstrapper, self, transport }: ReadinessComponents,
+): Promise<ReadonlyMap<string, ReplicaReadinessReport>> {
+  const requestReport = async (peer: string): Promise<ReplicaReadinessReport | undefined> => {
     if (peer !== self && liveness.isSuspected(peer)) return undefined;
     try {
-      if (peer === self) return await standingHere(set, { rejoining, members });
-      return await askStanding(transport, { peer, identity: set.identity }, standingMsMax);
+      if (peer === self) return await reportLocalReplicaReadiness(set, { bootstrapper, members });
+      return await requestReplicaReadiness(transport, { peer, identity: set.identity }, readinessTimeoutMs);
     } catch (error) {
       if (error instanceof PeerRequestError || error instanceof TercetError) return undefined;
       throw error;
     }
   };
-  const told = await Promise.all(nodes.map(async (node) => [node, await ask(node)] as const));
-  return new Map(told.flatMap(([node, standing]) => (standing === undefined ? [] : [[node, standing]])));
+  const reports = await Promise.all(nodes.map(async (node) => [node, await requestReport(node)] as const));
+  return new Map(reports.flatMap(([node, report]) => (report === undefined ? [] : [[node, report]])));
 }
 
 /** The properties that `/_active_tasks` shows of every task. */
-interface TaskPlace {
+interface TaskOrigin {
   readonly node: string;
   readonly nowMs: number;
 }
 
-export function shownFill(database: string, fill: FillProgress, { node, nowMs }: TaskPlace): ActiveTask {
-  const { documents, error, expected, needed, present, startedAtMs, taken } = fill;
+export function bootstrapToActiveTask(
+  database: string,
+  progress: ReplicaBootstrapProgress,
+  { node, nowMs }: TaskOrigin,
+): ActiveTask {
+  const { documents, error, expected, needed, present, startedAtMs, taken } = progress;
   return {
     type: 'replica_fill',
     node,
@@ -100,14 +107,14 @@ export function shownFill(database: string, fill: FillProgress, { node, nowMs }:
 }
 
 /** As `/_active_tasks` lists it. */
-export function shownTask(round: PresentRound, { node, nowMs }: TaskPlace): ActiveTask {
-  const { buckets, database, fetched, peer, questions, sent, startedAtMs } = round;
+export function antiEntropyToActiveTask(round: ActiveAntiEntropyRound, { node, nowMs }: TaskOrigin): ActiveTask {
+  const { buckets, database, fetched, peer, questions: requests, sent, startedAtMs } = round;
   return {
     type: 'anti_entropy',
     node,
     database,
     peer,
-    questions,
+    questions: requests,
     buckets_compared: buckets,
     documents_fetched: fetched,
     documents_sent: sent,

@@ -1,18 +1,18 @@
 /** Reads that repair before they answer, while the replica that reads takes a write that no other has yet. */
 
 import { expect, it } from 'vitest';
-import { openLeaderlessDatabase, write } from '../../../test/support/memory-database.ts';
+import { openLeaderlessDatabase, writeDocument } from '../../../test/support/memory-database.ts';
 import type { Database } from '../../database/database.ts';
 import type { Revision } from '../../document/graph/revision.ts';
-import { digest128 } from '../../runtime/digest.ts';
+import { sha256Digest128 } from '../../runtime/digest.ts';
 import { systemClock } from '../../runtime/system-clock.ts';
-import { settingsFrom } from '../core/presets.ts';
-import { withoutPause } from '../core/steps.ts';
-import { digestHere, documentHere } from '../messages/holding.ts';
-import { quorumRead } from './quorum-reads.ts';
-import type { ReadRoundPorts } from './read-round.ts';
+import { buildLeaderlessSettings } from '../core/presets.ts';
+import { runWithoutPausing } from '../core/steps.ts';
+import { localDocumentDigest, readLocalReplicaDocument } from '../messages/holding.ts';
+import { runQuorumRead } from './quorum-reads.ts';
+import type { QuorumReadPorts } from './read-round.ts';
 
-const settings = settingsFrom({ n: 2, r: 2, w: 2, quorum: 'strict', readRepair: 'blocking' }, 2);
+const settings = buildLeaderlessSettings({ n: 2, r: 2, w: 2, quorum: 'strict', readRepair: 'blocking' }, 2);
 
 function unasked(): never {
   throw new Error('nobody asks for this');
@@ -21,8 +21,8 @@ function unasked(): never {
 /** Opens the same version 6 on two replicas. */
 async function openTwo() {
   const [here, there] = [await openLeaderlessDatabase(), await openLeaderlessDatabase()];
-  const first = await write(here, 'c1', { version: 6 });
-  expect(await write(there, 'c1', { version: 6 })).toBe(first);
+  const first = await writeDocument(here, 'c1', { version: 6 });
+  expect(await writeDocument(there, 'c1', { version: 6 })).toBe(first);
   return { here, there, first };
 }
 
@@ -37,24 +37,24 @@ async function readOf(
 ) {
   const brought: Revision[] = [];
   const replied = <Answer>(answer: Answer) => ({ kind: 'answered', answers: [answer], elapsedMs: 1 }) as const;
-  const ports: ReadRoundPorts = {
+  const ports: QuorumReadPorts = {
     self: 'n1',
-    digest: digest128,
+    digest: sha256Digest128,
     clock: systemClock,
-    digestHere,
-    documentHere,
+    localDigest: localDocumentDigest,
+    localDocument: readLocalReplicaDocument,
     isMember: () => true,
     onRepair: () => {},
-    bury: unasked,
-    liveness: { preferred: (nodes) => nodes, patienceMs: () => 10_000 },
+    sendGrave: unasked,
+    liveness: { sortByPreference: (nodes) => nodes, hedgeDelayMs: () => 10_000 },
     caller: {
       async digest(_to, { id }, done) {
         await meanwhile.digest?.();
-        done(replied({ kind: 'digest', digest: digestHere(there, id)! }));
+        done(replied({ kind: 'digest', digest: localDocumentDigest(there, id)! }));
       },
       async read(_to, { id }, done) {
         await meanwhile.read?.();
-        done(replied(withoutPause(documentHere(there, id))));
+        done(replied(runWithoutPausing(readLocalReplicaDocument(there, id))));
       },
       documents: unasked,
     },
@@ -62,8 +62,8 @@ async function readOf(
       brought.push(...revisions.map(({ revision }) => revision));
       queueMicrotask(() => done('durable'));
     },
-    joinHere: (_set, _revisions, done) => queueMicrotask(() => done('durable')),
-    fetchContents: (_from, _set, _revisions, done) => done(),
+    applyLocally: (_set, _revisions, done) => queueMicrotask(() => done('durable')),
+    fetchAttachments: (_from, _set, _revisions, done) => done(),
   };
   const set = {
     database: here,
@@ -71,11 +71,11 @@ async function readOf(
     settings,
     since: '',
     isOwner: true,
-    isWhole: true,
+    isCaughtUp: true,
     owners: ['n1', 'n2'],
-    standIns: [],
+    fallbackNodes: [],
   };
-  const { reader } = await quorumRead(ports, { set, settings, id: 'c1' });
+  const { reader } = await runQuorumRead(ports, { set, settings, id: 'c1' });
   const outcome = (reader ?? here).read('c1', { conflicts: true });
   if (outcome.kind !== 'found') throw new Error(outcome.kind);
   const { conflicts, revision } = outcome.document;
@@ -87,7 +87,7 @@ it('brings the other replica what came here since it was asked, before that is s
   let second: Revision | undefined;
   const { brought, shown } = await readOf(here, there, {
     digest: async () => {
-      second = await write(here, 'c1', { version: 7 }, first);
+      second = await writeDocument(here, 'c1', { version: 7 }, first);
     },
   });
   expect(shown).toEqual([second]);
@@ -96,9 +96,9 @@ it('brings the other replica what came here since it was asked, before that is s
 
 it('does not show what came here after the answer was made, beside what others had', async () => {
   const { first, here, there } = await openTwo();
-  const theirs = await write(there, 'c1', { version: 8 }, first);
+  const theirs = await writeDocument(there, 'c1', { version: 8 }, first);
   const { brought, shown } = await readOf(here, there, {
-    read: () => write(here, 'c1', { version: 7 }, first),
+    read: () => writeDocument(here, 'c1', { version: 7 }, first),
   });
   expect(shown).toEqual([theirs]);
   expect(brought).toEqual([]);

@@ -2,23 +2,23 @@
 
 import { performance } from 'node:perf_hooks';
 import { expect, it, onTestFinished, vi } from 'vitest';
-import { arrival, openLeaderlessDatabase } from '../../../test/support/memory-database.ts';
+import { openLeaderlessDatabase, replicatedRevision } from '../../../test/support/memory-database.ts';
 import type { Database } from '../../database/database.ts';
-import type { WholeRevision } from '../../database/reading/whole-documents.ts';
-import { digest128 } from '../../runtime/digest.ts';
+import type { FullRevision } from '../../database/reading/whole-documents.ts';
+import { sha256Digest128 } from '../../runtime/digest.ts';
 import { systemClock } from '../../runtime/system-clock.ts';
 import { createMemoryStore } from '../../store/memory-store.ts';
 import type { LeaderlessSettings } from '../core/leaderless-settings.ts';
-import { settingsFrom } from '../core/presets.ts';
-import { digestHere, documentHere } from '../messages/holding.ts';
-import { quorumRead } from './quorum-reads.ts';
-import type { ReadRoundPorts } from './read-round.ts';
+import { buildLeaderlessSettings } from '../core/presets.ts';
+import { localDocumentDigest, readLocalReplicaDocument } from '../messages/holding.ts';
+import { runQuorumRead } from './quorum-reads.ts';
+import type { QuorumReadPorts } from './read-round.ts';
 
 const count = 2_500;
 
-function leavesNamed(letter: string): WholeRevision[] {
+function leavesNamed(letter: string): FullRevision[] {
   return Array.from({ length: count }, (_, at) => ({
-    ...arrival('c1', 2, [`${letter}${at}`, 'root']),
+    ...replicatedRevision('c1', 2, [`${letter}${at}`, 'root']),
     attachments: [],
   }));
 }
@@ -30,33 +30,33 @@ function unasked(): never {
 /** Gives the leaves that a read shows, the best first. The other replica has `theirs`. Repairs are acknowledged, but not stored. */
 async function readBeside(
   database: Database,
-  theirs: readonly WholeRevision[],
+  theirs: readonly FullRevision[],
   readRepair: LeaderlessSettings['readRepair'],
 ) {
   const replied = <Answer>(answer: Answer) => ({ kind: 'answered', answers: [answer], elapsedMs: 1 }) as const;
-  const ports: ReadRoundPorts = {
+  const ports: QuorumReadPorts = {
     self: 'n1',
-    digest: digest128,
+    digest: sha256Digest128,
     clock: systemClock,
-    digestHere,
-    documentHere,
+    localDigest: localDocumentDigest,
+    localDocument: readLocalReplicaDocument,
     isMember: () => true,
     onRepair: () => {},
-    bury: unasked,
-    liveness: { preferred: (nodes) => nodes, patienceMs: () => 1e6 },
+    sendGrave: unasked,
+    liveness: { sortByPreference: (nodes) => nodes, hedgeDelayMs: () => 1e6 },
     caller: {
       digest: (_to, _name, done) => queueMicrotask(() => done(replied({ kind: 'digest', digest: 'other' }))),
       read: (_to, _name, done) => queueMicrotask(() => done(replied({ revisions: theirs, grave: [] }))),
       documents: unasked,
     },
-    send: (_parcel, done) => queueMicrotask(() => done('durable')),
-    joinHere: (_set, _revisions, done) => queueMicrotask(() => done('durable')),
-    fetchContents: (_from, _set, _revisions, done) => done(),
+    send: (_request, done) => queueMicrotask(() => done('durable')),
+    applyLocally: (_set, _revisions, done) => queueMicrotask(() => done('durable')),
+    fetchAttachments: (_from, _set, _revisions, done) => done(),
   };
-  const settings = { ...settingsFrom({ n: 2, r: 2, w: 2, readRepair }, 2), readTimeoutMs: 1e6 };
-  const owned = { isOwner: true, isWhole: true, owners: ['n1', 'n2'], standIns: [] };
+  const settings = { ...buildLeaderlessSettings({ n: 2, r: 2, w: 2, readRepair }, 2), readTimeoutMs: 1e6 };
+  const owned = { isOwner: true, isCaughtUp: true, owners: ['n1', 'n2'], fallbackNodes: [] };
   const set = { database, identity: 'carts-1', settings, since: '', ...owned };
-  const { reader } = await quorumRead(ports, { set, settings, id: 'c1' });
+  const { reader } = await runQuorumRead(ports, { set, settings, id: 'c1' });
   const outcome = (reader ?? database).read('c1', { conflicts: true });
   if (outcome.kind !== 'found') throw new Error(outcome.kind);
   return [outcome.document.revision, ...(outcome.document.conflicts ?? [])];
@@ -79,7 +79,7 @@ function tellTimeBy(now: () => number): void {
   });
 }
 
-function bestFirst(leaves: readonly Pick<WholeRevision, 'revision'>[]) {
+function bestFirst(leaves: readonly Pick<FullRevision, 'revision'>[]) {
   return leaves
     .map(({ revision }) => revision)
     .sort()
@@ -95,7 +95,7 @@ it.each(['off', 'blocking'] as const)(
     await database.insert(ours);
     await untilNoSliceIsOpen();
     // The work is the reading of records here, and of the other replica's paths. Only this work makes time pass.
-    let [work, workBefore, stretchMax] = [0, 0, 0];
+    let [work, workBefore, longestRun] = [0, 0, 0];
     const get = store.get.bind(store);
     store.get = (key) => {
       work += 1;
@@ -110,14 +110,14 @@ it.each(['off', 'blocking'] as const)(
     }));
     const begunMs = performance.now();
     tellTimeBy(() => begunMs + work / 20);
-    const noteStretch = () => {
-      [stretchMax, workBefore] = [Math.max(stretchMax, work - workBefore), work];
-      next = setImmediate(noteStretch);
+    const recordRun = () => {
+      [longestRun, workBefore] = [Math.max(longestRun, work - workBefore), work];
+      next = setImmediate(recordRun);
     };
-    let next = setImmediate(noteStretch);
+    let next = setImmediate(recordRun);
     onTestFinished(() => clearImmediate(next));
     expect(await readBeside(database, counted, readRepair)).toEqual(bestFirst([...ours, ...theirs]));
-    expect(Math.max(stretchMax, work - workBefore)).toBeLessThan(count);
+    expect(Math.max(longestRun, work - workBefore)).toBeLessThan(count);
   },
   30_000,
 );
@@ -126,7 +126,7 @@ it('joins anew when the document changes during a pause', async () => {
   await untilNoSliceIsOpen();
   const database = await openLeaderlessDatabase();
   const theirs = leavesNamed('b');
-  const late = arrival('c1', 2, ['c', 'root']);
+  const late = replicatedRevision('c1', 2, ['c', 'root']);
   const preview = database.preview.bind(database);
   let writing: Promise<unknown> | undefined;
   vi.spyOn(database, 'preview').mockImplementationOnce((work) => {

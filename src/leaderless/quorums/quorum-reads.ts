@@ -1,17 +1,26 @@
 /** Reads of leaderless databases: the union of what R of N replicas know of a document. */
 
-import { committedOf } from '../../database/leaderless/leaderless.ts';
-import { type DocumentReader, joinedReader, readerOf } from '../../database/reading/joined-reads.ts';
-import { shownLeaves, type WholeRevision } from '../../database/reading/whole-documents.ts';
-import { missing } from '../../document/graph/revision-path.ts';
+import { leaderlessReadContextOf } from '../../database/leaderless/leaderless.ts';
+import {
+  createOverlayDocumentReader,
+  createReaderOverLeaves,
+  type DocumentReader,
+} from '../../database/reading/joined-reads.ts';
+import { type FullRevision, readTreeLeafRevisionIds } from '../../database/reading/whole-documents.ts';
+import { revisionsMissingFromGraph } from '../../document/graph/revision-path.ts';
 import { failure } from '../../errors/errors.ts';
-import { runInSlices } from '../../runtime/time-slices.ts';
-import { graphOfHeld } from '../core/held-revisions.ts';
-import type { Steps } from '../core/steps.ts';
+import { runInTimeSlices } from '../../runtime/time-slices.ts';
+import { buildGraphFromLeaves } from '../core/held-revisions.ts';
+import type { PausableWork } from '../core/steps.ts';
 import type { ReplicaSet } from '../owners/replica-sets.ts';
-import { type AskedRead, type DecidedRead, ReadRound, type ReadRoundPorts } from './read-round.ts';
+import {
+  type QuorumReadDecision,
+  type QuorumReadPorts,
+  type QuorumReadRequest,
+  QuorumReadRound,
+} from './read-round.ts';
 
-export interface QuorumRead {
+export interface QuorumReadView {
   /** Reads the joined state of the document. Undefined: this node's replica has exactly that state. */
   readonly reader: DocumentReader | undefined;
   /** Nodes whose answers counted. */
@@ -24,29 +33,29 @@ export interface QuorumRead {
  * Only an owner may call this.
  * @throws TercetError `consistency_unavailable` when too few replicas answer in time
  */
-export async function quorumRead(ports: ReadRoundPorts, asked: AskedRead): Promise<QuorumRead> {
-  const { set, settings } = asked;
+export async function runQuorumRead(ports: QuorumReadPorts, request: QuorumReadRequest): Promise<QuorumReadView> {
+  const { set, settings } = request;
   const tenant = `database:${set.database.name}` as const;
   let isDecided = false;
-  const decided = await new Promise<DecidedRead>((resolve, reject) => {
-    const onDecided = (outcome: DecidedRead) => {
+  const decided = await new Promise<QuorumReadDecision>((resolve, reject) => {
+    const onDecided = (outcome: QuorumReadDecision) => {
       isDecided = true;
       resolve(outcome);
     };
-    const run = (steps: Steps<void>) =>
-      void runInSlices(tenant, steps).catch((cause: unknown) => {
+    const run = (steps: PausableWork<void>) =>
+      void runInTimeSlices(tenant, steps).catch((cause: unknown) => {
         // After the decision only the core runs, which fails by a defect alone.
         if (isDecided) throw cause;
         reject(cause);
       });
-    new ReadRound(ports, asked, onDecided, run).begin();
+    new QuorumReadRound(ports, request, onDecided, run).begin();
   });
   const { from } = decided;
   switch (decided.kind) {
     case 'agreed':
       return { reader: undefined, from, isAgreed: true };
     case 'answered':
-      return { reader: await runInSlices(tenant, readerFor(decided, asked, ports)), from, isAgreed: false };
+      return { reader: await runInTimeSlices(tenant, readerFor(decided, request, ports)), from, isAgreed: false };
     case 'unreached': {
       const who = from.length === 0 ? 'none' : `only ${from.join(', ')}`;
       const what = decided.during === 'read' ? `${who} answered in time` : `${who} stored the newest revisions in time`;
@@ -60,28 +69,36 @@ export async function quorumRead(ports: ReadRoundPorts, asked: AskedRead): Promi
 
 /** Undefined: this node's replica has the answer by now. */
 function* readerFor(
-  { grave, leaves }: Extract<DecidedRead, { kind: 'answered' }>,
-  { id, set, settings }: AskedRead,
-  { clock, digest }: ReadRoundPorts,
-): Steps<DocumentReader | undefined> {
+  { grave, leaves }: Extract<QuorumReadDecision, { kind: 'answered' }>,
+  { id, set, settings }: QuorumReadRequest,
+  { clock, digest }: QuorumReadPorts,
+): PausableWork<DocumentReader | undefined> {
   const { database } = set;
   // With blocking repair only the decided leaves are shown: newer ones here may not be on R replicas yet.
   const isExact = settings.readRepair === 'blocking' && grave.length === 0;
-  const decided = isExact ? yield* graphOfHeld(leaves, digest) : undefined;
+  const decided = isExact ? yield* buildGraphFromLeaves(leaves, digest) : undefined;
   const endsAtMs = clock.monotonic() + settings.readTimeoutMs;
   do {
-    if (decided && missing(decided, shownLeaves(committedOf(database), id), digest).missing.length > 0)
-      return yield* readerOf(database, id, leaves);
-    const lacking = lackingHere(set, id, leaves);
-    if (lacking.length === 0 && grave.length === 0) return undefined;
-    const reader = yield* joinedReader(database, lacking, { id, grave });
+    if (
+      decided &&
+      revisionsMissingFromGraph(decided, readTreeLeafRevisionIds(leaderlessReadContextOf(database), id), digest).missing
+        .length > 0
+    )
+      return yield* createReaderOverLeaves(database, id, leaves);
+    const missingLeaves = leavesMissingLocally(set, id, leaves);
+    if (missingLeaves.length === 0 && grave.length === 0) return undefined;
+    const reader = yield* createOverlayDocumentReader(database, missingLeaves, { id, grave });
     if (reader !== 'changed') return reader;
   } while (clock.monotonic() < endsAtMs);
   throw failure('consistency_unavailable', 'The document changed too often while its many revisions were joined.');
 }
 
 /** Leaves of the answer that this node's replica does not have by now. */
-function lackingHere({ database }: ReplicaSet, id: string, leaves: readonly WholeRevision[]): readonly WholeRevision[] {
+function leavesMissingLocally(
+  { database }: ReplicaSet,
+  id: string,
+  leaves: readonly FullRevision[],
+): readonly FullRevision[] {
   const revisions = leaves.map(({ revision }) => revision);
   const missing = new Set(database.revisionsDifference(new Map([[id, revisions]])).get(id)?.missing);
   return leaves.filter(({ revision }) => missing.has(revision));

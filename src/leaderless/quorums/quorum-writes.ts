@@ -9,7 +9,7 @@
  * The turn of this node's database with its fsync, and the round trip to the others, run at the same time.
  */
 
-import { togetherWhileRoom } from '../../database/conflicts/siblings.ts';
+import { takeDocumentsUntilBatchFull } from '../../database/conflicts/siblings.ts';
 import type { Database } from '../../database/database.ts';
 import type {
   BlobReference,
@@ -18,18 +18,23 @@ import type {
   PurgeOutcome,
   ReplicatedRevision,
 } from '../../database/model.ts';
-import { type WholeRevision, wholeRevisionsInTurn } from '../../database/reading/whole-documents.ts';
+import { type FullRevision, readFullRevisionsInBatch } from '../../database/reading/whole-documents.ts';
 import type { DatabaseSettings } from '../../database/settings.ts';
 import type { BlobContent } from '../../database/storage/blobs.ts';
-import { type ApplySettings, applyEdits, applyTogether } from '../../database/writing/apply.ts';
-import { isDesignId, type Turn } from '../../database/writing/turn.ts';
-import type { LocalWrite, QuorumReceipt, WriteOptions, Writes } from '../../database/writing/writes.ts';
-import { notAfterNow } from '../../document/stamp.ts';
-import { failure, noDatabase, TercetError } from '../../errors/errors.ts';
+import { applyDocumentEdits, applyReplicatedRevisions, type WriteApplySettings } from '../../database/writing/apply.ts';
+import { isDesignDocId, type WriteBatch } from '../../database/writing/turn.ts';
+import type {
+  DatabaseWriteOptions,
+  DatabaseWritePath,
+  LocalDocumentUpdate,
+  QuorumWriteReceipt,
+} from '../../database/writing/writes.ts';
+import { clampStampToNow } from '../../document/stamp.ts';
+import { databaseNotFoundError, failure, TercetError } from '../../errors/errors.ts';
 import type { LeaderlessSettings } from '../core/leaderless-settings.ts';
-import { settingsOfRequest } from '../core/presets.ts';
+import { applyQuorumOverrides } from '../core/presets.ts';
 import type { ReplicaSet } from '../owners/replica-sets.ts';
-import { type DecidedOutcome, WriteRound, type WriteRoundPorts } from './write-round.ts';
+import { type QuorumWriteDecision, type QuorumWritePorts, QuorumWriteRound } from './write-round.ts';
 
 /** A request with more writes is cut into parts of this many, so that it does not delay others. */
 const writesPerPart = 250;
@@ -38,12 +43,12 @@ const partsUnderWayMax = 20;
 /** The pace at which other replicas have to take a large write. */
 const bytesPerSecondMin = 4_000_000;
 
-export interface QuorumWritesContext {
+export interface QuorumWritePathContext {
   readonly database: Database;
   /** Writes to this node's store only. */
-  readonly local: Writes;
+  readonly local: DatabaseWritePath;
   /** Available once the node is open. */
-  readonly round: () => WriteRoundPorts;
+  readonly round: () => QuorumWritePorts;
   readonly setOf: (database: string) => ReplicaSet | undefined;
   /** Fetches these documents from the other owners and joins them. */
   readonly catchUp: (set: ReplicaSet, ids: readonly string[]) => Promise<void>;
@@ -52,22 +57,22 @@ export interface QuorumWritesContext {
   readonly purge: (set: ReplicaSet, request: PurgeRequest) => Promise<PurgeOutcome>;
 }
 
-type PurgeRequest = Parameters<Writes['purge']>[0];
+type PurgeRequest = Parameters<DatabaseWritePath['purge']>[0];
 
-export class QuorumWrites implements Writes {
-  readonly #context: QuorumWritesContext;
+export class QuorumWritePath implements DatabaseWritePath {
+  readonly #context: QuorumWritePathContext;
   /** Turns of this replica that change design documents: other replicas may acknowledge such a write before this one has it. */
-  readonly #designTurns = new Set<Promise<unknown>>();
+  readonly #designBatches = new Set<Promise<unknown>>();
 
-  constructor(context: QuorumWritesContext) {
+  constructor(context: QuorumWritePathContext) {
     this.#context = context;
   }
 
-  async edit(edits: readonly DocumentEdit[], options: WriteOptions): Promise<EditOutcome[]> {
+  async edit(edits: readonly DocumentEdit[], options: DatabaseWriteOptions): Promise<EditOutcome[]> {
     const set = this.#set();
-    if (!set.isWhole) await this.#recall(set, edits);
+    if (!set.isCaughtUp) await this.#fetchUnknownDocuments(set, edits);
     if (options.coordinator === 'client') return this.#context.local.edit(edits, options);
-    const outcomes = await this.#inParts(edits, options, applyEdits);
+    const outcomes = await this.#writeInParts(edits, options, applyDocumentEdits);
     const unknown: number[] = [];
     for (const [at, edit] of edits.entries()) {
       if (this.#mayBeKnownElsewhere(edit, outcomes[at])) unknown.push(at);
@@ -75,28 +80,28 @@ export class QuorumWrites implements Writes {
     if (unknown.length === 0) return outcomes;
     const again = unknown.map((at) => edits[at]!);
     await this.#context.catchUp(set, [...new Set(again.map(({ id }) => id))]);
-    const second = await this.#inParts(again, options, applyEdits);
+    const second = await this.#writeInParts(again, options, applyDocumentEdits);
     for (const [index, at] of unknown.entries()) outcomes[at] = second[index]!;
     return outcomes;
   }
 
   /** Fetches documents that edits without a base revision name: a replica that lost its disk would take them for new. */
-  async #recall(set: ReplicaSet, edits: readonly DocumentEdit[]): Promise<void> {
+  async #fetchUnknownDocuments(set: ReplicaSet, edits: readonly DocumentEdit[]): Promise<void> {
     const unnamed = edits.filter(({ base }) => base === undefined).map(({ id }) => id);
     if (unnamed.length > 0) await this.#context.catchUp(set, [...new Set(unnamed)]);
   }
 
-  insert(revisions: readonly ReplicatedRevision[], options: WriteOptions): Promise<EditOutcome[]> {
+  insert(revisions: readonly ReplicatedRevision[], options: DatabaseWriteOptions): Promise<EditOutcome[]> {
     if (options.isGathered === true) return this.#context.local.insert(revisions, options);
-    if (options.coordinator === 'client') return this.#insertAlone(revisions, options);
-    return this.#inParts(revisions, options, applyTogether);
+    if (options.coordinator === 'client') return this.#insertLocally(revisions, options);
+    return this.#writeInParts(revisions, options, applyReplicatedRevisions);
   }
 
-  #insertAlone(revisions: readonly ReplicatedRevision[], options: WriteOptions): Promise<EditOutcome[]> {
+  #insertLocally(revisions: readonly ReplicatedRevision[], options: DatabaseWriteOptions): Promise<EditOutcome[]> {
     const now = this.#context.round().clock.now();
     const arrivals = revisions.map((revision) => {
       const { stamp } = revision;
-      return stamp === undefined ? revision : { ...revision, stamp: notAfterNow(stamp, now) };
+      return stamp === undefined ? revision : { ...revision, stamp: clampStampToNow(stamp, now) };
     });
     return this.#context.local.insert(arrivals, options);
   }
@@ -106,7 +111,7 @@ export class QuorumWrites implements Writes {
   }
 
   /** Local documents stay on one replica: a replicator's checkpoint describes the feed of this replica alone. */
-  writeLocal(write: LocalWrite, options: WriteOptions): Promise<string> {
+  writeLocal(write: LocalDocumentUpdate, options: DatabaseWriteOptions): Promise<string> {
     return this.#context.local.writeLocal(write, options);
   }
 
@@ -115,7 +120,7 @@ export class QuorumWrites implements Writes {
   }
 
   /** Stores the content here only. Other replicas ask for it when they are sent a revision that names it. */
-  storeBlob(content: BlobContent, bytesMax: number, options: WriteOptions): Promise<BlobReference> {
+  storeBlob(content: BlobContent, bytesMax: number, options: DatabaseWriteOptions): Promise<BlobReference> {
     return this.#context.local.storeBlob(content, bytesMax, options);
   }
 
@@ -123,13 +128,13 @@ export class QuorumWrites implements Writes {
     return this.#context.local.flush();
   }
 
-  settled(): Promise<void> | undefined {
-    return this.#designTurns.size === 0 ? undefined : Promise.all(this.#designTurns).then(() => undefined);
+  whenCommitted(): Promise<void> | undefined {
+    return this.#designBatches.size === 0 ? undefined : Promise.all(this.#designBatches).then(() => undefined);
   }
 
   #set(): ReplicaSet {
     const set = this.#context.setOf(this.#context.database.name);
-    if (set === undefined) throw noDatabase();
+    if (set === undefined) throw databaseNotFoundError();
     return set;
   }
 
@@ -139,31 +144,31 @@ export class QuorumWrites implements Writes {
     return this.#context.database.revisionsDifference(new Map([[id, [base]]])).size > 0;
   }
 
-  async #inParts<Write extends { readonly id: string }>(
+  async #writeInParts<Write extends { readonly id: string }>(
     writes: readonly Write[],
-    options: WriteOptions,
+    options: DatabaseWriteOptions,
     apply: Apply<Write>,
   ): Promise<EditOutcome[]> {
     const set = this.#set();
-    const settings = settingsOfRequest(set.settings, options.quorum ?? {});
+    const settings = applyQuorumOverrides(set.settings, options.quorum ?? {});
     if (writes.length <= 1) return this.#write({ set, settings, options }, writes, apply);
     const parts: Promise<EditOutcome[]>[] = [];
     const starts: number[] = [];
     const ended: Promise<unknown>[] = [];
     // After a part has missed its quorum, the others go at once. Otherwise they would wait for their timeouts one after the other.
     let isMet = true;
-    const onQuorum = (receipt: QuorumReceipt) => {
+    const onQuorum = (receipt: QuorumWriteReceipt) => {
       isMet &&= receipt.met;
       options.onQuorum?.(receipt);
     };
-    const asked = { set, settings, options: { ...options, onQuorum } };
+    const request = { set, settings, options: { ...options, onQuorum } };
     for (let at = 0; at < writes.length; ) {
       if (isMet && ended.length >= partsUnderWayMax) await ended.shift();
       const offered = writes.slice(at, at + writesPerPart);
       starts.push(at);
       // Only the turn knows how many of the writes fit into it, and so where the next part begins.
       at += await new Promise<number>((onTaken) => {
-        const part = this.#write(asked, offered, apply, onTaken);
+        const part = this.#write(request, offered, apply, onTaken);
         parts.push(part);
         ended.push(
           part.catch(() => {
@@ -173,10 +178,10 @@ export class QuorumWrites implements Writes {
         );
       });
     }
-    const settled = await Promise.allSettled(parts);
-    const refused = settled.find((part) => part.status === 'rejected');
-    if (refused !== undefined && settled.every((part) => part.status === 'rejected')) throw refused.reason;
-    return settled.flatMap((part, index) => {
+    const results = await Promise.allSettled(parts);
+    const refused = results.find((part) => part.status === 'rejected');
+    if (refused !== undefined && results.every((part) => part.status === 'rejected')) throw refused.reason;
+    return results.flatMap((part, index) => {
       if (part.status === 'fulfilled') return part.value;
       if (!(part.reason instanceof TercetError)) throw part.reason;
       const error = part.reason;
@@ -187,7 +192,7 @@ export class QuorumWrites implements Writes {
 
   /** Makes the first of the writes that fit into a turn, and tells their number before they are durable. */
   #write<Write extends { readonly id: string }>(
-    asked: Asked,
+    request: WriteRequest,
     writes: readonly Write[],
     apply: Apply<Write>,
     onTaken?: (count: number) => void,
@@ -195,67 +200,69 @@ export class QuorumWrites implements Writes {
     const { database } = this.#context;
     const ports = this.#context.round();
     return new Promise((resolve, reject) => {
-      let made: WholeRevision[] = [];
+      let made: FullRevision[] = [];
       let outcomes: EditOutcome[] = [];
-      let hereError: unknown;
+      let localError: unknown;
       let hasBegun = false;
-      const round = new WriteRound(ports, asked, (decided) => {
-        const error = refusalOf(decided, asked, hereError);
+      const round = new QuorumWriteRound(ports, request, (decided) => {
+        const error = refusalOf(decided, request, localError);
         if (error === undefined) resolve(outcomes);
         else reject(error);
       });
       const begin = () => {
         if (made.length > 0) round.begin(made, transferMsOf(made));
       };
-      const settled = database.submit((turn) => {
+      const committed = database.submit((batch) => {
         const applySettings = database.applySettings();
-        const taken = hasBegun ? writes.slice(0, outcomes.length) : togetherWhileRoom(turn, writes, ({ id }) => id);
-        outcomes = apply(turn, taken, applySettings);
+        const taken = hasBegun
+          ? writes.slice(0, outcomes.length)
+          : takeDocumentsUntilBatchFull(batch, writes, ({ id }) => id);
+        outcomes = apply(batch, taken, applySettings);
         made = [];
         for (const outcome of outcomes) {
           if (outcome.kind === 'failed') continue;
-          made.push(...wholeRevisionsInTurn(turn, outcome.id, outcome.revision, applySettings.digest));
+          made.push(...readFullRevisionsInBatch(batch, outcome.id, outcome.revision, applySettings.digest));
         }
         // The database may run this callback twice, so the round sends the result of the last run.
         if (!hasBegun) queueMicrotask(begin);
         hasBegun = true;
         onTaken?.(outcomes.length);
       });
-      if (writes.some(({ id }) => isDesignId(id))) {
-        const turn = settled.catch(() => undefined).finally(() => this.#designTurns.delete(turn));
-        this.#designTurns.add(turn);
+      if (writes.some(({ id }) => isDesignDocId(id))) {
+        const batch = committed.catch(() => undefined).finally(() => this.#designBatches.delete(batch));
+        this.#designBatches.add(batch);
       }
-      settled.then(
-        () => (made.length > 0 ? round.settledHere('durable') : resolve(outcomes)),
+      committed.then(
+        () => (made.length > 0 ? round.onLocalWriteResult('durable') : resolve(outcomes)),
         (error: unknown) => {
-          hereError = error;
+          localError = error;
           if (made.length === 0) reject(error);
-          else round.settledHere(isNowhere(error) ? 'refused' : 'unknown');
+          else round.onLocalWriteResult(isCertainlyNotStored(error) ? 'refused' : 'unknown');
         },
       );
     });
   }
 }
 
-type Apply<Write> = (turn: Turn, writes: Iterable<Write>, settings: ApplySettings) => EditOutcome[];
+type Apply<Write> = (batch: WriteBatch, writes: Iterable<Write>, settings: WriteApplySettings) => EditOutcome[];
 
-interface Asked {
+interface WriteRequest {
   readonly set: ReplicaSet;
   readonly settings: LeaderlessSettings;
-  readonly options: WriteOptions;
+  readonly options: DatabaseWriteOptions;
 }
 
 /** The error for the client. Undefined: the write was made, and `onQuorum` is told which replicas have it. */
 function refusalOf(
-  { kind, receipt }: DecidedOutcome,
-  { options, set, settings: { n, w } }: Asked,
-  hereError: unknown,
+  { kind, receipt }: QuorumWriteDecision,
+  { options, set, settings: { n, w } }: WriteRequest,
+  localError: unknown,
 ): unknown {
   switch (kind) {
     case 'met':
     case 'partial': {
-      const { owners, standIns, reached } = receipt;
-      options.onQuorum?.({ met: kind === 'met', n, w, owners, standIns, reached });
+      const { owners, fallbackNodes, reached } = receipt;
+      options.onQuorum?.({ met: kind === 'met', n, w, owners, fallbackNodes, reached });
       return undefined;
     }
     case 'unknown':
@@ -264,11 +271,11 @@ function refusalOf(
         `None of ${set.owners.join(', ')} said that it has the write; it may or may not have happened.`,
       );
     case 'failed':
-      return hereError ?? failure('service_unavailable', 'No replica took the write; it did not happen.');
+      return localError ?? failure('service_unavailable', 'No replica took the write; it did not happen.');
   }
 }
 
-function transferMsOf(revisions: readonly WholeRevision[]): number {
+function transferMsOf(revisions: readonly FullRevision[]): number {
   let bytes = 0;
   for (const { attachments, body } of revisions) {
     bytes += body.length;
@@ -277,6 +284,6 @@ function transferMsOf(revisions: readonly WholeRevision[]): number {
   return 1_000 * Math.floor(bytes / bytesPerSecondMin);
 }
 
-function isNowhere(error: unknown): boolean {
+function isCertainlyNotStored(error: unknown): boolean {
   return error instanceof TercetError && error.writeOutcome === 'did_not_happen';
 }

@@ -1,25 +1,25 @@
 import { expect, it } from 'vitest';
-import { digest128 } from '../../runtime/digest.ts';
+import { sha256Digest128 } from '../../runtime/digest.ts';
 import { systemClock } from '../../runtime/system-clock.ts';
-import type { HeldRevision } from '../core/held-revisions.ts';
-import { settingsFrom } from '../core/presets.ts';
-import type { ToldDigest } from '../messages/answer-codec.ts';
-import type { Reply } from '../messages/call-batches.ts';
-import type { OwnedDatabase, ReplicaSet } from '../owners/replica-sets.ts';
-import { ReadRound, type ReadRoundPorts } from './read-round.ts';
+import type { RevisionWithPath } from '../core/held-revisions.ts';
+import { buildLeaderlessSettings } from '../core/presets.ts';
+import type { DigestReadResponse } from '../messages/answer-codec.ts';
+import type { BatchedPeerReply } from '../messages/call-batches.ts';
+import type { LeaderlessDatabaseHandle, ReplicaSet } from '../owners/replica-sets.ts';
+import { type QuorumReadPorts, QuorumReadRound } from './read-round.ts';
 
-type Ports = ReadRoundPorts<HeldRevision, OwnedDatabase>;
+type Ports = QuorumReadPorts<RevisionWithPath, LeaderlessDatabaseHandle>;
 
-const settings = settingsFrom({ n: 3, r: 3, w: 1 }, 3);
-const set: ReplicaSet<OwnedDatabase> = {
+const settings = buildLeaderlessSettings({ n: 3, r: 3, w: 1 }, 3);
+const set: ReplicaSet<LeaderlessDatabaseHandle> = {
   database: { name: 'carts', leaderless: undefined },
   identity: 'carts-1',
   settings,
   since: '',
   owners: ['n1', 'n2', 'n3'],
-  standIns: [],
+  fallbackNodes: [],
   isOwner: true,
-  isWhole: true,
+  isCaughtUp: true,
 };
 
 function unasked(): never {
@@ -28,16 +28,16 @@ function unasked(): never {
 
 /** Starts a read of a document that does not exist: n1 asks all three replicas. */
 function begun(isMember: (node: string) => boolean) {
-  const asked = new Map<string, (reply: Reply<ToldDigest>) => void>();
+  const asked = new Map<string, (reply: BatchedPeerReply<DigestReadResponse>) => void>();
   const decided: unknown[] = [];
   const ports: Ports = {
     self: 'n1',
-    digest: digest128,
+    digest: sha256Digest128,
     clock: systemClock,
     isMember,
-    liveness: { preferred: (nodes) => nodes, patienceMs: () => 10_000 },
-    digestHere: () => undefined,
-    *documentHere() {
+    liveness: { sortByPreference: (nodes) => nodes, hedgeDelayMs: () => 10_000 },
+    localDigest: () => undefined,
+    *localDocument() {
       yield;
       return { revisions: [], grave: [] };
     },
@@ -47,12 +47,12 @@ function begun(isMember: (node: string) => boolean) {
       documents: unasked,
     },
     send: unasked,
-    joinHere: unasked,
-    fetchContents: unasked,
-    bury: unasked,
+    applyLocally: unasked,
+    fetchAttachments: unasked,
+    sendGrave: unasked,
     onRepair: unasked,
   };
-  new ReadRound(ports, { set, settings, id: 'c1' }, ({ kind, from }) => decided.push([kind, from])).begin();
+  new QuorumReadRound(ports, { set, settings, id: 'c1' }, ({ kind, from }) => decided.push([kind, from])).begin();
   const answers = [{ kind: 'no_document' } as const];
   const tell = (node: string) => asked.get(node)!({ kind: 'answered', answers, elapsedMs: 1 });
   return { decided, tell };

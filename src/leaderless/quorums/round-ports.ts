@@ -1,63 +1,63 @@
 /** Connects write-round.ts and read-round.ts to the services of a real node. */
 
-import type { Digest } from '../../document/graph/revision.ts';
+import type { DigestFunction } from '../../document/graph/revision.ts';
 import type { Clock } from '../../runtime/ports.ts';
-import type { Handoff } from '../hints/handoff.ts';
-import type { Delivery } from '../messages/delivery.ts';
-import { digestHere, documentHere } from '../messages/holding.ts';
-import type { Joining } from '../messages/joining.ts';
-import type { ReplicaCaller } from '../messages/replica-caller.ts';
-import type { Liveness } from '../owners/liveness.ts';
-import type { ReplicaSets } from '../owners/replica-sets.ts';
-import type { ReadRoundPorts } from './read-round.ts';
-import type { WriteRoundPorts } from './write-round.ts';
+import type { HintedHandoff } from '../hints/handoff.ts';
+import type { ReplicaRevisionSender } from '../messages/delivery.ts';
+import { localDocumentDigest, readLocalReplicaDocument } from '../messages/holding.ts';
+import type { RemoteRevisionApplier } from '../messages/joining.ts';
+import type { ReplicaRpcClient } from '../messages/replica-caller.ts';
+import type { PeerLivenessMonitor } from '../owners/liveness.ts';
+import type { ReplicaSetRegistry } from '../owners/replica-sets.ts';
+import type { QuorumReadPorts } from './read-round.ts';
+import type { QuorumWritePorts } from './write-round.ts';
 
-export interface RoundParts {
+export interface QuorumRoundComponents {
   readonly self: string;
   readonly clock: Clock;
-  readonly caller: ReplicaCaller;
-  readonly delivery: Delivery;
-  readonly handoff: Handoff;
-  readonly joining: Joining;
-  readonly liveness: Liveness;
+  readonly caller: ReplicaRpcClient;
+  readonly delivery: ReplicaRevisionSender;
+  readonly handoff: HintedHandoff;
+  readonly applier: RemoteRevisionApplier;
+  readonly liveness: PeerLivenessMonitor;
 }
 
-export function writeRoundPorts(
-  { clock, delivery, handoff, liveness, self }: RoundParts,
-  sets: ReplicaSets,
-): WriteRoundPorts {
+export function createQuorumWritePorts(
+  { clock, delivery, handoff, liveness, self }: QuorumRoundComponents,
+  sets: ReplicaSetRegistry,
+): QuorumWritePorts {
   return {
     self,
     clock,
     liveness,
     send: delivery.send,
     isMember: (node) => sets.isMember(node),
-    keepHints: (owner, set, revisions) => handoff.keep(owner, set, revisions),
+    keepHints: (owner, set, revisions) => handoff.enqueueHints(owner, set, revisions),
   };
 }
 
-export function readRoundPorts(
-  { caller, clock, delivery, joining, liveness, self }: RoundParts,
-  sets: ReplicaSets,
-  { digest, onRepair }: { readonly digest: Digest; readonly onRepair: () => void },
-): ReadRoundPorts {
+export function createQuorumReadPorts(
+  { caller, clock, delivery, applier, liveness, self }: QuorumRoundComponents,
+  sets: ReplicaSetRegistry,
+  { digest, onRepair }: { readonly digest: DigestFunction; readonly onRepair: () => void },
+): QuorumReadPorts {
   return {
     self,
     digest,
     clock,
     caller,
     liveness,
-    digestHere,
-    documentHere,
+    localDigest: localDocumentDigest,
+    localDocument: readLocalReplicaDocument,
     onRepair,
     send: delivery.send,
     isMember: (node) => sets.isMember(node),
-    joinHere: (set, revisions, done) => void joining.joinHere(set, revisions).then(done),
-    fetchContents(from, set, revisions, done) {
-      const hasContents = revisions.some(({ attachments }) => attachments.length > 0);
-      if (hasContents) void joining.fetchContents(from, set, revisions).then(done);
+    applyLocally: (set, revisions, done) => void applier.applyLocally(set, revisions).then(done),
+    fetchAttachments(from, set, revisions, done) {
+      const hasAttachments = revisions.some(({ attachments }) => attachments.length > 0);
+      if (hasAttachments) void applier.fetchAttachments(from, set, revisions).then(done);
       else done();
     },
-    bury: (to, set, { id, tombstones }, done) => void joining.bury(to, set, id, tombstones).then(done),
+    sendGrave: (to, set, { id, tombstones }, done) => void applier.sendGrave(to, set, id, tombstones).then(done),
   };
 }

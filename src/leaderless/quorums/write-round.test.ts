@@ -1,18 +1,18 @@
 import { expect, it } from 'vitest';
 import { systemClock } from '../../runtime/system-clock.ts';
-import { settingsFrom } from '../core/presets.ts';
-import type { DeliveryOutcome } from '../messages/delivery.ts';
-import type { OwnedDatabase, ReplicaSet } from '../owners/replica-sets.ts';
-import { WriteRound, type WriteRoundPorts } from './write-round.ts';
+import { buildLeaderlessSettings } from '../core/presets.ts';
+import type { RevisionDeliveryOutcome } from '../messages/delivery.ts';
+import type { LeaderlessDatabaseHandle, ReplicaSet } from '../owners/replica-sets.ts';
+import { type QuorumWritePorts, QuorumWriteRound } from './write-round.ts';
 
 /** Starts a write with five owners and W = 3, which n1 coordinates. */
 function begun(isMember: (node: string) => boolean, here: 'durable' | 'refused' = 'durable') {
   const owners = ['n1', 'n2', 'n3', 'n4', 'n5'];
-  const settings = settingsFrom({ n: 5, r: 3, w: 3, quorum: 'strict' }, 5);
-  const answers = new Map<string, (outcome: DeliveryOutcome) => void>();
+  const settings = buildLeaderlessSettings({ n: 5, r: 3, w: 3, quorum: 'strict' }, 5);
+  const answers = new Map<string, (outcome: RevisionDeliveryOutcome) => void>();
   const hinted: string[] = [];
   const decided: unknown[] = [];
-  const ports: WriteRoundPorts<never, OwnedDatabase> = {
+  const ports: QuorumWritePorts<never, LeaderlessDatabaseHandle> = {
     self: 'n1',
     clock: systemClock,
     isMember,
@@ -20,22 +20,24 @@ function begun(isMember: (node: string) => boolean, here: 'durable' | 'refused' 
       if (owner === undefined) answers.set(to, done);
       else hinted.push(`${owner}, by ${to}`);
     },
-    liveness: { isSuspected: () => false, patienceMs: () => 100 },
+    liveness: { isSuspected: () => false, hedgeDelayMs: () => 100 },
     keepHints: (owner) => void hinted.push(owner),
   };
-  const set: ReplicaSet<OwnedDatabase> = {
+  const set: ReplicaSet<LeaderlessDatabaseHandle> = {
     database: { name: 'carts', leaderless: undefined },
     identity: 'carts-1',
     settings,
     since: '',
     owners,
-    standIns: [],
+    fallbackNodes: [],
     isOwner: true,
-    isWhole: true,
+    isCaughtUp: true,
   };
-  const round = new WriteRound(ports, { set, settings }, ({ kind, receipt }) => decided.push([kind, receipt.owners]));
+  const round = new QuorumWriteRound(ports, { set, settings }, ({ kind, receipt }) =>
+    decided.push([kind, receipt.owners]),
+  );
   round.begin([]);
-  round.settledHere(here);
+  round.onLocalWriteResult(here);
   return { decided, hinted, durableOn: (node: string) => answers.get(node)!('durable') };
 }
 

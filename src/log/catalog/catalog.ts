@@ -13,31 +13,40 @@
  * entries change nothing the second time.
  */
 
-import { isLogged, isPulled } from '../../config/strategies.ts';
+import { isLogReplicated, isPullReplicated } from '../../config/strategies.ts';
 import type { Database } from '../../database/database.ts';
-import { type CreateOptions, type Databases, isSystemDatabase, type PlacedDatabase } from '../../database/databases.ts';
-import type { Replication, ReplicationChoice } from '../../database/model.ts';
-import { adminsOnly } from '../../database/settings.ts';
+import {
+  type CreateDatabaseOptions,
+  type Databases,
+  isSystemDatabase,
+  type ReplacementDatabase,
+} from '../../database/databases.ts';
+import type { DatabaseReplicationConfig, ReplicationStrategyChoice } from '../../database/model.ts';
+import { adminsOnlySecurity } from '../../database/settings.ts';
 import { assert } from '../../errors/errors.ts';
-import type { Store } from '../../store/store.ts';
-import type { CommittedEntry } from '../group/group.ts';
-import { clusterGroup } from '../group/kinds.ts';
+import type { KeyValueStore } from '../../store/store.ts';
+import type { CommittedLogEntry } from '../group/group.ts';
+import { clusterRaftGroupNumber } from '../group/kinds.ts';
 import type { LogPosition } from '../group/raft/entry.ts';
-import type { StateMachine } from '../group/state-machine.ts';
-import { AppliedLog } from './applied-log.ts';
-import type { Command, DatabaseRef, SwitchEntry } from './commands.ts';
-import { decodeCommand } from './commands.ts';
-import { enterLineage, identityIn } from './feed-lineage.ts';
-import type { GroupContent, ToldDatabase } from './group-content.ts';
-import { incarnationOf } from './incarnation.ts';
-import { isContent, LogTurns } from './log-turns.ts';
-import { identityOf, replicationOf, withReplacedOwner } from './replication-choice.ts';
-import { nameAside, placedAside } from './set-aside.ts';
-import { succeed } from './succession.ts';
-import { applySwitchEntry } from './switching.ts';
+import type { RaftStateMachine } from '../group/state-machine.ts';
+import { AppliedLogIndexTracker } from './applied-log.ts';
+import type { DatabaseRef, RaftCommand, StrategySwitchRaftCommand } from './commands.ts';
+import { decodeRaftCommand } from './commands.ts';
+import { identityAfterForcedMembership, renewIncarnationsForLineage } from './feed-lineage.ts';
+import type { CatalogDatabaseDescriptor, RaftGroupDatabases } from './group-content.ts';
+import { deriveReplicaIncarnation } from './incarnation.ts';
+import { CommittedWriteApplier, isDatabaseContentCommand } from './log-turns.ts';
+import {
+  applyReplicaOwnerReplacement,
+  buildDatabaseReplicationConfig,
+  clusterWideDatabaseIdentityOf,
+} from './replication-choice.ts';
+import { nodeLocalDatabaseNameOf, prepareNodeLocalDatabase } from './set-aside.ts';
+import { applyStrategySwitchCutover } from './succession.ts';
+import { applyStrategySwitchEntry } from './switching.ts';
 
-export interface CatalogContext {
-  readonly store: Store;
+export interface CatalogStateMachineContext {
+  readonly store: KeyValueStore;
   readonly databases: Databases;
   readonly self: string;
   readonly diskUuid: string;
@@ -59,20 +68,20 @@ export interface CatalogContext {
   readonly repair?: () => Promise<void>;
 }
 
-export class Catalog implements StateMachine, GroupContent {
-  readonly log: AppliedLog;
+export class CatalogStateMachine implements RaftStateMachine, RaftGroupDatabases {
+  readonly log: AppliedLogIndexTracker;
   /**
    * By the number of its records: the place at which a replica was equal to the base of a switch. A node that replays two switches
    * learns from this that its replica has no write of its own.
    */
-  readonly basePlaces = new Map<number, number>();
-  readonly #context: CatalogContext;
+  readonly baseSequences = new Map<number, number>();
+  readonly #context: CatalogStateMachineContext;
   readonly #names = new Map<DatabaseRef, string>();
   #forced: LogPosition | undefined;
 
-  constructor(context: CatalogContext) {
+  constructor(context: CatalogStateMachineContext) {
     this.#context = context;
-    this.log = new AppliedLog({ ...context, group: clusterGroup });
+    this.log = new AppliedLogIndexTracker({ ...context, group: clusterRaftGroupNumber });
     this.#readNames();
   }
 
@@ -80,13 +89,13 @@ export class Catalog implements StateMachine, GroupContent {
     return this.log.index;
   }
 
-  apply(entries: readonly CommittedEntry[], through: LogPosition, isAwaited: () => boolean): Promise<void> {
-    return this.log.apply(entries, through, (news) => this.#apply(news, through, isAwaited));
+  apply(entries: readonly CommittedLogEntry[], through: LogPosition, isAwaited: () => boolean): Promise<void> {
+    return this.log.apply(entries, through, (newEntries) => this.#apply(newEntries, through, isAwaited));
   }
 
   enterLineage(forced: LogPosition): Promise<void> {
-    return this.log.alone(async () => {
-      if (this.#forced?.term !== forced.term) await enterLineage(this.#context, this.#names, forced);
+    return this.log.runExclusive(async () => {
+      if (this.#forced?.term !== forced.term) await renewIncarnationsForLineage(this.#context, this.#names, forced);
       this.#forced = forced;
     });
   }
@@ -101,34 +110,34 @@ export class Catalog implements StateMachine, GroupContent {
     return new Map([...this.#names].filter(([reference]) => this.#isLogged(reference)));
   }
 
-  carries(name: string): boolean {
-    return isLogged(this.#context.databases.replication(name));
+  logsContentOf(name: string): boolean {
+    return isLogReplicated(this.#context.databases.replication(name));
   }
 
-  /** Tells the catalog that the store now holds a fetched state. Only for work that runs {@link AppliedLog.alone}. */
-  stateInstalled(index: number): void {
-    this.log.stateInstalled(index);
+  /** Tells the catalog that the store now holds a fetched state. Only for work that runs {@link AppliedLogIndexTracker.alone}. */
+  snapshotInstalled(index: number): void {
+    this.log.snapshotInstalled(index);
     this.#forced = undefined;
     this.#names.clear();
     this.#readNames();
   }
 
   /** The name of the database that is this node's replica of the given one, or can become it. Undefined: it has to be created. */
-  replicaOf({ choice, identity, name, reference }: ToldDatabase): string | undefined {
+  replicaOf({ choice, identity, name, reference }: CatalogDatabaseDescriptor): string | undefined {
     const { databases } = this.#context;
     const known = this.#names.get(reference);
-    if (known !== undefined && identityOf(databases, known) === identity) return known;
+    if (known !== undefined && clusterWideDatabaseIdentityOf(databases, known) === identity) return known;
     // The replicas of a region are equal, so no other content can become one.
-    if (!isPulled(choice) || this.#region() !== undefined || !databases.has(name)) return undefined;
+    if (!isPullReplicated(choice) || this.#region() !== undefined || !databases.has(name)) return undefined;
     return databases.replication(name).reference === undefined ? name : undefined;
   }
 
   /** The options with which this node creates its replica. */
-  createOptions({ choice, identity, reference }: ToldDatabase): CreateOptions {
-    const region = isPulled(choice) ? this.#region() : undefined;
+  createOptions({ choice, identity, reference }: CatalogDatabaseDescriptor): CreateDatabaseOptions {
+    const region = isPullReplicated(choice) ? this.#region() : undefined;
     return {
-      incarnation: incarnationOf(choice, { identity, place: region ?? this.#context.diskUuid }),
-      replication: replicationOf(choice, { reference, identity, region }),
+      incarnation: deriveReplicaIncarnation(choice, { identity, diskOrRegion: region ?? this.#context.diskUuid }),
+      replication: buildDatabaseReplicationConfig(choice, { reference, identity, region }),
     };
   }
 
@@ -140,21 +149,21 @@ export class Catalog implements StateMachine, GroupContent {
    * Renames a database of this node alone, so that one of the group can have its name.
    * @param into the identity of that one, if the documents then move into it
    */
-  async makeRoom(name: string, into?: string): Promise<void> {
+  async freeName(name: string, into?: string): Promise<void> {
     const { databases } = this.#context;
     // Every new node begins with a `_replicator` of its own.
     if (name === '_replicator') await databases.deleteUnused(name);
-    const isInTheWay = databases.has(name) && databases.replication(name).reference === undefined;
-    if (isInTheWay) await this.setAside(name, into);
+    const isNameTaken = databases.has(name) && databases.replication(name).reference === undefined;
+    if (isNameTaken) await this.renameToNodeLocal(name, into);
   }
 
   /** Renames a database that the group does not have, or does not have any more. It becomes a database of this node alone. */
-  async setAside(name: string, into?: string): Promise<void> {
+  async renameToNodeLocal(name: string, into?: string): Promise<void> {
     const { databases, onMovedAside } = this.#context;
     const database = databases.get(name);
     // Under another name, `_users` loses the access rules of a system database. Only admins may read its password hashes.
-    if (isSystemDatabase(name)) await database.setSecurity(adminsOnly);
-    const newName = nameAside(name, database.incarnation);
+    if (isSystemDatabase(name)) await database.setSecurity(adminsOnlySecurity);
+    const newName = nodeLocalDatabaseNameOf(name, database.incarnation);
     const replication =
       into === undefined
         ? undefined
@@ -165,15 +174,18 @@ export class Catalog implements StateMachine, GroupContent {
   }
 
   /** The place of a dropped database that has to stay on this node; undefined: it may be deleted. */
-  async remainsOf(name: string): Promise<PlacedDatabase | undefined> {
+  async keepDroppedIfNeeded(name: string): Promise<ReplacementDatabase | undefined> {
     const { databases, keepsDropped } = this.#context;
-    if (this.carries(name) || (await keepsDropped?.(name)) !== true) return undefined;
-    return placedAside({ catalog: this, databases }, name);
+    if (this.logsContentOf(name) || (await keepsDropped?.(name)) !== true) return undefined;
+    return prepareNodeLocalDatabase({ catalog: this, databases }, name);
   }
 
   /** The incarnation of a database that leaves the group. No other replica has it, on this node or in its region. */
-  incarnationAside(identity: string): string {
-    return incarnationOf({ strategy: 'multi-leader' }, { identity, place: `${this.#context.diskUuid} aside` });
+  nodeLocalIncarnation(identity: string): string {
+    return deriveReplicaIncarnation(
+      { strategy: 'multi-leader' },
+      { identity, diskOrRegion: `${this.#context.diskUuid} aside` },
+    );
   }
 
   #readNames(): void {
@@ -184,35 +196,35 @@ export class Catalog implements StateMachine, GroupContent {
     }
   }
 
-  async #apply(entries: readonly CommittedEntry[], through: LogPosition, isAwaited: () => boolean): Promise<void> {
-    const turns = new LogTurns({
+  async #apply(entries: readonly CommittedLogEntry[], through: LogPosition, isAwaited: () => boolean): Promise<void> {
+    const applier = new CommittedWriteApplier({
       store: this.#context.store,
       log: this.log,
       database: (reference) => this.database(reference),
       // The other databases take nothing but settings from this log. They keep their counters when a state is fetched.
-      isCounted: (reference) => this.#isLogged(reference),
+      tracksAppliedIndex: (reference) => this.#isLogged(reference),
     });
     for (const { index, term, data } of entries) {
-      const command = decodeCommand(data);
-      if (isContent(command)) {
-        const taking = turns.take(index, command);
+      const command = decodeRaftCommand(data);
+      if (isDatabaseContentCommand(command)) {
+        const taking = applier.take(index, command);
         if (taking !== undefined) await taking;
         continue;
       }
-      await turns.contentsDone();
+      await applier.whenBlobsStored();
       if (command.kind === 'create') await this.#create(index, command);
       else if (command.kind === 'drop') {
-        await turns.runAll();
+        await applier.flushAll();
         await this.#drop(command.database, { index, term });
       } else if (command.kind === 'switch') {
-        await turns.runAll();
+        await applier.flushAll();
         await this.#switch(command, { index, term });
       } else {
-        await turns.runOf(command.database);
+        await applier.flush(command.database);
         await this.#configure(command);
       }
     }
-    await turns.end(through, isAwaited);
+    await applier.end(through, isAwaited);
   }
 
   /** Undefined for a database that was dropped. */
@@ -223,17 +235,17 @@ export class Catalog implements StateMachine, GroupContent {
 
   async #create(
     reference: number,
-    { name, incarnation, replication: choice }: Extract<Command, { kind: 'create' }>,
+    { name, incarnation, replication: choice }: Extract<RaftCommand, { kind: 'create' }>,
   ): Promise<void> {
     const { databases } = this.#context;
-    const identity = identityIn(this.#forced, { reference, identity: incarnation, choice });
-    const told = { name, reference, identity, choice };
+    const identity = identityAfterForcedMembership(this.#forced, { reference, identity: incarnation, choice });
+    const descriptor = { name, reference, identity, choice };
     // Either a crash repeated this entry, or two creations of one name were on their way at once. The first creation counts.
     if (databases.has(name) && databases.replication(name).reference !== undefined) return;
-    if (this.replicaOf(told) === undefined) {
-      await this.makeRoom(name, isPulled(choice) && this.#region() !== undefined ? identity : undefined);
-      await databases.create(name, this.createOptions(told));
-    } else await this.#adopt(told);
+    if (this.replicaOf(descriptor) === undefined) {
+      await this.freeName(name, isPullReplicated(choice) && this.#region() !== undefined ? identity : undefined);
+      await databases.create(name, this.createOptions(descriptor));
+    } else await this.#adopt(descriptor);
     this.#names.set(reference, name);
   }
 
@@ -241,11 +253,11 @@ export class Catalog implements StateMachine, GroupContent {
    * Makes a database of this node alone the replica of one of the group. It keeps content and incarnation; its writes take
    * another way.
    */
-  async #adopt(told: ToldDatabase): Promise<void> {
+  async #adopt(descriptor: CatalogDatabaseDescriptor): Promise<void> {
     const { databases, store } = this.#context;
-    const { name } = told;
+    const { name } = descriptor;
     const { incarnation } = databases.get(name);
-    const { replication } = this.createOptions(told);
+    const { replication } = this.createOptions(descriptor);
     const placed = [{ name, number: databases.numberOf(name), incarnation, replication }];
     await databases.exchange({ placed, dropped: [] }, async (operations) => {
       await store.commit(operations);
@@ -262,31 +274,31 @@ export class Catalog implements StateMachine, GroupContent {
     if (name === undefined) return;
     const { databases, onKept, store } = this.#context;
     const applied = this.log.operation(position);
-    const remains = await this.remainsOf(name);
+    const kept = await this.keepDroppedIfNeeded(name);
     this.#names.delete(reference);
     try {
-      if (remains === undefined) await databases.drop(name, [applied]);
+      if (kept === undefined) await databases.drop(name, [applied]);
       else {
-        await databases.exchange({ placed: [remains], dropped: [name] }, async (operations) => {
+        await databases.exchange({ placed: [kept], dropped: [name] }, async (operations) => {
           await store.commit([...operations, applied]);
           return true;
         });
-        onKept?.(name, remains.name);
+        onKept?.(name, kept.name);
       }
     } catch (error) {
       if (databases.has(name)) this.#names.set(reference, name);
       throw error;
     }
-    this.log.reached(position.index);
+    this.log.recordApplied(position.index);
   }
 
   /** Records in the same batch that everything up to this entry is applied, so that a crash repeats no step. */
-  async #switch(entry: SwitchEntry, position: LogPosition): Promise<void> {
+  async #switch(entry: StrategySwitchRaftCommand, position: LogPosition): Promise<void> {
     const { databases } = this.#context;
     const { database, feeds = [], step } = entry;
     const name = this.#names.get(database);
     if (name === undefined) return;
-    const outcome = applySwitchEntry(databases.replication(name), entry, position.index);
+    const outcome = applyStrategySwitchEntry(databases.replication(name), entry, position.index);
     if (outcome.kind === 'ignored') return;
     const applied = [this.log.operation(position)];
     if (outcome.kind === 'configured') await databases.configure(name, outcome.replication, applied);
@@ -294,34 +306,39 @@ export class Catalog implements StateMachine, GroupContent {
       assert(step.kind === 'succeed', 'only `succeed` ends a database');
       const { identity: planned, to: choice } = outcome.switching;
       const reference = position.index;
-      const identity = identityIn(this.#forced, { reference, identity: planned, choice });
-      const succession = { ...outcome, name, reference, identity, step, feeds };
-      await succeed({ ...this.#context, catalog: this }, succession, applied).finally(() => {
+      const identity = identityAfterForcedMembership(this.#forced, { reference, identity: planned, choice });
+      const cutover = { ...outcome, name, reference, identity, step, feeds };
+      await applyStrategySwitchCutover({ ...this.#context, catalog: this }, cutover, applied).finally(() => {
         // A disk that reports a failure may have stored the batch nevertheless.
         this.#names.delete(database);
         this.#names.set(databases.replication(name).reference!, name);
       });
     }
-    this.log.reached(position.index);
+    this.log.recordApplied(position.index);
   }
 
-  async #configure(command: Extract<Command, { kind: 'configure' | 'replace_owner' }>): Promise<void> {
+  async #configure(command: Extract<RaftCommand, { kind: 'configure' | 'replace_owner' }>): Promise<void> {
     const { databases } = this.#context;
     const name = this.#names.get(command.database);
     if (name === undefined) return;
     const present = databases.replication(name);
     const changed =
-      command.kind === 'configure' ? configured(present, command.replication) : withReplacedOwner(present, command);
+      command.kind === 'configure'
+        ? withNewSettings(present, command.replication)
+        : applyReplicaOwnerReplacement(present, command);
     await databases.configure(name, changed);
   }
 
   #isLogged(reference: DatabaseRef): boolean {
     const name = this.#names.get(reference);
-    return name !== undefined && isLogged(this.#context.databases.replication(name));
+    return name !== undefined && isLogReplicated(this.#context.databases.replication(name));
   }
 }
 
-function configured(present: Replication, choice: ReplicationChoice): Replication {
+function withNewSettings(
+  present: DatabaseReplicationConfig,
+  choice: ReplicationStrategyChoice,
+): DatabaseReplicationConfig {
   assert(present.strategy === choice.strategy, 'a database keeps its strategy');
-  return { ...present, ...choice } as Replication;
+  return { ...present, ...choice } as DatabaseReplicationConfig;
 }

@@ -2,8 +2,8 @@ import fc from 'fast-check';
 import { expect, it } from 'vitest';
 import type { AttachmentStub } from '../../document/document.ts';
 import type { Revision } from '../../document/graph/revision.ts';
-import { type Command, decodeCommand, encodeCommand, type LoggedRevision } from './commands.ts';
-import { decodeWrite, encodeWrite } from './write-codec.ts';
+import { decodeRaftCommand, encodeRaftCommand, type LoggedRevision, type RaftCommand } from './commands.ts';
+import { decodeCompactWriteCommand, encodeCompactWriteCommand } from './write-codec.ts';
 
 const stub: AttachmentStub = {
   name: 'a',
@@ -39,11 +39,11 @@ const write = fc
     revisions: fc.array(revision, { maxLength: 4 }),
     isToldEarly: fc.constantFrom(true as const, undefined),
   })
-  .map(({ isToldEarly, ...rest }): Extract<Command, { kind: 'write' }> => {
+  .map(({ isToldEarly, ...rest }): Extract<RaftCommand, { kind: 'write' }> => {
     return { kind: 'write', ...rest, ...(isToldEarly && { isToldEarly }) };
   });
 
-function plain(command: Command) {
+function plain(command: RaftCommand) {
   if (command.kind !== 'write') return command;
   const revisions = command.revisions.map(({ body, ...rest }) => ({ ...rest, body: [...body] }));
   return { ...command, revisions };
@@ -52,7 +52,7 @@ function plain(command: Command) {
 it('writes read back as they were, in whichever format they go', () => {
   fc.assert(
     fc.property(write, (command) => {
-      expect(plain(decodeCommand(encodeCommand(command)))).toEqual(plain(command));
+      expect(plain(decodeRaftCommand(encodeRaftCommand(command)))).toEqual(plain(command));
     }),
   );
 });
@@ -68,11 +68,11 @@ it('only ordinary writes go in the short format', () => {
     body: Buffer.from('{}'),
   };
   const encoded = (change: Partial<LoggedRevision>) =>
-    encodeWrite({ kind: 'write', database: 1, revisions: [{ ...ordinary, ...change }] })?.[0];
+    encodeCompactWriteCommand({ kind: 'write', database: 1, revisions: [{ ...ordinary, ...change }] })?.[0];
   const bytes = encoded({}) as Uint8Array;
-  expect(plain(decodeWrite(bytes))).toMatchObject({ revisions: [{ id: 'x', revision: `2-${id}` }] });
+  expect(plain(decodeCompactWriteCommand(bytes))).toMatchObject({ revisions: [{ id: 'x', revision: `2-${id}` }] });
   expect(encoded({ attachments: [stub] })).toBeUndefined();
   expect(encoded({ path: { start: 2, ids: [id, 'x'] } })).toBeUndefined();
   expect(encoded({ id: 'x'.repeat(30_000) })).toBeUndefined();
-  expect(() => decodeWrite(bytes.subarray(0, -1))).toThrow('too early');
+  expect(() => decodeCompactWriteCommand(bytes.subarray(0, -1))).toThrow('too early');
 });

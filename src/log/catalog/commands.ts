@@ -8,18 +8,23 @@
  * Ordinary document writes have a format of their own (write-codec.ts).
  */
 
-import type { AckSettings, ReplicaOwner, ReplicationChoice, Switching } from '../../database/model.ts';
+import type {
+  AckSettings,
+  ActiveStrategySwitch,
+  LeaderlessReplicaOwner,
+  ReplicationStrategyChoice,
+} from '../../database/model.ts';
 import type { DatabaseSettings } from '../../database/settings.ts';
 import type { AttachmentStub, RevisionPath } from '../../document/document.ts';
 import type { Revision } from '../../document/graph/revision.ts';
-import { readJsonText, writeJsonText } from '../../document/json/json-text.ts';
-import type { Stamp } from '../../document/stamp.ts';
-import { bytesIn, joined } from '../../peers/peer-frames.ts';
-import type { FormerFeed } from '../../replication/former-feeds.ts';
-import type { SwitchCommand } from '../../replication/switch-state.ts';
-import { joinInTurns } from '../../runtime/join-in-turns.ts';
-import { UnappliableError } from '../group/state-machine.ts';
-import { decodeWrite, encodeWrite, isWriteFormat } from './write-codec.ts';
+import { parseLosslessJson, stringifyLosslessJson } from '../../document/json/json-text.ts';
+import type { HlcStamp } from '../../document/stamp.ts';
+import { concatMessageBuffers, messageByteLength } from '../../peers/peer-frames.ts';
+import type { PreSwitchFeed } from '../../replication/former-feeds.ts';
+import type { StrategySwitchCommand } from '../../replication/switch-state.ts';
+import { concatBuffersYielding } from '../../runtime/join-in-turns.ts';
+import { UnappliableLogEntryError } from '../group/state-machine.ts';
+import { decodeCompactWriteCommand, encodeCompactWriteCommand, isCompactWriteCommandFormat } from './write-codec.ts';
 
 const FORMAT = 1;
 const FIXED_BYTES = 5;
@@ -40,64 +45,64 @@ export interface LoggedRevision {
   readonly body: Uint8Array;
   /** All parents of a merge. The cluster's log has them only for the merges of a rule, also restored ones. */
   readonly parents?: readonly Revision[] | undefined;
-  readonly stamp?: Stamp | undefined;
+  readonly stamp?: HlcStamp | undefined;
   readonly marks?: string | undefined;
 }
 
 /** Only the log of a region has this: a forced membership of the cluster may use a reference a second time. */
-interface NamedTwice {
+interface WithIdentity {
   /** The identity of the database. */
   readonly identity?: string;
 }
 
 /** A command that may give places in the feed. */
-interface OfFeed extends NamedTwice {
+interface WithChapter extends WithIdentity {
   /** The chapter that begins or goes on with this command; see chapter-names.ts. A release that does not know it ignores it. */
   readonly chapter?: string;
 }
 
 /** A step of a database's switch to another strategy. */
-export interface SwitchEntry {
+export interface StrategySwitchRaftCommand {
   readonly kind: 'switch';
   readonly database: DatabaseRef;
-  readonly step: SwitchCommand<Switching['to']>;
+  readonly step: StrategySwitchCommand<ActiveStrategySwitch['to']>;
   /** By the leader's clock, for people to read. */
   readonly atMs: number;
   /** With the first `prepare`. */
-  readonly plan?: Pick<Switching, 'identity' | 'resolver'>;
+  readonly plan?: Pick<ActiveStrategySwitch, 'identity' | 'resolver'>;
   /** With `succeed`: the feeds that end, the base's first. */
-  readonly feeds?: readonly FormerFeed[];
+  readonly feeds?: readonly PreSwitchFeed[];
 }
 
-export type Command =
-  | SwitchEntry
+export type RaftCommand =
+  | StrategySwitchRaftCommand
   | {
       readonly kind: 'create';
       readonly name: string;
       /** The identity of the database. Each node takes its incarnation from it; see replication-choice.ts. */
       readonly incarnation: string;
-      readonly replication: ReplicationChoice;
+      readonly replication: ReplicationStrategyChoice;
     }
   | { readonly kind: 'drop'; readonly database: DatabaseRef }
   /** Changes the settings of the replication. The strategy stays. */
   | {
       readonly kind: 'configure';
       readonly database: DatabaseRef;
-      readonly replication: ReplicationChoice;
+      readonly replication: ReplicationStrategyChoice;
     }
   /** An owner of a leaderless database that is gone for good gives its place to another node; see withReplacedOwner. */
   | {
       readonly kind: 'replace_owner';
       readonly database: DatabaseRef;
       readonly node: string;
-      readonly by: ReplicaOwner;
+      readonly by: LeaderlessReplicaOwner;
     }
   | {
       readonly kind: 'settings';
       readonly database: DatabaseRef;
       readonly change: Partial<DatabaseSettings>;
     }
-  | (OfFeed & {
+  | (WithChapter & {
       readonly kind: 'write';
       readonly database: DatabaseRef;
       readonly revisions: readonly LoggedRevision[];
@@ -110,7 +115,7 @@ export type Command =
       /** Old branches are forgotten; see old-branches.ts. A node of the oldest version ignores this, and would count apart. */
       readonly forgetsBranches?: true;
     })
-  | (NamedTwice & {
+  | (WithIdentity & {
       readonly kind: 'local';
       readonly database: DatabaseRef;
       readonly id: string;
@@ -119,19 +124,19 @@ export type Command =
       /** Undefined: the write deletes the document. */
       readonly body: Uint8Array | undefined;
     })
-  | (OfFeed & {
+  | (WithChapter & {
       readonly kind: 'purge';
       readonly database: DatabaseRef;
       readonly request: readonly (readonly [id: string, revisions: readonly string[]])[];
     })
-  | (NamedTwice & {
+  | (WithIdentity & {
       readonly kind: 'chunk';
       readonly database: DatabaseRef;
       readonly chunkSet: string;
       readonly index: number;
       readonly bytes: Uint8Array;
     })
-  | (NamedTwice & {
+  | (WithIdentity & {
       readonly kind: 'blob';
       readonly database: DatabaseRef;
       readonly blob: string;
@@ -140,42 +145,42 @@ export type Command =
       readonly chunkSet: string;
     });
 
-export function encodeCommand(command: Command): Uint8Array {
-  return joined(piecesOfCommand(command));
+export function encodeRaftCommand(command: RaftCommand): Uint8Array {
+  return concatMessageBuffers(encodeToBuffers(command));
 }
 
-/** Does the same as {@link encodeCommand}. A long command is encoded in several turns of the event loop, so the result is a promise. */
-export function encodeCommandInTurns(command: Command): Uint8Array | Promise<Uint8Array> {
-  const pieces = piecesOfCommand(command);
-  return bytesIn(pieces) > AT_ONCE_BYTES ? joinInTurns(pieces) : joined(pieces);
+/** Does the same as {@link encodeRaftCommand}. A long command is encoded in several turns of the event loop, so the result is a promise. */
+export function encodeRaftCommandYielding(command: RaftCommand): Uint8Array | Promise<Uint8Array> {
+  const buffers = encodeToBuffers(command);
+  return messageByteLength(buffers) > AT_ONCE_BYTES ? concatBuffersYielding(buffers) : concatMessageBuffers(buffers);
 }
 
-function piecesOfCommand(command: Command): readonly Uint8Array[] {
+function encodeToBuffers(command: RaftCommand): readonly Uint8Array[] {
   const isOrdinary =
     command.kind === 'write' &&
     command.chapter === undefined &&
     command.isTransaction !== true &&
     command.revisionsLimit === undefined &&
     command.forgetsBranches !== true;
-  return (isOrdinary ? encodeWrite(command) : undefined) ?? encodeGeneral(command);
+  return (isOrdinary ? encodeCompactWriteCommand(command) : undefined) ?? encodeGeneral(command);
 }
 
-function encodeGeneral(command: Command): readonly Uint8Array[] {
+function encodeGeneral(command: RaftCommand): readonly Uint8Array[] {
   const bodies: Uint8Array[] = [];
-  const header = encoder.encode(writeJsonText(headerOf(command, bodies)));
+  const header = encoder.encode(stringifyLosslessJson(headerOf(command, bodies)));
   const fixed = Buffer.alloc(FIXED_BYTES);
   fixed[0] = FORMAT;
   fixed.writeUInt32BE(header.length, 1);
   return [fixed, header, ...bodies];
 }
 
-/** @throws UnappliableError for bytes that no node of this version wrote */
-export function decodeCommand(bytes: Uint8Array): Command {
-  if (isWriteFormat(bytes[0])) return decodeWrite(bytes);
+/** @throws UnappliableLogEntryError for bytes that no node of this version wrote */
+export function decodeRaftCommand(bytes: Uint8Array): RaftCommand {
+  if (isCompactWriteCommandFormat(bytes[0])) return decodeCompactWriteCommand(bytes);
   if (bytes[0] !== FORMAT)
-    throw new UnappliableError(`A log entry has the format ${bytes[0]}: a later version of Tercet wrote it.`);
+    throw new UnappliableLogEntryError(`A log entry has the format ${bytes[0]}: a later version of Tercet wrote it.`);
   const headerEnd = FIXED_BYTES + new DataView(bytes.buffer, bytes.byteOffset).getUint32(1);
-  const header = readJsonText(bytes.subarray(FIXED_BYTES, headerEnd)) as Header;
+  const header = parseLosslessJson(bytes.subarray(FIXED_BYTES, headerEnd)) as Header;
   let at = headerEnd;
   const body = (length: number) => {
     at += length;
@@ -192,18 +197,18 @@ interface SingleLeaderOnly {
 }
 
 type Header =
-  | Exclude<Command, { kind: 'write' | 'local' | 'chunk' | 'create' | 'configure' }>
-  | (Extract<Command, { kind: 'create' | 'configure' }> & SingleLeaderOnly)
-  | (Omit<Extract<Command, { kind: 'write' }>, 'revisions'> & {
+  | Exclude<RaftCommand, { kind: 'write' | 'local' | 'chunk' | 'create' | 'configure' }>
+  | (Extract<RaftCommand, { kind: 'create' | 'configure' }> & SingleLeaderOnly)
+  | (Omit<Extract<RaftCommand, { kind: 'write' }>, 'revisions'> & {
       readonly revisions: readonly Bodiless<LoggedRevision>[];
     })
-  | (Omit<Extract<Command, { kind: 'local' }>, 'body'> & { readonly length: number })
-  | (Omit<Extract<Command, { kind: 'chunk' }>, 'bytes'> & { readonly length: number });
+  | (Omit<Extract<RaftCommand, { kind: 'local' }>, 'body'> & { readonly length: number })
+  | (Omit<Extract<RaftCommand, { kind: 'chunk' }>, 'bytes'> & { readonly length: number });
 
 /** The length of a body that is absent. An empty body has the length 0. */
 const ABSENT = -1;
 
-function headerOf(command: Command, bodies: Uint8Array[]): Header {
+function headerOf(command: RaftCommand, bodies: Uint8Array[]): Header {
   switch (command.kind) {
     case 'write': {
       const revisions = command.revisions.map(({ body, ...rest }) => {
@@ -227,7 +232,7 @@ function headerOf(command: Command, bodies: Uint8Array[]): Header {
   }
 }
 
-function commandOf(header: Header, body: (length: number) => Uint8Array): Command {
+function commandOf(header: Header, body: (length: number) => Uint8Array): RaftCommand {
   switch (header.kind) {
     case 'write': {
       const revisions = header.revisions.map(({ length, ...rest }) => ({ ...rest, body: body(length) }));

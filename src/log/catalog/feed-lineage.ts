@@ -11,28 +11,28 @@
  * for.
  */
 
-import { isLogged } from '../../config/strategies.ts';
+import { isLogReplicated } from '../../config/strategies.ts';
 import type { Databases } from '../../database/databases.ts';
-import type { ReplicationChoice } from '../../database/model.ts';
-import type { Store } from '../../store/store.ts';
+import type { ReplicationStrategyChoice } from '../../database/model.ts';
+import type { KeyValueStore } from '../../store/store.ts';
 import type { LogPosition } from '../group/raft/entry.ts';
 import type { DatabaseRef } from './commands.ts';
-import { identityOf } from './replication-choice.ts';
+import { clusterWideDatabaseIdentityOf } from './replication-choice.ts';
 
-interface Named {
+interface DatabaseIdentity {
   readonly reference: DatabaseRef;
   /** The identity in the log or of a replica. It may have a lineage already, as `5f1c….19b2…` does. */
   readonly identity: string;
-  readonly choice: Pick<ReplicationChoice, 'strategy'>;
+  readonly choice: Pick<ReplicationStrategyChoice, 'strategy'>;
 }
 
 /** The identity with which a database was created. Both sides of a forced membership have it. */
-export function originOf(identity: string): string {
+export function originalDatabaseIdentityOf(identity: string): string {
   return identity.split('.', 1)[0]!;
 }
 
 /** The group's database here that was created with this identity. Later lineages and switches do not matter. */
-export function referenceOf(
+export function findDatabaseRefByIdentity(
   databases: Databases,
   names: ReadonlyMap<DatabaseRef, string>,
   identity: string,
@@ -40,7 +40,12 @@ export function referenceOf(
   for (const [reference, name] of names) {
     if (!databases.has(name)) continue;
     const past = (databases.replication(name).past ?? []).map((earlier) => earlier.identity);
-    if ([identityOf(databases, name), ...past].map(originOf).includes(originOf(identity))) return reference;
+    if (
+      [clusterWideDatabaseIdentityOf(databases, name), ...past]
+        .map(originalDatabaseIdentityOf)
+        .includes(originalDatabaseIdentityOf(identity))
+    )
+      return reference;
   }
   return undefined;
 }
@@ -49,8 +54,11 @@ export function referenceOf(
  * The identity of a database under a forced membership. Every replica computes the same one, however often.
  * @param forced the entry that forced the membership under which entries are applied; undefined: none did
  */
-export function identityIn(forced: LogPosition | undefined, { choice, identity, reference }: Named): string {
-  if (forced === undefined || !isLogged(choice) || reference > forced.index) return identity;
+export function identityAfterForcedMembership(
+  forced: LogPosition | undefined,
+  { choice, identity, reference }: DatabaseIdentity,
+): string {
+  if (forced === undefined || !isLogReplicated(choice) || reference > forced.index) return identity;
   const [created, lineage = '0'] = identity.split('.');
   return forced.term > Number.parseInt(lineage, 16) ? `${created}.${forced.term.toString(16)}` : identity;
 }
@@ -59,15 +67,15 @@ export function identityIn(forced: LogPosition | undefined, { choice, identity, 
  * Gives the databases their new incarnations. Their changes feeds end and tell clients to try again, as when a fetched state
  * replaces the data here.
  */
-export async function enterLineage(
-  { databases, store }: { readonly databases: Databases; readonly store: Store },
+export async function renewIncarnationsForLineage(
+  { databases, store }: { readonly databases: Databases; readonly store: KeyValueStore },
   names: ReadonlyMap<DatabaseRef, string>,
   forced: LogPosition,
 ): Promise<void> {
   const placed = [...names].flatMap(([reference, name]) => {
     const { incarnation: identity } = databases.get(name);
     const replication = databases.replication(name);
-    const incarnation = identityIn(forced, { reference, identity, choice: replication });
+    const incarnation = identityAfterForcedMembership(forced, { reference, identity, choice: replication });
     return incarnation === identity ? [] : [{ name, number: databases.numberOf(name), incarnation, replication }];
   });
   if (placed.length === 0) return;

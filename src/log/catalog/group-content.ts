@@ -1,26 +1,26 @@
-import type { ReplicationChoice } from '../../database/model.ts';
-import type { AppliedLog } from './applied-log.ts';
+import type { ReplicationStrategyChoice } from '../../database/model.ts';
+import type { AppliedLogIndexTracker } from './applied-log.ts';
 import type { DatabaseRef } from './commands.ts';
 
 /** A database as a log, or a fetched state, describes it. */
-export interface ToldDatabase {
+export interface CatalogDatabaseDescriptor {
   readonly name: string;
   readonly reference: DatabaseRef;
   readonly identity: string;
-  readonly choice: ReplicationChoice;
+  readonly choice: ReplicationStrategyChoice;
 }
 
 /** The databases of a group on this node, for nodes that fetch them from each other. */
-export interface GroupContent {
-  readonly log: AppliedLog;
+export interface RaftGroupDatabases {
+  readonly log: AppliedLogIndexTracker;
   /** The names that the group's databases have on this node. */
   names(): ReadonlyMap<DatabaseRef, string>;
   /** The names of the databases whose content the log carries. */
   loggedNames(): ReadonlyMap<DatabaseRef, string>;
   /** Whether the log carries the content of the database. Otherwise it carries only settings. */
-  carries(name: string): boolean;
+  logsContentOf(name: string): boolean;
   /** The name of the database that is this node's replica of the given one, or can become it. Undefined: it has to be created. */
-  replicaOf(told: ToldDatabase): string | undefined;
-  /** Tells that the store now holds a fetched state. Only for work that runs alone; see {@link AppliedLog.alone}. */
-  stateInstalled(index: number): void;
+  replicaOf(descriptor: CatalogDatabaseDescriptor): string | undefined;
+  /** Tells that the store now holds a fetched state. Only for work that runs alone; see {@link AppliedLogIndexTracker.alone}. */
+  snapshotInstalled(index: number): void;
 }

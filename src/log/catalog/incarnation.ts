@@ -1,19 +1,19 @@
 /** The incarnation of a replica. replication-choice.ts explains why replicas of one database may have different ones. */
 
-import { isLogged } from '../../config/strategies.ts';
-import type { ReplicationChoice } from '../../database/model.ts';
-import { digest128 } from '../../runtime/digest.ts';
+import { isLogReplicated } from '../../config/strategies.ts';
+import type { ReplicationStrategyChoice } from '../../database/model.ts';
+import { sha256Digest128 } from '../../runtime/digest.ts';
 
 const incarnationLength = 16;
 
 /**
  * Gives the same incarnation for the same place, whether the node learned of the database from the log or from a fetched state.
- * @param place the disk whose replica counts by itself, or the region whose replicas count alike
+ * @param diskOrRegion the disk whose replica counts by itself, or the region whose replicas count alike
  */
-export function incarnationOf(
-  choice: ReplicationChoice,
-  { identity, place }: { readonly identity: string; readonly place: string },
+export function deriveReplicaIncarnation(
+  choice: ReplicationStrategyChoice,
+  { identity, diskOrRegion }: { readonly identity: string; readonly diskOrRegion: string },
 ): string {
-  if (isLogged(choice)) return identity;
-  return digest128(Buffer.from(`${identity} ${place}`)).slice(0, incarnationLength);
+  if (isLogReplicated(choice)) return identity;
+  return sha256Digest128(Buffer.from(`${identity} ${diskOrRegion}`)).slice(0, incarnationLength);
 }

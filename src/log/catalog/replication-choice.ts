@@ -10,28 +10,32 @@
  * would skip changes. All nodes know such a database by its identity.
  */
 
-import { isLogged, isPulled } from '../../config/strategies.ts';
+import { isLogReplicated, isPullReplicated } from '../../config/strategies.ts';
 import type { Databases } from '../../database/databases.ts';
-import type { ReplicaOwner, Replication, ReplicationChoice } from '../../database/model.ts';
+import type {
+  DatabaseReplicationConfig,
+  LeaderlessReplicaOwner,
+  ReplicationStrategyChoice,
+} from '../../database/model.ts';
 import { failure } from '../../errors/errors.ts';
 import type { LeaderlessSettings } from '../../leaderless/core/leaderless-settings.ts';
-import type { OwnerReplacement } from '../../services/services.ts';
-import type { MemberStatus } from '../group/group.ts';
-import { diskOf } from '../group/node-id.ts';
+import type { ReplicaOwnerReplacement } from '../../services/services.ts';
+import type { RaftMemberStatus } from '../group/group.ts';
+import { diskIdOf } from '../group/node-id.ts';
 import type { DatabaseRef } from './commands.ts';
 
 /** The settings on which all nodes agree, without those that each node derives. */
-export function choiceOf(replication: Replication): ReplicationChoice {
+export function toReplicationStrategyChoice(replication: DatabaseReplicationConfig): ReplicationStrategyChoice {
   const { lastSwitch, past, switching } = replication;
   return {
-    ...chosenIn(replication),
+    ...strategySettingsOf(replication),
     ...(switching && { switching }),
     ...(lastSwitch && { lastSwitch }),
     ...(past && { past }),
   };
 }
 
-function chosenIn(replication: Replication): ReplicationChoice {
+function strategySettingsOf(replication: DatabaseReplicationConfig): ReplicationStrategyChoice {
   switch (replication.strategy) {
     case 'multi-leader':
       return { strategy: replication.strategy };
@@ -44,36 +48,36 @@ function chosenIn(replication: Replication): ReplicationChoice {
   }
 }
 
-export function replicationOf(
-  choice: ReplicationChoice,
+export function buildDatabaseReplicationConfig(
+  choice: ReplicationStrategyChoice,
   {
     reference,
     identity,
     region,
   }: { readonly reference: DatabaseRef; readonly identity: string; readonly region?: string | undefined },
-): Replication {
-  if (isLogged(choice)) return { ...choice, reference };
+): DatabaseReplicationConfig {
+  if (isLogReplicated(choice)) return { ...choice, reference };
   const own = { reference, identity };
-  return isPulled(choice) && region !== undefined ? { ...choice, ...own, region } : { ...choice, ...own };
+  return isPullReplicated(choice) && region !== undefined ? { ...choice, ...own, region } : { ...choice, ...own };
 }
 
 /** Chooses N of these nodes for a database of that identity, always the same ones. */
-export type PlaceOwners = (question: {
+export type ChooseReplicaOwners = (input: {
   readonly identity: string;
   readonly nodes: readonly string[];
   readonly n: number;
 }) => readonly string[];
 
-interface Placing {
+interface PlacementOptions {
   readonly identity: string;
-  readonly members: readonly MemberStatus[];
-  readonly place: PlaceOwners;
+  readonly members: readonly RaftMemberStatus[];
+  readonly place: ChooseReplicaOwners;
 }
 
 /**
  * Only voters can own replicas. A witness has no documents. A learner may never become a voter, and a database keeps its owners.
  */
-export function canOwn({ kind }: Pick<MemberStatus, 'kind'>): boolean {
+export function canMemberOwnReplicas({ kind }: Pick<RaftMemberStatus, 'kind'>): boolean {
   return kind === 'voter';
 }
 
@@ -82,10 +86,13 @@ export function canOwn({ kind }: Pick<MemberStatus, 'kind'>): boolean {
  * them, and the quorums before and after could have no node in common.
  * @throws TercetError `bad_request` when fewer than N nodes can be owners
  */
-export function withOwners(choice: ReplicationChoice, { identity, members, place }: Placing): ReplicationChoice {
+export function assignInitialReplicaOwners(
+  choice: ReplicationStrategyChoice,
+  { identity, members, place }: PlacementOptions,
+): ReplicationStrategyChoice {
   if (choice.settings === undefined) return choice;
   const { n } = choice.settings;
-  const disks = new Map(members.filter(canOwn).map(({ id, name }) => [name, diskOf(id)]));
+  const disks = new Map(members.filter(canMemberOwnReplicas).map(({ id, name }) => [name, diskIdOf(id)]));
   if (n > disks.size) {
     throw failure('bad_request', `n=${n} replicas need as many voters; the cluster has ${disks.size}.`);
   }
@@ -97,7 +104,7 @@ export function withOwners(choice: ReplicationChoice, { identity, members, place
  * @throws TercetError `bad_request` for another N: a new owner has to be filled first, and the others have to wait for one that
  * goes
  */
-export function mustKeepOwners(present: ReplicationChoice, wanted: ReplicationChoice): void {
+export function requireSameReplicaCount(present: ReplicationStrategyChoice, wanted: ReplicationStrategyChoice): void {
   if (present.settings === undefined || wanted.settings === undefined) return;
   const { n } = present.settings;
   if (wanted.settings.n !== n)
@@ -108,18 +115,18 @@ export function mustKeepOwners(present: ReplicationChoice, wanted: ReplicationCh
  * The new owner as the log will name it. It takes the place of the one that goes.
  * @throws TercetError `bad_request`; `precondition_failed` while the old owner may still answer requests
  */
-export function replacingOwner(
-  present: Replication,
-  { by, node }: OwnerReplacement,
-  { joined, members }: { readonly joined: string; readonly members: readonly MemberStatus[] },
-): ReplicaOwner {
+export function buildReplacementReplicaOwner(
+  present: DatabaseReplicationConfig,
+  { by, node }: ReplicaOwnerReplacement,
+  { joined, members }: { readonly joined: string; readonly members: readonly RaftMemberStatus[] },
+): LeaderlessReplicaOwner {
   const { owners } = present;
   if (owners === undefined) {
     throw failure('bad_request', 'The database has no owners that were chosen: it follows the list of nodes.');
   }
   if (!owners.some((owner) => owner.node === node)) throw failure('bad_request', `${node} is no owner.`);
   if (owners.some((owner) => owner.node === by)) throw failure('bad_request', `${by} is an owner already.`);
-  const successor = members.find((member) => member.name === by && canOwn(member));
+  const successor = members.find((member) => member.name === by && canMemberOwnReplicas(member));
   if (successor === undefined) throw failure('bad_request', `${by} is no voter of the cluster.`);
   if (members.some(({ name }) => name === node)) {
     throw failure(
@@ -127,53 +134,53 @@ export function replacingOwner(
       `${node} is a member of the cluster: only an owner that is gone for good is replaced. Stop it, and take it out with "tercet node remove ${node}" first.`,
     );
   }
-  return { node: by, disk: diskOf(successor.id), joined };
+  return { node: by, disk: diskIdOf(successor.id), joined };
 }
 
-interface OtherOwners {
+interface ReassignmentOptions {
   readonly nodes: readonly string[];
   readonly settings: LeaderlessSettings;
   readonly joined: string;
-  readonly members: readonly MemberStatus[];
+  readonly members: readonly RaftMemberStatus[];
 }
 
 /**
  * The same choice with these owners. New ones are marked as joined, because they have to be filled. @throws TercetError
  * `bad_request`
  */
-export function withOtherOwners(
-  present: Replication,
-  { joined, members, nodes, settings }: OtherOwners,
-): ReplicationChoice {
+export function reassignReplicaOwners(
+  present: DatabaseReplicationConfig,
+  { joined, members, nodes, settings }: ReassignmentOptions,
+): ReplicationStrategyChoice {
   if (present.owners === undefined) {
     throw failure('bad_request', 'The database has no owners that were chosen.');
   }
   const known = present.owners;
-  const owners = nodes.map((node): ReplicaOwner => {
+  const owners = nodes.map((node): LeaderlessReplicaOwner => {
     const owner = known.find((each) => each.node === node);
     if (owner !== undefined) return owner;
-    const member = members.find((each) => each.name === node && canOwn(each));
+    const member = members.find((each) => each.name === node && canMemberOwnReplicas(each));
     if (member === undefined) throw failure('bad_request', `${node} is no voter of the cluster.`);
-    return { node, disk: diskOf(member.id), joined };
+    return { node, disk: diskIdOf(member.id), joined };
   });
   return { strategy: present.strategy, settings, owners };
 }
 
 /** Applies a replacement from the log. It changes nothing if the owner was replaced in the meantime. */
-export function withReplacedOwner(
-  present: Replication,
-  { by, node }: { readonly node: string; readonly by: ReplicaOwner },
-): Replication {
+export function applyReplicaOwnerReplacement(
+  present: DatabaseReplicationConfig,
+  { by, node }: { readonly node: string; readonly by: LeaderlessReplicaOwner },
+): DatabaseReplicationConfig {
   if (present.owners === undefined) return present;
   const { owners } = present;
   if (owners.some((owner) => owner.node === by.node)) return present;
-  const replaced = (owner: ReplicaOwner) => [...(owner.replaced ?? []), node];
+  const replaced = (owner: LeaderlessReplicaOwner) => [...(owner.replaced ?? []), node];
   const changed = owners.map((owner) => (owner.node === node ? { ...by, replaced: replaced(owner) } : owner));
   return { ...present, owners: changed };
 }
 
 /** The identity by which the group knows a database on this node. */
-export function identityOf(databases: Databases, name: string): string {
+export function clusterWideDatabaseIdentityOf(databases: Databases, name: string): string {
   const replication = databases.replication(name);
   return 'identity' in replication ? replication.identity : databases.get(name).incarnation;
 }

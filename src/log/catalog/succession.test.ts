@@ -11,25 +11,25 @@ import fc from 'fast-check';
 import { expect, test } from 'vitest';
 import {
   collectChanges,
-  leaderlessReplication,
+  leaderlessTestConfig,
   openTestDatabases,
-  write,
+  writeDocument,
 } from '../../../test/support/memory-database.ts';
-import type { TestReplica } from '../../../test/support/scripted-log.ts';
-import { transfer } from '../../../test/support/state-transfer.ts';
-import { isLogged } from '../../config/strategies.ts';
-import type { ReplicationChoice } from '../../database/model.ts';
-import { DatabaseKeys, databaseRange, suffixOf } from '../../store/keys.ts';
+import type { ScriptedLogReplica } from '../../../test/support/scripted-log.ts';
+import { transferSnapshot } from '../../../test/support/state-transfer.ts';
+import { isLogReplicated } from '../../config/strategies.ts';
+import type { ReplicationStrategyChoice } from '../../database/model.ts';
+import { DatabaseKeyBuilder, databaseKeyRange, stripDatabaseKeyPrefix } from '../../store/keys.ts';
 import { createMemoryStore } from '../../store/memory-store.ts';
-import type { CommittedEntry } from '../group/group.ts';
-import { asIndex, asTerm } from '../group/raft/entry.ts';
-import { Catalog } from './catalog.ts';
-import { type Command, encodeCommand, type SwitchEntry } from './commands.ts';
-import { noteReached } from './reached-copies.ts';
+import type { CommittedLogEntry } from '../group/group.ts';
+import { asLogIndex, asRaftTerm } from '../group/raft/entry.ts';
+import { CatalogStateMachine } from './catalog.ts';
+import { encodeRaftCommand, type RaftCommand, type StrategySwitchRaftCommand } from './commands.ts';
+import { recordCaughtUpReplicaCopy } from './reached-copies.ts';
 
-const ownedBy = (...nodes: readonly string[]): ReplicationChoice => ({
+const ownedBy = (...nodes: readonly string[]): ReplicationStrategyChoice => ({
   strategy: 'leaderless',
-  settings: leaderlessReplication().settings!,
+  settings: leaderlessTestConfig().settings!,
   owners: nodes.map((node) => ({ node, disk: '' })),
 });
 
@@ -41,25 +41,27 @@ const choices = {
   multi: { strategy: 'multi-leader' },
   owner: ownedBy('n1', 'n2'),
   standIn: ownedBy('n1'),
-} satisfies Record<string, ReplicationChoice>;
+} satisfies Record<string, ReplicationStrategyChoice>;
 
-async function openNode(self: string, region?: string): Promise<TestReplica> {
+async function openNode(self: string, region?: string): Promise<ScriptedLogReplica> {
   const store = createMemoryStore();
   const databases = await openTestDatabases(store);
   const context = { self, store, databases, diskUuid: randomUUID(), onMovedAside: () => {} };
-  return { store, databases, catalog: new Catalog({ ...context, region: () => region }) };
+  return { store, databases, catalog: new CatalogStateMachine({ ...context, region: () => region }) };
 }
 
-async function idsIn({ databases }: TestReplica, name: string): Promise<readonly string[]> {
+async function idsIn({ databases }: ScriptedLogReplica, name: string): Promise<readonly string[]> {
   return (await collectChanges(databases.get(name).changes({ since: '0', style: 'main_only' }))).rows.map(
     ({ id }) => id,
   );
 }
 
-async function copyRecords(from: TestReplica, to: TestReplica): Promise<number> {
-  const keys = new DatabaseKeys(await to.databases.reserve());
-  for await (const entries of from.store.scan(databaseRange(from.databases.numberOf('notes'))))
-    await to.store.commit(entries.map(({ key, value }) => ({ kind: 'put', key: keys.ofSuffix(suffixOf(key)), value })));
+async function copyRecords(from: ScriptedLogReplica, to: ScriptedLogReplica): Promise<number> {
+  const keys = new DatabaseKeyBuilder(await to.databases.reserve());
+  for await (const entries of from.store.scan(databaseKeyRange(from.databases.numberOf('notes'))))
+    await to.store.commit(
+      entries.map(({ key, value }) => ({ kind: 'put', key: keys.ofSuffix(stripDatabaseKeyPrefix(key)), value })),
+    );
   return keys.number;
 }
 
@@ -76,16 +78,16 @@ test('a node that meets a switch late loses no write, and shows no replica that 
   await fc.assert(
     fc.asyncProperty(anyCase, async ({ from, part, region, switches, way }) => {
       const [base, node] = [await openNode('n1'), await openNode('n2', region)];
-      const entries: CommittedEntry[] = [];
-      const applyAt = async ({ catalog }: TestReplica) => {
+      const entries: CommittedLogEntry[] = [];
+      const applyAt = async ({ catalog }: ScriptedLogReplica) => {
         for (const entry of entries.slice(catalog.appliedIndex())) await catalog.apply([entry], entry, () => true);
       };
-      const log = async (command: Command) => {
-        entries.push({ index: asIndex(entries.length + 1), term: asTerm(1), data: encodeCommand(command) });
+      const log = async (command: RaftCommand) => {
+        entries.push({ index: asLogIndex(entries.length + 1), term: asRaftTerm(1), data: encodeRaftCommand(command) });
         await applyAt(base);
         return entries.length;
       };
-      const positionOf = ({ databases }: TestReplica) => {
+      const positionOf = ({ databases }: ScriptedLogReplica) => {
         const { incarnation, place } = databases.get('notes');
         return { incarnation, place };
       };
@@ -96,14 +98,14 @@ test('a node that meets a switch late loses no write, and shows no replica that 
         replication: choices[from],
       });
       await applyAt(node);
-      await write(base.databases.get('notes'), 'of-base', {});
-      await write(node.databases.get('notes'), 'of-node', {});
-      if (part !== 'away') await write(base.databases.get('notes'), 'of-node', {});
+      await writeDocument(base.databases.get('notes'), 'of-base', {});
+      await writeDocument(node.databases.get('notes'), 'of-node', {});
+      if (part !== 'away') await writeDocument(base.databases.get('notes'), 'of-node', {});
 
       for (const [round, to] of switches.entries()) {
         const at = positionOf(base);
         const plan = { identity: `${round}`.repeat(16), resolver: 'keep' } as const;
-        const step = (step: SwitchEntry['step']) =>
+        const step = (step: StrategySwitchRaftCommand['step']) =>
           log({
             kind: 'switch',
             database,
@@ -117,10 +119,10 @@ test('a node that meets a switch late loses no write, and shows no replica that 
         const takesPart = round === 0 && part !== 'away';
         if (takesPart) {
           await applyAt(node);
-          node.databases.get('notes').gate.seal();
+          node.databases.get('notes').gate.freeze();
         }
         if (takesPart && part === 'copied' && to !== 'standIn')
-          await noteReached(node.store, {
+          await recordCaughtUpReplicaCopy(node.store, {
             name: 'notes',
             prepared,
             closed,
@@ -130,30 +132,30 @@ test('a node that meets a switch late loses no write, and shows no replica that 
         database = await step({ kind: 'succeed', closed, at, gathered: takesPart ? [positionOf(node)] : [] });
       }
       if (way === 'log') await applyAt(node);
-      else await transfer({ from: base, to: node });
+      else await transferSnapshot({ from: base, to: node });
 
       const [replica, replication] = [node.databases.get('notes'), node.databases.replication('notes')];
       expect(replication.reference).toBe(database);
       const ofBase = await idsIn(base, 'notes');
-      const here = replica.isLacking ? [] : await idsIn(node, 'notes');
-      const aside = node.databases.names().filter((name) => name !== 'notes');
-      for (const name of aside) expect(node.databases.replication(name)).toMatchObject({ movesInto: 'notes' });
-      const moving = (await Promise.all(aside.map((name) => idsIn(node, name)))).flat();
+      const here = replica.needsBootstrap ? [] : await idsIn(node, 'notes');
+      const nodeLocal = node.databases.names().filter((name) => name !== 'notes');
+      for (const name of nodeLocal) expect(node.databases.replication(name)).toMatchObject({ movesInto: 'notes' });
+      const moving = (await Promise.all(nodeLocal.map((name) => idsIn(node, name)))).flat();
       const isHolder = switches.at(-1) !== 'standIn';
       expect([...ofBase, ...(isHolder ? here : []), ...moving]).toContain('of-node'); // Law 1.
 
-      if (replica.isLacking) expect(() => replica.read('of-base')).toThrow('is fetching it');
-      else if (isLogged(replication) || replication.region !== undefined) expect(here).toEqual(ofBase); // Law 2.
+      if (replica.needsBootstrap) expect(() => replica.read('of-base')).toThrow('is fetching it');
+      else if (isLogReplicated(replication) || replication.region !== undefined) expect(here).toEqual(ofBase); // Law 2.
       if ('identity' in replication && replica.leaderless?.wholeSince() === replication.identity)
         expect(here).toEqual(ofBase); // Law 3.
       // A copy may be the only replica that is left.
       if (part === 'copied' && switches.length === 1 && isHolder) expect(here).toEqual(ofBase);
 
-      if (replica.isLacking && isLogged(replication)) {
+      if (replica.needsBootstrap && isLogReplicated(replication)) {
         await log({ kind: 'local', database, id: '_local/later', revision: '0-1', body: Buffer.from('{}') });
-        await transfer({ from: base, to: node });
+        await transferSnapshot({ from: base, to: node });
         expect(await idsIn(node, 'notes')).toEqual(ofBase);
-        expect(node.databases.lacking.size).toBe(0);
+        expect(node.databases.namesNeedingBootstrap.size).toBe(0);
       }
       await Promise.all([base.databases.close(), node.databases.close()]);
     }),

@@ -14,78 +14,99 @@
  * An old replica that does not stay, and may have writes that the base never got, is set aside and moves in.
  */
 
-import { isLogged } from '../../config/strategies.ts';
-import type { Databases, PlacedDatabase } from '../../database/databases.ts';
-import { continueFeed } from '../../database/feed/feed-past.ts';
-import { switched } from '../../database/gate.ts';
-import { instanceName } from '../../database/instance.ts';
-import type { EndedSwitch, Predecessor, Switching } from '../../database/model.ts';
-import { adminsOnly, decodeSettings, encodeSettings, settingsFor } from '../../database/settings.ts';
-import type { Counters } from '../../database/writing/turn.ts';
-import type { FormerFeed } from '../../replication/former-feeds.ts';
-import { successionOf } from '../../replication/succession.ts';
-import { isHolder, type Succeed } from '../../replication/switch-state.ts';
-import { DatabaseKeys, keyKinds } from '../../store/keys.ts';
-import type { Operation, Store } from '../../store/store.ts';
-import type { Catalog } from './catalog.ts';
+import { isLogReplicated } from '../../config/strategies.ts';
+import type { Databases, ReplacementDatabase } from '../../database/databases.ts';
+import { continueFeedAfterSwitch } from '../../database/feed/feed-past.ts';
+import { databaseSwitchedError } from '../../database/gate.ts';
+import { identityForInstanceStartTime } from '../../database/instance.ts';
+import type { ActiveStrategySwitch, EndedStrategySwitch, PreSwitchDatabase } from '../../database/model.ts';
+import {
+  adminsOnlySecurity,
+  decodeDatabaseSettings,
+  encodeDatabaseSettings,
+  settingsForConflictResolver,
+} from '../../database/settings.ts';
+import type { DatabaseCounters } from '../../database/writing/turn.ts';
+import type { PreSwitchFeed } from '../../replication/former-feeds.ts';
+import { planReplicaAfterSwitch } from '../../replication/succession.ts';
+import { isReplicaHolder, type SwitchCutoverCommand } from '../../replication/switch-state.ts';
+import { DatabaseKeyBuilder, databaseKeyKinds } from '../../store/keys.ts';
+import type { KeyValueStore, StoreOperation } from '../../store/store.ts';
+import type { CatalogStateMachine } from './catalog.ts';
 import type { DatabaseRef } from './commands.ts';
-import { originOf } from './feed-lineage.ts';
-import type { ToldDatabase } from './group-content.ts';
-import { reachedCopy } from './reached-copies.ts';
-import { identityOf } from './replication-choice.ts';
-import { nameAside } from './set-aside.ts';
+import { originalDatabaseIdentityOf } from './feed-lineage.ts';
+import type { CatalogDatabaseDescriptor } from './group-content.ts';
+import { findCaughtUpReplicaCopy } from './reached-copies.ts';
+import { clusterWideDatabaseIdentityOf } from './replication-choice.ts';
+import { nodeLocalDatabaseNameOf } from './set-aside.ts';
 
 /** Late writes to a database that has switched more often than this do not find it. */
 const pastMax = 16;
 
-export interface SuccessionContext {
-  readonly store: Store;
+export interface StrategySwitchCutoverContext {
+  readonly store: KeyValueStore;
   readonly databases: Databases;
-  readonly catalog: Pick<Catalog, 'createOptions' | 'incarnationAside' | 'basePlaces'>;
+  readonly catalog: Pick<CatalogStateMachine, 'createOptions' | 'nodeLocalIncarnation' | 'baseSequences'>;
   readonly self: string;
 }
 
-export interface Succession {
+export interface StrategySwitchCutover {
   readonly name: string;
   /** Those of the successor. */
   readonly reference: DatabaseRef;
   readonly identity: string;
-  readonly switching: Switching;
-  readonly ended: EndedSwitch;
-  readonly step: Succeed;
-  readonly feeds: readonly FormerFeed[];
+  readonly switching: ActiveStrategySwitch;
+  readonly ended: EndedStrategySwitch;
+  readonly step: SwitchCutoverCommand;
+  readonly feeds: readonly PreSwitchFeed[];
 }
 
-/** @param withIt operations that become durable in the same batch */
-export async function succeed(
-  context: SuccessionContext,
-  succession: Succession,
-  withIt: readonly Operation[],
+/** @param extraOperations operations that become durable in the same batch */
+export async function applyStrategySwitchCutover(
+  context: StrategySwitchCutoverContext,
+  cutover: StrategySwitchCutover,
+  extraOperations: readonly StoreOperation[],
 ): Promise<void> {
   const { databases, store } = context;
-  const { ended, feeds, identity, name, reference, step, switching } = succession;
+  const { ended, feeds, identity, name, reference, step, switching } = cutover;
   const choice = { ...switching.to, lastSwitch: ended, past: pastOf(databases, name, step) };
-  const { number, operations, placed } = await inherit(context, { name, reference, identity, choice }, { feeds });
+  const { number, operations, placed } = await preparePostSwitchReplica(
+    context,
+    { name, reference, identity, choice },
+    { feeds },
+  );
   const from = databases.numberOf(name);
-  await databases.exchange({ placed, dropped: [], refusal: switched() }, async (exchanging) => {
-    await store.commit([...exchanging, ...operations(), settingsOf(store, { from, to: number }, switching), ...withIt]);
+  await databases.exchange({ placed, dropped: [], refusal: databaseSwitchedError() }, async (exchanging) => {
+    await store.commit([
+      ...exchanging,
+      ...operations(),
+      copySettingsOperation(store, { from, to: number }, switching),
+      ...extraOperations,
+    ]);
     return true;
   });
 }
 
-export interface Inheritance {
+export interface PreparedPostSwitchReplica {
   /** The number of the successor's records. */
   readonly number: number;
   /** The successor, and the old replica if that is set aside. */
-  readonly placed: readonly PlacedDatabase[];
+  readonly placed: readonly ReplacementDatabase[];
   /** For the batch of the exchange. The old replica must be retired by then. */
-  operations(): readonly Operation[];
+  operations(): readonly StoreOperation[];
 }
 
 /** The database here that has the name of this one, if one or more switches have led from it to this one. */
-export function predecessorHere(databases: Databases, { choice, name }: ToldDatabase): Predecessor | undefined {
+export function findLocalPreSwitchDatabase(
+  databases: Databases,
+  { choice, name }: CatalogDatabaseDescriptor,
+): PreSwitchDatabase | undefined {
   if (!databases.has(name) || databases.replication(name).reference === undefined) return undefined;
-  return choice.past?.find(({ identity }) => originOf(identity) === originOf(identityOf(databases, name)));
+  return choice.past?.find(
+    ({ identity }) =>
+      originalDatabaseIdentityOf(identity) ===
+      originalDatabaseIdentityOf(clusterWideDatabaseIdentityOf(databases, name)),
+  );
 }
 
 /**
@@ -93,66 +114,76 @@ export function predecessorHere(databases: Databases, { choice, name }: ToldData
  * @param feeds those that ended with the last switch; without them, their readers begin again
  * @param whole the number under which a fetched state has brought all records of the successor
  */
-export async function inherit(
-  context: SuccessionContext,
-  successor: ToldDatabase,
-  { feeds, whole }: { readonly feeds?: readonly FormerFeed[]; readonly whole?: number | undefined },
-): Promise<Inheritance> {
+export async function preparePostSwitchReplica(
+  context: StrategySwitchCutoverContext,
+  successor: CatalogDatabaseDescriptor,
+  {
+    feeds,
+    snapshotNumber,
+  }: { readonly feeds?: readonly PreSwitchFeed[]; readonly snapshotNumber?: number | undefined },
+): Promise<PreparedPostSwitchReplica> {
   const { catalog, databases, self, store } = context;
   const { choice, name } = successor;
   const [old, former] = [databases.get(name), databases.replication(name)];
-  const predecessor = predecessorHere(databases, successor)!;
+  const predecessor = findLocalPreSwitchDatabase(databases, successor)!;
   const { at } = predecessor;
-  const copy = former.switching && reachedCopy(store, former.switching.prepared, at);
-  const own = { incarnation: old.isLacking ? '' : old.incarnation, place: old.place };
-  const holds = isHolder(choice, self);
-  const decided = successionOf({ own, copy: copy && at, isHolder: holds }, predecessor);
+  const copy = former.switching && findCaughtUpReplicaCopy(store, former.switching.prepared, at);
+  const own = { incarnation: old.needsBootstrap ? '' : old.incarnation, place: old.place };
+  const holds = isReplicaHolder(choice, self);
+  const decided = planReplicaAfterSwitch({ own, copy: copy && at, isHolder: holds }, predecessor);
   const options = catalog.createOptions(successor);
-  const hasLog = isLogged(choice) || options.replication.region !== undefined;
+  const hasLog = isLogReplicated(choice) || options.replication.region !== undefined;
   const isDirect = predecessor === choice.past?.at(-1);
-  const isEqual = isDirect && decided.takes !== 'nothing' && whole === undefined;
+  const isEqual = isDirect && decided.takes !== 'nothing' && snapshotNumber === undefined;
   if (isEqual || (holds && !hasLog)) {
     const number = copy?.number ?? databases.numberOf(name);
-    if (isEqual) catalog.basePlaces.set(number, at.place);
+    if (isEqual) catalog.baseSequences.set(number, at.place);
     const operations = () => [
       ...(copy?.operations ?? []),
-      ...withoutEntry(store, number),
-      unmarkLacking(number),
-      ...(isEqual ? continued(store, number, successor, feeds) : []),
+      ...clearLastAppliedEntryOperations(store, number),
+      deleteNeedsBootstrapMarker(number),
+      ...(isEqual ? continueReplicaOperations(store, number, successor, feeds) : []),
     ];
     return { number, placed: [{ name, number, ...options }], operations };
   }
-  const number = whole ?? (await databases.reserve());
-  const isLacking = hasLog && whole === undefined;
+  const number = snapshotNumber ?? (await databases.reserve());
+  const needsBootstrap = hasLog && snapshotNumber === undefined;
   // A replica that is not sealed may be taking a write at this moment.
-  const isStill = isLogged(former) || old.gate.isSealed;
-  const movesIn = !isStill || ('old' in decided && decided.old === 'moves_in');
-  const aside = movesIn ? [movingIn(context, successor, predecessor)] : [];
+  const takesNoWrites = isLogReplicated(former) || old.gate.isFrozen;
+  const movesIn = !takesNoWrites || ('old' in decided && decided.old === 'moves_in');
+  const nodeLocal = movesIn ? [keepReplacedReplica(context, successor, predecessor)] : [];
   return {
     number,
-    placed: [{ name, number, ...options }, ...aside],
-    operations: () => [...(isLacking ? [markLacking(number)] : []), ...aside.map((each) => forAdmins(each.number))],
+    placed: [{ name, number, ...options }, ...nodeLocal],
+    operations: () => [
+      ...(needsBootstrap ? [putNeedsBootstrapMarker(number)] : []),
+      ...nodeLocal.map((each) => putAdminsOnlySettings(each.number)),
+    ],
   };
 }
 
-export function markLacking(number: number): Operation {
-  return { kind: 'put', key: new DatabaseKeys(number).single(keyKinds.lacking), value: new Uint8Array(0) };
-}
-
-export function unmarkLacking(number: number): Operation {
-  return { kind: 'delete', key: new DatabaseKeys(number).single(keyKinds.lacking) };
-}
-
-function movingIn(
-  { catalog, databases }: SuccessionContext,
-  { identity, name }: ToldDatabase,
-  predecessor: Predecessor,
-): PlacedDatabase {
-  const incarnation = catalog.incarnationAside(predecessor.identity);
-  const number = databases.numberOf(name);
-  const movesAfter = catalog.basePlaces.get(number) ?? 0;
+export function putNeedsBootstrapMarker(number: number): StoreOperation {
   return {
-    name: nameAside(name, incarnation),
+    kind: 'put',
+    key: new DatabaseKeyBuilder(number).single(databaseKeyKinds.needsBootstrap),
+    value: new Uint8Array(0),
+  };
+}
+
+export function deleteNeedsBootstrapMarker(number: number): StoreOperation {
+  return { kind: 'delete', key: new DatabaseKeyBuilder(number).single(databaseKeyKinds.needsBootstrap) };
+}
+
+function keepReplacedReplica(
+  { catalog, databases }: StrategySwitchCutoverContext,
+  { identity, name }: CatalogDatabaseDescriptor,
+  predecessor: PreSwitchDatabase,
+): ReplacementDatabase {
+  const incarnation = catalog.nodeLocalIncarnation(predecessor.identity);
+  const number = databases.numberOf(name);
+  const movesAfter = catalog.baseSequences.get(number) ?? 0;
+  return {
+    name: nodeLocalDatabaseNameOf(name, incarnation),
     number,
     incarnation,
     replication: { strategy: 'multi-leader', movesInto: name, movesIntoIdentity: identity, movesAfter },
@@ -160,18 +191,22 @@ function movingIn(
 }
 
 /** The rights of the old replica may have been taken away since, and its rule for conflicts must not make new revisions. */
-function forAdmins(number: number): Operation {
-  const value = encodeSettings({ ...decodeSettings(undefined), security: adminsOnly });
-  return { kind: 'put', key: new DatabaseKeys(number).single(keyKinds.settings), value };
+function putAdminsOnlySettings(number: number): StoreOperation {
+  const value = encodeDatabaseSettings({ ...decodeDatabaseSettings(undefined), security: adminsOnlySecurity });
+  return { kind: 'put', key: new DatabaseKeyBuilder(number).single(databaseKeyKinds.settings), value };
 }
 
-function pastOf(databases: Databases, name: string, { at, gathered }: Succeed): readonly Predecessor[] {
+function pastOf(
+  databases: Databases,
+  name: string,
+  { at, gathered }: SwitchCutoverCommand,
+): readonly PreSwitchDatabase[] {
   const replication = databases.replication(name);
-  const identity = identityOf(databases, name);
+  const identity = clusterWideDatabaseIdentityOf(databases, name);
   const ended = {
     reference: replication.reference!,
     identity,
-    instance: instanceName(identity, replication),
+    instance: identityForInstanceStartTime(identity, replication),
     at,
     gathered,
   };
@@ -179,34 +214,41 @@ function pastOf(databases: Databases, name: string, { at, gathered }: Succeed): 
 }
 
 /** Makes the records of the base, or of a copy of it, those of a whole replica of the successor. */
-function continued(
-  store: Store,
+function continueReplicaOperations(
+  store: KeyValueStore,
   number: number,
-  { identity }: ToldDatabase,
-  feeds: readonly FormerFeed[] | undefined,
-): readonly Operation[] {
-  const keys = new DatabaseKeys(number);
+  { identity }: CatalogDatabaseDescriptor,
+  feeds: readonly PreSwitchFeed[] | undefined,
+): readonly StoreOperation[] {
+  const keys = new DatabaseKeyBuilder(number);
   // All owners count as joined, so an owner without this note is filled before it answers.
-  const whole: Operation = { kind: 'put', key: keys.single(keyKinds.whole), value: Buffer.from(identity) };
-  return [...(feeds === undefined ? [] : continueFeed({ keys, store }, feeds)), whole];
+  const caughtUp: StoreOperation = {
+    kind: 'put',
+    key: keys.single(databaseKeyKinds.caughtUp),
+    value: Buffer.from(identity),
+  };
+  return [...(feeds === undefined ? [] : continueFeedAfterSwitch({ keys, store }, feeds)), caughtUp];
 }
 
 /** The cluster's log says the settings, so those of this node count, not those of the base. */
-function settingsOf(
-  store: Store,
+function copySettingsOperation(
+  store: KeyValueStore,
   numbers: { readonly from: number; readonly to: number },
-  { resolver }: Switching,
-): Operation {
-  const keyOf = (number: number) => new DatabaseKeys(number).single(keyKinds.settings);
-  const settings = { ...decodeSettings(store.get(keyOf(numbers.from))), ...settingsFor(resolver) };
-  return { kind: 'put', key: keyOf(numbers.to), value: encodeSettings(settings) };
+  { resolver }: ActiveStrategySwitch,
+): StoreOperation {
+  const keyOf = (number: number) => new DatabaseKeyBuilder(number).single(databaseKeyKinds.settings);
+  const settings = {
+    ...decodeDatabaseSettings(store.get(keyOf(numbers.from))),
+    ...settingsForConflictResolver(resolver),
+  };
+  return { kind: 'put', key: keyOf(numbers.to), value: encodeDatabaseSettings(settings) };
 }
 
 /** Forgets which entry of another log changed the database last. Otherwise it would skip entries of the present one. */
-export function withoutEntry(store: Store, number: number): readonly Operation[] {
-  const key = new DatabaseKeys(number).single(keyKinds.counters);
+export function clearLastAppliedEntryOperations(store: KeyValueStore, number: number): readonly StoreOperation[] {
+  const key = new DatabaseKeyBuilder(number).single(databaseKeyKinds.counters);
   const bytes = store.get(key);
   if (bytes === undefined) return [];
-  const { lastEntry, ...counters } = JSON.parse(Buffer.from(bytes).toString()) as Counters;
+  const { lastEntry, ...counters } = JSON.parse(Buffer.from(bytes).toString()) as DatabaseCounters;
   return lastEntry === undefined ? [] : [{ kind: 'put', key, value: Buffer.from(JSON.stringify(counters)) }];
 }

@@ -1,16 +1,20 @@
 /** Applies the commands of a switch to the record of a database. replication/switch-state.ts decides which of them count. */
 
-import type { EndedSwitch, Replication, Switching } from '../../database/model.ts';
+import type { ActiveStrategySwitch, DatabaseReplicationConfig, EndedStrategySwitch } from '../../database/model.ts';
 import { applySwitchCommand } from '../../replication/switch-state.ts';
-import type { SwitchEntry } from './commands.ts';
+import type { StrategySwitchRaftCommand } from './commands.ts';
 
-export type Switched =
+export type StrategySwitchEntryOutcome =
   | { readonly kind: 'ignored' }
-  | { readonly kind: 'configured'; readonly replication: Replication }
-  | { readonly kind: 'succeeded'; readonly switching: Switching; readonly ended: EndedSwitch };
+  | { readonly kind: 'configured'; readonly replication: DatabaseReplicationConfig }
+  | { readonly kind: 'succeeded'; readonly switching: ActiveStrategySwitch; readonly ended: EndedStrategySwitch };
 
-export function applySwitchEntry(present: Replication, entry: SwitchEntry, index: number): Switched {
-  const { switching, ...settled } = present;
+export function applyStrategySwitchEntry(
+  present: DatabaseReplicationConfig,
+  entry: StrategySwitchRaftCommand,
+  index: number,
+): StrategySwitchEntryOutcome {
+  const { switching, ...withoutSwitch } = present;
   const { atMs, plan, step } = entry;
   const applied = applySwitchCommand(switching, step, index);
   if (applied.kind === 'ignored') return applied;
@@ -23,5 +27,5 @@ export function applySwitchEntry(present: Replication, entry: SwitchEntry, index
   const ended = { identity, from: present.strategy, to: to.strategy, tries, startedAtMs, endedAtMs: atMs };
   if (applied.kind === 'succeeded') return { kind: 'succeeded', switching: switching!, ended };
   const takenBack = ('reason' in step ? step.reason : undefined) ?? 'An admin cancelled it.';
-  return { kind: 'configured', replication: { ...settled, lastSwitch: { ...ended, takenBack } } };
+  return { kind: 'configured', replication: { ...withoutSwitch, lastSwitch: { ...ended, takenBack } } };
 }

@@ -1,22 +1,22 @@
 /** A replica stops at an entry that it cannot apply. It keeps content that an entry on its way may name. */
 
 import { afterEach, describe, expect, it } from 'vitest';
-import { openReplica } from '../../../test/support/scripted-log.ts';
-import { closeClusterNodes, leaderAmong, startClusterNode } from '../../../test/support/single-leader-nodes.ts';
+import { openScriptedFollower } from '../../../test/support/scripted-log.ts';
+import { closeClusterNodes, startClusterNode, waitForLeaderAmong } from '../../../test/support/single-leader-nodes.ts';
 import { openDatabase } from '../../database/open-database.ts';
-import { RecordHolds } from '../../database/storage/record-holds.ts';
-import { digest128 } from '../../runtime/digest.ts';
+import { CompactionHolds } from '../../database/storage/record-holds.ts';
+import { sha256Digest128 } from '../../runtime/digest.ts';
 import { systemClock } from '../../runtime/system-clock.ts';
 import { systemRandom } from '../../runtime/system-random.ts';
-import { DatabaseKeys, databaseRange } from '../../store/keys.ts';
+import { DatabaseKeyBuilder, databaseKeyRange } from '../../store/keys.ts';
 import { createMemoryStore } from '../../store/memory-store.ts';
-import { UnappliableError } from '../group/state-machine.ts';
-import { type Command, encodeCommand } from './commands.ts';
+import { UnappliableLogEntryError } from '../group/state-machine.ts';
+import { encodeRaftCommand, type RaftCommand } from './commands.ts';
 
 const ack = { policy: 'semi-sync', followers: 'majority', onTimeout: 'fail', timeoutMs: 1_000 } as const;
 const revision = `1-${'a'.repeat(32)}` as never;
 const attachment = { name: 'f', contentType: 'text/plain', revpos: 1, length: 1, digest: 'md5-', blob: 'ab' };
-const commands: readonly Command[] = [
+const commands: readonly RaftCommand[] = [
   { kind: 'create', name: 'ledger', incarnation: 'aa', replication: { strategy: 'single-leader', ack } },
   {
     kind: 'write',
@@ -42,23 +42,23 @@ async function* streamOf(text: string): AsyncIterable<Uint8Array> {
 
 describe('An entry that a replica cannot apply', () => {
   it('stops what is applied, with what it was about, and is not counted as applied', async () => {
-    const { catalog } = await openReplica();
-    const entries = commands.map((command, at) => ({ index: at + 1, term: 1, data: encodeCommand(command) }));
+    const { catalog } = await openScriptedFollower();
+    const entries = commands.map((command, at) => ({ index: at + 1, term: 1, data: encodeRaftCommand(command) }));
     const [create, write] = entries as unknown as Parameters<typeof catalog.apply>[0];
     await catalog.apply([create!], create!, () => true);
     const applied = catalog.apply([write!], write!, () => true);
-    await expect(applied).rejects.toThrow(UnappliableError);
+    await expect(applied).rejects.toThrow(UnappliableLogEntryError);
     await expect(applied).rejects.toThrow(/write of document "x" of database 1 .* attachment "f"/);
     expect(catalog.appliedIndex()).toBe(1);
   });
 
   it('ends its part in the group, and no other life follows', async () => {
     const node = await startClusterNode('n1', ['n1']);
-    await leaderAmong([node]);
+    await waitForLeaderAmong([node]);
     await node.cluster.createDatabase('ledger', { strategy: 'single-leader', ack });
     const reference = node.databases.replication('ledger').reference!;
     const { log } = node.cluster;
-    await log.tryLog([{ ...commands[1]!, database: reference } as Command], ack, {});
+    await log.tryPropose([{ ...commands[1]!, database: reference } as RaftCommand], ack, {});
     await expect.poll(() => node.complaints.join()).toContain('cannot be applied here');
     expect(node.cluster.status().leader).toBeUndefined();
     const { length } = node.complaints;
@@ -69,7 +69,7 @@ describe('An entry that a replica cannot apply', () => {
   });
 
   it('of a later version says so', async () => {
-    const { catalog } = await openReplica();
+    const { catalog } = await openScriptedFollower();
     const entry = { index: 1, term: 1, data: Uint8Array.of(9) } as never;
     await expect(catalog.apply([entry], entry, () => true)).rejects.toThrow(/later version/);
   });
@@ -84,11 +84,11 @@ describe('Content of a database whose writes come by a log', () => {
       openDatabase({
         name: 'ledger',
         incarnation: 'aa',
-        keys: new DatabaseKeys(1),
-        range: databaseRange(1),
+        keys: new DatabaseKeyBuilder(1),
+        range: databaseKeyRange(1),
         store,
-        holds: new RecordHolds(),
-        digest: digest128,
+        holds: new CompactionHolds(),
+        digest: sha256Digest128,
         clock,
         random: systemRandom,
         isLogged,

@@ -13,20 +13,20 @@
  */
 
 import type { Revision } from '../../document/graph/revision.ts';
-import { type Stamp, stampCounterMax } from '../../document/stamp.ts';
+import { type HlcStamp, hlcCounterMax } from '../../document/stamp.ts';
 import { ByteReader, ByteWriter } from '../../peers/message-bytes.ts';
-import type { Command, LoggedRevision } from './commands.ts';
+import type { LoggedRevision, RaftCommand } from './commands.ts';
 
 const writeFormat = 2;
 const regionFormat = 3;
 /** One more than a counter can be. */
-const noStamp = stampCounterMax + 1;
+const noStamp = hlcCounterMax + 1;
 
-export function isWriteFormat(format: number | undefined): boolean {
+export function isCompactWriteCommandFormat(format: number | undefined): boolean {
   return format === writeFormat || format === regionFormat;
 }
 
-type Write = Extract<Command, { kind: 'write' }>;
+type Write = Extract<RaftCommand, { kind: 'write' }>;
 
 const digestPattern = /^[0-9a-f]{32}$/;
 const digestBytes = 16;
@@ -34,13 +34,18 @@ const countMax = 0xffff;
 const idUnitsMax = Math.floor(countMax / 3);
 const fixedBytes = 16;
 const stampBytes = 12;
-const withoutStamp: Stamp = { ms: 0, counter: noStamp, node: '' };
+const withoutStamp: HlcStamp = { ms: 0, counter: noStamp, node: '' };
 
 /** A longer body is passed on without a copy. */
 const copiedBytesMax = 1_000_000;
 
 /** The bytes are all pieces, one behind the other. Undefined: the write needs the general format. */
-export function encodeWrite({ database, identity, isToldEarly, revisions }: Write): readonly Uint8Array[] | undefined {
+export function encodeCompactWriteCommand({
+  database,
+  identity,
+  isToldEarly,
+  revisions,
+}: Write): readonly Uint8Array[] | undefined {
   if (revisions.length > countMax || !revisions.every(isOrdinary)) return undefined;
   const isOfRegion = identity !== undefined;
   if (!isOfRegion && revisions.some(({ stamp }) => stamp !== undefined)) return undefined;
@@ -71,7 +76,7 @@ export function encodeWrite({ database, identity, isToldEarly, revisions }: Writ
   return writer.pieces();
 }
 
-function writeStamp(writer: ByteWriter, { counter, ms, node }: Stamp = withoutStamp): void {
+function writeStamp(writer: ByteWriter, { counter, ms, node }: HlcStamp = withoutStamp): void {
   writer.u48(ms).u32(counter).utf8(node);
 }
 
@@ -79,8 +84,8 @@ function copiedBytes({ length }: Uint8Array): number {
   return length > copiedBytesMax ? 0 : length;
 }
 
-/** Bodies are views of `bytes`. @throws GarbageError */
-export function decodeWrite(bytes: Uint8Array): Write {
+/** Bodies are views of `bytes`. @throws MalformedMessageError */
+export function decodeCompactWriteCommand(bytes: Uint8Array): Write {
   const reader = new ByteReader(bytes);
   const isOfRegion = reader.u8() === regionFormat;
   const [database, isToldEarly, count] = [reader.u48(), reader.u8() === 1, reader.u16()];
@@ -103,17 +108,17 @@ function readRevision(reader: ByteReader, isOfRegion: boolean): LoggedRevision {
   return { id, revision, path: { start, ids }, deleted, attachments: [], body, ...(stamp && { stamp }) };
 }
 
-function readStamp(reader: ByteReader): Stamp | undefined {
+function readStamp(reader: ByteReader): HlcStamp | undefined {
   const stamp = { ms: reader.u48(), counter: reader.u32(), node: reader.utf8() };
   return stamp.counter === noStamp ? undefined : stamp;
 }
 
-function isOrdinary({ attachments, id, marks, parents, path, revision }: LoggedRevision): boolean {
+function isOrdinary({ attachments, id, marks: fieldVersions, parents, path, revision }: LoggedRevision): boolean {
   const { ids, start } = path;
   return (
     attachments.length === 0 &&
     parents === undefined &&
-    marks === undefined &&
+    fieldVersions === undefined &&
     id.length <= idUnitsMax &&
     ids.length <= countMax &&
     ids.every((digest) => digestPattern.test(digest)) &&

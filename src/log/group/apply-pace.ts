@@ -8,32 +8,32 @@ import type { Clock } from '../../runtime/ports.ts';
 /** The least time from the beginning of one batch to that of the next. */
 const paceMs = 10;
 
-export class ApplyPace {
+export class LogApplyPacer {
   readonly #clock: Clock;
   readonly #isAwaited: () => boolean;
   #begunAtMs = 0;
-  #waiting: { readonly goOn: () => void; readonly cancel: () => void } | undefined;
+  #waiting: { readonly resume: () => void; readonly cancel: () => void } | undefined;
 
   constructor(clock: Clock, isAwaited: () => boolean) {
     this.#clock = clock;
     this.#isAwaited = isAwaited;
   }
 
-  begun(): void {
+  recordBatchStart(): void {
     this.#begunAtMs = this.#clock.monotonic();
   }
 
-  /** Calls `goOn` when the next batch may begin. */
-  next(goOn: () => void): void {
+  /** Calls `resume` when the next batch may begin. */
+  scheduleNext(resume: () => void): void {
     const leftMs = this.#begunAtMs + paceMs - this.#clock.monotonic();
-    if (leftMs < 1 || this.#isAwaited()) goOn();
-    else this.#waiting = { goOn, cancel: this.#clock.after(leftMs, () => this.hurry()) };
+    if (leftMs < 1 || this.#isAwaited()) resume();
+    else this.#waiting = { resume, cancel: this.#clock.after(leftMs, () => this.hurry()) };
   }
 
   hurry(): void {
     const waiting = this.#waiting;
     this.#waiting = undefined;
     waiting?.cancel();
-    waiting?.goOn();
+    waiting?.resume();
   }
 }

@@ -1,22 +1,22 @@
 /** The rare requests between the nodes of a group, beside the messages of their cores. caller.ts sends and answers them. */
 
-import { json, type ValueOf } from '../../peers/json-shapes.ts';
-import { declareRequest } from '../../peers/typed-requests.ts';
-import { logPositionShape, memberKindShape, nodeIdShape, peerUrlShape } from './group-shapes.ts';
-import type { MembershipOutcome, TransferOutcome } from './raft/events.ts';
+import { type DecodedValueOf, json } from '../../peers/json-shapes.ts';
+import { declarePeerRequest } from '../../peers/typed-requests.ts';
+import { logPositionShape, nodeIdShape, peerUrlShape, raftMemberKindShape } from './group-shapes.ts';
+import type { LeadershipTransferOutcome, MembershipChangeOutcome } from './raft/events.ts';
 import type { MembershipChange } from './raft/membership.ts';
 
-export type GroupCall = ValueOf<typeof groupCallMessage.request>;
-export type CallAnswer = ValueOf<typeof groupCallMessage.response>;
-export type Joining = ValueOf<typeof joining>;
-export type Hello = ValueOf<typeof hello>;
+export type RaftGroupRpcRequest = DecodedValueOf<typeof raftGroupRpcMessage.request>;
+export type RaftGroupRpcResponse = DecodedValueOf<typeof raftGroupRpcMessage.response>;
+export type RaftJoinRequest = DecodedValueOf<typeof joining>;
+export type RaftHelloResponse = DecodedValueOf<typeof hello>;
 /** Only the leader itself makes the other changes. */
-export type RequestedChange = Exclude<MembershipChange, { kind: 'demote' | 'leave_behind' }>;
+export type RequestableMembershipChange = Exclude<MembershipChange, { kind: 'demote' | 'leave_behind' }>;
 
 const [node, partner, url] = [nodeIdShape, nodeIdShape.optional(), peerUrlShape.optional()];
 
 /** `was`: the kind of member that the node was before a membership was forced without it. */
-const joining = json.object({ id: node, url, was: memberKindShape.optional() });
+const joining = json.object({ id: node, url, was: raftMemberKindShape.optional() });
 
 const hello = json.object({
   id: node,
@@ -28,7 +28,7 @@ const hello = json.object({
   last: logPositionShape.optional(),
 });
 
-const change = json.unionOf<RequestedChange, 'kind'>('kind', {
+const change = json.unionOf<RequestableMembershipChange, 'kind'>('kind', {
   add_learner: { node, url },
   add_witness: { node, url, partner },
   promote_learner: { node, partner },
@@ -36,7 +36,7 @@ const change = json.unionOf<RequestedChange, 'kind'>('kind', {
   remove: { node },
 });
 
-export const groupCallMessage = declareRequest('groupCall', {
+export const raftGroupRpcMessage = declarePeerRequest('raftGroupRpc', {
   request: json.union('op', {
     /** Who are you, and which group are you in? */
     hello: {},
@@ -49,8 +49,8 @@ export const groupCallMessage = declareRequest('groupCall', {
     hello: { hello },
     /** The node that was asked does not lead. */
     elsewhere: {},
-    transfer: { outcome: json.stringOf<TransferOutcome>() },
-    change: { outcome: json.stringOf<MembershipOutcome>() },
+    transfer: { outcome: json.stringOf<LeadershipTransferOutcome>() },
+    change: { outcome: json.stringOf<MembershipChangeOutcome>() },
   }),
   // A change of members waits for a majority to have it on disk.
   timeoutMs: 5_000,

@@ -1,15 +1,15 @@
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
-import { GarbageError, joined } from '../../peers/peer-frames.ts';
+import { concatMessageBuffers, MalformedMessageError } from '../../peers/peer-frames.ts';
 import type { NodeId } from '../../replication/strategy.ts';
-import { decodeLetter, encodeLetter } from './codec.ts';
-import { nodeIdOf } from './node-id.ts';
-import { asIndex, asTerm, type EntryBody } from './raft/entry.ts';
+import { decodeRaftEnvelope, encodeRaftEnvelope } from './codec.ts';
+import { buildNodeId } from './node-id.ts';
+import { asLogIndex, asRaftTerm, type RaftEntryBody } from './raft/entry.ts';
 import type { RaftMessage } from './raft/messages.ts';
 
 const names = { fromName: 'n1', toName: 'n-2.b' };
-const from = nodeIdOf('n1', '0A1b2c3d-0000-4000-8000-000000000000');
-const to = nodeIdOf('n-2.b', 'ffffffff-0000-4000-8000-000000000000');
+const from = buildNodeId('n1', '0A1b2c3d-0000-4000-8000-000000000000');
+const to = buildNodeId('n-2.b', 'ffffffff-0000-4000-8000-000000000000');
 
 const u48 = fc.integer({ min: 0, max: 2 ** 48 - 1 });
 const position = fc.record({ index: u48, term: u48 });
@@ -26,12 +26,12 @@ const members = fc.array(
   ),
 );
 const membership = fc.record({ members, lineage: u48, leftBehind: members }, { requiredKeys: ['members', 'lineage'] });
-const body: fc.Arbitrary<EntryBody> = fc.oneof(
+const body: fc.Arbitrary<RaftEntryBody> = fc.oneof(
   fc.record({ kind: fc.constant('data'), data: fc.uint8Array().map((data) => Buffer.from(data)) }),
   fc.record({ kind: fc.constant('epoch'), leader: node }),
   fc.record({ kind: fc.constant('membership'), membership }),
   fc.record({ kind: fc.constant('withheld') }),
-) as fc.Arbitrary<EntryBody>;
+) as fc.Arbitrary<RaftEntryBody>;
 
 function messages(): fc.Arbitrary<RaftMessage> {
   const of = (kind: string, fields: Record<string, fc.Arbitrary<unknown>>) =>
@@ -75,13 +75,13 @@ function appends(): fc.Arbitrary<unknown> {
   }));
 }
 
-const sent = (message: RaftMessage): Uint8Array => joined(encodeLetter({ from, to, message }));
+const sent = (message: RaftMessage): Uint8Array => concatMessageBuffers(encodeRaftEnvelope({ from, to, message }));
 
 describe('the letters of a group', () => {
   it('come out as they went in, whatever they say', () => {
     fc.assert(
       fc.property(messages(), (message) => {
-        expect(decodeLetter(sent(message), names)).toEqual({ from, to, message });
+        expect(decodeRaftEnvelope(sent(message), names)).toEqual({ from, to, message });
       }),
       { numRuns: 500 },
     );
@@ -89,19 +89,19 @@ describe('the letters of a group', () => {
 
   it('refer to a long entry where it is, so that it is not copied for every member', () => {
     const data = Buffer.alloc(1_000_000, 'x');
-    const entry = { index: asIndex(1), term: asTerm(1), body: { kind: 'data', data } } as const;
-    const previous = { index: asIndex(0), term: asTerm(0) };
-    const stamp = { term: asTerm(1), lineage: asTerm(0) };
+    const entry = { index: asLogIndex(1), term: asRaftTerm(1), body: { kind: 'data', data } } as const;
+    const previous = { index: asLogIndex(0), term: asRaftTerm(0) };
+    const stamp = { term: asRaftTerm(1), lineage: asRaftTerm(0) };
     const message = {
       kind: 'append_request',
       ...stamp,
       previous,
       entries: [entry],
-      commit: asIndex(0),
+      commit: asLogIndex(0),
     } as const;
-    const pieces = encodeLetter({ from, to, message });
+    const pieces = encodeRaftEnvelope({ from, to, message });
     expect(pieces.some((piece) => piece === data)).toBe(true);
-    const { message: read } = decodeLetter(joined(pieces), names);
+    const { message: read } = decodeRaftEnvelope(concatMessageBuffers(pieces), names);
     const [found] = read.kind === 'append_request' ? read.entries : [];
     expect(found?.body.kind === 'data' && Buffer.compare(found.body.data, data)).toBe(0);
   });
@@ -111,9 +111,9 @@ describe('the letters of a group', () => {
       fc.property(messages(), fc.double({ min: 0, max: 1, maxExcluded: true, noNaN: true }), (message, at) => {
         const bytes = sent(message);
         const cut = bytes.subarray(0, Math.floor(bytes.length * at));
-        expect(() => decodeLetter(cut, names)).toThrow(GarbageError);
+        expect(() => decodeRaftEnvelope(cut, names)).toThrow(MalformedMessageError);
         const longer = Buffer.concat([bytes, Buffer.of(0)]);
-        expect(() => decodeLetter(longer, names)).toThrow(GarbageError);
+        expect(() => decodeRaftEnvelope(longer, names)).toThrow(MalformedMessageError);
       }),
     );
   });
@@ -125,9 +125,9 @@ describe('the letters of a group', () => {
         const bytes = Buffer.from(sent(message));
         for (const [at, value] of changes) bytes[at % bytes.length] = value;
         try {
-          expect(decodeLetter(bytes, names).message).toHaveProperty('kind');
+          expect(decodeRaftEnvelope(bytes, names).message).toHaveProperty('kind');
         } catch (error) {
-          expect(error).toBeInstanceOf(GarbageError);
+          expect(error).toBeInstanceOf(MalformedMessageError);
         }
       }),
       { numRuns: 1_000 },

@@ -11,16 +11,16 @@
  */
 
 import { ByteReader, ByteWriter } from '../../peers/message-bytes.ts';
-import { GarbageError } from '../../peers/peer-frames.ts';
+import { MalformedMessageError } from '../../peers/peer-frames.ts';
 import type { NodeId } from '../../replication/strategy.ts';
-import { bodyKinds, payloadOf } from './driver-log.ts';
-import { membershipShape, statePointShape } from './group-shapes.ts';
-import { diskDigits, diskOf, isNodeId } from './node-id.ts';
-import type { Entry, EntryBody, LogPosition } from './raft/entry.ts';
-import { asIndex, asTerm } from './raft/entry.ts';
+import { encodeLogEntryPayload, raftEntryKinds } from './driver-log.ts';
+import { raftMembershipShape, snapshotMetadataShape } from './group-shapes.ts';
+import { diskIdHexDigits, diskIdOf, isNodeId } from './node-id.ts';
+import type { LogPosition, RaftEntryBody, RaftLogEntry } from './raft/entry.ts';
+import { asLogIndex, asRaftTerm } from './raft/entry.ts';
 import type { CandidacyReason, RaftMessage } from './raft/messages.ts';
 
-export interface GroupLetter {
+export interface RaftMessageEnvelope {
   readonly from: NodeId;
   readonly to: NodeId;
   readonly message: RaftMessage;
@@ -35,7 +35,7 @@ const kinds: readonly RaftMessage['kind'][] = [
 const reasons: readonly CandidacyReason[] = ['timeout', 'transfer', 'appointment'];
 const proofs = ['quorum', 'lease'] as const;
 
-const stampBytes = 1 + 2 * diskDigits + 2 * 6;
+const headerBytes = 1 + 2 * diskIdHexDigits + 2 * 6;
 /** Room for the fields of any message. The entries of an append come on top. */
 const fieldsBytesMax = 32;
 const entryHeaderBytes = 11;
@@ -44,14 +44,14 @@ const entryHeaderBytes = 11;
 const copiedBytesMax = 262_144;
 
 /** The letter is all pieces, one behind the other. */
-export function encodeLetter({ from, to, message }: GroupLetter): readonly Uint8Array[] {
+export function encodeRaftEnvelope({ from, to, message }: RaftMessageEnvelope): readonly Uint8Array[] {
   const payloads = payloadsOf(message);
   const payloadBytes = payloads.reduce(
     (sum, { length }) => sum + entryHeaderBytes + (length > copiedBytesMax ? 0 : length),
     0,
   );
-  const writer = new ByteWriter(stampBytes + fieldsBytesMax + payloadBytes);
-  writer.u8(kinds.indexOf(message.kind)).text(diskOf(from)).text(diskOf(to));
+  const writer = new ByteWriter(headerBytes + fieldsBytesMax + payloadBytes);
+  writer.u8(kinds.indexOf(message.kind)).text(diskIdOf(from)).text(diskIdOf(to));
   writer.u48(message.term).u48(message.lineage);
   writeFields(writer, message, payloads);
   return writer.pieces();
@@ -60,17 +60,17 @@ export function encodeLetter({ from, to, message }: GroupLetter): readonly Uint8
 /**
  * @param fromName the node from which the transport received the message
  * @param toName this node's name
- * @throws GarbageError
+ * @throws MalformedMessageError
  */
-export function decodeLetter(
+export function decodeRaftEnvelope(
   bytes: Uint8Array,
   { fromName, toName }: { readonly fromName: string; readonly toName: string },
-): GroupLetter {
+): RaftMessageEnvelope {
   const reader = new ByteReader(bytes);
   const kind = pick(kinds, reader.u8());
-  const from = idOf(fromName, reader.text(diskDigits));
-  const to = idOf(toName, reader.text(diskDigits));
-  const head = { kind, term: asTerm(reader.u48()), lineage: asTerm(reader.u48()) };
+  const from = idOf(fromName, reader.text(diskIdHexDigits));
+  const to = idOf(toName, reader.text(diskIdHexDigits));
+  const head = { kind, term: asRaftTerm(reader.u48()), lineage: asRaftTerm(reader.u48()) };
   const message = Object.assign(head, readFields(reader, kind, head.term)) as RaftMessage;
   reader.end();
   return { from, to, message };
@@ -78,19 +78,19 @@ export function decodeLetter(
 
 function idOf(name: string, disk: string): NodeId {
   const id = `${name}#${disk}`;
-  if (!isNodeId(id)) throw new GarbageError('a message from or to no disk');
+  if (!isNodeId(id)) throw new MalformedMessageError('a message from or to no disk');
   return id;
 }
 
 function pick<Value>(values: readonly Value[], code: number): Value {
   const value = values[code];
-  if (value === undefined) throw new GarbageError(`a code ${code} that means nothing`);
+  if (value === undefined) throw new MalformedMessageError(`a code ${code} that means nothing`);
   return value;
 }
 
 function payloadsOf(message: RaftMessage): Uint8Array[] {
-  if (message.kind === 'append_request') return message.entries.map(({ body }) => payloadOf(body));
-  return message.kind === 'state_offer' ? [statePointShape.encode(message.point)] : [];
+  if (message.kind === 'append_request') return message.entries.map(({ body }) => encodeLogEntryPayload(body));
+  return message.kind === 'state_offer' ? [snapshotMetadataShape.encode(message.point)] : [];
 }
 
 function writeFields(writer: ByteWriter, message: RaftMessage, payloads: readonly Uint8Array[]): ByteWriter {
@@ -124,17 +124,17 @@ function writeFields(writer: ByteWriter, message: RaftMessage, payloads: readonl
   }
 }
 
-type AppendRequest = Extract<RaftMessage, { kind: 'append_request' }>;
+type AppendEntriesRequest = Extract<RaftMessage, { kind: 'append_request' }>;
 
 function writeAppend(
   writer: ByteWriter,
-  { previous, commit, entries }: AppendRequest,
+  { previous, commit, entries }: AppendEntriesRequest,
   payloads: readonly Uint8Array[],
 ): ByteWriter {
   writePosition(writer, previous).u48(commit).u32(entries.length);
   entries.forEach(({ term, body }, at) => {
     const payload = payloads[at] as Uint8Array;
-    writer.u48(term).u8(bodyKinds.indexOf(body.kind)).u32(payload.length);
+    writer.u48(term).u8(raftEntryKinds.indexOf(body.kind)).u32(payload.length);
     if (payload.length > copiedBytesMax) writer.reference(payload);
     else writer.bytes(payload);
   });
@@ -165,7 +165,7 @@ function readFields(reader: ByteReader, kind: RaftMessage['kind'], term: number)
     case 'heartbeat_response':
       return { round: reader.u48() };
     case 'state_offer':
-      return { point: statePointShape.decode(reader.rest()) };
+      return { point: snapshotMetadataShape.decode(reader.rest()) };
     case 'read_index_request':
       return { request: reader.u48() };
     case 'read_index_response':
@@ -180,40 +180,40 @@ function readAppend(reader: ByteReader, term: number): object {
   const previous = readPosition(reader);
   const commit = reader.u48();
   const count = reader.u32();
-  const entries: Entry[] = [];
+  const entries: RaftLogEntry[] = [];
   let before: number = previous.term;
   for (let at = 1; at <= count; at += 1) {
     const entry = readEntry(reader, previous.index + at);
-    if (entry.term < before || entry.term > term) throw new GarbageError('entries whose terms do not rise');
+    if (entry.term < before || entry.term > term) throw new MalformedMessageError('entries whose terms do not rise');
     before = entry.term;
     entries.push(entry);
   }
   return { previous, entries, commit };
 }
 
-function readEntry(reader: ByteReader, index: number): Entry {
-  const term = asTerm(reader.u48());
-  const kind = pick(bodyKinds, reader.u8());
+function readEntry(reader: ByteReader, index: number): RaftLogEntry {
+  const term = asRaftTerm(reader.u48());
+  const kind = pick(raftEntryKinds, reader.u8());
   const payload = reader.bytes(reader.u32());
-  return { index: asIndex(index), term, body: bodyOf(kind, payload) };
+  return { index: asLogIndex(index), term, body: bodyOf(kind, payload) };
 }
 
-function bodyOf(kind: EntryBody['kind'], payload: Uint8Array): EntryBody {
+function bodyOf(kind: RaftEntryBody['kind'], payload: Uint8Array): RaftEntryBody {
   switch (kind) {
     case 'data':
       return { kind, data: payload };
     case 'epoch': {
       const leader = Buffer.from(payload).toString();
-      if (!isNodeId(leader)) throw new GarbageError('an epoch of no node');
+      if (!isNodeId(leader)) throw new MalformedMessageError('an epoch of no node');
       return { kind, leader };
     }
     case 'membership':
-      return { kind, membership: membershipShape.decode(payload) };
+      return { kind, membership: raftMembershipShape.decode(payload) };
     case 'withheld':
       return { kind };
   }
 }
 
 function readPosition(reader: ByteReader): LogPosition {
-  return { index: asIndex(reader.u48()), term: asTerm(reader.u48()) };
+  return { index: asLogIndex(reader.u48()), term: asRaftTerm(reader.u48()) };
 }

@@ -16,17 +16,17 @@ const heldMsMax = 3;
 
 type Send = (to: NodeId, message: RaftMessage) => void;
 
-interface Line {
+interface MemberChannel {
   /** When the core gave the last news, if it has sent the member nothing since. */
-  newsAtMs: number | undefined;
-  isInRow: boolean;
-  held: { readonly news: RaftMessage; readonly cancel: () => void } | undefined;
+  commitUpdateAtMs: number | undefined;
+  isInBurst: boolean;
+  held: { readonly message: RaftMessage; readonly cancel: () => void } | undefined;
 }
 
-export class CommitNews {
+export class CommitIndexCoalescer {
   readonly #clock: Clock;
   readonly #send: Send;
-  readonly #lines = new Map<NodeId, Line>();
+  readonly #channels = new Map<NodeId, MemberChannel>();
 
   constructor(clock: Clock, send: Send) {
     this.#clock = clock;
@@ -35,38 +35,39 @@ export class CommitNews {
 
   /** Takes every message of the core. Messages to one member keep their order. */
   send(to: NodeId, message: RaftMessage): void {
-    const line = this.#lineTo(to);
+    const channel = this.#channelTo(to);
     const nowMs = this.#clock.monotonic();
     const isAppend = message.kind === 'append_request';
-    const isNews = message.kind === 'heartbeat_request' && message.round === 0;
-    if (line.newsAtMs !== undefined) line.isInRow = isAppend && nowMs - line.newsAtMs < heldMsMax;
-    line.newsAtMs = isNews ? nowMs : undefined;
-    if (isAppend) drop(line);
-    else this.#release(to, line);
+    const isCommitUpdate = message.kind === 'heartbeat_request' && message.round === 0;
+    if (channel.commitUpdateAtMs !== undefined)
+      channel.isInBurst = isAppend && nowMs - channel.commitUpdateAtMs < heldMsMax;
+    channel.commitUpdateAtMs = isCommitUpdate ? nowMs : undefined;
+    if (isAppend) drop(channel);
+    else this.#release(to, channel);
     // A follower that was given an index to read at waits for the commit of that index.
-    if (message.kind === 'read_index_response') line.isInRow = false;
-    if (isNews && line.isInRow)
-      line.held = { news: message, cancel: this.#clock.after(heldMsMax, () => this.#release(to, line)) };
+    if (message.kind === 'read_index_response') channel.isInBurst = false;
+    if (isCommitUpdate && channel.isInBurst)
+      channel.held = { message, cancel: this.#clock.after(heldMsMax, () => this.#release(to, channel)) };
     else this.#send(to, message);
   }
 
   stop(): void {
-    for (const line of this.#lines.values()) drop(line);
+    for (const channel of this.#channels.values()) drop(channel);
   }
 
-  #lineTo(to: NodeId): Line {
-    const line = this.#lines.get(to) ?? { newsAtMs: undefined, isInRow: false, held: undefined };
-    this.#lines.set(to, line);
-    return line;
+  #channelTo(to: NodeId): MemberChannel {
+    const channel = this.#channels.get(to) ?? { commitUpdateAtMs: undefined, isInBurst: false, held: undefined };
+    this.#channels.set(to, channel);
+    return channel;
   }
 
-  #release(to: NodeId, line: Line): void {
-    if (line.held !== undefined) this.#send(to, line.held.news);
-    drop(line);
+  #release(to: NodeId, channel: MemberChannel): void {
+    if (channel.held !== undefined) this.#send(to, channel.held.message);
+    drop(channel);
   }
 }
 
-function drop(line: Line): void {
-  line.held?.cancel();
-  line.held = undefined;
+function drop(channel: MemberChannel): void {
+  channel.held?.cancel();
+  channel.held = undefined;
 }

@@ -1,32 +1,32 @@
 import { afterEach, describe, expect, it, vi } from 'vitest';
 import {
-  byLeader,
-  closeMembers,
-  createDisk,
-  followersOf,
-  leaderOf,
-  startMember,
-  startMembers,
-  type TestMember,
-  untilApplied,
-  write,
+  ackByLeader,
+  closeRaftMembers,
+  createTestDisk,
+  followersAmongMembers,
+  proposeOnMember,
+  startRaftMember,
+  startRaftMembers,
+  type TestRaftMember,
+  untilTextsApplied,
+  waitForRaftLeader,
 } from '../../../test/support/group-members.ts';
-import { until } from '../../../test/support/peer-nodes.ts';
+import { retryUntilPassing } from '../../../test/support/peer-nodes.ts';
 import { TercetError } from '../../errors/errors.ts';
-import { GarbageError, joined } from '../../peers/peer-frames.ts';
+import { concatMessageBuffers, MalformedMessageError } from '../../peers/peer-frames.ts';
 import type { NodeId } from '../../replication/strategy.ts';
-import { encodeLetter } from './codec.ts';
-import type { ProposalResult } from './group.ts';
-import { nodeIdOf } from './node-id.ts';
-import { asTerm } from './raft/entry.ts';
-import type { StateMachine } from './state-machine.ts';
+import { encodeRaftEnvelope } from './codec.ts';
+import type { RaftProposalResult } from './group.ts';
+import { buildNodeId } from './node-id.ts';
+import { asRaftTerm } from './raft/entry.ts';
+import type { RaftStateMachine } from './state-machine.ts';
 
-afterEach(closeMembers);
+afterEach(closeRaftMembers);
 
 async function startThree() {
-  const members = await startMembers('n1', 'n2', 'n3');
-  const leader = await leaderOf(members);
-  const [follower, other] = followersOf(members, leader) as [TestMember, TestMember];
+  const members = await startRaftMembers('n1', 'n2', 'n3');
+  const leader = await waitForRaftLeader(members);
+  const [follower, other] = followersAmongMembers(members, leader) as [TestRaftMember, TestRaftMember];
   return { members, leader, follower, other };
 }
 
@@ -34,38 +34,38 @@ describe('leadership of a group', () => {
   it('goes to whom an operator names, whichever node is told', async () => {
     const { members, follower, other } = await startThree();
     expect(await follower.group.transferLeadership(other.name)).toBe('done');
-    expect((await leaderOf(members)).name).toBe(other.name);
+    expect((await waitForRaftLeader(members)).name).toBe(other.name);
     expect(await follower.group.transferLeadership('n9')).toBe('no_such_voter');
   });
 
   it('goes to a node that is told to take it', async () => {
     const { members, follower, leader } = await startThree();
     expect(await follower.group.promote()).toBe('elected');
-    expect((await leaderOf(members)).name).toBe(follower.name);
+    expect((await waitForRaftLeader(members)).name).toBe(follower.name);
     expect(await follower.group.promote()).toBe('already_leader');
     expect(leader.group.status().role).toBe('follower');
   });
 
   it('goes on by force where the majority is lost, which is fenced out until it is taken in again', async () => {
     const { members, leader, follower, other } = await startThree();
-    await write(leader, 'a');
-    await untilApplied(members, ['a']);
+    await proposeOnMember(leader, 'a');
+    await untilTextsApplied(members, ['a']);
     follower.setCut(true);
     other.setCut(true);
-    await until(() => expect(leader.group.status().role).not.toBe('leader'));
+    await retryUntilPassing(() => expect(leader.group.status().role).not.toBe('leader'));
     expect(await leader.group.forcePromotion([])).toBe('elected');
-    expect(await write(leader, 'b')).toMatchObject({ kind: 'acknowledged', outcome: 'met' });
+    expect(await proposeOnMember(leader, 'b')).toMatchObject({ kind: 'acknowledged', outcome: 'met' });
     follower.setCut(false);
     other.setCut(false);
-    await until(() => {
+    await retryUntilPassing(() => {
       const kinds = leader.group.status().members.map(({ kind }) => kind);
       expect(kinds).toEqual(['voter', 'voter', 'voter']);
     });
-    await untilApplied(members, ['a', 'b']);
+    await untilTextsApplied(members, ['a', 'b']);
 
     follower.setCut(true);
     other.setCut(true);
-    await until(() => expect(leader.group.status().role).not.toBe('leader'));
+    await retryUntilPassing(() => expect(leader.group.status().role).not.toBe('leader'));
     const { term } = leader.group.status();
     vi.spyOn(Date, 'now').mockReturnValue(term - 5 * 3_600_000);
     expect(await leader.group.forcePromotion([])).toBe('elected');
@@ -79,8 +79,8 @@ describe('members of a group', () => {
     expect(await other.group.removeMember(follower.name)).toBe('committed');
     expect(leader.group.status().members.map(({ name }) => name)).not.toContain(follower.name);
     expect(await other.group.addMember({ name: follower.name, kind: 'learner' })).toBe('committed');
-    await write(leader, 'a');
-    await untilApplied([follower], ['a']);
+    await proposeOnMember(leader, 'a');
+    await untilTextsApplied([follower], ['a']);
     expect(await other.group.promoteLearner(follower.name)).toBe('committed');
     expect(await other.group.addMember({ name: 'n9', kind: 'learner' })).toBe('unreachable');
     expect(await other.group.removeMember('n9')).toBe('no_such_member');
@@ -93,7 +93,7 @@ describe('members of a group', () => {
     const asking = vi.spyOn(leader.node.transport, 'request');
     const added = leader.group.addMember({ name: follower.name, kind: 'learner' });
     const lost = () => asking.mock.settledResults.filter(({ type }) => type === 'rejected');
-    await until(() => expect(lost().length).toBeGreaterThan(2));
+    await retryUntilPassing(() => expect(lost().length).toBeGreaterThan(2));
     follower.setCut(false);
     expect(await added).toBe('committed');
   });
@@ -104,9 +104,9 @@ describe('promises of a group', () => {
     const { leader, follower, other } = await startThree();
     follower.setCut(true);
     other.setCut(true);
-    const results: ProposalResult[] = [];
-    const logged = write(leader, 'never heard of').then((result) => results.push(result));
-    await write(leader, 'logged after it', byLeader);
+    const results: RaftProposalResult[] = [];
+    const logged = proposeOnMember(leader, 'never heard of').then((result) => results.push(result));
+    await proposeOnMember(leader, 'logged after it', ackByLeader);
     const applied = leader.group.appliedThrough(1_000, 60_000).catch((error: unknown) => error);
     const read = leader.group.readBarrier().catch((error: unknown) => error);
     await leader.close();
@@ -114,7 +114,7 @@ describe('promises of a group', () => {
     expect(results).toEqual([{ kind: 'unknown' }]);
     expect(await applied).toBeInstanceOf(TercetError);
     expect(await read).toBeInstanceOf(TercetError);
-    expect(await write(leader, 'too late')).toEqual({
+    expect(await proposeOnMember(leader, 'too late')).toEqual({
       kind: 'rejected',
       reason: 'no_group',
       leader: undefined,
@@ -123,9 +123,9 @@ describe('promises of a group', () => {
   });
 
   it('reject writes and reads of a node that has no group', async () => {
-    const alone = await startMember({ name: 'n1', peers: ['n2'], settings: { readMsMax: 50 } });
+    const alone = await startRaftMember({ name: 'n1', peers: ['n2'], settings: { readMsMax: 50 } });
     expect(alone.group.status()).toMatchObject({ founded: false, members: [], leader: undefined });
-    expect(await write(alone, 'a')).toEqual({ kind: 'rejected', reason: 'no_group', leader: undefined });
+    expect(await proposeOnMember(alone, 'a')).toEqual({ kind: 'rejected', reason: 'no_group', leader: undefined });
     await expect(alone.group.readBarrier()).rejects.toMatchObject({ code: 'service_unavailable' });
     await expect(alone.group.appliedThrough(1, 10)).rejects.toMatchObject({ code: 'service_unavailable' });
   });
@@ -134,32 +134,32 @@ describe('promises of a group', () => {
     const warn = () => {
       throw new Error('no space left');
     };
-    const alone = await startMember({
+    const alone = await startRaftMember({
       name: 'n1',
       peers: [],
       log: { info: () => {}, warn, error: () => {} },
     });
-    await leaderOf([alone]);
-    await write(alone, 'a');
-    await untilApplied([alone], ['a']);
+    await waitForRaftLeader([alone]);
+    await proposeOnMember(alone, 'a');
+    await untilTextsApplied([alone], ['a']);
     alone.disk.setFull(true);
-    expect(await write(alone, 'lost')).toEqual({ kind: 'unknown' });
+    expect(await proposeOnMember(alone, 'lost')).toEqual({ kind: 'unknown' });
     expect(alone.group.status()).toMatchObject({ stopped: true, leaderReady: false });
-    expect(await write(alone, 'refused')).toMatchObject({ kind: 'rejected', reason: 'no_group' });
+    expect(await proposeOnMember(alone, 'refused')).toMatchObject({ kind: 'rejected', reason: 'no_group' });
     alone.disk.setFull(false);
-    await leaderOf([alone]);
-    expect(await write(alone, 'b')).toMatchObject({ kind: 'acknowledged' });
-    await untilApplied([alone], ['a', 'b']);
+    await waitForRaftLeader([alone]);
+    expect(await proposeOnMember(alone, 'b')).toMatchObject({ kind: 'acknowledged' });
+    await untilTextsApplied([alone], ['a', 'b']);
     expect(alone.defects).toEqual([]);
   });
 
   it('tell how far what can be read here may reach: also while that is being applied, and while the disk is full', async () => {
-    const disk = createDisk();
+    const disk = createTestDisk();
     let letApply = () => {};
     const mayApply = new Promise<void>((resolve) => {
       letApply = resolve;
     });
-    const machine: StateMachine = {
+    const machine: RaftStateMachine = {
       appliedIndex: disk.machine.appliedIndex,
       enterLineage: disk.machine.enterLineage,
       async apply(entries, ...rest) {
@@ -167,38 +167,42 @@ describe('promises of a group', () => {
         return disk.machine.apply(entries, ...rest);
       },
     };
-    const alone = await startMember({ name: 'n1', peers: [], disk: { ...disk, machine } });
-    await leaderOf([alone]);
-    const result = await write(alone, 'a');
+    const alone = await startRaftMember({ name: 'n1', peers: [], disk: { ...disk, machine } });
+    await waitForRaftLeader([alone]);
+    const result = await proposeOnMember(alone, 'a');
     const { index, term } = result as Extract<typeof result, { kind: 'acknowledged' }>;
-    await until(() => expect(alone.group.standing().visible).toEqual({ index, term }));
+    await retryUntilPassing(() => expect(alone.group.statusSummary().visible).toEqual({ index, term }));
     expect(alone.group.status().applied).toBeLessThan(index);
     letApply();
-    await untilApplied([alone], ['a']);
+    await untilTextsApplied([alone], ['a']);
     disk.setFull(true);
-    await write(alone, 'lost');
+    await proposeOnMember(alone, 'lost');
     expect(alone.group.status().stopped).toBe(true);
-    expect(alone.group.standing().visible).toEqual({ index, term });
+    expect(alone.group.statusSummary().visible).toEqual({ index, term });
   });
 
   it('are not touched by letters to a disk that is no more', async () => {
-    const alone = await startMember({ name: 'n1', peers: [] });
-    const { term, id } = (await leaderOf([alone])).group.status();
-    const from = nodeIdOf('n2', 'aaaaaaaa');
-    const message = { kind: 'fenced', term: asTerm(term + 7), lineage: asTerm(0) } as const;
-    alone.group.receive('n2', 16, joined(encodeLetter({ from, to: nodeIdOf('n1', 'bbbbbbbb'), message })));
+    const alone = await startRaftMember({ name: 'n1', peers: [] });
+    const { term, id } = (await waitForRaftLeader([alone])).group.status();
+    const from = buildNodeId('n2', 'aaaaaaaa');
+    const message = { kind: 'fenced', term: asRaftTerm(term + 7), lineage: asRaftTerm(0) } as const;
+    alone.group.receive(
+      'n2',
+      16,
+      concatMessageBuffers(encodeRaftEnvelope({ from, to: buildNodeId('n1', 'bbbbbbbb'), message })),
+    );
     expect(alone.group.status()).toMatchObject({ term, role: 'leader' });
-    alone.group.receive('n2', 16, joined(encodeLetter({ from, to: id as NodeId, message })));
+    alone.group.receive('n2', 16, concatMessageBuffers(encodeRaftEnvelope({ from, to: id as NodeId, message })));
     expect(alone.group.status().term).toBeGreaterThan(term);
   });
 
   it('are not touched by garbage', async () => {
-    const alone = await startMember({ name: 'n1', peers: [] });
-    const leader = await leaderOf([alone]);
-    expect(() => leader.group.receive('n2', 16, Buffer.from('nonsense'))).toThrow(GarbageError);
-    expect(() => leader.group.receive('n2', 18, Buffer.from('nonsense'))).toThrow(GarbageError);
+    const alone = await startRaftMember({ name: 'n1', peers: [] });
+    const leader = await waitForRaftLeader([alone]);
+    expect(() => leader.group.receive('n2', 16, Buffer.from('nonsense'))).toThrow(MalformedMessageError);
+    expect(() => leader.group.receive('n2', 18, Buffer.from('nonsense'))).toThrow(MalformedMessageError);
     expect(leader.group.serve('n2', 99, Buffer.from(''))).toBeUndefined();
     await expect(leader.group.serve('n2', 17, Buffer.from('{"op":"rule"}'))).rejects.toThrow('body.op is not');
-    expect(await write(leader, 'a')).toMatchObject({ kind: 'acknowledged' });
+    expect(await proposeOnMember(leader, 'a')).toMatchObject({ kind: 'acknowledged' });
   });
 });

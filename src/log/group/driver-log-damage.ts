@@ -10,64 +10,64 @@
  */
 
 import { failure, type TercetError } from '../../errors/errors.ts';
-import type { Entry as StoredPair } from '../../store/store.ts';
-import { entryIn, type ReadLog, readLog } from './driver-log.ts';
-import type { Entry, LogPosition, StatePoint } from './raft/entry.ts';
-import { epochsIn } from './raft/epochs.ts';
-import type { LogWrite } from './raft/events.ts';
-import { membershipsIn } from './raft/log-changes.ts';
+import type { StoreEntry as StoredPair } from '../../store/store.ts';
+import { type DecodedRaftLog, decodeRaftLog, decodeStoredLogEntry } from './driver-log.ts';
+import type { LogPosition, RaftLogEntry, RaftSnapshotMetadata } from './raft/entry.ts';
+import { leaderEpochsInEntries } from './raft/epochs.ts';
+import type { RaftLogWrite } from './raft/events.ts';
+import { membershipsInEntries } from './raft/log-changes.ts';
 
-export interface ShortenedLog {
+export interface DamagedLogRepairPlan {
   /** The bounds of the log as it was before. */
-  readonly found: ReadLog['found'];
+  readonly bounds: DecodedRaftLog['bounds'];
   /** The write after which the log begins behind everything that is applied. */
-  readonly write: LogWrite;
+  readonly write: RaftLogWrite;
 }
 
 /**
- * @param sound the parts of the log that can be read, in the order of their keys
+ * @param intact the parts of the log that can be read, in the order of their keys
  * @param lost the parts that the disk changed, as it gives them
  * @throws TercetError `damaged_data` where this replica must not go on
  */
-export function shortenedLog(
-  sound: readonly StoredPair[],
+export function planDamagedLogRepair(
+  intact: readonly StoredPair[],
   lost: readonly StoredPair[],
   applied: LogPosition | undefined,
-): ShortenedLog {
-  const entries = sound.flatMap((pair) => entryIn(pair) ?? []);
-  const { durable, found } = readLog(sound.filter((pair) => entryIn(pair) === undefined));
-  if (durable === undefined || applied === undefined) throw forgotten();
+): DamagedLogRepairPlan {
+  const entries = intact.flatMap((pair) => decodeStoredLogEntry(pair) ?? []);
+  const { durable, bounds } = decodeRaftLog(intact.filter((pair) => decodeStoredLogEntry(pair) === undefined));
+  if (durable === undefined || applied === undefined) throw lostPromiseError();
   for (const pair of lost) {
-    const entry = changedEntry(pair);
-    if (entry?.body.kind !== 'data' || entry.index > applied.index) throw forgotten();
+    const entry = tryDecodeEntry(pair);
+    if (entry?.body.kind !== 'data' || entry.index > applied.index) throw lostPromiseError();
     const before = entries.findLast(({ index }) => index < entry.index) ?? durable.start;
     // The first entry of a term begins an epoch.
-    if (entry.term !== before.term) throw forgotten();
+    if (entry.term !== before.term) throw lostPromiseError();
   }
   const before = entries.filter(({ index }) => index <= applied.index);
-  const start: StatePoint = {
+  const start: RaftSnapshotMetadata = {
     index: applied.index,
     term: applied.term,
-    membership: membershipsIn(before).at(-1)?.membership ?? durable.start.membership,
-    epochs: [...durable.start.epochs, ...epochsIn(before)],
+    membership: membershipsInEntries(before).at(-1)?.membership ?? durable.start.membership,
+    epochs: [...durable.start.epochs, ...leaderEpochsInEntries(before)],
   };
-  const last = Math.max(found.start, applied.index, ...entries.map(({ index }) => index));
+  const last = Math.max(bounds.start, applied.index, ...entries.map(({ index }) => index));
   return {
-    found: { start: found.start, last: last as typeof found.last },
+    bounds: { start: bounds.start, last: last as typeof bounds.last },
     write: { hardState: undefined, reset: false, truncateFrom: undefined, entries: [], start },
   };
 }
 
 /** Undefined if the bytes are no entry any more. */
-function changedEntry(pair: StoredPair): Entry | undefined {
+function tryDecodeEntry(pair: StoredPair): RaftLogEntry | undefined {
   try {
-    return entryIn(pair);
+    return decodeStoredLogEntry(pair);
   } catch {
     return undefined;
   }
 }
 
-function forgotten(): TercetError {
+function lostPromiseError(): TercetError {
   return failure(
     'damaged_data',
     "The disk changed what this node had promised to its group: a vote, or a part of the group's log. It could help to lose " +

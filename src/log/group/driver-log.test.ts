@@ -1,45 +1,51 @@
 import { expect, it } from 'vitest';
 import type { NodeId } from '../../replication/strategy.ts';
-import { wholeValue } from '../../store/long-values.ts';
-import { SortedEntries } from '../../store/sorted-entries.ts';
-import type { Operation } from '../../store/store.ts';
-import { DriverLog, type GroupWrite, logRange, readLog } from './driver-log.ts';
-import { asIndex, asTerm, type Entry, type EntryBody, type StatePoint } from './raft/entry.ts';
-import type { LogWrite } from './raft/events.ts';
+import { fullValueOfPut } from '../../store/long-values.ts';
+import { SortedKeyValueMap } from '../../store/sorted-entries.ts';
+import type { StoreOperation } from '../../store/store.ts';
+import { decodeRaftLog, RaftLogWriter, type RaftStorageWrite, raftLogKeyRange } from './driver-log.ts';
+import {
+  asLogIndex,
+  asRaftTerm,
+  type RaftEntryBody,
+  type RaftLogEntry,
+  type RaftSnapshotMetadata,
+} from './raft/entry.ts';
+import type { RaftLogWrite } from './raft/events.ts';
 
-const nothing: LogWrite = {
+const nothing: RaftLogWrite = {
   hardState: undefined,
   reset: false,
   truncateFrom: undefined,
   entries: [],
   start: undefined,
 };
-const membership = { members: [{ id: 'n1' as NodeId, kind: 'voter' as const }], lineage: asTerm(0) };
+const membership = { members: [{ id: 'n1' as NodeId, kind: 'voter' as const }], lineage: asRaftTerm(0) };
 
-function entry(index: number, term: number, body?: EntryBody): Entry {
+function entry(index: number, term: number, body?: RaftEntryBody): RaftLogEntry {
   const data = new TextEncoder().encode(`${index}:${term}`);
-  return { index: asIndex(index), term: asTerm(term), body: body ?? { kind: 'data', data } };
+  return { index: asLogIndex(index), term: asRaftTerm(term), body: body ?? { kind: 'data', data } };
 }
 
-function pointAt(index: number, term: number): StatePoint {
-  return { index: asIndex(index), term: asTerm(term), membership, epochs: [] };
+function pointAt(index: number, term: number): RaftSnapshotMetadata {
+  return { index: asLogIndex(index), term: asRaftTerm(term), membership, epochs: [] };
 }
 
 /** A log over a store in memory; `read` returns the state that a restart finds. */
-function logOn(group = 1, store = new SortedEntries()) {
-  const commit = (operations: readonly Operation[], settled: (error: undefined) => void) => {
+function logOn(group = 1, store = new SortedKeyValueMap()) {
+  const commit = (operations: readonly StoreOperation[], onDone: (error: undefined) => void) => {
     for (const operation of operations) {
-      if (operation.kind === 'put') store.put({ key: operation.key, value: wholeValue(operation) });
+      if (operation.kind === 'put') store.put({ key: operation.key, value: fullValueOfPut(operation) });
       else store.delete(operation.key);
     }
-    settled(undefined);
+    onDone(undefined);
   };
   const read = () => {
-    const { from, to } = logRange(group);
-    return readLog(store.range(from, to, false));
+    const { from, to } = raftLogKeyRange(group);
+    return decodeRaftLog(store.range(from, to, false));
   };
-  const log = new DriverLog({ group, commit, found: read().found });
-  const write = (...writes: readonly GroupWrite[]) => log.persist(writes, () => {});
+  const log = new RaftLogWriter({ group, commit, bounds: read().bounds });
+  const write = (...writes: readonly RaftStorageWrite[]) => log.persist(writes, () => {});
   const places = () => read().durable?.entries.map(({ index, term }) => `${index}:${term}`);
   return { log, write, read, places, store };
 }
@@ -51,17 +57,17 @@ it('finds nothing on an empty disk', () => {
 
 it('reads back what was written, of every kind', () => {
   const { write, read } = logOn();
-  const bodies: readonly EntryBody[] = [
+  const bodies: readonly RaftEntryBody[] = [
     { kind: 'epoch', leader: 'n1' as NodeId },
     { kind: 'data', data: Uint8Array.of(0, 255, 7) },
     { kind: 'membership', membership },
     { kind: 'withheld' },
   ];
   const entries = bodies.map((body, offset) => entry(offset + 1, 1_700_000_000_000, body));
-  const hardState = { term: asTerm(1_700_000_000_000), vote: 'n2' as NodeId, lineage: asTerm(3) };
+  const hardState = { term: asRaftTerm(1_700_000_000_000), vote: 'n2' as NodeId, lineage: asRaftTerm(3) };
   write({ ...nothing, hardState, entries, start: pointAt(0, 0) });
   expect(read().durable).toEqual({ hardState, start: pointAt(0, 0), entries });
-  expect(read().found).toEqual({ start: 0, last: 4 });
+  expect(read().bounds).toEqual({ start: 0, last: 4 });
 });
 
 it('refers to a long entry where it is, and reads it as any other', () => {
@@ -75,7 +81,7 @@ it('refers to a long entry where it is, and reads it as any other', () => {
 it('forgets a tail, and everything that was in it', () => {
   const { write, places } = logOn();
   write({ ...nothing, entries: [entry(1, 1), entry(2, 1), entry(3, 1), entry(4, 1)] });
-  write({ ...nothing, truncateFrom: asIndex(2), entries: [entry(2, 2)] });
+  write({ ...nothing, truncateFrom: asLogIndex(2), entries: [entry(2, 2)] });
   expect(places()).toEqual(['1:1', '2:2']);
 });
 
@@ -84,7 +90,7 @@ it('forgets a prefix, and begins after its point', () => {
   write({ ...nothing, entries: [entry(1, 1), entry(2, 1), entry(3, 1)] });
   write({ ...nothing, start: pointAt(2, 1) });
   expect(places()).toEqual(['3:1']);
-  expect(read().found).toEqual({ start: 2, last: 3 });
+  expect(read().bounds).toEqual({ start: 2, last: 3 });
 });
 
 it('begins anew after a fetched state, and goes on from there, also after a restart', () => {
@@ -93,7 +99,7 @@ it('begins anew after a fetched state, and goes on from there, also after a rest
   write({ ...nothing, reset: true, start: pointAt(9, 3) }, { ...nothing, entries: [entry(10, 3)] });
   expect(places()).toEqual(['10:3']);
   const later = logOn(1, store);
-  later.write({ ...nothing, truncateFrom: asIndex(10), entries: [entry(10, 4), entry(11, 4)] });
+  later.write({ ...nothing, truncateFrom: asLogIndex(10), entries: [entry(10, 4), entry(11, 4)] });
   expect(later.places()).toEqual(['10:4', '11:4']);
 });
 
@@ -102,7 +108,7 @@ it('keeps what leaves the log, until the leader has it', () => {
   write({ ...nothing, entries: [entry(1, 1), entry(2, 1)] });
   log.keepRecovered([entry(2, 1), entry(3, 1, { kind: 'withheld' })]);
   expect(read().recovered).toEqual([]);
-  write({ ...nothing, truncateFrom: asIndex(2) });
+  write({ ...nothing, truncateFrom: asLogIndex(2) });
   expect(read().recovered).toEqual([entry(2, 1)]);
   log.forgetRecovered([entry(2, 1)], () => {});
   expect(read().recovered).toEqual([]);
@@ -113,7 +119,7 @@ it('does not keep what the leader has before the log has forgotten it', () => {
   write({ ...nothing, entries: [entry(1, 1), entry(2, 1)] });
   log.keepRecovered([entry(1, 1), entry(2, 1)]);
   log.forgetRecovered([entry(1, 1)], () => {});
-  write({ ...nothing, truncateFrom: asIndex(1) });
+  write({ ...nothing, truncateFrom: asLogIndex(1) });
   expect(read().recovered).toEqual([entry(2, 1)]);
 });
 

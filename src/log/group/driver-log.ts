@@ -17,20 +17,20 @@
 
 import { assert } from '../../errors/errors.ts';
 import type { NodeId } from '../../replication/strategy.ts';
-import { readU48, writeU48 } from '../../store/keys.ts';
-import { isLong } from '../../store/long-values.ts';
-import type { KeyRange, Operation, Entry as StoredPair } from '../../store/store.ts';
-import type { Settled } from './driver.ts';
+import { readUint48BE, writeUint48BE } from '../../store/keys.ts';
+import { isLargeStoreValue } from '../../store/long-values.ts';
+import type { StoreEntry as StoredPair, StoreKeyRange, StoreOperation } from '../../store/store.ts';
+import type { DiskWriteCallback } from './driver.ts';
 import {
-  asIndex,
-  asTerm,
-  type Entry,
-  type EntryBody,
+  asLogIndex,
+  asRaftTerm,
   type LogIndex,
   type LogPosition,
-  type StatePoint,
+  type RaftEntryBody,
+  type RaftLogEntry,
+  type RaftSnapshotMetadata,
 } from './raft/entry.ts';
-import type { DurableState, HardState, LogWrite } from './raft/events.ts';
+import type { RaftDurableState, RaftHardState, RaftLogWrite } from './raft/events.ts';
 
 const LOG = 0x52;
 const HARD_STATE = 0x68;
@@ -43,71 +43,71 @@ const PREFIX_BYTES = 6;
 const HEADER_BYTES = 1 + NUMBER_BYTES;
 
 /** The code of a kind is its place in this list, on the disk and in messages. */
-export const bodyKinds: readonly EntryBody['kind'][] = ['data', 'epoch', 'membership', 'withheld'];
+export const raftEntryKinds: readonly RaftEntryBody['kind'][] = ['data', 'epoch', 'membership', 'withheld'];
 
 const encoder = new TextEncoder();
 const decoder = new TextDecoder();
 
 /** Commits one batch of operations; calls back in a later event. */
-export type CommitOperations = (operations: readonly Operation[], settled: Settled) => void;
+export type CommitStoreBatch = (operations: readonly StoreOperation[], onDone: DiskWriteCallback) => void;
 
-export interface DriverLogOptions {
+export interface RaftLogWriterOptions {
   readonly group: number;
-  readonly commit: CommitOperations;
-  /** The result of {@link readLog}. */
-  readonly found: FoundLog;
+  readonly commit: CommitStoreBatch;
+  /** The result of {@link decodeRaftLog}. */
+  readonly bounds: StoredLogBounds;
 }
 
-export interface FoundLog {
+export interface StoredLogBounds {
   readonly start: LogIndex;
   readonly last: LogIndex;
 }
 
 /** A fetched state, which the node itself writes between the core's writes. */
-export interface StateWrite {
+export interface SnapshotStoreWrite {
   readonly kind: 'state';
-  readonly operations: readonly Operation[];
+  readonly operations: readonly StoreOperation[];
   readonly durable: () => void;
 }
 
-export type GroupWrite = LogWrite | StateWrite;
+export type RaftStorageWrite = RaftLogWrite | SnapshotStoreWrite;
 
 /** Writes one group's log. */
-export class DriverLog {
+export class RaftLogWriter {
   readonly #group: number;
-  readonly #commit: CommitOperations;
+  readonly #commit: CommitStoreBatch;
   #start: number;
   #last: number;
   /** Entries that the next batch keeps, because it also removes them from the log. */
-  #staged: Entry[] = [];
+  #staged: RaftLogEntry[] = [];
 
-  constructor({ group, commit, found }: DriverLogOptions) {
+  constructor({ group, commit, bounds }: RaftLogWriterOptions) {
     this.#group = group;
     this.#commit = commit;
-    this.#start = found.start;
-    this.#last = found.last;
+    this.#start = bounds.start;
+    this.#last = bounds.last;
   }
 
   /** Keeps entries that the next `persist` removes from the log, until {@link forgetRecovered}. */
-  keepRecovered(entries: readonly Entry[]): void {
+  keepRecovered(entries: readonly RaftLogEntry[]): void {
     this.#staged.push(...entries.filter(({ body }) => body.kind === 'data'));
   }
 
   /** Deletes entries that were kept, because the leader has them now. */
-  forgetRecovered(entries: readonly Entry[], settled: Settled): void {
+  forgetRecovered(entries: readonly RaftLogEntry[], onDone: DiskWriteCallback): void {
     // Entries that wait for the next batch are dropped, too. If that batch wrote them after this delete, they would stay until
     // the next start.
     const forgotten = new Set(entries.map(({ index, term }) => `${index}:${term}`));
     this.#staged = this.#staged.filter(({ index, term }) => !forgotten.has(`${index}:${term}`));
     this.#commit(
-      entries.map((entry) => ({ kind: 'delete', key: recoveredKey(this.#group, entry) })),
-      settled,
+      entries.map((entry) => ({ kind: 'delete', key: recoveredLogEntryKey(this.#group, entry) })),
+      onDone,
     );
   }
 
   /** Makes writes durable, in order, as one batch. */
-  persist(writes: readonly GroupWrite[], settled: Settled): void {
-    const operations = this.#staged.map((entry) => putEntry(recoveredKey(this.#group, entry), entry));
+  persist(writes: readonly RaftStorageWrite[], onDone: DiskWriteCallback): void {
+    const operations = this.#staged.map((entry) => putEntry(recoveredLogEntryKey(this.#group, entry), entry));
     this.#staged = [];
     for (const write of writes) {
       if ('kind' in write) operations.push(...write.operations);
@@ -115,11 +115,11 @@ export class DriverLog {
     }
     this.#commit(operations, (error) => {
       if (error === undefined) for (const write of writes) if ('kind' in write) write.durable();
-      settled(error);
+      onDone(error);
     });
   }
 
-  #add({ hardState, reset, truncateFrom, entries, start }: LogWrite, operations: Operation[]): void {
+  #add({ hardState, reset, truncateFrom, entries, start }: RaftLogWrite, operations: StoreOperation[]): void {
     if (hardState !== undefined) operations.push(putOf(keyOf(this.#group, HARD_STATE), encodeJson(hardState)));
     if (reset) {
       this.#deleteEntries(this.#start + 1, this.#last, operations);
@@ -131,7 +131,7 @@ export class DriverLog {
       this.#last = Math.min(this.#last, truncateFrom - 1);
     }
     for (const entry of entries) {
-      operations.push(putEntry(entryKey(this.#group, entry.index), entry));
+      operations.push(putEntry(raftLogEntryKey(this.#group, entry.index), entry));
       this.#last = entry.index;
     }
     if (start === undefined) return;
@@ -141,73 +141,73 @@ export class DriverLog {
     operations.push(putOf(keyOf(this.#group, START), encodeJson(start)));
   }
 
-  #deleteEntries(from: number, through: number, operations: Operation[]): void {
+  #deleteEntries(from: number, through: number, operations: StoreOperation[]): void {
     for (let index = from; index <= through; index += 1) {
-      operations.push({ kind: 'delete', key: entryKey(this.#group, index) });
+      operations.push({ kind: 'delete', key: raftLogEntryKey(this.#group, index) });
     }
   }
 }
 
 /** All keys of a group. */
-export function logRange(group: number): KeyRange {
+export function raftLogKeyRange(group: number): StoreKeyRange {
   return { from: keyOf(group, 0), to: keyOf(group + 1, 0) };
 }
 
-export interface ReadLog {
+export interface DecodedRaftLog {
   /** Undefined: nothing was ever written. */
-  readonly durable: Omit<DurableState, 'applied'> | undefined;
-  readonly found: FoundLog;
+  readonly durable: Omit<RaftDurableState, 'applied'> | undefined;
+  readonly bounds: StoredLogBounds;
   /** Entries that wait to be handed to the leader. */
-  readonly recovered: readonly Entry[];
+  readonly recovered: readonly RaftLogEntry[];
 }
 
-/** Reads the pairs of {@link logRange}, in the order of their keys. */
-export function readLog(pairs: Iterable<StoredPair>): ReadLog {
-  let hardState: HardState = { term: asTerm(0), vote: undefined, lineage: asTerm(0) };
-  let start: StatePoint | undefined;
+/** Reads the pairs of {@link raftLogKeyRange}, in the order of their keys. */
+export function decodeRaftLog(pairs: Iterable<StoredPair>): DecodedRaftLog {
+  let hardState: RaftHardState = { term: asRaftTerm(0), vote: undefined, lineage: asRaftTerm(0) };
+  let start: RaftSnapshotMetadata | undefined;
   let isEmpty = true;
-  const entries: Entry[] = [];
-  const recovered: Entry[] = [];
+  const entries: RaftLogEntry[] = [];
+  const recovered: RaftLogEntry[] = [];
   for (const { key, value } of pairs) {
     isEmpty = false;
     const kind = key[PREFIX_BYTES - 1];
     if (kind === HARD_STATE) hardState = decodeHardState(value);
-    else if (kind === START) start = decodeJson(value) as StatePoint;
-    else if (kind === ENTRY) entries.push(decodeEntry(readU48(key, PREFIX_BYTES), value));
-    else if (kind === RECOVERED) recovered.push(decodeEntry(readU48(key, PREFIX_BYTES + NUMBER_BYTES), value));
+    else if (kind === START) start = decodeJson(value) as RaftSnapshotMetadata;
+    else if (kind === ENTRY) entries.push(decodeEntry(readUint48BE(key, PREFIX_BYTES), value));
+    else if (kind === RECOVERED) recovered.push(decodeEntry(readUint48BE(key, PREFIX_BYTES + NUMBER_BYTES), value));
   }
-  const begin = start ?? { index: asIndex(0), term: asTerm(0), membership: undefined, epochs: [] };
+  const begin = start ?? { index: asLogIndex(0), term: asRaftTerm(0), membership: undefined, epochs: [] };
   entries.forEach((entry, offset) => {
     assert(entry.index === begin.index + 1 + offset, 'the log on the disk has no gaps');
   });
   return {
     durable: isEmpty ? undefined : { hardState, start: begin, entries },
-    found: { start: begin.index, last: asIndex(begin.index + entries.length) },
+    bounds: { start: begin.index, last: asLogIndex(begin.index + entries.length) },
     recovered,
   };
 }
 
 /** The entry in a pair of a group's log; undefined for any other pair. */
-export function entryIn({ key, value }: StoredPair): Entry | undefined {
-  return key[PREFIX_BYTES - 1] === ENTRY ? decodeEntry(readU48(key, PREFIX_BYTES), value) : undefined;
+export function decodeStoredLogEntry({ key, value }: StoredPair): RaftLogEntry | undefined {
+  return key[PREFIX_BYTES - 1] === ENTRY ? decodeEntry(readUint48BE(key, PREFIX_BYTES), value) : undefined;
 }
 
 /** The term of an entry, read from the value under its key. */
-export function storedTerm(value: Uint8Array): number {
-  return readU48(value, 1);
+export function termOfStoredLogEntry(value: Uint8Array): number {
+  return readUint48BE(value, 1);
 }
 
-export function entryKey(group: number, index: number): Uint8Array {
+export function raftLogEntryKey(group: number, index: number): Uint8Array {
   const key = keyOf(group, ENTRY, NUMBER_BYTES);
-  writeU48(key, PREFIX_BYTES, index);
+  writeUint48BE(key, PREFIX_BYTES, index);
   return key;
 }
 
 /** The key of an entry that left the log and waits to be handed to the leader. */
-export function recoveredKey(group: number, { term, index }: LogPosition): Uint8Array {
+export function recoveredLogEntryKey(group: number, { term, index }: LogPosition): Uint8Array {
   const key = keyOf(group, RECOVERED, 2 * NUMBER_BYTES);
-  writeU48(key, PREFIX_BYTES, term);
-  writeU48(key, PREFIX_BYTES + NUMBER_BYTES, index);
+  writeUint48BE(key, PREFIX_BYTES, term);
+  writeUint48BE(key, PREFIX_BYTES + NUMBER_BYTES, index);
   return key;
 }
 
@@ -219,21 +219,21 @@ function keyOf(group: number, kind: number, tailBytes = 0): Uint8Array {
   return key;
 }
 
-function putOf(key: Uint8Array, value: Uint8Array): Operation {
+function putOf(key: Uint8Array, value: Uint8Array): StoreOperation {
   return { kind: 'put', key, value };
 }
 
-function putEntry(key: Uint8Array, { term, body }: Entry): Operation {
-  const payload = payloadOf(body);
-  const tail = isLong(payload) ? payload : undefined;
+function putEntry(key: Uint8Array, { term, body }: RaftLogEntry): StoreOperation {
+  const payload = encodeLogEntryPayload(body);
+  const tail = isLargeStoreValue(payload) ? payload : undefined;
   const value = new Uint8Array(HEADER_BYTES + (tail === undefined ? payload.length : 0));
-  value[0] = bodyKinds.indexOf(body.kind);
-  writeU48(value, 1, term);
+  value[0] = raftEntryKinds.indexOf(body.kind);
+  writeUint48BE(value, 1, term);
   if (tail === undefined) value.set(payload, HEADER_BYTES);
   return { kind: 'put', key, value, tail };
 }
 
-export function payloadOf(body: EntryBody): Uint8Array {
+export function encodeLogEntryPayload(body: RaftEntryBody): Uint8Array {
   switch (body.kind) {
     case 'data':
       return body.data;
@@ -246,15 +246,15 @@ export function payloadOf(body: EntryBody): Uint8Array {
   }
 }
 
-function decodeEntry(index: number, value: Uint8Array): Entry {
+function decodeEntry(index: number, value: Uint8Array): RaftLogEntry {
   return {
-    index: asIndex(index),
-    term: asTerm(storedTerm(value)),
-    body: bodyOf(bodyKinds[value[0] ?? bodyKinds.length], value.subarray(HEADER_BYTES)),
+    index: asLogIndex(index),
+    term: asRaftTerm(termOfStoredLogEntry(value)),
+    body: bodyOf(raftEntryKinds[value[0] ?? raftEntryKinds.length], value.subarray(HEADER_BYTES)),
   };
 }
 
-function bodyOf(kind: EntryBody['kind'] | undefined, payload: Uint8Array): EntryBody {
+function bodyOf(kind: RaftEntryBody['kind'] | undefined, payload: Uint8Array): RaftEntryBody {
   switch (kind) {
     case 'data':
       return { kind, data: payload };
@@ -263,7 +263,7 @@ function bodyOf(kind: EntryBody['kind'] | undefined, payload: Uint8Array): Entry
     case 'membership':
       return {
         kind,
-        membership: decodeJson(payload) as Extract<EntryBody, { kind: 'membership' }>['membership'],
+        membership: decodeJson(payload) as Extract<RaftEntryBody, { kind: 'membership' }>['membership'],
       };
     case 'withheld':
       return { kind };
@@ -272,8 +272,8 @@ function bodyOf(kind: EntryBody['kind'] | undefined, payload: Uint8Array): Entry
   }
 }
 
-function decodeHardState(value: Uint8Array): HardState {
-  const { term, vote, lineage } = decodeJson(value) as HardState;
+function decodeHardState(value: Uint8Array): RaftHardState {
+  const { term, vote, lineage } = decodeJson(value) as RaftHardState;
   return { term, vote, lineage };
 }
 

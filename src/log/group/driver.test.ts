@@ -1,22 +1,22 @@
 import { describe, expect, it } from 'vitest';
-import type { CoreEffect, CoreEvent, NodeId } from '../../replication/strategy.ts';
-import { Driver, type Settled } from './driver.ts';
+import type { NodeId, ReplicationCoreEffect, ReplicationCoreEvent } from '../../replication/strategy.ts';
+import { type DiskWriteCallback, ReplicationCoreDriver } from './driver.ts';
 
 type Ask = { readonly kind: 'ask'; readonly what: string };
 type Told = { readonly kind: 'told'; readonly what: string };
-type Event = CoreEvent<string, Ask>;
-type Effect = CoreEffect<string, string, string, Told>;
+type Event = ReplicationCoreEvent<string, Ask>;
+type Effect = ReplicationCoreEffect<string, string, string, Told>;
 
 const n2 = 'n2' as NodeId;
 
 /** A world around a driver whose core answers by a table, and whose ports settle when the test says so. */
 function driverOf(answers: (event: Event) => readonly Effect[]) {
   const seen: string[] = [];
-  const persisting: Settled[] = [];
-  const applying: Settled[] = [];
+  const persisting: DiskWriteCallback[] = [];
+  const applying: DiskWriteCallback[] = [];
   let nowMs = 0;
   const timers: (() => void)[] = [];
-  const driver: Driver<string, Ask, string, string, Told> = new Driver({
+  const driver: ReplicationCoreDriver<string, Ask, string, string, Told> = new ReplicationCoreDriver({
     tickMs: 10,
     core: {
       checkInvariants: () => {},
@@ -36,13 +36,13 @@ function driverOf(answers: (event: Event) => readonly Effect[]) {
       },
       random: { next: () => 0.5, hex: () => '' },
       send: (to, message) => seen.push(`send ${to} ${message}`),
-      persist: (writes, settled) => {
+      persist: (writes, onDone) => {
         seen.push(`persist ${writes}`);
-        persisting.push(settled);
+        persisting.push(onDone);
       },
-      apply: (entries, settled) => {
+      apply: (entries, onDone) => {
         seen.push(`apply ${entries}`);
-        applying.push(settled);
+        applying.push(onDone);
       },
       notice: ({ what }) => {
         seen.push(`notice ${what}`);
@@ -55,8 +55,8 @@ function driverOf(answers: (event: Event) => readonly Effect[]) {
     driver,
     seen: () => seen.splice(0),
     ask: (what: string, write?: string) => driver.request({ kind: 'ask', what }, write),
-    settlePersist: (error?: Error) => persisting.shift()?.(error),
-    settleApply: (error?: Error) => applying.shift()?.(error),
+    completePersist: (error?: Error) => persisting.shift()?.(error),
+    completeApply: (error?: Error) => applying.shift()?.(error),
     pass: (ms: number) => {
       nowMs += ms;
     },
@@ -129,10 +129,10 @@ describe('driver', () => {
   });
 
   it('has one batch on its way to the disk and gathers the rest for the next', () => {
-    const { seen, ask, settlePersist } = driverOf(writing());
+    const { seen, ask, completePersist } = driverOf(writing());
     for (const what of ['a', 'b', 'c']) ask(what);
-    settlePersist();
-    settlePersist();
+    completePersist();
+    completePersist();
     expect(seen().filter((line) => /^persist|persisted/.test(line))).toEqual([
       'persist a',
       'step persisted 1',
@@ -142,40 +142,40 @@ describe('driver', () => {
   });
 
   it('applies only what comes after durable writes, one batch at a time', () => {
-    const { seen, ask, settlePersist, settleApply } = driverOf(writing());
+    const { seen, ask, completePersist, completeApply } = driverOf(writing());
     for (const what of ['a', 'apply 1', 'b', 'apply 2', 'apply 3']) ask(what);
     const applied = () => seen().filter((line) => line.startsWith('apply'));
     expect(applied()).toEqual([]);
-    settlePersist();
+    completePersist();
     expect(applied()).toEqual(['apply apply 1']);
-    settlePersist();
+    completePersist();
     expect(applied()).toEqual([]);
-    settleApply();
+    completeApply();
     expect(applied()).toEqual(['apply apply 2,apply 3']);
   });
 
   it("writes the node's own in one batch with the core's answer, and before what is applied later", () => {
-    const { seen, ask, settlePersist } = driverOf(writing());
+    const { seen, ask, completePersist } = driverOf(writing());
     ask('a', 'own');
     ask('apply 1', 'own alone');
     ask('apply 2');
     const lines = () => seen().filter((line) => /^persist|^apply/.test(line));
     expect(lines()).toEqual(['persist own,a']);
-    settlePersist();
+    completePersist();
     expect(lines()).toEqual(['persist own alone']);
-    settlePersist();
+    completePersist();
     expect(lines()).toEqual(['apply apply 1,apply 2']);
   });
 
   it.each(['persist', 'apply'])('stops for good when it cannot %s', (port) => {
-    const { driver, seen, ask, settlePersist, settleApply } = driverOf(writing());
+    const { driver, seen, ask, completePersist, completeApply } = driverOf(writing());
     ask(port === 'persist' ? 'a' : 'apply 1');
     ask('b');
     seen();
-    (port === 'persist' ? settlePersist : settleApply)(new Error('the disk is gone'));
+    (port === 'persist' ? completePersist : completeApply)(new Error('the disk is gone'));
     ask('c');
     driver.receive(n2, 'm');
-    settlePersist();
+    completePersist();
     expect(seen()).toEqual(['failed the disk is gone']);
   });
 

@@ -16,43 +16,51 @@
  */
 
 import { assert } from '../../errors/errors.ts';
-import type { Core, CoreEffect, CoreEvent, NodeId } from '../../replication/strategy.ts';
-import type { Clock, Random } from '../../runtime/ports.ts';
+import type {
+  NodeId,
+  ReplicationCore,
+  ReplicationCoreEffect,
+  ReplicationCoreEvent,
+} from '../../replication/strategy.ts';
+import type { Clock, RandomSource } from '../../runtime/ports.ts';
 
 /** `error` is undefined when everything became durable. */
-export type Settled = (error: Error | undefined) => void;
+export type DiskWriteCallback = (error: Error | undefined) => void;
 
-export interface DriverPorts<Message, Write, Entry, Notice> {
+export interface ReplicationDriverPorts<Message, Write, Entry, Notice> {
   readonly clock: Clock;
-  readonly random: Random;
+  readonly random: RandomSource;
   /** For how many milliseconds the disk has not answered a write; undefined: it always answers. */
   readonly diskSilentMs?: () => number;
   readonly send: (to: NodeId, message: Message) => void;
   /** Makes all writes durable in this order, as one batch. The driver does not call it again before it has settled. */
-  readonly persist: (writes: readonly Write[], settled: Settled) => void;
+  readonly persist: (writes: readonly Write[], onDone: DiskWriteCallback) => void;
   /** Makes entries visible, durably. The driver does not call it again before it has settled. */
-  readonly apply: (entries: readonly Entry[], settled: Settled) => void;
+  readonly apply: (entries: readonly Entry[], onDone: DiskWriteCallback) => void;
   /** Called in the order of the effects. The ports for later effects are called after it. */
   readonly notice: (notice: Notice) => void;
   /** The disk failed, and the driver has stopped. A new core has to begin from the state that the disk holds now. */
   readonly failed: (error: Error) => void;
 }
 
-export interface DriverOptions<Message, Request, Write, Entry, Notice> {
-  readonly core: Core<CoreEvent<Message, Request>, CoreEffect<Message, Write, Entry, Notice>>;
-  readonly ports: DriverPorts<Message, Write, Entry, Notice>;
+export interface ReplicationDriverOptions<Message, Request, Write, Entry, Notice> {
+  readonly core: ReplicationCore<
+    ReplicationCoreEvent<Message, Request>,
+    ReplicationCoreEffect<Message, Write, Entry, Notice>
+  >;
+  readonly ports: ReplicationDriverPorts<Message, Write, Entry, Notice>;
   /** Milliseconds of monotonic time in one tick of the core. */
   readonly tickMs: number;
   /**
    * The timer tells this many ticks as one while the core rests: it has had no request, write or notice for a while. Default: 1.
    */
-  readonly restTicks?: number;
+  readonly idleTicks?: number;
 }
 
-/** A core rests after this many times `restTicks` of quiet. Its short waits, for votes and reads, are over by then. */
-const quietRestsMin = 8;
+/** A core rests after this many times `idleTicks` of quiet. Its short waits, for votes and reads, are over by then. */
+const idleAfterIntervals = 8;
 
-interface Told<Event, Write> {
+interface QueuedEvent<Event, Write> {
   readonly event: Event;
   readonly write: Write | undefined;
 }
@@ -63,20 +71,20 @@ interface Applying<Entry> {
   readonly entries: readonly Entry[];
 }
 
-type OwnEffect<Message, Write, Entry> = CoreEffect<Message, Write, Entry, never>;
+type OwnEffect<Message, Write, Entry> = ReplicationCoreEffect<Message, Write, Entry, never>;
 
-export class Driver<
+export class ReplicationCoreDriver<
   Message,
   Request extends { readonly kind: string },
   Write,
   Entry,
   Notice extends { readonly kind: string },
 > {
-  readonly #core: DriverOptions<Message, Request, Write, Entry, Notice>['core'];
-  readonly #ports: DriverPorts<Message, Write, Entry, Notice>;
+  readonly #core: ReplicationDriverOptions<Message, Request, Write, Entry, Notice>['core'];
+  readonly #ports: ReplicationDriverPorts<Message, Write, Entry, Notice>;
   readonly #tickMs: number;
-  readonly #restTicks: number;
-  #events: Told<CoreEvent<Message, Request>, Write>[] = [];
+  readonly #idleTicks: number;
+  #events: QueuedEvent<ReplicationCoreEvent<Message, Request>, Write>[] = [];
   #isStepping = false;
   #isStopped = false;
   #tick = -1;
@@ -92,15 +100,20 @@ export class Driver<
   #applying: Applying<Entry>[] = [];
   #isApplyBusy = false;
 
-  constructor({ core, ports, tickMs, restTicks = 1 }: DriverOptions<Message, Request, Write, Entry, Notice>) {
+  constructor({
+    core,
+    ports,
+    tickMs,
+    idleTicks = 1,
+  }: ReplicationDriverOptions<Message, Request, Write, Entry, Notice>) {
     this.#core = core;
     this.#ports = ports;
     this.#tickMs = tickMs;
-    this.#restTicks = restTicks;
+    this.#idleTicks = idleTicks;
   }
 
-  get isResting(): boolean {
-    return this.#tick - this.#busyTick >= quietRestsMin * this.#restTicks;
+  get isIdle(): boolean {
+    return this.#tick - this.#busyTick >= idleAfterIntervals * this.#idleTicks;
   }
 
   /** Begins to tick. */
@@ -119,7 +132,7 @@ export class Driver<
 
   /** Tells the core that a peer said something. */
   receive(from: NodeId, message: Message): void {
-    this.#tell({ kind: 'received', from, message });
+    this.#enqueue({ kind: 'received', from, message });
   }
 
   /**
@@ -127,10 +140,10 @@ export class Driver<
    * core's write for this request, if there is one, and before all later writes.
    */
   request(request: Request, write?: Write): void {
-    this.#tell(request, write);
+    this.#enqueue(request, write);
   }
 
-  #tell(event: CoreEvent<Message, Request>, write?: Write): void {
+  #enqueue(event: ReplicationCoreEvent<Message, Request>, write?: Write): void {
     if (this.#isStopped) return;
     this.#events.push({ event, write });
     // A port that is called during a step may tell the core something. That waits for the end of the step (1).
@@ -139,18 +152,18 @@ export class Driver<
 
   #drain(): void {
     this.#isStepping = true;
-    let isWhole = false;
+    let isDrained = false;
     try {
       do {
         this.#stepDueTick();
-        const told = this.#events.shift();
-        if (told !== undefined) this.#step(told.event, told.write);
+        const queued = this.#events.shift();
+        if (queued !== undefined) this.#step(queued.event, queued.write);
       } while (this.#events.length > 0);
-      isWhole = true;
+      isDrained = true;
     } finally {
       this.#isStepping = false;
       // A core that threw broke an invariant: it must not say another word.
-      if (!isWhole) this.stop();
+      if (!isDrained) this.stop();
     }
   }
 
@@ -171,7 +184,7 @@ export class Driver<
 
   #setTimer(): void {
     if (this.#isStopped) return;
-    const ticks = this.isResting ? this.#restTicks : 1;
+    const ticks = this.isIdle ? this.#idleTicks : 1;
     this.#timerTick = (Math.floor(this.#dueTick() / ticks) + 1) * ticks;
     // Timers count whole milliseconds, and one that fires before its tick wakes the process in vain.
     const delayMs = Math.max(Math.ceil(this.#timerTick * this.#tickMs - this.#ports.clock.monotonic()), 0);
@@ -182,25 +195,25 @@ export class Driver<
     });
   }
 
-  #endRest(): void {
-    const wasResting = this.isResting;
+  #endIdle(): void {
+    const wasIdle = this.isIdle;
     this.#busyTick = this.#tick;
-    if (wasResting && this.#timerTick > this.#tick + 1) this.#setTimer();
+    if (wasIdle && this.#timerTick > this.#tick + 1) this.#setTimer();
   }
 
-  #step(event: CoreEvent<Message, Request>, write?: Write): void {
-    if (event.kind !== 'tick' && event.kind !== 'received') this.#endRest();
+  #step(event: ReplicationCoreEvent<Message, Request>, write?: Write): void {
+    if (event.kind !== 'tick' && event.kind !== 'received') this.#endIdle();
     if (write !== undefined) this.#queue(write);
     for (const effect of this.#core.step(event)) {
       if (this.#isStopped) return;
-      if (effect.kind !== 'send') this.#endRest();
+      if (effect.kind !== 'send') this.#endIdle();
       this.#begin(effect);
     }
     this.#persistNext();
     this.#applyNext();
   }
 
-  #begin(effect: CoreEffect<Message, Write, Entry, Notice>): void {
+  #begin(effect: ReplicationCoreEffect<Message, Write, Entry, Notice>): void {
     if (!isOwn<Message, Write, Entry, Notice>(effect)) {
       this.#ports.notice(effect);
       return;
@@ -240,7 +253,7 @@ export class Driver<
       if (error !== undefined) return this.#fail(error);
       this.#isPersistBusy = false;
       this.#writesDurable = queued;
-      this.#tell({ kind: 'persisted', ticket });
+      this.#enqueue({ kind: 'persisted', ticket });
     });
   }
 
@@ -269,7 +282,7 @@ export class Driver<
 }
 
 function isOwn<Message, Write, Entry, Notice extends { readonly kind: string }>(
-  effect: CoreEffect<Message, Write, Entry, Notice>,
+  effect: ReplicationCoreEffect<Message, Write, Entry, Notice>,
 ): effect is OwnEffect<Message, Write, Entry> {
   return effect.kind === 'send' || effect.kind === 'persist' || effect.kind === 'apply';
 }

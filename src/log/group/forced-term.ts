@@ -8,14 +8,14 @@
  * strides, and the node's place among the members that both sides know decides within a stride.
  */
 
-import { asTerm, type Term } from './raft/entry.ts';
+import { asRaftTerm, type RaftTerm } from './raft/entry.ts';
 
 /** More elections than any group holds: one every millisecond for a year. A whole number of strides. */
 const electionsMax = 366 * 86_400_000;
 /** In milliseconds. A stride divides a day, and is larger than the number of members in any group. */
 const stride = 64;
 
-export interface ForcingFacts {
+export interface ForcedElectionTermInput {
   /** The time of the wall clock. Elections add one to the term at a time, so they do not come near it. */
   readonly nowMs: number;
   /**
@@ -24,15 +24,15 @@ export interface ForcingFacts {
    */
   readonly known: number;
   /** The place of the node that is to lead, among all former members of the group. */
-  readonly place: number;
+  readonly rank: number;
 }
 
-export function forcedTerm({ known, nowMs, place }: ForcingFacts): Term {
-  const ownPlace = place % stride;
-  const term = strideAt(nowMs) + ownPlace;
-  if (term > known) return asTerm(term);
+export function termForForcedLeadership({ known, nowMs, rank }: ForcedElectionTermInput): RaftTerm {
+  const ownRank = rank % stride;
+  const term = strideAt(nowMs) + ownRank;
+  if (term > known) return asRaftTerm(term);
   // Two sides that are forced from about the same term still get different ones, because their clocks differ.
-  return asTerm(strideAt(known) + stride + electionsMax + (strideAt(nowMs) % electionsMax) + ownPlace);
+  return asRaftTerm(strideAt(known) + stride + electionsMax + (strideAt(nowMs) % electionsMax) + ownRank);
 }
 
 function strideAt(milliseconds: number): number {

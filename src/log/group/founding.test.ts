@@ -1,14 +1,14 @@
 import { describe, expect, it } from 'vitest';
-import { decideFounding, type FoundingFacts } from './founding.ts';
-import { nodeIdOf } from './node-id.ts';
+import { decideRaftGroupFounding, type RaftGroupFoundingInput } from './founding.ts';
+import { buildNodeId } from './node-id.ts';
 
 const names = ['n1', 'n2', 'n3'];
-const [n1, n2, n3] = [nodeIdOf('n1', 'aaaaaaaa'), nodeIdOf('n2', 'bbbbbbbb'), nodeIdOf('n3', 'cccccccc')];
+const [n1, n2, n3] = [buildNodeId('n1', 'aaaaaaaa'), buildNodeId('n2', 'bbbbbbbb'), buildNodeId('n3', 'cccccccc')];
 const hello2 = { id: n2, names, founders: undefined };
 const hello3 = { id: n3, names, founders: undefined };
 
-function decide(facts: Omit<FoundingFacts, 'mayFound'>) {
-  return decideFounding({ mayFound: true, ...facts });
+function decide(facts: Omit<RaftGroupFoundingInput, 'mayFound'>) {
+  return decideRaftGroupFounding({ mayFound: true, ...facts });
 }
 
 describe('founding a group', () => {
@@ -37,9 +37,9 @@ describe('founding a group', () => {
   });
 
   it('is not for a node that was told to join one', () => {
-    const decision = decideFounding({ self: n1, names, hellos: [hello2, hello3], mayFound: false });
+    const decision = decideRaftGroupFounding({ self: n1, names, hellos: [hello2, hello3], mayFound: false });
     expect(decision).toMatchObject({ kind: 'wait' });
-    const known = decideFounding({
+    const known = decideRaftGroupFounding({
       self: n1,
       names,
       mayFound: false,
@@ -49,7 +49,7 @@ describe('founding a group', () => {
   });
 
   it('is not done by a founder with a new disk that hears of its group: it joins', () => {
-    const wiped = nodeIdOf('n1', 'dddddddd');
+    const wiped = buildNodeId('n1', 'dddddddd');
     const founders = [n1, n2, n3];
     const decision = decide({ self: wiped, names, hellos: [{ ...hello2, founders }] });
     expect(decision).toEqual({ kind: 'belong', record: { founders, isJoining: true } });

@@ -16,33 +16,40 @@
  */
 
 import type { NodeId } from '../../replication/strategy.ts';
-import { appliedKeyOf, groupKey } from '../../store/keys.ts';
-import type { Operation, Store, Entry as StoredPair } from '../../store/store.ts';
-import type { Hello } from './calls.ts';
-import { DriverLog, type FoundLog, type GroupWrite, logRange, readLog, type StateWrite } from './driver-log.ts';
-import { shortenedLog } from './driver-log-damage.ts';
-import { nameOf } from './node-id.ts';
-import type { LogPosition, Member, MemberKind, Membership } from './raft/entry.ts';
-import { asIndex, asTerm } from './raft/entry.ts';
-import type { LogWrite } from './raft/events.ts';
-import { freshState } from './raft/raft.ts';
-import type { WrittenLog } from './replica.ts';
+import { appliedLogPositionKey, raftGroupRecordKey } from '../../store/keys.ts';
+import type { KeyValueStore, StoreEntry as StoredPair, StoreOperation } from '../../store/store.ts';
+import type { RaftHelloResponse } from './calls.ts';
+import {
+  decodeRaftLog,
+  RaftLogWriter,
+  type RaftStorageWrite,
+  raftLogKeyRange,
+  type SnapshotStoreWrite,
+  type StoredLogBounds,
+} from './driver-log.ts';
+import { planDamagedLogRepair } from './driver-log-damage.ts';
+import { nodeNameOf } from './node-id.ts';
+import type { LogPosition, RaftMember, RaftMemberKind, RaftMembership } from './raft/entry.ts';
+import { asLogIndex, asRaftTerm } from './raft/entry.ts';
+import type { RaftLogWrite } from './raft/events.ts';
+import { initialRaftDurableState } from './raft/raft.ts';
+import type { InitializedRaftLog } from './replica.ts';
 
 /** The index that stands for a state from before the log. The log begins behind it, so every other member fetches the state. */
-export const stateBeforeLog = asIndex(1);
+export const preLogSnapshotIndex = asLogIndex(1);
 
 /** The place of a group in the store of this node. */
-export interface GroupPart {
-  readonly store: Store;
+export interface RaftGroupKeyspace {
+  readonly store: KeyValueStore;
   readonly group: number;
 }
 
-export interface GroupRecord {
+export interface RaftGroupRecord {
   readonly founders: readonly NodeId[];
   /** This node came after the founding, and waits to be taken in. */
   readonly isJoining: boolean;
   /** The kind of member that it was before others went on without it. */
-  readonly was?: MemberKind;
+  readonly was?: RaftMemberKind;
   /**
    * Replaces the disk's uuid in the id of this member. The disk lost writes that it had synced, so the node is taken in again as
    * with a new disk.
@@ -51,78 +58,86 @@ export interface GroupRecord {
 }
 
 /** The record of a node that has its place in the group. */
-export function settled({ disk, founders }: GroupRecord): GroupRecord {
+export function toJoinedGroupRecord({ disk, founders }: RaftGroupRecord): RaftGroupRecord {
   return { founders, isJoining: false, ...(disk !== undefined && { disk }) };
 }
 
-export interface StoredGroup {
-  readonly record: GroupRecord;
-  readonly log: WrittenLog;
+export interface StoredRaftGroup {
+  readonly record: RaftGroupRecord;
+  readonly log: InitializedRaftLog;
 }
 
 /** Undefined: this disk knows no group. */
-export async function readGroup(part: GroupPart): Promise<StoredGroup | undefined> {
-  const { lost, pairs } = await storedLog(part);
-  if (lost.length > 0) await shorten(part, pairs, lost);
-  const log = readLog(lost.length > 0 ? (await storedLog(part)).pairs : pairs);
-  const record = part.store.get(groupKey(part.group));
+export async function readStoredRaftGroup(keyspace: RaftGroupKeyspace): Promise<StoredRaftGroup | undefined> {
+  const { lost, pairs } = await scanLog(keyspace);
+  if (lost.length > 0) await repairLog(keyspace, pairs, lost);
+  const log = decodeRaftLog(lost.length > 0 ? (await scanLog(keyspace)).pairs : pairs);
+  const record = keyspace.store.get(raftGroupRecordKey(keyspace.group));
   if (log.durable === undefined || record === undefined) return undefined;
   return {
-    record: JSON.parse(new TextDecoder().decode(record)) as GroupRecord,
+    record: JSON.parse(new TextDecoder().decode(record)) as RaftGroupRecord,
     log: { ...log, durable: log.durable },
   };
 }
 
-async function storedLog({ group, store }: GroupPart) {
+async function scanLog({ group, store }: RaftGroupKeyspace) {
   const [pairs, lost]: [StoredPair[], StoredPair[]] = [[], []];
-  const scan = store.scan(logRange(group), { onLost: (pair) => lost.push(pair) });
+  const scan = store.scan(raftLogKeyRange(group), { onLost: (pair) => lost.push(pair) });
   for await (const chunk of scan) pairs.push(...chunk);
   return { pairs, lost };
 }
 
 /** @throws TercetError `damaged_data` if this disk must not take part any more */
-async function shorten(part: GroupPart, pairs: readonly StoredPair[], lost: readonly StoredPair[]): Promise<void> {
-  const applied = part.store.get(appliedKeyOf(part.group));
+async function repairLog(
+  keyspace: RaftGroupKeyspace,
+  pairs: readonly StoredPair[],
+  lost: readonly StoredPair[],
+): Promise<void> {
+  const applied = keyspace.store.get(appliedLogPositionKey(keyspace.group));
   const position = applied && (JSON.parse(new TextDecoder().decode(applied)) as LogPosition);
-  const { found, write } = shortenedLog(pairs, lost, position);
-  await persisted(part, found, [write]);
+  const { bounds, write } = planDamagedLogRepair(pairs, lost, position);
+  await persistWrites(keyspace, bounds, [write]);
 }
 
-export interface FoundingOptions {
+export interface RaftGroupFoundingOptions {
   readonly urlOf?: ((name: string) => string | undefined) | undefined;
   /** Whether the founder has a state from before the log; see {@link GroupOptions.hasState}. */
   readonly hasState?: boolean | undefined;
 }
 
 /** Makes this disk one of the group, durably: as a founder, or as one that waits. */
-export async function writeGroup(
-  part: GroupPart,
-  record: GroupRecord,
-  { hasState = false, urlOf = () => undefined }: FoundingOptions = {},
+export async function initializeStoredRaftGroup(
+  keyspace: RaftGroupKeyspace,
+  record: RaftGroupRecord,
+  { hasState = false, urlOf = () => undefined }: RaftGroupFoundingOptions = {},
 ): Promise<void> {
-  const fresh = freshState(record.isJoining ? undefined : foundedBy(record.founders, urlOf));
+  const fresh = initialRaftDurableState(record.isJoining ? undefined : initialMembership(record.founders, urlOf));
   const { hardState } = fresh;
   const isLater = hasState && !record.isJoining;
-  const start = isLater ? { ...fresh.start, index: stateBeforeLog } : fresh.start;
+  const start = isLater ? { ...fresh.start, index: preLogSnapshotIndex } : fresh.start;
   const found = { start: start.index, last: start.index };
-  const belonging: StateWrite = {
+  const recordWrite: SnapshotStoreWrite = {
     kind: 'state',
-    operations: [recordOperation(part, record)],
+    operations: [recordOperation(keyspace, record)],
     durable: () => {},
   };
-  const empty: LogWrite = { hardState, reset: false, truncateFrom: undefined, entries: [], start };
-  await persisted(part, found, [belonging, empty]);
+  const empty: RaftLogWrite = { hardState, reset: false, truncateFrom: undefined, entries: [], start };
+  await persistWrites(keyspace, found, [recordWrite, empty]);
 }
 
-function persisted({ group, store }: GroupPart, found: FoundLog, writes: readonly GroupWrite[]): Promise<void> {
+function persistWrites(
+  { group, store }: RaftGroupKeyspace,
+  bounds: StoredLogBounds,
+  writes: readonly RaftStorageWrite[],
+): Promise<void> {
   return new Promise((resolve, reject) => {
-    const log = new DriverLog({
+    const log = new RaftLogWriter({
       group,
-      found,
-      commit: (operations, settled) => {
+      bounds,
+      commit: (operations, onDone) => {
         store.commit(operations).then(
-          () => settled(undefined),
-          (error: unknown) => settled(error as Error),
+          () => onDone(undefined),
+          (error: unknown) => onDone(error as Error),
         );
       },
     });
@@ -130,39 +145,44 @@ function persisted({ group, store }: GroupPart, found: FoundLog, writes: readonl
   });
 }
 
-export async function writeRecord(part: GroupPart, record: GroupRecord): Promise<void> {
-  await part.store.commit([recordOperation(part, record)]);
+export async function writeRaftGroupRecord(keyspace: RaftGroupKeyspace, record: RaftGroupRecord): Promise<void> {
+  await keyspace.store.commit([recordOperation(keyspace, record)]);
 }
 
-function recordOperation({ group }: GroupPart, record: GroupRecord): Operation {
-  return { kind: 'put', key: groupKey(group), value: new TextEncoder().encode(JSON.stringify(record)) };
+function recordOperation({ group }: RaftGroupKeyspace, record: RaftGroupRecord): StoreOperation {
+  return { kind: 'put', key: raftGroupRecordKey(group), value: new TextEncoder().encode(JSON.stringify(record)) };
 }
 
 /** Each founder writes down the addresses that it knows. The first change of members makes those of the leader common to all. */
-function foundedBy(founders: readonly NodeId[], urlOf: (name: string) => string | undefined): Membership {
-  const members = founders.map((id): Member => {
-    const url = urlOf(nameOf(id));
+function initialMembership(founders: readonly NodeId[], urlOf: (name: string) => string | undefined): RaftMembership {
+  const members = founders.map((id): RaftMember => {
+    const url = urlOf(nodeNameOf(id));
     return { id, kind: 'voter', ...(url !== undefined && { url }) };
   });
-  return { members, lineage: asTerm(0) };
+  return { members, lineage: asRaftTerm(0) };
 }
 
-export interface FoundingFacts {
+export interface RaftGroupFoundingInput {
   readonly self: NodeId;
   /** All nodes that this one was told of, itself included, in order. */
   readonly names: readonly string[];
   /** The answers of the nodes that answered. */
-  readonly hellos: readonly Hello[];
+  readonly hellos: readonly RaftHelloResponse[];
   readonly mayFound: boolean;
 }
 
-export type FoundingDecision =
-  | { readonly kind: 'found'; readonly record: GroupRecord }
+export type RaftGroupFoundingDecision =
+  | { readonly kind: 'found'; readonly record: RaftGroupRecord }
   /** There is a group already. */
-  | { readonly kind: 'belong'; readonly record: GroupRecord }
+  | { readonly kind: 'belong'; readonly record: RaftGroupRecord }
   | { readonly kind: 'wait'; readonly reason: string };
 
-export function decideFounding({ self, names, hellos, mayFound }: FoundingFacts): FoundingDecision {
+export function decideRaftGroupFounding({
+  self,
+  names,
+  hellos,
+  mayFound,
+}: RaftGroupFoundingInput): RaftGroupFoundingDecision {
   const groups = new Map(
     hellos.flatMap(({ founders }) => (founders === undefined ? [] : [[founders.join(), founders]])),
   );
@@ -170,12 +190,12 @@ export function decideFounding({ self, names, hellos, mayFound }: FoundingFacts)
   if (groups.size > 1) return { kind: 'wait', reason: 'the peers belong to different groups' };
   if (founders !== undefined) return { kind: 'belong', record: { founders, isJoining: !founders.includes(self) } };
   if (!mayFound) return { kind: 'wait', reason: 'none of the nodes that it was told to join knows a group' };
-  const silent = names.find((name) => name !== nameOf(self) && !hellos.some(({ id }) => nameOf(id) === name));
+  const silent = names.find((name) => name !== nodeNameOf(self) && !hellos.some(({ id }) => nodeNameOf(id) === name));
   if (silent !== undefined) return { kind: 'wait', reason: `${silent} does not answer` };
   const other = hellos.find((hello) => hello.names.join() !== names.join());
   if (other !== undefined)
-    return { kind: 'wait', reason: `${nameOf(other.id)} was told of other nodes: ${other.names.join(', ')}` };
-  if (names[0] !== nameOf(self)) return { kind: 'wait', reason: `${names[0]} founds the group` };
+    return { kind: 'wait', reason: `${nodeNameOf(other.id)} was told of other nodes: ${other.names.join(', ')}` };
+  if (names[0] !== nodeNameOf(self)) return { kind: 'wait', reason: `${names[0]} founds the group` };
   const ids = [self, ...hellos.map(({ id }) => id)].sort();
   return { kind: 'found', record: { founders: ids, isJoining: false } };
 }

@@ -1,7 +1,7 @@
 /**
  * The replication group of a cluster, in a real node: one log of entries in one order, on the disks of all its members.
  *
- *   const group = await openGroup({ store, diskUuid, self: 'n1', peers: ['n2', 'n3'], transport, stateMachine, … });
+ *   const group = await openRaftGroup({ store, diskUuid, self: 'n1', peers: ['n2', 'n3'], transport, stateMachine, … });
  *   const result = await group.propose(bytes, ack);           // on the leader; elsewhere 'rejected', with its name
  *   const { index } = await group.readBarrier();              // on any member: what is applied here is not stale
  *
@@ -15,64 +15,64 @@
  * 3. A listener hears of a change after `status` shows it.
  */
 
-import { messages } from '../../peers/messages.ts';
+import { peerMessages } from '../../peers/messages.ts';
 import type { PeerTransport } from '../../peers/peer-transport.ts';
 import type { NodeId } from '../../replication/strategy.ts';
-import type { Log } from '../../runtime/log.ts';
-import type { Clock, Random } from '../../runtime/ports.ts';
-import type { Operation, Store } from '../../store/store.ts';
-import { GroupAdministration } from './administration.ts';
-import { GroupCaller } from './caller.ts';
-import { decodeLetter } from './codec.ts';
-import { GroupHome } from './home.ts';
-import type { AckRule, Receipt } from './raft/ack-policy.ts';
+import type { Logger } from '../../runtime/log.ts';
+import type { Clock, RandomSource } from '../../runtime/ports.ts';
+import type { KeyValueStore, StoreOperation } from '../../store/store.ts';
+import { RaftGroupAdministration } from './administration.ts';
+import { RaftGroupRpcEndpoint } from './caller.ts';
+import { decodeRaftEnvelope } from './codec.ts';
+import { RaftReplicaSupervisor } from './home.ts';
+import type { AckPolicyWithTimeout, ProposalAckReceipt } from './raft/ack-policy.ts';
 import {
-  asIndex,
-  type Epoch,
+  asLogIndex,
+  type LeaderEpoch,
   type LogIndex,
   type LogPosition,
-  type MemberKind,
-  type StatePoint,
-  type Term,
+  type RaftMemberKind,
+  type RaftSnapshotMetadata,
+  type RaftTerm,
 } from './raft/entry.ts';
-import type { ProposalRejection, RoleName } from './raft/events.ts';
-import { statePoint } from './raft/raft.ts';
-import type { CommittedMembership, Removal } from './removal.ts';
-import type { FetchedState, WatchPersist } from './replica.ts';
-import { type GroupSettings, groupDefaults } from './settings.ts';
-import type { Split } from './split.ts';
-import type { StateMachine } from './state-machine.ts';
-import type { GroupStanding } from './status.ts';
-import { decodeThrough } from './truncation.ts';
-import { GroupUpkeep } from './upkeep.ts';
+import type { ProposalRejectionReason, RaftRoleName } from './raft/events.ts';
+import { committedSnapshotMetadata } from './raft/raft.ts';
+import type { CommittedMembership, MemberRemovalNotice } from './removal.ts';
+import type { FetchedSnapshot, LogPersistObserver } from './replica.ts';
+import { type RaftGroupSettings, raftGroupDefaults } from './settings.ts';
+import type { SplitClusterWarning } from './split.ts';
+import type { RaftStateMachine } from './state-machine.ts';
+import type { RaftStatusSummary } from './status.ts';
+import { decodeLogTruncationIndex } from './truncation.ts';
+import { RaftGroupMaintenance } from './upkeep.ts';
 
-export interface CommittedEntry extends LogPosition {
+export interface CommittedLogEntry extends LogPosition {
   readonly data: Uint8Array;
 }
 
-export type ProposalResult =
+export type RaftProposalResult =
   | {
       readonly kind: 'acknowledged';
-      /** See AckOutcome. */
+      /** See ProposalAckOutcome. */
       readonly outcome: 'met' | 'degraded' | 'timed_out';
-      readonly receipt: Receipt;
+      readonly receipt: ProposalAckReceipt;
       readonly index: LogIndex;
-      readonly term: Term;
+      readonly term: RaftTerm;
     }
   /** The proposal definitely did not happen. `leader`: the name of the node to ask, if known. */
   | {
       readonly kind: 'rejected';
-      readonly reason: ProposalRejection | 'no_group';
+      readonly reason: ProposalRejectionReason | 'no_group';
       readonly leader: string | undefined;
     }
   /** Leadership, or this node's disk, was lost. The entry may be committed, or come back as a recovered one. */
   | { readonly kind: 'unknown' };
 
-export interface MemberStatus {
+export interface RaftMemberStatus {
   /** Name and disk, as `n1#0a1b2c3d`. */
   readonly id: string;
   readonly name: string;
-  readonly kind: MemberKind;
+  readonly kind: RaftMemberKind;
   /** The address that the group has for the member. */
   readonly url?: string | undefined;
   /** Only the leader knows this and the properties below. */
@@ -85,11 +85,11 @@ export interface MemberStatus {
   readonly isInTouch?: boolean;
 }
 
-export interface GroupStatus {
+export interface RaftNodeStatus {
   readonly self: string;
   /** Name and disk of this node. */
   readonly id: string;
-  readonly role: RoleName;
+  readonly role: RaftRoleName;
   readonly term: number;
   readonly leader: string | undefined;
   readonly commit: number;
@@ -97,13 +97,13 @@ export interface GroupStatus {
   readonly lastIndex: number;
   readonly lastTerm: number;
   /** The leaders of the log and their terms, oldest first. */
-  readonly epochs: readonly Epoch[];
+  readonly epochs: readonly LeaderEpoch[];
   /** Empty if this node was not taken into a group yet. */
-  readonly members: readonly MemberStatus[];
+  readonly members: readonly RaftMemberStatus[];
   /** The members have been the same since this index, and maybe for longer: the index rises when the log is cut. */
   readonly membersSince?: number | undefined;
   /** Former members whose nodes are expected back, after a forced membership or a lost disk; undefined: there are none. */
-  readonly leftBehind?: readonly Pick<MemberStatus, 'id' | 'name' | 'url'>[] | undefined;
+  readonly leftBehind?: readonly Pick<RaftMemberStatus, 'id' | 'name' | 'url'>[] | undefined;
   /** This node leads, and has applied everything that earlier leaders committed. */
   readonly leaderReady: boolean;
   /** This node knows its group, or waits to be taken into the one that is there. */
@@ -113,9 +113,9 @@ export interface GroupStatus {
   /** A majority went on without this node. */
   readonly fencedOut: boolean;
   /** Another member says that this node was removed; see removal.ts. */
-  readonly removal?: Removal | undefined;
+  readonly removal?: MemberRemovalNotice | undefined;
   /** Peers that belong to another group; see split.ts. Listeners are not told of it. */
-  readonly split?: Split | undefined;
+  readonly split?: SplitClusterWarning | undefined;
   /** The term in which a membership was last forced; 0: never. Undefined: not known here. */
   readonly lineage?: number;
   /** The disk of this node lost writes that it had confirmed, and the node was not taken in again yet. */
@@ -129,13 +129,13 @@ export interface ReadBarrier {
   readonly by: 'quorum' | 'lease';
 }
 
-export interface Group extends Pick<GroupAdministration, keyof GroupAdministration> {
-  status(): GroupStatus;
+export interface RaftGroup extends Pick<RaftGroupAdministration, keyof RaftGroupAdministration> {
+  status(): RaftNodeStatus;
   /** Replaces the disk's uuid in the id of this member after the disk lost writes; undefined: it lost none. */
   renewedDisk(): string | undefined;
   /** The part of {@link status} that every request needs, without the cost of the rest. */
-  standing(): GroupStanding;
-  propose(data: Uint8Array, ack: AckRule): Promise<ProposalResult>;
+  statusSummary(): RaftStatusSummary;
+  propose(data: Uint8Array, ack: AckPolicyWithTimeout): Promise<RaftProposalResult>;
   /**
    * Resolves once everything that was acknowledged before the call is applied here. Works on any node.
    * @throws TercetError `service_unavailable` when no leader could confirm it in time, `removed_from_cluster`
@@ -147,7 +147,7 @@ export interface Group extends Pick<GroupAdministration, keyof GroupAdministrati
    * Calls back once the entry is applied here, or once this node does not lead. In that case the next leader settles the entry
    * before it checks anything. The call does not make applying faster.
    */
-  whenSettled(index: number, callback: () => void): void;
+  whenAppliedOrDeposed(index: number, callback: () => void): void;
   /** Makes the group apply entries as soon as it can, until the returned function is called. */
   expedite(): () => void;
   /**
@@ -156,18 +156,18 @@ export interface Group extends Pick<GroupAdministration, keyof GroupAdministrati
    */
   stalenessMs(): number | undefined;
   /** Calls `listener` after a change of role, leader, term, members or readiness, until the returned function is called. */
-  onChange(listener: (status: GroupStatus) => void): () => void;
+  onChange(listener: (status: RaftNodeStatus) => void): () => void;
   /** The members of the group, for a node that may have been removed; undefined: this node is no member itself. */
   committedMembership(): CommittedMembership | undefined;
   /**
    * The facts that a node needs to install the state that is applied here through `index`; undefined: they are not known here.
    */
-  statePoint(index: number): StatePoint | undefined;
-  /** See GroupReplica.installState. */
-  installState(state: FetchedState, operations: readonly Operation[]): Promise<(() => void) | undefined>;
+  snapshotMetadataAt(index: number): RaftSnapshotMetadata | undefined;
+  /** See RaftReplica.installSnapshot. */
+  installSnapshot(snapshot: FetchedSnapshot, operations: readonly StoreOperation[]): Promise<(() => void) | undefined>;
   /** Call this when the machine of that node says that no process listens there any more. */
   peerGone(name: string): void;
-  /** For the transport's `onMessage`. @throws GarbageError */
+  /** For the transport's `onMessage`. @throws MalformedMessageError */
   receive(from: string, kind: number, bytes: Uint8Array): void;
   /** For the transport's `onRequest`; undefined for a kind that another part answers. */
   serve(from: string, kind: number, bytes: Uint8Array): Promise<Uint8Array> | undefined;
@@ -178,7 +178,7 @@ export interface Group extends Pick<GroupAdministration, keyof GroupAdministrati
 }
 
 /** A state that this node needs, because the log of the group no longer reaches back to it. */
-export interface StateNeed {
+export interface SnapshotFetchRequest {
   /** The name of a node that has the state. */
   readonly from: string;
   /** The state must include at least this index. */
@@ -189,11 +189,11 @@ export interface StateNeed {
   readonly damaged?: readonly number[];
 }
 
-export interface GroupOptions {
+export interface RaftGroupOptions {
   /** The number of the group on this node: see node-groups.ts. Default: the cluster's. */
   readonly number?: number;
-  readonly store: Store;
-  readonly watchPersist?: WatchPersist;
+  readonly store: KeyValueStore;
+  readonly watchPersist?: LogPersistObserver;
   /** In hex. The uuid is made with the disk, so a wiped disk has another one. */
   readonly diskUuid: string;
   /** This node's name. */
@@ -219,130 +219,133 @@ export interface GroupOptions {
   readonly isExpected?: (name: string) => boolean;
   /** The nodes for which a second voter waits (joining.ts). Default: the peers, and members that are expected back. */
   readonly arriving?: () => readonly string[];
-  /** Its handlers call {@link Group.receive} and {@link Group.serve}. */
+  /** Its handlers call {@link RaftGroup.receive} and {@link RaftGroup.serve}. */
   readonly transport: Pick<PeerTransport, 'send' | 'request' | 'reportMalformed'>;
   /**
-   * Asks another node for its {@link Group.committedMembership}, even if there is no stream to that node any more. Never rejects.
+   * Asks another node for its {@link RaftGroup.committedMembership}, even if there is no stream to that node any more. Never rejects.
    */
-  readonly askMembership: (peer: string) => Promise<CommittedMembership | undefined>;
+  readonly fetchMembership: (peer: string) => Promise<CommittedMembership | undefined>;
   readonly clock: Clock;
-  readonly random: Random;
-  readonly log: Log;
-  readonly stateMachine: StateMachine;
+  readonly random: RandomSource;
+  readonly log: Logger;
+  readonly stateMachine: RaftStateMachine;
   /**
    * Takes entries of one epoch that left this node's log without being committed; some may have been acknowledged (async).
    * Resolves once the leader has them, after which this node forgets them. Until then it is called again, also after a restart.
    */
-  readonly onRecovered: (entries: readonly CommittedEntry[], epoch: Term) => Promise<void>;
-  /** Called again and again until {@link Group.installState}. */
-  readonly onStateNeeded: (need: StateNeed) => void;
+  readonly onRecovered: (entries: readonly CommittedLogEntry[], epoch: RaftTerm) => Promise<void>;
+  /** Called again and again until {@link RaftGroup.installSnapshot}. */
+  readonly onSnapshotNeeded: (need: SnapshotFetchRequest) => void;
   /** Called with errors that are defects of the program. */
   readonly onDefect: (error: unknown) => void;
-  readonly settings?: Partial<GroupSettings>;
+  readonly settings?: Partial<RaftGroupSettings>;
 }
 
 /** Opens the group that the store holds. Founding or joining one goes on in the background. */
-export async function openGroup(options: GroupOptions): Promise<Group> {
-  const home = new GroupHome(options, { ...groupDefaults, ...options.settings });
-  await home.open();
-  const group = new NodeGroup(home, new GroupCaller(home));
+export async function openRaftGroup(options: RaftGroupOptions): Promise<RaftGroup> {
+  const supervisor = new RaftReplicaSupervisor(options, { ...raftGroupDefaults, ...options.settings });
+  await supervisor.open();
+  const group = new LocalRaftGroup(supervisor, new RaftGroupRpcEndpoint(supervisor));
   await group.start();
   return group;
 }
 
-class NodeGroup extends GroupAdministration implements Group {
-  readonly #home: GroupHome;
-  readonly #caller: GroupCaller;
-  readonly #upkeep: GroupUpkeep;
+class LocalRaftGroup extends RaftGroupAdministration implements RaftGroup {
+  readonly #supervisor: RaftReplicaSupervisor;
+  readonly #rpc: RaftGroupRpcEndpoint;
+  readonly #maintenance: RaftGroupMaintenance;
   /** The peers whose process has ended, and that have not been heard since. */
   readonly #gone = new Set<string>();
   #onGone: (() => void) | undefined;
   #closing: Promise<void> | undefined;
 
-  constructor(home: GroupHome, caller: GroupCaller) {
-    super(home, caller);
-    this.#home = home;
-    this.#caller = caller;
-    this.#upkeep = new GroupUpkeep(home, this.#caller);
+  constructor(supervisor: RaftReplicaSupervisor, rpc: RaftGroupRpcEndpoint) {
+    super(supervisor, rpc);
+    this.#supervisor = supervisor;
+    this.#rpc = rpc;
+    this.#maintenance = new RaftGroupMaintenance(supervisor, this.#rpc);
   }
 
   /** A node without peers needs no other node's answer: it founds its group and leads it at once. */
   async start(): Promise<void> {
-    this.#upkeep.wake();
-    if (this.#home.options.peers.length > 0) return;
-    await this.#upkeep.idle();
+    this.#maintenance.wake();
+    if (this.#supervisor.options.peers.length > 0) return;
+    await this.#maintenance.idle();
     const { members } = this.status();
-    if (members.length !== 1 || this.#home.settings.raft.leaderChoice !== 'elected') return;
-    if ((await this.#home.desk.promote()) !== 'elected') return;
-    await this.#home.until(({ leaderReady }) => leaderReady, this.#home.settings.handOverMsMax);
+    if (members.length !== 1 || this.#supervisor.settings.raft.leaderChoice !== 'elected') return;
+    if ((await this.#supervisor.requests.promote()) !== 'elected') return;
+    await this.#supervisor.until(({ leaderReady }) => leaderReady, this.#supervisor.settings.handOverMsMax);
   }
 
-  status(): GroupStatus {
-    const { split } = this.#upkeep;
-    const status = this.#home.status();
+  status(): RaftNodeStatus {
+    const { split } = this.#maintenance;
+    const status = this.#supervisor.status();
     return split === undefined ? status : { ...status, split };
   }
 
-  standing(): GroupStanding {
-    return this.#home.standing();
+  statusSummary(): RaftStatusSummary {
+    return this.#supervisor.statusSummary();
   }
 
   renewedDisk(): string | undefined {
-    return this.#home.renewedDisk;
+    return this.#supervisor.renewedDisk;
   }
 
-  propose(data: Uint8Array, ack: AckRule): Promise<ProposalResult> {
-    return this.#home.desk.propose(data, ack);
+  propose(data: Uint8Array, ack: AckPolicyWithTimeout): Promise<RaftProposalResult> {
+    return this.#supervisor.requests.propose(data, ack);
   }
 
   readBarrier(): Promise<ReadBarrier> {
-    return this.#home.reads.barrier();
+    return this.#supervisor.reads.barrier();
   }
 
   appliedThrough(index: number, timeoutMs: number): Promise<void> {
-    return this.#home.reads.appliedThrough(index, timeoutMs);
+    return this.#supervisor.reads.appliedThrough(index, timeoutMs);
   }
 
-  whenSettled(index: number, callback: () => void): void {
-    if (this.#home.standing().leaderReady) this.#home.reads.whenSettled(index, callback);
+  whenAppliedOrDeposed(index: number, callback: () => void): void {
+    if (this.#supervisor.statusSummary().leaderReady) this.#supervisor.reads.whenAppliedOrDeposed(index, callback);
     else callback();
   }
 
   expedite(): () => void {
-    return this.#home.reads.expedite();
+    return this.#supervisor.reads.expedite();
   }
 
   stalenessMs(): number | undefined {
-    return this.#home.reads.stalenessMs();
+    return this.#supervisor.reads.stalenessMs();
   }
 
   committedMembership(): CommittedMembership | undefined {
-    return this.#home.committedMembership();
+    return this.#supervisor.committedMembership();
   }
 
-  onChange(listener: (status: GroupStatus) => void): () => void {
-    return this.#home.onChange(listener);
+  onChange(listener: (status: RaftNodeStatus) => void): () => void {
+    return this.#supervisor.onChange(listener);
   }
 
-  statePoint(index: number): StatePoint | undefined {
-    const raft = this.#home.replica?.raft;
+  snapshotMetadataAt(index: number): RaftSnapshotMetadata | undefined {
+    const raft = this.#supervisor.replica?.raft;
     const isKnown = raft !== undefined && index >= raft.log.start.index && index <= raft.commit;
-    return isKnown ? statePoint(raft, asIndex(index)) : undefined;
+    return isKnown ? committedSnapshotMetadata(raft, asLogIndex(index)) : undefined;
   }
 
-  async installState(...state: Parameters<Group['installState']>): ReturnType<Group['installState']> {
-    return this.#home.replica?.installState(...state);
+  async installSnapshot(
+    ...snapshot: Parameters<RaftGroup['installSnapshot']>
+  ): ReturnType<RaftGroup['installSnapshot']> {
+    return this.#supervisor.replica?.installSnapshot(...snapshot);
   }
 
   receive(from: string, kind: number, bytes: Uint8Array): void {
-    const { id, options, replica } = this.#home;
+    const { id, options, replica } = this.#supervisor;
     this.#gone.delete(from);
-    if (kind === messages.groupLetter.kind) {
-      const letter = decodeLetter(alone(bytes), { fromName: from, toName: options.self });
-      if (letter.to === id) replica?.receive(letter.from, letter.message);
-    } else if (kind === messages.groupTruncate.kind) {
-      const through = Math.min(decodeThrough(bytes), replica?.appliedIndex ?? 0);
-      if (this.standing().leader === from) replica?.request({ kind: 'truncate_prefix', through: asIndex(through) });
+    if (kind === peerMessages.raftMessage.kind) {
+      const envelope = decodeRaftEnvelope(copyIfShared(bytes), { fromName: from, toName: options.self });
+      if (envelope.to === id) replica?.receive(envelope.from, envelope.message);
+    } else if (kind === peerMessages.groupTruncate.kind) {
+      const through = Math.min(decodeLogTruncationIndex(bytes), replica?.appliedIndex ?? 0);
+      if (this.statusSummary().leader === from)
+        replica?.request({ kind: 'truncate_prefix', through: asLogIndex(through) });
     }
   }
 
@@ -350,11 +353,11 @@ class NodeGroup extends GroupAdministration implements Group {
     this.#gone.add(name);
     this.#onGone?.();
     const member = this.status().members.find((each) => each.name === name);
-    if (member !== undefined) this.#home.replica?.request({ kind: 'gone', node: member.id as NodeId });
+    if (member !== undefined) this.#supervisor.replica?.request({ kind: 'gone', node: member.id as NodeId });
   }
 
   serve(from: string, kind: number, bytes: Uint8Array): Promise<Uint8Array> | undefined {
-    return kind === messages.groupCall.kind ? this.#caller.serve(from, bytes) : undefined;
+    return kind === peerMessages.raftGroupRpc.kind ? this.#rpc.serve(from, bytes) : undefined;
   }
 
   close(): Promise<void> {
@@ -364,7 +367,7 @@ class NodeGroup extends GroupAdministration implements Group {
 
   /** Asks again if the first successor is busy, or gone. Without a successor the others would first have to miss this leader. */
   async handOver(): Promise<void> {
-    const { desk, options, settings } = this.#home;
+    const { requests, options, settings } = this.#supervisor;
     const { members, self } = this.status();
     const hasSuccessor = () =>
       members.some(({ name, kind }) => kind === 'voter' && name !== self && !this.#gone.has(name));
@@ -376,25 +379,25 @@ class NodeGroup extends GroupAdministration implements Group {
       };
     });
     const deadline = options.clock.monotonic() + settings.handOverMsMax;
-    const isOver = this.#home.until(({ role }) => role !== 'leader', settings.handOverMsMax);
+    const isOver = this.#supervisor.until(({ role }) => role !== 'leader', settings.handOverMsMax);
     for (let isAgain = false; options.clock.monotonic() < deadline; isAgain = true) {
       // Writes were refused during the last attempt. In this short pause, writes that wait for a leader find one.
-      const hasLeft = isAgain && (await this.#home.until(({ role }) => role !== 'leader', settings.retryMs));
+      const hasLeft = isAgain && (await this.#supervisor.until(({ role }) => role !== 'leader', settings.retryMs));
       if (hasLeft || this.status().role !== 'leader') return;
-      const outcome = await Promise.race([desk.transfer(undefined), isOver, isAlone]);
+      const outcome = await Promise.race([requests.transfer(undefined), isOver, isAlone]);
       if (outcome !== 'timed_out') return;
     }
   }
 
   async #close(): Promise<void> {
     // A round that is under way goes on until its next answer, and ignores it.
-    void this.#upkeep.close();
+    void this.#maintenance.close();
     await this.handOver();
-    await this.#home.stop();
+    await this.#supervisor.stop();
   }
 }
 
 /** The log keeps entries for a long time. A short message is copied, since its bytes are part of a larger buffer. */
-function alone(bytes: Uint8Array): Uint8Array {
+function copyIfShared(bytes: Uint8Array): Uint8Array {
   return bytes.byteLength === bytes.buffer.byteLength ? bytes : new Uint8Array(bytes);
 }

@@ -7,42 +7,60 @@
  */
 
 import { failure } from '../../errors/errors.ts';
-import { messages } from '../../peers/messages.ts';
-import { later } from '../../replication/position.ts';
+import { peerMessages } from '../../peers/messages.ts';
+import { laterLogPosition } from '../../replication/position.ts';
 import type { NodeId } from '../../replication/strategy.ts';
-import { encodeLetter } from './codec.ts';
-import { GroupDesk } from './desk.ts';
-import { type GroupPart, type GroupRecord, readGroup, writeGroup, writeRecord } from './founding.ts';
-import type { GroupOptions, GroupStatus } from './group.ts';
-import { clusterGroup } from './kinds.ts';
-import { LagClock } from './lag.ts';
-import { diskDigits, nameOf, nodeIdOf } from './node-id.ts';
-import { asIndex, asTerm, type LogPosition } from './raft/entry.ts';
+import { encodeRaftEnvelope } from './codec.ts';
+import { PendingRaftRequests } from './desk.ts';
+import {
+  initializeStoredRaftGroup,
+  type RaftGroupKeyspace,
+  type RaftGroupRecord,
+  readStoredRaftGroup,
+  writeRaftGroupRecord,
+} from './founding.ts';
+import type { RaftGroupOptions, RaftNodeStatus } from './group.ts';
+import { clusterRaftGroupNumber } from './kinds.ts';
+import { ReplicationLagEstimator } from './lag.ts';
+import { buildNodeId, diskIdHexDigits, nodeNameOf } from './node-id.ts';
+import { asLogIndex, asRaftTerm, type LogPosition } from './raft/entry.ts';
 import type { RaftNotice } from './raft/events.ts';
-import { isFencedOut } from './raft/log-changes.ts';
+import { isReplicaFencedOut } from './raft/log-changes.ts';
 import type { RaftMessage } from './raft/messages.ts';
-import { GroupReads } from './reads.ts';
-import { GroupRecovered } from './recovered.ts';
-import { type CommittedMembership, committedMembership, type Removal, RemovalWatch, removedText } from './removal.ts';
-import { GroupReplica } from './replica.ts';
-import type { GroupSettings } from './settings.ts';
-import { UnappliableError } from './state-machine.ts';
-import { appliedPosition, type GroupStanding, isLeaderReady, standingOf, statusOf } from './status.ts';
+import { LinearizableReads } from './reads.ts';
+import { TruncatedEntryRecovery } from './recovered.ts';
+import {
+  type CommittedMembership,
+  committedMembershipOf,
+  formatRemovedNodeMessage,
+  MemberRemovalMonitor,
+  type MemberRemovalNotice,
+} from './removal.ts';
+import { RaftReplica } from './replica.ts';
+import type { RaftGroupSettings } from './settings.ts';
+import { UnappliableLogEntryError } from './state-machine.ts';
+import {
+  appliedLogPositionOf,
+  buildRaftNodeStatus,
+  buildRaftStatusSummary,
+  isLeaderReady,
+  type RaftStatusSummary,
+} from './status.ts';
 
-type Listener = (status: GroupStatus) => void;
+type Listener = (status: RaftNodeStatus) => void;
 
-export class GroupHome {
-  readonly options: GroupOptions;
-  readonly settings: GroupSettings;
-  readonly desk: GroupDesk;
-  readonly reads: GroupReads;
-  readonly recovered: GroupRecovered;
-  readonly removal: RemovalWatch;
-  readonly #lag: LagClock;
+export class RaftReplicaSupervisor {
+  readonly options: RaftGroupOptions;
+  readonly settings: RaftGroupSettings;
+  readonly requests: PendingRaftRequests;
+  readonly reads: LinearizableReads;
+  readonly recovered: TruncatedEntryRecovery;
+  readonly removal: MemberRemovalMonitor;
+  readonly #lag: ReplicationLagEstimator;
   readonly #listeners = new Set<Listener>();
-  #record: GroupRecord | undefined;
-  #replica: GroupReplica | undefined;
-  #lifeOver: Promise<void> = Promise.resolve();
+  #record: RaftGroupRecord | undefined;
+  #replica: RaftReplica | undefined;
+  #replicaStopped: Promise<void> = Promise.resolve();
   #isBroken = false;
   /** Whether another id is being written down. */
   #isRenewing = false;
@@ -50,19 +68,19 @@ export class GroupHome {
   /** The read or write of the disk that is under way. There are never two at once. */
   #work: Promise<void> = Promise.resolve();
   /** Stays when a replica ends, because the data can still be read. */
-  #visible: LogPosition = { index: asIndex(0), term: asTerm(0) };
-  #told = '';
-  #isReadyTold = false;
+  #visible: LogPosition = { index: asLogIndex(0), term: asRaftTerm(0) };
+  #announced = '';
+  #isReadyAnnounced = false;
 
-  constructor(options: GroupOptions, settings: GroupSettings) {
+  constructor(options: RaftGroupOptions, settings: RaftGroupSettings) {
     const { clock, log, onRecovered } = options;
     this.options = options;
     this.settings = settings;
-    this.desk = new GroupDesk(() => this.#replica);
-    this.reads = new GroupReads({
+    this.requests = new PendingRaftRequests(() => this.#replica);
+    this.reads = new LinearizableReads({
       clock,
       readMsMax: settings.readMsMax,
-      ask: () => this.desk.read(),
+      requestReadIndex: () => this.requests.read(),
       appliedIndex: () => this.#replica?.appliedIndex ?? 0,
       lineage: () => this.#replica?.raft.lineage ?? 0,
       hurry: () => {
@@ -70,33 +88,33 @@ export class GroupHome {
         options.store.hurry();
       },
       refusal: () => {
-        const { removal } = this.standing();
-        return removal && failure('removed_from_cluster', removedText(this.id, removal));
+        const { removal } = this.statusSummary();
+        return removal && failure('removed_from_cluster', formatRemovedNodeMessage(this.id, removal));
       },
     });
-    this.removal = new RemovalWatch({
+    this.removal = new MemberRemovalMonitor({
       now: () => clock.monotonic(),
       pauseMs: settings.askRemovalMs,
       peers: () => this.others(),
-      ask: options.askMembership,
+      fetchMembership: options.fetchMembership,
     });
-    this.recovered = new GroupRecovered({
+    this.recovered = new TruncatedEntryRecovery({
       log,
       offer: onRecovered,
       forget: async (entries) => this.#replica?.forgetRecovered(entries),
     });
-    this.#lag = new LagClock(() => clock.monotonic());
+    this.#lag = new ReplicationLagEstimator(() => clock.monotonic());
   }
 
-  get #part(): GroupPart {
-    const { number = clusterGroup, store } = this.options;
+  get #keyspace(): RaftGroupKeyspace {
+    const { number = clusterRaftGroupNumber, store } = this.options;
     return { store, group: number };
   }
 
   /** The id of this node's member. It changes if the disk is found to have lost writes. */
   get id(): NodeId {
     const { diskUuid, self } = this.options;
-    return nodeIdOf(self, this.#record?.disk ?? diskUuid);
+    return buildNodeId(self, this.#record?.disk ?? diskUuid);
   }
 
   /** See {@link Group.renewedDisk}. */
@@ -104,11 +122,11 @@ export class GroupHome {
     return this.#record?.disk;
   }
 
-  get record(): GroupRecord | undefined {
+  get record(): RaftGroupRecord | undefined {
     return this.#record;
   }
 
-  get replica(): GroupReplica | undefined {
+  get replica(): RaftReplica | undefined {
     return this.#replica;
   }
 
@@ -119,41 +137,41 @@ export class GroupHome {
 
   /** Begins a replica from the state on the disk, if there is a group. */
   open(): Promise<void> {
-    return this.#do(() => this.#beginLife());
+    return this.#runDiskWork(() => this.#startReplica());
   }
 
   /** Makes this disk a member of a group, then begins a replica. */
-  adopt(record: GroupRecord): Promise<void> {
-    return this.#do(async () => {
-      await writeGroup(this.#part, record, this.options);
+  adopt(record: RaftGroupRecord): Promise<void> {
+    return this.#runDiskWork(async () => {
+      await initializeStoredRaftGroup(this.#keyspace, record, this.options);
       this.options.log.info({ founders: record.founders, joining: record.isJoining }, 'belongs to a group');
-      await this.#beginLife();
+      await this.#startReplica();
     });
   }
 
-  changeRecord(record: GroupRecord): Promise<void> {
-    return this.#do(async () => {
-      await writeRecord(this.#part, record);
+  changeRecord(record: RaftGroupRecord): Promise<void> {
+    return this.#runDiskWork(async () => {
+      await writeRaftGroupRecord(this.#keyspace, record);
       this.#record = record;
     });
   }
 
-  async #do(work: () => Promise<void>): Promise<void> {
+  async #runDiskWork(work: () => Promise<void>): Promise<void> {
     if (this.#isStopped) return;
     this.#work = work();
     await this.#work;
   }
 
-  async #beginLife(): Promise<void> {
-    await this.#lifeOver;
-    const stored = await readGroup(this.#part);
+  async #startReplica(): Promise<void> {
+    await this.#replicaStopped;
+    const stored = await readStoredRaftGroup(this.#keyspace);
     if (stored === undefined || this.#isStopped) return;
     this.#record = stored.record;
     const { stateMachine, store, clock, random } = this.options;
     const { raft, tickMs } = this.settings;
     this.recovered.found(stored.log.recovered);
-    this.#replica = new GroupReplica({
-      group: this.#part.group,
+    this.#replica = new RaftReplica({
+      group: this.#keyspace.group,
       self: this.id,
       raft,
       tickMs,
@@ -167,24 +185,24 @@ export class GroupHome {
       notice: (notice) => this.#notice(notice),
       isApplyAwaited: () => this.reads.isAwaited || this.#isGettingReady(),
       becomesVisible: (position) => {
-        this.#visible = later(this.#visible, position);
+        this.#visible = laterLogPosition(this.#visible, position);
       },
       applied: () => this.#applied(),
       failed: (cause) => {
-        if (cause instanceof UnappliableError) return this.#break(cause);
-        this.#endLife();
+        if (cause instanceof UnappliableLogEntryError) return this.#failPermanently(cause);
+        this.#stopReplica();
         this.options.log.warn({ err: cause }, 'the replica stopped until the disk takes writes again');
       },
-      broken: (error) => this.#break(error),
+      broken: (error) => this.#failPermanently(error),
     });
-    this.#visible = later(this.#visible, appliedPosition(this.#replica));
+    this.#visible = laterLogPosition(this.#visible, appliedLogPositionOf(this.#replica));
     this.#replica.start();
     this.announce();
   }
 
-  status(): GroupStatus {
+  status(): RaftNodeStatus {
     const through = this.#replica?.lastIndex ?? 0;
-    return statusOf(this.#replica, {
+    return buildRaftNodeStatus(this.#replica, {
       id: this.id,
       founded: this.#record !== undefined,
       tickMs: this.settings.tickMs,
@@ -195,8 +213,8 @@ export class GroupHome {
     });
   }
 
-  standing(): GroupStanding {
-    return standingOf(this.#replica, { visible: this.#visible, removal: this.#removal });
+  statusSummary(): RaftStatusSummary {
+    return buildRaftStatusSummary(this.#replica, { visible: this.#visible, removal: this.#removal });
   }
 
   /** Names of all other nodes that this one was told of, or that are or were members. */
@@ -209,13 +227,13 @@ export class GroupHome {
 
   committedMembership(): CommittedMembership | undefined {
     if (this.#replica === undefined || this.#record === undefined) return undefined;
-    return committedMembership(this.#replica.raft, this.#record.founders);
+    return committedMembershipOf(this.#replica.raft, this.#record.founders);
   }
 
   /** Only asked while this node knows no leader. A node that waits to be taken in does not count as removed. */
-  readonly #removal = (): Removal | undefined => {
+  readonly #removal = (): MemberRemovalNotice | undefined => {
     const raft = this.#replica?.raft;
-    if (raft === undefined || this.#record?.isJoining !== false || isFencedOut(raft)) return undefined;
+    if (raft === undefined || this.#record?.isJoining !== false || isReplicaFencedOut(raft)) return undefined;
     return this.removal.removal(raft);
   };
 
@@ -225,7 +243,7 @@ export class GroupHome {
   }
 
   /** Resolves with whether the condition became true in time. */
-  until(isTrue: (status: GroupStatus) => boolean, timeoutMs: number): Promise<boolean> {
+  until(isTrue: (status: RaftNodeStatus) => boolean, timeoutMs: number): Promise<boolean> {
     return new Promise((resolve) => {
       const end = (outcome: boolean) => {
         stop();
@@ -246,12 +264,12 @@ export class GroupHome {
     const { role, term, leader, leaderReady, founded, fencedOut, stopped, removal } = status;
     const members = status.members.map(({ id, kind, url }) => [id, kind, url]);
     const missing = status.leftBehind?.map(({ id }) => id);
-    const standing = [role, term, leader, leaderReady, founded, fencedOut, stopped, missing];
-    const told = JSON.stringify([standing, removal !== undefined, members]);
-    this.#isReadyTold = leaderReady;
+    const summary = [role, term, leader, leaderReady, founded, fencedOut, stopped, missing];
+    const fingerprint = JSON.stringify([summary, removal !== undefined, members]);
+    this.#isReadyAnnounced = leaderReady;
     if (!leaderReady) this.reads.leadershipLost();
-    if (told === this.#told) return;
-    this.#told = told;
+    if (fingerprint === this.#announced) return;
+    this.#announced = fingerprint;
     this.reads.leaderChanged();
     for (const listener of [...this.#listeners]) {
       try {
@@ -265,20 +283,20 @@ export class GroupHome {
   /** The store is not used afterwards. */
   async stop(): Promise<void> {
     this.#isStopped = true;
-    this.#endLife();
+    this.#stopReplica();
     this.reads.close();
-    await Promise.allSettled([this.#work, this.#lifeOver]);
+    await Promise.allSettled([this.#work, this.#replicaStopped]);
   }
 
   /**
    * Gives this member a new id after its disk lost writes. A vote may be among them, so the old id must not be used again. The
    * log is still a beginning of the leader's: the node goes on with it, and asks to be taken in.
    */
-  async #beginAnew(record: GroupRecord): Promise<void> {
+  async #rejoinWithNewId(record: RaftGroupRecord): Promise<void> {
     const was = this.status().members.find(({ id }) => id === this.id)?.kind;
     this.#isRenewing = true;
-    this.#endLife();
-    const disk = this.options.random.hex(diskDigits / 2);
+    this.#stopReplica();
+    const disk = this.options.random.hex(diskIdHexDigits / 2);
     try {
       await this.changeRecord({ ...record, isJoining: true, ...(was && { was }), disk });
       await this.open();
@@ -291,33 +309,33 @@ export class GroupHome {
   }
 
   /** Ends the replica, and lets no other one begin in this process. */
-  #break(error: unknown): void {
+  #failPermanently(error: unknown): void {
     this.#isBroken = true;
-    this.#endLife();
+    this.#stopReplica();
     this.options.onDefect(error);
   }
 
-  #endLife(): void {
+  #stopReplica(): void {
     const replica = this.#replica;
     this.#replica = undefined;
-    this.desk.coreLost();
-    if (replica !== undefined) this.#lifeOver = replica.stop();
+    this.requests.failAll();
+    if (replica !== undefined) this.#replicaStopped = replica.stop();
     this.announce();
   }
 
   #send(to: NodeId, message: RaftMessage): void {
     // A message that cannot be sent is as lost as one that disappears on its way. The core repeats it.
-    const letter = encodeLetter({ from: this.id, to, message });
+    const envelope = encodeRaftEnvelope({ from: this.id, to, message });
     // An append that arrived before its predecessor would be refused, so appends keep their order. Other messages need not wait
     // for long appends.
     const order = message.kind === 'append_request' ? 'kept' : 'any';
-    this.options.transport.send(nameOf(to), messages.groupLetter.kind, letter, order);
+    this.options.transport.send(nodeNameOf(to), peerMessages.raftMessage.kind, envelope, order);
   }
 
   #applied(): void {
     this.reads.applied();
     const isReady = this.#replica !== undefined && isLeaderReady(this.#replica);
-    if (isReady !== this.#isReadyTold) this.announce();
+    if (isReady !== this.#isReadyAnnounced) this.announce();
   }
 
   /** Whether this node leads, but has not applied all entries that earlier leaders committed. Writes wait for that. */
@@ -332,10 +350,10 @@ export class GroupHome {
   }
 
   #notice(notice: RaftNotice): void {
-    this.desk.answer(notice);
+    this.requests.handleNotice(notice);
     switch (notice.kind) {
       case 'proposal_logged':
-        this.#lag.grew(notice.position.index);
+        this.#lag.recordAppend(notice.position.index);
         return;
       case 'recovered':
         this.#replica?.keepRecovered(notice.entries);
@@ -359,7 +377,7 @@ export class GroupHome {
           { confirmed: notice.confirmed, last: notice.last },
           'the disk lost writes that it had confirmed: this node is taken in anew, as with a new disk',
         );
-        if (this.#record !== undefined) void this.#beginAnew(this.#record);
+        if (this.#record !== undefined) void this.#rejoinWithNewId(this.#record);
         return;
       case 'member_forgetful':
         this.options.log.warn(
@@ -376,7 +394,7 @@ export class GroupHome {
           return;
         }
         this.options.log.warn({ from: notice.from, scope: notice.scope }, 'the log no longer reaches back');
-        this.options.onStateNeeded({ ...notice, from: nameOf(notice.from) });
+        this.options.onSnapshotNeeded({ ...notice, from: nodeNameOf(notice.from) });
         return;
       default:
         return;

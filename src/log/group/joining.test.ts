@@ -1,69 +1,75 @@
 import { beforeEach, describe, expect, it } from 'vitest';
 import {
-  crash,
-  give,
+  addRaftCore,
+  crashRaftCore,
+  giveRaftEvent,
   groupLedBy,
-  join,
-  leaderOf,
-  nextId,
+  leadingRaftCoreOf,
+  nextRequestId,
   nodeId,
-  replicaOf,
-  restart,
-  settle,
-  type TestGroup,
-  tick,
+  raftCoreNamed,
+  restartRaftCore,
+  runUntilIdle,
+  type TestRaftCoreGroup,
+  tickGroup,
 } from '../../../test/support/raft-cores.ts';
-import type { Joining } from './calls.ts';
-import { type Arrivals, type JoiningStep, nextJoiningStep } from './joining.ts';
-import { nameOf } from './node-id.ts';
-import { asTerm } from './raft/entry.ts';
-import { membershipOf } from './raft/log-changes.ts';
-import { electors } from './raft/membership.ts';
+import type { RaftJoinRequest } from './calls.ts';
+import { decideNextJoinStep, type JoiningNodesView, type RaftJoinStep } from './joining.ts';
+import { nodeNameOf } from './node-id.ts';
+import { asRaftTerm } from './raft/entry.ts';
+import { currentMembershipOf } from './raft/log-changes.ts';
+import { votingMembersOf } from './raft/membership.ts';
 
 const disk = (name: string, number = 1) => nodeId(`${name}#${String(number).padStart(8, '0')}`);
 const [n1, n2, n3, n4] = [disk('n1'), disk('n2'), disk('n3'), disk('n4')];
 /** Long enough for a leader without a majority to step down, and for an election. */
 const longTicks = 60;
 
-const requests = new Map<string, Joining>();
-const arrivals: Arrivals = {
+const requests = new Map<string, RaftJoinRequest>();
+const arrivals: JoiningNodesView = {
   isExpected: (name) => name !== 'n3',
-  asked: requests,
+  joinRequests: requests,
   announced: [],
   awaitsAbsent: true,
 };
 beforeEach(() => requests.clear());
 
 /** Starts the node if it does not run, lets it ask n1 so many times, and returns the last answer. All but n3 are peers. */
-function ask(group: TestGroup, node: string, times: number, facts: Partial<Arrivals> = {}): JoiningStep | undefined {
+function ask(
+  group: TestRaftCoreGroup,
+  node: string,
+  times: number,
+  facts: Partial<JoiningNodesView> = {},
+): RaftJoinStep | undefined {
   const id = nodeId(node);
-  if (!group.replicas.has(id)) join(group, id);
-  const asked = replicaOf(group, n1);
-  requests.set(nameOf(id), { id });
-  let step: JoiningStep | undefined;
+  if (!group.replicas.has(id)) addRaftCore(group, id);
+  const asked = raftCoreNamed(group, n1);
+  requests.set(nodeNameOf(id), { id });
+  let step: RaftJoinStep | undefined;
   for (let done = 0; done < times; done += 1) {
-    step = nextJoiningStep(asked.raft, { id }, { ...arrivals, ...facts });
-    if (typeof step === 'object') give(group, asked, { kind: 'change_membership', id: nextId(), change: step });
-    settle(group);
-    tick(group, longTicks);
+    step = decideNextJoinStep(asked.raft, { id }, { ...arrivals, ...facts });
+    if (typeof step === 'object')
+      giveRaftEvent(group, asked, { kind: 'change_membership', id: nextRequestId(), change: step });
+    runUntilIdle(group);
+    tickGroup(group, longTicks);
   }
   return step;
 }
 
-function lose(group: TestGroup, id: string): void {
-  crash(replicaOf(group, id));
-  tick(group, longTicks);
+function lose(group: TestRaftCoreGroup, id: string): void {
+  crashRaftCore(raftCoreNamed(group, id));
+  tickGroup(group, longTicks);
 }
 
-function known(group: TestGroup): readonly string[] {
-  const { leftBehind = [], members = [] } = membershipOf(replicaOf(group, n1).raft) ?? {};
+function known(group: TestRaftCoreGroup): readonly string[] {
+  const { leftBehind = [], members = [] } = currentMembershipOf(raftCoreNamed(group, n1).raft) ?? {};
   return [...members.map(({ id, kind }) => `${id} ${kind}`), ...leftBehind.map(({ id }) => `${id} behind`)];
 }
 
 it('a node that leads on its new disk has its old one removed', () => {
   const before = disk('n1', 2);
-  const { raft } = replicaOf(groupLedBy([n1, before, n2]), n1);
-  expect(nextJoiningStep(raft, { id: n1 }, arrivals)).toEqual({ kind: 'remove', node: before });
+  const { raft } = raftCoreNamed(groupLedBy([n1, before, n2]), n1);
+  expect(decideNextJoinStep(raft, { id: n1 }, arrivals)).toEqual({ kind: 'remove', node: before });
 });
 
 describe.each(['voter', 'witness', 'learner'])('a %s that loses one disk after the other', (kind) => {
@@ -71,7 +77,7 @@ describe.each(['voter', 'witness', 'learner'])('a %s that loses one disk after t
     const group = groupLedBy([n1, n2, `${n3}:${kind}`]);
     for (let number = 1; number <= 10; number += 1) {
       lose(group, disk('n3', number));
-      expect(leaderOf(group)?.id).toBe(n1);
+      expect(leadingRaftCoreOf(group)?.id).toBe(n1);
       ask(group, disk('n3', number + 1), steps);
     }
     expect(ask(group, disk('n3', 11), 20)).toBe('already_so');
@@ -90,10 +96,10 @@ it.each([
 
 it('a new node gets no vote while a silent voter would make the group depend on it', () => {
   const group = groupLedBy([n1, n2, n3]);
-  crash(replicaOf(group, n3));
+  crashRaftCore(raftCoreNamed(group, n3));
   expect(ask(group, n4, 3)).toBe('no_majority');
   expect(known(group)).toContain(`${n4} learner`);
-  restart(group, replicaOf(group, n3));
+  restartRaftCore(group, raftCoreNamed(group, n3));
   expect(ask(group, n4, 3)).toBe('already_so');
   expect(known(group)).toContain(`${n4} voter`);
 });
@@ -101,16 +107,16 @@ it('a new node gets no vote while a silent voter would make the group depend on 
 describe.each(['voter', 'witness'])('a forced leader that has left a voter and a %s behind', (kind) => {
   const [second, third] = [disk('n2', 2), disk('n3', 2)];
 
-  function forced(): TestGroup {
+  function forced(): TestRaftCoreGroup {
     const group = groupLedBy([n1, n2, `${n3}:${kind}`]);
     for (const id of [n2, n3]) lose(group, id);
-    give(group, replicaOf(group, n1), {
+    giveRaftEvent(group, raftCoreNamed(group, n1), {
       kind: 'force',
-      id: nextId(),
-      term: asTerm(100),
+      id: nextRequestId(),
+      term: asRaftTerm(100),
       members: [{ id: n1, kind: 'voter' }],
     });
-    settle(group);
+    runUntilIdle(group);
     return group;
   }
 
@@ -118,22 +124,22 @@ describe.each(['voter', 'witness'])('a forced leader that has left a voter and a
     const group = forced();
     expect(ask(group, first, 5)).toBe('no_majority');
     lose(group, first);
-    expect(leaderOf(group)?.id).toBe(n1);
+    expect(leadingRaftCoreOf(group)?.id).toBe(n1);
   });
 
   it('gives both their votes in one change', () => {
     const group = forced();
     for (const id of [second, third, second]) ask(group, id, 4);
     expect(known(group)).toEqual([`${n1} voter`, `${second} voter`, `${third} ${kind}`]);
-    const sizes = replicaOf(group, n1).raft.memberships.map(({ membership }) => electors(membership).length);
+    const sizes = raftCoreNamed(group, n1).raft.memberships.map(({ membership }) => votingMembersOf(membership).length);
     expect(sizes).not.toContain(2);
   });
 
   it('goes on with two once the third one is removed, although its peers name it', () => {
     const group = forced();
-    give(group, replicaOf(group, n1), {
+    giveRaftEvent(group, raftCoreNamed(group, n1), {
       kind: 'change_membership',
-      id: nextId(),
+      id: nextRequestId(),
       change: { kind: 'remove', node: n3 },
     });
     ask(group, second, 5, { announced: ['n2', 'n3'] });
@@ -152,13 +158,13 @@ it('the second node of a region waits for a third one only while that answers', 
 describe('a group that has grown from one voter to two', () => {
   const again = disk('n2', 2);
 
-  function grown(stepsOfThird: number): TestGroup {
+  function grown(stepsOfThird: number): TestRaftCoreGroup {
     const group = groupLedBy([n1]);
     ask(group, n2, 2);
     ask(group, n4, stepsOfThird);
     lose(group, n4);
     lose(group, n2);
-    expect(leaderOf(group)).toBeUndefined();
+    expect(leadingRaftCoreOf(group)).toBeUndefined();
     return group;
   }
 
@@ -178,7 +184,7 @@ describe('a group that has grown from one voter to two', () => {
 
   it('waits for an operator after the first one has restarted', () => {
     const group = grown(1);
-    restart(group, replicaOf(group, n1));
+    restartRaftCore(group, raftCoreNamed(group, n1));
     expect(ask(group, again, 1)).toBe('not_leader');
   });
 });

@@ -19,30 +19,35 @@
  * left it behind. Any other node waits until an operator adds it.
  */
 
-import { majorityOf } from '../../replication/quorum.ts';
+import { majoritySizeOf } from '../../replication/quorum.ts';
 import type { NodeId } from '../../replication/strategy.ts';
-import type { Joining } from './calls.ts';
-import { nameOf } from './node-id.ts';
-import type { Member, MemberKind, Membership } from './raft/entry.ts';
-import type { MembershipOutcome } from './raft/events.ts';
-import { isMembershipCommitted, membershipOf } from './raft/log-changes.ts';
-import { electors, type MembershipChange, memberOf, type Vote } from './raft/membership.ts';
-import { isCaughtUp, isFollowing, isInTouch, mayTakeVoteBack } from './raft/reconfigure.ts';
-import type { LeaderRole, Raft } from './raft/state.ts';
+import type { RaftJoinRequest } from './calls.ts';
+import { nodeNameOf } from './node-id.ts';
+import type { RaftMember, RaftMemberKind, RaftMembership } from './raft/entry.ts';
+import type { MembershipChangeOutcome } from './raft/events.ts';
+import { currentMembershipOf, isMembershipCommitted } from './raft/log-changes.ts';
+import { findRaftMember, type MembershipChange, type VoteGrantingChange, votingMembersOf } from './raft/membership.ts';
+import {
+  isActiveFollower,
+  isLearnerCaughtUp,
+  isMemberRecentlyActive,
+  mayRevokeSecondVoter,
+} from './raft/reconfigure.ts';
+import type { LeaderRole, RaftState } from './raft/state.ts';
 
-export type JoiningStep =
+export type RaftJoinStep =
   | MembershipChange
   | Extract<
-      MembershipOutcome,
+      MembershipChangeOutcome,
       'already_so' | 'change_in_progress' | 'lagging' | 'no_majority' | 'not_leader' | 'no_such_member'
     >;
 
 /** What a node knows of others that want to be taken in. */
-export interface Arrivals {
+export interface JoiningNodesView {
   /** Whether a node without an old disk becomes a voter. */
   readonly isExpected: (name: string) => boolean;
   /** The latest request of each node that has asked, by its name. */
-  readonly asked: ReadonlyMap<string, Joining>;
+  readonly joinRequests: ReadonlyMap<string, RaftJoinRequest>;
   /** The names of nodes that are to be voters, and may not have asked yet. */
   readonly announced: readonly string[];
   /** Whether a second voter also waits for nodes of the membership that do not answer. */
@@ -51,117 +56,127 @@ export interface Arrivals {
   readonly promotesAll?: boolean | undefined;
 }
 
-export function nextJoiningStep(raft: Raft, joining: Joining, arrivals: Arrivals): JoiningStep {
-  const { id, url } = joining;
+export function decideNextJoinStep(
+  raft: RaftState,
+  joinRequest: RaftJoinRequest,
+  joiningNodes: JoiningNodesView,
+): RaftJoinStep {
+  const { id, url } = joinRequest;
   const { role } = raft;
-  const membership = membershipOf(raft);
+  const membership = currentMembershipOf(raft);
   if (membership === undefined) return 'not_leader';
   if (role.kind !== 'leader') return stepWithoutLeader(raft, membership, id);
   if (!isMembershipCommitted(raft)) return 'change_in_progress';
 
-  const { before, unfilled } = oldDisks(membership, id);
-  if (unfilled !== undefined && keepsName(membership, unfilled)) return { kind: 'remove', node: unfilled.id };
-  const aim = aimOf(membership, joining, arrivals);
-  const member = memberOf(membership, id);
+  const { before, lostLearner } = oldDisks(membership, id);
+  if (lostLearner !== undefined && keepsName(membership, lostLearner)) return { kind: 'remove', node: lostLearner.id };
+  const targetKind = targetKindOf(membership, joinRequest, joiningNodes);
+  const member = findRaftMember(membership, id);
   const newcomer = { node: id, ...(url !== undefined && { url }) };
   if (member === undefined) {
-    if (aim === undefined) return 'no_such_member';
-    if (aim !== 'witness') return { kind: 'add_learner', ...newcomer };
+    if (targetKind === undefined) return 'no_such_member';
+    if (targetKind !== 'witness') return { kind: 'add_learner', ...newcomer };
     // This witness counted for writes that were given up, so it cannot follow. If it counted again, the members could not get its
     // confirmation, and could not go on.
     if (membership.leftBehind?.some((other) => other.id === id)) return 'no_such_member';
-  } else if (member.kind !== 'learner' || aim !== 'voter') {
+  } else if (member.kind !== 'learner' || targetKind !== 'voter') {
     return before === undefined ? 'already_so' : { kind: 'remove', node: before.id };
-  } else if (!isCaughtUp(raft, role, id)) return 'lagging';
+  } else if (!isLearnerCaughtUp(raft, role, id)) return 'lagging';
 
-  const counting = countingOldDisk(membership, id);
-  if (counting !== undefined) return { kind: 'leave_behind', node: counting.id };
+  const oldVoter = votingOldDisk(membership, id);
+  if (oldVoter !== undefined) return { kind: 'leave_behind', node: oldVoter.id };
   if (wouldNeedNewcomer(raft, role, membership)) return 'no_majority';
-  const vote: Vote =
+  const vote: VoteGrantingChange =
     member === undefined ? { kind: 'add_witness', ...newcomer } : { kind: 'promote_learner', node: id };
-  if (electors(membership).length > 1) return vote;
+  if (votingMembersOf(membership).length > 1) return vote;
 
   // Rule 3.
-  const coming = votersToBe(membership, arrivals).filter((other) => other !== id && isInTouch(raft, role, other));
-  const partner = coming.find((other) => isCaughtUp(raft, role, other));
+  const coming = votersToBe(membership, joiningNodes).filter(
+    (other) => other !== id && isMemberRecentlyActive(raft, role, other),
+  );
+  const partner = coming.find((other) => isLearnerCaughtUp(raft, role, other));
   if (partner !== undefined) return { ...vote, partner };
-  return coming.length > 0 || expectsThird(membership, vote, arrivals) ? 'no_majority' : vote;
+  return coming.length > 0 || expectsThird(membership, vote, joiningNodes) ? 'no_majority' : vote;
 }
 
 /** The kind of member that the node is to become. Undefined: the group does not expect it. */
-function aimOf(
-  membership: Membership,
-  { id, was }: Joining,
-  { isExpected, promotesAll }: Arrivals,
-): MemberKind | undefined {
-  if (promotesAll === true && memberOf(membership, id) !== undefined) return 'voter';
-  return oldDisks(membership, id).before?.kind ?? was ?? (isExpected(nameOf(id)) ? 'voter' : undefined);
+function targetKindOf(
+  membership: RaftMembership,
+  { id, was }: RaftJoinRequest,
+  { isExpected, promotesAll }: JoiningNodesView,
+): RaftMemberKind | undefined {
+  if (promotesAll === true && findRaftMember(membership, id) !== undefined) return 'voter';
+  return oldDisks(membership, id).before?.kind ?? was ?? (isExpected(nodeNameOf(id)) ? 'voter' : undefined);
 }
 
 /** The learners that have asked for a vote. */
-function votersToBe(membership: Membership, arrivals: Arrivals): readonly NodeId[] {
-  return [...arrivals.asked.values()]
+function votersToBe(membership: RaftMembership, joiningNodes: JoiningNodesView): readonly NodeId[] {
+  return [...joiningNodes.joinRequests.values()]
     .filter(
-      (each) => memberOf(membership, each.id)?.kind === 'learner' && aimOf(membership, each, arrivals) === 'voter',
+      (each) =>
+        findRaftMember(membership, each.id)?.kind === 'learner' &&
+        targetKindOf(membership, each, joiningNodes) === 'voter',
     )
     .map(({ id }) => id);
 }
 
 /** Whether another node could get its vote together with this one. Two witnesses cannot, because one of a pair is a learner first. */
-function expectsThird(membership: Membership, vote: Vote, arrivals: Arrivals): boolean {
+function expectsThird(membership: RaftMembership, vote: VoteGrantingChange, joiningNodes: JoiningNodesView): boolean {
   const { leftBehind = [], lineage } = membership;
   const missing = leftBehind.filter(
     ({ kind }) => kind === 'voter' || (kind === 'witness' && vote.kind !== 'add_witness'),
   );
-  const known = arrivals.awaitsAbsent ? [...missing.map(({ id }) => id), ...votersToBe(membership, arrivals)] : [];
+  const known = joiningNodes.awaitsAbsent
+    ? [...missing.map(({ id }) => id), ...votersToBe(membership, joiningNodes)]
+    : [];
   // A forced membership names all nodes that it expects back, and an operator can remove them from it.
-  const announced = lineage === 0 ? arrivals.announced : [];
-  const two = [vote.node, ...electors(membership).map(({ id }) => id)].map(nameOf);
-  return [...announced, ...known.map(nameOf)].some((name) => !two.includes(name));
+  const announced = lineage === 0 ? joiningNodes.announced : [];
+  const two = [vote.node, ...votingMembersOf(membership).map(({ id }) => id)].map(nodeNameOf);
+  return [...announced, ...known.map(nodeNameOf)].some((name) => !two.includes(name));
 }
 
 /** Rule 4. A group that is meant to have two voters promises two disks, so only an operator lets it go on with one. */
-function stepWithoutLeader(raft: Raft, membership: Membership, id: NodeId): JoiningStep {
-  const lost = countingOldDisk(membership, id);
-  const isGrowing = new Set(knownTo(membership).map((member) => nameOf(member.id))).size > 2;
-  return lost !== undefined && isGrowing && mayTakeVoteBack(raft, lost.id)
+function stepWithoutLeader(raft: RaftState, membership: RaftMembership, id: NodeId): RaftJoinStep {
+  const lost = votingOldDisk(membership, id);
+  const isGrowing = new Set(knownTo(membership).map((member) => nodeNameOf(member.id))).size > 2;
+  return lost !== undefined && isGrowing && mayRevokeSecondVoter(raft, lost.id)
     ? { kind: 'leave_behind', node: lost.id }
     : 'not_leader';
 }
 
 /** Rule 2. */
-function wouldNeedNewcomer(raft: Raft, role: LeaderRole, membership: Membership): boolean {
-  const counted = electors(membership);
-  const following = counted.filter(({ id }) => isFollowing(raft, role, id));
-  return counted.length > 1 && following.length < majorityOf(counted.length + 1);
+function wouldNeedNewcomer(raft: RaftState, role: LeaderRole, membership: RaftMembership): boolean {
+  const voting = votingMembersOf(membership);
+  const following = voting.filter(({ id }) => isActiveFollower(raft, role, id));
+  return voting.length > 1 && following.length < majoritySizeOf(voting.length + 1);
 }
 
 interface OldDisks {
   /** The disk that tells which kind of member the node was. */
-  readonly before: Member | undefined;
+  readonly before: RaftMember | undefined;
   /** Another disk of the node, which was lost while it was being filled. */
-  readonly unfilled: Member | undefined;
+  readonly lostLearner: RaftMember | undefined;
 }
 
-function oldDisks(membership: Membership, id: NodeId): OldDisks {
+function oldDisks(membership: RaftMembership, id: NodeId): OldDisks {
   const disks = knownTo(membership).filter((other) => isOtherDisk(other, id));
   const before = disks.find(({ kind }) => kind !== 'learner') ?? disks[0];
-  return { before, unfilled: disks.find((disk) => disk !== before && disk.kind === 'learner') };
+  return { before, lostLearner: disks.find((disk) => disk !== before && disk.kind === 'learner') };
 }
 
-function countingOldDisk(membership: Membership, id: NodeId): Member | undefined {
-  return electors(membership).find((other) => isOtherDisk(other, id));
+function votingOldDisk(membership: RaftMembership, id: NodeId): RaftMember | undefined {
+  return votingMembersOf(membership).find((other) => isOtherDisk(other, id));
 }
 
 /** Whether the node is a member without this disk, too. A node that is none loses its leaderless databases to other owners. */
-function keepsName({ members }: Membership, disk: Member): boolean {
+function keepsName({ members }: RaftMembership, disk: RaftMember): boolean {
   return members.some((other) => isOtherDisk(other, disk.id));
 }
 
-function isOtherDisk(other: Member, id: NodeId): boolean {
-  return other.id !== id && nameOf(other.id) === nameOf(id);
+function isOtherDisk(other: RaftMember, id: NodeId): boolean {
+  return other.id !== id && nodeNameOf(other.id) === nodeNameOf(id);
 }
 
-function knownTo({ leftBehind = [], members }: Membership): readonly Member[] {
+function knownTo({ leftBehind = [], members }: RaftMembership): readonly RaftMember[] {
   return [...members, ...leftBehind];
 }

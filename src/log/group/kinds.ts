@@ -1,6 +1,6 @@
 /** The groups of a node. Each number names a part of the store, and is the same on all members. */
 
 /** The group that every node of a cluster belongs to. */
-export const clusterGroup = 1;
+export const clusterRaftGroupNumber = 1;
 /** The group of a region. A node belongs to one region at most. */
-export const regionGroup = 2;
+export const regionRaftGroupNumber = 2;

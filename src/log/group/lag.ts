@@ -3,7 +3,7 @@
 const sampleEveryMs = 100;
 const samplesMax = 2_000;
 
-export class LagClock {
+export class ReplicationLagEstimator {
   readonly #now: () => number;
   #samples: { readonly index: number; readonly atMs: number }[] = [];
 
@@ -12,7 +12,7 @@ export class LagClock {
   }
 
   /** The log now reaches `index`. */
-  grew(index: number): void {
+  recordAppend(index: number): void {
     const last = this.#samples.at(-1);
     const atMs = this.#now();
     if (last !== undefined && (atMs - last.atMs < sampleEveryMs || index <= last.index)) return;

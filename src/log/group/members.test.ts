@@ -1,93 +1,93 @@
 import { afterEach, describe, expect, it } from 'vitest';
 import {
-  byLeader,
-  byMajority,
-  closeMembers,
-  createDisk,
-  followersOf,
-  leaderOf,
-  restart,
-  startMember,
-  startMembers,
-  type TestMember,
-  untilApplied,
-  write,
+  ackByLeader,
+  ackByMajority,
+  closeRaftMembers,
+  createTestDisk,
+  followersAmongMembers,
+  proposeOnMember,
+  restartRaftMember,
+  startRaftMember,
+  startRaftMembers,
+  type TestRaftMember,
+  untilTextsApplied,
+  waitForRaftLeader,
 } from '../../../test/support/group-members.ts';
-import { until } from '../../../test/support/peer-nodes.ts';
-import { readGroup } from './founding.ts';
-import { clusterGroup } from './kinds.ts';
+import { retryUntilPassing } from '../../../test/support/peer-nodes.ts';
+import { readStoredRaftGroup } from './founding.ts';
+import { clusterRaftGroupNumber } from './kinds.ts';
 
-afterEach(closeMembers);
+afterEach(closeRaftMembers);
 
 describe('a group whose members come and go', () => {
   it('has another leader right after its leader closed, and the returning one catches up', async () => {
-    const members = await startMembers('n1', 'n2', 'n3');
-    const leader = await leaderOf(members);
-    await write(leader, 'a');
+    const members = await startRaftMembers('n1', 'n2', 'n3');
+    const leader = await waitForRaftLeader(members);
+    await proposeOnMember(leader, 'a');
     await leader.close();
-    const rest = followersOf(members, leader);
-    const next = await leaderOf(rest);
-    expect(await write(next, 'b')).toMatchObject({ kind: 'acknowledged', outcome: 'met' });
+    const rest = followersAmongMembers(members, leader);
+    const next = await waitForRaftLeader(rest);
+    expect(await proposeOnMember(next, 'b')).toMatchObject({ kind: 'acknowledged', outcome: 'met' });
     const peers = rest.map(({ name }) => name);
-    const back = await startMember({ name: leader.name, peers, disk: leader.disk });
-    await untilApplied([...rest, back], ['a', 'b']);
+    const back = await startRaftMember({ name: leader.name, peers, disk: leader.disk });
+    await untilTextsApplied([...rest, back], ['a', 'b']);
     expect(back.group.status().id).toBe(leader.group.status().id);
   });
 
   it('gives a vote to a learner that had stopped asking, if no operator promotes its members', async () => {
-    const members = await startMembers('n1', 'n2', 'n3');
-    const { group } = await leaderOf(members);
+    const members = await startRaftMembers('n1', 'n2', 'n3');
+    const { group } = await waitForRaftLeader(members);
     const learner = members.find((member) => member.group !== group)!;
     const { disk, name } = learner;
     const kindAt = (at: typeof group) => at.status().members.find((member) => member.name === name)?.kind;
     expect(await group.removeMember(name)).toBe('committed');
     expect(await group.addMember({ name, kind: 'learner' })).toBe('committed');
-    await until(() => expect(kindAt(learner.group)).toBe('learner'));
+    await retryUntilPassing(() => expect(kindAt(learner.group)).toBe('learner'));
     await learner.close();
     const peers = members.map((member) => member.name).filter((other) => other !== name);
-    const back = await startMember({ name, peers, disk, promotesAll: true });
-    await until(() => expect(kindAt(back.group)).toBe('voter'));
+    const back = await startRaftMember({ name, peers, disk, promotesAll: true });
+    await retryUntilPassing(() => expect(kindAt(back.group)).toBe('voter'));
   });
 
   it('elects another leader when its leader is cut off, which learns of it afterwards', async () => {
-    const members = await startMembers('n1', 'n2', 'n3');
-    const leader = await leaderOf(members);
+    const members = await startRaftMembers('n1', 'n2', 'n3');
+    const leader = await waitForRaftLeader(members);
     leader.setCut(true);
-    const rest = followersOf(members, leader);
-    const next = await leaderOf(rest);
-    expect(await write(next, 'b')).toMatchObject({ kind: 'acknowledged', outcome: 'met' });
-    await until(() => expect(leader.group.status().role).not.toBe('leader'));
+    const rest = followersAmongMembers(members, leader);
+    const next = await waitForRaftLeader(rest);
+    expect(await proposeOnMember(next, 'b')).toMatchObject({ kind: 'acknowledged', outcome: 'met' });
+    await retryUntilPassing(() => expect(leader.group.status().role).not.toBe('leader'));
     leader.setCut(false);
-    await untilApplied(members, ['b']);
+    await untilTextsApplied(members, ['b']);
     expect(leader.group.status().leader).toBe(next.name);
   });
 
   it('hands over what only a deposed leader had, by its epoch, and forgets it then', async () => {
     const { deposed, term, rest } = await deposeLeader();
     deposed.setCut(false);
-    await until(() => expect(deposed.recovered).toEqual([{ texts: ['only here'], epoch: term }]));
-    await until(async () => expect(await recoveredOn(deposed)).toEqual([]));
-    await untilApplied([...rest, deposed], ['everywhere']);
+    await retryUntilPassing(() => expect(deposed.recovered).toEqual([{ texts: ['only here'], epoch: term }]));
+    await retryUntilPassing(async () => expect(await recoveredOn(deposed)).toEqual([]));
+    await untilTextsApplied([...rest, deposed], ['everywhere']);
   });
 
   it('keeps what a deposed leader had until somebody takes it, also over a restart', async () => {
     const { deposed, term, rest } = await deposeLeader();
     deposed.refuseRecovered();
     deposed.setCut(false);
-    await until(() => expect(deposed.recovered.length).toBeGreaterThanOrEqual(2));
+    await retryUntilPassing(() => expect(deposed.recovered.length).toBeGreaterThanOrEqual(2));
     expect(await recoveredOn(deposed)).toEqual(['only here']);
-    const again = await restart(deposed, { peers: rest.map(({ name }) => name) });
-    await until(() => expect(again.recovered).toEqual([{ texts: ['only here'], epoch: term }]));
-    await until(async () => expect(await recoveredOn(again)).toEqual([]));
+    const again = await restartRaftMember(deposed, { peers: rest.map(({ name }) => name) });
+    await retryUntilPassing(() => expect(again.recovered).toEqual([{ texts: ['only here'], epoch: term }]));
+    await retryUntilPassing(async () => expect(await recoveredOn(again)).toEqual([]));
   });
 
   it('takes its founder with a new disk in under a new id, and lets the old one go', async () => {
-    const members = await startMembers('n1', 'n2', 'n3');
-    await write(await leaderOf(members), 'a');
-    const [founder, ...rest] = members as [TestMember, ...TestMember[]];
+    const members = await startRaftMembers('n1', 'n2', 'n3');
+    await proposeOnMember(await waitForRaftLeader(members), 'a');
+    const [founder, ...rest] = members as [TestRaftMember, ...TestRaftMember[]];
     const before = founder.group.status().id;
-    const back = await restart(founder, { peers: ['n2', 'n3'], disk: createDisk() });
-    await until(() => {
+    const back = await restartRaftMember(founder, { peers: ['n2', 'n3'], disk: createTestDisk() });
+    await retryUntilPassing(() => {
       for (const { group } of rest) {
         const ids = group.status().members.map(({ id, kind }) => `${id} ${kind}`);
         expect(ids).toContain(`${back.group.status().id} voter`);
@@ -95,68 +95,76 @@ describe('a group whose members come and go', () => {
       }
     });
     expect(back.group.status().id).not.toBe(before);
-    expect(await write(await leaderOf([...rest, back]), 'b')).toMatchObject({ kind: 'acknowledged' });
-    await untilApplied([...rest, back], ['a', 'b']);
+    expect(await proposeOnMember(await waitForRaftLeader([...rest, back]), 'b')).toMatchObject({
+      kind: 'acknowledged',
+    });
+    await untilTextsApplied([...rest, back], ['a', 'b']);
   });
 
   it('goes on without the beginning of its log, on all members', async () => {
     const names = ['n1', 'n2', 'n3'];
     const start = (name: string) =>
-      startMember({ name, peers: names.filter((peer) => peer !== name), settings: { logEntriesKept: 3 } });
+      startRaftMember({ name, peers: names.filter((peer) => peer !== name), settings: { logEntriesKept: 3 } });
     const members = await Promise.all(names.map(start));
-    const leader = await leaderOf(members);
+    const leader = await waitForRaftLeader(members);
     const texts = Array.from({ length: 20 }, (_, at) => `${at}`);
-    for (const text of texts) await write(leader, text);
-    await untilApplied(members, texts);
+    for (const text of texts) await proposeOnMember(leader, text);
+    await untilTextsApplied(members, texts);
     // A follower that has not applied enough when the leader truncates catches up with the next truncation, so writes go on.
-    await until(async () => {
+    await retryUntilPassing(async () => {
       texts.push(`${texts.length}`);
-      await write(leader, texts.at(-1)!);
+      await proposeOnMember(leader, texts.at(-1)!);
       for (const { disk } of members)
-        expect((await readGroup({ store: disk.store, group: clusterGroup }))?.log.found.start).toBeGreaterThan(10);
+        expect(
+          (await readStoredRaftGroup({ store: disk.store, group: clusterRaftGroupNumber }))?.log.bounds.start,
+        ).toBeGreaterThan(10);
     });
-    const [follower] = followersOf(members, leader) as [TestMember];
-    const back = await restart(follower, { peers: names.filter((name) => name !== follower.name) });
-    await write(leader, 'more');
-    await untilApplied([back], [...texts, 'more']);
+    const [follower] = followersAmongMembers(members, leader) as [TestRaftMember];
+    const back = await restartRaftMember(follower, { peers: names.filter((name) => name !== follower.name) });
+    await proposeOnMember(leader, 'more');
+    await untilTextsApplied([back], [...texts, 'more']);
   });
 });
 
 describe('a group of one', () => {
   it('is there at once, and still there after a restart', async () => {
-    const alone = await startMember({ name: 'n1', peers: [] });
-    await leaderOf([alone]);
-    expect(await write(alone, 'a', byMajority)).toMatchObject({ kind: 'acknowledged', outcome: 'met' });
+    const alone = await startRaftMember({ name: 'n1', peers: [] });
+    await waitForRaftLeader([alone]);
+    expect(await proposeOnMember(alone, 'a', ackByMajority)).toMatchObject({ kind: 'acknowledged', outcome: 'met' });
     expect(await alone.group.readBarrier()).toMatchObject({ index: alone.group.status().commit });
-    const again = await restart(alone, { peers: [] });
-    await leaderOf([again]);
-    expect(await write(again, 'b')).toMatchObject({ kind: 'acknowledged' });
-    await untilApplied([again], ['a', 'b']);
+    const again = await restartRaftMember(alone, { peers: [] });
+    await waitForRaftLeader([again]);
+    expect(await proposeOnMember(again, 'b')).toMatchObject({ kind: 'acknowledged' });
+    await untilTextsApplied([again], ['a', 'b']);
   });
 
   it('grows when nodes without a group are told of it', async () => {
-    const alone = await startMember({ name: 'n1', peers: [] });
-    await leaderOf([alone]);
-    await write(alone, 'a');
-    const n1 = await restart(alone, { peers: ['n2'] });
-    const n2 = await startMember({ name: 'n2', peers: ['n1'] });
-    await until(() => {
+    const alone = await startRaftMember({ name: 'n1', peers: [] });
+    await waitForRaftLeader([alone]);
+    await proposeOnMember(alone, 'a');
+    const n1 = await restartRaftMember(alone, { peers: ['n2'] });
+    const n2 = await startRaftMember({ name: 'n2', peers: ['n1'] });
+    await retryUntilPassing(() => {
       const kinds = n1.group.status().members.map(({ name, kind }) => `${name} ${kind}`);
       expect(kinds).toEqual(['n1 voter', 'n2 voter']);
     });
-    await untilApplied([n1, n2], ['a']);
+    await untilTextsApplied([n1, n2], ['a']);
   });
 
   it('makes nobody a voter whose name it has learned and was not given', async () => {
-    const alone = await startMember({ name: 'n1', peers: [] });
-    await leaderOf([alone]);
+    const alone = await startRaftMember({ name: 'n1', peers: [] });
+    await waitForRaftLeader([alone]);
     await alone.close();
-    const n1 = await startMember({ name: 'n1', peers: ['n2'], disk: alone.disk, mayFound: false });
-    await leaderOf([n1]);
-    const n2 = await startMember({ name: 'n2', peers: ['n1'], mayFound: false });
-    await until(async () => expect(await n1.group.addMember({ name: 'n2', kind: 'learner' })).toBe('already_so'));
-    await until(async () =>
-      expect((await readGroup({ store: n2.disk.store, group: clusterGroup }))?.record.isJoining).toBe(false),
+    const n1 = await startRaftMember({ name: 'n1', peers: ['n2'], disk: alone.disk, mayFound: false });
+    await waitForRaftLeader([n1]);
+    const n2 = await startRaftMember({ name: 'n2', peers: ['n1'], mayFound: false });
+    await retryUntilPassing(async () =>
+      expect(await n1.group.addMember({ name: 'n2', kind: 'learner' })).toBe('already_so'),
+    );
+    await retryUntilPassing(async () =>
+      expect(
+        (await readStoredRaftGroup({ store: n2.disk.store, group: clusterRaftGroupNumber }))?.record.isJoining,
+      ).toBe(false),
     );
     const kinds = n1.group.status().members.map(({ name, kind }) => `${name} ${kind}`);
     expect(kinds).toEqual(['n1 voter', 'n2 learner']);
@@ -164,19 +172,19 @@ describe('a group of one', () => {
 });
 
 async function deposeLeader() {
-  const members = await startMembers('n1', 'n2', 'n3');
-  const deposed = await leaderOf(members);
+  const members = await startRaftMembers('n1', 'n2', 'n3');
+  const deposed = await waitForRaftLeader(members);
   const { term } = deposed.group.status();
   deposed.setCut(true);
-  const alone = await write(deposed, 'only here', byLeader);
+  const alone = await proposeOnMember(deposed, 'only here', ackByLeader);
   expect(alone).toMatchObject({ kind: 'acknowledged', outcome: 'met', receipt: { committed: false } });
-  const rest = followersOf(members, deposed);
-  await write(await leaderOf(rest), 'everywhere');
+  const rest = followersAmongMembers(members, deposed);
+  await proposeOnMember(await waitForRaftLeader(rest), 'everywhere');
   return { deposed, term, rest };
 }
 
-async function recoveredOn({ disk }: TestMember): Promise<string[]> {
-  const stored = await readGroup({ store: disk.store, group: clusterGroup });
+async function recoveredOn({ disk }: TestRaftMember): Promise<string[]> {
+  const stored = await readStoredRaftGroup({ store: disk.store, group: clusterRaftGroupNumber });
   return (stored?.log.recovered ?? []).map(({ body }) =>
     body.kind === 'data' ? Buffer.from(body.data).toString() : body.kind,
   );

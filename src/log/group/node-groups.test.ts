@@ -1,28 +1,34 @@
 import { randomUUID } from 'node:crypto';
 import { afterEach, expect, test } from 'vitest';
-import { byMajority, quick } from '../../../test/support/group-members.ts';
-import { closeTestNodes, link, startNode, type TestNode, until } from '../../../test/support/peer-nodes.ts';
-import { Inbox } from '../../peers/inbox.ts';
+import { ackByMajority, fastRaftGroupSettings } from '../../../test/support/group-members.ts';
+import {
+  closePeerNodes,
+  linkPeerNodes,
+  type PeerTestNode,
+  retryUntilPassing,
+  startPeerNode,
+} from '../../../test/support/peer-nodes.ts';
+import { PeerInbox } from '../../peers/inbox.ts';
 import { systemClock } from '../../runtime/system-clock.ts';
 import { systemRandom } from '../../runtime/system-random.ts';
 import { createMemoryStore, type MemoryStore } from '../../store/memory-store.ts';
-import { type Group, openGroup } from './group.ts';
-import { clusterGroup } from './kinds.ts';
-import { NodeGroups } from './node-groups.ts';
+import { openRaftGroup, type RaftGroup } from './group.ts';
+import { clusterRaftGroupNumber } from './kinds.ts';
+import { RaftGroupRouter } from './node-groups.ts';
 
 /** A node with one store and one transport for all its groups. */
 interface Host {
   readonly name: string;
   readonly uuid: string;
   readonly store: MemoryStore;
-  readonly node: TestNode;
-  readonly groups: NodeGroups;
-  readonly open: Set<Group>;
+  readonly node: PeerTestNode;
+  readonly groups: RaftGroupRouter;
+  readonly open: Set<RaftGroup>;
 }
 
 interface Member {
   readonly host: Host;
-  readonly group: Group;
+  readonly group: RaftGroup;
   readonly texts: string[];
 }
 
@@ -36,15 +42,15 @@ async function stop(host: Host): Promise<void> {
 
 afterEach(async () => {
   await Promise.all([...hosts].map(stop));
-  await closeTestNodes();
+  await closePeerNodes();
 });
 
 async function startHost(name: string): Promise<Host> {
-  const inbox = new Inbox(name);
-  const node = await startNode(name, inbox);
-  const groups = new NodeGroups(node.transport, inbox);
-  const host = { name, uuid: randomUUID(), store: createMemoryStore(), node, groups, open: new Set<Group>() };
-  for (const other of hosts) link(other.node, node);
+  const inbox = new PeerInbox(name);
+  const node = await startPeerNode(name, inbox);
+  const groups = new RaftGroupRouter(node.transport, inbox);
+  const host = { name, uuid: randomUUID(), store: createMemoryStore(), node, groups, open: new Set<RaftGroup>() };
+  for (const other of hosts) linkPeerNodes(other.node, node);
   hosts.add(host);
   return host;
 }
@@ -52,7 +58,7 @@ async function startHost(name: string): Promise<Host> {
 async function join(host: Host, number: number, names: readonly string[]): Promise<Member> {
   const texts: string[] = [];
   let applied = 0;
-  const group = await openGroup({
+  const group = await openRaftGroup({
     number,
     store: host.store,
     diskUuid: host.uuid,
@@ -61,7 +67,7 @@ async function join(host: Host, number: number, names: readonly string[]): Promi
     transport: host.groups.transportOf(number),
     clock: systemClock,
     random: systemRandom,
-    settings: quick,
+    settings: fastRaftGroupSettings,
     log: { info: () => {}, warn: () => {}, error: () => {} },
     stateMachine: {
       appliedIndex: () => applied,
@@ -71,9 +77,9 @@ async function join(host: Host, number: number, names: readonly string[]): Promi
         applied = through.index;
       },
     },
-    askMembership: async () => undefined,
+    fetchMembership: async () => undefined,
     onRecovered: async () => {},
-    onStateNeeded: () => {},
+    onSnapshotNeeded: () => {},
     onDefect: (error) => {
       throw error;
     },
@@ -85,7 +91,7 @@ async function join(host: Host, number: number, names: readonly string[]): Promi
 
 async function leaderOf(members: readonly Member[]): Promise<Member> {
   let found: Member | undefined;
-  await until(() => {
+  await retryUntilPassing(() => {
     found = members.find(({ group }) => group.status().leaderReady);
     const known = members.map(({ group }) => group.status().leader);
     if (found === undefined || known.some((name) => name !== found?.host.name))
@@ -99,11 +105,11 @@ test('groups with different members on the same nodes keep logs and leaders of t
   const [n1, n2, n3, n4] = (await Promise.all(names.map(startHost))) as [Host, Host, Host, Host];
   const east = await Promise.all([n1, n2, n3].map((host) => join(host, 2, ['n1', 'n2', 'n3'])));
   const west = await Promise.all([n2, n3, n4].map((host) => join(host, 3, ['n2', 'n3', 'n4'])));
-  const whole = await Promise.all([n1, n2, n3, n4].map((host) => join(host, clusterGroup, names)));
+  const whole = await Promise.all([n1, n2, n3, n4].map((host) => join(host, clusterRaftGroupNumber, names)));
   const groups = [east, west, whole];
   const say = async (members: readonly Member[], text: string) => {
     const { group } = await leaderOf(members);
-    expect(await group.propose(Buffer.from(text), byMajority)).toMatchObject({ kind: 'acknowledged' });
+    expect(await group.propose(Buffer.from(text), ackByMajority)).toMatchObject({ kind: 'acknowledged' });
   };
   for (const [at, members] of groups.entries()) await say(members, `${at} before`);
 
@@ -111,7 +117,7 @@ test('groups with different members on the same nodes keep logs and leaders of t
   await stop(lost);
   const left = groups.map((members) => members.filter(({ host }) => host !== lost));
   for (const [at, members] of left.entries()) await say(members, `${at} after`);
-  await until(() => {
+  await retryUntilPassing(() => {
     for (const [at, members] of left.entries())
       for (const { texts } of members) expect(texts).toEqual([`${at} before`, `${at} after`]);
   });
@@ -122,7 +128,7 @@ test('a group that a node has no part in is not answered there', async () => {
   const [n1, n2] = (await Promise.all(['n1', 'n2'].map(startHost))) as [Host, Host];
   await join(n1, 2, ['n1']);
   await join(n2, 3, ['n2']);
-  await until(() => expect(n1.node.transport.linkState('n2').kind).toBe('up'));
+  await retryUntilPassing(() => expect(n1.node.transport.linkState('n2').kind).toBe('up'));
   const asked = n1.groups.transportOf(2).request('n2', 17, Buffer.from('{}'), { timeoutMs: 2_000 });
   await expect(asked).rejects.toThrow('does not know requests of kind 19');
 });

@@ -11,67 +11,67 @@
  *     u32 group │ u8 kind │ the frame's own content
  */
 
-import type { Inbox } from '../../peers/inbox.ts';
+import type { PeerInbox } from '../../peers/inbox.ts';
 import { ByteReader, ByteWriter } from '../../peers/message-bytes.ts';
-import { messages } from '../../peers/messages.ts';
-import { type MessageBytes, piecesOf } from '../../peers/peer-frames.ts';
-import type { Group, GroupOptions } from './group.ts';
-import { clusterGroup } from './kinds.ts';
+import { peerMessages } from '../../peers/messages.ts';
+import { messageBuffersOf, type PeerMessageBytes } from '../../peers/peer-frames.ts';
+import type { RaftGroup, RaftGroupOptions } from './group.ts';
+import { clusterRaftGroupNumber } from './kinds.ts';
 
 const headBytes = 5;
 
-export class NodeGroups {
-  readonly #transport: GroupOptions['transport'];
-  readonly #groups = new Map<number, Pick<Group, 'receive' | 'serve'>>();
+export class RaftGroupRouter {
+  readonly #transport: RaftGroupOptions['transport'];
+  readonly #groups = new Map<number, Pick<RaftGroup, 'receive' | 'serve'>>();
 
-  constructor(transport: GroupOptions['transport'], inbox: Inbox) {
+  constructor(transport: RaftGroupOptions['transport'], inbox: PeerInbox) {
     this.#transport = transport;
     // Frames of a group that this node has no part in are dropped, or refused.
-    for (const notice of [messages.groupLetter, messages.groupTruncate, messages.numberedNotice]) {
-      inbox.hear(notice, (from, bytes) => {
-        const { group, kind, said } = addressed(notice.kind, bytes);
-        this.#groups.get(group)?.receive(from, kind, said);
+    for (const notice of [peerMessages.raftMessage, peerMessages.groupTruncate, peerMessages.numberedGroupNotice]) {
+      inbox.handleNotice(notice, (from, bytes) => {
+        const { group, kind, body } = unwrapRaftGroupFrame(notice.kind, bytes);
+        this.#groups.get(group)?.receive(from, kind, body);
       });
     }
-    for (const request of [messages.groupCall, messages.numberedCall]) {
-      inbox.answer(request, (from, bytes) => {
-        const { group, kind, said } = addressed(request.kind, bytes);
-        return this.#groups.get(group)?.serve(from, kind, said);
+    for (const request of [peerMessages.raftGroupRpc, peerMessages.numberedGroupCall]) {
+      inbox.handleRequest(request, (from, bytes) => {
+        const { group, kind, body } = unwrapRaftGroupFrame(request.kind, bytes);
+        return this.#groups.get(group)?.serve(from, kind, body);
       });
     }
   }
 
-  /** The transport from a group's member here to its members on other nodes: for {@link GroupOptions.transport}. */
-  transportOf(group: number): GroupOptions['transport'] {
-    if (group === clusterGroup) return this.#transport;
+  /** The transport from a group's member here to its members on other nodes: for {@link RaftGroupOptions.transport}. */
+  transportOf(group: number): RaftGroupOptions['transport'] {
+    if (group === clusterRaftGroupNumber) return this.#transport;
     return {
       send: (peer, kind, bytes, order) =>
-        this.#transport.send(peer, messages.numberedNotice.kind, wrapped(group, kind, bytes), order),
+        this.#transport.send(peer, peerMessages.numberedGroupNotice.kind, wrapFrame(group, kind, bytes), order),
       request: (peer, kind, bytes, options) =>
-        this.#transport.request(peer, messages.numberedCall.kind, wrapped(group, kind, bytes), options),
+        this.#transport.request(peer, peerMessages.numberedGroupCall.kind, wrapFrame(group, kind, bytes), options),
       reportMalformed: (error) => this.#transport.reportMalformed(error),
     };
   }
 
   /** Delivers frames to the group, until the returned function is called. */
-  add(number: number, group: Pick<Group, 'receive' | 'serve'>): () => void {
+  add(number: number, group: Pick<RaftGroup, 'receive' | 'serve'>): () => void {
     this.#groups.set(number, group);
     return () => this.#groups.delete(number);
   }
 }
 
-function wrapped(group: number, kind: number, said: MessageBytes): MessageBytes {
-  return [new ByteWriter(headBytes).u32(group).u8(kind).written(), ...piecesOf(said)];
+function wrapFrame(group: number, kind: number, body: PeerMessageBytes): PeerMessageBytes {
+  return [new ByteWriter(headBytes).u32(group).u8(kind).written(), ...messageBuffersOf(body)];
 }
 
-interface Addressed {
+interface GroupFrame {
   readonly group: number;
   readonly kind: number;
-  readonly said: Uint8Array;
+  readonly body: Uint8Array;
 }
 
-export function addressed(kind: number, bytes: Uint8Array): Addressed {
-  if (kind !== messages.numberedNotice.kind) return { group: clusterGroup, kind, said: bytes };
+export function unwrapRaftGroupFrame(kind: number, bytes: Uint8Array): GroupFrame {
+  if (kind !== peerMessages.numberedGroupNotice.kind) return { group: clusterRaftGroupNumber, kind, body: bytes };
   const reader = new ByteReader(bytes);
-  return { group: reader.u32(), kind: reader.u8(), said: reader.rest() };
+  return { group: reader.u32(), kind: reader.u8(), body: reader.rest() };
 }

@@ -10,12 +10,12 @@ import { assert } from '../../errors/errors.ts';
 import type { NodeId } from '../../replication/strategy.ts';
 
 /** Hex digits of the disk's uuid that are part of an id. */
-export const diskDigits = 8;
+export const diskIdHexDigits = 8;
 
 const pattern = /^[\w.-]{1,63}#[0-9a-f]{8}$/;
 
-export function nodeIdOf(name: string, diskUuid: string): NodeId {
-  const id = `${name}#${diskUuid.replaceAll('-', '').slice(0, diskDigits).toLowerCase()}`;
+export function buildNodeId(name: string, diskUuid: string): NodeId {
+  const id = `${name}#${diskUuid.replaceAll('-', '').slice(0, diskIdHexDigits).toLowerCase()}`;
   assert(isNodeId(id), `${id} is a name and a disk`);
   return id;
 }
@@ -24,13 +24,13 @@ export function isNodeId(value: unknown): value is NodeId {
   return typeof value === 'string' && pattern.test(value);
 }
 
-export function nameOf(id: NodeId): string {
-  return id.slice(0, -diskDigits - 1);
+export function nodeNameOf(id: NodeId): string {
+  return id.slice(0, -diskIdHexDigits - 1);
 }
 
 /** @param id a {@link NodeId}, also as a status shows it */
-export function diskOf(id: string): string {
-  return id.slice(-diskDigits);
+export function diskIdOf(id: string): string {
+  return id.slice(-diskIdHexDigits);
 }
 
 /** The form in options: `http://HOST:PORT` without a slash at the end. The transport throws for any other URL. */

@@ -4,9 +4,9 @@ import { describe, expect, it, vi } from 'vitest';
 import { TestClock } from '../../../test/support/test-clock.ts';
 import type { NodeId } from '../../replication/strategy.ts';
 import { systemRandom } from '../../runtime/system-random.ts';
-import { ApplyPace } from './apply-pace.ts';
-import { CommitNews } from './commit-news.ts';
-import { Driver } from './driver.ts';
+import { LogApplyPacer } from './apply-pace.ts';
+import { CommitIndexCoalescer } from './commit-news.ts';
+import { ReplicationCoreDriver } from './driver.ts';
 import type { RaftMessage } from './raft/messages.ts';
 
 const n2 = 'n2' as NodeId;
@@ -16,9 +16,9 @@ describe('a resting driver', () => {
     const clock = new TestClock();
     const ticks: string[] = [];
     const [send, persist, apply, notice, failed] = [vi.fn(), vi.fn(), vi.fn(), vi.fn(), vi.fn()];
-    const driver = new Driver<string, { kind: 'ask' }, never, never, never>({
+    const driver = new ReplicationCoreDriver<string, { kind: 'ask' }, never, never, never>({
       tickMs: 10,
-      restTicks: 5,
+      idleTicks: 5,
       ports: { clock, random: systemRandom, send, persist, apply, notice, failed },
       core: {
         checkInvariants: () => {},
@@ -68,14 +68,14 @@ describe('news of a commit', () => {
   ])('%s', (_, given, expected) => {
     const clock = new TestClock();
     let sent = '';
-    const news = new CommitNews(clock, (_to, message) => {
+    const coalescer = new CommitIndexCoalescer(clock, (_to, message) => {
       sent += Object.keys(messages).find((letter) => messages[letter] === message);
     });
     for (const letter of given) {
       if (letter === '.') {
         sent += '.';
         clock.pass(1);
-      } else news.send(n2, messages[letter]!);
+      } else coalescer.send(n2, messages[letter]!);
     }
     expect(sent).toBe(expected);
   });
@@ -84,19 +84,19 @@ describe('news of a commit', () => {
 it('applies the next batch 10 ms after the last began, or as soon as a caller waits', () => {
   const clock = new TestClock();
   let isAwaited = false;
-  const pace = new ApplyPace(clock, () => isAwaited);
+  const pace = new LogApplyPacer(clock, () => isAwaited);
   const begunAt: number[] = [];
   const begin = () => {
     begunAt.push(clock.monotonic());
-    pace.begun();
+    pace.recordBatchStart();
   };
   begin();
-  pace.next(begin);
+  pace.scheduleNext(begin);
   clock.pass(12);
-  pace.next(begin);
+  pace.scheduleNext(begin);
   pace.hurry();
   isAwaited = true;
-  pace.next(begin);
+  pace.scheduleNext(begin);
   clock.pass(50);
   expect(begunAt).toEqual([0, 10, 12, 12]);
 });

@@ -1,14 +1,14 @@
 import { expect, it } from 'vitest';
 import { systemClock } from '../../runtime/system-clock.ts';
-import { GroupReads } from './reads.ts';
+import { LinearizableReads } from './reads.ts';
 
 function readsAt(applied: { index: number; lineage?: number; onAsk?: () => unknown }, readMsMax = 10_000) {
   const hurried = { count: 0 };
   const asked = { count: 0 };
-  const reads = new GroupReads({
+  const reads = new LinearizableReads({
     clock: systemClock,
     readMsMax,
-    ask: async () => {
+    requestReadIndex: async () => {
       asked.count += 1;
       await applied.onAsk?.();
       return { kind: 'ready', index: applied.index, by: 'quorum' };
@@ -43,19 +43,19 @@ it('hurries what is applied for who waits, and for as long as somebody does', as
 it('settles what is applied, without hurry, and everything when leadership is lost or it is closed', () => {
   const applied = { index: 1 };
   const { reads, hurried } = readsAt(applied);
-  const settled: number[] = [];
-  const whenSettled = (index: number) => reads.whenSettled(index, () => settled.push(index));
-  for (const index of [1, 2, 4, 3, 5]) whenSettled(index);
-  expect(settled).toEqual([1]);
+  const calledBack: number[] = [];
+  const whenAppliedOrDeposed = (index: number) => reads.whenAppliedOrDeposed(index, () => calledBack.push(index));
+  for (const index of [1, 2, 4, 3, 5]) whenAppliedOrDeposed(index);
+  expect(calledBack).toEqual([1]);
   applied.index = 3;
   reads.applied();
-  expect(settled).toEqual([1, 2, 3]);
+  expect(calledBack).toEqual([1, 2, 3]);
   reads.leadershipLost();
-  expect(settled).toEqual([1, 2, 3, 4, 5]);
-  whenSettled(6);
+  expect(calledBack).toEqual([1, 2, 3, 4, 5]);
+  whenAppliedOrDeposed(6);
   reads.close();
-  whenSettled(7);
-  expect(settled).toEqual([1, 2, 3, 4, 5, 6, 7]);
+  whenAppliedOrDeposed(7);
+  expect(calledBack).toEqual([1, 2, 3, 4, 5, 6, 7]);
   expect([reads.isAwaited, hurried.count]).toEqual([false, 0]);
 });
 

@@ -15,9 +15,9 @@
 
 import { failure, type TercetError } from '../../errors/errors.ts';
 import type { Clock } from '../../runtime/ports.ts';
-import { Timers } from '../../runtime/timers.ts';
-import { atTurnEnd } from '../../runtime/turn-end.ts';
-import type { ReadAnswer } from './desk.ts';
+import { TimerGroup } from '../../runtime/timers.ts';
+import { runAtEndOfTick } from '../../runtime/turn-end.ts';
+import type { ReadIndexResult } from './desk.ts';
 import type { ReadBarrier } from './group.ts';
 
 /** The longest pause before a refused read asks again. A new leader ends the pause. */
@@ -26,10 +26,10 @@ const retryMs = 100;
 const confirmMs = 200;
 const wantedMs = 10_000;
 
-export interface ReadsOptions {
+export interface LinearizableReadsOptions {
   readonly clock: Clock;
   readonly readMsMax: number;
-  readonly ask: () => Promise<ReadAnswer>;
+  readonly requestReadIndex: () => Promise<ReadIndexResult>;
   readonly appliedIndex: () => number;
   /** The term in which a membership was last forced. */
   readonly lineage: () => number;
@@ -44,19 +44,19 @@ interface Waiter {
   readonly end: (isApplied: boolean) => void;
 }
 
-export class GroupReads {
-  readonly #options: ReadsOptions;
+export class LinearizableReads {
+  readonly #options: LinearizableReadsOptions;
   readonly #waiters = new Set<Waiter>();
-  readonly #pauses = new Timers();
-  #settling: { readonly index: number; readonly callback: () => void }[] = [];
+  readonly #pauses = new TimerGroup();
+  #applyCallbacks: { readonly index: number; readonly callback: () => void }[] = [];
   #awaiting = 0;
-  #asking: Promise<ReadAnswer> | undefined;
+  #batchedRequest: Promise<ReadIndexResult> | undefined;
   #fresh: { readonly at: number; readonly lineage: number } | undefined;
   #wantedUntil = 0;
   #isConfirming = false;
   #isClosed = false;
 
-  constructor(options: ReadsOptions) {
+  constructor(options: LinearizableReadsOptions) {
     this.#options = options;
   }
 
@@ -66,14 +66,14 @@ export class GroupReads {
     while (!this.#isClosed) {
       const refusal = this.#options.refusal();
       if (refusal !== undefined) throw refusal;
-      const askedAt = clock.monotonic();
-      const askedIn = lineage();
-      const answer = await this.#askWithOthers(deadline);
-      if (answer.kind === 'ready') {
-        await this.appliedThrough(answer.index, Math.max(0, deadline - clock.monotonic()));
-        if (lineage() === askedIn) {
-          this.#confirm(askedAt, askedIn);
-          return { index: answer.index, by: answer.by };
+      const startedAt = clock.monotonic();
+      const startLineage = lineage();
+      const result = await this.#requestInBatch(deadline);
+      if (result.kind === 'ready') {
+        await this.appliedThrough(result.index, Math.max(0, deadline - clock.monotonic()));
+        if (lineage() === startLineage) {
+          this.#confirm(startedAt, startLineage);
+          return { index: result.index, by: result.by };
         }
       }
       if (clock.monotonic() >= deadline) break;
@@ -91,17 +91,17 @@ export class GroupReads {
    * Reads of one turn of the event loop become one question to the core, which is asked after all of them began. The question
    * ends at the deadline of the first read; a later one may ask again.
    */
-  #askWithOthers(deadline: number): Promise<ReadAnswer> {
-    this.#asking ??= new Promise((resolve, reject) => {
-      const { ask, clock } = this.#options;
-      atTurnEnd(() => {
-        this.#asking = undefined;
+  #requestInBatch(deadline: number): Promise<ReadIndexResult> {
+    this.#batchedRequest ??= new Promise((resolve, reject) => {
+      const { requestReadIndex, clock } = this.#options;
+      runAtEndOfTick(() => {
+        this.#batchedRequest = undefined;
         const timeoutMs = Math.max(0, deadline - clock.monotonic());
         const cancel = clock.after(timeoutMs, () => resolve({ kind: 'refused' }));
-        ask().then(resolve, reject).finally(cancel);
+        requestReadIndex().then(resolve, reject).finally(cancel);
       });
     });
-    return this.#asking;
+    return this.#batchedRequest;
   }
 
   async appliedThrough(index: number, timeoutMs: number): Promise<void> {
@@ -126,15 +126,15 @@ export class GroupReads {
   /**
    * Calls back once the entry is applied, or once this node does not lead or is closed. The call does not make applying faster.
    */
-  whenSettled(index: number, callback: () => void): void {
+  whenAppliedOrDeposed(index: number, callback: () => void): void {
     if (this.#isClosed || index <= this.#options.appliedIndex()) callback();
-    else this.#settling.push({ index, callback });
+    else this.#applyCallbacks.push({ index, callback });
   }
 
   /** Ends the waiting for entries that are still open: the next leader settles them. */
   leadershipLost(): void {
-    const open = this.#settling;
-    this.#settling = [];
+    const open = this.#applyCallbacks;
+    this.#applyCallbacks = [];
     for (const { callback } of open) callback();
   }
 
@@ -165,10 +165,10 @@ export class GroupReads {
   applied(): void {
     const index = this.#options.appliedIndex();
     for (const waiter of [...this.#waiters]) if (waiter.index <= index) waiter.end(true);
-    if (this.#settling.length === 0) return;
-    const settled = this.#settling.filter((each) => each.index <= index);
-    this.#settling = this.#settling.filter((each) => each.index > index);
-    for (const { callback } of settled) callback();
+    if (this.#applyCallbacks.length === 0) return;
+    const due = this.#applyCallbacks.filter((each) => each.index <= index);
+    this.#applyCallbacks = this.#applyCallbacks.filter((each) => each.index > index);
+    for (const { callback } of due) callback();
   }
 
   /** Makes refused reads ask again now. */

@@ -5,33 +5,33 @@
  * entries of one epoch are offered together, one epoch at a time. The caller that opened the group brings them to the leader.
  */
 
-import type { Log } from '../../runtime/log.ts';
-import type { GroupOptions } from './group.ts';
-import type { Entry, Term } from './raft/entry.ts';
-import { committedEntry } from './replica.ts';
+import type { Logger } from '../../runtime/log.ts';
+import type { RaftGroupOptions } from './group.ts';
+import type { RaftLogEntry, RaftTerm } from './raft/entry.ts';
+import { toStateMachineEntries } from './replica.ts';
 
-export interface RecoveredOptions {
-  readonly log: Log;
-  readonly offer: GroupOptions['onRecovered'];
-  readonly forget: (entries: readonly Entry[]) => Promise<void>;
+export interface TruncatedEntryRecoveryOptions {
+  readonly log: Logger;
+  readonly offer: RaftGroupOptions['onRecovered'];
+  readonly forget: (entries: readonly RaftLogEntry[]) => Promise<void>;
 }
 
-export class GroupRecovered {
-  readonly #options: RecoveredOptions;
-  #entries: readonly Entry[] = [];
+export class TruncatedEntryRecovery {
+  readonly #options: TruncatedEntryRecoveryOptions;
+  #entries: readonly RaftLogEntry[] = [];
   #isOffering = false;
-  #lastTrouble = '';
+  #lastFailure = '';
 
-  constructor(options: RecoveredOptions) {
+  constructor(options: TruncatedEntryRecoveryOptions) {
     this.#options = options;
   }
 
   /** Takes the entries that a new replica found on the disk. */
-  found(entries: readonly Entry[]): void {
+  found(entries: readonly RaftLogEntry[]): void {
     this.#entries = entries;
   }
 
-  add(entries: readonly Entry[]): void {
+  add(entries: readonly RaftLogEntry[]): void {
     this.#entries = [...this.#entries, ...entries.filter(({ body }) => body.kind === 'data')];
   }
 
@@ -44,18 +44,18 @@ export class GroupRecovered {
       await this.#offerEpoch(term);
     } catch (cause) {
       // A failure that repeats itself is logged once.
-      const trouble = `${term} ${String(cause)}`;
-      if (trouble !== this.#lastTrouble)
+      const failure = `${term} ${String(cause)}`;
+      if (failure !== this.#lastFailure)
         this.#options.log.warn({ err: cause, term }, 'recovered writes wait for a leader that takes them');
-      this.#lastTrouble = trouble;
+      this.#lastFailure = failure;
     } finally {
       this.#isOffering = false;
     }
   }
 
-  async #offerEpoch(term: Term): Promise<void> {
+  async #offerEpoch(term: RaftTerm): Promise<void> {
     const offered = this.#entries.filter((entry) => entry.term === term);
-    await this.#options.offer(offered.flatMap(committedEntry), term);
+    await this.#options.offer(offered.flatMap(toStateMachineEntries), term);
     await this.#options.forget(offered);
     this.#entries = this.#entries.filter((entry) => !offered.includes(entry));
   }

@@ -20,16 +20,16 @@
  * in by themselves (upkeep.ts).
  */
 
-import { json, type ValueOf } from '../../peers/json-shapes.ts';
+import { type DecodedValueOf, json } from '../../peers/json-shapes.ts';
 import type { NodeId } from '../../replication/strategy.ts';
 import { nodeIdShape } from './group-shapes.ts';
-import { nameOf } from './node-id.ts';
-import type { PlacedMembership } from './raft/membership.ts';
-import { memberOf } from './raft/membership.ts';
-import type { Raft } from './raft/state.ts';
+import { nodeNameOf } from './node-id.ts';
+import type { LoggedMembership } from './raft/membership.ts';
+import { findRaftMember } from './raft/membership.ts';
+import type { RaftState } from './raft/state.ts';
 
 /** The members of a group, as one of them tells it. */
-export type CommittedMembership = ValueOf<typeof committedMembershipShape>;
+export type CommittedMembership = DecodedValueOf<typeof committedMembershipShape>;
 export const committedMembershipShape = json.object({
   /** The founders tell which group it is. */
   founders: json.array(nodeIdShape),
@@ -43,13 +43,13 @@ export const committedMembershipShape = json.object({
   members: json.array(nodeIdShape),
 });
 
-export interface ToldMembership extends CommittedMembership {
+export interface PeerReportedMembership extends CommittedMembership {
   /** The name of the node that told it. */
   readonly by: string;
 }
 
 /** The node that says that this one is no member any more, and the index of the group's log from which that is so. */
-export interface Removal {
+export interface MemberRemovalNotice {
   readonly by: string;
   readonly index: number;
   /** The member that has this node's name now, on another disk. */
@@ -57,111 +57,111 @@ export interface Removal {
 }
 
 /** Undefined where this node is no member, as far as it knows. */
-export function committedMembership(
-  { self, commit, memberships }: Pick<Raft, 'self' | 'commit' | 'memberships'>,
+export function committedMembershipOf(
+  { self, commit, memberships }: Pick<RaftState, 'self' | 'commit' | 'memberships'>,
   founders: readonly NodeId[],
 ): CommittedMembership | undefined {
-  const placed = memberships.findLast(({ index }) => index <= commit);
-  if (placed === undefined || memberOf(placed.membership, self) === undefined) return undefined;
-  const { index, membership } = placed;
+  const logged = memberships.findLast(({ index }) => index <= commit);
+  if (logged === undefined || findRaftMember(logged.membership, self) === undefined) return undefined;
+  const { index, membership } = logged;
   return { founders, index, lineage: membership.lineage, members: membership.members.map(({ id }) => id) };
 }
 
 /** Undefined: this node belongs to the group, or no answer shows that it does not. */
-export function removalOf(
-  { self, memberships }: Pick<Raft, 'self' | 'memberships'>,
-  told: readonly ToldMembership[],
-): Removal | undefined {
-  const own = memberships.findLast(({ membership }) => memberOf(membership, self) !== undefined);
+export function detectRemovalFromGroup(
+  { self, memberships }: Pick<RaftState, 'self' | 'memberships'>,
+  reports: readonly PeerReportedMembership[],
+): MemberRemovalNotice | undefined {
+  const own = memberships.findLast(({ membership }) => findRaftMember(membership, self) !== undefined);
   if (own === undefined) return undefined;
-  const newest = told.reduce<ToldMembership | undefined>(newer, undefined);
+  const newest = reports.reduce<PeerReportedMembership | undefined>(newer, undefined);
   if (newest === undefined || newest.members.includes(self) || !isNewer(newest, own)) return undefined;
-  const successor = newest.members.find((member) => nameOf(member) === nameOf(self));
+  const successor = newest.members.find((member) => nodeNameOf(member) === nodeNameOf(self));
   return { by: newest.by, index: newest.index, ...(successor !== undefined && { successor }) };
 }
 
-function newer(best: ToldMembership | undefined, next: ToldMembership): ToldMembership {
+function newer(best: PeerReportedMembership | undefined, next: PeerReportedMembership): PeerReportedMembership {
   if (best === undefined || next.lineage > best.lineage) return next;
   return next.lineage === best.lineage && next.index > best.index ? next : best;
 }
 
-function isNewer({ index, lineage }: ToldMembership, own: PlacedMembership): boolean {
+function isNewer({ index, lineage }: PeerReportedMembership, own: LoggedMembership): boolean {
   const { lineage: ownLineage } = own.membership;
   return lineage > ownLineage || (lineage === ownLineage && index > own.index);
 }
 
-export interface RemovalContext {
+export interface MemberRemovalMonitorContext {
   readonly now: () => number;
   /** The names of the nodes to ask. */
   readonly peers: () => readonly string[];
   /** Undefined: no answer. */
-  readonly ask: (peer: string) => Promise<CommittedMembership | undefined>;
+  readonly fetchMembership: (peer: string) => Promise<CommittedMembership | undefined>;
   /** The pause between two rounds of questions, and before the first. */
   readonly pauseMs: number;
 }
 
 /** Asks the other nodes while no leader is heard, and keeps their answers. */
-export class RemovalWatch {
-  readonly #context: RemovalContext;
-  #told: readonly ToldMembership[] = [];
-  #askAt: number | undefined;
+export class MemberRemovalMonitor {
+  readonly #context: MemberRemovalMonitorContext;
+  #reports: readonly PeerReportedMembership[] = [];
+  #nextPollAt: number | undefined;
 
-  constructor(context: RemovalContext) {
+  constructor(context: MemberRemovalMonitorContext) {
     this.#context = context;
   }
 
-  removal(raft: Raft): Removal | undefined {
-    return this.#told.length === 0 ? undefined : removalOf(raft, this.#told);
+  removal(raft: RaftState): MemberRemovalNotice | undefined {
+    return this.#reports.length === 0 ? undefined : detectRemovalFromGroup(raft, this.#reports);
   }
 
   /** Undefined: no answer is newer than the last membership in the log of this node. */
-  newerMembers({ memberships }: Pick<Raft, 'memberships'>): readonly NodeId[] | undefined {
+  newerMembers({ memberships }: Pick<RaftState, 'memberships'>): readonly NodeId[] | undefined {
     const own = memberships.at(-1);
-    const newest = this.#told.reduce<ToldMembership | undefined>(newer, undefined);
+    const newest = this.#reports.reduce<PeerReportedMembership | undefined>(newer, undefined);
     return newest !== undefined && (own === undefined || isNewer(newest, own)) ? newest.members : undefined;
   }
 
   /** Call this when a leader is heard, or when there is nothing to ask. */
   forget(): void {
-    this.#told = [];
-    this.#askAt = undefined;
+    this.#reports = [];
+    this.#nextPollAt = undefined;
   }
 
   /** Call this while no leader is heard. It asks, unless it has asked or heard a leader lately. */
-  async evaluate(founders: readonly NodeId[]): Promise<void> {
+  async pollIfDue(founders: readonly NodeId[]): Promise<void> {
     const { now, pauseMs } = this.#context;
-    this.#askAt ??= now() + pauseMs;
-    if (now() >= this.#askAt) await this.ask(founders);
+    this.#nextPollAt ??= now() + pauseMs;
+    if (now() >= this.#nextPollAt) await this.poll(founders);
   }
 
   /** Asks at once. */
-  async ask(founders: readonly NodeId[]): Promise<void> {
-    const { ask, now, pauseMs, peers } = this.#context;
-    this.#askAt ??= now();
-    const answers = await Promise.all(
-      peers().map(async (by): Promise<ToldMembership | undefined> => {
-        const membership = await ask(by);
+  async poll(founders: readonly NodeId[]): Promise<void> {
+    const { fetchMembership, now, pauseMs, peers } = this.#context;
+    this.#nextPollAt ??= now();
+    const responses = await Promise.all(
+      peers().map(async (by): Promise<PeerReportedMembership | undefined> => {
+        const membership = await fetchMembership(by);
         return membership && { ...membership, by };
       }),
     );
     // A leader was heard meanwhile.
-    if (this.#askAt === undefined) return;
-    this.#askAt = now() + pauseMs;
-    const heard = answers
-      .filter((told) => told !== undefined)
-      .filter((told) => told.founders.join() === founders.join());
+    if (this.#nextPollAt === undefined) return;
+    this.#nextPollAt = now() + pauseMs;
+    const received = responses
+      .filter((report) => report !== undefined)
+      .filter((report) => report.founders.join() === founders.join());
     // A node that answered before and is silent now has not taken its answer back.
-    const silent = this.#told.filter(({ by }) => heard.every((told) => told.by !== by));
-    this.#told = [...silent, ...heard];
+    const silent = this.#reports.filter(({ by }) => received.every((report) => report.by !== by));
+    this.#reports = [...silent, ...received];
   }
 }
 
 /** The message of a removed node: who says that it was removed, and what an operator can do. */
-export function removedText(self: string, { by, index, successor }: Removal): string {
-  const taken = `"tercet node add" it at ${by}`;
-  const way =
+export function formatRemovedNodeMessage(self: string, { by, index, successor }: MemberRemovalNotice): string {
+  const addCommand = `"tercet node add" it at ${by}`;
+  const advice =
     successor === undefined
-      ? `To take it in again, ${taken}`
-      : `Its name is that of another disk now: to take this one in again instead, "tercet node remove ${successor}" at ${by}, and then ${taken}`;
-  return `${nameOf(self as NodeId)} was removed from the cluster (${by} says so, as of index ${index} of the group's log): ask another node. ${way}; else stop it.`;
+      ? `To take it in again, ${addCommand}`
+      : `Its name is that of another disk now: to take this one in again instead, "tercet node remove ${successor}" at ${by}, and then ${addCommand}`;
+  return `${nodeNameOf(self as NodeId)} was removed from the cluster (${by} says so, as of index ${index} of the group's log): ask another node. ${advice}; else stop it.`;
 }

@@ -3,33 +3,33 @@ import type { NodeId } from '../../replication/strategy.ts';
 import { systemClock } from '../../runtime/system-clock.ts';
 import { systemRandom } from '../../runtime/system-random.ts';
 import { createMemoryStore } from '../../store/memory-store.ts';
-import { readLog } from './driver-log.ts';
-import { clusterGroup } from './kinds.ts';
-import { asIndex, asTerm, type Entry, type Member, type StatePoint } from './raft/entry.ts';
+import { decodeRaftLog } from './driver-log.ts';
+import { clusterRaftGroupNumber } from './kinds.ts';
+import { asLogIndex, asRaftTerm, type RaftLogEntry, type RaftMember, type RaftSnapshotMetadata } from './raft/entry.ts';
 import { raftDefaults } from './raft/state.ts';
-import { GroupReplica, type WrittenLog } from './replica.ts';
+import { type InitializedRaftLog, RaftReplica } from './replica.ts';
 
 const [self, other] = ['n1#00000001', 'n2#00000001'] as NodeId[] as [NodeId, NodeId];
-const lineage = asTerm(1_000_000);
-const members: readonly Member[] = [
+const lineage = asRaftTerm(1_000_000);
+const members: readonly RaftMember[] = [
   { id: self, kind: 'voter' },
   { id: other, kind: 'voter' },
 ];
 
 /** A log through index 5, all of it applied. */
-function writtenLog(): WrittenLog {
-  const start: StatePoint = {
-    index: asIndex(0),
-    term: asTerm(0),
-    membership: { members, lineage: asTerm(0) },
+function writtenLog(): InitializedRaftLog {
+  const start: RaftSnapshotMetadata = {
+    index: asLogIndex(0),
+    term: asRaftTerm(0),
+    membership: { members, lineage: asRaftTerm(0) },
     epochs: [],
   };
-  const entries = [1, 2, 3, 4, 5].map((index): Entry => {
-    return { index: asIndex(index), term: asTerm(1), body: { kind: 'data', data: new Uint8Array([index]) } };
+  const entries = [1, 2, 3, 4, 5].map((index): RaftLogEntry => {
+    return { index: asLogIndex(index), term: asRaftTerm(1), body: { kind: 'data', data: new Uint8Array([index]) } };
   });
-  const hardState = { term: asTerm(1), vote: undefined, lineage: asTerm(0) };
-  const found = { start: asIndex(0), last: asIndex(5) };
-  return { ...readLog([]), found, durable: { hardState, start, entries } };
+  const hardState = { term: asRaftTerm(1), vote: undefined, lineage: asRaftTerm(0) };
+  const bounds = { start: asLogIndex(0), last: asLogIndex(5) };
+  return { ...decodeRaftLog([]), bounds, durable: { hardState, start, entries } };
 }
 
 function startReplica() {
@@ -38,8 +38,8 @@ function startReplica() {
     gate.open = resolve;
   });
   const store = createMemoryStore({ sync: async () => (gate.isOpen ? undefined : opened) });
-  const replica = new GroupReplica({
-    group: clusterGroup,
+  const replica = new RaftReplica({
+    group: clusterRaftGroupNumber,
     self,
     raft: raftDefaults,
     tickMs: 1_000,
@@ -64,16 +64,16 @@ function startReplica() {
   return { gate, replica };
 }
 
-const forced: StatePoint = {
-  index: asIndex(3),
+const forced: RaftSnapshotMetadata = {
+  index: asLogIndex(3),
   term: lineage,
   membership: { members, lineage },
   epochs: [],
 };
 
-function fence(replica: GroupReplica): void {
+function fence(replica: RaftReplica): void {
   const stamp = { term: lineage, lineage };
-  replica.receive(other, { kind: 'heartbeat_request', ...stamp, commit: asIndex(0), round: 0 });
+  replica.receive(other, { kind: 'heartbeat_request', ...stamp, commit: asLogIndex(0), round: 0 });
 }
 
 it('does not count what a forced membership went on without, from the moment the core takes another state for it', async () => {
@@ -81,7 +81,7 @@ it('does not count what a forced membership went on without, from the moment the
   fence(replica);
   expect(replica.appliedIndex).toBe(5);
   gate.isOpen = false;
-  const installing = replica.installState({ point: forced, scope: 'whole' }, []);
+  const installing = replica.installSnapshot({ point: forced, scope: 'whole' }, []);
   // The core knows the forced membership by now, and would confirm reads at index 3 or 4.
   expect(replica.raft.memberships.at(-1)?.membership.lineage).toBe(lineage);
   expect(replica.appliedIndex).toBe(0);
@@ -95,11 +95,11 @@ it('does not count what a forced membership went on without, from the moment the
 
 it('installs nothing that the core has no place for any more', async () => {
   const { replica } = startReplica();
-  expect(await replica.installState({ point: forced, scope: 'whole' }, [])).toBeUndefined();
-  expect(await replica.installState({ point: forced, scope: 'changes' }, [])).toBeUndefined();
+  expect(await replica.installSnapshot({ point: forced, scope: 'whole' }, [])).toBeUndefined();
+  expect(await replica.installSnapshot({ point: forced, scope: 'changes' }, [])).toBeUndefined();
   fence(replica);
-  expect(await replica.installState({ point: forced, scope: 'changes' }, [])).toBeUndefined();
+  expect(await replica.installSnapshot({ point: forced, scope: 'changes' }, [])).toBeUndefined();
   expect(replica.appliedIndex).toBe(5);
-  expect(await replica.installState({ point: forced, scope: 'whole' }, [])).toBeDefined();
+  expect(await replica.installSnapshot({ point: forced, scope: 'whole' }, [])).toBeDefined();
   await replica.stop();
 });

@@ -12,41 +12,45 @@
 
 import { assert } from '../../errors/errors.ts';
 import type { NodeId } from '../../replication/strategy.ts';
-import type { Clock, Random } from '../../runtime/ports.ts';
-import type { Operation, Store, StoreHealth } from '../../store/store.ts';
-import { ApplyPace } from './apply-pace.ts';
-import { CommitNews } from './commit-news.ts';
-import { Driver, type Settled } from './driver.ts';
-import { DriverLog, type GroupWrite, type ReadLog } from './driver-log.ts';
-import type { CommittedEntry } from './group.ts';
-import type { Entry, LogPosition, StatePoint } from './raft/entry.ts';
-import { asIndex, asTerm } from './raft/entry.ts';
-import type { RaftNotice, RaftRequest, StateScope } from './raft/events.ts';
-import { lastIndex } from './raft/log.ts';
-import { forcedAt } from './raft/log-changes.ts';
+import type { Clock, RandomSource } from '../../runtime/ports.ts';
+import type { KeyValueStore, StoreHealth, StoreOperation } from '../../store/store.ts';
+import { LogApplyPacer } from './apply-pace.ts';
+import { CommitIndexCoalescer } from './commit-news.ts';
+import { type DiskWriteCallback, ReplicationCoreDriver } from './driver.ts';
+import { type DecodedRaftLog, RaftLogWriter, type RaftStorageWrite } from './driver-log.ts';
+import type { CommittedLogEntry } from './group.ts';
+import type { LogPosition, RaftLogEntry, RaftSnapshotMetadata } from './raft/entry.ts';
+import { asLogIndex, asRaftTerm } from './raft/entry.ts';
+import type { RaftNotice, RaftRequest, SnapshotScope } from './raft/events.ts';
+import { lastLogIndex } from './raft/log.ts';
+import { forcedMembershipPosition } from './raft/log-changes.ts';
 import type { RaftMessage } from './raft/messages.ts';
-import { createRaft, mayInstall, raftCore } from './raft/raft.ts';
-import { type Raft, type RaftOptions, restTicksOf } from './raft/state.ts';
-import type { StateMachine } from './state-machine.ts';
+import { createRaftState, mayInstallSnapshot, wrapRaftForDriver } from './raft/raft.ts';
+import { idleHeartbeatTicksOf, type RaftOptions, type RaftState } from './raft/state.ts';
+import type { RaftStateMachine } from './state-machine.ts';
 
 /** The log of a group that this node belongs to, as it was read from the disk. */
-export type WrittenLog = ReadLog & { readonly durable: NonNullable<ReadLog['durable']> };
+export type InitializedRaftLog = DecodedRaftLog & { readonly durable: NonNullable<DecodedRaftLog['durable']> };
 
-/** Sees a batch on its way to the disk, and returns the function to call in place of `settled`. */
-export type WatchPersist = (group: number, writes: readonly GroupWrite[], settled: Settled) => Settled;
+/** Sees a batch on its way to the disk, and returns the function to call in place of `onDone`. */
+export type LogPersistObserver = (
+  group: number,
+  writes: readonly RaftStorageWrite[],
+  onDone: DiskWriteCallback,
+) => DiskWriteCallback;
 
-export interface ReplicaOptions {
+export interface RaftReplicaOptions {
   /** See {@link GroupOptions.number}. */
   readonly group: number;
   readonly self: NodeId;
   readonly raft: RaftOptions;
   readonly tickMs: number;
-  readonly store: Store;
-  readonly stateMachine: StateMachine;
+  readonly store: KeyValueStore;
+  readonly stateMachine: RaftStateMachine;
   readonly clock: Clock;
-  readonly random: Random;
-  readonly read: WrittenLog;
-  readonly watchPersist?: WatchPersist | undefined;
+  readonly random: RandomSource;
+  readonly read: InitializedRaftLog;
+  readonly watchPersist?: LogPersistObserver | undefined;
   readonly send: (to: NodeId, message: RaftMessage) => void;
   readonly notice: (notice: RaftNotice) => void;
   /** Whether a caller waits for entries to be applied. */
@@ -59,19 +63,19 @@ export interface ReplicaOptions {
   readonly broken: (error: unknown) => void;
 }
 
-export interface FetchedState {
-  readonly point: StatePoint;
+export interface FetchedSnapshot {
+  readonly point: RaftSnapshotMetadata;
   /** The scope with which the state was asked for. */
-  readonly scope: StateScope;
+  readonly scope: SnapshotScope;
 }
 
-export class GroupReplica {
-  readonly #options: ReplicaOptions;
-  readonly #raft: Raft;
-  readonly #driver: Driver<RaftMessage, RaftRequest, GroupWrite, Entry, RaftNotice>;
-  readonly #log: DriverLog;
-  readonly #news: CommitNews;
-  readonly #pace: ApplyPace;
+export class RaftReplica {
+  readonly #options: RaftReplicaOptions;
+  readonly #raft: RaftState;
+  readonly #driver: ReplicationCoreDriver<RaftMessage, RaftRequest, RaftStorageWrite, RaftLogEntry, RaftNotice>;
+  readonly #log: RaftLogWriter;
+  readonly #coalescer: CommitIndexCoalescer;
+  readonly #pacer: LogApplyPacer;
   readonly #commits = new Set<Promise<void>>();
   readonly #applies = new Set<Promise<void>>();
   readonly #installs = new Set<(isDurable: boolean) => void>();
@@ -79,37 +83,37 @@ export class GroupReplica {
   #isInstalling = false;
   #isOver = false;
 
-  constructor(options: ReplicaOptions) {
+  constructor(options: RaftReplicaOptions) {
     const { self, raft, tickMs, stateMachine, random, read } = options;
     this.#options = options;
-    this.#applied = Math.max(stateMachine.appliedIndex(), read.found.start);
-    this.#raft = createRaft({
+    this.#applied = Math.max(stateMachine.appliedIndex(), read.bounds.start);
+    this.#raft = createRaftState({
       self,
       options: raft,
       random: random.next(),
-      durable: { ...read.durable, applied: asIndex(this.#applied) },
+      durable: { ...read.durable, applied: asLogIndex(this.#applied) },
       now: Math.floor(options.clock.monotonic() / tickMs),
     });
-    this.#news = new CommitNews(options.clock, options.send);
-    this.#pace = new ApplyPace(options.clock, options.isApplyAwaited);
-    this.#log = new DriverLog({
+    this.#coalescer = new CommitIndexCoalescer(options.clock, options.send);
+    this.#pacer = new LogApplyPacer(options.clock, options.isApplyAwaited);
+    this.#log = new RaftLogWriter({
       group: options.group,
-      commit: (operations, settled) => this.#commit(operations, settled),
-      found: read.found,
+      commit: (operations, onDone) => this.#commit(operations, onDone),
+      bounds: read.bounds,
     });
-    this.#driver = new Driver<RaftMessage, RaftRequest, GroupWrite, Entry, RaftNotice>({
-      core: raftCore(this.#raft),
+    this.#driver = new ReplicationCoreDriver<RaftMessage, RaftRequest, RaftStorageWrite, RaftLogEntry, RaftNotice>({
+      core: wrapRaftForDriver(this.#raft),
       tickMs,
-      restTicks: restTicksOf(raft),
+      idleTicks: idleHeartbeatTicksOf(raft),
       ports: {
         clock: this.#guardedClock(options.clock),
         random,
-        send: (to, message) => this.#news.send(to, message),
+        send: (to, message) => this.#coalescer.send(to, message),
         notice: options.notice,
         diskSilentMs: () => silentMsOf(options.store.health()),
-        persist: (writes, settled) =>
-          this.#log.persist(writes, options.watchPersist?.(options.group, writes, settled) ?? settled),
-        apply: (entries, settled) => this.#apply(entries, settled),
+        persist: (writes, onDone) =>
+          this.#log.persist(writes, options.watchPersist?.(options.group, writes, onDone) ?? onDone),
+        apply: (entries, onDone) => this.#apply(entries, onDone),
         failed: (error) => {
           this.#isOver = true;
           options.failed(error);
@@ -119,7 +123,7 @@ export class GroupReplica {
   }
 
   /** For reading only. */
-  get raft(): Raft {
+  get raft(): RaftState {
     return this.#raft;
   }
 
@@ -132,17 +136,17 @@ export class GroupReplica {
   }
 
   get lastIndex(): number {
-    return lastIndex(this.#raft.log);
+    return lastLogIndex(this.#raft.log);
   }
 
   /** Whether the group has had nothing to do for a while. */
-  get isResting(): boolean {
-    return this.#driver.isResting;
+  get isIdle(): boolean {
+    return this.#driver.isIdle;
   }
 
   /** Tells that a caller now waits for entries to be applied. */
   hurry(): void {
-    this.#pace.hurry();
+    this.#pacer.hurry();
   }
 
   start(): void {
@@ -158,11 +162,11 @@ export class GroupReplica {
   }
 
   /** Called during the notice, so that the write which removes these entries from the log also keeps them elsewhere. */
-  keepRecovered(entries: readonly Entry[]): void {
+  keepRecovered(entries: readonly RaftLogEntry[]): void {
     this.#log.keepRecovered(entries);
   }
 
-  forgetRecovered(entries: readonly Entry[]): Promise<void> {
+  forgetRecovered(entries: readonly RaftLogEntry[]): Promise<void> {
     return new Promise((resolve, reject) => {
       this.#log.forgetRecovered(entries, (error) => (error === undefined ? resolve() : reject(error)));
     });
@@ -173,15 +177,15 @@ export class GroupReplica {
    * call once the state is visible, or with undefined if the state was not installed. That is so if this life ended, or if the
    * replica needs another state by now.
    */
-  async installState(
-    { point, scope }: FetchedState,
-    operations: readonly Operation[],
+  async installSnapshot(
+    { point, scope }: FetchedSnapshot,
+    operations: readonly StoreOperation[],
   ): Promise<(() => void) | undefined> {
     const isDurable = await new Promise<boolean>((resolve) => {
-      if (this.#isOver || !mayInstall(this.#raft, scope, point)) return resolve(false);
+      if (this.#isOver || !mayInstallSnapshot(this.#raft, scope, point)) return resolve(false);
       this.#installs.add(resolve);
       this.#isInstalling = true;
-      const write: GroupWrite = { kind: 'state', operations, durable: () => resolve(true) };
+      const write: RaftStorageWrite = { kind: 'state', operations, durable: () => resolve(true) };
       this.#guard(() => this.#driver.request({ kind: 'state_installed', point }, write));
     });
     if (!isDurable) return undefined;
@@ -197,48 +201,48 @@ export class GroupReplica {
   async stop(): Promise<void> {
     this.#isOver = true;
     this.#driver.stop();
-    this.#news.stop();
+    this.#coalescer.stop();
     while (this.#commits.size > 0) await Promise.all(this.#commits);
     // Nothing more becomes durable. Entries that are being applied may wait for an installation, so installations end first.
     for (const end of this.#installs) end(false);
     while (this.#applies.size > 0) await Promise.all(this.#applies);
-    this.#pace.hurry();
+    this.#pacer.hurry();
   }
 
-  #commit(operations: readonly Operation[], settled: Settled): void {
+  #commit(operations: readonly StoreOperation[], onDone: DiskWriteCallback): void {
     const work = async () => this.#options.store.commit(operations);
-    this.#settle(this.#commits, work, settled);
+    this.#runTracked(this.#commits, work, onDone);
   }
 
-  #apply(entries: readonly Entry[], settled: Settled): void {
+  #apply(entries: readonly RaftLogEntry[], onDone: DiskWriteCallback): void {
     const last = entries.at(-1);
     assert(last !== undefined, 'what is applied has an end');
     const through: LogPosition = { index: last.index, term: last.term };
-    const data: CommittedEntry[] = [];
-    for (const entry of entries) data.push(...committedEntry(entry));
+    const data: CommittedLogEntry[] = [];
+    for (const entry of entries) data.push(...toStateMachineEntries(entry));
     const { isApplyAwaited, stateMachine } = this.#options;
     const apply = () => stateMachine.apply(data, through, isApplyAwaited);
-    const forced = forcedAt(this.#raft);
+    const forced = forcedMembershipPosition(this.#raft);
     this.#options.becomesVisible(through);
-    this.#pace.begun();
-    this.#settle(
+    this.#pacer.recordBatchStart();
+    this.#runTracked(
       this.#applies,
       forced === undefined ? apply : () => stateMachine.enterLineage(forced).then(apply),
       (error) => {
-        if (error !== undefined) return settled(error);
+        if (error !== undefined) return onDone(error);
         this.#applied = Math.max(this.#applied, last.index);
         if (!this.#isOver) this.#options.applied();
-        this.#pace.next(() => this.#guard(() => settled(undefined)));
+        this.#pacer.scheduleNext(() => this.#guard(() => onDone(undefined)));
       },
     );
   }
 
   /** Runs `work` and calls back in a later event; {@link stop} waits for it. */
-  #settle(underWay: Set<Promise<void>>, work: () => Promise<void>, settled: Settled): void {
-    const tell = (error: Error | undefined) => this.#guard(() => settled(error));
+  #runTracked(underWay: Set<Promise<void>>, work: () => Promise<void>, onDone: DiskWriteCallback): void {
+    const complete = (error: Error | undefined) => this.#guard(() => onDone(error));
     const done = work().then(
-      () => tell(undefined),
-      (error: unknown) => tell(error instanceof Error ? error : new Error(String(error))),
+      () => complete(undefined),
+      (error: unknown) => complete(error instanceof Error ? error : new Error(String(error))),
     );
     underWay.add(done);
     void done.then(() => underWay.delete(done));
@@ -269,6 +273,6 @@ function silentMsOf(health: StoreHealth): number {
   return (health.kind === 'writable' && health.silentMs) || 0;
 }
 
-export function committedEntry({ index, term, body }: Entry): readonly CommittedEntry[] {
-  return body.kind === 'data' ? [{ index, term: asTerm(term), data: body.data }] : [];
+export function toStateMachineEntries({ index, term, body }: RaftLogEntry): readonly CommittedLogEntry[] {
+  return body.kind === 'data' ? [{ index, term: asRaftTerm(term), data: body.data }] : [];
 }

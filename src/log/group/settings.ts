@@ -1,13 +1,13 @@
 /** The time limits of a group, and how much of its log it keeps. */
 
-import { leaderWaitMs } from '../../config/config.ts';
-import { diskSilentMsMax } from '../../store/disk-watch.ts';
+import { leaderWaitTimeoutMs } from '../../config/config.ts';
+import { diskStallMsMax } from '../../store/disk-watch.ts';
 import { type RaftOptions, raftDefaults } from './raft/state.ts';
 
 /** Milliseconds in a tick of the core. The time for acknowledgements is counted in ticks. */
 const groupTickMs = 50;
 
-export interface GroupSettings {
+export interface RaftGroupSettings {
   readonly tickMs: number;
   readonly raft: RaftOptions;
   /** How long a linearizable read waits for a leader to confirm it. */
@@ -15,7 +15,7 @@ export interface GroupSettings {
   /** How long closing waits for another node to take leadership over. */
   readonly handOverMsMax: number;
   /** How long a new member has to say who it is. */
-  readonly acquaintanceMsMax: number;
+  readonly helloWaitMsMax: number;
   /** How long a second voter waits for a third node that does not answer. Writes have one disk meanwhile. */
   readonly absentThirdMsMax: number;
   /** The pause between two attempts to found a group, to join one, or to come back after a failed disk. */
@@ -34,7 +34,7 @@ export interface GroupSettings {
   readonly logBytesMax: number;
 }
 
-export const groupDefaults: GroupSettings = {
+export const raftGroupDefaults: RaftGroupSettings = {
   tickMs: groupTickMs,
   raft: {
     ...raftDefaults,
@@ -42,12 +42,12 @@ export const groupDefaults: GroupSettings = {
     // one with a large request, is no reason for an election.
     electionTicksMin: 20,
     electionTicksMax: 30,
-    diskSilenceTicksMax: diskSilentMsMax / groupTickMs,
+    diskSilenceTicksMax: diskStallMsMax / groupTickMs,
   },
-  readMsMax: leaderWaitMs,
+  readMsMax: leaderWaitTimeoutMs,
   handOverMsMax: 5_000,
   absentThirdMsMax: 300_000,
-  acquaintanceMsMax: 5_000,
+  helloWaitMsMax: 5_000,
   retryMs: 200,
   askRemovalMs: 2_000,
   logEntriesKept: 2_000,

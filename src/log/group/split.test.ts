@@ -1,36 +1,36 @@
 import { afterEach, describe, expect, it, vi } from 'vitest';
 import {
-  closeMembers,
-  createDisk,
-  leaderOf,
-  restart,
-  startMember,
-  type TestMember,
+  closeRaftMembers,
+  createTestDisk,
+  restartRaftMember,
+  startRaftMember,
+  type TestRaftMember,
+  waitForRaftLeader,
 } from '../../../test/support/group-members.ts';
-import { until } from '../../../test/support/peer-nodes.ts';
-import { nodeIdOf } from './node-id.ts';
+import { retryUntilPassing } from '../../../test/support/peer-nodes.ts';
+import { buildNodeId } from './node-id.ts';
 import type { CommittedMembership } from './removal.ts';
-import { SplitWatch } from './split.ts';
+import { SplitClusterMonitor } from './split.ts';
 
-afterEach(closeMembers);
+afterEach(closeRaftMembers);
 
 it('is told once, also of one that is away for a while, and asked for now and then', async () => {
-  const [n1, n2] = [nodeIdOf('n1', 'aaaaaaaa'), nodeIdOf('n2', 'bbbbbbbb')];
+  const [n1, n2] = [buildNodeId('n1', 'aaaaaaaa'), buildNodeId('n2', 'bbbbbbbb')];
   let now = 0;
   let answer: CommittedMembership | undefined = { founders: [n2], index: 1, lineage: 0, members: [n2] };
-  const ask = vi.fn(async () => answer);
+  const fetchMembership = vi.fn(async () => answer);
   const warn = vi.fn();
   const log = { info: () => {}, warn, error: () => {} };
-  const watch = new SplitWatch({ self: 'n1', now: () => now, pauseMs: 100, ask, log });
-  const evaluate = () => watch.evaluate({ founders: [n1], isJoining: false }, ['n2']);
+  const watch = new SplitClusterMonitor({ self: 'n1', now: () => now, pauseMs: 100, fetchMembership, log });
+  const evaluate = () => watch.pollIfDue({ founders: [n1], isJoining: false }, ['n2']);
   await evaluate();
   now = 99;
   await evaluate();
-  expect([ask.mock.calls.length, watch.split?.nodes]).toEqual([1, ['n2']]);
+  expect([fetchMembership.mock.calls.length, watch.split?.nodes]).toEqual([1, ['n2']]);
   now = 100;
   answer = undefined;
   await evaluate();
-  expect([ask.mock.calls.length, watch.split]).toEqual([2, undefined]);
+  expect([fetchMembership.mock.calls.length, watch.split]).toEqual([2, undefined]);
   now = 200;
   answer = { founders: [n2], index: 1, lineage: 0, members: [n2] };
   await evaluate();
@@ -40,17 +40,17 @@ it('is told once, also of one that is away for a while, and asked for now and th
 describe('nodes that ran alone before they were told of each other', () => {
   const names = ['n1', 'n2', 'n3'];
   const others = (name: string) => names.filter((other) => other !== name);
-  const splitOf = ({ group }: TestMember) => group.status().split?.nodes;
+  const splitOf = ({ group }: TestRaftMember) => group.status().split?.nodes;
 
-  async function startSplit(): Promise<readonly [TestMember, TestMember, TestMember]> {
-    const alone = await Promise.all(['n1', 'n2'].map((name) => startMember({ name, peers: [] })));
-    const [n1, n2] = await Promise.all(alone.map((each) => restart(each, { peers: others(each.name) })));
-    return [n1!, n2!, await startMember({ name: 'n3', peers: others('n3') })];
+  async function startSplit(): Promise<readonly [TestRaftMember, TestRaftMember, TestRaftMember]> {
+    const alone = await Promise.all(['n1', 'n2'].map((name) => startRaftMember({ name, peers: [] })));
+    const [n1, n2] = await Promise.all(alone.map((each) => restartRaftMember(each, { peers: others(each.name) })));
+    return [n1!, n2!, await startRaftMember({ name: 'n3', peers: others('n3') })];
   }
 
   it('say that they are in different groups, and so does one that could join either', async () => {
     const [n1, n2, n3] = await startSplit();
-    await until(() => expect([n1, n2, n3].map(splitOf)).toEqual([['n2'], ['n1'], ['n1', 'n2']]));
+    await retryUntilPassing(() => expect([n1, n2, n3].map(splitOf)).toEqual([['n2'], ['n1'], ['n1', 'n2']]));
     expect(n1.group.status().split?.advice).toMatch(/^n2 belongs to another group than n1 .* empty data directory/);
     expect([n1, n2, n3].map(({ warnings }) => warnings.length)).toEqual([1, 1, 1]);
     expect(n3.warnings[0]).toContain('n2 belongs to another group than n1');
@@ -58,10 +58,10 @@ describe('nodes that ran alone before they were told of each other', () => {
 
   it('are one group once one of them has started with an empty disk', async () => {
     const [n1, n2, n3] = await startSplit();
-    await until(() => expect(splitOf(n1)).toEqual(['n2']));
-    const emptied = await restart(n2, { peers: others('n2'), disk: createDisk() });
+    await retryUntilPassing(() => expect(splitOf(n1)).toEqual(['n2']));
+    const emptied = await restartRaftMember(n2, { peers: others('n2'), disk: createTestDisk() });
     const all = [n1, emptied, n3];
-    await until(() => expect(all.map(splitOf)).toEqual([undefined, undefined, undefined]));
-    await leaderOf(all);
+    await retryUntilPassing(() => expect(all.map(splitOf)).toEqual([undefined, undefined, undefined]));
+    await waitForRaftLeader(all);
   });
 });

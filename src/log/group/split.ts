@@ -13,76 +13,76 @@
  * own disk.
  */
 
-import type { Log } from '../../runtime/log.ts';
-import type { Hello } from './calls.ts';
-import type { GroupRecord } from './founding.ts';
-import { nameOf } from './node-id.ts';
+import type { Logger } from '../../runtime/log.ts';
+import type { RaftHelloResponse } from './calls.ts';
+import type { RaftGroupRecord } from './founding.ts';
+import { nodeNameOf } from './node-id.ts';
 import type { CommittedMembership } from './removal.ts';
 
-export interface Split {
+export interface SplitClusterWarning {
   /** The names of peers that belong to another group than this node. For a node without a group: of all peers that have one. */
   readonly nodes: readonly string[];
   /** Says what is wrong, and what an operator can do. */
   readonly advice: string;
 }
 
-export interface SplitContext {
+export interface SplitClusterMonitorContext {
   readonly self: string;
   readonly now: () => number;
   /** The pause between two rounds of questions. */
   readonly pauseMs: number;
   /** Undefined: the node does not answer, or is no member of a group. */
-  readonly ask: (peer: string) => Promise<CommittedMembership | undefined>;
-  readonly log: Log;
+  readonly fetchMembership: (peer: string) => Promise<CommittedMembership | undefined>;
+  readonly log: Logger;
 }
 
-export class SplitWatch {
-  readonly #context: SplitContext;
-  #split: Split | undefined;
-  #askAt = 0;
-  #told = '';
+export class SplitClusterMonitor {
+  readonly #context: SplitClusterMonitorContext;
+  #split: SplitClusterWarning | undefined;
+  #nextPollAt = 0;
+  #loggedAdvice = '';
 
-  constructor(context: SplitContext) {
+  constructor(context: SplitClusterMonitorContext) {
     this.#context = context;
   }
 
-  get split(): Split | undefined {
+  get split(): SplitClusterWarning | undefined {
     return this.#split;
   }
 
-  /** For a node with a group. `strangers` are peers that are no members of it. */
-  async evaluate({ founders }: GroupRecord, strangers: readonly string[]): Promise<void> {
-    const { ask, now, pauseMs, self } = this.#context;
-    if (strangers.length === 0) {
+  /** For a node with a group. `nonMembers` are peers that are no members of it. */
+  async pollIfDue({ founders }: RaftGroupRecord, nonMembers: readonly string[]): Promise<void> {
+    const { fetchMembership, now, pauseMs, self } = this.#context;
+    if (nonMembers.length === 0) {
       this.#split = undefined;
       return;
     }
-    if (now() < this.#askAt) return;
-    const memberships = await Promise.all(strangers.map(ask));
-    this.#askAt = now() + pauseMs;
+    if (now() < this.#nextPollAt) return;
+    const memberships = await Promise.all(nonMembers.map(fetchMembership));
+    this.#nextPollAt = now() + pauseMs;
     const isElsewhere = (_: string, at: number) => (memberships[at]?.founders ?? founders).join() !== founders.join();
-    const elsewhere = strangers.filter(isElsewhere);
-    this.#tell(elsewhere.length === 0 ? undefined : { nodes: elsewhere, advice: adviceOn(self, elsewhere) });
+    const elsewhere = nonMembers.filter(isElsewhere);
+    this.#report(elsewhere.length === 0 ? undefined : { nodes: elsewhere, advice: adviceOn(self, elsewhere) });
   }
 
   /** For a node without a group, after its peers have answered. */
-  greeted(hellos: readonly Hello[]): void {
+  checkHellos(hellos: readonly RaftHelloResponse[]): void {
     const grouped = hellos.filter(({ founders }) => founders !== undefined);
     const [first] = grouped;
     const others = grouped.filter(({ founders }) => founders?.join() !== first?.founders?.join());
-    if (first === undefined || others.length === 0) return this.#tell(undefined);
+    if (first === undefined || others.length === 0) return this.#report(undefined);
     const advice = adviceOn(
-      nameOf(first.id),
-      others.map(({ id }) => nameOf(id)),
+      nodeNameOf(first.id),
+      others.map(({ id }) => nodeNameOf(id)),
     );
-    this.#tell({ nodes: grouped.map(({ id }) => nameOf(id)), advice });
+    this.#report({ nodes: grouped.map(({ id }) => nodeNameOf(id)), advice });
   }
 
   /** Logs a split once. A peer that is away for a moment and comes back unchanged is not logged again. */
-  #tell(split: Split | undefined): void {
+  #report(split: SplitClusterWarning | undefined): void {
     this.#split = split;
-    if (split === undefined || split.advice === this.#told) return;
-    this.#told = split.advice;
+    if (split === undefined || split.advice === this.#loggedAdvice) return;
+    this.#loggedAdvice = split.advice;
     this.#context.log.warn({ nodes: split.nodes }, split.advice);
   }
 }

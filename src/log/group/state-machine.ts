@@ -1,14 +1,14 @@
-import type { CommittedEntry } from './group.ts';
+import type { CommittedLogEntry } from './group.ts';
 import type { LogPosition } from './raft/entry.ts';
 
 /**
  * An entry cannot be applied here, although the leader checked it before it was logged: this replica differs from the others.
  * Another try would not help, and without the entry the replicas would differ for good.
  */
-export class UnappliableError extends Error {}
+export class UnappliableLogEntryError extends Error {}
 
 /** Gives the entries of a group's log their meaning. */
-export interface StateMachine {
+export interface RaftStateMachine {
   /** The highest index whose effects are durable here; 0: nothing was applied yet. It is read again after a failed disk. */
   appliedIndex(): number;
   /**
@@ -20,9 +20,9 @@ export interface StateMachine {
   /**
    * Applies entries in order. Resolves when their effects, and `through`, are durable and visible. It is never called again
    * before it has settled. After a crash the last entries may come a second time.
-   * @throws UnappliableError, or an error of the disk
+   * @throws UnappliableLogEntryError, or an error of the disk
    * @param through the end of this batch. Entries that are not for the state machine are left out, so `entries` may be empty
    * @param isAwaited whether a caller waits for the batch; otherwise it may wait to share an fsync with the next one
    */
-  apply(entries: readonly CommittedEntry[], through: LogPosition, isAwaited: () => boolean): Promise<void>;
+  apply(entries: readonly CommittedLogEntry[], through: LogPosition, isAwaited: () => boolean): Promise<void>;
 }

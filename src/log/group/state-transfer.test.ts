@@ -1,16 +1,16 @@
 import { afterEach, describe, expect, it } from 'vitest';
-import { write } from '../../../test/support/memory-database.ts';
-import { until } from '../../../test/support/peer-nodes.ts';
+import { writeDocument } from '../../../test/support/memory-database.ts';
+import { retryUntilPassing } from '../../../test/support/peer-nodes.ts';
 import {
-  type ClusterNode,
-  type ClusterNodeOptions,
   closeClusterNodes,
-  createDirectory,
-  leaderAmong,
-  refusingCatalog,
+  createTestDataDirectory,
+  type SingleLeaderTestNode,
+  type SingleLeaderTestNodeOptions,
   startClusterNode,
+  waitForLeaderAmong,
+  withFailingCatalogCommits,
 } from '../../../test/support/single-leader-nodes.ts';
-import { recordsOf } from '../../../test/support/state-transfer.ts';
+import { dumpDatabaseRecords } from '../../../test/support/state-transfer.ts';
 import type { AckSettings } from '../../database/model.ts';
 
 const ack: AckSettings = {
@@ -23,36 +23,36 @@ const names = ['n1', 'n2', 'n3'];
 
 afterEach(closeClusterNodes);
 
-async function started(options: ClusterNodeOptions = {}) {
+async function started(options: SingleLeaderTestNodeOptions = {}) {
   const nodes = await Promise.all(names.map((name) => startClusterNode(name, names, undefined, options)));
-  const leader = await leaderAmong(nodes);
+  const leader = await waitForLeaderAmong(nodes);
   await leader.cluster.createDatabase('ledger', { strategy: 'single-leader', ack });
   await writeMany(leader, 'first', 5);
   await untilEqual(nodes);
   return { nodes, leader, follower: nodes.find((node) => node !== leader)! };
 }
 
-async function writeMany(leader: ClusterNode, tag: string, count: number): Promise<void> {
+async function writeMany(leader: SingleLeaderTestNode, tag: string, count: number): Promise<void> {
   const ledger = leader.databases.get('ledger');
-  for (let n = 0; n < count; n += 1) await write(ledger, `${tag}-${n}`, { n });
+  for (let n = 0; n < count; n += 1) await writeDocument(ledger, `${tag}-${n}`, { n });
 }
 
-async function untilEqual(nodes: readonly ClusterNode[]): Promise<void> {
-  await until(async () => {
+async function untilEqual(nodes: readonly SingleLeaderTestNode[]): Promise<void> {
+  await retryUntilPassing(async () => {
     const all = await Promise.all(nodes.map(stateOf));
     for (const state of all) expect(state).toEqual(all[0]);
   });
 }
 
-async function stateOf({ cluster, databases, directory: { store } }: ClusterNode) {
-  return { applied: cluster.status().applied, records: await recordsOf({ databases, store }, 'ledger') };
+async function stateOf({ cluster, databases, directory: { store } }: SingleLeaderTestNode) {
+  return { applied: cluster.status().applied, records: await dumpDatabaseRecords({ databases, store }, 'ledger') };
 }
 
 /** Writes so much that the log no longer reaches back to a member that is away. */
-async function outgrow(leader: ClusterNode): Promise<void> {
+async function outgrow(leader: SingleLeaderTestNode): Promise<void> {
   await writeMany(leader, 'meanwhile', 40);
   const ledger = leader.databases.get('ledger');
-  await write(
+  await writeDocument(
     ledger,
     'first-1',
     { changed: true },
@@ -61,13 +61,13 @@ async function outgrow(leader: ClusterNode): Promise<void> {
   await leader.databases.get('ledger').writeLocal('checkpoint', undefined, Buffer.from('{}'));
 }
 
-function revision({ databases }: ClusterNode): string {
+function revision({ databases }: SingleLeaderTestNode): string {
   const outcome = databases.get('ledger').read('first-1');
   if (outcome.kind !== 'found') throw new Error('it was written');
   return outcome.document.revision;
 }
 
-function fetches({ complaints }: ClusterNode): string[] {
+function fetches({ complaints }: SingleLeaderTestNode): string[] {
   return complaints.filter((line) => line.startsWith('the log no longer reaches back'));
 }
 
@@ -80,7 +80,7 @@ describe('a member that was away longer than the log reaches', () => {
     const all = [...nodes.filter((node) => node !== follower), back];
     await untilEqual(all);
     expect(fetches(back).join()).toContain('changes');
-    await writeMany(await leaderAmong(all), 'after', 3);
+    await writeMany(await waitForLeaderAmong(all), 'after', 3);
     await untilEqual(all);
     expect((await back.cluster.readBarrier()).index).toBeLessThanOrEqual(back.cluster.status().applied);
   });
@@ -103,9 +103,9 @@ describe('a member that was away longer than the log reaches', () => {
     const { nodes, leader, follower } = await started();
     await follower.close();
     await outgrow(leader);
-    const { directory, refused } = refusingCatalog(follower.directory, 3);
+    const { directory, refused } = withFailingCatalogCommits(follower.directory, 3);
     const back = await startClusterNode(follower.name, names, directory);
-    await until(() => expect(refused()).toBe(3));
+    await retryUntilPassing(() => expect(refused()).toBe(3));
     await untilEqual([...nodes.filter((node) => node !== follower), back]);
     expect(back.complaints.join()).toContain('the replica stopped until the disk takes writes again');
   });
@@ -114,9 +114,9 @@ describe('a member that was away longer than the log reaches', () => {
     const { nodes, leader, follower } = await started();
     await follower.close();
     await outgrow(leader);
-    const back = await startClusterNode(follower.name, names, createDirectory());
+    const back = await startClusterNode(follower.name, names, createTestDataDirectory());
     const all = [...nodes.filter((node) => node !== follower), back];
-    await until(() => {
+    await retryUntilPassing(() => {
       const { members } = leader.cluster.status();
       const voters = members.filter(({ kind }) => kind === 'voter').map(({ name }) => name);
       expect(voters.sort()).toEqual(names);
@@ -137,7 +137,7 @@ describe('a witness that is to be a learner, with the data directory that it has
     });
     await membership.add({ name: 'w', url: witness.url, kind: 'witness' });
     await writeMany(leader, 'meanwhile', 20);
-    await until(() => expect(witness.cluster.status().commit).toBe(leader.cluster.status().commit));
+    await retryUntilPassing(() => expect(witness.cluster.status().commit).toBe(leader.cluster.status().commit));
     expect(witness.databases.has('ledger')).toBe(false);
     await membership.remove('w');
     await writeMany(leader, 'after', 2);
@@ -145,7 +145,7 @@ describe('a witness that is to be a learner, with the data directory that it has
     await untilEqual([...nodes, witness]);
     expect(fetches(witness).join()).toContain('whole');
     // The member's answer may take a moment longer than the state.
-    await until(async () => void (await membership.promote('w')));
+    await retryUntilPassing(async () => void (await membership.promote('w')));
     await writeMany(leader, 'as a voter', 2);
     await untilEqual([...nodes, witness]);
   });

@@ -1,55 +1,55 @@
 /** The present status of a group: facts of the core, with names and milliseconds. */
 
 import type { NodeId } from '../../replication/strategy.ts';
-import type { GroupStatus, MemberStatus } from './group.ts';
-import { nameOf } from './node-id.ts';
-import { asIndex, asTerm, type LogPosition, type Member } from './raft/entry.ts';
-import { lastIndex, lastPosition } from './raft/log.ts';
-import { isFencedOut, membershipOf } from './raft/log-changes.ts';
-import type { Raft } from './raft/state.ts';
-import { leaderKnownTo } from './raft/told.ts';
-import type { Removal } from './removal.ts';
+import type { RaftMemberStatus, RaftNodeStatus } from './group.ts';
+import { nodeNameOf } from './node-id.ts';
+import { asLogIndex, asRaftTerm, type LogPosition, type RaftMember } from './raft/entry.ts';
+import { lastLogIndex, lastLogPosition } from './raft/log.ts';
+import { currentMembershipOf, isReplicaFencedOut } from './raft/log-changes.ts';
+import type { RaftState } from './raft/state.ts';
+import { knownLeaderOf } from './raft/told.ts';
+import type { MemberRemovalNotice } from './removal.ts';
 
-export interface GroupStanding {
+export interface RaftStatusSummary {
   /** The name of the leader, if known. */
   readonly leader: string | undefined;
   readonly term: number;
-  /** See {@link GroupStatus.leaderReady}. */
+  /** See {@link RaftNodeStatus.leaderReady}. */
   readonly leaderReady: boolean;
   /**
    * All data that can be read here comes from entries up to this one. Not all of these need be applied, because a batch becomes
    * visible one database after the other. The position is also known while this node has no part in the group.
    */
   readonly visible: LogPosition;
-  /** See {@link GroupStatus.removal}. */
-  readonly removal: Removal | undefined;
+  /** See {@link RaftNodeStatus.removal}. */
+  readonly removal: MemberRemovalNotice | undefined;
 }
 
-export interface StatusSource {
-  readonly raft: Raft;
+export interface RaftStatusSource {
+  readonly raft: RaftState;
   readonly appliedIndex: number;
 }
 
-type Removed = () => Removal | undefined;
+type RemovalLookup = () => MemberRemovalNotice | undefined;
 
-export interface StatusContext {
+export interface RaftStatusContext {
   readonly id: NodeId;
   readonly founded: boolean;
   readonly isForgetful: boolean;
   readonly mayFound: boolean;
   readonly tickMs: number;
   readonly lagMsOf: (match: number) => number;
-  readonly removal: Removed;
+  readonly removal: RemovalLookup;
 }
 
 /** A node without a replica has either stopped, or has no group yet. */
-export function statusOf(source: StatusSource | undefined, context: StatusContext): GroupStatus {
+export function buildRaftNodeStatus(source: RaftStatusSource | undefined, context: RaftStatusContext): RaftNodeStatus {
   const { id, founded, isForgetful, mayFound } = context;
-  const who = { self: nameOf(id), id, founded, isForgetful, stopped: founded && source === undefined };
+  const identity = { self: nodeNameOf(id), id, founded, isForgetful, stopped: founded && source === undefined };
   if (source === undefined) {
     return {
       awaitsAdmission: !founded && !mayFound,
-      ...who,
+      ...identity,
       role: 'follower',
       term: 0,
       leader: undefined,
@@ -64,43 +64,43 @@ export function statusOf(source: StatusSource | undefined, context: StatusContex
     };
   }
   const { raft, appliedIndex } = source;
-  const leader = leaderKnownTo(raft);
-  const membership = membershipOf(raft);
+  const leader = knownLeaderOf(raft);
+  const membership = currentMembershipOf(raft);
   return {
     awaitsAdmission: membership === undefined,
-    ...who,
+    ...identity,
     role: raft.role.kind,
     term: raft.term,
-    leader: leader === undefined ? undefined : nameOf(leader),
+    leader: leader === undefined ? undefined : nodeNameOf(leader),
     commit: raft.commit,
     applied: appliedIndex,
-    lastIndex: lastIndex(raft.log),
-    lastTerm: lastPosition(raft.log).term,
+    lastIndex: lastLogIndex(raft.log),
+    lastTerm: lastLogPosition(raft.log).term,
     epochs: [...raft.epochs],
     // Computed only when it is read: every write asks for the leader, and few callers ask for the members.
     get members() {
       return (membership?.members ?? []).map((member) => memberStatus(member, raft, context));
     },
     membersSince: raft.memberships.at(-1)?.index,
-    leftBehind: membership?.leftBehind?.map(({ id, url }) => ({ id, name: nameOf(id), url })),
+    leftBehind: membership?.leftBehind?.map(({ id, url }) => ({ id, name: nodeNameOf(id), url })),
     leaderReady: isLeaderReady(source),
     lineage: raft.lineage,
-    fencedOut: isFencedOut(raft),
+    fencedOut: isReplicaFencedOut(raft),
     removal: leader === undefined ? context.removal() : undefined,
   };
 }
 
-export function standingOf(
-  source: StatusSource | undefined,
-  { visible, removal }: { readonly visible: LogPosition; readonly removal: Removed },
-): GroupStanding {
+export function buildRaftStatusSummary(
+  source: RaftStatusSource | undefined,
+  { visible, removal }: { readonly visible: LogPosition; readonly removal: RemovalLookup },
+): RaftStatusSummary {
   if (source === undefined) {
     return { leader: undefined, term: 0, leaderReady: false, visible, removal: undefined };
   }
   const { raft } = source;
-  const leader = leaderKnownTo(raft);
+  const leader = knownLeaderOf(raft);
   return {
-    leader: leader === undefined ? undefined : nameOf(leader),
+    leader: leader === undefined ? undefined : nodeNameOf(leader),
     term: raft.term,
     leaderReady: isLeaderReady(source),
     visible,
@@ -108,19 +108,23 @@ export function standingOf(
   };
 }
 
-export function isLeaderReady({ raft: { role }, appliedIndex }: StatusSource): boolean {
+export function isLeaderReady({ raft: { role }, appliedIndex }: RaftStatusSource): boolean {
   return role.kind === 'leader' && appliedIndex >= role.epochIndex;
 }
 
 /** The epochs tell the term of an entry, even if the log no longer reaches back to it. */
-export function appliedPosition({ raft: { epochs }, appliedIndex: index }: StatusSource): LogPosition {
+export function appliedLogPositionOf({ raft: { epochs }, appliedIndex: index }: RaftStatusSource): LogPosition {
   const epoch = epochs.findLast(({ firstIndex }) => firstIndex <= index);
-  return { index: asIndex(index), term: epoch?.term ?? asTerm(0) };
+  return { index: asLogIndex(index), term: epoch?.term ?? asRaftTerm(0) };
 }
 
-function memberStatus({ id, kind, url }: Member, raft: Raft, { tickMs, lagMsOf }: StatusContext): MemberStatus {
+function memberStatus(
+  { id, kind, url }: RaftMember,
+  raft: RaftState,
+  { tickMs, lagMsOf }: RaftStatusContext,
+): RaftMemberStatus {
   const { role } = raft;
-  const name = nameOf(id);
+  const name = nodeNameOf(id);
   if (role.kind !== 'leader') return { id, name, kind, url };
   const progress = role.progress.get(id);
   const match = progress?.match ?? raft.log.persisted;
@@ -131,7 +135,7 @@ function memberStatus({ id, kind, url }: Member, raft: Raft, { tickMs, lagMsOf }
     kind,
     url,
     match,
-    lagEntries: lastIndex(raft.log) - match,
+    lagEntries: lastLogIndex(raft.log) - match,
     lagMs: lagMsOf(match),
     lastHeardMs: silentTicks * tickMs,
     isInTouch: silentTicks < raft.options.electionTicksMin,

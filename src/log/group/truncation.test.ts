@@ -1,19 +1,19 @@
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
-import { asIndex, asTerm, type Entry } from './raft/entry.ts';
-import type { Raft } from './raft/state.ts';
-import { LogMeter, truncatableThrough } from './truncation.ts';
+import { asLogIndex, asRaftTerm, type RaftLogEntry } from './raft/entry.ts';
+import type { RaftState } from './raft/state.ts';
+import { findLogTruncationIndex, LogSizeMeter } from './truncation.ts';
 
 const limits = { logEntriesKept: 10, logEntriesMax: 50, logBytesKept: 1_000, logBytesMax: 5_000 };
 
 /** A leader with `count` entries of `entryBytes` each, and members that have the log through `matches`. */
-function leader(entryBytes: number, count: number, matches: readonly number[], start = 0): Raft {
-  const entries = Array.from({ length: count }, (_, offset): Entry => {
+function leader(entryBytes: number, count: number, matches: readonly number[], start = 0): RaftState {
+  const entries = Array.from({ length: count }, (_, offset): RaftLogEntry => {
     const data = new Uint8Array(entryBytes);
-    return { index: asIndex(start + offset + 1), term: asTerm(1), body: { kind: 'data', data } };
+    return { index: asLogIndex(start + offset + 1), term: asRaftTerm(1), body: { kind: 'data', data } };
   });
   const progress = new Map(matches.map((match, member) => [`n${member}`, { match }]));
-  return { role: { kind: 'leader', progress }, log: { start: { index: start }, entries } } as unknown as Raft;
+  return { role: { kind: 'leader', progress }, log: { start: { index: start }, entries } } as unknown as RaftState;
 }
 
 describe('The log loses its beginning', () => {
@@ -27,20 +27,20 @@ describe('The log loses its beginning', () => {
     ['up to so many bytes where a member is away', leader(200, 100, [100, 5]), 75],
     ['from where it begins now', leader(1, 100, [1_100, 1_100], 1_000), 1_090],
   ])('%s', (_, raft, through) => {
-    expect(truncatableThrough(raft, raft.log.start.index + 100, limits, new LogMeter())).toBe(through);
+    expect(findLogTruncationIndex(raft, raft.log.start.index + 100, limits, new LogSizeMeter())).toBe(through);
   });
 
   it('once that is worth it', () => {
-    expect(truncatableThrough(leader(1, 15, [15]), 15, limits, new LogMeter())).toBeUndefined();
-    expect(truncatableThrough(leader(1, 20, [20]), 20, limits, new LogMeter())).toBe(10);
-    expect(truncatableThrough(leader(150, 15, [15]), 15, limits, new LogMeter())).toBe(9);
+    expect(findLogTruncationIndex(leader(1, 15, [15]), 15, limits, new LogSizeMeter())).toBeUndefined();
+    expect(findLogTruncationIndex(leader(1, 20, [20]), 20, limits, new LogSizeMeter())).toBe(10);
+    expect(findLogTruncationIndex(leader(150, 15, [15]), 15, limits, new LogSizeMeter())).toBe(9);
   });
 
   it('where it leads, and where there is anything to lose', () => {
-    const follower = { ...leader(1, 100, []), role: { kind: 'follower' } } as unknown as Raft;
-    expect(truncatableThrough(follower, 100, limits, new LogMeter())).toBeUndefined();
-    expect(truncatableThrough(leader(1, 0, [0]), 0, limits, new LogMeter())).toBeUndefined();
-    expect(truncatableThrough(leader(1, 100, [0]), 20, limits, new LogMeter())).toBeUndefined();
+    const follower = { ...leader(1, 100, []), role: { kind: 'follower' } } as unknown as RaftState;
+    expect(findLogTruncationIndex(follower, 100, limits, new LogSizeMeter())).toBeUndefined();
+    expect(findLogTruncationIndex(leader(1, 0, [0]), 0, limits, new LogSizeMeter())).toBeUndefined();
+    expect(findLogTruncationIndex(leader(1, 100, [0]), 20, limits, new LogSizeMeter())).toBeUndefined();
   });
 
   it('at the same place, however the log came to be as long as it is', () => {
@@ -49,9 +49,9 @@ describe('The log loses its beginning', () => {
         fc.array(fc.record({ grows: fc.nat(40), cuts: fc.nat(30), leads: fc.boolean() }), { maxLength: 12 }),
         fc.nat(400),
         (steps, entryBytes) => {
-          const meter = new LogMeter();
+          const meter = new LogSizeMeter();
           let [start, last] = [0, 0];
-          let role: Raft['role'] | undefined;
+          let role: RaftState['role'] | undefined;
           for (const { cuts, grows, leads } of steps) {
             last += grows;
             start = Math.min(start + cuts, last);
@@ -59,9 +59,9 @@ describe('The log loses its beginning', () => {
             // The same leadership goes on, or another one begins.
             role = leads || role === undefined ? raft.role : role;
             (role as { progress: unknown }).progress = new Map([['n0', { match: last }]]);
-            const now = { ...raft, role } as Raft;
-            expect(truncatableThrough(now, last, limits, meter)).toBe(
-              truncatableThrough(now, last, limits, new LogMeter()),
+            const now = { ...raft, role } as RaftState;
+            expect(findLogTruncationIndex(now, last, limits, meter)).toBe(
+              findLogTruncationIndex(now, last, limits, new LogSizeMeter()),
             );
           }
         },

@@ -10,14 +10,14 @@
  */
 
 import { ByteReader, ByteWriter } from '../../peers/message-bytes.ts';
-import { GarbageError } from '../../peers/peer-frames.ts';
-import type { Entry } from './raft/entry.ts';
-import type { Log } from './raft/log.ts';
-import type { Raft } from './raft/state.ts';
+import { MalformedMessageError } from '../../peers/peer-frames.ts';
+import type { RaftLogEntry } from './raft/entry.ts';
+import type { InMemoryRaftLog } from './raft/log.ts';
+import type { RaftState } from './raft/state.ts';
 
 const indexBytes = 6;
 
-export interface LogLimits {
+export interface LogRetentionLimits {
   readonly logEntriesKept: number;
   readonly logEntriesMax: number;
   readonly logBytesKept: number;
@@ -25,11 +25,11 @@ export interface LogLimits {
 }
 
 /** Undefined: it is not worth a write yet, or this node does not lead. */
-export function truncatableThrough(
-  raft: Raft,
+export function findLogTruncationIndex(
+  raft: RaftState,
   appliedIndex: number,
-  { logBytesKept, logBytesMax, logEntriesKept, logEntriesMax }: LogLimits,
-  meter: LogMeter,
+  { logBytesKept, logBytesMax, logEntriesKept, logEntriesMax }: LogRetentionLimits,
+  meter: LogSizeMeter,
 ): number | undefined {
   if (raft.role.kind !== 'leader') return undefined;
   meter.measure(raft.role, raft.log);
@@ -49,14 +49,14 @@ export function truncatableThrough(
  * Adds up the size of a leader's entries while the log grows. The log may be long and is looked at several times a second, so the
  * beginning of its tail is found by bisection.
  */
-export class LogMeter {
+export class LogSizeMeter {
   /** Each leadership has an object of its own. During one, the log only grows at its end and shrinks at its start. */
   #leadership: object | undefined;
   #first = 0;
   /** Bytes of the entries after `#first` through each index. */
   #sums: number[] = [0];
 
-  measure(leadership: object, { entries, start }: Log): void {
+  measure(leadership: object, { entries, start }: InMemoryRaftLog): void {
     const passed = start.index - this.#first;
     if (leadership !== this.#leadership || passed >= this.#sums.length) {
       this.#leadership = leadership;
@@ -80,7 +80,7 @@ export class LogMeter {
 
 /** The first index after which the entries through `index` stay within both limits. */
 function beforeTail(
-  meter: LogMeter,
+  meter: LogSizeMeter,
   start: number,
   index: number,
   tail: { readonly entries: number; readonly bytes: number },
@@ -95,16 +95,16 @@ function beforeTail(
   return low;
 }
 
-function entryBytes(entry: Entry | undefined): number {
+function entryBytes(entry: RaftLogEntry | undefined): number {
   return entry?.body.kind === 'data' ? entry.body.data.length : 0;
 }
 
-export function encodeThrough(index: number): Uint8Array {
+export function encodeLogTruncationIndex(index: number): Uint8Array {
   return new ByteWriter(indexBytes).u48(index).written();
 }
 
-/** @throws GarbageError */
-export function decodeThrough(bytes: Uint8Array): number {
-  if (bytes.length !== indexBytes) throw new GarbageError('not an index');
+/** @throws MalformedMessageError */
+export function decodeLogTruncationIndex(bytes: Uint8Array): number {
+  if (bytes.length !== indexBytes) throw new MalformedMessageError('not an index');
   return new ByteReader(bytes).u48();
 }

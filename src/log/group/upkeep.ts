@@ -10,89 +10,89 @@
  *     otherwise           hand recovered entries over, and truncate the log where all members have it
  */
 
-import { messages } from '../../peers/messages.ts';
+import { peerMessages } from '../../peers/messages.ts';
 import { BackgroundTask } from '../../runtime/background-task.ts';
-import type { GroupCaller } from './caller.ts';
-import { decideFounding, type GroupRecord, settled } from './founding.ts';
-import type { GroupHome } from './home.ts';
-import { moveToAnnounce } from './moved-member.ts';
-import { nameOf } from './node-id.ts';
-import { asIndex } from './raft/entry.ts';
-import { isMembershipCommitted, membershipOf } from './raft/log-changes.ts';
-import type { GroupReplica } from './replica.ts';
-import { type Split, SplitWatch } from './split.ts';
-import { encodeThrough, LogMeter, truncatableThrough } from './truncation.ts';
+import type { RaftGroupRpcEndpoint } from './caller.ts';
+import { decideRaftGroupFounding, type RaftGroupRecord, toJoinedGroupRecord } from './founding.ts';
+import type { RaftReplicaSupervisor } from './home.ts';
+import { addressChangeToAnnounce } from './moved-member.ts';
+import { nodeNameOf } from './node-id.ts';
+import { asLogIndex } from './raft/entry.ts';
+import { currentMembershipOf, isMembershipCommitted } from './raft/log-changes.ts';
+import type { RaftReplica } from './replica.ts';
+import { SplitClusterMonitor, type SplitClusterWarning } from './split.ts';
+import { encodeLogTruncationIndex, findLogTruncationIndex, LogSizeMeter } from './truncation.ts';
 
 /** A resting group has a round every half second, on the beat of the node's other work. */
-const restingFactor = 2.5;
+const idleFactor = 2.5;
 
-export class GroupUpkeep extends BackgroundTask {
-  readonly #home: GroupHome;
-  readonly #caller: GroupCaller;
-  readonly #meter = new LogMeter();
-  readonly #splits: SplitWatch;
-  #lastTrouble = '';
+export class RaftGroupMaintenance extends BackgroundTask {
+  readonly #supervisor: RaftReplicaSupervisor;
+  readonly #rpc: RaftGroupRpcEndpoint;
+  readonly #meter = new LogSizeMeter();
+  readonly #splits: SplitClusterMonitor;
+  #lastFailure = '';
 
-  constructor(home: GroupHome, caller: GroupCaller) {
-    const { askMembership, clock, log, self } = home.options;
-    const { retryMs } = home.settings;
+  constructor(supervisor: RaftReplicaSupervisor, rpc: RaftGroupRpcEndpoint) {
+    const { fetchMembership, clock, log, self } = supervisor.options;
+    const { retryMs } = supervisor.settings;
     super({
       clock,
       run: () => this.#evaluate(),
       onFailure: (cause) => this.#report('the group cannot go on yet', cause),
-      pace: () => (home.replica?.isResting ? { beatMs: restingFactor * retryMs } : { afterMs: retryMs }),
+      pace: () => (supervisor.replica?.isIdle ? { beatMs: idleFactor * retryMs } : { afterMs: retryMs }),
     });
-    this.#home = home;
-    this.#caller = caller;
-    this.#splits = new SplitWatch({
+    this.#supervisor = supervisor;
+    this.#rpc = rpc;
+    this.#splits = new SplitClusterMonitor({
       self,
       log,
       now: () => clock.monotonic(),
-      pauseMs: home.settings.askRemovalMs,
-      ask: askMembership,
+      pauseMs: supervisor.settings.askRemovalMs,
+      fetchMembership,
     });
   }
 
-  get split(): Split | undefined {
+  get split(): SplitClusterWarning | undefined {
     return this.#splits.split;
   }
 
   async #evaluate(): Promise<void> {
-    const { record, replica, options } = this.#home;
+    const { record, replica, options } = this.#supervisor;
     if (record === undefined) return this.#findGroup();
     if (replica === undefined) {
-      if (this.#home.mayOpen && options.store.health().kind === 'writable') await this.#home.open();
+      if (this.#supervisor.mayOpen && options.store.health().kind === 'writable') await this.#supervisor.open();
       return;
     }
     await this.#join(replica, record);
-    if (this.#home.standing().leader !== undefined) {
-      this.#home.removal.forget();
-      await this.#home.recovered.offer();
-    } else await this.#askForMembers(replica, record);
+    if (this.#supervisor.statusSummary().leader !== undefined) {
+      this.#supervisor.removal.forget();
+      await this.#supervisor.recovered.offer();
+    } else await this.#pollMembership(replica, record);
     if (!this.isClosed) this.#truncate(replica);
-    await this.#askWhetherSplit(record);
+    await this.#checkForSplit(record);
   }
 
   async #findGroup(): Promise<void> {
-    const { id, options } = this.#home;
-    const { names } = this.#caller;
-    const answers = await Promise.all(this.#home.others().map((peer) => this.#caller.hello(peer)));
+    const { id, options } = this.#supervisor;
+    const { names } = this.#rpc;
+    const responses = await Promise.all(this.#supervisor.others().map((peer) => this.#rpc.hello(peer)));
     if (this.isClosed) return;
-    const hellos = answers.filter((hello) => hello !== undefined);
-    this.#splits.greeted(hellos);
+    const hellos = responses.filter((hello) => hello !== undefined);
+    this.#splits.checkHellos(hellos);
     const { mayFound = true } = options;
-    const decision = decideFounding({ self: id, names, hellos, mayFound });
+    const decision = decideRaftGroupFounding({ self: id, names, hellos, mayFound });
     if (decision.kind === 'wait') this.#report(`no group yet: ${decision.reason}`);
-    else await this.#home.adopt(decision.record);
+    else await this.#supervisor.adopt(decision.record);
   }
 
   /**
    * A node that an operator removed stays out. A node that a forced membership left behind comes back as the kind of member that
    * it was.
    */
-  async #join(replica: GroupReplica, record: GroupRecord): Promise<void> {
-    const { id, options } = this.#home;
-    const { fencedOut, leftBehind = [], members } = this.#home.status();
+  async #join(replica: RaftReplica, record: RaftGroupRecord): Promise<void> {
+    const { id, options } = this.#supervisor;
+    const { fencedOut, leftBehind = [], members } = this.#supervisor.status();
     const member = members.find((each) => each.id === id);
     if (fencedOut && member?.kind === 'witness') {
       // The log of this witness is that of the side that was given up. As a member it would count, but could confirm nothing.
@@ -107,77 +107,78 @@ export class GroupUpkeep extends BackgroundTask {
     const isIn = member !== undefined && member.kind !== 'learner' && !hasOldDisk && !fencedOut;
     // The next leader may take back a step that is not committed, and this node has to ask for it again then.
     const isFinal = isMembershipCommitted(replica.raft);
-    if (member !== undefined && !fencedOut) await this.#announce(replica);
+    if (member !== undefined && !fencedOut) await this.#announceAddress(replica);
     const lacksVote = options.promotesAll === true && member?.kind === 'learner';
     if (isIn || !(record.isJoining || fencedOut || lacksVote)) {
-      if (record.isJoining && isFinal) await this.#home.changeRecord(settled(record));
+      if (record.isJoining && isFinal) await this.#supervisor.changeRecord(toJoinedGroupRecord(record));
       return;
     }
     const was = fencedOut ? member?.kind : record.was;
-    const isNews = !record.isJoining || was !== record.was;
-    if (isNews) await this.#home.changeRecord({ ...record, isJoining: true, ...(was && { was }) });
+    const isRecordChanged = !record.isJoining || was !== record.was;
+    if (isRecordChanged) await this.#supervisor.changeRecord({ ...record, isJoining: true, ...(was && { was }) });
     const joining = { id, url: options.urlOf?.(options.self), was };
-    const answer = await this.#caller.askLeader({ op: 'join', joining });
-    const outcome = answer?.kind === 'change' ? answer.outcome : undefined;
+    const response = await this.#rpc.callLeader({ op: 'join', joining });
+    const outcome = response?.kind === 'change' ? response.outcome : undefined;
     if (outcome === 'no_majority')
       this.#report('this node gets its vote once the group can do without it: another node is missing');
     // A learner that is to stay a learner has arrived.
     const hasArrived = outcome === 'already_so' && !lacksVote;
     // The node was taken in, and removed again before it asked for the next step.
-    const wasRemoved = outcome === 'no_such_member' && this.#home.committedMembership() !== undefined;
-    if (hasArrived || wasRemoved) await this.#home.changeRecord(settled(record));
+    const wasRemoved = outcome === 'no_such_member' && this.#supervisor.committedMembership() !== undefined;
+    if (hasArrived || wasRemoved) await this.#supervisor.changeRecord(toJoinedGroupRecord(record));
   }
 
-  async #askForMembers(replica: GroupReplica, { founders }: GroupRecord): Promise<void> {
-    const { log, onNewerMembers } = this.#home.options;
-    const before = this.#home.standing().removal;
-    await this.#home.removal.evaluate(founders);
-    const newer = this.#home.removal.newerMembers(replica.raft);
-    if (newer !== undefined) onNewerMembers?.(newer.map(nameOf));
-    const { removal } = this.#home.standing();
+  async #pollMembership(replica: RaftReplica, { founders }: RaftGroupRecord): Promise<void> {
+    const { log, onNewerMembers } = this.#supervisor.options;
+    const before = this.#supervisor.statusSummary().removal;
+    await this.#supervisor.removal.pollIfDue(founders);
+    const newer = this.#supervisor.removal.newerMembers(replica.raft);
+    if (newer !== undefined) onNewerMembers?.(newer.map(nodeNameOf));
+    const { removal } = this.#supervisor.statusSummary();
     if (removal !== undefined && before === undefined) log.warn(removal, 'this node was removed from the group');
-    this.#home.announce();
+    this.#supervisor.announce();
   }
 
   /**
    * An operator named these peers, but they are no members. They may be about to join, or may belong to another group and never
    * will.
    */
-  async #askWhetherSplit(record: GroupRecord): Promise<void> {
-    const { members } = this.#home.status();
+  async #checkForSplit(record: RaftGroupRecord): Promise<void> {
+    const { members } = this.#supervisor.status();
     const isMember = (name: string) => members.some((member) => member.name === name);
     if (members.length === 0 || this.isClosed) return;
-    await this.#splits.evaluate(
+    await this.#splits.pollIfDue(
       record,
-      this.#home.options.peers.filter((name) => !isMember(name)),
+      this.#supervisor.options.peers.filter((name) => !isMember(name)),
     );
   }
 
   /** Tells the others where to reach this member. A member alone has no other to tell. */
-  async #announce({ raft }: GroupReplica): Promise<void> {
-    const { id, options } = this.#home;
-    const change = moveToAnnounce(membershipOf(raft), { id, url: options.urlOf?.(options.self) });
-    if (change !== undefined) await this.#caller.askLeader({ op: 'change', change });
+  async #announceAddress({ raft }: RaftReplica): Promise<void> {
+    const { id, options } = this.#supervisor;
+    const change = addressChangeToAnnounce(currentMembershipOf(raft), { id, url: options.urlOf?.(options.self) });
+    if (change !== undefined) await this.#rpc.callLeader({ op: 'change', change });
   }
 
-  #truncate(replica: GroupReplica): void {
-    const { transport } = this.#home.options;
+  #truncate(replica: RaftReplica): void {
+    const { transport } = this.#supervisor.options;
     const { raft, appliedIndex } = replica;
-    const through = truncatableThrough(raft, appliedIndex, this.#home.settings, this.#meter);
+    const through = findLogTruncationIndex(raft, appliedIndex, this.#supervisor.settings, this.#meter);
     if (through === undefined) return;
-    replica.request({ kind: 'truncate_prefix', through: asIndex(through) });
-    for (const { id } of membershipOf(raft)?.members ?? []) {
-      if (id !== this.#home.id) transport.send(nameOf(id), messages.groupTruncate.kind, encodeThrough(through));
+    replica.request({ kind: 'truncate_prefix', through: asLogIndex(through) });
+    for (const { id } of currentMembershipOf(raft)?.members ?? []) {
+      if (id !== this.#supervisor.id)
+        transport.send(nodeNameOf(id), peerMessages.groupTruncate.kind, encodeLogTruncationIndex(through));
     }
   }
 
   /** A failure that repeats itself is logged once. */
   #report(what: string, cause?: unknown): void {
-    const trouble = `${what} ${String(cause ?? '')}`;
-    if (trouble !== this.#lastTrouble) {
-      if (cause === undefined) this.#home.options.log.info({}, what);
-      else this.#home.options.log.warn({ err: cause }, what);
+    const failure = `${what} ${String(cause ?? '')}`;
+    if (failure !== this.#lastFailure) {
+      if (cause === undefined) this.#supervisor.options.log.info({}, what);
+      else this.#supervisor.options.log.warn({ err: cause }, what);
     }
-    this.#lastTrouble = trouble;
+    this.#lastFailure = failure;
   }
 }

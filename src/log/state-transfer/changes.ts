@@ -10,43 +10,47 @@
  * Left out: purges, which leave no trace in the index. After a purge the whole database has to be sent.
  */
 
-import { decodeChange, decodeHead, type Head } from '../../database/storage/records.ts';
-import { type Counters, NO_COUNTS } from '../../database/writing/turn.ts';
-import { unlessLost } from '../../store/changed-on-disk.ts';
-import type { DatabaseKeys } from '../../store/keys.ts';
-import { after, keyKinds, numberOf, suffixOf } from '../../store/keys.ts';
-import type { Store } from '../../store/store.ts';
+import { type DocumentHead, decodeChangesFeedRecord, decodeDocumentHead } from '../../database/storage/records.ts';
+import { type DatabaseCounters, emptyDatabaseCounters } from '../../database/writing/turn.ts';
+import { readUnlessDamaged } from '../../store/changed-on-disk.ts';
+import type { DatabaseKeyBuilder } from '../../store/keys.ts';
+import { databaseKeyKinds, stripDatabaseKeyPrefix, successorKey, trailingNumberOfKey } from '../../store/keys.ts';
+import type { KeyValueStore } from '../../store/store.ts';
 import type { DatabaseRef } from '../catalog/commands.ts';
-import { type DatabasePosition, recordBytes, type StateRecord } from './codec.ts';
+import { type SnapshotDeltaStartPosition, type SnapshotRecord, snapshotRecordBytes } from './codec.ts';
 
 /** A compaction may take a body away between two reads of one document, but not again and again. */
 const readsMax = 5;
 
-export interface DatabaseOnDisk {
+export interface SnapshotSourceDatabase {
   readonly reference: DatabaseRef;
-  readonly keys: DatabaseKeys;
-  readonly keepsMarks?: boolean;
+  readonly keys: DatabaseKeyBuilder;
+  readonly keepsFieldVersions?: boolean;
 }
 
-export function countersOf(store: Store, keys: DatabaseKeys): Counters {
-  const bytes = store.get(keys.single(keyKinds.counters));
-  return bytes === undefined ? NO_COUNTS : (JSON.parse(Buffer.from(bytes).toString()) as Counters);
+export function readDatabaseCounters(store: KeyValueStore, keys: DatabaseKeyBuilder): DatabaseCounters {
+  const bytes = store.get(keys.single(databaseKeyKinds.counters));
+  return bytes === undefined ? emptyDatabaseCounters : (JSON.parse(Buffer.from(bytes).toString()) as DatabaseCounters);
 }
 
 /** A text that is equal for equal replicas. */
-export function countersText({ documents, purgeSequence, tombstones }: Counters): string {
+export function databaseCountersFingerprint({ documents, purgeSequence, tombstones }: DatabaseCounters): string {
   return `${documents} ${tombstones} ${purgeSequence}`;
 }
 
-export class ChangesSince {
-  readonly #store: Store;
-  readonly #database: DatabaseOnDisk;
+export class SnapshotDeltaCollector {
+  readonly #store: KeyValueStore;
+  readonly #database: SnapshotSourceDatabase;
   readonly #purgeSequence: number;
-  readonly #documents = new Map<string, readonly StateRecord[]>();
+  readonly #documents = new Map<string, readonly SnapshotRecord[]>();
   #sequence: number;
   #bytes = 0;
 
-  constructor(store: Store, database: DatabaseOnDisk, { sequence, purgeSequence }: DatabasePosition) {
+  constructor(
+    store: KeyValueStore,
+    database: SnapshotSourceDatabase,
+    { sequence, purgeSequence }: SnapshotDeltaStartPosition,
+  ) {
     this.#store = store;
     this.#database = database;
     this.#sequence = sequence;
@@ -60,29 +64,29 @@ export class ChangesSince {
 
   /** The number of sequences after those that were gathered. */
   get remaining(): number {
-    return countersOf(this.#store, this.#database.keys).lastSequence - this.#sequence;
+    return readDatabaseCounters(this.#store, this.#database.keys).lastSequence - this.#sequence;
   }
 
   /** Whether changes are not enough: documents were purged, or the asking node has changes that were never here. */
-  get isWholeNeeded(): boolean {
-    const { purgeSequence } = countersOf(this.#store, this.#database.keys);
+  get needsFullSnapshot(): boolean {
+    const { purgeSequence } = readDatabaseCounters(this.#store, this.#database.keys);
     return this.remaining < 0 || purgeSequence !== this.#purgeSequence;
   }
 
   /** All records of the documents that changed. */
-  *records(): Iterable<StateRecord> {
+  *records(): Iterable<SnapshotRecord> {
     for (const records of this.#documents.values()) yield* records;
   }
 
   /** Gathers through the present end of the index, or until there are more than `bytesMax` bytes. */
-  async gather(bytesMax: number): Promise<void> {
+  async collect(bytesMax: number): Promise<void> {
     const { keys } = this.#database;
-    const { lastSequence } = countersOf(this.#store, keys);
-    const from = after(keys.ofNumber(keyKinds.sequence, this.#sequence));
-    for await (const entries of this.#store.scan(keys.range(keyKinds.sequence, from))) {
+    const { lastSequence } = readDatabaseCounters(this.#store, keys);
+    const from = successorKey(keys.ofNumber(databaseKeyKinds.sequence, this.#sequence));
+    for await (const entries of this.#store.scan(keys.range(databaseKeyKinds.sequence, from))) {
       for (const { key, value } of entries) {
-        this.#read(decodeChange(value).id);
-        this.#sequence = numberOf(key);
+        this.#read(decodeChangesFeedRecord(value).id);
+        this.#sequence = trailingNumberOfKey(key);
       }
       if (this.#bytes > bytesMax) return;
     }
@@ -92,41 +96,49 @@ export class ChangesSince {
 
   #read(id: string): void {
     const records = this.#recordsOf(id);
-    for (const record of this.#documents.get(id) ?? []) this.#bytes -= recordBytes(record);
-    for (const record of records) this.#bytes += recordBytes(record);
+    for (const record of this.#documents.get(id) ?? []) this.#bytes -= snapshotRecordBytes(record);
+    for (const record of records) this.#bytes += snapshotRecordBytes(record);
     this.#documents.set(id, records);
   }
 
   /** Empty for a document that was purged. */
-  #recordsOf(id: string): readonly StateRecord[] {
+  #recordsOf(id: string): readonly SnapshotRecord[] {
     const { keys, reference } = this.#database;
-    const headKey = keys.ofText(keyKinds.head, id);
+    const headKey = keys.ofText(databaseKeyKinds.head, id);
     for (let reads = 0; reads < readsMax; reads += 1) {
       const bytes = this.#store.get(headKey);
       if (bytes === undefined) return [];
-      const head = decodeHead(id, bytes);
+      const head = decodeDocumentHead(id, bytes);
       const others = head.graph.nodes.filter(({ stored, revision }) => stored && revision !== head.winner);
       const records = [
-        keys.ofNumber(keyKinds.sequence, head.sequence),
+        keys.ofNumber(databaseKeyKinds.sequence, head.sequence),
         ...others.map(({ revision }) => keys.body(id, revision)),
-      ].map((key) => ({ reference, suffix: suffixOf(key), value: this.#store.get(key) }));
-      if (records.every(isThere))
-        return [{ reference, suffix: suffixOf(headKey), value: bytes }, ...records, ...this.#marksOf(head)];
+      ].map((key) => ({ reference, suffix: stripDatabaseKeyPrefix(key), value: this.#store.get(key) }));
+      if (records.every(hasValue))
+        return [
+          { reference, suffix: stripDatabaseKeyPrefix(headKey), value: bytes },
+          ...records,
+          ...this.#fieldVersionRecordsOf(head),
+        ];
     }
     throw new Error(`the bodies of a document of database ${reference} are missing`);
   }
 
-  #marksOf({ graph, id }: Head): readonly StateRecord[] {
-    const { keepsMarks, keys, reference } = this.#database;
-    return (keepsMarks === true ? graph.nodes : [])
-      .map(({ revision }) => keys.marks(id, revision))
-      .map((key) => ({ reference, suffix: suffixOf(key), value: unlessLost(() => this.#store.get(key)) }))
-      .filter(isThere);
+  #fieldVersionRecordsOf({ graph, id }: DocumentHead): readonly SnapshotRecord[] {
+    const { keepsFieldVersions, keys, reference } = this.#database;
+    return (keepsFieldVersions === true ? graph.nodes : [])
+      .map(({ revision }) => keys.fieldVersions(id, revision))
+      .map((key) => ({
+        reference,
+        suffix: stripDatabaseKeyPrefix(key),
+        value: readUnlessDamaged(() => this.#store.get(key)),
+      }))
+      .filter(hasValue);
   }
 }
 
-function isThere(
-  record: Omit<StateRecord, 'value'> & { readonly value: Uint8Array | undefined },
-): record is StateRecord {
+function hasValue(
+  record: Omit<SnapshotRecord, 'value'> & { readonly value: Uint8Array | undefined },
+): record is SnapshotRecord {
   return record.value !== undefined;
 }

@@ -12,17 +12,17 @@
  * A key is sent without the number of its database (see `suffixOf`), because each node numbers its databases itself.
  */
 
-import type { ReplicationChoice } from '../../database/model.ts';
-import { json, type ValueOf } from '../../peers/json-shapes.ts';
+import type { ReplicationStrategyChoice } from '../../database/model.ts';
+import { type DecodedValueOf, json } from '../../peers/json-shapes.ts';
 import { ByteReader, ByteWriter } from '../../peers/message-bytes.ts';
-import { copiedBytes, declareRequest } from '../../peers/typed-requests.ts';
+import { copiedBytesCodec, declarePeerRequest } from '../../peers/typed-requests.ts';
 import type { DatabaseRef } from '../catalog/commands.ts';
-import { statePointShape } from '../group/group-shapes.ts';
+import { snapshotMetadataShape } from '../group/group-shapes.ts';
 
-export type DatabasePosition = ValueOf<typeof position>;
-export type OfferedDatabase = ValueOf<typeof offered>;
-export type OpenedState = ValueOf<typeof openedStateShape>;
-export type StateRequest = ValueOf<typeof request>;
+export type SnapshotDeltaStartPosition = DecodedValueOf<typeof position>;
+export type SnapshotManifestEntry = DecodedValueOf<typeof offered>;
+export type SnapshotManifest = DecodedValueOf<typeof snapshotManifestShape>;
+export type SnapshotTransferRequest = DecodedValueOf<typeof request>;
 
 /** How far the asking node has a database. */
 const position = json.object({ reference: json.number, sequence: json.number, purgeSequence: json.number });
@@ -39,7 +39,7 @@ const offered = json.object({
   reference: json.number,
   name: json.string,
   identity: json.string,
-  choice: json.partOf<ReplicationChoice>({}),
+  choice: json.partOf<ReplicationStrategyChoice>({}),
   /**
    * `changes`: all records of documents that changed; every local document, bucket and purge; the keys of attachment chunks
    * without their content. `whole`: every record. `settings`: nothing but these, because the content of a database that is not
@@ -49,36 +49,36 @@ const offered = json.object({
 });
 
 /** The response to `open`, with all databases of the group. Every other response is a piece. */
-export const openedStateShape = json.object({
+export const snapshotManifestShape = json.object({
   session: json.number,
-  point: statePointShape,
+  point: snapshotMetadataShape,
   databases: json.array(offered),
 });
 
-const declaration = { request, response: copiedBytes, timeoutMs: 30_000 };
-export const clusterStateMessage = declareRequest('clusterState', declaration);
-export const regionStateMessage = declareRequest('regionState', declaration);
+const declaration = { request, response: copiedBytesCodec, timeoutMs: 30_000 };
+export const clusterSnapshotMessage = declarePeerRequest('clusterSnapshot', declaration);
+export const regionSnapshotMessage = declarePeerRequest('regionSnapshot', declaration);
 
-export interface StateRecord {
+export interface SnapshotRecord {
   readonly reference: DatabaseRef;
   readonly suffix: Uint8Array;
   readonly value: Uint8Array;
 }
 
-export interface Piece {
+export interface SnapshotPiece {
   readonly isLast: boolean;
-  readonly records: readonly StateRecord[];
+  readonly records: readonly SnapshotRecord[];
 }
 
 const pieceHeaderBytes = 5;
 const recordHeaderBytes = 14;
 
-export function recordBytes({ suffix, value }: StateRecord): number {
+export function snapshotRecordBytes({ suffix, value }: SnapshotRecord): number {
   return recordHeaderBytes + suffix.length + value.length;
 }
 
-export function encodePiece({ isLast, records }: Piece): Uint8Array {
-  const bytes = records.reduce((sum, record) => sum + recordBytes(record), pieceHeaderBytes);
+export function encodeSnapshotPiece({ isLast, records }: SnapshotPiece): Uint8Array {
+  const bytes = records.reduce((sum, record) => sum + snapshotRecordBytes(record), pieceHeaderBytes);
   const writer = new ByteWriter(bytes).u8(isLast ? 1 : 0).u32(records.length);
   for (const { reference, suffix, value } of records) {
     writer.u48(reference).u32(suffix.length).bytes(suffix).u32(value.length).bytes(value);
@@ -86,11 +86,11 @@ export function encodePiece({ isLast, records }: Piece): Uint8Array {
   return writer.written();
 }
 
-/** The records are views of `bytes`. @throws GarbageError */
-export function decodePiece(bytes: Uint8Array): Piece {
+/** The records are views of `bytes`. @throws MalformedMessageError */
+export function decodeSnapshotPiece(bytes: Uint8Array): SnapshotPiece {
   const reader = new ByteReader(bytes);
   const isLast = reader.u8() === 1;
-  const records: StateRecord[] = [];
+  const records: SnapshotRecord[] = [];
   for (let left = reader.u32(); left > 0; left -= 1) {
     const reference = reader.u48();
     const suffix = reader.bytes(reader.u32());

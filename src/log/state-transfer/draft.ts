@@ -10,72 +10,81 @@
  * the next start removes, and chunks, which the next compaction removes.
  */
 
-import { conflictKey, listed } from '../../database/conflicts/conflict-list.ts';
+import { conflictListKeyOf, conflictListMarkerValue } from '../../database/conflicts/conflict-list.ts';
 import type { Databases } from '../../database/databases.ts';
-import { decodeHead } from '../../database/storage/records.ts';
-import { idDigestOf } from '../../leaderless/core/hash-buckets.ts';
-import { digest128 } from '../../runtime/digest.ts';
-import { chunkIndexOf, chunkSetOf, DatabaseKeys, keyKinds, kindOf, textOf } from '../../store/keys.ts';
-import type { Operation, Store } from '../../store/store.ts';
+import { decodeDocumentHead } from '../../database/storage/records.ts';
+import { hashDocumentId } from '../../leaderless/core/hash-buckets.ts';
+import { sha256Digest128 } from '../../runtime/digest.ts';
+import {
+  chunkIndexOfKey,
+  chunkSetIdOfKey,
+  DatabaseKeyBuilder,
+  databaseKeyKindOf,
+  databaseKeyKinds,
+  documentIdOfKey,
+} from '../../store/keys.ts';
+import type { KeyValueStore, StoreOperation } from '../../store/store.ts';
 import type { DatabaseRef } from '../catalog/commands.ts';
-import type { GroupContent } from '../catalog/group-content.ts';
-import type { ArrivedDatabase } from './arrangement.ts';
-import { countersOf } from './changes.ts';
-import type { OfferedDatabase, StateRecord } from './codec.ts';
+import type { RaftGroupDatabases } from '../catalog/group-content.ts';
+import type { ReceivedSnapshotDatabase } from './arrangement.ts';
+import { readDatabaseCounters } from './changes.ts';
+import type { SnapshotManifestEntry, SnapshotRecord } from './codec.ts';
 
 /** The number of chunks in one request. Each has a quarter of a megabyte. */
 const chunksPerRequest = 3;
 
 /** Records of these kinds are always sent in full. So records that were not sent have to be deleted here. */
-const replacedKinds = [keyKinds.bucket, keyKinds.local, keyKinds.purge] as const;
+const replacedKinds = [databaseKeyKinds.bucket, databaseKeyKinds.local, databaseKeyKinds.purge] as const;
 
-export interface DraftContext {
-  readonly store: Store;
+export interface StagedSnapshotContext {
+  readonly store: KeyValueStore;
   readonly databases: Databases;
-  readonly catalog: Pick<GroupContent, 'names' | 'replicaOf'>;
+  readonly catalog: Pick<RaftGroupDatabases, 'names' | 'replicaOf'>;
 }
 
 /** Fetches the records of these chunks, by their suffixes. Chunks that are gone are left out. */
-export type FetchContents = (
+export type FetchAttachmentChunks = (
   reference: DatabaseRef,
   suffixes: readonly Uint8Array[],
-) => Promise<readonly StateRecord[]>;
+) => Promise<readonly SnapshotRecord[]>;
 
-interface DraftDatabase extends ArrivedDatabase {
-  readonly keys: DatabaseKeys;
-  readonly records: StateRecord[];
+interface StagedDatabase extends ReceivedSnapshotDatabase {
+  readonly keys: DatabaseKeyBuilder;
+  readonly records: SnapshotRecord[];
   /** The suffixes of chunks that are not here. */
   readonly missing: Uint8Array[];
 }
 
-export class StateDraft {
-  readonly #context: DraftContext;
-  readonly #databases = new Map<DatabaseRef, DraftDatabase>();
+export class StagedSnapshot {
+  readonly #context: StagedSnapshotContext;
+  readonly #databases = new Map<DatabaseRef, StagedDatabase>();
 
-  constructor(context: DraftContext) {
+  constructor(context: StagedSnapshotContext) {
     this.#context = context;
   }
 
   /** Where each database's records are, or will be. */
-  get placed(): readonly ArrivedDatabase[] {
+  get placed(): readonly ReceivedSnapshotDatabase[] {
     return [...this.#databases.values()];
   }
 
-  async begin(offers: readonly OfferedDatabase[]): Promise<void> {
+  async begin(offers: readonly SnapshotManifestEntry[]): Promise<void> {
     const { databases } = this.#context;
-    const places = offers.map((offered) => {
+    const locations = offers.map((offered) => {
       const kept = this.#keptFor(offered);
       return { offered, kept, here: kept === undefined ? undefined : databases.numberOf(kept) };
     });
-    let reserved = await databases.reserve(places.filter(({ here }) => here === undefined).length);
-    for (const { here, kept, offered } of places) {
-      const number = here ?? reserved++;
-      const keys = new DatabaseKeys(number);
+    let reserved = await databases.reserve(
+      locations.filter(({ here: localNumber }) => localNumber === undefined).length,
+    );
+    for (const { here: localNumber, kept, offered } of locations) {
+      const number = localNumber ?? reserved++;
+      const keys = new DatabaseKeyBuilder(number);
       this.#databases.set(offered.reference, { offered, number, kept, keys, records: [], missing: [] });
     }
   }
 
-  #keptFor(offered: OfferedDatabase): string | undefined {
+  #keptFor(offered: SnapshotManifestEntry): string | undefined {
     const { catalog } = this.#context;
     if (offered.scope === 'whole') return undefined;
     if (offered.scope === 'settings') return catalog.replicaOf(offered);
@@ -84,21 +93,21 @@ export class StateDraft {
     return name;
   }
 
-  async take(records: readonly StateRecord[]): Promise<void> {
-    const operations: Operation[] = [];
+  async take(records: readonly SnapshotRecord[]): Promise<void> {
+    const operations: StoreOperation[] = [];
     for (const record of records) {
       const database = this.#databases.get(record.reference);
       if (database === undefined) throw new Error(`records of database ${record.reference} that was not offered`);
       const key = database.keys.ofSuffix(record.suffix);
       if (database.offered.scope === 'whole') operations.push({ kind: 'put', key, value: record.value });
-      else if (kindOf(key) !== keyKinds.chunk) database.records.push(record);
+      else if (databaseKeyKindOf(key) !== databaseKeyKinds.chunk) database.records.push(record);
       else if (this.#context.store.get(key) === undefined) database.missing.push(record.suffix);
     }
     if (operations.length > 0) await this.#context.store.commit(operations);
   }
 
   /** Fetches the contents of attachments that are not here. */
-  async complete(fetch: FetchContents): Promise<void> {
+  async fetchMissingChunks(fetch: FetchAttachmentChunks): Promise<void> {
     for (const { offered, missing, keys } of this.#databases.values()) {
       for (let at = 0; at < missing.length; at += chunksPerRequest) {
         const wanted = missing.slice(at, at + chunksPerRequest);
@@ -110,26 +119,27 @@ export class StateDraft {
   }
 
   /** The operations that lay the changes over the present data, which must not change meanwhile. */
-  async operations(): Promise<readonly Operation[]> {
-    const operations: Operation[] = [];
+  async operations(): Promise<readonly StoreOperation[]> {
+    const operations: StoreOperation[] = [];
     for (const database of this.#databases.values()) {
       if (database.offered.scope === 'whole') continue;
-      const puts: Operation[] = [];
+      const puts: StoreOperation[] = [];
       // A database that was leaderless has graves, and a document that is written again leaves its grave.
       const hasGraves =
         database.offered.scope === 'changes' &&
-        (countersOf(this.#context.store, database.keys).leaderless?.graves ?? 0) > 0;
-      if (database.offered.scope === 'changes') operations.push(...(await this.#replaced(database)));
+        (readDatabaseCounters(this.#context.store, database.keys).leaderless?.graves ?? 0) > 0;
+      if (database.offered.scope === 'changes') operations.push(...(await this.#deleteReplacedKinds(database)));
       for (const { suffix, value } of database.records) {
         const key = database.keys.ofSuffix(suffix);
-        if (kindOf(key) === keyKinds.head) {
-          operations.push(...this.#forgotten(database, key));
+        if (databaseKeyKindOf(key) === databaseKeyKinds.head) {
+          operations.push(...this.#deleteDocumentRecords(database, key));
           if (hasGraves) {
-            const grave = database.keys.grave(idDigestOf(textOf(key), digest128));
+            const grave = database.keys.grave(hashDocumentId(documentIdOfKey(key), sha256Digest128));
             operations.push({ kind: 'delete', key: grave });
           }
-          const place = conflictKey(database.keys, decodeHead(textOf(key), value));
-          if (place !== undefined) puts.push({ kind: 'put', key: place, value: listed });
+          const conflictListKey = conflictListKeyOf(database.keys, decodeDocumentHead(documentIdOfKey(key), value));
+          if (conflictListKey !== undefined)
+            puts.push({ kind: 'put', key: conflictListKey, value: conflictListMarkerValue });
         }
         puts.push({ kind: 'put', key, value });
       }
@@ -145,19 +155,23 @@ export class StateDraft {
     }
   }
 
-  async #installChunks(reference: DatabaseRef, keys: DatabaseKeys, records: readonly StateRecord[]): Promise<void> {
+  async #installChunks(
+    reference: DatabaseRef,
+    keys: DatabaseKeyBuilder,
+    records: readonly SnapshotRecord[],
+  ): Promise<void> {
     const { catalog, databases } = this.#context;
     const name = catalog.names().get(reference);
     if (name === undefined) throw new Error('the database was dropped meanwhile');
     const { blobs } = databases.get(name);
     for (const { suffix, value } of records) {
       const key = keys.ofSuffix(suffix);
-      await blobs.installChunk(chunkSetOf(key), chunkIndexOf(key), value);
+      await blobs.installChunk(chunkSetIdOfKey(key), chunkIndexOfKey(key), value);
     }
   }
 
-  async #replaced({ keys }: DraftDatabase): Promise<Operation[]> {
-    const operations: Operation[] = [];
+  async #deleteReplacedKinds({ keys }: StagedDatabase): Promise<StoreOperation[]> {
+    const operations: StoreOperation[] = [];
     for (const kind of replacedKinds) {
       for await (const entries of this.#context.store.scan(keys.range(kind), { keysOnly: true })) {
         for (const { key } of entries) operations.push({ kind: 'delete', key });
@@ -167,15 +181,15 @@ export class StateDraft {
   }
 
   /** Deletes the records that a document's present head leads to. */
-  #forgotten({ keys }: DraftDatabase, headKey: Uint8Array): Operation[] {
+  #deleteDocumentRecords({ keys }: StagedDatabase, headKey: Uint8Array): StoreOperation[] {
     const bytes = this.#context.store.get(headKey);
     if (bytes === undefined) return [];
-    const { graph, id, sequence, winner } = decodeHead(textOf(headKey), bytes);
+    const { graph, id, sequence, winner } = decodeDocumentHead(documentIdOfKey(headKey), bytes);
     const bodies = graph.nodes.filter(({ stored, revision }) => stored && revision !== winner);
     return [
-      keys.ofNumber(keyKinds.sequence, sequence),
-      keys.ofNumber(keyKinds.conflict, sequence),
-      keys.ofNumber(keyKinds.contested, sequence),
+      keys.ofNumber(databaseKeyKinds.sequence, sequence),
+      keys.ofNumber(databaseKeyKinds.conflict, sequence),
+      keys.ofNumber(databaseKeyKinds.contested, sequence),
       ...bodies.map(({ revision }) => keys.body(id, revision)),
     ].map((key) => ({ kind: 'delete', key }));
   }

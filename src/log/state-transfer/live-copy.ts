@@ -9,103 +9,107 @@
  */
 
 import type { Databases } from '../../database/databases.ts';
-import type { Counters } from '../../database/writing/turn.ts';
-import type { Follower } from '../../runtime/follower.ts';
-import { DatabaseKeys } from '../../store/keys.ts';
-import type { Operation } from '../../store/store.ts';
-import { forgetReached, noteReached, type ReachedCopy } from '../catalog/reached-copies.ts';
-import { countersOf } from './changes.ts';
-import type { LivePiece } from './live-codec.ts';
-import { LiveReader, type LiveReaderContext, type RemoteReplica } from './live-reader.ts';
+import type { DatabaseCounters } from '../../database/writing/turn.ts';
+import type { Poller } from '../../runtime/follower.ts';
+import { DatabaseKeyBuilder } from '../../store/keys.ts';
+import type { StoreOperation } from '../../store/store.ts';
+import {
+  type CaughtUpReplicaCopy,
+  recordCaughtUpReplicaCopy,
+  releaseCaughtUpReplicaCopy,
+} from '../catalog/reached-copies.ts';
+import { readDatabaseCounters } from './changes.ts';
+import type { ReplicaStreamPiece } from './live-codec.ts';
+import { type RemoteReplicaSelector, ReplicaStreamReader, type ReplicaStreamReaderContext } from './live-reader.ts';
 
-export interface LiveCopyContext extends LiveReaderContext {
+export interface LiveReplicaCopyContext extends ReplicaStreamReaderContext {
   readonly databases: Databases;
 }
 
-export interface CopyStanding {
+export interface LiveReplicaCopyProgress {
   /** Undefined until the copy is whole. */
-  readonly counters: Counters | undefined;
+  readonly counters: DatabaseCounters | undefined;
   /** The number under which the records are. Undefined before the first ones. */
   readonly number: number | undefined;
   /** The size of the records that have arrived. */
   readonly bytes: number;
   /** Why the copy is not whole, or does not get on. Continues a sentence that begins with the name of this node. */
-  readonly hindrance: string | undefined;
+  readonly blocker: string | undefined;
 }
 
-type Try = Pick<ReachedCopy, 'closed' | 'prepared'>;
+type CutoverAttempt = Pick<CaughtUpReplicaCopy, 'closed' | 'prepared'>;
 
-export class LiveCopy {
-  readonly replica: RemoteReplica;
+export class LiveReplicaCopy {
+  readonly replica: RemoteReplicaSelector;
   readonly #databases: Databases;
-  readonly #reader: LiveReader;
-  #follower: Follower;
+  readonly #reader: ReplicaStreamReader;
+  #poller: Poller;
   #number: number | undefined;
-  #counters: Counters | undefined;
+  #counters: DatabaseCounters | undefined;
   #bytes = 0;
-  #heldFor: Try | undefined;
+  #heldFor: CutoverAttempt | undefined;
 
-  constructor(context: LiveCopyContext, replica: RemoteReplica) {
+  constructor(context: LiveReplicaCopyContext, replica: RemoteReplicaSelector) {
     this.replica = replica;
     this.#databases = context.databases;
-    this.#reader = new LiveReader(context, replica, {
+    this.#reader = new ReplicaStreamReader(context, replica, {
       beginAnew: () => this.#remove(),
       take: (piece) => this.#store(piece),
     });
-    this.#follower = this.#reader.follow();
+    this.#poller = this.#reader.follow();
   }
 
-  standing(): CopyStanding {
-    const [{ failure }, { from }] = [this.#follower, this.replica];
+  progress(): LiveReplicaCopyProgress {
+    const [{ failure }, { from }] = [this.#poller, this.replica];
     const known = { counters: this.#counters, bytes: this.#bytes, number: this.#number };
-    if (failure !== undefined) return { ...known, hindrance: `cannot copy from ${from} (${failure})` };
-    const progress = `copies the database from ${from}, ${Math.floor(known.bytes / 1e6)} MB so far`;
-    return { ...known, hindrance: known.counters === undefined ? progress : undefined };
+    if (failure !== undefined) return { ...known, blocker: `cannot copy from ${from} (${failure})` };
+    const progressText = `copies the database from ${from}, ${Math.floor(known.bytes / 1e6)} MB so far`;
+    return { ...known, blocker: known.counters === undefined ? progressText : undefined };
   }
 
   get isFailing(): boolean {
-    return this.#follower.failure !== undefined;
+    return this.#poller.failure !== undefined;
   }
 
   /** Resolves with true once the copy has all that the replica had committed at the call, and with false at a failure. */
   catchUp(): Promise<boolean> {
-    return this.#follower.catchUp();
+    return this.#poller.catchUp();
   }
 
   /**
    * Stops following, and keeps the copy as it is then, also through a crash; see reached-copies.ts. Calls of this method and of
    * the next two must not overlap.
    */
-  async hold(attempt: Try): Promise<void> {
-    await this.#follower.stop();
+  async hold(attempt: CutoverAttempt): Promise<void> {
+    await this.#poller.stop();
     this.#heldFor = attempt;
     const [counters, number, { incarnation, name }] = [this.#counters, this.#number, this.replica];
     if (counters === undefined || number === undefined) return;
     const at = { incarnation, place: counters.lastSequence };
-    await noteReached(this.#databases.store, { ...attempt, name, number, at });
+    await recordCaughtUpReplicaCopy(this.#databases.store, { ...attempt, name, number, at });
   }
 
   /** Follows again, unless the copy is held for the try with this `close`. */
   async resumeUnless(closed: number | undefined): Promise<void> {
     if (this.#heldFor === undefined || this.#heldFor.closed === closed) return;
     await this.#release();
-    this.#follower = this.#reader.follow();
+    this.#poller = this.#reader.follow();
   }
 
   /** Removes the records, unless they have become a replica. */
   async abandon(): Promise<void> {
-    await this.#follower.stop();
+    await this.#poller.stop();
     await this.#release();
     this.#remove();
   }
 
   /** Leaves the records to the next start. */
   close(): Promise<void> {
-    return this.#follower.stop();
+    return this.#poller.stop();
   }
 
   async #release(): Promise<void> {
-    if (this.#heldFor !== undefined) await forgetReached(this.#databases.store, this.#heldFor.prepared);
+    if (this.#heldFor !== undefined) await releaseCaughtUpReplicaCopy(this.#databases.store, this.#heldFor.prepared);
     this.#heldFor = undefined;
   }
 
@@ -114,11 +118,11 @@ export class LiveCopy {
     [this.#number, this.#counters, this.#bytes] = [undefined, undefined, 0];
   }
 
-  async #store({ isWhole, records }: Pick<LivePiece, 'isWhole' | 'records'>): Promise<void> {
+  async #store({ hasAllRecords, records }: Pick<ReplicaStreamPiece, 'hasAllRecords' | 'records'>): Promise<void> {
     const { store } = this.#databases;
     this.#number ??= await this.#databases.reserve();
-    const keys = new DatabaseKeys(this.#number);
-    const operations = records.map(({ suffix, value }): Operation => {
+    const keys = new DatabaseKeyBuilder(this.#number);
+    const operations = records.map(({ suffix, value }): StoreOperation => {
       const key = keys.ofSuffix(suffix);
       return value === undefined ? { kind: 'delete', key } : { kind: 'put', key, value };
     });
@@ -132,6 +136,6 @@ export class LiveCopy {
       });
     }
     for (const { suffix, value } of records) this.#bytes += suffix.length + (value?.length ?? 0);
-    if (isWhole) this.#counters = countersOf(store, keys);
+    if (hasAllRecords) this.#counters = readDatabaseCounters(store, keys);
   }
 }

@@ -3,48 +3,48 @@
 import { TercetError } from '../../errors/errors.ts';
 import { PeerRequestError } from '../../peers/peer-link.ts';
 import { type PeerRequester, requestPeer } from '../../peers/typed-requests.ts';
-import { Follower } from '../../runtime/follower.ts';
-import type { Clock, Random } from '../../runtime/ports.ts';
-import { unlessAborted } from '../../runtime/within.ts';
+import { Poller } from '../../runtime/follower.ts';
+import type { Clock, RandomSource } from '../../runtime/ports.ts';
+import { awaitUnlessAborted } from '../../runtime/within.ts';
 import {
-  decodeLivePiece,
-  type LivePiece,
-  type LiveRecord,
-  type LiveReplica,
-  liveRecordsMessage,
+  decodeReplicaStreamPiece,
+  type ReplicaStreamPiece,
+  type ReplicaStreamRecord,
+  type ReplicaStreamSelector,
+  replicaStreamMessage,
 } from './live-codec.ts';
 
-export interface LiveReaderContext {
+export interface ReplicaStreamReaderContext {
   readonly transport: PeerRequester;
   readonly clock: Clock;
-  readonly random: Random;
+  readonly random: RandomSource;
   readonly onDefect: (error: unknown) => void;
 }
 
-export interface RemoteReplica extends LiveReplica {
+export interface RemoteReplicaSelector extends ReplicaStreamSelector {
   /** The node that has the replica. */
   readonly from: string;
 }
 
-export interface LiveSink {
+export interface ReplicaStreamSink {
   /** The records that were taken so far may be outdated. All records follow again. */
   beginAnew(): void;
   /** Takes whole batches, whose records count in their order. The same ones come again if it rejects. */
-  take(piece: Pick<LivePiece, 'isWhole' | 'records'>): Promise<void>;
+  take(piece: Pick<ReplicaStreamPiece, 'hasAllRecords' | 'records'>): Promise<void>;
 }
 
-export class LiveReader {
-  readonly #context: LiveReaderContext;
-  readonly #replica: RemoteReplica;
-  readonly #sink: LiveSink;
+export class ReplicaStreamReader {
+  readonly #context: ReplicaStreamReaderContext;
+  readonly #replica: RemoteReplicaSelector;
+  readonly #sink: ReplicaStreamSink;
   #session: string;
   #piece = 0;
   /** The first records of a batch that did not fit into a piece. */
-  #begun: readonly LiveRecord[] = [];
+  #partialBatch: readonly ReplicaStreamRecord[] = [];
   /** Whether the present piece was asked for already. The source then repeats its answer, which knows of no later batch. */
-  #wasAsked = false;
+  #wasRequested = false;
 
-  constructor(context: LiveReaderContext, replica: RemoteReplica, sink: LiveSink) {
+  constructor(context: ReplicaStreamReaderContext, replica: RemoteReplicaSelector, sink: ReplicaStreamSink) {
     this.#context = context;
     this.#replica = replica;
     this.#sink = sink;
@@ -52,9 +52,9 @@ export class LiveReader {
   }
 
   /** Reads on from the last piece, until the result is stopped. */
-  follow(): Follower {
+  follow(): Poller {
     const { clock } = this.#context;
-    return new Follower({ clock, step: (signal) => this.#step(signal), reasonOf: this.reasonOf });
+    return new Poller({ clock, step: (signal) => this.#step(signal), reasonOf: this.reasonOf });
   }
 
   readonly reasonOf = (error: unknown): string => {
@@ -65,27 +65,27 @@ export class LiveReader {
 
   /** Fetches one piece. */
   async #step(signal: AbortSignal): Promise<'all' | 'more'> {
-    const mayBeOld = this.#wasAsked;
-    this.#wasAsked = true;
-    const bytes = await unlessAborted(signal, () => this.#ask());
+    const mayBeOld = this.#wasRequested;
+    this.#wasRequested = true;
+    const bytes = await awaitUnlessAborted(signal, () => this.#requestPiece());
     if (bytes === undefined) return 'more';
-    const piece = decodeLivePiece(bytes);
+    const piece = decodeReplicaStreamPiece(bytes);
     if (piece === undefined) {
-      [this.#session, this.#piece, this.#begun] = [this.#context.random.hex(8), 0, []];
+      [this.#session, this.#piece, this.#partialBatch] = [this.#context.random.hex(8), 0, []];
       this.#sink.beginAnew();
       return 'more';
     }
-    const records = this.#begun.concat(piece.records);
-    if (piece.endsBatch) await this.#sink.take({ records, isWhole: piece.isWhole });
-    this.#begun = piece.endsBatch ? [] : records;
+    const records = this.#partialBatch.concat(piece.records);
+    if (piece.endsBatch) await this.#sink.take({ records, hasAllRecords: piece.hasAllRecords });
+    this.#partialBatch = piece.endsBatch ? [] : records;
     this.#piece += 1;
-    this.#wasAsked = false;
+    this.#wasRequested = false;
     return piece.hasMore || mayBeOld ? 'more' : 'all';
   }
 
-  #ask(): Promise<Uint8Array> {
+  #requestPiece(): Promise<Uint8Array> {
     const { from, ...replica } = this.#replica;
     const request = { ...replica, session: this.#session, piece: this.#piece };
-    return requestPeer(this.#context.transport, from, liveRecordsMessage, request);
+    return requestPeer(this.#context.transport, from, replicaStreamMessage, request);
   }
 }

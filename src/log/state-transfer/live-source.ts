@@ -15,34 +15,46 @@
 
 import type { Database } from '../../database/database.ts';
 import type { Databases } from '../../database/databases.ts';
-import { asRefusal, PeerRefusal } from '../../peers/peer-acceptor.ts';
+import { PeerRefusal, toPeerRefusal } from '../../peers/peer-acceptor.ts';
 import type { Clock } from '../../runtime/ports.ts';
-import { after, DatabaseKeys, databaseRange, keyKinds, keyName, suffixOf } from '../../store/keys.ts';
-import { wholeValue } from '../../store/long-values.ts';
-import type { KeyRange, Operation } from '../../store/store.ts';
-import { encodeLivePiece, type LiveRecord, type LiveRequest, noSession } from './live-codec.ts';
-import type { StateSourceSettings } from './source.ts';
+import {
+  DatabaseKeyBuilder,
+  databaseKeyKinds,
+  databaseKeyRange,
+  storeKeyToString,
+  stripDatabaseKeyPrefix,
+  successorKey,
+} from '../../store/keys.ts';
+import { fullValueOfPut } from '../../store/long-values.ts';
+import type { StoreKeyRange, StoreOperation } from '../../store/store.ts';
+import {
+  encodeReplicaStreamPiece,
+  type ReplicaStreamRecord,
+  type ReplicaStreamRequest,
+  replicaStreamEndedResponse,
+} from './live-codec.ts';
+import type { SnapshotServerSettings } from './source.ts';
 
 /** A piece ends within a batch only when it has so many times its usual size. */
 const oversizeMax = 16;
 
-export interface LiveSourceContext {
+export interface ReplicaStreamServerContext {
   readonly databases: Databases;
   readonly clock: Clock;
-  readonly settings: StateSourceSettings;
+  readonly settings: SnapshotServerSettings;
 }
 
-export class LiveSource {
-  readonly #context: LiveSourceContext;
+export class ReplicaStreamServer {
+  readonly #context: ReplicaStreamServerContext;
   /** A peer that asks anew for the same records has given up its earlier session. */
   readonly #sessions = new Map<string, Session>();
 
-  constructor(context: LiveSourceContext) {
+  constructor(context: ReplicaStreamServerContext) {
     this.#context = context;
   }
 
   /** @throws PeerRefusal */
-  async serve(from: string, request: LiveRequest): Promise<Uint8Array> {
+  async serve(from: string, request: ReplicaStreamRequest): Promise<Uint8Array> {
     const { databases } = this.#context;
     const { incarnation, name, only, piece } = request;
     if (!databases.has(name) || databases.get(name).incarnation !== incarnation)
@@ -53,10 +65,10 @@ export class LiveSource {
       this.#sessions.set(key, new Session(this.#context, request, () => this.#sessions.delete(key)));
     }
     const session = this.#sessions.get(key);
-    if (session?.id !== request.session) return noSession;
+    if (session?.id !== request.session) return replicaStreamEndedResponse;
     return session.answer(piece).catch((cause: unknown) => {
       session.end();
-      throw asRefusal(cause);
+      throw toPeerRefusal(cause);
     });
   }
 
@@ -65,7 +77,7 @@ export class LiveSource {
   }
 }
 
-interface Committed extends LiveRecord {
+interface CommittedRecord extends ReplicaStreamRecord {
   /** The content of a chunk never changes, so it is read when it is sent. A large upload then takes no memory here. */
   readonly isLeftOnDisk: boolean;
   endsBatch: boolean;
@@ -73,35 +85,35 @@ interface Committed extends LiveRecord {
 
 class Session {
   readonly id: string;
-  readonly #context: LiveSourceContext;
+  readonly #context: ReplicaStreamServerContext;
   readonly #database: Database;
-  readonly #keys: DatabaseKeys;
-  readonly #range: KeyRange;
+  readonly #keys: DatabaseKeyBuilder;
+  readonly #range: StoreKeyRange;
   readonly #stopWatching: () => void;
   readonly #onEnd: () => void;
-  readonly #unsent: Committed[] = [];
+  readonly #unsent: CommittedRecord[] = [];
   #unsentBytes = 0;
   #sent = 0;
   /** Where the scan goes on. */
   #cursor: Uint8Array;
   /** The peer is whole once so many committed records are sent. Undefined while the scan runs. */
-  #wholeAfter: number | undefined;
+  #completeAfter: number | undefined;
   /** Kept for a peer that asks again because the answer was lost. */
   #last: { readonly piece: number; readonly answer: Promise<Uint8Array> } | undefined;
   #cancelTimer: () => void = () => {};
   #isEnded = false;
 
-  constructor(context: LiveSourceContext, { name, only, session }: LiveRequest, onEnd: () => void) {
+  constructor(context: ReplicaStreamServerContext, { name, only, session }: ReplicaStreamRequest, onEnd: () => void) {
     const { databases } = context;
     const number = databases.numberOf(name);
     this.id = session;
     this.#context = context;
     this.#database = databases.get(name);
-    this.#keys = new DatabaseKeys(number);
-    this.#range = only === 'local' ? this.#keys.range(keyKinds.local) : databaseRange(number);
+    this.#keys = new DatabaseKeyBuilder(number);
+    this.#range = only === 'local' ? this.#keys.range(databaseKeyKinds.local) : databaseKeyRange(number);
     this.#cursor = this.#range.from;
     this.#onEnd = onEnd;
-    this.#stopWatching = databases.store.watch((operations) => this.#note(operations));
+    this.#stopWatching = databases.store.watch((operations) => this.#onCommit(operations));
   }
 
   async answer(piece: number): Promise<Uint8Array> {
@@ -109,10 +121,10 @@ class Session {
     this.#cancelTimer();
     this.#cancelTimer = clock.after(settings.idleMsMax, () => this.end());
     if (piece === (this.#last?.piece ?? -1) + 1) this.#last = { piece, answer: this.#next(piece) };
-    const answer = this.#last?.piece === piece ? await this.#last.answer : undefined;
+    const response = this.#last?.piece === piece ? await this.#last.answer : undefined;
     // An exchange of databases writes records of which no watcher hears.
-    if (answer === undefined || databases.get(this.#database.name) !== this.#database) this.end();
-    return this.#isEnded || answer === undefined ? noSession : answer;
+    if (response === undefined || databases.get(this.#database.name) !== this.#database) this.end();
+    return this.#isEnded || response === undefined ? replicaStreamEndedResponse : response;
   }
 
   end(): void {
@@ -123,15 +135,15 @@ class Session {
     this.#onEnd();
   }
 
-  #note(operations: readonly Operation[] | undefined): void {
+  #onCommit(operations: readonly StoreOperation[] | undefined): void {
     const { from, to } = this.#range;
     if (operations === undefined || this.#unsentBytes > this.#context.settings.changesBytesMax) return this.end();
-    let last: Committed | undefined;
+    let last: CommittedRecord | undefined;
     for (const operation of operations) {
       if (Buffer.compare(operation.key, from) < 0 || Buffer.compare(operation.key, to) >= 0) continue;
-      const suffix = Buffer.from(suffixOf(operation.key));
-      const isLeftOnDisk = operation.kind === 'put' && suffix[0] === keyKinds.chunk;
-      const value = operation.kind === 'put' && !isLeftOnDisk ? Buffer.from(wholeValue(operation)) : undefined;
+      const suffix = Buffer.from(stripDatabaseKeyPrefix(operation.key));
+      const isLeftOnDisk = operation.kind === 'put' && suffix[0] === databaseKeyKinds.chunk;
+      const value = operation.kind === 'put' && !isLeftOnDisk ? Buffer.from(fullValueOfPut(operation)) : undefined;
       last = { suffix, value, isLeftOnDisk, endsBatch: false };
       this.#unsent.push(last);
       this.#unsentBytes += bytesOf(last);
@@ -143,23 +155,23 @@ class Session {
     const { store } = this.#context.databases;
     // Commits end in their order. So the scan sees all commits that began before the watcher.
     if (piece === 0) await store.commit([]);
-    const records = new Map<string, LiveRecord>();
+    const records = new Map<string, ReplicaStreamRecord>();
     const endsBatch = this.#takeCommitted(records);
-    if (this.#wholeAfter === undefined && this.#unsent.length === 0) await this.#scan(records);
-    const isWhole = this.#wholeAfter !== undefined && this.#sent >= this.#wholeAfter;
-    const hasMore = !isWhole || this.#unsent.length > 0;
-    return encodeLivePiece({ endsBatch, hasMore, isWhole, records: [...records.values()] });
+    if (this.#completeAfter === undefined && this.#unsent.length === 0) await this.#scan(records);
+    const hasAllRecords = this.#completeAfter !== undefined && this.#sent >= this.#completeAfter;
+    const hasMore = !hasAllRecords || this.#unsent.length > 0;
+    return encodeReplicaStreamPiece({ endsBatch, hasMore, hasAllRecords, records: [...records.values()] });
   }
 
   /** Returns whether the records end with a batch. */
-  #takeCommitted(records: Map<string, LiveRecord>): boolean {
+  #takeCommitted(records: Map<string, ReplicaStreamRecord>): boolean {
     const { databases, settings } = this.#context;
     let [bytes, count, endsBatch] = [0, 0, true];
     for (const committed of this.#unsent) {
       if (bytes >= settings.pieceBytes * (endsBatch ? 1 : oversizeMax)) break;
       const { isLeftOnDisk, suffix } = committed;
       const value = isLeftOnDisk ? databases.store.get(this.#keys.ofSuffix(suffix)) : committed.value;
-      records.set(keyName(suffix), { suffix, value });
+      records.set(storeKeyToString(suffix), { suffix, value });
       bytes += bytesOf({ suffix, value });
       count += 1;
       endsBatch = committed.endsBatch;
@@ -170,25 +182,25 @@ class Session {
     return endsBatch;
   }
 
-  async #scan(records: Map<string, LiveRecord>): Promise<void> {
+  async #scan(records: Map<string, ReplicaStreamRecord>): Promise<void> {
     const { databases, settings } = this.#context;
     let bytes = 0;
     for await (const entries of databases.store.scan({ from: this.#cursor, to: this.#range.to })) {
       for (const { key, value } of entries) {
-        const record = { suffix: suffixOf(key), value };
-        records.set(keyName(record.suffix), record);
+        const record = { suffix: stripDatabaseKeyPrefix(key), value };
+        records.set(storeKeyToString(record.suffix), record);
         bytes += bytesOf(record);
         if (bytes < settings.pieceBytes) continue;
-        this.#cursor = after(key);
+        this.#cursor = successorKey(key);
         return;
       }
     }
     // A scan may see a batch a moment before the watcher hears of it.
     await databases.store.commit([]);
-    this.#wholeAfter = this.#sent + this.#unsent.length;
+    this.#completeAfter = this.#sent + this.#unsent.length;
   }
 }
 
-function bytesOf({ suffix, value }: LiveRecord): number {
+function bytesOf({ suffix, value }: ReplicaStreamRecord): number {
   return suffix.length + (value?.length ?? 0);
 }

@@ -1,11 +1,11 @@
 import { expect, it, vi } from 'vitest';
-import { TestLog } from '../../../test/support/scripted-log.ts';
+import { ScriptedRaftLog } from '../../../test/support/scripted-log.ts';
 import { failure } from '../../errors/errors.ts';
 import { systemClock } from '../../runtime/system-clock.ts';
-import { StateSource, stateSourceDefaults } from './source.ts';
+import { SnapshotServer, snapshotServerDefaults } from './source.ts';
 
 it('ends the scans of a snapshot when a piece could not be read and the peer does not return', async () => {
-  const leader = await new TestLog().openLeader();
+  const leader = await new ScriptedRaftLog().openLeader();
   const ack = { policy: 'async', followers: 'majority', onTimeout: 'block', timeoutMs: 1_000 } as const;
   for (const name of ['damaged', 'sound'])
     await leader.cluster.createDatabase(name, { strategy: 'single-leader', ack });
@@ -14,12 +14,12 @@ it('ends the scans of a snapshot when a piece could not be read and the peer doe
     timers.add(fire);
     return () => void timers.delete(fire);
   };
-  const source = new StateSource({
+  const source = new SnapshotServer({
     ...leader,
     clock: { ...systemClock, after },
     log: { info: () => {}, warn: () => {}, error: () => {} },
-    group: () => ({ statePoint: () => ({}) as never }),
-    settings: stateSourceDefaults,
+    group: () => ({ snapshotMetadataAt: () => ({}) as never }),
+    settings: snapshotServerDefaults,
   });
   let isSoundScanEnded = false;
   vi.spyOn(leader.store, 'scan')

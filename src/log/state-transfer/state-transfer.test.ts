@@ -1,41 +1,53 @@
-import { setImmediate as nextTurn } from 'node:timers/promises';
+import { setImmediate as nextTick } from 'node:timers/promises';
 import { describe, expect, it } from 'vitest';
-import { arrival, bodyValue, collectChanges, edit, revisionOf, write } from '../../../test/support/memory-database.ts';
-import { applyInBatches, openReplica, TestLog, type TestReplica } from '../../../test/support/scripted-log.ts';
-import { recordsOf, transfer } from '../../../test/support/state-transfer.ts';
+import {
+  collectChanges,
+  documentEdit,
+  readBodyValue,
+  replicatedRevision,
+  writeDocument,
+  writtenRevisionOf,
+} from '../../../test/support/memory-database.ts';
+import {
+  applyEntriesInBatches,
+  openScriptedFollower,
+  type ScriptedLogReplica,
+  ScriptedRaftLog,
+} from '../../../test/support/scripted-log.ts';
+import { dumpDatabaseRecords, transferSnapshot } from '../../../test/support/state-transfer.ts';
 import type { Database } from '../../database/database.ts';
 import type { AckSettings } from '../../database/model.ts';
 import { failure } from '../../errors/errors.ts';
-import { databaseRange, keyKinds, kindOf } from '../../store/keys.ts';
+import { databaseKeyKindOf, databaseKeyKinds, databaseKeyRange } from '../../store/keys.ts';
 import type { MemoryStore } from '../../store/memory-store.ts';
 
 const ack: AckSettings = { policy: 'semi-sync', followers: 'majority', onTimeout: 'block', timeoutMs: 1_000 };
 
 async function opened(...names: readonly string[]) {
-  const log = new TestLog();
+  const log = new ScriptedRaftLog();
   const leader = await log.openLeader();
   for (const name of names) await leader.cluster.createDatabase(name, { strategy: 'single-leader', ack });
   return { log, leader, ledger: leader.databases.get(names[0]!) };
 }
 
 /** A follower that has applied the present log. */
-async function followerOf(log: TestLog): Promise<TestReplica> {
-  await log.settled();
-  const follower = await openReplica();
-  await applyInBatches(follower, log.entries, [3]);
+async function followerOf(log: ScriptedRaftLog): Promise<ScriptedLogReplica> {
+  await log.whenApplied();
+  const follower = await openScriptedFollower();
+  await applyEntriesInBatches(follower, log.entries, [3]);
   return follower;
 }
 
 /** Writes some of everything that a database can have. */
 async function fill(database: Database, tag: string): Promise<void> {
-  for (let n = 0; n < 30; n += 1) await write(database, `${tag}-${n}`, { n, text: 'x'.repeat(200) });
-  const base = await write(database, `${tag}-gone`, { n: 1 });
-  await database.edit([edit(`${tag}-gone`, {}, base, true)]);
+  for (let n = 0; n < 30; n += 1) await writeDocument(database, `${tag}-${n}`, { n, text: 'x'.repeat(200) });
+  const base = await writeDocument(database, `${tag}-gone`, { n: 1 });
+  await database.edit([documentEdit(`${tag}-gone`, {}, base, true)]);
   const digests = ['a', 'b', 'c'].map((letter) => letter.repeat(32));
   await database.insert([
-    arrival(`${tag}-both`, 1, [digests[0]!], { by: 1 }),
-    arrival(`${tag}-both`, 2, [digests[1]!, digests[0]!], { by: 2 }),
-    arrival(`${tag}-both`, 2, [digests[2]!, digests[0]!], { by: 3 }),
+    replicatedRevision(`${tag}-both`, 1, [digests[0]!], { by: 1 }),
+    replicatedRevision(`${tag}-both`, 2, [digests[1]!, digests[0]!], { by: 2 }),
+    replicatedRevision(`${tag}-both`, 2, [digests[2]!, digests[0]!], { by: 3 }),
   ]);
   await database.writeLocal(`${tag}-checkpoint`, undefined, Buffer.from('{"at":1}'));
   await attach(database, `${tag}-file`, Buffer.alloc(600_000, tag));
@@ -47,7 +59,7 @@ async function attach(database: Database, id: string, content: Buffer): Promise<
   };
   const blob = await database.storeBlob(stream(), 1e9);
   const attachments = [{ kind: 'stored', name: 'file', contentType: 'text/plain', blob }] as const;
-  revisionOf((await database.edit([{ ...edit(id, {}), attachments }]))[0]);
+  writtenRevisionOf((await database.edit([{ ...documentEdit(id, {}), attachments }]))[0]);
 }
 
 async function purge(database: Database, id: string): Promise<void> {
@@ -56,35 +68,35 @@ async function purge(database: Database, id: string): Promise<void> {
   await database.purge(new Map([[id, revisions]]));
 }
 
-async function expectEqual(follower: TestReplica, leader: TestReplica): Promise<void> {
+async function expectEqual(follower: ScriptedLogReplica, leader: ScriptedLogReplica): Promise<void> {
   expect([...follower.catalog.names()].sort()).toEqual([...leader.catalog.names()].sort());
   expect(follower.catalog.appliedIndex()).toBe(leader.catalog.appliedIndex());
   for (const name of leader.catalog.names().values()) {
-    expect(await recordsOf(follower, name)).toEqual(await recordsOf(leader, name));
+    expect(await dumpDatabaseRecords(follower, name)).toEqual(await dumpDatabaseRecords(leader, name));
     expect(await feedOf(follower, name)).toEqual(await feedOf(leader, name));
     expect(follower.databases.replication(name)).toEqual(leader.databases.replication(name));
     expect(await countsOf(follower, name)).toEqual(await countsOf(leader, name));
   }
 }
 
-async function feedOf({ databases }: TestReplica, name: string) {
+async function feedOf({ databases }: ScriptedLogReplica, name: string) {
   const query = { since: '0', style: 'all_docs', includeDocuments: true } as const;
   const { rows, lastSequence, pending } = await collectChanges(databases.get(name).changes(query));
   return { rows, lastSequence, pending };
 }
 
-async function countsOf({ databases }: TestReplica, name: string) {
+async function countsOf({ databases }: ScriptedLogReplica, name: string) {
   const { documentCount, deletedDocumentCount, incarnation } = await databases.get(name).info();
   return { documentCount, deletedDocumentCount, incarnation };
 }
 
 /** Counts records that belong to no database. */
-async function strayRecords({ databases, store }: TestReplica): Promise<number> {
+async function strayRecords({ databases, store }: ScriptedLogReplica): Promise<number> {
   const numbers = new Set(databases.names().map((name) => databases.numberOf(name)));
   let count = 0;
   for (let number = 1; number < 20; number += 1) {
     if (numbers.has(number)) continue;
-    for await (const entries of store.scan(databaseRange(number))) count += entries.length;
+    for await (const entries of store.scan(databaseKeyRange(number))) count += entries.length;
   }
   return count;
 }
@@ -100,17 +112,17 @@ describe('A replica that the log no longer reaches', () => {
       ack: { ...ack, policy: 'async' },
     });
     await ledger.setRevisionsLimit(9);
-    await log.settled();
-    const follower = await openReplica();
-    const { answerBytes, opened: states } = await transfer({ from: leader, to: follower });
+    await log.whenApplied();
+    const follower = await openScriptedFollower();
+    const { answerBytes, opened: states } = await transferSnapshot({ from: leader, to: follower });
     expect(states[0]?.databases.map(({ scope }) => scope)).toEqual(['whole', 'whole']);
     expect(Math.max(...answerBytes)).toBeLessThan(1_000_000);
     expect(answerBytes.length).toBeGreaterThan(5);
     await expectEqual(follower, leader);
     expect(follower.databases.get('ledger').revisionsLimit()).toBe(9);
     await fill(ledger, 'later');
-    await log.settled();
-    await applyInBatches(follower, log.entries.slice(follower.catalog.appliedIndex()), [4]);
+    await log.whenApplied();
+    await applyEntriesInBatches(follower, log.entries.slice(follower.catalog.appliedIndex()), [4]);
     await expectEqual(follower, leader);
   });
 
@@ -123,8 +135,8 @@ describe('A replica that the log no longer reaches', () => {
     await leader.cluster.deleteDatabase('dropped');
     await leader.cluster.createDatabase('new', { strategy: 'single-leader', ack });
     await fill(leader.databases.get('new'), 'n');
-    await log.settled();
-    const { opened: states, answerBytes, requests } = await transfer({ from: leader, to: follower });
+    await log.whenApplied();
+    const { opened: states, answerBytes, requests } = await transferSnapshot({ from: leader, to: follower });
     expect(Object.fromEntries(states[0]!.databases.map(({ name, scope }) => [name, scope]))).toEqual({
       ledger: 'changes',
       orders: 'changes',
@@ -144,8 +156,8 @@ describe('A replica that the log no longer reaches', () => {
       strategy: 'single-leader',
       ack: { ...ack, policy: 'sync' },
     });
-    await log.settled();
-    const { answerBytes } = await transfer({ from: leader, to: follower });
+    await log.whenApplied();
+    const { answerBytes } = await transferSnapshot({ from: leader, to: follower });
     expect(answerBytes.reduce((sum, bytes) => sum + bytes, 0)).toBeLessThan(3_000);
     await expectEqual(follower, leader);
   });
@@ -156,9 +168,9 @@ describe('A replica that the log no longer reaches', () => {
     const follower = await followerOf(log);
     await purge(ledger, 'a-5');
     await fill(leader.databases.get('orders'), 'b');
-    await log.settled();
+    await log.whenApplied();
     const settings = { changesBytesMax: 5_000 };
-    const { opened: states } = await transfer({ from: leader, to: follower, settings });
+    const { opened: states } = await transferSnapshot({ from: leader, to: follower, settings });
     expect(states[0]?.databases.map(({ scope }) => scope)).toEqual(['whole', 'whole']);
     await expectEqual(follower, leader);
     expect(follower.databases.get('ledger').read('a-5')).toEqual({ kind: 'missing' });
@@ -166,29 +178,29 @@ describe('A replica that the log no longer reaches', () => {
 
   it('gets the whole in place of a state that was never the group’s', async () => {
     const { log, leader, ledger } = await opened('ledger');
-    await write(ledger, 'x', { of: 'the group' });
-    await log.settled();
+    await writeDocument(ledger, 'x', { of: 'the group' });
+    await log.whenApplied();
     const other = await opened('ledger', 'elsewhere');
-    await write(other.ledger, 'x', { of: 'nobody' });
-    await write(other.ledger, 'y', {});
-    await other.log.settled();
-    await transfer({ from: leader, to: other.leader, scope: 'whole' });
+    await writeDocument(other.ledger, 'x', { of: 'nobody' });
+    await writeDocument(other.ledger, 'y', {});
+    await other.log.whenApplied();
+    await transferSnapshot({ from: leader, to: other.leader, scope: 'whole' });
     await expectEqual(other.leader, leader);
-    const aside = other.leader.databases.names().filter((name) => name.includes('-local-'));
-    expect(aside).toEqual([expect.stringMatching(/^elsewhere-/), expect.stringMatching(/^ledger-/)]);
-    expect(bodyValue(other.leader.databases.get(aside[1]!), 'y')).toEqual({});
+    const nodeLocal = other.leader.databases.names().filter((name) => name.includes('-local-'));
+    expect(nodeLocal).toEqual([expect.stringMatching(/^elsewhere-/), expect.stringMatching(/^ledger-/)]);
+    expect(readBodyValue(other.leader.databases.get(nodeLocal[1]!), 'y')).toEqual({});
   });
 
   it('takes a name from a database of its own, whose data stays under another', async () => {
     const { log, leader, ledger } = await opened('ledger');
-    await write(ledger, 'x', { of: 'the group' });
-    await log.settled();
-    const follower = await openReplica();
-    await write(await follower.databases.create('ledger'), 'x', { of: 'this node' });
-    await transfer({ from: leader, to: follower });
+    await writeDocument(ledger, 'x', { of: 'the group' });
+    await log.whenApplied();
+    const follower = await openScriptedFollower();
+    await writeDocument(await follower.databases.create('ledger'), 'x', { of: 'this node' });
+    await transferSnapshot({ from: leader, to: follower });
     await expectEqual(follower, leader);
     const moved = follower.databases.names().find((name) => name.startsWith('ledger-local-'));
-    expect(bodyValue(follower.databases.get(moved!), 'x')).toEqual({ of: 'this node' });
+    expect(readBodyValue(follower.databases.get(moved!), 'x')).toEqual({ of: 'this node' });
   });
 });
 
@@ -199,43 +211,43 @@ describe('A state on its way', () => {
     const follower = await followerOf(log);
     await change(ledger);
     await fill(leader.databases.get('orders'), 'b');
-    await log.settled();
+    await log.whenApplied();
     let n = 0;
     const others: Promise<unknown>[] = [];
     const before = async () => {
       n += 1;
       // Some of these writes are on their way while the request is answered.
-      for (let more = 0; more < 20; more += 1) others.push(write(ledger, `more-${n}-${more}`, { n }));
-      const racing = ['a-1', `b-${n}`].map((id) => edit(id, { n }, winnerOf(ledger, id)));
-      await Promise.all([ledger.edit(racing), write(leader.databases.get('orders'), `now-${n}`, { n })]);
+      for (let more = 0; more < 20; more += 1) others.push(writeDocument(ledger, `more-${n}-${more}`, { n }));
+      const racing = ['a-1', `b-${n}`].map((id) => documentEdit(id, { n }, winnerOf(ledger, id)));
+      await Promise.all([ledger.edit(racing), writeDocument(leader.databases.get('orders'), `now-${n}`, { n })]);
     };
-    const { opened: states } = await transfer({ from: leader, to: follower, before });
+    const { opened: states } = await transferSnapshot({ from: leader, to: follower, before });
     await Promise.all(others);
-    await log.settled();
+    await log.whenApplied();
     const { index } = states.at(-1)!.point;
     expect(follower.catalog.appliedIndex()).toBe(index);
     expect(index).toBeLessThan(log.entries.length);
-    const reference = await openReplica();
-    await applyInBatches(reference, log.entries.slice(0, index), [5]);
+    const reference = await openScriptedFollower();
+    await applyEntriesInBatches(reference, log.entries.slice(0, index), [5]);
     await expectEqual(follower, reference);
-    await applyInBatches(follower, log.entries.slice(index), [3]);
+    await applyEntriesInBatches(follower, log.entries.slice(index), [3]);
     await expectEqual(follower, leader);
   });
 
   it('is not taken in the middle of what is being applied', async () => {
     const { log, leader, ledger } = await opened('ledger');
     await fill(ledger, 'a');
-    await log.settled();
+    await log.whenApplied();
     let isApplying = true;
-    const applying = leader.catalog.log.alone(async () => {
-      for (let turn = 0; turn < 300; turn += 1) await nextTurn();
+    const applying = leader.catalog.log.runExclusive(async () => {
+      for (let tick = 0; tick < 300; tick += 1) await nextTick();
       isApplying = false;
     });
     const seen: boolean[] = [];
     const before = async ({ op }: { readonly op: string }) => {
       if (op === 'next') seen.push(isApplying);
     };
-    await transfer({ from: leader, to: await openReplica(), before });
+    await transferSnapshot({ from: leader, to: await openScriptedFollower(), before });
     await applying;
     expect(new Set(seen)).toEqual(new Set([false]));
   });
@@ -248,21 +260,21 @@ describe('A state on its way', () => {
     await purge(leader.databases.get('orders'), 'none');
     await leader.cluster.createDatabase('new', { strategy: 'single-leader', ack });
     await fill(leader.databases.get('new'), 'n');
-    await log.settled();
-    const { requests } = await transfer({ from: leader, to: await copyOf(follower) });
-    const old = await recordsOf(follower, 'ledger');
+    await log.whenApplied();
+    const { requests } = await transferSnapshot({ from: leader, to: await copyOf(follower) });
+    const old = await dumpDatabaseRecords(follower, 'ledger');
     for (let at = 1; at <= requests.length; at += 3) {
       const doomed = await copyOf(follower);
       const crashed = await crashAt(at, { from: leader, to: doomed });
-      const back = await openReplica(crashed);
+      const back = await openScriptedFollower(crashed);
       expect(back.catalog.appliedIndex()).toBe(follower.catalog.appliedIndex());
-      expect(withoutChunks(await recordsOf(back, 'ledger'))).toEqual(withoutChunks(old));
+      expect(withoutChunks(await dumpDatabaseRecords(back, 'ledger'))).toEqual(withoutChunks(old));
       expect(back.databases.has('new')).toBe(false);
-      await transfer({ from: leader, to: back });
+      await transferSnapshot({ from: leader, to: back });
       await expectEqual(back, leader);
       await back.databases.close();
       expect(await strayRecords(back)).toBe(0);
-      await expectEqual(await openReplica(back.store.crash()), leader);
+      await expectEqual(await openScriptedFollower(back.store.crash()), leader);
     }
   });
 
@@ -271,17 +283,17 @@ describe('A state on its way', () => {
     async (kind) => {
       const { log, leader, ledger } = await opened('ledger');
       await fill(ledger, 'a');
-      await log.settled();
-      const follower = await openReplica();
+      await log.whenApplied();
+      const follower = await openScriptedFollower();
       const commit = follower.store.commit.bind(follower.store);
       let hasRefused = false;
       follower.store.commit = async (operations, options) => {
-        if (hasRefused || !operations.some(({ key }) => kindOf(key) === keyKinds[kind]))
+        if (hasRefused || !operations.some(({ key }) => databaseKeyKindOf(key) === databaseKeyKinds[kind]))
           return commit(operations, options);
         hasRefused = true;
         throw failure('insufficient_storage');
       };
-      const { opened: states } = await transfer({ from: leader, to: follower });
+      const { opened: states } = await transferSnapshot({ from: leader, to: follower });
       expect(states).toHaveLength(2);
       await expectEqual(follower, leader);
     },
@@ -293,14 +305,14 @@ describe('A state on its way', () => {
     const follower = await followerOf(log);
     const applied = follower.catalog.appliedIndex();
     await change(ledger);
-    await log.settled();
+    await log.whenApplied();
     let isFirst = true;
     const before = async (request: { readonly op: string }) => {
       if (!isFirst || request.op !== 'next') return;
       isFirst = false;
-      await applyInBatches(follower, log.entries.slice(applied, applied + 3), [3]);
+      await applyEntriesInBatches(follower, log.entries.slice(applied, applied + 3), [3]);
     };
-    const { opened: states } = await transfer({ from: leader, to: follower, before });
+    const { opened: states } = await transferSnapshot({ from: leader, to: follower, before });
     expect(states).toHaveLength(2);
     await expectEqual(follower, leader);
   });
@@ -308,7 +320,7 @@ describe('A state on its way', () => {
   it('is not fetched when the log reached back far enough after all', async () => {
     const { log, leader } = await opened('ledger');
     const follower = await followerOf(log);
-    const { requests } = await transfer({ from: leader, to: follower });
+    const { requests } = await transferSnapshot({ from: leader, to: follower });
     expect(requests).toEqual([]);
   });
 
@@ -320,9 +332,9 @@ describe('A state on its way', () => {
     const since = before.currentSequence();
     const live = collectChanges(before.changes({ since, style: 'main_only', live: true }));
     const ended = expect(live).rejects.toMatchObject({ status: 503 });
-    await write(ledger, 'news', {});
-    await log.settled();
-    await transfer({ from: leader, to: follower });
+    await writeDocument(ledger, 'news', {});
+    await log.whenApplied();
+    await transferSnapshot({ from: leader, to: follower });
     await ended;
     const { rows } = await collectChanges(follower.databases.get('ledger').changes({ since, style: 'main_only' }));
     expect(rows.map(({ id, sequence }) => [id, sequence])).toEqual([['news', ledger.currentSequence()]]);
@@ -334,22 +346,22 @@ describe('A state on its way', () => {
     const follower = await followerOf(log);
     const applied = follower.catalog.appliedIndex();
     await change(ledger);
-    await log.settled();
-    await transfer({ from: leader, to: follower });
+    await log.whenApplied();
+    await transferSnapshot({ from: leader, to: follower });
     const late = log.entries.slice(applied, applied + 4);
-    await applyInBatches(follower, late, [2]);
+    await applyEntriesInBatches(follower, late, [2]);
     await expectEqual(follower, leader);
   });
 });
 
 /** A few changes of each kind, to a database that was filled with `a`. */
 async function change(database: Database): Promise<void> {
-  await write(database, 'a-1', { changed: true }, winnerOf(database, 'a-1'));
-  const second = await write(database, 'a-2', { changed: 1 }, winnerOf(database, 'a-2'));
-  await write(database, 'a-2', { changed: 2 }, second);
-  await database.edit([edit('a-4', {}, winnerOf(database, 'a-4'), true)]);
-  await write(database, 'a-both', { settled: true }, winnerOf(database, 'a-both'));
-  await write(database, 'c-new', { n: 1 });
+  await writeDocument(database, 'a-1', { changed: true }, winnerOf(database, 'a-1'));
+  const second = await writeDocument(database, 'a-2', { changed: 1 }, winnerOf(database, 'a-2'));
+  await writeDocument(database, 'a-2', { changed: 2 }, second);
+  await database.edit([documentEdit('a-4', {}, winnerOf(database, 'a-4'), true)]);
+  await writeDocument(database, 'a-both', { settled: true }, winnerOf(database, 'a-both'));
+  await writeDocument(database, 'c-new', { n: 1 });
   const checkpoint = database.readLocal('a-checkpoint');
   await database.writeLocal('a-checkpoint', checkpoint?.revision, Buffer.from('{"at":2}'));
   if (database.readLocal('goes') !== undefined) await database.deleteLocal('goes', '0-1');
@@ -361,19 +373,19 @@ function winnerOf(database: Database, id: string): string | undefined {
   return outcome.kind === 'found' ? outcome.document.revision : undefined;
 }
 
-async function copyOf(replica: TestReplica): Promise<TestReplica> {
-  const copy = await openReplica();
+async function copyOf(replica: ScriptedLogReplica): Promise<ScriptedLogReplica> {
+  const copy = await openScriptedFollower();
   const all = { from: Uint8Array.of(1), to: Uint8Array.of(255) };
   for await (const entries of replica.store.scan(all)) {
     await copy.store.commit(entries.map(({ key, value }) => ({ kind: 'put', key, value })));
   }
-  return openReplica(copy.store.crash());
+  return openScriptedFollower(copy.store.crash());
 }
 
 /** The content of the disk after a power failure at the n-th request of a transfer, which never ends. */
 function crashAt(
   count: number,
-  { from, to }: { readonly from: TestReplica; readonly to: TestReplica },
+  { from, to }: { readonly from: ScriptedLogReplica; readonly to: ScriptedLogReplica },
 ): Promise<MemoryStore> {
   return new Promise((resolve) => {
     let asked = 0;
@@ -383,7 +395,7 @@ function crashAt(
       resolve(to.store.crash());
       await new Promise<never>(() => {});
     };
-    void transfer({ from, to, before });
+    void transferSnapshot({ from, to, before });
   });
 }
 

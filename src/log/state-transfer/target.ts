@@ -16,43 +16,49 @@
 
 import type { Databases } from '../../database/databases.ts';
 import { failure } from '../../errors/errors.ts';
-import { type PeerRequester, requestPeer, type TypedMessage } from '../../peers/typed-requests.ts';
+import { type PeerRequester, requestPeer, type TypedPeerRequest } from '../../peers/typed-requests.ts';
 import { BackgroundTask } from '../../runtime/background-task.ts';
-import type { Log } from '../../runtime/log.ts';
+import type { Logger } from '../../runtime/log.ts';
 import type { Clock } from '../../runtime/ports.ts';
-import { unlessAborted } from '../../runtime/within.ts';
-import { DatabaseKeys } from '../../store/keys.ts';
-import type { Store } from '../../store/store.ts';
-import type { AppliedLog } from '../catalog/applied-log.ts';
-import type { GroupContent } from '../catalog/group-content.ts';
-import type { Group, StateNeed } from '../group/group.ts';
-import type { Arrangement, Arrival } from './arrangement.ts';
-import { countersOf } from './changes.ts';
-import { type DatabasePosition, decodePiece, type OpenedState, openedStateShape, type StateRequest } from './codec.ts';
-import { StateDraft } from './draft.ts';
+import { awaitUnlessAborted } from '../../runtime/within.ts';
+import { DatabaseKeyBuilder } from '../../store/keys.ts';
+import type { KeyValueStore } from '../../store/store.ts';
+import type { AppliedLogIndexTracker } from '../catalog/applied-log.ts';
+import type { RaftGroupDatabases } from '../catalog/group-content.ts';
+import type { RaftGroup, SnapshotFetchRequest } from '../group/group.ts';
+import type { ReceivedSnapshot, SnapshotInstallPlan } from './arrangement.ts';
+import { readDatabaseCounters } from './changes.ts';
+import {
+  decodeSnapshotPiece,
+  type SnapshotDeltaStartPosition,
+  type SnapshotManifest,
+  type SnapshotTransferRequest,
+  snapshotManifestShape,
+} from './codec.ts';
+import { StagedSnapshot } from './draft.ts';
 
-export interface StateTargetContext {
-  readonly store: Store;
+export interface SnapshotFetcherContext {
+  readonly store: KeyValueStore;
   readonly databases: Databases;
-  readonly catalog: GroupContent;
+  readonly catalog: RaftGroupDatabases;
   /** Runs work while nothing changes the databases of this node. Default: while no entries of the group are applied. */
-  readonly alone?: AppliedLog['alone'];
+  readonly runExclusive?: AppliedLogIndexTracker['runExclusive'];
   /** Decides which databases take the place of those that are here. */
-  readonly arrange: (arrival: Arrival) => Promise<Arrangement>;
-  readonly group: () => Pick<Group, 'installState' | 'statePoint' | 'status'>;
+  readonly planInstall: (snapshot: ReceivedSnapshot) => Promise<SnapshotInstallPlan>;
+  readonly group: () => Pick<RaftGroup, 'installSnapshot' | 'snapshotMetadataAt' | 'status'>;
   readonly transport: PeerRequester;
-  readonly message: TypedMessage<StateRequest, Uint8Array>;
+  readonly message: TypedPeerRequest<SnapshotTransferRequest, Uint8Array>;
   readonly clock: Clock;
-  readonly log: Log;
+  readonly log: Logger;
 }
 
-interface FetchedDraft {
+interface PendingInstall {
   /** Runs work while no entries are applied. */
-  readonly alone: AppliedLog['alone'];
+  readonly runExclusive: AppliedLogIndexTracker['runExclusive'];
   /** The last entry that was applied when the draft was begun. The draft fits only the state of that moment. */
   readonly basis: number;
-  readonly opened: OpenedState;
-  readonly draft: StateDraft;
+  readonly manifest: SnapshotManifest;
+  readonly staged: StagedSnapshot;
 }
 
 /** The other node may need long to gather the changes. */
@@ -63,18 +69,18 @@ const retryMs = 250;
 /** After so many attempts the target waits until the core asks again. */
 const attemptsMax = 40;
 
-export class StateTarget extends BackgroundTask {
-  readonly #context: StateTargetContext;
-  #need: StateNeed | undefined;
+export class SnapshotFetcher extends BackgroundTask {
+  readonly #context: SnapshotFetcherContext;
+  #need: SnapshotFetchRequest | undefined;
 
-  constructor(context: StateTargetContext) {
+  constructor(context: SnapshotFetcherContext) {
     const onFailure = (err: unknown) => context.log.error({ err }, 'a defect in fetching the state of the group');
     super({ clock: context.clock, run: () => this.#run(), onFailure });
     this.#context = context;
   }
 
   /** Fetches a state. A later need replaces one that is not met yet, unless both are the same. */
-  need(need: StateNeed): void {
+  need(need: SnapshotFetchRequest): void {
     if (this.#need?.from !== need.from || this.#need.scope !== need.scope) this.#need = need;
     this.wake();
   }
@@ -97,13 +103,16 @@ export class StateTarget extends BackgroundTask {
   }
 
   /** A repair holds entries up until the whole state is here, so that few of them meet damaged data. */
-  #fetch(need: StateNeed): Promise<void> {
-    const { catalog, alone = (work) => catalog.log.alone(work) } = this.#context;
-    if (need.damaged === undefined) return this.#fetchState(need, alone);
-    return alone(() => this.#fetchState(need, (work) => work()));
+  #fetch(need: SnapshotFetchRequest): Promise<void> {
+    const { catalog, runExclusive = (work) => catalog.log.runExclusive(work) } = this.#context;
+    if (need.damaged === undefined) return this.#fetchSnapshot(need, runExclusive);
+    return runExclusive(() => this.#fetchSnapshot(need, (work) => work()));
   }
 
-  async #fetchState(need: StateNeed, alone: AppliedLog['alone']): Promise<void> {
+  async #fetchSnapshot(
+    need: SnapshotFetchRequest,
+    runExclusive: AppliedLogIndexTracker['runExclusive'],
+  ): Promise<void> {
     const { catalog, databases, log, store } = this.#context;
     // This node was fenced or taken in again meanwhile: the core asks for the state that it needs now.
     if (need.scope !== this.#scopeNeeded()) return;
@@ -112,19 +121,19 @@ export class StateTarget extends BackgroundTask {
     const { damaged = [] } = need;
     if (need.scope === 'changes' && damaged.length === 0 && basis >= need.atLeast) return;
     const have = need.scope === 'whole' ? [] : this.#positions(damaged);
-    const open: StateRequest = { op: 'open', atLeast: damaged.length === 0 ? need.atLeast : basis, have };
-    const opening = { ...this.#context.message, response: openedStateShape, timeoutMs: openMsMax };
-    const opened = await this.#ask(need.from, opening, open);
-    const draft = new StateDraft({ store, databases, catalog });
+    const open: SnapshotTransferRequest = { op: 'open', atLeast: damaged.length === 0 ? need.atLeast : basis, have };
+    const opening = { ...this.#context.message, response: snapshotManifestShape, timeoutMs: openMsMax };
+    const manifest = await this.#request(need.from, opening, open);
+    const staged = new StagedSnapshot({ store, databases, catalog });
     try {
-      await draft.begin(opened.databases);
-      await this.#receive(need.from, opened, draft);
-      await this.#install(need, { alone, basis, opened, draft });
+      await staged.begin(manifest.databases);
+      await this.#receive(need.from, manifest, staged);
+      await this.#install(need, { runExclusive, basis, manifest, staged });
     } catch (cause) {
-      draft.abandon();
+      staged.abandon();
       throw cause;
     }
-    const { index } = opened.point;
+    const { index } = manifest.point;
     log.info({ from: need.from, basis, index }, 'fetched the state of the group');
   }
 
@@ -132,32 +141,32 @@ export class StateTarget extends BackgroundTask {
    * The scope that the core needs now. The data of a fenced node is not part of the group's, and a witness has none: both need
    * the whole state.
    */
-  #scopeNeeded(): StateNeed['scope'] {
+  #scopeNeeded(): SnapshotFetchRequest['scope'] {
     const { fencedOut, id, members } = this.#context.group().status();
     const isWitness = members.some((member) => member.id === id && member.kind === 'witness');
     return fencedOut || isWitness ? 'whole' : 'changes';
   }
 
-  #positions(damaged: readonly number[]): DatabasePosition[] {
+  #positions(damaged: readonly number[]): SnapshotDeltaStartPosition[] {
     const { catalog, databases, store } = this.#context;
     const known = [...catalog.loggedNames()].filter(
-      ([reference, name]) => !damaged.includes(reference) && !databases.lacking.has(name),
+      ([reference, name]) => !damaged.includes(reference) && !databases.namesNeedingBootstrap.has(name),
     );
     return known.map(([reference, name]) => {
-      const keys = new DatabaseKeys(databases.numberOf(name));
-      const { lastSequence, purgeSequence } = countersOf(store, keys);
+      const keys = new DatabaseKeyBuilder(databases.numberOf(name));
+      const { lastSequence, purgeSequence } = readDatabaseCounters(store, keys);
       return { reference, sequence: lastSequence, purgeSequence };
     });
   }
 
-  async #receive(from: string, { session }: OpenedState, draft: StateDraft): Promise<void> {
+  async #receive(from: string, { session }: SnapshotManifest, staged: StagedSnapshot): Promise<void> {
     const { message } = this.#context;
     const storing: Promise<void>[] = [];
     try {
       for (let piece = 0; ; piece += 1) {
-        const answer = await this.#ask(from, message, { op: 'next', session, piece });
-        const { isLast, records } = decodePiece(answer);
-        const stored = draft.take(records);
+        const response = await this.#request(from, message, { op: 'next', session, piece });
+        const { isLast, records } = decodeSnapshotPiece(response);
+        const stored = staged.take(records);
         stored.catch(() => undefined); // The error is thrown where `storing` is awaited.
         storing.push(stored);
         if (isLast) break;
@@ -168,45 +177,54 @@ export class StateTarget extends BackgroundTask {
       // A draft that is given up is swept, and no record may arrive behind the sweep.
       await Promise.allSettled(storing);
     }
-    await draft.complete(async (reference, suffixes) => {
+    await staged.fetchMissingChunks(async (reference, suffixes) => {
       const keys = suffixes.map((suffix) => Buffer.from(suffix).toString('hex'));
-      return decodePiece(await this.#ask(from, message, { op: 'contents', reference, keys })).records;
+      return decodeSnapshotPiece(await this.#request(from, message, { op: 'contents', reference, keys })).records;
     });
   }
 
-  async #install({ damaged, scope }: StateNeed, { alone, basis, opened, draft }: FetchedDraft): Promise<void> {
+  async #install(
+    { damaged, scope }: SnapshotFetchRequest,
+    { runExclusive, basis, manifest, staged }: PendingInstall,
+  ): Promise<void> {
     const { catalog, databases, group } = this.#context;
-    const { point } = opened;
-    await alone(async () => {
+    const { point } = manifest;
+    await runExclusive(async () => {
       if (catalog.log.index !== basis) throw new Error('entries were applied meanwhile');
       // Entries that are about to be applied belong to the old state, and must not follow the new one.
       const { applied, commit } = group().status();
       if (scope === 'whole' && commit > applied) throw new Error('not all is applied yet');
-      const isNews = damaged === undefined ? point.index > basis : point.index >= basis;
-      if (scope === 'changes' && !isNews) throw new Error('the state is older than what is here');
-      const arranged = await this.#context.arrange({ scope, point, databases: draft.placed });
+      const isRecentEnough = damaged === undefined ? point.index > basis : point.index >= basis;
+      if (scope === 'changes' && !isRecentEnough) throw new Error('the state is older than what is here');
+      const plan = await this.#context.planInstall({ scope, point, databases: staged.placed });
       let visible: (() => void) | undefined;
-      const isDurable = await databases.exchange(arranged, async (operations) => {
+      const isDurable = await databases.exchange(plan, async (operations) => {
         const batch = [
           ...operations,
-          ...(await draft.operations()),
-          ...arranged.operations(),
+          ...(await staged.operations()),
+          ...plan.operations(),
           catalog.log.operation(point),
         ];
-        visible = await group().installState({ point, scope }, batch);
+        visible = await group().installSnapshot({ point, scope }, batch);
         return visible !== undefined;
       });
       if (!isDurable) throw new Error('the replica ended before the state was durable, or needs another one');
-      catalog.stateInstalled(point.index);
+      catalog.snapshotInstalled(point.index);
       visible?.();
-      arranged.installed();
+      plan.installed();
     });
   }
 
   /** Rejects early when the target is closed. */
-  async #ask<Got>(peer: string, message: TypedMessage<StateRequest, Got>, request: StateRequest) {
-    const got = await unlessAborted(this.signal, () => requestPeer(this.#context.transport, peer, message, request));
-    if (got === undefined) throw failure('service_unavailable', 'The node is closing.');
-    return got;
+  async #request<Result>(
+    peer: string,
+    message: TypedPeerRequest<SnapshotTransferRequest, Result>,
+    request: SnapshotTransferRequest,
+  ) {
+    const result = await awaitUnlessAborted(this.signal, () =>
+      requestPeer(this.#context.transport, peer, message, request),
+    );
+    if (result === undefined) throw failure('service_unavailable', 'The node is closing.');
+    return result;
   }
 }

@@ -5,49 +5,49 @@
  * the same terms again.
  */
 
-import type { Clock, Random } from '../../runtime/ports.ts';
-import type { Command, DatabaseRef } from '../catalog/commands.ts';
+import type { Clock, RandomSource } from '../../runtime/ports.ts';
+import type { DatabaseRef, RaftCommand } from '../catalog/commands.ts';
 
 /** A write with a name cannot have the short format, so few writes get one. A replica that was just upgraded learns it from these. */
 const repeatMs = 1_000;
 
-export interface NamedCommands {
-  readonly commands: readonly Command[];
+export interface ChapterTaggedCommands {
+  readonly commands: readonly RaftCommand[];
   /** To be called once the commands are in the log. Until then, other writes of their databases get the name too. */
   readonly logged: () => void;
 }
 
-export class ChapterNames {
+export class FeedChapterTagger {
   readonly #clock: Clock;
-  readonly #random: Random;
-  #chapter: { readonly term: number; readonly name: string } | undefined;
-  /** The databases whose log entries have named the chapter since `#toldSinceMs`. */
-  #told = new Set<DatabaseRef>();
-  #toldSinceMs = 0;
+  readonly #random: RandomSource;
+  #chapter: { readonly term: number; readonly tag: string } | undefined;
+  /** The databases whose log entries have named the chapter since `#announcedSinceMs`. */
+  #announced = new Set<DatabaseRef>();
+  #announcedSinceMs = 0;
 
-  constructor({ clock, random }: { readonly clock: Clock; readonly random: Random }) {
+  constructor({ clock, random }: { readonly clock: Clock; readonly random: RandomSource }) {
     this.#clock = clock;
     this.#random = random;
   }
 
-  name(commands: readonly Command[], term: number): NamedCommands {
+  tag(commands: readonly RaftCommand[], term: number): ChapterTaggedCommands {
     const nowMs = this.#clock.monotonic();
-    if (this.#chapter?.term !== term || nowMs - this.#toldSinceMs > repeatMs) {
-      this.#told = new Set();
-      this.#toldSinceMs = nowMs;
+    if (this.#chapter?.term !== term || nowMs - this.#announcedSinceMs > repeatMs) {
+      this.#announced = new Set();
+      this.#announcedSinceMs = nowMs;
     }
-    if (this.#chapter?.term !== term) this.#chapter = { term, name: this.#random.hex(4) };
-    const [told, chapter] = [this.#told, this.#chapter.name];
+    if (this.#chapter?.term !== term) this.#chapter = { term, tag: this.#random.hex(4) };
+    const [announced, chapter] = [this.#announced, this.#chapter.tag];
     const databases: DatabaseRef[] = [];
-    const named = commands.map((command) => {
-      if ((command.kind !== 'write' && command.kind !== 'purge') || told.has(command.database)) return command;
+    const tagged = commands.map((command) => {
+      if ((command.kind !== 'write' && command.kind !== 'purge') || announced.has(command.database)) return command;
       databases.push(command.database);
       return { ...command, chapter };
     });
     return {
-      commands: named,
+      commands: tagged,
       logged: () => {
-        for (const database of databases) told.add(database);
+        for (const database of databases) announced.add(database);
       },
     };
   }

@@ -1,19 +1,19 @@
 /** Puts commands into the group's log on behalf of a request, and turns their fate into an answer to that request. */
 
 import type { AckSettings } from '../../database/model.ts';
-import type { WriteOptions } from '../../database/writing/writes.ts';
+import type { DatabaseWriteOptions } from '../../database/writing/writes.ts';
 import { failure } from '../../errors/errors.ts';
-import type { Clock, Random } from '../../runtime/ports.ts';
-import { Room } from '../../runtime/room.ts';
-import { type Command, encodeCommandInTurns } from '../catalog/commands.ts';
-import type { Group, ProposalResult } from '../group/group.ts';
-import { nameOf } from '../group/node-id.ts';
-import type { AckPolicy, AckRule } from '../group/raft/ack-policy.ts';
-import { ChapterNames } from './chapter-names.ts';
-import { mustHaveFollowers } from './enough-followers.ts';
+import type { Clock, RandomSource } from '../../runtime/ports.ts';
+import { Semaphore } from '../../runtime/room.ts';
+import { encodeRaftCommandYielding, type RaftCommand } from '../catalog/commands.ts';
+import type { RaftGroup, RaftProposalResult } from '../group/group.ts';
+import { nodeNameOf } from '../group/node-id.ts';
+import type { AckPolicy, AckPolicyWithTimeout } from '../group/raft/ack-policy.ts';
+import { FeedChapterTagger } from './chapter-names.ts';
+import { requireEnoughFollowersForAck } from './enough-followers.ts';
 
 /** The ack settings for changes of the catalog and for recovered writes, whatever the policy of the database. */
-export const catalogAck: AckSettings = {
+export const catalogAckSettings: AckSettings = {
   policy: 'semi-sync',
   followers: 'majority',
   onTimeout: 'fail',
@@ -21,43 +21,43 @@ export const catalogAck: AckSettings = {
 };
 
 /** Whether a client may be told of its write before it is committed. */
-export function tellsEarly(settings: AckSettings, { ack }: WriteOptions): boolean {
+export function mayAckBeforeCommit(settings: AckSettings, { ack }: DatabaseWriteOptions): boolean {
   return (ack?.policy ?? settings.policy) === 'async' || (ack?.onTimeout ?? settings.onTimeout) === 'degrade';
 }
 
 /** The options with which a client is told only of a committed write, whatever the database or the request would allow. */
-export function toldOnceCommitted(settings: AckSettings, options: WriteOptions): WriteOptions {
+export function withAckOnlyAfterCommit(settings: AckSettings, options: DatabaseWriteOptions): DatabaseWriteOptions {
   const { followers, onTimeout = settings.onTimeout, policy = settings.policy, timeoutMs } = options.ack ?? {};
-  const who = policy === 'async' ? catalogAck : { policy, followers };
+  const who = policy === 'async' ? catalogAckSettings : { policy, followers };
   return { ...options, ack: { ...who, timeoutMs, onTimeout: onTimeout === 'degrade' ? 'fail' : onTimeout } };
 }
 
 /** Whether more nodes have to confirm a write than those that commit it. */
-export function wantsMoreThanCommitted(settings: AckSettings, { ack }: WriteOptions): boolean {
+export function needsAcksBeyondCommit(settings: AckSettings, { ack }: DatabaseWriteOptions): boolean {
   const policy = ack?.policy ?? settings.policy;
   return policy === 'sync' || (policy === 'semi-sync' && (ack?.followers ?? settings.followers) !== 'majority');
 }
 
-export interface Logged {
+export interface CommandProposalResult {
   /** At least one command is in the log, or may be. */
   readonly isBegun: boolean;
   /**
    * Resolves when all commands are applied here, or when this node no longer leads. Never rejects. It does not make applying
-   * faster; see {@link CommandLog.expedite}.
+   * faster; see {@link RaftCommandProposer.expedite}.
    */
   readonly applied: Promise<void>;
   /** Why the commands are not acknowledged. They may still be committed. */
   readonly failed: Error | undefined;
 }
 
-type Acknowledged = Extract<ProposalResult, { kind: 'acknowledged' }>;
+type Acknowledged = Extract<RaftProposalResult, { kind: 'acknowledged' }>;
 
-export interface CommandLogContext {
+export interface RaftCommandProposerContext {
   /** False while the node has no group for this log, as when it starts. `group` throws then. */
   readonly isOpen: () => boolean;
-  readonly group: () => Group;
+  readonly group: () => RaftGroup;
   readonly clock: Clock;
-  readonly random: Random;
+  readonly random: RandomSource;
   readonly tickMs: number;
   /** Called for each write that goes into the log. */
   readonly onWrite?: () => void;
@@ -67,24 +67,24 @@ export interface CommandLogContext {
 const largeBytesMax = 4_000_000;
 const smallBytesMax = 65_536;
 
-export class CommandLog {
-  readonly #context: CommandLogContext;
-  readonly #large = new Room(largeBytesMax);
-  readonly #chapters: ChapterNames;
+export class RaftCommandProposer {
+  readonly #context: RaftCommandProposerContext;
+  readonly #largeWrites = new Semaphore(largeBytesMax);
+  readonly #chapters: FeedChapterTagger;
 
-  constructor(context: CommandLogContext) {
+  constructor(context: RaftCommandProposerContext) {
     this.#context = context;
-    this.#chapters = new ChapterNames(context);
+    this.#chapters = new FeedChapterTagger(context);
   }
 
   get isLeading(): boolean {
-    return this.#context.isOpen() && this.#context.group().standing().leaderReady;
+    return this.#context.isOpen() && this.#context.group().statusSummary().leaderReady;
   }
 
   /** @throws TercetError `not_leader`: nothing was done */
   requireLeading(): void {
-    const { leader, leaderReady } = this.#context.group().standing();
-    if (!leaderReady) throw notLeading(leader);
+    const { leader, leaderReady } = this.#context.group().statusSummary();
+    if (!leaderReady) throw notLeaderError(leader);
   }
 
   /**
@@ -92,9 +92,9 @@ export class CommandLog {
    * function once the part is acknowledged. Small writes do not wait. Neither do writes whose acknowledgement may take forever,
    * because they would hold up the others.
    */
-  async roomFor(bytes: number, settings: AckSettings, { ack }: WriteOptions): Promise<() => void> {
+  async acquireCapacity(bytes: number, settings: AckSettings, { ack }: DatabaseWriteOptions): Promise<() => void> {
     const isBounded = (ack?.onTimeout ?? settings.onTimeout) !== 'block';
-    return isBounded && bytes > smallBytesMax ? this.#large.enter(bytes) : () => undefined;
+    return isBounded && bytes > smallBytesMax ? this.#largeWrites.acquire(bytes) : () => undefined;
   }
 
   /** Makes the group apply entries as soon as it can, until the returned function is called. */
@@ -103,9 +103,9 @@ export class CommandLog {
   }
 
   /** Resolves once all entries that are in the log now are applied here, or this node does not lead. */
-  async settled(): Promise<void> {
+  async whenApplied(): Promise<void> {
     const group = this.#context.group();
-    await new Promise<void>((resolve) => group.whenSettled(group.status().lastIndex, resolve));
+    await new Promise<void>((resolve) => group.whenAppliedOrDeposed(group.status().lastIndex, resolve));
   }
 
   /** Resolves once everything acknowledged before the call is applied here. */
@@ -118,55 +118,63 @@ export class CommandLog {
    * @throws TercetError `not_leader`, `service_unavailable`, `bad_request`: nothing was done; `write_outcome_unknown`: the
    * commands may still be committed
    */
-  async log(commands: readonly Command[], settings: AckSettings, options: WriteOptions): Promise<Logged> {
-    const logged = await this.tryLog(commands, settings, options);
+  async propose(
+    commands: readonly RaftCommand[],
+    settings: AckSettings,
+    options: DatabaseWriteOptions,
+  ): Promise<CommandProposalResult> {
+    const logged = await this.tryPropose(commands, settings, options);
     if (logged.failed !== undefined) throw logged.failed;
     return logged;
   }
 
   /**
-   * Does the same as {@link log}, but returns a failure as a value. A caller may have to keep a lock until the fate of the
+   * Does the same as {@link propose}, but returns a failure as a value. A caller may have to keep a lock until the fate of the
    * commands is settled.
    */
-  async tryLog(commands: readonly Command[], settings: AckSettings, options: WriteOptions): Promise<Logged> {
+  async tryPropose(
+    commands: readonly RaftCommand[],
+    settings: AckSettings,
+    options: DatabaseWriteOptions,
+  ): Promise<CommandProposalResult> {
     if (commands.length === 0) return { isBegun: false, applied: Promise.resolve(), failed: undefined };
     const { clock } = this.#context;
     const group = this.#context.group();
     if ((options.ack?.followers ?? settings.followers) !== 'majority')
-      mustHaveFollowers(settings, options.ack, group.status().members);
+      requireEnoughFollowersForAck(settings, options.ack, group.status().members);
     const rule = this.#rule(settings, options);
     this.#context.onWrite?.();
     const startedAt = clock.monotonic();
-    const { term } = group.standing();
-    const named = this.#chapters.name(commands, term);
-    const encoding = named.commands.map(encodeCommandInTurns);
+    const { term } = group.statusSummary();
+    const tagged = this.#chapters.tag(commands, term);
+    const encoding = tagged.commands.map(encodeRaftCommandYielding);
     let encoded: readonly Uint8Array[];
     if (encoding.every(isEncoded)) encoded = encoding;
     else {
       encoded = await Promise.all(encoding);
       // The check of these commands is void when another node led in the meantime.
-      if (group.standing().term !== term)
-        return { isBegun: false, applied: Promise.resolve(), failed: notLeading(group.standing().leader) };
+      if (group.statusSummary().term !== term)
+        return { isBegun: false, applied: Promise.resolve(), failed: notLeaderError(group.statusSummary().leader) };
     }
     const results = await Promise.all(encoded.map((data) => group.propose(data, rule)));
     const applied = this.#appliedAll(results);
     const isBegun = results.some((result) => result.kind !== 'rejected');
-    const unsettled = results.find((result) => result.kind !== 'acknowledged' || result.outcome === 'timed_out');
-    if (unsettled !== undefined) return { isBegun, applied, failed: this.#failure(unsettled, isBegun) };
-    named.logged();
+    const unacknowledged = results.find((result) => result.kind !== 'acknowledged' || result.outcome === 'timed_out');
+    if (unacknowledged !== undefined) return { isBegun, applied, failed: this.#failure(unacknowledged, isBegun) };
+    tagged.logged();
     const last = results.at(-1) as Acknowledged;
     options.onReceipt?.({
       met: results.every((result) => result.kind === 'acknowledged' && result.outcome === 'met'),
       policy: policyText(last.receipt.policy),
       term: last.term,
       index: last.index,
-      durableOn: last.receipt.durableOn.map(({ id }) => nameOf(id)),
+      durableOn: last.receipt.durableOn.map(({ id }) => nodeNameOf(id)),
       elapsedMs: Math.round(clock.monotonic() - startedAt),
     });
     return { isBegun, applied, failed: undefined };
   }
 
-  #rule(settings: AckSettings, { ack }: WriteOptions): AckRule {
+  #rule(settings: AckSettings, { ack }: DatabaseWriteOptions): AckPolicyWithTimeout {
     const policy = ack?.policy ?? settings.policy;
     const timeoutMs = ack?.timeoutMs ?? settings.timeoutMs;
     return {
@@ -176,17 +184,17 @@ export class CommandLog {
     };
   }
 
-  async #appliedAll(results: readonly ProposalResult[]): Promise<void> {
+  async #appliedAll(results: readonly RaftProposalResult[]): Promise<void> {
     const last = results.reduce((high, result) => Math.max(high, 'index' in result ? result.index : 0), 0);
     if (last === 0) return;
-    await new Promise<void>((resolve) => this.#context.group().whenSettled(last, resolve));
+    await new Promise<void>((resolve) => this.#context.group().whenAppliedOrDeposed(last, resolve));
   }
 
-  #failure(first: ProposalResult, isBegun: boolean): Error {
+  #failure(first: RaftProposalResult, isBegun: boolean): Error {
     if (!isBegun && first.kind === 'rejected') {
       return first.reason === 'overloaded'
         ? failure('service_unavailable', 'The leader has too many writes on their way; try again.')
-        : notLeading(first.leader);
+        : notLeaderError(first.leader);
     }
     const why =
       first.kind === 'acknowledged'
@@ -200,7 +208,7 @@ function isEncoded(data: Uint8Array | Promise<Uint8Array>): data is Uint8Array {
   return data instanceof Uint8Array;
 }
 
-function notLeading(leader: string | undefined): Error {
+function notLeaderError(leader: string | undefined): Error {
   const where = leader === undefined ? 'no leader is known at the moment; try again' : `${leader} does`;
   return failure('not_leader', `This node does not lead: ${where}. The write did not happen.`);
 }

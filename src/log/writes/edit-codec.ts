@@ -13,19 +13,19 @@
  */
 
 import type { DocumentEdit, EditOutcome } from '../../database/model.ts';
-import type { AckWish, WriteReceipt } from '../../database/writing/writes.ts';
+import type { RequestedAck, WriteAckReceipt } from '../../database/writing/writes.ts';
 import type { Revision } from '../../document/graph/revision.ts';
 import { parseRevision } from '../../document/graph/revision.ts';
 import { type ErrorCode, failure, isErrorCode, type TercetError } from '../../errors/errors.ts';
 import { ByteReader, ByteWriter } from '../../peers/message-bytes.ts';
-import { GarbageError } from '../../peers/peer-frames.ts';
+import { MalformedMessageError } from '../../peers/peer-frames.ts';
 import type { DatabaseRef } from '../catalog/commands.ts';
 
-export interface EditRequest {
+export interface ForwardedEditsRequest {
   readonly reference: DatabaseRef;
   readonly name: string;
   readonly onBehalfOf: string;
-  readonly ack: AckWish | undefined;
+  readonly ack: RequestedAck | undefined;
   /** Edits without contents of attachments. */
   readonly edits: readonly DocumentEdit[];
 }
@@ -34,19 +34,19 @@ export interface EditRequest {
  * The answer to one edit. `refused`: the leader threw this error, so there is no outcome. `busy`: the leader did not begin the
  * edit. It would have had to wait for another write of its document, and the other edits of its frame would have waited with it.
  */
-export type EditAnswer =
+export type ForwardedEditResponse =
   | {
       readonly kind: 'done';
       readonly outcome: EditOutcome;
       /** Edits that were logged together share one receipt. */
-      readonly receipt: WriteReceipt | undefined;
+      readonly receipt: WriteAckReceipt | undefined;
     }
   | { readonly kind: 'refused'; readonly error: TercetError }
   | { readonly kind: 'busy' };
 
-const policies: readonly AckWish['policy'][] = [undefined, 'async', 'semi-sync', 'sync'];
-const timeouts: readonly AckWish['onTimeout'][] = [undefined, 'block', 'degrade', 'fail'];
-const nothingWished: AckWish = {
+const policies: readonly RequestedAck['policy'][] = [undefined, 'async', 'semi-sync', 'sync'];
+const timeouts: readonly RequestedAck['onTimeout'][] = [undefined, 'block', 'degrade', 'fail'];
+const noAckRequested: RequestedAck = {
   policy: undefined,
   followers: undefined,
   onTimeout: undefined,
@@ -57,12 +57,12 @@ const noFollowers = 0;
 const majorityOfFollowers = 255;
 const bytesPerUnit = 3;
 const fixedBytes = 128;
-const answerKinds = { failed: 0, written: 1, refused: 2, busy: 3 } as const;
+const responseKinds = { failed: 0, written: 1, refused: 2, busy: 3 } as const;
 /** Stands for an answer without a receipt. */
 const noReceipt = 0xffff;
 
-export function encodeEdits({ reference, name, onBehalfOf, ack, edits }: EditRequest): Uint8Array {
-  const { followers = noFollowers, onTimeout, policy, timeoutMs = -1 } = ack ?? nothingWished;
+export function encodeForwardedEdits({ reference, name, onBehalfOf, ack, edits }: ForwardedEditsRequest): Uint8Array {
+  const { followers = noFollowers, onTimeout, policy, timeoutMs = -1 } = ack ?? noAckRequested;
   let bytesMax = fixedBytes + bytesPerUnit * (name.length + onBehalfOf.length);
   for (const { id, body } of edits) bytesMax += fixedBytes + bytesPerUnit * id.length + body.length;
   const writer = new ByteWriter(bytesMax).u48(reference).utf8(name).utf8(onBehalfOf);
@@ -80,18 +80,18 @@ export function encodeEdits({ reference, name, onBehalfOf, ack, edits }: EditReq
   return writer.written();
 }
 
-/** @throws GarbageError */
-export function decodeEdits(bytes: Uint8Array): EditRequest {
+/** @throws MalformedMessageError */
+export function decodeForwardedEdits(bytes: Uint8Array): ForwardedEditsRequest {
   const reader = new ByteReader(bytes);
   const [reference, name, onBehalfOf] = [reader.u48(), reader.utf8(), reader.utf8()];
   const [policy, followers] = [policies[reader.u8()], followersIn(reader.u8())];
   const [onTimeout, timeoutMs] = [timeouts[reader.u8()], reader.f64()];
-  const isWish = policy !== undefined || followers !== undefined || onTimeout !== undefined || timeoutMs >= 0;
+  const isAckRequested = policy !== undefined || followers !== undefined || onTimeout !== undefined || timeoutMs >= 0;
   const ack = { policy, followers, onTimeout, timeoutMs: timeoutMs < 0 ? undefined : timeoutMs };
   const edits: DocumentEdit[] = [];
   for (let left = reader.u16(); left > 0; left -= 1) edits.push(readEdit(reader));
   reader.end();
-  return { reference, name, onBehalfOf, ack: isWish ? ack : undefined, edits };
+  return { reference, name, onBehalfOf, ack: isAckRequested ? ack : undefined, edits };
 }
 
 function readEdit(reader: ByteReader): DocumentEdit {
@@ -108,12 +108,12 @@ function readEdit(reader: ByteReader): DocumentEdit {
   };
 }
 
-export function encodeAnswers(answers: readonly EditAnswer[]): Uint8Array {
-  const receipts: WriteReceipt[] = [];
+export function encodeForwardedEditResponses(responses: readonly ForwardedEditResponse[]): Uint8Array {
+  const receipts: WriteAckReceipt[] = [];
   let bytesMax = fixedBytes;
-  for (const answer of answers) {
-    bytesMax += fixedBytes + bytesPerUnit * textOf(answer).length;
-    const receipt = answer.kind === 'done' ? answer.receipt : undefined;
+  for (const response of responses) {
+    bytesMax += fixedBytes + bytesPerUnit * textOf(response).length;
+    const receipt = response.kind === 'done' ? response.receipt : undefined;
     if (receipt === undefined || receipts.includes(receipt)) continue;
     receipts.push(receipt);
     const units = receipt.durableOn.reduce((sum, { length }) => sum + length, receipt.policy.length);
@@ -121,18 +121,18 @@ export function encodeAnswers(answers: readonly EditAnswer[]): Uint8Array {
   }
   const writer = new ByteWriter(bytesMax).u8(1).u16(receipts.length);
   for (const receipt of receipts) writeReceipt(writer, receipt);
-  writer.u16(answers.length);
-  for (const answer of answers) writeAnswer(writer, answer, receipts);
+  writer.u16(responses.length);
+  for (const response of responses) writeResponse(writer, response, receipts);
   return writer.written();
 }
 
-function textOf(answer: EditAnswer): string {
-  if (answer.kind === 'busy') return '';
-  if (answer.kind === 'refused') return answer.error.reason;
-  return answer.outcome.kind === 'written' ? answer.outcome.revision : answer.outcome.error.reason;
+function textOf(response: ForwardedEditResponse): string {
+  if (response.kind === 'busy') return '';
+  if (response.kind === 'refused') return response.error.reason;
+  return response.outcome.kind === 'written' ? response.outcome.revision : response.outcome.error.reason;
 }
 
-function writeReceipt(writer: ByteWriter, receipt: WriteReceipt): void {
+function writeReceipt(writer: ByteWriter, receipt: WriteAckReceipt): void {
   const { met, policy, term, index, elapsedMs, durableOn } = receipt;
   writer
     .u8(met ? 1 : 0)
@@ -144,51 +144,59 @@ function writeReceipt(writer: ByteWriter, receipt: WriteReceipt): void {
   for (const name of durableOn) writer.utf8(name);
 }
 
-function writeAnswer(writer: ByteWriter, answer: EditAnswer, receipts: readonly WriteReceipt[]): void {
-  if (answer.kind === 'busy') writer.u8(answerKinds.busy);
-  else if (answer.kind === 'refused') writeError(writer.u8(answerKinds.refused), answer.error);
-  else if (answer.outcome.kind === 'failed') writeError(writer.u8(answerKinds.failed), answer.outcome.error);
+function writeResponse(
+  writer: ByteWriter,
+  response: ForwardedEditResponse,
+  receipts: readonly WriteAckReceipt[],
+): void {
+  if (response.kind === 'busy') writer.u8(responseKinds.busy);
+  else if (response.kind === 'refused') writeError(writer.u8(responseKinds.refused), response.error);
+  else if (response.outcome.kind === 'failed') writeError(writer.u8(responseKinds.failed), response.outcome.error);
   else {
-    const place = answer.receipt === undefined ? noReceipt : receipts.indexOf(answer.receipt);
-    writer.u8(answerKinds.written).utf8(answer.outcome.revision).u16(place);
+    const receiptIndex = response.receipt === undefined ? noReceipt : receipts.indexOf(response.receipt);
+    writer.u8(responseKinds.written).utf8(response.outcome.revision).u16(receiptIndex);
   }
 }
 
-export function encodeRefusal(error: TercetError): Uint8Array {
+export function encodeForwardedEditsRefusal(error: TercetError): Uint8Array {
   return writeError(new ByteWriter(2 * fixedBytes + bytesPerUnit * error.reason.length).u8(0), error).written();
 }
 
 /**
  * @param edits the edits that were sent
- * @throws TercetError if the leader refused all of them; GarbageError
+ * @throws TercetError if the leader refused all of them; MalformedMessageError
  */
-export function decodeAnswers(bytes: Uint8Array, edits: readonly DocumentEdit[]): EditAnswer[] {
+export function decodeForwardedEditResponses(
+  bytes: Uint8Array,
+  edits: readonly DocumentEdit[],
+): ForwardedEditResponse[] {
   const reader = new ByteReader(bytes);
   if (reader.u8() === 0) throw readError(reader);
-  const receipts: WriteReceipt[] = [];
+  const receipts: WriteAckReceipt[] = [];
   for (let left = reader.u16(); left > 0; left -= 1) receipts.push(readReceipt(reader));
-  if (reader.u16() !== edits.length) throw new GarbageError('an answer to other edits');
-  const answers = edits.map(({ id }) => readAnswer(reader, id, receipts));
+  if (reader.u16() !== edits.length) throw new MalformedMessageError('an answer to other edits');
+  const responses = edits.map(({ id }) => readResponse(reader, id, receipts));
   reader.end();
-  return answers;
+  return responses;
 }
 
-function readAnswer(reader: ByteReader, id: string, receipts: readonly WriteReceipt[]): EditAnswer {
+function readResponse(reader: ByteReader, id: string, receipts: readonly WriteAckReceipt[]): ForwardedEditResponse {
   const kind = reader.u8();
-  if (kind === answerKinds.written) {
+  if (kind === responseKinds.written) {
     const outcome = { kind: 'written', id, revision: revisionIn(reader.utf8()) } as const;
-    const place = reader.u16();
-    const receipt = receipts[place];
-    if (receipt === undefined && place !== noReceipt) throw new GarbageError('a receipt that is missing');
+    const receiptIndex = reader.u16();
+    const receipt = receipts[receiptIndex];
+    if (receipt === undefined && receiptIndex !== noReceipt)
+      throw new MalformedMessageError('a receipt that is missing');
     return { kind: 'done', outcome, receipt };
   }
-  if (kind === answerKinds.busy) return { kind: 'busy' };
+  if (kind === responseKinds.busy) return { kind: 'busy' };
   const error = readError(reader);
-  if (kind === answerKinds.refused) return { kind: 'refused', error };
+  if (kind === responseKinds.refused) return { kind: 'refused', error };
   return { kind: 'done', outcome: { kind: 'failed', id, error }, receipt: undefined };
 }
 
-function readReceipt(reader: ByteReader): WriteReceipt {
+function readReceipt(reader: ByteReader): WriteAckReceipt {
   const [met, policy, term] = [reader.u8() === 1, reader.utf8(), reader.u48()];
   const [index, elapsedMs] = [reader.u48(), reader.f64()];
   const durableOn = reader.utf8s(reader.u8());
@@ -207,13 +215,13 @@ function readError(reader: ByteReader): TercetError {
 
 const unknownCode: ErrorCode = 'write_outcome_unknown';
 
-function followersIn(byte: number): AckWish['followers'] {
+function followersIn(byte: number): RequestedAck['followers'] {
   if (byte === noFollowers) return undefined;
   return byte === majorityOfFollowers ? 'majority' : byte;
 }
 
 function revisionIn(text: string): Revision {
   const revision = parseRevision(text);
-  if (revision === undefined) throw new GarbageError('a text that is no revision');
+  if (revision === undefined) throw new MalformedMessageError('a text that is no revision');
   return revision;
 }

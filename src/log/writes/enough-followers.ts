@@ -7,44 +7,48 @@
  * at once, while it is certain that nothing was written.
  */
 
-import type { AckSettings, ReplicationChoice } from '../../database/model.ts';
-import type { AckWish } from '../../database/writing/writes.ts';
+import type { AckSettings, ReplicationStrategyChoice } from '../../database/model.ts';
+import type { RequestedAck } from '../../database/writing/writes.ts';
 import { failure } from '../../errors/errors.ts';
-import type { MemberStatus } from '../group/group.ts';
+import type { RaftMemberStatus } from '../group/group.ts';
 
-type Members = readonly Pick<MemberStatus, 'kind'>[];
+type Members = readonly Pick<RaftMemberStatus, 'kind'>[];
 
 /** Called on the leader, whose membership counts. @throws TercetError `bad_request`, `service_unavailable`: nothing was done */
-export function mustHaveFollowers(settings: AckSettings, ack: AckWish | undefined, members: Members): void {
-  const lacking = tooMany(ack?.policy ?? settings.policy, ack?.followers ?? settings.followers, members);
-  if (lacking === undefined) return;
-  if (ack?.followers !== undefined) throw failure('bad_request', lacking);
+export function requireEnoughFollowersForAck(
+  settings: AckSettings,
+  ack: RequestedAck | undefined,
+  members: Members,
+): void {
+  const problem = explainTooFewFollowers(ack?.policy ?? settings.policy, ack?.followers ?? settings.followers, members);
+  if (problem === undefined) return;
+  if (ack?.followers !== undefined) throw failure('bad_request', problem);
   if ((ack?.onTimeout ?? settings.onTimeout) !== 'fail') return;
   throw failure(
     'service_unavailable',
-    `The setting of the database cannot be met: ${lacking} Add voters, or lower \`followers\` by PUT /{db}/_replication. The write did not happen.`,
+    `The setting of the database cannot be met: ${problem} Add voters, or lower \`followers\` by PUT /{db}/_replication. The write did not happen.`,
   );
 }
 
 /** Checks a setting before it is stored. A setting from before the cluster shrank may stay. @throws TercetError `bad_request` */
-export function mustBeConfirmable(
-  wanted: ReplicationChoice,
-  present: ReplicationChoice | undefined,
+export function requireSatisfiableAckSettings(
+  wanted: ReplicationStrategyChoice,
+  present: ReplicationStrategyChoice | undefined,
   members: Members,
 ): void {
   if (wanted.ack === undefined) return;
   const { followers, policy } = wanted.ack;
   const before = present?.ack;
   if (before?.policy === policy && before.followers === followers) return;
-  const lacking = tooMany(policy, followers, members);
-  if (lacking !== undefined) throw failure('bad_request', lacking);
+  const problem = explainTooFewFollowers(policy, followers, members);
+  if (problem !== undefined) throw failure('bad_request', problem);
 }
 
 /**
  * Why there are too few followers; undefined: there are enough. Witnesses have no copy to confirm, and no write waits for
  * learners.
  */
-function tooMany(
+function explainTooFewFollowers(
   policy: AckSettings['policy'],
   followers: AckSettings['followers'],
   members: Members,

@@ -1,23 +1,23 @@
 import { setImmediate } from 'node:timers/promises';
 import { afterEach, describe, expect, it } from 'vitest';
-import { bodyValue, edit } from '../../../test/support/memory-database.ts';
-import { until } from '../../../test/support/peer-nodes.ts';
-import { closeClusterNodes, leaderAmong, startClusterNode } from '../../../test/support/single-leader-nodes.ts';
+import { documentEdit, readBodyValue } from '../../../test/support/memory-database.ts';
+import { retryUntilPassing } from '../../../test/support/peer-nodes.ts';
+import { closeClusterNodes, startClusterNode, waitForLeaderAmong } from '../../../test/support/single-leader-nodes.ts';
 import type { AckSettings, DocumentEdit, EditOutcome } from '../../database/model.ts';
-import type { WriteOptions, WriteReceipt } from '../../database/writing/writes.ts';
+import type { DatabaseWriteOptions, WriteAckReceipt } from '../../database/writing/writes.ts';
 import type { Revision } from '../../document/graph/revision.ts';
 import { failure } from '../../errors/errors.ts';
 import { PeerRefusal } from '../../peers/peer-acceptor.ts';
 import { PeerRequestError } from '../../peers/peer-link.ts';
 import {
-  decodeAnswers,
-  decodeEdits,
-  type EditAnswer,
-  encodeAnswers,
-  encodeEdits,
-  encodeRefusal,
+  decodeForwardedEditResponses,
+  decodeForwardedEdits,
+  encodeForwardedEditResponses,
+  encodeForwardedEdits,
+  encodeForwardedEditsRefusal,
+  type ForwardedEditResponse,
 } from './edit-codec.ts';
-import { ForwardedEdits, type ForwardedEditsContext } from './forwarded-edits.ts';
+import { DocumentEditForwarder, type DocumentEditForwarderContext } from './forwarded-edits.ts';
 import { DocumentBusy } from './gathered-edits.ts';
 
 const admin = { name: undefined, roles: ['_admin'], isAdmin: true };
@@ -31,26 +31,26 @@ afterEach(closeClusterNodes);
 describe('Edits that a follower forwards', () => {
   it('are checked and logged by the leader, who says what became of them', async () => {
     const nodes = await Promise.all(names.map((name) => startClusterNode(name, names)));
-    const leader = await leaderAmong(nodes);
+    const leader = await waitForLeaderAmong(nodes);
     await leader.cluster.createDatabase('ledger', { strategy: 'single-leader', ack });
     const follower = nodes.find((node) => node !== leader)!;
-    await until(() => expect(follower.databases.has('ledger')).toBe(true));
+    await retryUntilPassing(() => expect(follower.databases.has('ledger')).toBe(true));
     const ledger = follower.databases.get('ledger');
-    const receipts: WriteReceipt[] = [];
-    const options = { onBehalfOf: 'kim', onReceipt: (receipt: WriteReceipt) => receipts.push(receipt) };
-    const first = edit('é/1', { n: 'é' });
+    const receipts: WriteAckReceipt[] = [];
+    const options = { onBehalfOf: 'kim', onReceipt: (receipt: WriteAckReceipt) => receipts.push(receipt) };
+    const first = documentEdit('é/1', { n: 'é' });
     const [written] = await ledger.edit([first], options);
     expect(written).toMatchObject({ kind: 'written', id: 'é/1' });
     expect(receipts).toMatchObject([{ met: true, policy: 'semi-sync(majority)' }]);
     expect(receipts[0]!.durableOn.length).toBeGreaterThanOrEqual(2);
     await follower.cluster.readBarrier();
-    expect(bodyValue(ledger, 'é/1')).toEqual({ n: 'é' });
+    expect(readBodyValue(ledger, 'é/1')).toEqual({ n: 'é' });
     const [again] = await ledger.edit([first], options);
     expect(again).toMatchObject({ kind: 'failed', error: { code: 'conflict' } });
     await expect(ledger.edit([first], { ...options, onBehalfOf: 'lee' })).rejects.toMatchObject({
       code: 'forbidden',
     });
-    const design = edit('_design/x', {});
+    const design = documentEdit('_design/x', {});
     const notThere = { code: 'not_leader', writeOutcome: 'did_not_happen' };
     await Promise.all([
       expect(ledger.edit([first], {})).rejects.toMatchObject(notThere),
@@ -67,9 +67,9 @@ describe('A leader that does not answer', () => {
     return () => {};
   };
 
-  function forwarding(request: ForwardedEditsContext['request']) {
+  function forwarding(request: DocumentEditForwarderContext['request']) {
     const leads: { name: string | undefined } = { name: 'n1' };
-    const forwarded = new ForwardedEdits({
+    const forwarded = new DocumentEditForwarder({
       clock: { now: () => 0, monotonic: () => 0, after: (_, end) => keep(timers, end) },
       databases: () => expect.unreachable(),
       request,
@@ -79,7 +79,7 @@ describe('A leader that does not answer', () => {
       onDefect: (error) => expect.unreachable(String(error)),
       onLeaderChange: (listener) => keep(listeners, listener),
     });
-    const write = { name: 'ledger', reference: 7, settings: ack, edits: [edit('x', {})] };
+    const write = { name: 'ledger', reference: 7, settings: ack, edits: [documentEdit('x', {})] };
     return { forwarded, leads, outcome: () => forwarded.forward(write, { onBehalfOf: 'kim' }) };
   }
 
@@ -96,11 +96,11 @@ describe('A leader that does not answer', () => {
   it('has been asked once for all edits of one moment and author', async () => {
     const asked: string[][] = [];
     const { forwarded } = forwarding((_, bytes) => {
-      asked.push(decodeEdits(bytes).edits.map(({ id }) => id));
+      asked.push(decodeForwardedEdits(bytes).edits.map(({ id }) => id));
       return Promise.reject(new PeerRequestError('refused', 'not_delivered', ''));
     });
     const forward = (id: string, onBehalfOf: string) =>
-      forwarded.forward({ name: 'ledger', reference: 7, settings: ack, edits: [edit(id, {})] }, { onBehalfOf });
+      forwarded.forward({ name: 'ledger', reference: 7, settings: ack, edits: [documentEdit(id, {})] }, { onBehalfOf });
     await Promise.allSettled([forward('a', 'kim'), forward('b', 'kim'), forward('c', 'lee')]);
     expect(asked).toEqual([['a', 'b'], ['c']]);
   });
@@ -108,16 +108,19 @@ describe('A leader that does not answer', () => {
   it('has the edit of a busy document sent again, alone', async () => {
     const asked: string[][] = [];
     const { forwarded } = forwarding(async (_, bytes) => {
-      const ids = decodeEdits(bytes).edits.map(({ id }) => id);
+      const ids = decodeForwardedEdits(bytes).edits.map(({ id }) => id);
       asked.push(ids);
-      const answers = ids.map((id): EditAnswer => {
+      const answers = ids.map((id): ForwardedEditResponse => {
         if (id === 'b' && ids.length > 1) return { kind: 'busy' };
         return { kind: 'done', outcome: { kind: 'written', id, revision }, receipt: undefined };
       });
-      return encodeAnswers(answers);
+      return encodeForwardedEditResponses(answers);
     });
     const forward = (id: string) =>
-      forwarded.forward({ name: 'ledger', reference: 7, settings: ack, edits: [edit(id, {})] }, { onBehalfOf: 'kim' });
+      forwarded.forward(
+        { name: 'ledger', reference: 7, settings: ack, edits: [documentEdit(id, {})] },
+        { onBehalfOf: 'kim' },
+      );
     const outcomes = await Promise.all(['a', 'b', 'c'].map(forward));
     expect(outcomes.flat().map(({ id, kind }) => `${id} ${kind}`)).toEqual(['a written', 'b written', 'c written']);
     expect(asked).toEqual([['a', 'b', 'c'], ['b']]);
@@ -142,12 +145,12 @@ describe('A leader that does not answer', () => {
 
 describe('A leader that is brought edits in one frame', () => {
   /** Serves edits of a database that answers each document with the given function. */
-  async function served(edits: Readonly<Record<string, (options: WriteOptions) => Promise<EditOutcome>>>) {
+  async function served(edits: Readonly<Record<string, (options: DatabaseWriteOptions) => Promise<EditOutcome>>>) {
     const defects: unknown[] = [];
     const database = {
-      edit: async ([each]: readonly DocumentEdit[], options: WriteOptions) => [await edits[each!.id]!(options)],
+      edit: async ([each]: readonly DocumentEdit[], options: DatabaseWriteOptions) => [await edits[each!.id]!(options)],
     };
-    const forwarded = new ForwardedEdits({
+    const forwarded = new DocumentEditForwarder({
       clock: { now: () => 0, monotonic: () => 0, after: () => () => {} },
       databases: () => ({ has: () => true, replication: () => ({ reference: 7 }), get: () => database }) as never,
       request: () => expect.unreachable(),
@@ -157,10 +160,10 @@ describe('A leader that is brought edits in one frame', () => {
       onLeaderChange: () => () => {},
       onDefect: (error: unknown) => defects.push(error),
     });
-    const asked = Object.keys(edits).map((id) => edit(id, {}));
+    const asked = Object.keys(edits).map((id) => documentEdit(id, {}));
     const common = { reference: 7, name: 'ledger', onBehalfOf: 'kim', ack: undefined };
-    const bytes = await forwarded.serve(encodeEdits({ ...common, edits: asked }));
-    return { answers: decodeAnswers(bytes, asked), defects };
+    const bytes = await forwarded.serve(encodeForwardedEdits({ ...common, edits: asked }));
+    return { answers: decodeForwardedEditResponses(bytes, asked), defects };
   }
 
   const done = (id: string) => async (): Promise<EditOutcome> => ({ kind: 'written', id, revision });
@@ -188,14 +191,14 @@ describe('A leader that is brought edits in one frame', () => {
   });
 
   it('lets only one that comes alone wait', async () => {
-    const told: (true | undefined)[] = [];
-    const remember = (id: string) => async (options: WriteOptions) => {
-      told.push(options.mayNotWait);
+    const mayNotWaitFlags: (true | undefined)[] = [];
+    const remember = (id: string) => async (options: DatabaseWriteOptions) => {
+      mayNotWaitFlags.push(options.mayNotWait);
       return done(id)();
     };
     await served({ a: remember('a'), b: remember('b') });
     await served({ c: remember('c') });
-    expect(told).toEqual([true, true, undefined]);
+    expect(mayNotWaitFlags).toEqual([true, true, undefined]);
   });
 
   it('did not begin where it leads no more, which it says of all or of each', async () => {
@@ -207,12 +210,12 @@ describe('A leader that is brought edits in one frame', () => {
 });
 
 describe('The bytes of forwarded edits', () => {
-  const edits: readonly DocumentEdit[] = [edit('é/1', { n: 1 }), { ...edit('b', {}, revision, true) }];
+  const edits: readonly DocumentEdit[] = [documentEdit('é/1', { n: 1 }), { ...documentEdit('b', {}, revision, true) }];
 
   it('say the same on the other side', () => {
-    const wish = { policy: 'semi-sync', followers: 2, onTimeout: 'degrade', timeoutMs: 12.5 } as const;
-    const request = { reference: 2 ** 40, name: 'ledger', onBehalfOf: 'eyJ9', ack: wish, edits };
-    const decoded = decodeEdits(encodeEdits(request));
+    const requestedAck = { policy: 'semi-sync', followers: 2, onTimeout: 'degrade', timeoutMs: 12.5 } as const;
+    const request = { reference: 2 ** 40, name: 'ledger', onBehalfOf: 'eyJ9', ack: requestedAck, edits };
+    const decoded = decodeForwardedEdits(encodeForwardedEdits(request));
     const plain = (each: DocumentEdit) => ({ ...each, body: Buffer.from(each.body).toString() });
     expect({ ...decoded, edits: decoded.edits.map(plain) }).toEqual({ ...request, edits: edits.map(plain) });
     const receipt = {
@@ -228,27 +231,27 @@ describe('The bytes of forwarded edits', () => {
       { kind: 'done', outcome: { kind: 'written', id: 'é/1', revision }, receipt },
       { kind: 'done', outcome: { kind: 'failed', id: 'b', error }, receipt: undefined },
     ] as const;
-    expect(decodeAnswers(encodeAnswers(answers), edits)).toEqual(answers);
+    expect(decodeForwardedEditResponses(encodeForwardedEditResponses(answers), edits)).toEqual(answers);
     const alike = [
       { kind: 'done', outcome: { kind: 'written', id: 'é/1', revision }, receipt },
       { kind: 'done', outcome: { kind: 'written', id: 'b', revision }, receipt },
     ] as const;
-    const shared = encodeAnswers(alike);
+    const shared = encodeForwardedEditResponses(alike);
     expect(shared.length).toBeLessThan(
-      encodeAnswers(alike.map((each) => ({ ...each, receipt: { ...receipt } }))).length,
+      encodeForwardedEditResponses(alike.map((each) => ({ ...each, receipt: { ...receipt } }))).length,
     );
-    expect(decodeAnswers(shared, edits)).toEqual(alike);
+    expect(decodeForwardedEditResponses(shared, edits)).toEqual(alike);
     for (const other of [{ kind: 'refused', error }, { kind: 'busy' }] as const) {
       const mixed = [answers[0], other] as const;
-      expect(decodeAnswers(encodeAnswers(mixed), edits)).toEqual(mixed);
+      expect(decodeForwardedEditResponses(encodeForwardedEditResponses(mixed), edits)).toEqual(mixed);
     }
   });
 
   it('carry the failure of all, and end where they should', () => {
     const error = failure('forbidden', 'Nein, für dich nicht.');
-    expect(() => decodeAnswers(encodeRefusal(error), edits)).toThrow(error);
-    const bytes = encodeEdits({ reference: 1, name: 'x', onBehalfOf: '', ack: undefined, edits });
+    expect(() => decodeForwardedEditResponses(encodeForwardedEditsRefusal(error), edits)).toThrow(error);
+    const bytes = encodeForwardedEdits({ reference: 1, name: 'x', onBehalfOf: '', ack: undefined, edits });
     for (let length = 0; length < bytes.length; length += 1)
-      expect(() => decodeEdits(bytes.subarray(0, length))).toThrow('too early');
+      expect(() => decodeForwardedEdits(bytes.subarray(0, length))).toThrow('too early');
   });
 });

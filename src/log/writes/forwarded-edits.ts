@@ -15,35 +15,35 @@
 
 import type { Database } from '../../database/database.ts';
 import type { Databases } from '../../database/databases.ts';
-import type { AckSettings, Author, DocumentEdit, EditOutcome } from '../../database/model.ts';
-import type { WriteOptions, WriteReceipt } from '../../database/writing/writes.ts';
+import type { AckSettings, DocumentEdit, EditOutcome, WriteAuthor } from '../../database/model.ts';
+import type { DatabaseWriteOptions, WriteAckReceipt } from '../../database/writing/writes.ts';
 import { assert, failure, TercetError } from '../../errors/errors.ts';
 import { PeerRefusal } from '../../peers/peer-acceptor.ts';
-import { GarbageError } from '../../peers/peer-frames.ts';
+import { MalformedMessageError } from '../../peers/peer-frames.ts';
 import { PeerRequestError } from '../../peers/peer-link.ts';
-import { Moment } from '../../runtime/moment.ts';
+import { Batcher } from '../../runtime/moment.ts';
 import type { Clock } from '../../runtime/ports.ts';
 import type { DatabaseRef } from '../catalog/commands.ts';
 import {
-  decodeAnswers,
-  decodeEdits,
-  type EditAnswer,
-  type EditRequest,
-  encodeAnswers,
-  encodeEdits,
-  encodeRefusal,
+  decodeForwardedEditResponses,
+  decodeForwardedEdits,
+  encodeForwardedEditResponses,
+  encodeForwardedEdits,
+  encodeForwardedEditsRefusal,
+  type ForwardedEditResponse,
+  type ForwardedEditsRequest,
 } from './edit-codec.ts';
 import { DocumentBusy } from './gathered-edits.ts';
 
 /** How long a leader that was replaced may still take to answer, unless it was found gone. */
 const GRACE_MS = 1_000;
 /** After the time for its acknowledgement, an edit may wait this long for earlier writes of its document. */
-const ANSWER_SLACK_MS = 70_000;
+const RESPONSE_SLACK_MS = 70_000;
 /** A frame is sent when it has this many edits, or bytes of bodies. */
 const FRAME_EDITS = 256;
 const FRAME_BYTES = 1_000_000;
 
-export interface ForwardedEditsContext {
+export interface DocumentEditForwarderContext {
   readonly clock: Clock;
   readonly databases: () => Databases;
   readonly request: (peer: string, bytes: Uint8Array, timeoutMs: number) => Promise<Uint8Array>;
@@ -54,10 +54,10 @@ export interface ForwardedEditsContext {
   readonly onLeaderChange: (listener: () => void) => () => void;
   readonly onDefect: (error: unknown) => void;
   /** Returns the author of the edits. @throws TercetError `unauthorized`, `forbidden` */
-  readonly requireWriter: (onBehalfOf: string, database: Database) => Author;
+  readonly requireWriter: (onBehalfOf: string, database: Database) => WriteAuthor;
 }
 
-export interface EditsToForward {
+export interface EditsToForwardToLeader {
   readonly name: string;
   readonly reference: DatabaseRef;
   readonly settings: AckSettings;
@@ -65,34 +65,34 @@ export interface EditsToForward {
 }
 
 /** An edit that waits until its frame is sent. */
-interface Gathered {
+interface PendingEdit {
   readonly edit: DocumentEdit;
-  readonly onReceipt: WriteOptions['onReceipt'];
+  readonly onReceipt: DatabaseWriteOptions['onReceipt'];
   readonly resolve: (outcomes: EditOutcome[]) => void;
   readonly reject: (cause: unknown) => void;
 }
 
 /** The properties that all edits of a frame share. */
-interface Frame extends Omit<EditRequest, 'edits'> {
+interface Frame extends Omit<ForwardedEditsRequest, 'edits'> {
   readonly leader: string;
   readonly timeoutMs: number;
 }
 
-export class ForwardedEdits {
-  readonly #context: ForwardedEditsContext;
+export class DocumentEditForwarder {
+  readonly #context: DocumentEditForwarderContext;
   /** Functions that give an edit up, with the name of the leader that has the edit. */
   readonly #waiting = new Map<(error: TercetError) => void, string>();
-  readonly #moment = new Moment<Frame, Gathered>({
+  readonly #batcher = new Batcher<Frame, PendingEdit>({
     itemsMax: FRAME_EDITS,
     bytesMax: FRAME_BYTES,
-    send: (frame, gathered) => void this.#send(frame, gathered),
+    send: (frame, batch) => void this.#send(frame, batch),
   });
   readonly #stop: () => void;
   #cancel: () => void = () => {};
   /** The leader that was found gone, until a leader is known again. */
   #gone: string | undefined;
 
-  constructor(context: ForwardedEditsContext) {
+  constructor(context: DocumentEditForwarderContext) {
     this.#context = context;
     this.#stop = context.onLeaderChange(() => this.#leaderChanged());
   }
@@ -111,8 +111,8 @@ export class ForwardedEdits {
    * @throws TercetError the error of the leader; `not_leader`, `write_outcome_unknown`
    */
   async forward(
-    { edits, name, reference, settings }: EditsToForward,
-    { ack, onBehalfOf, onReceipt }: WriteOptions,
+    { edits, name, reference, settings }: EditsToForwardToLeader,
+    { ack, onBehalfOf, onReceipt }: DatabaseWriteOptions,
   ): Promise<EditOutcome[]> {
     const leader = this.#context.leader();
     const [edit] = edits;
@@ -120,66 +120,74 @@ export class ForwardedEdits {
     const isBounded = (ack?.onTimeout ?? settings.onTimeout) !== 'block';
     if (leader === undefined || onBehalfOf === undefined || !isPlain || !isBounded)
       throw failure('not_leader', 'Only the leader takes this write, as a whole; it did not happen.');
-    const timeoutMs = (ack?.timeoutMs ?? settings.timeoutMs) + ANSWER_SLACK_MS;
-    const wish = ack === undefined ? '' : JSON.stringify(ack);
-    const alike = `${reference} ${timeoutMs} ${leader} ${onBehalfOf} ${wish}`;
+    const timeoutMs = (ack?.timeoutMs ?? settings.timeoutMs) + RESPONSE_SLACK_MS;
+    const ackKey = ack === undefined ? '' : JSON.stringify(ack);
+    const batchKey = `${reference} ${timeoutMs} ${leader} ${onBehalfOf} ${ackKey}`;
     const frame = { leader, reference, name, onBehalfOf, ack, timeoutMs };
     return new Promise((resolve, reject) => {
-      this.#moment.add(alike, frame, { edit, onReceipt, resolve, reject }, edit.body.length);
+      this.#batcher.add(batchKey, frame, { edit, onReceipt, resolve, reject }, edit.body.length);
     });
   }
 
-  async #send(frame: Frame, gathered: readonly Gathered[]): Promise<void> {
+  async #send(frame: Frame, batch: readonly PendingEdit[]): Promise<void> {
     const { ack, leader, name, onBehalfOf, reference, timeoutMs } = frame;
-    const edits = gathered.map(({ edit }) => edit);
+    const edits = batch.map(({ edit }) => edit);
     try {
       // The leader was replaced after the edits were gathered. If they were sent to it now, nothing would give them up.
-      if (this.#context.leader() !== leader) throw notSent(leader);
-      const bytes = await this.#ask(leader, encodeEdits({ reference, name, onBehalfOf, ack, edits }), timeoutMs);
-      const answers = answersIn(bytes, edits, leader);
-      for (const [place, one] of gathered.entries()) {
-        const answer = answers[place]!;
-        if (answer.kind === 'busy') void this.#send(frame, [one]);
-        else if (answer.kind === 'refused') one.reject(answer.error);
+      if (this.#context.leader() !== leader) throw notSentError(leader);
+      const bytes = await this.#request(
+        leader,
+        encodeForwardedEdits({ reference, name, onBehalfOf, ack, edits }),
+        timeoutMs,
+      );
+      const responses = parseResponses(bytes, edits, leader);
+      for (const [index, one] of batch.entries()) {
+        const response = responses[index]!;
+        if (response.kind === 'busy') void this.#send(frame, [one]);
+        else if (response.kind === 'refused') one.reject(response.error);
         else {
-          if (answer.receipt !== undefined) one.onReceipt?.(answer.receipt);
-          one.resolve([answer.outcome]);
+          if (response.receipt !== undefined) one.onReceipt?.(response.receipt);
+          one.resolve([response.outcome]);
         }
       }
     } catch (cause) {
-      for (const { reject } of gathered) reject(cause);
+      for (const { reject } of batch) reject(cause);
     }
   }
 
   /** Makes the edits of a follower. Called on the leader. */
   async serve(bytes: Uint8Array): Promise<Uint8Array> {
     const { requireLeading, requireWriter } = this.#context;
-    const { ack, edits, name, onBehalfOf, reference } = requestIn(bytes);
+    const { ack, edits, name, onBehalfOf, reference } = parseRequest(bytes);
     try {
       requireLeading();
       const database = this.#databaseOf(name, reference);
       const author = requireWriter(onBehalfOf, database);
       // Edits of one frame may not wait for a document, because the others would wait with them. An edit that comes alone may.
-      const options: WriteOptions = { ack, mayNotWait: edits.length > 1 ? true : undefined };
-      const answers = await Promise.all(
+      const options: DatabaseWriteOptions = { ack, mayNotWait: edits.length > 1 ? true : undefined };
+      const responses = await Promise.all(
         // With the spread in front, V8 would give each of these objects a hidden class of its own.
-        edits.map((edit) => this.#answerOf(database, { author, ...edit }, options)),
+        edits.map((edit) => this.#applyEdit(database, { author, ...edit }, options)),
       );
-      const notBegun = answers.find(isNotBegun);
+      const notBegun = responses.find(isNotBegun);
       // If no edit was begun, the follower may try the whole frame elsewhere.
-      if (notBegun !== undefined && answers.every(isNotBegun)) throw notBegun.error;
-      return encodeAnswers(answers);
+      if (notBegun !== undefined && responses.every(isNotBegun)) throw notBegun.error;
+      return encodeForwardedEditResponses(responses);
     } catch (error) {
       if (!(error instanceof TercetError)) throw error;
       if (error.code === 'not_leader') throw new PeerRefusal(error.reason, { cause: error });
-      return encodeRefusal(error);
+      return encodeForwardedEditsRefusal(error);
     }
   }
 
-  async #answerOf(database: Database, edit: DocumentEdit, { ack, mayNotWait }: WriteOptions): Promise<EditAnswer> {
-    let receipt: WriteReceipt | undefined;
-    const onReceipt = (told: WriteReceipt): void => {
-      receipt = told;
+  async #applyEdit(
+    database: Database,
+    edit: DocumentEdit,
+    { ack, mayNotWait }: DatabaseWriteOptions,
+  ): Promise<ForwardedEditResponse> {
+    let receipt: WriteAckReceipt | undefined;
+    const onReceipt = (given: WriteAckReceipt): void => {
+      receipt = given;
     };
     try {
       const [outcome] = await database.edit([edit], { ack, mayNotWait, onReceipt });
@@ -201,7 +209,7 @@ export class ForwardedEdits {
     return databases.get(name);
   }
 
-  #ask(leader: string, bytes: Uint8Array, timeoutMs: number): Promise<Uint8Array> {
+  #request(leader: string, bytes: Uint8Array, timeoutMs: number): Promise<Uint8Array> {
     return new Promise((resolve, reject) => {
       this.#waiting.set(reject, leader);
       this.#context
@@ -220,7 +228,7 @@ export class ForwardedEdits {
     this.#cancel();
     this.#cancel = this.#context.clock.after(graceMs, () => {
       const leads = this.#context.leader();
-      for (const [giveUp, leader] of this.#waiting) if (leader !== leads) giveUp(unanswered(leader));
+      for (const [giveUp, leader] of this.#waiting) if (leader !== leads) giveUp(noResponseError(leader));
     });
   }
 }
@@ -233,38 +241,42 @@ function isPlainEdit({ attachments, id, sides }: DocumentEdit): boolean {
   return attachments.length === 0 && sides === undefined && !id.startsWith('_');
 }
 
-function requestIn(bytes: Uint8Array): EditRequest {
+function parseRequest(bytes: Uint8Array): ForwardedEditsRequest {
   try {
-    return decodeEdits(bytes);
+    return decodeForwardedEdits(bytes);
   } catch (error) {
-    if (error instanceof GarbageError) throw new PeerRefusal(error.message, { cause: error });
+    if (error instanceof MalformedMessageError) throw new PeerRefusal(error.message, { cause: error });
     throw error;
   }
 }
 
-function isNotBegun(answer: EditAnswer): answer is Extract<EditAnswer, { kind: 'refused' }> {
-  return answer.kind === 'refused' && answer.error.code === 'not_leader';
+function isNotBegun(response: ForwardedEditResponse): response is Extract<ForwardedEditResponse, { kind: 'refused' }> {
+  return response.kind === 'refused' && response.error.code === 'not_leader';
 }
 
-function answersIn(bytes: Uint8Array, edits: readonly DocumentEdit[], leader: string): readonly EditAnswer[] {
+function parseResponses(
+  bytes: Uint8Array,
+  edits: readonly DocumentEdit[],
+  leader: string,
+): readonly ForwardedEditResponse[] {
   try {
-    return decodeAnswers(bytes, edits);
+    return decodeForwardedEditResponses(bytes, edits);
   } catch (error) {
-    throw error instanceof GarbageError ? unanswered(leader) : error;
+    throw error instanceof MalformedMessageError ? noResponseError(leader) : error;
   }
 }
 
 function requestFailure(leader: string, error: unknown): unknown {
   if (!(error instanceof PeerRequestError)) return error;
   return error.delivery === 'unknown'
-    ? unanswered(leader)
+    ? noResponseError(leader)
     : failure('not_leader', `${leader} did not take it (${error.kind}); the write did not happen.`);
 }
 
-function notSent(leader: string): TercetError {
+function notSentError(leader: string): TercetError {
   return failure('not_leader', `${leader} does not lead any more; the write did not happen.`);
 }
 
-function unanswered(leader: string): TercetError {
+function noResponseError(leader: string): TercetError {
   return failure('write_outcome_unknown', `${leader} did not answer; the write may or may not have happened.`);
 }

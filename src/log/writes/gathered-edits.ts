@@ -13,12 +13,12 @@
  */
 
 import type { DocumentEdit, EditOutcome } from '../../database/model.ts';
-import type { WriteOptions, WriteReceipt } from '../../database/writing/writes.ts';
+import type { DatabaseWriteOptions, WriteAckReceipt } from '../../database/writing/writes.ts';
 import type { RevisionPath } from '../../document/document.ts';
-import { Moment } from '../../runtime/moment.ts';
-import { type Tenant, yieldIfDue } from '../../runtime/time-slices.ts';
+import { Batcher } from '../../runtime/moment.ts';
+import { type Tenant, yieldIfTimeSliceOver } from '../../runtime/time-slices.ts';
 import type { LoggedRevision } from '../catalog/commands.ts';
-import type { IdLocks } from './id-locks.ts';
+import type { DocumentIdLocks } from './id-locks.ts';
 
 /** A log entry carries at most this many revisions and roughly this many bytes. */
 const revisionsPerEntry = 256;
@@ -27,7 +27,7 @@ const entryBytes = 1_000_000;
 const ancestorBytes = 32;
 
 /** One write of a request after its check. */
-export interface Checked {
+export interface CheckedDocumentWrite {
   readonly outcome: EditOutcome;
   /** Empty if the write failed, or was known already. */
   readonly logged: readonly LoggedRevision[];
@@ -41,100 +41,100 @@ export class DocumentBusy extends Error {
   override readonly name = 'DocumentBusy';
 }
 
-interface Gathered {
+interface PendingEdit {
   readonly edit: DocumentEdit;
-  readonly options: WriteOptions;
+  readonly options: DatabaseWriteOptions;
   readonly resolve: (outcome: EditOutcome) => void;
   readonly reject: (cause: unknown) => void;
 }
 
-interface CheckedEdit extends Gathered, Checked {}
+interface CheckedEdit extends PendingEdit, CheckedDocumentWrite {}
 
-export interface GatheredEditsContext {
-  readonly locks: IdLocks;
+export interface LeaderEditBatcherContext {
+  readonly locks: DocumentIdLocks;
   readonly tenant: () => Tenant;
   /**
    * Checks each edit by itself against applied state, as many of the first ones as fit into a turn. The error of an edit takes
    * the place of its result. @throws TercetError `not_leader`
    */
-  readonly check: (edits: readonly DocumentEdit[]) => readonly (Checked | Error)[];
+  readonly check: (edits: readonly DocumentEdit[]) => readonly (CheckedDocumentWrite | Error)[];
   /** Logs one entry and waits for its acknowledgement. Calls `unlock` once the entry is applied, or never will be. */
   readonly log: (
     revisions: readonly LoggedRevision[],
-    options: Pick<WriteOptions, 'ack' | 'onReceipt'>,
+    options: Pick<DatabaseWriteOptions, 'ack' | 'onReceipt'>,
     unlock: () => void,
   ) => Promise<void>;
   /** Resolves once this node has confirmed that it leads. */
   readonly barrier: () => Promise<void>;
   /** Makes an edit that has to wait for another one of its document. */
-  readonly alone: (edit: DocumentEdit, options: WriteOptions) => Promise<EditOutcome>;
+  readonly editUnbatched: (edit: DocumentEdit, options: DatabaseWriteOptions) => Promise<EditOutcome>;
 }
 
-export class GatheredEdits {
-  readonly #context: GatheredEditsContext;
-  readonly #moment = new Moment<undefined, Gathered>({
+export class LeaderEditBatcher {
+  readonly #context: LeaderEditBatcherContext;
+  readonly #batcher = new Batcher<undefined, PendingEdit>({
     itemsMax: revisionsPerEntry,
     bytesMax: entryBytes,
-    send: (_, alike) => this.#take(alike),
+    send: (_, batch) => this.#take(batch),
   });
 
-  constructor(context: GatheredEditsContext) {
+  constructor(context: LeaderEditBatcherContext) {
     this.#context = context;
   }
 
-  edit(edit: DocumentEdit, options: WriteOptions): Promise<EditOutcome> {
-    const wish = options.ack === undefined ? '' : JSON.stringify(options.ack);
+  edit(edit: DocumentEdit, options: DatabaseWriteOptions): Promise<EditOutcome> {
+    const ackKey = options.ack === undefined ? '' : JSON.stringify(options.ack);
     return new Promise((resolve, reject) => {
-      this.#moment.add(wish, undefined, { edit, options, resolve, reject }, edit.body.length);
+      this.#batcher.add(ackKey, undefined, { edit, options, resolve, reject }, edit.body.length);
     });
   }
 
-  #take(alike: readonly Gathered[]): void {
-    const { alone, locks } = this.#context;
+  #take(batch: readonly PendingEdit[]): void {
+    const { editUnbatched, locks } = this.#context;
     const taken = new Set<string>();
-    const free: Gathered[] = [];
-    const waiting: Gathered[] = [];
-    for (const gathered of alike) {
-      const { id } = gathered.edit;
+    const free: PendingEdit[] = [];
+    const waiting: PendingEdit[] = [];
+    for (const pending of batch) {
+      const { id } = pending.edit;
       const isFree = !taken.has(id) && locks.isFree(id);
-      (isFree ? free : waiting).push(gathered);
+      (isFree ? free : waiting).push(pending);
       taken.add(id);
     }
     if (free.length > 0) this.#begin(free);
     // The free edits hold their ids by now, so these queue behind those of the same documents.
     for (const { edit, options, reject, resolve } of waiting) {
       if (options.mayNotWait) reject(new DocumentBusy());
-      else alone(edit, options).then(resolve, reject);
+      else editUnbatched(edit, options).then(resolve, reject);
     }
   }
 
-  #begin(alike: readonly Gathered[]): void {
-    let checked: readonly (Checked | Error)[];
+  #begin(batch: readonly PendingEdit[]): void {
+    let checked: readonly (CheckedDocumentWrite | Error)[];
     try {
-      checked = this.#context.check(alike.map(({ edit }) => edit));
+      checked = this.#context.check(batch.map(({ edit }) => edit));
     } catch (cause) {
-      for (const { reject } of alike) reject(cause);
+      for (const { reject } of batch) reject(cause);
       return;
     }
-    const news: CheckedEdit[] = [];
+    const toLog: CheckedEdit[] = [];
     const refused: CheckedEdit[] = [];
-    for (const [place, gathered] of alike.slice(0, checked.length).entries()) {
-      const one = checked[place]!;
-      if (one instanceof Error) gathered.reject(one);
-      else if (one.logged.length > 0) news.push(checkedEdit(gathered, one));
-      else if (one.outcome.kind === 'written') gathered.resolve(one.outcome);
-      else if (gathered.options.mayNotWait) gathered.reject(new DocumentBusy());
-      else refused.push(checkedEdit(gathered, one));
+    for (const [index, pending] of batch.slice(0, checked.length).entries()) {
+      const one = checked[index]!;
+      if (one instanceof Error) pending.reject(one);
+      else if (one.logged.length > 0) toLog.push(checkedEdit(pending, one));
+      else if (one.outcome.kind === 'written') pending.resolve(one.outcome);
+      else if (pending.options.mayNotWait) pending.reject(new DocumentBusy());
+      else refused.push(checkedEdit(pending, one));
     }
-    for (const entry of inEntries(news)) void this.#log(entry);
+    for (const entry of splitWritesIntoLogEntries(toLog)) void this.#log(entry);
     if (refused.length > 0) void this.#refuse(refused);
-    if (checked.length < alike.length) void this.#takeLater(alike.slice(checked.length));
+    if (checked.length < batch.length) void this.#takeLater(batch.slice(checked.length));
   }
 
-  async #takeLater(alike: readonly Gathered[]): Promise<void> {
-    const pause = yieldIfDue(this.#context.tenant());
+  async #takeLater(batch: readonly PendingEdit[]): Promise<void> {
+    const pause = yieldIfTimeSliceOver(this.#context.tenant());
     if (pause !== undefined) await pause;
-    this.#take(alike);
+    this.#take(batch);
   }
 
   /**
@@ -151,12 +151,12 @@ export class GatheredEdits {
 
   async #log(entry: readonly CheckedEdit[]): Promise<void> {
     const { ack } = entry[0]!.options;
-    const onReceipt = (receipt: WriteReceipt) => {
+    const onReceipt = (receipt: WriteAckReceipt) => {
       for (const { options } of entry) options.onReceipt?.(receipt);
     };
     try {
       const unlock = this.#context.locks.hold(entry.map(({ edit }) => edit.id));
-      await this.#context.log(revisionsOf(entry), { ack, onReceipt }, unlock);
+      await this.#context.log(loggedRevisionsOfWrites(entry), { ack, onReceipt }, unlock);
     } catch (cause) {
       for (const { reject } of entry) reject(cause);
       return;
@@ -165,23 +165,28 @@ export class GatheredEdits {
   }
 }
 
-function checkedEdit({ edit, options, reject, resolve }: Gathered, { logged, outcome }: Checked): CheckedEdit {
+function checkedEdit(
+  { edit, options, reject, resolve }: PendingEdit,
+  { logged, outcome }: CheckedDocumentWrite,
+): CheckedEdit {
   return { edit, options, resolve, reject, outcome, logged };
 }
 
-export function revisionsOf(entry: readonly Pick<Checked, 'logged'>[]): LoggedRevision[] {
+export function loggedRevisionsOfWrites(entry: readonly Pick<CheckedDocumentWrite, 'logged'>[]): LoggedRevision[] {
   const revisions: LoggedRevision[] = [];
   for (const { logged } of entry) for (const revision of logged) revisions.push(revision);
   return revisions;
 }
 
 /** Splits writes into entries. All revisions of one write stay in one entry. */
-export function inEntries<Write extends Pick<Checked, 'logged'>>(news: readonly Write[]): Write[][] {
-  return [...inParts(news, ({ logged }) => logged)];
+export function splitWritesIntoLogEntries<Write extends Pick<CheckedDocumentWrite, 'logged'>>(
+  toLog: readonly Write[],
+): Write[][] {
+  return [...splitByLogEntrySize(toLog, ({ logged }) => logged)];
 }
 
 /** Splits items into parts that each fill about one entry. The caller gets a part as soon as it is complete. */
-export function* inParts<Item>(
+export function* splitByLogEntrySize<Item>(
   items: Iterable<Item>,
   revisionsOfItem: (
     item: Item,
@@ -200,8 +205,8 @@ export function* inParts<Item>(
     part.push(item);
     const revisions = revisionsOfItem(item);
     count += revisions.length;
-    for (const { body, marks, path } of revisions)
-      bytes += body.length + (marks?.length ?? 0) + ancestorBytes * (path?.ids.length ?? 0);
+    for (const { body, marks: fieldVersions, path } of revisions)
+      bytes += body.length + (fieldVersions?.length ?? 0) + ancestorBytes * (path?.ids.length ?? 0);
   }
   if (part.length > 0) yield part;
 }

@@ -5,10 +5,10 @@
  * other edit is checked against a state that is about to change. Edits of other documents go on beside it.
  */
 
-import { isDesignId } from '../../database/writing/turn.ts';
+import { isDesignDocId } from '../../database/writing/turn.ts';
 import { assert } from '../../errors/errors.ts';
 
-export class IdLocks {
+export class DocumentIdLocks {
   /** For each id, a promise that resolves when its holder and all that wait for it are done. */
   readonly #tails = new Map<string, Promise<void>>();
   /** The locked ids of design documents, which may decide on writes of all other documents. */
@@ -42,7 +42,7 @@ export class IdLocks {
   }
 
   /** Whether a write of a design document holds its id, or waits for it. */
-  get holdDesigns(): boolean {
+  get hasLockedDesignDocs(): boolean {
     return this.#designs.size > 0;
   }
 
@@ -76,7 +76,7 @@ export class IdLocks {
 
   #setTail(id: string, tail: Promise<void>): void {
     this.#tails.set(id, tail);
-    if (isDesignId(id)) this.#designs.add(id);
+    if (isDesignDocId(id)) this.#designs.add(id);
   }
 
   #deleteTail(id: string): void {

@@ -1,16 +1,23 @@
 import { Readable } from 'node:stream';
 import { describe, expect, it } from 'vitest';
-import { arrival, bodyValue, collectChanges, edit, revisionOf, write } from '../../../test/support/memory-database.ts';
-import { applyInBatches, openReplica, TestLog } from '../../../test/support/scripted-log.ts';
+import {
+  collectChanges,
+  documentEdit,
+  readBodyValue,
+  replicatedRevision,
+  writeDocument,
+  writtenRevisionOf,
+} from '../../../test/support/memory-database.ts';
+import { applyEntriesInBatches, openScriptedFollower, ScriptedRaftLog } from '../../../test/support/scripted-log.ts';
 import type { Database } from '../../database/database.ts';
 import type { AckSettings } from '../../database/model.ts';
-import type { WriteReceipt } from '../../database/writing/writes.ts';
+import type { WriteAckReceipt } from '../../database/writing/writes.ts';
 import { createMemoryStore } from '../../store/memory-store.ts';
 
 const ack: AckSettings = { policy: 'semi-sync', followers: 'majority', onTimeout: 'block', timeoutMs: 1_000 };
 
 async function opened(settings = ack) {
-  const log = new TestLog();
+  const log = new ScriptedRaftLog();
   const leader = await log.openLeader();
   await leader.cluster.createDatabase('ledger', { strategy: 'single-leader', ack: settings });
   return { log, leader, ledger: leader.databases.get('ledger') };
@@ -24,20 +31,24 @@ async function feedOf(database: Database) {
 describe('Writes through a log', () => {
   it('give exactly one of many simultaneous edits of one revision, also across requests', async () => {
     const { ledger, log } = await opened();
-    const base = await write(ledger, 'x', {});
-    const racing = Array.from({ length: 30 }, (_, n) => ledger.edit([edit('x', { n }, base)]));
+    const base = await writeDocument(ledger, 'x', {});
+    const racing = Array.from({ length: 30 }, (_, n) => ledger.edit([documentEdit('x', { n }, base)]));
     const outcomes = (await Promise.all(racing)).flat();
     expect(outcomes.filter((outcome) => outcome.kind === 'written')).toHaveLength(1);
-    await log.settled();
+    await log.whenApplied();
     expect(ledger.read('x', { conflicts: true })).toHaveProperty('document.conflicts', undefined);
   });
 
   it('check the second write of a document in one request against the first', async () => {
     const { ledger, log } = await opened();
-    const outcomes = await ledger.edit([edit('x', { n: 1 }), edit('y', {}), edit('x', { n: 2 })]);
+    const outcomes = await ledger.edit([
+      documentEdit('x', { n: 1 }),
+      documentEdit('y', {}),
+      documentEdit('x', { n: 2 }),
+    ]);
     expect(outcomes.map((outcome) => outcome.kind)).toEqual(['written', 'written', 'failed']);
-    await log.settled();
-    expect(bodyValue(ledger, 'x')).toEqual({ n: 1 });
+    await log.whenApplied();
+    expect(readBodyValue(ledger, 'x')).toEqual({ n: 1 });
   });
 
   it('need as many entries for revisions of one document as for as many documents', async () => {
@@ -48,17 +59,17 @@ describe('Writes through a log', () => {
       return log.entries.length - before;
     };
     const numbers = Array.from({ length: 300 }, (_, n) => n);
-    const sides = numbers.map((n) => arrival('wide', 2, [`side${n}`, 'root']));
-    const chain = numbers.map((n) => arrival('long', n + 2, [`step${n + 1}`, `step${n}`], { n }));
-    const ends = sides.slice(1).map(({ revision }) => edit('wide', {}, revision, true));
-    const usual = await entriesOf(() => ledger.edit(numbers.map((n) => edit(`other-${n}`, {}))));
+    const sides = numbers.map((n) => replicatedRevision('wide', 2, [`side${n}`, 'root']));
+    const chain = numbers.map((n) => replicatedRevision('long', n + 2, [`step${n + 1}`, `step${n}`], { n }));
+    const ends = sides.slice(1).map(({ revision }) => documentEdit('wide', {}, revision, true));
+    const usual = await entriesOf(() => ledger.edit(numbers.map((n) => documentEdit(`other-${n}`, {}))));
     expect(await entriesOf(() => ledger.insert(sides))).toBe(usual);
     expect(await entriesOf(() => ledger.insert(chain))).toBe(usual);
     expect(await entriesOf(() => ledger.edit(ends))).toBe(usual);
-    await log.settled();
-    expect([ledger.openConflicts(), bodyValue(ledger, 'long')]).toEqual([0, { n: 299 }]);
-    const follower = await openReplica();
-    await applyInBatches(follower, log.entries, [3]);
+    await log.whenApplied();
+    expect([ledger.openConflicts(), readBodyValue(ledger, 'long')]).toEqual([0, { n: 299 }]);
+    const follower = await openScriptedFollower();
+    await applyEntriesInBatches(follower, log.entries, [3]);
     expect(await feedOf(follower.databases.get('ledger'))).toEqual(await feedOf(ledger));
   });
 
@@ -67,19 +78,19 @@ describe('Writes through a log', () => {
     const { answer, entries } = log;
     const before = entries.length;
     log.answer = (entry, rule) => ({ ...answer(entry, rule), outcome: 'timed_out' }) as ReturnType<typeof answer>;
-    const sides = Array.from({ length: 600 }, (_, n) => arrival('wide', 1, [`side${n}`]));
+    const sides = Array.from({ length: 600 }, (_, n) => replicatedRevision('wide', 1, [`side${n}`]));
     await expect(ledger.insert(sides)).rejects.toMatchObject({ writeOutcome: 'unknown' });
     expect(entries.length - before).toBe(1);
   });
 
   it('make the same revisions, sequences and tokens on every replica, however entries are batched', async () => {
     const { ledger, log } = await opened();
-    let base = await write(ledger, 'x', { n: 0 });
+    let base = await writeDocument(ledger, 'x', { n: 0 });
     for (let n = 1; n < 10; n++) {
-      base = await write(ledger, 'x', { n }, base);
-      await write(ledger, `doc-${n}`, { n });
+      base = await writeDocument(ledger, 'x', { n }, base);
+      await writeDocument(ledger, `doc-${n}`, { n });
     }
-    const gone = revisionOf((await ledger.edit([edit('x', {}, base, true)]))[0]);
+    const gone = writtenRevisionOf((await ledger.edit([documentEdit('x', {}, base, true)]))[0]);
     await ledger.purge(
       new Map([
         [
@@ -92,10 +103,10 @@ describe('Writes through a log', () => {
     );
     await ledger.writeLocal('checkpoint', undefined, new TextEncoder().encode('{"at":1}'));
     expect(gone).toMatch(/^11-/);
-    await log.settled();
+    await log.whenApplied();
     for (const sizes of [[1], [7, 2], [1_000]]) {
-      const follower = await openReplica();
-      await applyInBatches(follower, log.entries, sizes);
+      const follower = await openScriptedFollower();
+      await applyEntriesInBatches(follower, log.entries, sizes);
       const copy = follower.databases.get('ledger');
       expect(await feedOf(copy)).toEqual(await feedOf(ledger));
       expect(copy.currentSequence()).toBe(ledger.currentSequence());
@@ -105,12 +116,12 @@ describe('Writes through a log', () => {
 
   it('change nothing when a crash repeats the last entries', async () => {
     const { ledger, log } = await opened();
-    const base = await write(ledger, 'x', { n: 1 });
-    await write(ledger, 'x', { n: 2 }, base);
-    await log.settled();
-    const follower = await openReplica();
-    await applyInBatches(follower, log.entries, [2]);
-    await applyInBatches(follower, log.entries.slice(1), [1]);
+    const base = await writeDocument(ledger, 'x', { n: 1 });
+    await writeDocument(ledger, 'x', { n: 2 }, base);
+    await log.whenApplied();
+    const follower = await openScriptedFollower();
+    await applyEntriesInBatches(follower, log.entries, [2]);
+    await applyEntriesInBatches(follower, log.entries.slice(1), [1]);
     expect(await feedOf(follower.databases.get('ledger'))).toEqual(await feedOf(ledger));
   });
 
@@ -118,13 +129,13 @@ describe('Writes through a log', () => {
     const { ledger, log } = await opened();
     await ledger.setRevisionsLimit(2);
     let base: string | undefined;
-    for (let n = 0; n < 6; n++) base = await write(ledger, 'long', { n }, base);
-    await ledger.purge(new Map([['gone', [await write(ledger, 'gone', {})]]]));
-    await log.settled();
-    const follower = await openReplica();
-    await applyInBatches(follower, log.entries, [1_000]);
+    for (let n = 0; n < 6; n++) base = await writeDocument(ledger, 'long', { n }, base);
+    await ledger.purge(new Map([['gone', [await writeDocument(ledger, 'gone', {})]]]));
+    await log.whenApplied();
+    const follower = await openScriptedFollower();
+    await applyEntriesInBatches(follower, log.entries, [1_000]);
     // Applies entries again, as after a crash that lost the record of how far they were applied.
-    await applyInBatches(follower, log.entries.slice(1), [3]);
+    await applyEntriesInBatches(follower, log.entries.slice(1), [3]);
     const copy = follower.databases.get('ledger');
     expect(copy.read('long', { path: true })).toEqual(ledger.read('long', { path: true }));
     expect(copy.currentSequence()).toBe(ledger.currentSequence());
@@ -134,13 +145,13 @@ describe('Writes through a log', () => {
   it('replace what they were made from where a document keeps a single revision of its history', async () => {
     const { ledger, log } = await opened();
     await ledger.setRevisionsLimit(1);
-    const first = await write(ledger, 'x', { n: 1 });
-    const second = await write(ledger, 'x', { n: 2 }, first);
-    const gone = await write(ledger, 'gone', {});
-    revisionOf((await ledger.edit([edit('gone', {}, gone, true)]))[0]);
-    await log.settled();
-    const follower = await openReplica();
-    await applyInBatches(follower, log.entries, [1]);
+    const first = await writeDocument(ledger, 'x', { n: 1 });
+    const second = await writeDocument(ledger, 'x', { n: 2 }, first);
+    const gone = await writeDocument(ledger, 'gone', {});
+    writtenRevisionOf((await ledger.edit([documentEdit('gone', {}, gone, true)]))[0]);
+    await log.whenApplied();
+    const follower = await openScriptedFollower();
+    await applyEntriesInBatches(follower, log.entries, [1]);
     for (const replica of [ledger, follower.databases.get('ledger')]) {
       const leaves = replica.readOpenRevisions('x', 'all');
       expect(leaves).toMatchObject([{ kind: 'found', document: { revision: second } }]);
@@ -158,9 +169,9 @@ describe('Writes through a log', () => {
       1e9,
     );
     const attachments = [{ kind: 'stored', name: 'file', contentType: 'text/plain', blob }] as const;
-    revisionOf((await ledger.edit([{ ...edit('x', {}), attachments }]))[0]);
-    const follower = await openReplica();
-    await applyInBatches(follower, log.entries, [1]);
+    writtenRevisionOf((await ledger.edit([{ ...documentEdit('x', {}), attachments }]))[0]);
+    const follower = await openScriptedFollower();
+    await applyEntriesInBatches(follower, log.entries, [1]);
     const copy = follower.databases.get('ledger');
     const parts: Uint8Array[] = [];
     for await (const part of copy.readBlob(blob.blob)) parts.push(part);
@@ -177,11 +188,11 @@ describe('Writes through a log', () => {
       name: `a${n}`,
       blob,
     }));
-    revisionOf((await ledger.edit([{ ...edit('x', {}), attachments }]))[0]);
+    writtenRevisionOf((await ledger.edit([{ ...documentEdit('x', {}), attachments }]))[0]);
     const following = createMemoryStore();
-    const follower = await openReplica(following);
+    const follower = await openScriptedFollower(following);
     const beforeApplying = following.syncCount();
-    await applyInBatches(follower, log.entries, [log.entries.length]);
+    await applyEntriesInBatches(follower, log.entries, [log.entries.length]);
     expect(following.syncCount() - beforeApplying).toBeLessThan(20);
     const copy = follower.databases.get('ledger').read('x');
     expect(copy).toMatchObject({ document: { attachments: { length: 200 } } });
@@ -190,18 +201,18 @@ describe('Writes through a log', () => {
   it('are refused where nobody leads, and did not happen', async () => {
     const { ledger, log } = await opened();
     log.leads = false;
-    await expect(ledger.edit([edit('x', {})])).rejects.toMatchObject({
+    await expect(ledger.edit([documentEdit('x', {})])).rejects.toMatchObject({
       status: 503,
       writeOutcome: 'did_not_happen',
     });
     log.leads = true;
     log.answer = () => ({ kind: 'rejected', reason: 'not_leader', leader: 'n2' });
-    await expect(ledger.edit([edit('x', {})])).rejects.toMatchObject({
+    await expect(ledger.edit([documentEdit('x', {})])).rejects.toMatchObject({
       status: 503,
       writeOutcome: 'did_not_happen',
       reason: expect.stringContaining('n2 does'),
     });
-    expect(bodyValue(ledger, 'x')).toBeUndefined();
+    expect(readBodyValue(ledger, 'x')).toBeUndefined();
   });
 
   it('say so when nobody knows whether they happened, and let later writes of the document go on', async () => {
@@ -211,34 +222,34 @@ describe('Writes through a log', () => {
       log.leads = false; // An unknown outcome means that leadership was lost. Nothing is checked until the fate of the write is settled.
       return { kind: 'unknown' };
     };
-    await expect(ledger.edit([edit('x', {})])).rejects.toMatchObject({
+    await expect(ledger.edit([documentEdit('x', {})])).rejects.toMatchObject({
       error: 'write_outcome_unknown',
       writeOutcome: 'unknown',
     });
     log.answer = answer;
-    await log.settled();
+    await log.whenApplied();
     log.leads = true;
-    await expect(ledger.edit([edit('x', {})])).resolves.toMatchObject([{ kind: 'failed' }]);
+    await expect(ledger.edit([documentEdit('x', {})])).resolves.toMatchObject([{ kind: 'failed' }]);
   });
 
   it('keep a document locked while a write of it is in the log, though it was not acknowledged in time', async () => {
     const { ledger, log } = await opened();
     const answer = log.answer;
     log.answer = (entry, rule) => ({ ...answer(entry, rule), outcome: 'timed_out' }) as ReturnType<typeof answer>;
-    const late = ledger.edit([edit('x', { n: 1 })]);
-    const next = ledger.edit([edit('x', { n: 2 })]);
+    const late = ledger.edit([documentEdit('x', { n: 1 })]);
+    const next = ledger.edit([documentEdit('x', { n: 2 })]);
     await expect(late).rejects.toMatchObject({ error: 'write_outcome_unknown' });
     expect(await next).toMatchObject([{ kind: 'failed', error: { status: 409 } }]);
   });
 
   it('refuse an edit only while a majority confirms the leader, who may not know of newer ones', async () => {
     const { ledger, log } = await opened();
-    await write(ledger, 'x', {});
-    await log.settled();
+    await writeDocument(ledger, 'x', {});
+    await log.whenApplied();
     log.confirms = false;
-    await expect(ledger.edit([edit('x', {})])).rejects.toMatchObject({ status: 503 });
+    await expect(ledger.edit([documentEdit('x', {})])).rejects.toMatchObject({ status: 503 });
     log.confirms = true;
-    expect(await ledger.edit([edit('x', {})])).toMatchObject([{ kind: 'failed', error: { status: 409 } }]);
+    expect(await ledger.edit([documentEdit('x', {})])).toMatchObject([{ kind: 'failed', error: { status: 409 } }]);
   });
 
   it('tell how they were acknowledged, by the request’s own wish', async () => {
@@ -249,11 +260,11 @@ describe('Writes through a log', () => {
       rules.push(`${rule.policy.kind} ${rule.onTimeout} ${rule.timeoutTicks}`);
       return { ...answer(entry, rule), outcome: 'degraded' } as ReturnType<typeof answer>;
     };
-    const receipts: WriteReceipt[] = [];
-    const wish = { policy: 'sync', followers: undefined, onTimeout: 'degrade', timeoutMs: 500 } as const;
-    await ledger.edit([edit('x', {})], { ack: wish, onReceipt: (receipt) => receipts.push(receipt) });
-    const counted = { ...wish, policy: 'semi-sync', followers: 2 } as const;
-    await ledger.edit([edit('y', {})], { ack: counted, onReceipt: (receipt) => receipts.push(receipt) });
+    const receipts: WriteAckReceipt[] = [];
+    const requestedAck = { policy: 'sync', followers: undefined, onTimeout: 'degrade', timeoutMs: 500 } as const;
+    await ledger.edit([documentEdit('x', {})], { ack: requestedAck, onReceipt: (receipt) => receipts.push(receipt) });
+    const counted = { ...requestedAck, policy: 'semi-sync', followers: 2 } as const;
+    await ledger.edit([documentEdit('y', {})], { ack: counted, onReceipt: (receipt) => receipts.push(receipt) });
     expect(rules).toEqual(['sync degrade 10', 'semi_sync degrade 10']);
     expect(receipts).toMatchObject([
       { met: false, policy: 'sync', term: 1, index: 2 },
@@ -275,7 +286,7 @@ describe('Writes through a log', () => {
 
   it('are not judged by what a node reads that does not lead, or does not know it any more', async () => {
     const { ledger, log } = await opened();
-    await write(ledger, 'x', {});
+    await writeDocument(ledger, 'x', {});
     await expect(ledger.readable('x')).resolves.toBeUndefined();
     log.confirms = false;
     await expect(ledger.readable('x')).rejects.toMatchObject({ code: 'service_unavailable' });
@@ -290,9 +301,9 @@ describe('Writes through a log', () => {
       const outcome = rule.policy.kind === 'sync' ? 'timed_out' : 'met';
       return { ...answer(entry, rule), outcome } as ReturnType<typeof answer>;
     };
-    const wish = { followers: undefined, onTimeout: undefined, timeoutMs: undefined };
+    const requestedAck = { followers: undefined, onTimeout: undefined, timeoutMs: undefined };
     const store = (policy: 'sync' | undefined) =>
-      ledger.storeBlob(Readable.from([Buffer.from('hello')]), 1e9, { ack: { ...wish, policy } });
+      ledger.storeBlob(Readable.from([Buffer.from('hello')]), 1e9, { ack: { ...requestedAck, policy } });
     await expect(store(undefined)).resolves.toMatchObject({ length: 5 });
     await expect(store('sync')).rejects.toMatchObject({ status: 503, writeOutcome: 'did_not_happen' });
   });
@@ -309,15 +320,15 @@ describe('Databases of a group', () => {
       ack: { ...ack, policy: 'async' },
     });
     await leader.databases.get('ledger').setRevisionsLimit(7);
-    const follower = await openReplica();
-    await applyInBatches(follower, log.entries, [1]);
+    const follower = await openScriptedFollower();
+    await applyEntriesInBatches(follower, log.entries, [1]);
     expect(follower.databases.replication('ledger')).toMatchObject({
       strategy: 'single-leader',
       ack: { policy: 'async' },
     });
     expect(follower.databases.get('ledger').revisionsLimit()).toBe(7);
     await leader.cluster.deleteDatabase('ledger');
-    await applyInBatches(follower, log.entries.slice(-1), [1]);
+    await applyEntriesInBatches(follower, log.entries.slice(-1), [1]);
     expect(follower.databases.has('ledger')).toBe(false);
   });
 
@@ -335,39 +346,39 @@ describe('Databases of a group', () => {
 
   it('take a name from a database of one node alone, whose data stays under another', async () => {
     const { ledger, log } = await opened();
-    await write(ledger, 'x', { of: 'the group' });
-    const follower = await openReplica();
+    await writeDocument(ledger, 'x', { of: 'the group' });
+    const follower = await openScriptedFollower();
     const own = await follower.databases.create('ledger');
-    await write(own, 'x', { of: 'this node' });
-    await applyInBatches(follower, log.entries, [1]);
-    expect(bodyValue(follower.databases.get('ledger'), 'x')).toEqual({ of: 'the group' });
+    await writeDocument(own, 'x', { of: 'this node' });
+    await applyEntriesInBatches(follower, log.entries, [1]);
+    expect(readBodyValue(follower.databases.get('ledger'), 'x')).toEqual({ of: 'the group' });
     const moved = follower.databases.names().find((name) => name.startsWith('ledger-local-'));
-    expect(bodyValue(follower.databases.get(moved!), 'x')).toEqual({ of: 'this node' });
+    expect(readBodyValue(follower.databases.get(moved!), 'x')).toEqual({ of: 'this node' });
   });
 
   it('are there again after a restart, with how far the log is applied', async () => {
     const { ledger, log } = await opened();
-    await write(ledger, 'x', { n: 1 });
-    const follower = await openReplica();
-    await applyInBatches(follower, log.entries, [1]);
-    const restarted = await openReplica(follower.store.crash());
+    await writeDocument(ledger, 'x', { n: 1 });
+    const follower = await openScriptedFollower();
+    await applyEntriesInBatches(follower, log.entries, [1]);
+    const restarted = await openScriptedFollower(follower.store.crash());
     expect(restarted.catalog.appliedIndex()).toBe(log.entries.length);
-    expect(bodyValue(restarted.databases.get('ledger'), 'x')).toEqual({ n: 1 });
+    expect(readBodyValue(restarted.databases.get('ledger'), 'x')).toEqual({ n: 1 });
   });
 });
 
 describe('What is applied', () => {
   it('goes to the disk as one batch with how far that is', async () => {
     const { ledger, log } = await opened();
-    await write(ledger, 'x', { n: 1 });
-    const follower = await openReplica();
+    await writeDocument(ledger, 'x', { n: 1 });
+    const follower = await openScriptedFollower();
     const [last, ...before] = log.entries.toReversed();
-    await applyInBatches(follower, before.toReversed(), [1]);
+    await applyEntriesInBatches(follower, before.toReversed(), [1]);
     const syncs = follower.store.syncCount();
     await follower.catalog.apply([last!], last!, () => false);
     expect(follower.store.syncCount()).toBe(syncs + 1);
     expect(follower.catalog.appliedIndex()).toBe(last!.index);
-    expect(bodyValue(follower.databases.get('ledger'), 'x')).toEqual({ n: 1 });
+    expect(readBodyValue(follower.databases.get('ledger'), 'x')).toEqual({ n: 1 });
   });
 });
 
@@ -376,13 +387,13 @@ describe('A function that decides on writes', () => {
     const { ledger } = await opened();
     const author = { name: 'kim', roles: [], isAdmin: false };
     // The design document is in the log, and not applied yet.
-    await write(ledger, '_design/v', { validate_doc_update: `function () { throw 'never'; }` });
+    await writeDocument(ledger, '_design/v', { validate_doc_update: `function () { throw 'never'; }` });
     expect(ledger.read('_design/v').kind).toBe('missing');
     const outcomes = await Promise.all([
-      ledger.edit([{ ...edit('alone', {}), author }]),
+      ledger.edit([{ ...documentEdit('alone', {}), author }]),
       ledger.edit([
-        { ...edit('one', {}), author },
-        { ...edit('other', {}), author },
+        { ...documentEdit('one', {}), author },
+        { ...documentEdit('other', {}), author },
       ]),
     ]);
     expect(outcomes.flat()).toMatchObject(Array(3).fill({ kind: 'failed', error: { reason: 'never' } }));
@@ -392,11 +403,11 @@ describe('A function that decides on writes', () => {
     const { ledger, log } = await opened();
     const author = { name: 'kim', roles: [], isAdmin: false };
     const source = `function (doc, old) { if (old && doc.n < old.n) throw 'down'; }`;
-    await write(ledger, '_design/v', { validate_doc_update: source });
-    await log.settled();
-    const base = await write(ledger, 'x', { n: 2 });
+    await writeDocument(ledger, '_design/v', { validate_doc_update: source });
+    await log.whenApplied();
+    const base = await writeDocument(ledger, 'x', { n: 2 });
     expect(ledger.read('x').kind).toBe('missing');
-    const outcomes = await ledger.edit([{ ...edit('x', { n: 1 }, base), author }]);
+    const outcomes = await ledger.edit([{ ...documentEdit('x', { n: 1 }, base), author }]);
     expect(outcomes).toMatchObject([{ kind: 'failed', error: { reason: 'down' } }]);
   });
 });

@@ -12,7 +12,7 @@
  * 2. A reader has been told of each database whose latest entry lies within its position, after that entry was made.
  */
 
-import type { StreamPosition } from './stream-model.ts';
+import type { ChangedDatabasesCursor } from './stream-model.ts';
 
 interface Entry {
   readonly number: number;
@@ -22,14 +22,14 @@ interface Entry {
   readonly place: number;
 }
 
-export interface Changed {
-  readonly position: StreamPosition;
+export interface ChangedDatabasesPage {
+  readonly position: ChangedDatabasesCursor;
   /** For each database, the place after which its changes are probably new to the reader; undefined for an older database. */
   readonly databases: ReadonlyMap<string, number | undefined>;
   readonly hasMore: boolean;
 }
 
-export class ChangedDatabases {
+export class ChangedDatabaseList {
   readonly #run: string;
   readonly #recentMax: number;
   readonly #latest = new Map<string, Entry>();
@@ -46,7 +46,7 @@ export class ChangedDatabases {
   }
 
   /** Notes that a database has appeared or changed. Its feed now ends at `place`. */
-  note(database: string, place: number): void {
+  recordChange(database: string, place: number): void {
     this.#newest += 1;
     const after = this.#latest.get(database)?.place ?? place;
     const entry = { number: this.#newest, database, after, place };
@@ -61,12 +61,12 @@ export class ChangedDatabases {
     this.#latest.delete(database);
   }
 
-  hasNews(position: StreamPosition | undefined): boolean {
+  hasChangesSince(position: ChangedDatabasesCursor | undefined): boolean {
     return position?.run !== this.#run || position.after > 0 || position.through < this.#newest;
   }
 
   /** Names at most `countMax` changed databases, and as many older ones. */
-  since(known: StreamPosition | undefined, countMax: number): Changed {
+  since(known: ChangedDatabasesCursor | undefined, countMax: number): ChangedDatabasesPage {
     const { after, through } = known?.run === this.#run ? known : { after: this.#newest, through: this.#newest };
     const databases = new Map<string, number | undefined>();
     const entries = this.#entries;
@@ -86,7 +86,7 @@ export class ChangedDatabases {
       after: entries[older]?.number ?? 0,
       through: (entries[next]?.number ?? this.#newest + 1) - 1,
     };
-    return { position, databases, hasMore: this.hasNews(position) };
+    return { position, databases, hasMore: this.hasChangesSince(position) };
   }
 
   #isLatest(entry: Entry): boolean {

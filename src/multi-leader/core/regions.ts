@@ -11,7 +11,7 @@
  */
 
 /** What a node says of the region that it belongs to. */
-export interface RegionStanding {
+export interface RegionStatus {
   /** The name of the region; undefined: the node is a region of its own. */
   readonly region: string | undefined;
   /** The id of the region's group; undefined: the node has none. */
@@ -29,62 +29,68 @@ export interface RegionStanding {
   readonly isEmpty?: boolean;
 }
 
-export interface RegionFacts {
+export interface RegionFormationInput {
   readonly self: string;
   readonly region: string;
   /** What the other nodes of the cluster say; undefined: a node has not answered yet. */
-  readonly others: ReadonlyMap<string, RegionStanding | undefined>;
+  readonly others: ReadonlyMap<string, RegionStatus | undefined>;
   /** Whether this node has waited long enough for silent nodes. */
-  readonly isPatienceOver: boolean;
+  readonly hasWaitTimedOut: boolean;
   /** Whether this node had an empty disk, and has not copied the others yet. Default: no. */
-  readonly isFilling?: boolean;
+  readonly isBootstrapping?: boolean;
 }
 
-export type RegionDecision =
+export type RegionFormationDecision =
   | { readonly kind: 'found' }
   | { readonly kind: 'join'; readonly group: string; readonly members: readonly string[] }
   | { readonly kind: 'wait'; readonly reason: string };
 
 /** What a node without a group does. */
-export function decideRegion({ isFilling, isPatienceOver, others, region, self }: RegionFacts): RegionDecision {
+export function decideRegionFormation({
+  isBootstrapping,
+  hasWaitTimedOut,
+  others,
+  region,
+  self,
+}: RegionFormationInput): RegionFormationDecision {
   const [best] = groupsOf(region, others);
   if (best !== undefined) return { kind: 'join', ...best };
   // The replicas of the founder become those of the region. In a new cluster they lack nothing.
-  const isNewCluster = [...others.values()].every((standing) => standing?.isEmpty === true);
-  if (isFilling === true && !isNewCluster) return { kind: 'wait', reason: 'this node is bootstrapping' };
-  const silent = [...others].find(([, standing]) => standing === undefined);
-  if (silent !== undefined && !isPatienceOver) return { kind: 'wait', reason: `${silent[0]} does not answer` };
-  const [first] = [...others].flatMap(([name, standing]) => (standing?.region === region ? [name] : [])).sort();
+  const isNewCluster = [...others.values()].every((status) => status?.isEmpty === true);
+  if (isBootstrapping === true && !isNewCluster) return { kind: 'wait', reason: 'this node is bootstrapping' };
+  const silent = [...others].find(([, status]) => status === undefined);
+  if (silent !== undefined && !hasWaitTimedOut) return { kind: 'wait', reason: `${silent[0]} does not answer` };
+  const [first] = [...others].flatMap(([name, status]) => (status?.region === region ? [name] : [])).sort();
   if (first === undefined) return { kind: 'wait', reason: `no other node is in ${region}` };
   return first < self ? { kind: 'wait', reason: `${first} founds the group` } : { kind: 'found' };
 }
 
 /** Whether the members of a group should leave it for another group of their region. Each brings its documents along. */
-export function givesWay(
+export function shouldLeaveForBetterGroup(
   own: { readonly region: string; readonly group: string; readonly members: readonly string[] },
-  others: RegionFacts['others'],
+  others: RegionFormationInput['others'],
 ): boolean {
   const [best] = groupsOf(own.region, others);
   return best !== undefined && best.group !== own.group && compareGroups(best, own) < 0;
 }
 
 /** Whether one of these nodes has a group for the region. */
-export function hasGroup(region: string, others: RegionFacts['others']): boolean {
+export function regionHasGroup(region: string, others: RegionFormationInput['others']): boolean {
   return groupsOf(region, others).length > 0;
 }
 
-export type KnownGroup = { readonly group: string; readonly members: readonly string[] };
+export type KnownRegionGroup = { readonly group: string; readonly members: readonly string[] };
 
 /** The groups that nodes of this region name, best first. */
-function groupsOf(region: string, others: RegionFacts['others']): readonly KnownGroup[] {
-  const known = [...others.values()].flatMap((standing) => {
-    const { group, members = [] } = standing ?? {};
-    return group !== undefined && standing?.region === region && members.length > 0 ? [{ group, members }] : [];
+function groupsOf(region: string, others: RegionFormationInput['others']): readonly KnownRegionGroup[] {
+  const known = [...others.values()].flatMap((status) => {
+    const { group, members = [] } = status ?? {};
+    return group !== undefined && status?.region === region && members.length > 0 ? [{ group, members }] : [];
   });
   return known.sort(compareGroups);
 }
 
 /** Every node has to prefer the same group: the larger one, then the lower id. */
-function compareGroups(a: KnownGroup, b: KnownGroup): number {
+function compareGroups(a: KnownRegionGroup, b: KnownRegionGroup): number {
   return b.members.length - a.members.length || (a.group < b.group ? -1 : a.group > b.group ? 1 : 0);
 }

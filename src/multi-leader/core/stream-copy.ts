@@ -10,24 +10,30 @@
  */
 
 import { assert } from '../../errors/errors.ts';
-import type { Position } from '../../replication/position.ts';
-import type { Tally } from '../../replication/stream-progress.ts';
-import type { Batch, BatchKind, DatabaseNews, Reach, StreamCheckpoint } from './stream-model.ts';
+import type { FeedPosition } from '../../replication/position.ts';
+import type { ReplicatedRevisionCounts } from '../../replication/stream-progress.ts';
+import type {
+  ChangeBatchKind,
+  ChangeFeedBatch,
+  DatabaseFeedUpdate,
+  LeaderStreamCheckpoint,
+  SourceFeedCursor,
+} from './stream-model.ts';
 
-export interface HeldBatch<Rows> {
-  readonly batch: Batch<Rows>;
-  readonly kind: BatchKind;
+export interface BufferedChangeBatch<Rows> {
+  readonly batch: ChangeFeedBatch<Rows>;
+  readonly kind: ChangeBatchKind;
 }
 
-export const emptyTally: Tally = { checked: 0, missing: 0, written: 0, passedOver: 0 };
+export const zeroRevisionCounts: ReplicatedRevisionCounts = { checked: 0, missing: 0, written: 0, passedOver: 0 };
 
-export class Copy<Rows> {
+export class DatabaseCopyState<Rows> {
   readonly database: string;
-  saved: Reach | undefined;
-  committed: Reach | undefined;
+  saved: SourceFeedCursor | undefined;
+  committed: SourceFeedCursor | undefined;
   /** The first one is being written. */
-  batches: readonly HeldBatch<Rows>[] = [];
-  tally: Tally;
+  batches: readonly BufferedChangeBatch<Rows>[] = [];
+  tally: ReplicatedRevisionCounts;
   /** The task that reads the next batch. */
   reading: number | undefined;
   /** The source may have changes after `received`. */
@@ -37,19 +43,19 @@ export class Copy<Rows> {
   error: string | undefined;
   behindSince: number | undefined;
   /** The last news, until it is compared with `received`. */
-  #news: DatabaseNews<Rows> | undefined;
+  #update: DatabaseFeedUpdate<Rows> | undefined;
   /** The end of the source's feed, as last heard. */
-  #end: Position | undefined;
+  #end: FeedPosition | undefined;
   #pendingAfterReceived = 0;
 
-  constructor(database: string, { passedOver, reach }: StreamCheckpoint) {
+  constructor(database: string, { passedOver, reach: cursor }: LeaderStreamCheckpoint) {
     this.database = database;
-    this.saved = reach;
-    this.committed = reach;
-    this.tally = passedOver === 0 ? emptyTally : { ...emptyTally, passedOver };
+    this.saved = cursor;
+    this.committed = cursor;
+    this.tally = passedOver === 0 ? zeroRevisionCounts : { ...zeroRevisionCounts, passedOver };
   }
 
-  get received(): Reach | undefined {
+  get received(): SourceFeedCursor | undefined {
     return this.batches.at(-1)?.batch.reach ?? this.committed;
   }
 
@@ -64,46 +70,46 @@ export class Copy<Rows> {
 
   /** Whether `committed` is a place in the feed that the source has now. */
   get isConfirmed(): boolean {
-    return this.#end !== undefined && this.committed !== undefined && countAlike(this.committed.end, this.#end);
+    return this.#end !== undefined && this.committed !== undefined && areComparable(this.committed.end, this.#end);
   }
 
   get pending(): number {
     if (!this.isBehind || this.#end === undefined) return 0;
     const known = this.received?.end;
     const unread = this.#end.place - (known?.incarnation === this.#end.incarnation ? known.place : 0);
-    const held = this.batches.reduce((sum, { batch }) => sum + batch.rowCount, 0);
-    return held + this.#pendingAfterReceived + Math.max(0, unread);
+    const buffered = this.batches.reduce((sum, { batch }) => sum + batch.rowCount, 0);
+    return buffered + this.#pendingAfterReceived + Math.max(0, unread);
   }
 
-  hear(news: DatabaseNews<Rows>): void {
-    this.#news = news;
-    this.#end = news.end;
+  receiveUpdate(update: DatabaseFeedUpdate<Rows>): void {
+    this.#update = update;
+    this.#end = update.end;
   }
 
   /**
    * Compares the last news with the changes that were received. Returns its batch if that continues them (invariant 1). News waits
    * while a batch is being read, because that batch may be older than the news.
    */
-  takeNews(): Batch<Rows> | undefined {
-    if (this.#news === undefined || this.reading !== undefined) return undefined;
-    const { batch, end } = this.#news;
-    this.#news = undefined;
+  takeUpdateBatch(): ChangeFeedBatch<Rows> | undefined {
+    if (this.#update === undefined || this.reading !== undefined) return undefined;
+    const { batch, end } = this.#update;
+    this.#update = undefined;
     if (isAtEnd(this.received, end)) return undefined;
     this.mustRead = true;
     return batch !== undefined && continues(batch, this.received) ? batch : undefined;
   }
 
-  receive(held: HeldBatch<Rows>): void {
-    const { after, pending, reach } = held.batch;
+  receive(buffered: BufferedChangeBatch<Rows>): void {
+    const { after, pending, reach: cursor } = buffered.batch;
     assert(after <= (this.received?.place ?? 0), 'batches leave no gap (1)');
-    this.batches = [...this.batches, held];
-    this.mustRead = reach.place < reach.end.place;
-    this.#end = this.#news?.end ?? reach.end;
+    this.batches = [...this.batches, buffered];
+    this.mustRead = cursor.place < cursor.end.place;
+    this.#end = this.#update?.end ?? cursor.end;
     this.#pendingAfterReceived = pending;
   }
 
   /** The first batch is committed here. */
-  commit({ checked, missing, passedOver, written }: Tally): void {
+  commit({ checked, missing, passedOver, written }: ReplicatedRevisionCounts): void {
     const [first, ...rest] = this.batches;
     assert(first !== undefined, 'only a received batch is written (2)');
     const before = this.tally;
@@ -127,18 +133,21 @@ export class Copy<Rows> {
   }
 }
 
-function isAtEnd(reach: Reach | undefined, end: Position): boolean {
-  if (reach === undefined) return end.place === 0;
-  return countAlike(reach.end, end) && reach.place === end.place && reach.end.place === end.place;
+function isAtEnd(cursor: SourceFeedCursor | undefined, end: FeedPosition): boolean {
+  if (cursor === undefined) return end.place === 0;
+  return areComparable(cursor.end, end) && cursor.place === end.place && cursor.end.place === end.place;
 }
 
-function continues({ after, reach }: Batch<unknown>, received: Reach | undefined): boolean {
+function continues(
+  { after, reach: cursor }: ChangeFeedBatch<unknown>,
+  received: SourceFeedCursor | undefined,
+): boolean {
   if (received === undefined || received.place === 0) return after === 0;
-  const isLater = countAlike(received.end, reach.end) && received.end.place <= reach.end.place;
-  return isLater && after <= received.place && received.place < reach.place;
+  const isLater = areComparable(received.end, cursor.end) && received.end.place <= cursor.end.place;
+  return isLater && after <= received.place && received.place < cursor.place;
 }
 
 /** Only the source can compare places of different chapters. */
-function countAlike(one: Position, other: Position): boolean {
+function areComparable(one: FeedPosition, other: FeedPosition): boolean {
   return one.incarnation === other.incarnation && one.chapter === other.chapter && one.logChapter === other.logChapter;
 }

@@ -3,18 +3,18 @@
  * identity of one. `Rows` is the driver's form of changes, which the core passes on unread.
  */
 
-import type { Position } from '../../replication/position.ts';
-import type { Tally } from '../../replication/stream-progress.ts';
+import type { FeedPosition } from '../../replication/position.ts';
+import type { ReplicatedRevisionCounts } from '../../replication/stream-progress.ts';
 
 /** The stretch of a source's list of changed databases that a reader has been told; see changed-databases.ts. */
-export interface StreamPosition {
+export interface ChangedDatabasesCursor {
   readonly run: string;
   readonly after: number;
   readonly through: number;
 }
 
 /** How far the source's feed of one database has been read. */
-export interface Reach {
+export interface SourceFeedCursor {
   readonly place: number;
   /** The position token of that place. */
   readonly sequence: string;
@@ -22,23 +22,23 @@ export interface Reach {
    * The end of the feed at the time of reading. Documents had moved from before `place` up to there. So the place counts only in a
    * feed that still has this end.
    */
-  readonly end: Position;
+  readonly end: FeedPosition;
   /** The changes up to `place` include all entries of the source region's log through this one. */
   readonly entry?: number | undefined;
 }
 
 /** The note in a replica that says how much of a source's replica it has. */
-export interface StreamCheckpoint {
+export interface LeaderStreamCheckpoint {
   /** Undefined: nothing has been copied. */
-  readonly reach: Reach | undefined;
+  readonly reach: SourceFeedCursor | undefined;
   /** The number of revisions within the reach that could not be copied. */
   readonly passedOver: number;
 }
 
 /** All changes of one database between two places of its feed. */
-export interface Batch<Rows> {
+export interface ChangeFeedBatch<Rows> {
   readonly after: number;
-  readonly reach: Reach;
+  readonly reach: SourceFeedCursor;
   readonly rows: Rows;
   readonly rowCount: number;
   /** The number of changes between the batch and the end of the feed. */
@@ -50,63 +50,63 @@ export interface Batch<Rows> {
   readonly functions?: readonly (readonly [id: string, revision: string])[];
 }
 
-export interface DatabaseNews<Rows> {
+export interface DatabaseFeedUpdate<Rows> {
   readonly database: string;
   /** The end of its feed. */
-  readonly end: Position;
+  readonly end: FeedPosition;
   /** Its last changes, if they are few. */
-  readonly batch: Batch<Rows> | undefined;
+  readonly batch: ChangeFeedBatch<Rows> | undefined;
 }
 
-export interface News<Rows> {
-  readonly position: StreamPosition;
-  readonly databases: readonly DatabaseNews<Rows>[];
+export interface FeedUpdatesResponse<Rows> {
+  readonly position: ChangedDatabasesCursor;
+  readonly databases: readonly DatabaseFeedUpdate<Rows>[];
   readonly hasMore: boolean;
   /** False: the batches only name revisions, because the reader probably has them from elsewhere. */
   readonly hasBodies: boolean;
 }
 
-export interface NewsQuestion {
-  readonly position: StreamPosition | undefined;
+export interface FeedUpdatesRequest {
+  readonly position: ChangedDatabasesCursor | undefined;
   /** Whether the source may keep the question until it has news. */
   readonly mayWait: boolean;
 }
 
-export interface BatchQuestion {
+export interface ChangeBatchRequest {
   readonly database: string;
-  readonly since: Reach | undefined;
+  readonly since: SourceFeedCursor | undefined;
   readonly size: 'short' | 'long';
   /** Whether small revisions should come whole, and not only by name. */
   readonly wantsBodies: boolean;
 }
 
-export type StreamTimer = 'ask' | 'save' | 'retry';
+export type LeaderStreamTimer = 'ask' | 'save' | 'retry';
 
-export type StreamEvent<Rows> =
+export type LeaderStreamEvent<Rows> =
   | { readonly kind: 'start' }
-  | { readonly kind: 'woken'; readonly timer: StreamTimer }
-  | { readonly kind: 'news'; readonly news: News<Rows> }
+  | { readonly kind: 'woken'; readonly timer: LeaderStreamTimer }
+  | { readonly kind: 'news'; readonly news: FeedUpdatesResponse<Rows> }
   | { readonly kind: 'no_news'; readonly reason: string }
   /** The replica here was created, deleted, or replaced by another one. */
   | { readonly kind: 'replaced'; readonly database: string }
   /** Without a batch: the source does not have the database. */
-  | { readonly kind: 'read'; readonly task: number; readonly batch: Batch<Rows> | undefined }
-  | { readonly kind: 'written'; readonly task: number; readonly tally: Tally }
+  | { readonly kind: 'read'; readonly task: number; readonly batch: ChangeFeedBatch<Rows> | undefined }
+  | { readonly kind: 'written'; readonly task: number; readonly tally: ReplicatedRevisionCounts }
   | { readonly kind: 'saved'; readonly task: number }
   | { readonly kind: 'failed'; readonly task: number; readonly reason: string };
 
 /** The driver answers `ask`, `wake` and each task with exactly one event. */
-export type StreamEffect<Rows> =
-  | { readonly kind: 'ask'; readonly question: NewsQuestion }
-  | { readonly kind: 'wake'; readonly timer: StreamTimer; readonly delayMs: number }
-  | { readonly kind: 'read'; readonly task: number; readonly question: BatchQuestion }
+export type LeaderStreamEffect<Rows> =
+  | { readonly kind: 'ask'; readonly request: FeedUpdatesRequest }
+  | { readonly kind: 'wake'; readonly timer: LeaderStreamTimer; readonly delayMs: number }
+  | { readonly kind: 'read'; readonly task: number; readonly request: ChangeBatchRequest }
   /** Compare the rows, fetch revisions that are missing and did not come along, and commit them to the present replica. */
-  | { readonly kind: 'write'; readonly task: number; readonly database: string; readonly batch: Batch<Rows> }
+  | { readonly kind: 'write'; readonly task: number; readonly database: string; readonly batch: ChangeFeedBatch<Rows> }
   | {
       readonly kind: 'save';
       readonly task: number;
       readonly database: string;
-      readonly checkpoint: StreamCheckpoint;
+      readonly checkpoint: LeaderStreamCheckpoint;
     }
   /** The replica has everything up to this sequence of the source. */
   | {
@@ -117,11 +117,11 @@ export type StreamEffect<Rows> =
     };
 
 /** A batch came along with news, or was read in one of two sizes. */
-export type BatchKind = 'carried' | BatchQuestion['size'];
+export type ChangeBatchKind = 'carried' | ChangeBatchRequest['size'];
 
-export interface StreamPace {
+export interface LeaderStreamPacing {
   /** The batches of all databases that may be on their way or in memory. */
-  readonly batchesMax: Readonly<Record<BatchKind, number>>;
+  readonly batchesMax: Readonly<Record<ChangeBatchKind, number>>;
   readonly batchesOfOneMax: number;
   readonly savesMax: number;
   /** The pause after news, in which writes gather that then share a message and an fsync. */
@@ -132,7 +132,7 @@ export interface StreamPace {
   readonly retryMs: number;
 }
 
-export const streamPace: StreamPace = {
+export const defaultLeaderStreamPacing: LeaderStreamPacing = {
   batchesMax: { carried: 256, short: 64, long: 4 },
   batchesOfOneMax: 3,
   savesMax: 64,

@@ -20,75 +20,75 @@
  */
 
 import { assert } from '../../errors/errors.ts';
-import type { CopyProgress, Tally } from '../../replication/stream-progress.ts';
-import { Copy, emptyTally, type HeldBatch } from './stream-copy.ts';
+import type { DatabaseCopyProgress, ReplicatedRevisionCounts } from '../../replication/stream-progress.ts';
+import { type BufferedChangeBatch, DatabaseCopyState, zeroRevisionCounts } from './stream-copy.ts';
 import type {
-  Batch,
-  BatchKind,
-  News,
-  Reach,
-  StreamCheckpoint,
-  StreamEffect,
-  StreamEvent,
-  StreamPace,
-  StreamPosition,
-  StreamTimer,
+  ChangeBatchKind,
+  ChangedDatabasesCursor,
+  ChangeFeedBatch,
+  FeedUpdatesResponse,
+  LeaderStreamCheckpoint,
+  LeaderStreamEffect,
+  LeaderStreamEvent,
+  LeaderStreamPacing,
+  LeaderStreamTimer,
+  SourceFeedCursor,
 } from './stream-model.ts';
 
-export interface StreamReaderOptions {
-  readonly pace: StreamPace;
+export interface LeaderStreamReaderOptions {
+  readonly pace: LeaderStreamPacing;
   /** The checkpoint in the replica here; undefined: there is no replica. */
-  readonly checkpointOf: (database: string) => StreamCheckpoint | undefined;
+  readonly checkpointOf: (database: string) => LeaderStreamCheckpoint | undefined;
 }
 
-type Task<Rows> = { readonly copy: Copy<Rows> } & (
-  | { readonly kind: 'read' | 'write'; readonly holds: BatchKind }
-  | { readonly kind: 'save'; readonly reach: Reach | undefined }
+type Task<Rows> = { readonly copy: DatabaseCopyState<Rows> } & (
+  | { readonly kind: 'read' | 'write'; readonly holds: ChangeBatchKind }
+  | { readonly kind: 'save'; readonly reach: SourceFeedCursor | undefined }
 );
 
-type TaskResult<Rows> = Extract<StreamEvent<Rows>, { readonly task: number }>;
+type TaskResult<Rows> = Extract<LeaderStreamEvent<Rows>, { readonly task: number }>;
 
-export class StreamReader<Rows> {
-  readonly #options: StreamReaderOptions;
-  readonly #copies = new Map<string, Copy<Rows>>();
+export class LeaderStreamReader<Rows> {
+  readonly #options: LeaderStreamReaderOptions;
+  readonly #copies = new Map<string, DatabaseCopyState<Rows>>();
   readonly #tasks = new Map<number, Task<Rows>>();
-  readonly #held: Record<BatchKind, number> = { carried: 0, short: 0, long: 0 };
-  readonly #timers = new Set<StreamTimer>();
+  readonly #batchSlotsUsed: Record<ChangeBatchKind, number> = { carried: 0, short: 0, long: 0 };
+  readonly #timers = new Set<LeaderStreamTimer>();
   /** Queues: a set keeps the order in which its members came. */
-  readonly #toRead = new Set<Copy<Rows>>();
-  readonly #toRetry = new Set<Copy<Rows>>();
-  readonly #toSaveLater = new Set<Copy<Rows>>();
-  readonly #toSave = new Set<Copy<Rows>>();
+  readonly #toRead = new Set<DatabaseCopyState<Rows>>();
+  readonly #toRetry = new Set<DatabaseCopyState<Rows>>();
+  readonly #toSaveLater = new Set<DatabaseCopyState<Rows>>();
+  readonly #toSave = new Set<DatabaseCopyState<Rows>>();
   #saves = 0;
   #lastTask = 0;
-  #position: StreamPosition | undefined;
+  #position: ChangedDatabasesCursor | undefined;
   /** Why the last question for news failed, and how many failed in a row. */
-  #silence: { readonly reason: string; readonly count: number } | undefined;
+  #updatesFailure: { readonly reason: string; readonly count: number } | undefined;
   /** Since when the source may have changes of which it has not told. */
   #unsureSince: number | undefined;
   #now: number;
-  #effects: StreamEffect<Rows>[] = [];
+  #effects: LeaderStreamEffect<Rows>[] = [];
 
   /** @param now milliseconds of a clock that never goes back, as in all methods */
-  constructor(options: StreamReaderOptions, now: number) {
+  constructor(options: LeaderStreamReaderOptions, now: number) {
     this.#options = options;
     this.#now = now;
     this.#unsureSince = now;
   }
 
-  step(event: StreamEvent<Rows>, now: number): readonly StreamEffect<Rows>[] {
+  step(event: LeaderStreamEvent<Rows>, now: number): readonly LeaderStreamEffect<Rows>[] {
     this.#now = now;
     this.#effects = [];
     this.#record(event);
     this.#beginReads();
     this.#beginSaves();
     const { retryMs, saveMs } = this.#options.pace;
-    if (this.#toSaveLater.size > 0) this.#wake('save', saveMs);
-    if (this.#toRetry.size > 0) this.#wake('retry', retryMs);
+    if (this.#toSaveLater.size > 0) this.#scheduleTimer('save', saveMs);
+    if (this.#toRetry.size > 0) this.#scheduleTimer('retry', retryMs);
     return this.#effects;
   }
 
-  progress(database: string, now: number): CopyProgress {
+  progress(database: string, now: number): DatabaseCopyProgress {
     const copy = this.#copies.get(database);
     const isSure = this.#unsureSince === undefined;
     const confirmed = isSure && copy?.isConfirmed === true ? copy : undefined;
@@ -98,30 +98,30 @@ export class StreamReader<Rows> {
       saved: confirmed?.saved?.sequence,
       pending: isSure ? (copy?.pending ?? 0) : undefined,
       lagMs: now - Math.min(this.#unsureSince ?? now, copy?.behindSince ?? now),
-      error: this.#silence?.reason ?? copy?.error,
-      tally: copy?.tally ?? emptyTally,
+      error: this.#updatesFailure?.reason ?? copy?.error,
+      tally: copy?.tally ?? zeroRevisionCounts,
     };
   }
 
   /** Whether the replica is known to lack something of the source. */
-  lacks(database: string): boolean {
+  isIncomplete(database: string): boolean {
     const copy = this.#copies.get(database);
     return copy !== undefined && (copy.isBehind || copy.tally.passedOver > 0);
   }
 
-  #record(event: StreamEvent<Rows>): void {
+  #record(event: LeaderStreamEvent<Rows>): void {
     switch (event.kind) {
       case 'start':
-        this.#ask();
+        this.#requestUpdates();
         return;
       case 'woken':
-        this.#woken(event.timer);
+        this.#onTimer(event.timer);
         return;
       case 'news':
-        this.#hear(event.news);
+        this.#receiveUpdates(event.news);
         return;
       case 'no_news':
-        this.#hearNothing(event.reason);
+        this.#onUpdatesFailed(event.reason);
         return;
       case 'replaced':
         this.#replace(event.database);
@@ -131,14 +131,14 @@ export class StreamReader<Rows> {
     }
   }
 
-  #ask(): void {
-    const question = { position: this.#position, mayWait: this.#unsureSince === undefined };
-    this.#effects.push({ kind: 'ask', question });
+  #requestUpdates(): void {
+    const request = { position: this.#position, mayWait: this.#unsureSince === undefined };
+    this.#effects.push({ kind: 'ask', request });
   }
 
-  #woken(timer: StreamTimer): void {
+  #onTimer(timer: LeaderStreamTimer): void {
     this.#timers.delete(timer);
-    if (timer === 'ask') this.#ask();
+    if (timer === 'ask') this.#requestUpdates();
     else if (timer === 'retry') this.#retry(this.#options.pace.batchesMax.short);
     else {
       for (const copy of this.#toSaveLater) this.#toSave.add(copy);
@@ -146,37 +146,37 @@ export class StreamReader<Rows> {
     }
   }
 
-  #hear({ databases, hasBodies, hasMore, position }: News<Rows>): void {
-    if (this.#silence !== undefined) this.#retry(this.#toRetry.size);
+  #receiveUpdates({ databases, hasBodies, hasMore, position }: FeedUpdatesResponse<Rows>): void {
+    if (this.#updatesFailure !== undefined) this.#retry(this.#toRetry.size);
     if (position.run !== this.#position?.run) this.#unsureSince ??= this.#now;
-    this.#silence = undefined;
+    this.#updatesFailure = undefined;
     this.#position = position;
-    for (const news of databases) {
-      const known = this.#copies.get(news.database);
-      const copy = known ?? this.#open(news.database);
+    for (const update of databases) {
+      const known = this.#copies.get(update.database);
+      const copy = known ?? this.#open(update.database);
       if (copy === undefined) continue;
-      copy.hear(news);
+      copy.receiveUpdate(update);
       this.#decide(copy);
-      if (known === undefined && !copy.isBehind) this.#tellReached(copy);
+      if (known === undefined && !copy.isBehind) this.#notifyReached(copy);
     }
     if (!hasMore) this.#unsureSince = undefined;
     const { longRestMs, restMs } = this.#options.pace;
-    if (hasMore || databases.length === 0) this.#ask();
-    else this.#wake('ask', hasBodies ? restMs : longRestMs);
+    if (hasMore || databases.length === 0) this.#requestUpdates();
+    else this.#scheduleTimer('ask', hasBodies ? restMs : longRestMs);
   }
 
-  #hearNothing(reason: string): void {
+  #onUpdatesFailed(reason: string): void {
     const { restMs, retryMs } = this.#options.pace;
-    const count = (this.#silence?.count ?? 0) + 1;
-    this.#silence = { reason, count };
+    const count = (this.#updatesFailure?.count ?? 0) + 1;
+    this.#updatesFailure = { reason, count };
     this.#unsureSince ??= this.#now;
-    this.#wake('ask', Math.min(retryMs, restMs * count * count));
+    this.#scheduleTimer('ask', Math.min(retryMs, restMs * count * count));
   }
 
-  #open(database: string): Copy<Rows> | undefined {
+  #open(database: string): DatabaseCopyState<Rows> | undefined {
     const checkpoint = this.#options.checkpointOf(database);
     if (checkpoint === undefined) return undefined;
-    const copy = new Copy<Rows>(database, checkpoint);
+    const copy = new DatabaseCopyState<Rows>(database, checkpoint);
     this.#copies.set(database, copy);
     return copy;
   }
@@ -200,7 +200,7 @@ export class StreamReader<Rows> {
     assert(task !== undefined, 'a task has one result');
     this.#tasks.delete(result.task);
     if (task.kind === 'save') this.#saves -= 1;
-    else this.#held[task.holds] -= 1;
+    else this.#batchSlotsUsed[task.holds] -= 1;
     const { copy } = task;
     if (this.#copies.get(copy.database) !== copy) return; // Invariant 2.
     if (task.kind === 'read') {
@@ -209,31 +209,31 @@ export class StreamReader<Rows> {
     }
     if (result.kind === 'failed') this.#fail(task, result.reason);
     else if (task.kind === 'save') copy.saved = task.reach;
-    else if (result.kind === 'read') this.#read(copy, result.batch, task.holds);
-    else if (result.kind === 'written') this.#written(copy, result.tally);
+    else if (result.kind === 'read') this.#onBatchRead(copy, result.batch, task.holds);
+    else if (result.kind === 'written') this.#onBatchWritten(copy, result.tally);
     this.#decide(copy);
   }
 
-  #read(copy: Copy<Rows>, batch: Batch<Rows> | undefined, kind: BatchKind): void {
+  #onBatchRead(copy: DatabaseCopyState<Rows>, batch: ChangeFeedBatch<Rows> | undefined, kind: ChangeBatchKind): void {
     // A source without the database will tell when it gets one.
     if (batch === undefined) copy.error = undefined;
     else this.#receive(copy, { batch, kind });
   }
 
-  #receive(copy: Copy<Rows>, held: HeldBatch<Rows>): void {
-    this.#held[held.kind] += 1;
-    copy.receive(held);
+  #receive(copy: DatabaseCopyState<Rows>, buffered: BufferedChangeBatch<Rows>): void {
+    this.#batchSlotsUsed[buffered.kind] += 1;
+    copy.receive(buffered);
     if (copy.batches.length === 1) this.#writeNext(copy);
   }
 
-  #writeNext(copy: Copy<Rows>): void {
+  #writeNext(copy: DatabaseCopyState<Rows>): void {
     const [next] = copy.batches;
     if (next === undefined) return;
     const task = this.#begin({ kind: 'write', copy, holds: next.kind });
     this.#effects.push({ kind: 'write', task, database: copy.database, batch: next.batch });
   }
 
-  #written(copy: Copy<Rows>, tally: Tally): void {
+  #onBatchWritten(copy: DatabaseCopyState<Rows>, tally: ReplicatedRevisionCounts): void {
     copy.commit(tally);
     if (copy.error !== undefined && !this.#toRetry.has(copy)) {
       copy.error = undefined;
@@ -241,11 +241,11 @@ export class StreamReader<Rows> {
       this.#retry(2);
     }
     if (copy.committed?.place !== 0) this.#toSaveLater.add(copy);
-    this.#tellReached(copy);
+    this.#notifyReached(copy);
     this.#writeNext(copy);
   }
 
-  #tellReached({ committed, database, tally }: Copy<Rows>): void {
+  #notifyReached({ committed, database, tally }: DatabaseCopyState<Rows>): void {
     if (committed === undefined || committed.place === 0 || tally.passedOver > 0) return;
     this.#effects.push({ kind: 'reached', database, sequence: committed.sequence, entry: committed.entry });
   }
@@ -257,8 +257,8 @@ export class StreamReader<Rows> {
   }
 
   /** The task that writes the first batch gives the room of that one back. */
-  #abandon(copy: Copy<Rows>): void {
-    for (const { kind } of copy.batches.slice(1)) this.#held[kind] -= 1;
+  #abandon(copy: DatabaseCopyState<Rows>): void {
+    for (const { kind } of copy.batches.slice(1)) this.#batchSlotsUsed[kind] -= 1;
     copy.abandon();
   }
 
@@ -272,13 +272,13 @@ export class StreamReader<Rows> {
   }
 
   /** Decides what follows for one database (invariant 1). */
-  #decide(copy: Copy<Rows>): void {
+  #decide(copy: DatabaseCopyState<Rows>): void {
     const { batchesMax, batchesOfOneMax } = this.#options.pace;
     const hasFailed = this.#toRetry.has(copy);
     const mayReceive = () => !hasFailed && copy.reading === undefined && copy.batches.length < batchesOfOneMax;
     copy.mustRead ||= hasFailed;
-    const batch = copy.takeNews();
-    if (batch !== undefined && mayReceive() && this.#held.carried < batchesMax.carried)
+    const batch = copy.takeUpdateBatch();
+    if (batch !== undefined && mayReceive() && this.#batchSlotsUsed.carried < batchesMax.carried)
       this.#receive(copy, { batch, kind: 'carried' });
     if (copy.mustRead && mayReceive()) this.#toRead.add(copy);
     else this.#toRead.delete(copy);
@@ -287,19 +287,19 @@ export class StreamReader<Rows> {
 
   #beginReads(): void {
     const { batchesMax } = this.#options.pace;
-    if (this.#silence !== undefined) return;
+    if (this.#updatesFailure !== undefined) return;
     for (const copy of this.#toRead) {
-      const size = copy.isFarBehind && this.#held.long < batchesMax.long ? 'long' : 'short';
-      if (this.#held[size] >= batchesMax[size]) return;
+      const size = copy.isFarBehind && this.#batchSlotsUsed.long < batchesMax.long ? 'long' : 'short';
+      if (this.#batchSlotsUsed[size] >= batchesMax[size]) return;
       this.#toRead.delete(copy);
       // A database holds one short batch at most, and asks again when its next batch is written (invariant 3).
       if (size === 'short' && copy.batches.some(({ kind }) => kind === size)) continue;
-      this.#held[size] += 1;
+      this.#batchSlotsUsed[size] += 1;
       const task = this.#begin({ kind: 'read', copy, holds: size });
       copy.reading = task;
       copy.mustRead = false;
       const { database, received: since, wantsBodies } = copy;
-      this.#effects.push({ kind: 'read', task, question: { database, since, size, wantsBodies } });
+      this.#effects.push({ kind: 'read', task, request: { database, since, size, wantsBodies } });
     }
   }
 
@@ -325,7 +325,7 @@ export class StreamReader<Rows> {
     return this.#lastTask;
   }
 
-  #wake(timer: StreamTimer, delayMs: number): void {
+  #scheduleTimer(timer: LeaderStreamTimer, delayMs: number): void {
     if (this.#timers.has(timer)) return;
     this.#timers.add(timer);
     this.#effects.push({ kind: 'wake', timer, delayMs });

@@ -1,22 +1,22 @@
 import fc from 'fast-check';
 import { expect, test } from 'vitest';
-import type { Topology } from '../../config/config.ts';
-import { type RegionInTouch, Sources } from './topology.ts';
+import type { ReplicationTopology } from '../../config/config.ts';
+import { type PeerRegionConnectivity, SourceRegionSelector } from './topology.ts';
 
-const patienceMs = 10_000;
+const fallbackDelayMs = 10_000;
 
 const names = ['a', 'b', 'c', 'd'];
-const topologies: readonly Topology[] = ['all', 'ring', 'star:b'];
+const topologies: readonly ReplicationTopology[] = ['all', 'ring', 'star:b'];
 
-function inTouch(names: readonly string[], topology: Topology): readonly RegionInTouch[] {
+function inTouch(names: readonly string[], topology: ReplicationTopology): readonly PeerRegionConnectivity[] {
   return names.map((name) => ({ name, topology, passesOn: true }));
 }
 
 test('in a ring each region has one source, in a star the center has all and is that of all', () => {
-  const sources = (topology: Topology) =>
+  const sources = (topology: ReplicationTopology) =>
     names.map((self) => {
       const others = names.filter((name) => name !== self);
-      return new Sources(topology).of(self, inTouch(others, topology), 0).names.join('');
+      return new SourceRegionSelector(topology).choose(self, inTouch(others, topology), 0).names.join('');
     });
   expect(sources('all')).toEqual(['bcd', 'acd', 'abd', 'abc']);
   expect(sources('ring')).toEqual(['d', 'a', 'b', 'c']);
@@ -26,13 +26,13 @@ test('in a ring each region has one source, in a star the center has all and is 
 });
 
 test('a region that is away for a moment changes no links, and everybody helps out when it stays away', () => {
-  const sources = new Sources('ring', patienceMs);
+  const sources = new SourceRegionSelector('ring', fallbackDelayMs);
   const [b, c, d] = inTouch(['b', 'c', 'd'], 'ring');
   const away = { ...d!, passesOn: false };
-  const chosen = (others: readonly RegionInTouch[], now: number) => sources.of('a', others, now).names;
+  const chosen = (others: readonly PeerRegionConnectivity[], now: number) => sources.choose('a', others, now).names;
   expect(chosen([b!, c!, d!], 0)).toEqual(['d']);
   expect(chosen([b!, c!, away], 1_000)).toEqual(['d']);
-  expect(sources.of('a', [b!, c!, away], 1_000 + patienceMs)).toEqual({
+  expect(sources.choose('a', [b!, c!, away], 1_000 + fallbackDelayMs)).toEqual({
     names: ['b', 'c', 'd'],
     reason: 'changes do not pass through d',
   });
@@ -43,9 +43,9 @@ test.each([
   ['star:x', [{ name: 'b', topology: 'star:x', passesOn: true }], 'there is no region x'],
   ['ring', [{ name: 'b', topology: 'all', passesOn: true }], 'b has another --topology'],
 ] as const)('why %s does not hold is told', (topology, others, reason) => {
-  const sources = new Sources(topology, patienceMs);
-  sources.of('a', others, 0);
-  expect(sources.of('a', others, patienceMs).reason).toBe(reason);
+  const sources = new SourceRegionSelector(topology, fallbackDelayMs);
+  sources.choose('a', others, 0);
+  expect(sources.choose('a', others, fallbackDelayMs).reason).toBe(reason);
 });
 
 /** The regions that a change reaches. */
@@ -57,21 +57,21 @@ function reached(from: string, sources: ReadonlyMap<string, readonly string[]>):
 
 test('every change reaches all regions, whichever lines are cut and whatever they were told', () => {
   const pairs = names.flatMap((one, at) => names.slice(at + 1).map((other) => `${one}${other}`));
-  const told = fc.array(fc.constantFrom(...topologies), { minLength: 4, maxLength: 4 });
+  const anyTopologies = fc.array(fc.constantFrom(...topologies), { minLength: 4, maxLength: 4 });
   fc.assert(
-    fc.property(fc.subarray(pairs), told, (cut, toldTo) => {
-      const hears = (one: string, other: string) => !cut.includes([one, other].toSorted().join(''));
+    fc.property(fc.subarray(pairs), anyTopologies, (partitioned, configured) => {
+      const hears = (one: string, other: string) => !partitioned.includes([one, other].toSorted().join(''));
       const othersOf = (self: string) => names.filter((name) => name !== self);
       const sources = new Map(
         names.map((self, at) => {
           const others = othersOf(self).map((name) => ({
             name,
-            topology: toldTo[names.indexOf(name)],
+            topology: configured[names.indexOf(name)],
             passesOn: hears(self, name) && othersOf(name).every((other) => hears(name, other)),
           }));
-          const sources = new Sources(toldTo[at]!, patienceMs);
-          sources.of(self, others, 0);
-          const { names: chosen } = sources.of(self, others, patienceMs);
+          const sources = new SourceRegionSelector(configured[at]!, fallbackDelayMs);
+          sources.choose(self, others, 0);
+          const { names: chosen } = sources.choose(self, others, fallbackDelayMs);
           return [self, chosen.filter((name) => hears(self, name))] as const;
         }),
       );

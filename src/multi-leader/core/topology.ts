@@ -15,12 +15,12 @@
  * copy from one, and that one copies from all.
  */
 
-import type { Topology } from '../../config/config.ts';
+import type { ReplicationTopology } from '../../config/config.ts';
 
-const unclearMsMax = 10_000;
+const defaultFallbackDelayMs = 10_000;
 
 /** What is known of another region. */
-export interface RegionInTouch {
+export interface PeerRegionConnectivity {
   readonly name: string;
   /** What it was told; undefined: its nodes do not answer, or were told different ones. */
   readonly topology: string | undefined;
@@ -28,36 +28,40 @@ export interface RegionInTouch {
   readonly passesOn: boolean;
 }
 
-export interface ChosenSources {
+export interface ChosenSourceRegions {
   readonly names: readonly string[];
   /** Why the region copies from all others, although it was told otherwise; undefined when it does as it was told. */
   readonly reason: string | undefined;
 }
 
 /** Chooses from which regions one copies. */
-export class Sources {
-  readonly #topology: Topology;
-  readonly #patienceMs: number;
+export class SourceRegionSelector {
+  readonly #topology: ReplicationTopology;
+  readonly #fallbackDelayMs: number;
   /** Since when the topology has not been possible. */
-  #unclearSince: number | undefined;
+  #brokenSince: number | undefined;
 
-  /** @param patienceMs a node that restarts, or is busy for so long, changes no links */
-  constructor(topology: Topology, patienceMs: number = unclearMsMax) {
+  /** @param fallbackDelayMs a node that restarts, or is busy for so long, changes no links */
+  constructor(topology: ReplicationTopology, fallbackDelayMs: number = defaultFallbackDelayMs) {
     this.#topology = topology;
-    this.#patienceMs = patienceMs;
+    this.#fallbackDelayMs = fallbackDelayMs;
   }
 
   /** @param now milliseconds of a clock that never goes back */
-  of(self: string, others: readonly RegionInTouch[], now: number): ChosenSources {
+  choose(self: string, others: readonly PeerRegionConnectivity[], now: number): ChosenSourceRegions {
     const names = others.map(({ name }) => name);
-    const reason = whyNot(self, this.#topology, others);
-    this.#unclearSince = reason === undefined ? undefined : (this.#unclearSince ?? now);
-    const isOver = this.#unclearSince !== undefined && now - this.#unclearSince >= this.#patienceMs;
-    return isOver ? { names, reason } : { names: chosen(self, this.#topology, names), reason: undefined };
+    const reason = findTopologyProblem(self, this.#topology, others);
+    this.#brokenSince = reason === undefined ? undefined : (this.#brokenSince ?? now);
+    const isOver = this.#brokenSince !== undefined && now - this.#brokenSince >= this.#fallbackDelayMs;
+    return isOver ? { names, reason } : { names: sourcesByTopology(self, this.#topology, names), reason: undefined };
   }
 }
 
-function whyNot(self: string, topology: Topology, others: readonly RegionInTouch[]): string | undefined {
+function findTopologyProblem(
+  self: string,
+  topology: ReplicationTopology,
+  others: readonly PeerRegionConnectivity[],
+): string | undefined {
   if (topology === 'all') return undefined;
   const gap = others.find(({ passesOn }) => !passesOn);
   if (gap !== undefined) return `changes do not pass through ${gap.name}`;
@@ -68,7 +72,7 @@ function whyNot(self: string, topology: Topology, others: readonly RegionInTouch
   return isThere ? undefined : `there is no region ${centerOf(topology)}`;
 }
 
-function chosen(self: string, topology: Topology, names: readonly string[]): readonly string[] {
+function sourcesByTopology(self: string, topology: ReplicationTopology, names: readonly string[]): readonly string[] {
   // While a region forms, two groups may have its name.
   const areDifferent = new Set([self, ...names]).size === names.length + 1;
   if (topology === 'all' || !areDifferent) return names;

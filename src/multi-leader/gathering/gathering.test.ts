@@ -1,32 +1,40 @@
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import {
-  anyFates,
-  anyWrites,
-  hastyClock,
-  identity,
-  type LiveNode,
-  liveNode,
-  makeWrite,
-  readerOf,
+  anyRandomWrites,
+  anyRequestOutcomes,
+  applyRandomWrite,
+  createLossyReaderContext,
+  openReplicaStreamNode,
+  type ReplicaStreamTestNode,
+  skipShortDelaysClock,
+  testDatabaseIdentity,
 } from '../../../test/support/live-copy-nodes.ts';
-import { arrival, collect, collectChanges, write } from '../../../test/support/memory-database.ts';
+import {
+  collectBatches,
+  collectChanges,
+  replicatedRevision,
+  writeDocument,
+} from '../../../test/support/memory-database.ts';
 import type { Database } from '../../database/database.ts';
 import { systemRandom } from '../../runtime/system-random.ts';
-import { CopiedDatabases } from '../stream/copied-databases.ts';
-import { StreamSource } from '../stream/source.ts';
-import { BaseGathering } from './gathering.ts';
+import { MultiLeaderReplicaRegistry } from '../stream/copied-databases.ts';
+import { LeaderStreamServer } from '../stream/source.ts';
+import { SwitchRevisionGatherer } from './gathering.ts';
 
-async function gatheringOf(strategy: 'leaderless' | 'multi-leader', fates: Parameters<typeof readerOf>[1] = []) {
-  const [base, ...others] = await Promise.all([0, 1, 2].map(() => liveNode(strategy, { pieceBytes: 40 })));
+async function gatheringOf(
+  strategy: 'leaderless' | 'multi-leader',
+  fates: Parameters<typeof createLossyReaderContext>[1] = [],
+) {
+  const [base, ...others] = await Promise.all([0, 1, 2].map(() => openReplicaStreamNode(strategy, { pieceBytes: 40 })));
   for (const { databases, inbox } of others) {
-    const copied = new CopiedDatabases(databases);
-    new StreamSource({ copied, inbox, clock: hastyClock, random: systemRandom, isCurrent: () => true });
+    const copied = new MultiLeaderReplicaRegistry(databases);
+    new LeaderStreamServer({ copied, inbox, clock: skipShortDelaysClock, random: systemRandom, isCurrent: () => true });
   }
-  const reader = readerOf((node) => others[Number(node)]!.inbox, fates);
-  const gathering = new BaseGathering(reader, { replica: base!.database, identity });
+  const reader = createLossyReaderContext((node) => others[Number(node)]!.inbox, fates);
+  const gathering = new SwitchRevisionGatherer(reader, { replica: base!.database, identity: testDatabaseIdentity });
   const ends = () =>
-    others.map(({ database: { incarnation, place } }: LiveNode, node) => ({
+    others.map(({ database: { incarnation, place } }: ReplicaStreamTestNode, node) => ({
       node: `${node}`,
       incarnation,
       place,
@@ -53,7 +61,7 @@ async function lackedBy(base: Database, other: Database): Promise<readonly strin
     for (const { blob } of leaf.kind === 'found' ? leaf.document.attachments : [])
       if (!base.blobs.isWhole(blob)) lacked.push(blob);
   const countOf = (revision = '0-0') => Number(revision.slice(2));
-  for (const { id, revision } of await collect(other.localDocuments({})))
+  for (const { id, revision } of await collectBatches(other.localDocuments({})))
     if (countOf(base.readLocal(id)?.revision) < countOf(revision)) lacked.push(id);
   return lacked;
 }
@@ -64,9 +72,9 @@ describe('the base of a switch', () => {
     await fc.assert(
       fc.asyncProperty(
         strategies,
-        anyWrites(['forget']),
+        anyRandomWrites(['forget']),
         fc.nat(40),
-        anyFates,
+        anyRequestOutcomes,
         async (strategy, writes, start, fates) => {
           const { base, close, ends, gathering, others, reader } = await gatheringOf(strategy, fates);
           try {
@@ -74,11 +82,11 @@ describe('the base of a switch', () => {
               if (at === start) gathering.follow(ends());
               // A purge at the base would take away what it has gathered.
               const replicas = each.kind === 'purge' ? others : [base, ...others];
-              await makeWrite(replicas[each.value % replicas.length]!, each);
+              await applyRandomWrite(replicas[each.value % replicas.length]!, each);
             }
             while (!(await gathering.through(ends()))) expect(reader.defects).toEqual([]);
             for (const other of others) expect(await lackedBy(base, other)).toEqual([]);
-            expect(gathering.standing()).toEqual({
+            expect(gathering.progress()).toEqual({
               changesToGather: 0,
               hindrance: undefined,
               isStuck: false,
@@ -105,10 +113,10 @@ describe('the base of a switch', () => {
   it('names a document that it cannot take, and passes it over only once it is gone', async () => {
     const { close, ends, gathering, others } = await gatheringOf('multi-leader');
     const body = Buffer.from(`${'{"a":'.repeat(2_000)}1${'}'.repeat(2_000)}`);
-    const deep = { ...arrival('deep', 1, ['a'.repeat(32)]), body };
+    const deep = { ...replicatedRevision('deep', 1, ['a'.repeat(32)]), body };
     await others[0]!.insert([deep]);
     expect(await gathering.through(ends())).toBe(false);
-    expect(gathering.standing().hindrance).toMatch(/cannot gather from 0 .*"deep".*nested too deeply/);
+    expect(gathering.progress().hindrance).toMatch(/cannot gather from 0 .*"deep".*nested too deeply/);
     await others[0]!.purge(new Map([['deep', [deep.revision]]]));
     while (!(await gathering.through(ends())));
     close();
@@ -116,8 +124,8 @@ describe('the base of a switch', () => {
 
   it('puts an old revision of a forgotten document into quarantine, and goes on', async () => {
     const { base, close, ends, gathering, others } = await gatheringOf('leaderless');
-    for (const kind of ['edit', 'delete', 'forget'] as const) await makeWrite(base, { kind, id: 'a', value: 1 });
-    await write(others[0]!, 'a', { at: 'a stand-in' });
+    for (const kind of ['edit', 'delete', 'forget'] as const) await applyRandomWrite(base, { kind, id: 'a', value: 1 });
+    await writeDocument(others[0]!, 'a', { at: 'a stand-in' });
     expect(await gathering.through(ends())).toBe(true);
     expect(base.read('a').kind).not.toBe('found');
     expect(base.leaderless?.counts().quarantined).toBe(1);

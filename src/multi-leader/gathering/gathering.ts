@@ -10,46 +10,46 @@
  */
 
 import type { Database } from '../../database/database.ts';
-import { decodeLocal, isLaterLocal, revisionBefore } from '../../database/local-documents.ts';
+import { decodeLocalDocument, isNewerLocalDocument, previousLocalRevision } from '../../database/local-documents.ts';
 import type { Revision } from '../../document/graph/revision.ts';
 import { failure } from '../../errors/errors.ts';
-import type { LiveRecord } from '../../log/state-transfer/live-codec.ts';
-import { LiveReader, type LiveReaderContext } from '../../log/state-transfer/live-reader.ts';
-import type { Position } from '../../replication/position.ts';
-import type { Refusal } from '../../replicator/endpoint.ts';
-import { Follower } from '../../runtime/follower.ts';
+import type { ReplicaStreamRecord } from '../../log/state-transfer/live-codec.ts';
+import { ReplicaStreamReader, type ReplicaStreamReaderContext } from '../../log/state-transfer/live-reader.ts';
+import type { FeedPosition } from '../../replication/position.ts';
+import type { SkippedRevision } from '../../replicator/endpoint.ts';
+import { Poller } from '../../runtime/follower.ts';
 import type { Clock } from '../../runtime/ports.ts';
-import { eachSideBySide } from '../../runtime/side-by-side.ts';
-import type { FeedSource, Gathering } from '../../services/switching.ts';
-import { unlessLost } from '../../store/changed-on-disk.ts';
-import { textOf } from '../../store/keys.ts';
-import type { Reach } from '../core/stream-model.ts';
-import { RemoteSource } from '../stream/remote-source.ts';
-import { writeBatch } from '../stream/writing.ts';
+import { forEachConcurrently } from '../../runtime/side-by-side.ts';
+import type { ChangesFeedSource, StrategySwitchGatherer } from '../../services/switching.ts';
+import { readUnlessDamaged } from '../../store/changed-on-disk.ts';
+import { documentIdOfKey } from '../../store/keys.ts';
+import type { SourceFeedCursor } from '../core/stream-model.ts';
+import { LeaderStreamClient } from '../stream/remote-source.ts';
+import { writeChangeBatch } from '../stream/writing.ts';
 
-const answerMsMax = 30_000;
+const responseMsMax = 30_000;
 /** So many local documents share an fsync. */
 const localsAtOnce = 256;
 
-export interface Base {
+export interface SwitchBaseReplica {
   readonly replica: Database;
   readonly identity: string;
 }
 
-export class BaseGathering implements Gathering {
-  readonly #context: LiveReaderContext;
-  readonly #base: Base;
+export class SwitchRevisionGatherer implements StrategySwitchGatherer {
+  readonly #context: ReplicaStreamReaderContext;
+  readonly #base: SwitchBaseReplica;
   /** By incarnation. */
   readonly #feeds = new Map<string, GatheredFeed>();
-  #namedLast: readonly FeedSource[] = [];
+  #latestSources: readonly ChangesFeedSource[] = [];
 
-  constructor(context: LiveReaderContext, base: Base) {
+  constructor(context: ReplicaStreamReaderContext, base: SwitchBaseReplica) {
     this.#context = context;
     this.#base = base;
   }
 
-  follow(sources: readonly FeedSource[]): void {
-    this.#namedLast = sources;
+  follow(sources: readonly ChangesFeedSource[]): void {
+    this.#latestSources = sources;
     for (const source of sources) {
       const known = this.#feeds.get(source.incarnation);
       if (source.incarnation === this.#base.replica.incarnation || known?.node === source.node) continue;
@@ -58,17 +58,17 @@ export class BaseGathering implements Gathering {
     }
   }
 
-  standing(): ReturnType<Gathering['standing']> {
-    const feeds = this.#namedLast.flatMap(({ incarnation }) => this.#feeds.get(incarnation) ?? []);
+  progress(): ReturnType<StrategySwitchGatherer['progress']> {
+    const feeds = this.#latestSources.flatMap(({ incarnation }) => this.#feeds.get(incarnation) ?? []);
     const stuck = feeds.find(({ failure }) => failure !== undefined);
     return {
       changesToGather: feeds.reduce((sum, { pending }) => sum + pending, 0),
-      hindrance: (stuck ?? feeds.find((feed) => feed.hindrance() !== undefined))?.hindrance(),
+      hindrance: (stuck ?? feeds.find((feed) => feed.blocker() !== undefined))?.blocker(),
       isStuck: stuck !== undefined,
     };
   }
 
-  async through(ends: readonly (FeedSource & Position)[]): Promise<boolean> {
+  async through(ends: readonly (ChangesFeedSource & FeedPosition)[]): Promise<boolean> {
     this.follow(ends);
     // A node that has left the cluster may still take writes.
     for (const [incarnation, feed] of this.#feeds) {
@@ -88,52 +88,57 @@ export class BaseGathering implements Gathering {
 class GatheredFeed {
   readonly node: string;
   /** The base has all changes up to here. */
-  reach: Reach | undefined;
+  reach: SourceFeedCursor | undefined;
   /** The number of changes behind the reach, as of the last batch. */
   pending = 0;
   readonly #clock: Clock;
-  readonly #base: Base;
+  readonly #base: SwitchBaseReplica;
   readonly #stopping = new AbortController();
-  readonly #source: RemoteSource;
-  readonly #revisions: Follower;
-  readonly #locals: Follower;
+  readonly #source: LeaderStreamClient;
+  readonly #revisions: Poller;
+  readonly #locals: Poller;
   #hasAllLocals = false;
 
-  constructor(context: LiveReaderContext, base: Base, { incarnation, node }: FeedSource, reach: Reach | undefined) {
+  constructor(
+    context: ReplicaStreamReaderContext,
+    base: SwitchBaseReplica,
+    { incarnation, node }: ChangesFeedSource,
+    reach: SourceFeedCursor | undefined,
+  ) {
     const { clock, transport } = context;
     this.node = node;
     this.reach = reach;
     this.#clock = clock;
     this.#base = base;
-    this.#source = new RemoteSource(transport, node, this.#stopping.signal, answerMsMax);
-    const reader = new LiveReader(
+    this.#source = new LeaderStreamClient(transport, node, this.#stopping.signal, responseMsMax);
+    const reader = new ReplicaStreamReader(
       context,
       { from: node, name: base.replica.name, incarnation, only: 'local' },
       {
         beginAnew: () => {
           this.#hasAllLocals = false;
         },
-        take: async ({ isWhole, records }) => {
-          await eachSideBySide(records, localsAtOnce, (record) => takeLocal(base.replica, record));
-          this.#hasAllLocals = isWhole;
+        take: async ({ hasAllRecords, records }) => {
+          await forEachConcurrently(records, localsAtOnce, (record) => takeLocal(base.replica, record));
+          this.#hasAllLocals = hasAllRecords;
         },
       },
     );
     const reasonOf = (error: unknown) => (this.#stopping.signal.aborted ? 'stopped' : reader.reasonOf(error));
     this.#locals = reader.follow();
-    this.#revisions = new Follower({ clock, step: () => this.#step(), reasonOf });
+    this.#revisions = new Poller({ clock, step: () => this.#step(), reasonOf });
   }
 
   get failure(): string | undefined {
     return this.#revisions.failure ?? this.#locals.failure;
   }
 
-  hindrance(): string | undefined {
+  blocker(): string | undefined {
     if (this.failure !== undefined) return `cannot gather from ${this.node} (${this.failure})`;
     return this.reach === undefined || !this.#hasAllLocals ? `begins to gather from ${this.node}` : undefined;
   }
 
-  async through({ incarnation, place }: Position): Promise<boolean> {
+  async through({ incarnation, place }: FeedPosition): Promise<boolean> {
     const caughtUp = await Promise.all([this.#revisions.catchUp(), this.#locals.catchUp()]);
     return caughtUp.every(Boolean) && this.reach?.end.incarnation === incarnation && this.reach.place >= place;
   }
@@ -150,10 +155,10 @@ class GatheredFeed {
     const wantsBodies = since !== undefined && this.pending === 0;
     const batch = await source.batch({ database, since, size: 'long', wantsBodies });
     if (batch === undefined) throw failure('not_found', 'it does not have the database');
-    const refused: Refusal[] = [];
+    const refused: SkippedRevision[] = [];
     const { signal } = this.#stopping;
-    const onRefused = (refusal: Refusal) => refused.push(refusal);
-    await writeBatch({
+    const onRefused = (refusal: SkippedRevision) => refused.push(refusal);
+    await writeChangeBatch({
       source,
       database,
       replica,
@@ -163,24 +168,27 @@ class GatheredFeed {
       onRefused,
       isGathered: true,
     });
-    const lacking = refused.find((refusal) => !isInQuarantine(replica, refusal));
-    if (lacking !== undefined)
-      throw failure('precondition_failed', `document ${JSON.stringify(lacking.id)}: ${lacking.reason}`);
+    const missing = refused.find((refusal) => !isInQuarantine(replica, refusal));
+    if (missing !== undefined)
+      throw failure('precondition_failed', `document ${JSON.stringify(missing.id)}: ${missing.reason}`);
     [this.reach, this.pending] = [batch.reach, batch.pending];
     return batch.pending === 0 ? 'all' : 'more';
   }
 }
 
 /** Such a revision is on the base, where an operator decides on it. */
-function isInQuarantine({ leaderless }: Database, { id, revision }: Refusal): boolean {
+function isInQuarantine({ leaderless }: Database, { id, revision }: SkippedRevision): boolean {
   return leaderless?.quarantined({ id, revision: revision as Revision }) !== undefined;
 }
 
 /** Of two versions the base keeps the one that was written more often, as nodes do for a client that changes between them. */
-async function takeLocal(replica: Database, { suffix, value }: LiveRecord): Promise<void> {
+async function takeLocal(replica: Database, { suffix, value }: ReplicaStreamRecord): Promise<void> {
   if (value === undefined) return;
-  const { body, id, revision } = decodeLocal(textOf(replica.inTurn.keys.ofSuffix(suffix)), value);
-  const here = unlessLost(() => replica.readLocal(id));
-  if (isLaterLocal({ id, revision, body }, here))
-    await replica.replaceLocal({ id, named: revisionBefore(revision), body }, { isGathered: true });
+  const { body, id, revision } = decodeLocalDocument(
+    documentIdOfKey(replica.batchContext.keys.ofSuffix(suffix)),
+    value,
+  );
+  const here = readUnlessDamaged(() => replica.readLocal(id));
+  if (isNewerLocalDocument({ id, revision, body }, here))
+    await replica.replaceLocal({ id, named: previousLocalRevision(revision), body }, { isGathered: true });
 }

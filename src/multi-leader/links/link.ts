@@ -1,73 +1,82 @@
 /** The link to one peer: its stream, and the progress of that stream for people and for the removal of a node. */
 
 import type { Database } from '../../database/database.ts';
-import type { Refusal } from '../../replicator/endpoint.ts';
-import { type StreamedDatabase, shownEnd } from '../../replicator/job-views.ts';
+import type { SkippedRevision } from '../../replicator/endpoint.ts';
+import { endpointDisplayName, type StreamedDatabaseStatus } from '../../replicator/job-views.ts';
 import type { ReplicationRequest } from '../../replicator/replication-request.ts';
-import type { ReplicationsOptions } from '../../replicator/replications.ts';
-import { noteRefusal, type Refusals, type Scheduler } from '../../replicator/scheduler.ts';
-import { Stream, type StreamContext } from '../stream/stream.ts';
-import { type LinkedPeer, linkNameOf, type PulledDatabase, pullFrom } from './linked-peer.ts';
-import { SecondLooks } from './second-look.ts';
+import type { NodeReplicatorOptions } from '../../replicator/replications.ts';
+import {
+  type RecentSkippedRevisions,
+  type ReplicationScheduler,
+  recordSkippedRevision,
+} from '../../replicator/scheduler.ts';
+import { LeaderReplicationStream, type LeaderStreamContext } from '../stream/stream.ts';
+import {
+  buildPullReplicationRequest,
+  type DatabasePullProgress,
+  type ReplicationPeer,
+  replicationLinkNameOf,
+} from './linked-peer.ts';
+import { SkippedDocumentRecheck } from './second-look.ts';
 
 /** Lists for people show so many databases of a link that lack nothing. */
-const completeShownMax = 100;
+const listedCompleteMax = 100;
 
-export interface LinkContext
-  extends Pick<StreamContext, 'clock' | 'copied' | 'heardElsewhere' | 'onDefect' | 'transport'>,
-    Pick<ReplicationsOptions, 'onRefused'> {
-  readonly peer: LinkedPeer;
+export interface ReplicationLinkContext
+  extends Pick<LeaderStreamContext, 'clock' | 'copied' | 'heardElsewhere' | 'onDefect' | 'transport'>,
+    Pick<NodeReplicatorOptions, 'onRefused'> {
+  readonly peer: ReplicationPeer;
   /** The region whose leader this node is; undefined: this node copies for itself. */
   readonly into: string | undefined;
-  readonly scheduler: Pick<Scheduler, 'jobIdOf' | 'replicationIdOf'>;
+  readonly scheduler: Pick<ReplicationScheduler, 'jobIdOf' | 'replicationIdOf'>;
 }
 
-export class Link {
+export class ReplicationLink {
   readonly name: string;
-  readonly secondLooks: SecondLooks;
-  readonly #context: LinkContext;
+  readonly recheck: SkippedDocumentRecheck;
+  readonly #context: ReplicationLinkContext;
   readonly #startedAt: number;
-  readonly #stream: Stream;
-  readonly #refusals = new WeakMap<Database, Refusals>();
+  readonly #stream: LeaderReplicationStream;
+  readonly #refusals = new WeakMap<Database, RecentSkippedRevisions>();
 
-  constructor(context: LinkContext) {
-    this.name = linkNameOf(context.peer);
+  constructor(context: ReplicationLinkContext) {
+    this.name = replicationLinkNameOf(context.peer);
     this.#context = context;
     this.#startedAt = context.clock.now();
-    this.#stream = new Stream({
+    this.#stream = new LeaderReplicationStream({
       ...context,
       peer: context.peer.name,
       checkpointIdOf: ({ name }) => context.scheduler.replicationIdOf(this.#requestFor(name)),
-      onRefused: (replica, refusal) => this.#refused(replica, refusal),
+      onRefused: (replica, refusal) => this.#recordSkipped(replica, refusal),
     });
-    this.secondLooks = new SecondLooks(this.#stream, context);
+    this.recheck = new SkippedDocumentRecheck(this.#stream, context);
   }
 
   #requestFor(database: string): ReplicationRequest {
-    return pullFrom(this.#context.peer, database, this.#context.into);
+    return buildPullReplicationRequest(this.#context.peer, database, this.#context.into);
   }
 
-  pulled(identity: string, database: string): PulledDatabase {
+  pullProgress(identity: string, database: string): DatabasePullProgress {
     const { error, pending, through } = this.#stream.progress(identity);
     return { database, through, pending, error };
   }
 
   /** All databases of the stream that lack something, and the first of the others. */
-  streamed(): readonly StreamedDatabase[] {
-    const lacking: StreamedDatabase[] = [];
-    const complete: StreamedDatabase[] = [];
+  streamedDatabases(): readonly StreamedDatabaseStatus[] {
+    const incomplete: StreamedDatabaseStatus[] = [];
+    const complete: StreamedDatabaseStatus[] = [];
     for (const [identity, replica] of this.#context.copied.replicas) {
-      if (this.#stream.lacks(identity)) lacking.push(this.#shown(identity, replica));
-      else if (complete.length < completeShownMax) complete.push(this.#shown(identity, replica));
+      if (this.#stream.isIncomplete(identity)) incomplete.push(this.#statusOf(identity, replica));
+      else if (complete.length < listedCompleteMax) complete.push(this.#statusOf(identity, replica));
     }
-    return [...lacking, ...complete];
+    return [...incomplete, ...complete];
   }
 
   close(): void {
     this.#stream.close();
   }
 
-  #shown(identity: string, replica: Database): StreamedDatabase {
+  #statusOf(identity: string, replica: Database): StreamedDatabaseStatus {
     const { clock, scheduler } = this.#context;
     const request = this.#requestFor(replica.name);
     const progress = this.#stream.progress(identity);
@@ -86,10 +95,10 @@ export class Link {
     };
   }
 
-  #refused(replica: Database, refusal: Refusal): void {
-    const noted = this.#refusals.get(replica) ?? { refusals: [], refusalsTold: 0 };
-    this.#refusals.set(replica, noted);
-    const source = shownEnd(this.#requestFor(replica.name).source);
-    if (noteRefusal(noted, refusal)) this.#context.onRefused({ source, target: replica.name, ...refusal });
+  #recordSkipped(replica: Database, refusal: SkippedRevision): void {
+    const recent = this.#refusals.get(replica) ?? { refusals: [], refusalCount: 0 };
+    this.#refusals.set(replica, recent);
+    const source = endpointDisplayName(this.#requestFor(replica.name).source);
+    if (recordSkippedRevision(recent, refusal)) this.#context.onRefused({ source, target: replica.name, ...refusal });
   }
 }

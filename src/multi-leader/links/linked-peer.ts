@@ -2,7 +2,7 @@
 
 import { type ReplicationRequest, replicationDefaults } from '../../replicator/replication-request.ts';
 
-export interface LinkedPeer {
+export interface ReplicationPeer {
   readonly name: string;
   /** A URL without a closing slash. */
   readonly url: string;
@@ -11,7 +11,7 @@ export interface LinkedPeer {
 }
 
 /** The name of the link to a peer: that of its region, if it has one. */
-export function linkNameOf({ name, region }: LinkedPeer): string {
+export function replicationLinkNameOf({ name, region }: ReplicationPeer): string {
   return region?.name ?? name;
 }
 
@@ -20,7 +20,11 @@ export function linkNameOf({ name, region }: LinkedPeer): string {
  * stored checkpoint of the stream.
  * @param into the region for which this node pulls. Its next leader goes on from the same checkpoints
  */
-export function pullFrom(peer: LinkedPeer, database: string, into?: string): ReplicationRequest {
+export function buildPullReplicationRequest(
+  peer: ReplicationPeer,
+  database: string,
+  into?: string,
+): ReplicationRequest {
   return {
     source: {
       kind: 'remote',
@@ -41,7 +45,7 @@ export function pullFrom(peer: LinkedPeer, database: string, into?: string): Rep
 }
 
 /** The progress of copying one multi-leader database from a peer. */
-export interface PulledDatabase {
+export interface DatabasePullProgress {
   readonly database: string;
   /**
    * The sequence of the peer's feed up to which everything is durable here. Undefined when the peer has not been reached

@@ -6,68 +6,68 @@
  * others copy from one of its nodes.
  */
 
-import type { StreamedDatabase } from '../../replicator/job-views.ts';
-import { Link, type LinkContext } from './link.ts';
-import type { LinkedPeer, PulledDatabase } from './linked-peer.ts';
-import type { Shortage } from './second-look.ts';
+import type { StreamedDatabaseStatus } from '../../replicator/job-views.ts';
+import { ReplicationLink, type ReplicationLinkContext } from './link.ts';
+import type { DatabasePullProgress, ReplicationPeer } from './linked-peer.ts';
+import type { PeerRemovalBlocker } from './second-look.ts';
 
-export interface PeerLinksContext extends Omit<LinkContext, 'heardElsewhere' | 'into' | 'peer'> {
+export interface ReplicationLinksContext extends Omit<ReplicationLinkContext, 'heardElsewhere' | 'into' | 'peer'> {
   readonly self: string;
   /** The other nodes of the cluster, with the groups of their regions as far as those are known. */
   readonly others: () => ReadonlyMap<string, { readonly group: string | undefined } | undefined>;
 }
 
-interface Followed {
-  readonly peers: readonly LinkedPeer[];
+interface LinkTargets {
+  readonly peers: readonly ReplicationPeer[];
   /** The region whose leader this node is; undefined: this node copies for itself. */
   readonly into: string | undefined;
 }
 
-export class PeerLinks {
-  readonly #context: PeerLinksContext;
+export class ReplicationLinks {
+  readonly #context: ReplicationLinksContext;
   /** By the JSON of their two ends. */
-  readonly #links = new Map<string, Link>();
-  #followed: Followed = { peers: [], into: undefined };
+  readonly #links = new Map<string, ReplicationLink>();
+  #targets: LinkTargets = { peers: [], into: undefined };
   #isClosed = false;
 
-  constructor(context: PeerLinksContext) {
+  constructor(context: ReplicationLinksContext) {
     this.#context = context;
   }
 
   /** Copies from these peers and from no others. */
-  follow(followed: Followed): void {
+  follow(targets: LinkTargets): void {
     if (this.#isClosed) return;
-    this.#followed = followed;
-    const { into, peers } = followed;
+    this.#targets = targets;
+    const { into, peers } = targets;
     const wanted = new Map(peers.map((peer) => [JSON.stringify([peer, into]), peer]));
-    for (const [ends, link] of this.#links) {
-      if (wanted.has(ends)) continue;
+    for (const [key, link] of this.#links) {
+      if (wanted.has(key)) continue;
       link.close();
-      this.#links.delete(ends);
+      this.#links.delete(key);
     }
-    for (const [ends, peer] of wanted) {
-      if (this.#links.has(ends)) continue;
-      const heardElsewhere = () => this.#heardBeside(peer);
-      this.#links.set(ends, new Link({ ...this.#context, peer, into, heardElsewhere }));
+    for (const [key, peer] of wanted) {
+      if (this.#links.has(key)) continue;
+      const heardElsewhere = () => this.#nodesReachedOtherwise(peer);
+      this.#links.set(key, new ReplicationLink({ ...this.#context, peer, into, heardElsewhere }));
     }
   }
 
   /** The progress of every database. @param name that of a region, or of a node without one */
-  pulledFrom(name: string): readonly PulledDatabase[] {
+  pulledFrom(name: string): readonly DatabasePullProgress[] {
     const replicas = [...this.#context.copied.replicas];
-    return this.#named(name).flatMap((link) =>
-      replicas.map(([identity, replica]) => link.pulled(identity, replica.name)),
+    return this.#linksNamed(name).flatMap((link) =>
+      replicas.map(([identity, replica]) => link.pullProgress(identity, replica.name)),
     );
   }
 
   /** See second-look.ts. Undefined: no link with this name lacks a revision of the database that it passed over. */
-  lookAgain(name: string, database: string): Shortage | undefined {
-    const shortages = this.#named(name).map((link) => link.secondLooks.look(database));
-    return shortages.find((shortage) => shortage !== undefined);
+  recheckSkipped(name: string, database: string): PeerRemovalBlocker | undefined {
+    const results = this.#linksNamed(name).map((link) => link.recheck.check(database));
+    return results.find((result) => result !== undefined);
   }
 
-  streamed(): readonly StreamedDatabase[] {
-    return [...this.#links.values()].flatMap((link) => link.streamed());
+  streamedDatabases(): readonly StreamedDatabaseStatus[] {
+    return [...this.#links.values()].flatMap((link) => link.streamedDatabases());
   }
 
   close(): void {
@@ -76,17 +76,17 @@ export class PeerLinks {
   }
 
   /** While a region forms, two groups may have its name. */
-  #named(name: string): readonly Link[] {
+  #linksNamed(name: string): readonly ReplicationLink[] {
     return [...this.#links.values()].filter((link) => link.name === name);
   }
 
   /** The nodes of this region, and those of the regions to which other links lead. */
-  #heardBeside(peer: LinkedPeer): readonly string[] {
+  #nodesReachedOtherwise(peer: ReplicationPeer): readonly string[] {
     const { others, self } = this.#context;
-    const { into, peers } = this.#followed;
-    const beside = peers.filter(({ name }) => name !== peer.name);
-    const heard = [into, ...beside.map(({ name, region }) => region?.group ?? name)];
-    const nodes = [...others()].filter(([name, standing]) => heard.includes(standing?.group ?? name));
+    const { into, peers } = this.#targets;
+    const otherPeers = peers.filter(({ name }) => name !== peer.name);
+    const reached = [into, ...otherPeers.map(({ name, region }) => region?.group ?? name)];
+    const nodes = [...others()].filter(([name, status]) => reached.includes(status?.group ?? name));
     return [self, ...nodes.map(([name]) => name)];
   }
 }

@@ -1,58 +1,58 @@
-import { setImmediate as nextTurn } from 'node:timers/promises';
+import { setImmediate as nextTick } from 'node:timers/promises';
 import { expect, test } from 'vitest';
 import { openTestDatabases } from '../../../test/support/memory-database.ts';
-import type { CopyProgress } from '../../replication/stream-progress.ts';
-import { CopiedDatabases } from '../stream/copied-databases.ts';
-import type { ComparisonWatch } from '../stream/stream.ts';
-import { SecondLooks } from './second-look.ts';
+import type { DatabaseCopyProgress } from '../../replication/stream-progress.ts';
+import { MultiLeaderReplicaRegistry } from '../stream/copied-databases.ts';
+import type { FullComparisonCallbacks } from '../stream/stream.ts';
+import { SkippedDocumentRecheck } from './second-look.ts';
 
 /** A stream that has skipped some revisions, and the comparisons that are started beside it. */
 async function streamed() {
   const databases = await openTestDatabases();
   await databases.create('calendar');
-  const begun: (ComparisonWatch & { readonly end: (failure?: string) => Promise<void> })[] = [];
+  const begun: (FullComparisonCallbacks & { readonly end: (failure?: string) => Promise<void> })[] = [];
   const tally = { passedOver: 0 };
-  const stream: ConstructorParameters<typeof SecondLooks>[0] = {
-    progress: () => ({ tally }) as CopyProgress,
+  const stream: ConstructorParameters<typeof SkippedDocumentRecheck>[0] = {
+    progress: () => ({ tally }) as DatabaseCopyProgress,
     compareAgain: (_database, watch) =>
-      new Promise((resolve) => begun.push({ ...watch, end: (failure) => nextTurn(resolve(failure)) })),
+      new Promise((resolve) => begun.push({ ...watch, end: (failure) => nextTick(resolve(failure)) })),
   };
   const onDefect = (error: unknown) => expect.unreachable(String(error));
   return {
     begun,
     tally,
-    looks: new SecondLooks(stream, { copied: new CopiedDatabases(databases), onDefect }),
+    looks: new SkippedDocumentRecheck(stream, { copied: new MultiLeaderReplicaRegistry(databases), onDefect }),
   };
 }
 
 test('nothing is looked for where nothing was passed over, and nothing twice that was found', async () => {
   const { begun, looks, tally } = await streamed();
-  expect(looks.look('calendar')).toBeUndefined();
+  expect(looks.check('calendar')).toBeUndefined();
   expect(begun).toEqual([]);
   tally.passedOver = 2;
-  for (let times = 0; times < 3; times += 1) expect(looks.look('calendar')).toMatchObject({ isMissing: false });
+  for (let times = 0; times < 3; times += 1) expect(looks.check('calendar')).toMatchObject({ isMissing: false });
   expect(begun).toHaveLength(1);
   begun[0]!.onPending(70);
-  expect(looks.look('calendar')?.text).toContain('70 changes to go');
+  expect(looks.check('calendar')?.text).toContain('70 changes to go');
   await begun[0]!.end();
-  for (let times = 0; times < 3; times += 1) expect(looks.look('calendar')).toBeUndefined();
+  for (let times = 0; times < 3; times += 1) expect(looks.check('calendar')).toBeUndefined();
   expect(begun).toHaveLength(1);
   tally.passedOver = 3;
-  expect(looks.look('calendar')).toMatchObject({ isMissing: false });
+  expect(looks.check('calendar')).toMatchObject({ isMissing: false });
   expect(begun).toHaveLength(2);
 });
 
 test('what cannot be had is named, and looked for anew when somebody asks again', async () => {
   const { begun, looks, tally } = await streamed();
   tally.passedOver = 4;
-  looks.look('calendar');
+  looks.check('calendar');
   for (const id of ['a', 'b', 'c', 'd']) begun[0]!.onRefused({ id, revision: '1-0', reason: 'too deep' });
   await begun[0]!.end();
   const text = 'lacks "a" (too deep), "b" (too deep), "c" (too deep), and 1 more of calendar';
-  expect(looks.look('calendar')).toEqual({ text, isMissing: true });
-  expect(looks.look('calendar')).toMatchObject({ isMissing: false });
+  expect(looks.check('calendar')).toEqual({ text, isMissing: true });
+  expect(looks.check('calendar')).toMatchObject({ isMissing: false });
   await begun[1]!.end('no answer');
-  expect(looks.look('calendar')).toEqual({ text: expect.stringContaining('no answer'), isMissing: false });
-  looks.look('calendar');
+  expect(looks.check('calendar')).toEqual({ text: expect.stringContaining('no answer'), isMissing: false });
+  looks.check('calendar');
   expect(begun).toHaveLength(3);
 });

@@ -8,35 +8,38 @@
  */
 
 import type { Database } from '../../database/database.ts';
-import type { Refusal } from '../../replicator/endpoint.ts';
-import type { Stream, StreamContext } from '../stream/stream.ts';
+import type { SkippedRevision } from '../../replicator/endpoint.ts';
+import type { LeaderReplicationStream, LeaderStreamContext } from '../stream/stream.ts';
 
-const shownMax = 3;
+const listedMax = 3;
 
 /** The reason why the peer cannot leave yet: documents are missing, or may be. */
-export interface Shortage {
+export interface PeerRemovalBlocker {
   /** Continues a sentence that begins with the name of this node. */
   readonly text: string;
   /** Whether documents cannot be fetched, as opposed to being checked still. */
   readonly isMissing: boolean;
 }
 
-interface Look {
+interface Recheck {
   /** The number of revisions that the stream had skipped when the check began. */
   readonly passedOver: number;
   /** The first revisions that the check has skipped too, and the number of all. */
-  readonly shown: Refusal[];
+  readonly listed: SkippedRevision[];
   missing: number;
   pending?: number;
   end?: { readonly failure: string | undefined };
 }
 
-export class SecondLooks {
-  readonly #stream: Pick<Stream, 'compareAgain' | 'progress'>;
-  readonly #context: Pick<StreamContext, 'copied' | 'onDefect'>;
-  readonly #looks = new WeakMap<Database, Look>();
+export class SkippedDocumentRecheck {
+  readonly #stream: Pick<LeaderReplicationStream, 'compareAgain' | 'progress'>;
+  readonly #context: Pick<LeaderStreamContext, 'copied' | 'onDefect'>;
+  readonly #rechecks = new WeakMap<Database, Recheck>();
 
-  constructor(stream: Pick<Stream, 'compareAgain' | 'progress'>, context: Pick<StreamContext, 'copied' | 'onDefect'>) {
+  constructor(
+    stream: Pick<LeaderReplicationStream, 'compareAgain' | 'progress'>,
+    context: Pick<LeaderStreamContext, 'copied' | 'onDefect'>,
+  ) {
     this.#stream = stream;
     this.#context = context;
   }
@@ -45,40 +48,40 @@ export class SecondLooks {
    * Starts a check, or returns its result; undefined when nothing is missing. The result of a finished check is given
    * only once: the next call checks again, because the operator may have removed the cause.
    */
-  look(database: string): Shortage | undefined {
+  check(database: string): PeerRemovalBlocker | undefined {
     const { copied } = this.#context;
     const identity = copied.identityOf(database);
     const passedOver = identity === undefined ? 0 : this.#stream.progress(identity).tally.passedOver;
     if (identity === undefined || passedOver === 0) return undefined;
     const replica = copied.replicas.get(identity)!;
-    const known = this.#looks.get(replica);
+    const known = this.#rechecks.get(replica);
     const isOver = known?.end !== undefined && known.passedOver !== passedOver;
-    const look = known === undefined || isOver ? this.#begin(identity, passedOver) : known;
-    this.#looks.set(replica, look);
-    const shortage = shortageOf(look, database);
-    if (look.end !== undefined && shortage !== undefined) this.#looks.delete(replica);
-    return shortage;
+    const recheck = known === undefined || isOver ? this.#begin(identity, passedOver) : known;
+    this.#rechecks.set(replica, recheck);
+    const blocker = blockerOf(recheck, database);
+    if (recheck.end !== undefined && blocker !== undefined) this.#rechecks.delete(replica);
+    return blocker;
   }
 
-  #begin(identity: string, passedOver: number): Look {
-    const look: Look = { passedOver, shown: [], missing: 0 };
+  #begin(identity: string, passedOver: number): Recheck {
+    const recheck: Recheck = { passedOver, listed: [], missing: 0 };
     const comparison = this.#stream.compareAgain(identity, {
       onPending: (pending) => {
-        look.pending = pending;
+        recheck.pending = pending;
       },
       onRefused: (refusal) => {
-        look.missing += 1;
-        if (look.shown.length < shownMax) look.shown.push(refusal);
+        recheck.missing += 1;
+        if (recheck.listed.length < listedMax) recheck.listed.push(refusal);
       },
     });
     comparison.then((failure) => {
-      look.end = { failure };
+      recheck.end = { failure };
     }, this.#context.onDefect);
-    return look;
+    return recheck;
   }
 }
 
-function shortageOf({ end, missing, pending, shown }: Look, database: string): Shortage | undefined {
+function blockerOf({ end, missing, pending, listed }: Recheck, database: string): PeerRemovalBlocker | undefined {
   const what = `documents of ${database} that it had passed over`;
   if (end === undefined) {
     const toGo = pending === undefined ? '' : `, ${pending} changes to go`;
@@ -86,7 +89,7 @@ function shortageOf({ end, missing, pending, shown }: Look, database: string): S
   }
   if (end.failure !== undefined) return { text: `could not look again for ${what}: ${end.failure}`, isMissing: false };
   if (missing === 0) return undefined;
-  const named = shown.map(({ id, reason }) => `${JSON.stringify(id)} (${reason})`);
-  const more = missing > shown.length ? `, and ${missing - shown.length} more` : '';
+  const named = listed.map(({ id, reason }) => `${JSON.stringify(id)} (${reason})`);
+  const more = missing > listed.length ? `, and ${missing - listed.length} more` : '';
   return { text: `lacks ${named.join(', ')}${more} of ${database}`, isMissing: true };
 }

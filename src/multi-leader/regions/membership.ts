@@ -1,25 +1,25 @@
 /** Opens the log of a region with its content: the documents of multi-leader databases. */
 
-import { AppliedLog } from '../../log/catalog/applied-log.ts';
-import type { Catalog } from '../../log/catalog/catalog.ts';
-import { repairBegun } from '../../log/damage-repair.ts';
-import type { Group, GroupOptions } from '../../log/group/group.ts';
-import { regionGroup } from '../../log/group/kinds.ts';
-import type { LogContext, ReplicatedLog } from '../../log/replicated-log.ts';
-import type { Store } from '../../store/store.ts';
-import { beginMissed } from './missed-switches.ts';
-import { RegionContent } from './region-content.ts';
-import type { RegionRecord } from './region-record.ts';
-import { arrangeRegion } from './region-replicas.ts';
+import { AppliedLogIndexTracker } from '../../log/catalog/applied-log.ts';
+import type { CatalogStateMachine } from '../../log/catalog/catalog.ts';
+import { waitForReplicaRepairToStart } from '../../log/damage-repair.ts';
+import type { RaftGroup, RaftGroupOptions } from '../../log/group/group.ts';
+import { regionRaftGroupNumber } from '../../log/group/kinds.ts';
+import type { ReplicatedLog, ReplicatedLogContext } from '../../log/replicated-log.ts';
+import type { KeyValueStore } from '../../store/store.ts';
+import { initReplicasAfterMissedSwitch } from './missed-switches.ts';
+import { RegionStateMachine } from './region-content.ts';
+import type { RegionMembershipRecord } from './region-record.ts';
+import { planRegionSnapshotInstall } from './region-replicas.ts';
 
 /** The parts of the cluster that exist once it is open. */
-export interface ClusterParts {
-  readonly catalog: Catalog;
-  readonly group: Group;
+export interface ClusterCatalogAndGroup {
+  readonly catalog: CatalogStateMachine;
+  readonly group: RaftGroup;
 }
 
 /** What the group needs of the region around it. */
-interface Surroundings extends Pick<GroupOptions, 'askMembership'> {
+interface RegionGroupHooks extends Pick<RaftGroupOptions, 'fetchMembership'> {
   readonly replicated: ReplicatedLog;
   /** The nodes that name this group as theirs. Its leader may have entered after this node wrote its record. */
   readonly contacts: () => readonly string[];
@@ -33,27 +33,28 @@ interface Surroundings extends Pick<GroupOptions, 'askMembership'> {
   readonly onChange: () => void;
 }
 
-export interface Membership {
-  readonly record: RegionRecord;
+export interface OpenedRegionGroup {
+  readonly record: RegionMembershipRecord;
   /** When the node opened the group, by the monotonic clock. */
   readonly since: number;
-  readonly group: Group;
+  readonly group: RaftGroup;
   /** Every request asks for it, and a status of the group would cost too much. */
   memberNames(): readonly string[];
   /** Ends the calls of `onChange`, before the log closes. */
   stopListening(): void;
 }
 
-export async function openMembership(
-  context: LogContext,
-  { catalog, group: cluster }: ClusterParts,
-  record: RegionRecord,
-  { arriving, askMembership, clusterApplied, contacts, isExpected, onChange, replicated }: Surroundings,
-): Promise<Membership> {
+export async function openRegionGroup(
+  context: ReplicatedLogContext,
+  { catalog, group: cluster }: ClusterCatalogAndGroup,
+  record: RegionMembershipRecord,
+  { arriving, fetchMembership, clusterApplied, contacts, isExpected, onChange, replicated }: RegionGroupHooks,
+): Promise<OpenedRegionGroup> {
   const { clock, databases, self, store } = context;
-  const applied = appliedLog(store, () => repairBegun(clock));
+  const applied = createRegionAppliedLog(store, () => waitForReplicaRepairToStart(clock));
   // The cluster's log may create databases at any time, for this region or for this node alone.
-  const alone: AppliedLog['alone'] = (work) => applied.alone(() => catalog.log.alone(work));
+  const runExclusive: AppliedLogIndexTracker['runExclusive'] = (work) =>
+    applied.runExclusive(() => catalog.log.runExclusive(work));
   const group = await replicated.open({
     diskUuid: record.member,
     peers: record.through.filter((name) => name !== self),
@@ -63,15 +64,15 @@ export async function openMembership(
     promotesAll: true,
     isExpected,
     arriving,
-    askMembership,
-    stateMachine: new RegionContent({ store, databases, catalog, log: applied, clusterApplied }),
+    fetchMembership,
+    stateMachine: new RegionStateMachine({ store, databases, catalog, log: applied, clusterApplied }),
     // No write is acknowledged before a majority has it.
     onRecovered: async () => {},
-    alone,
-    beginLacking: () => beginMissed(context, replicated.group, alone),
-    arrange: async (arrival) => {
+    runExclusive,
+    initMissingReplicas: () => initReplicasAfterMissedSwitch(context, replicated.group, runExclusive),
+    planInstall: async (arrival) => {
       const place = { clusterApplied: cluster.status().applied, region: record.group };
-      const arranged = await arrangeRegion({ store, databases, catalog }, place, arrival);
+      const arranged = await planRegionSnapshotInstall({ store, databases, catalog }, place, arrival);
       return {
         ...arranged,
         installed: () => {
@@ -89,6 +90,6 @@ export async function openMembership(
   return { record, since: clock.monotonic(), group, memberNames: () => memberNames, stopListening };
 }
 
-export function appliedLog(store: Store, repair?: () => Promise<void>): AppliedLog {
-  return new AppliedLog({ store, group: regionGroup, repair });
+export function createRegionAppliedLog(store: KeyValueStore, repair?: () => Promise<void>): AppliedLogIndexTracker {
+  return new AppliedLogIndexTracker({ store, group: regionRaftGroupNumber, repair });
 }

@@ -1,12 +1,12 @@
 import { expect, test } from 'vitest';
 import { openTestDatabases } from '../../../test/support/memory-database.ts';
-import { markLacking } from '../../log/catalog/succession.ts';
-import type { GroupStatus } from '../../log/group/group.ts';
-import type { LogContext } from '../../log/replicated-log.ts';
-import { Inbox } from '../../peers/inbox.ts';
+import { putNeedsBootstrapMarker } from '../../log/catalog/succession.ts';
+import type { RaftNodeStatus } from '../../log/group/group.ts';
+import type { ReplicatedLogContext } from '../../log/replicated-log.ts';
+import { PeerInbox } from '../../peers/inbox.ts';
 import { PeerRequestError } from '../../peers/peer-link.ts';
 import { createMemoryStore } from '../../store/memory-store.ts';
-import { beginMissed, tellWhatLacks } from './missed-switches.ts';
+import { initReplicasAfterMissedSwitch, serveMissingReplicaRequests } from './missed-switches.ts';
 
 type Replica = 'lacking' | 'whole' | 'outside the region' | 'not yet switched';
 
@@ -22,11 +22,11 @@ async function openMember(replica: Replica) {
   } as const;
   const placed = [{ name: 'notes', number, incarnation: 'f'.repeat(16), replication }];
   await databases.exchange({ placed, dropped: [] }, async (operations) => {
-    await store.commit([...operations, ...(replica === 'lacking' ? [markLacking(number)] : [])]);
+    await store.commit([...operations, ...(replica === 'lacking' ? [putNeedsBootstrapMarker(number)] : [])]);
     return true;
   });
-  const inbox = new Inbox('member');
-  tellWhatLacks({ databases, inbox });
+  const inbox = new PeerInbox('member');
+  serveMissingReplicaRequests({ databases, inbox });
   return { databases, inbox, store };
 }
 
@@ -48,9 +48,11 @@ test.each([
       return member.inbox.onRequest('n1', kind, bytes, false);
     }
     const context = { ...leader, self: 'n1', transport: { request }, log: { info: () => {} } };
-    const status = () => ({ term, members: [{ name: 'n1' }, { name: 'n2' }] }) as unknown as GroupStatus;
-    expect(await beginMissed(context as unknown as LogContext, { status }, (work) => work())).toBe(begins);
-    expect(leader.databases.get('notes').isLacking).toBe(!begins);
+    const status = () => ({ term, members: [{ name: 'n1' }, { name: 'n2' }] }) as unknown as RaftNodeStatus;
+    expect(
+      await initReplicasAfterMissedSwitch(context as unknown as ReplicatedLogContext, { status }, (work) => work()),
+    ).toBe(begins);
+    expect(leader.databases.get('notes').needsBootstrap).toBe(!begins);
     await Promise.all([leader.databases.close(), member.databases.close()]);
   },
 );

@@ -9,56 +9,60 @@
  */
 
 import type { Databases } from '../../database/databases.ts';
-import type { AppliedLog } from '../../log/catalog/applied-log.ts';
-import { identityOf } from '../../log/catalog/replication-choice.ts';
-import { unmarkLacking } from '../../log/catalog/succession.ts';
-import type { Group } from '../../log/group/group.ts';
-import type { LogContext } from '../../log/replicated-log.ts';
+import type { AppliedLogIndexTracker } from '../../log/catalog/applied-log.ts';
+import { clusterWideDatabaseIdentityOf } from '../../log/catalog/replication-choice.ts';
+import { deleteNeedsBootstrapMarker } from '../../log/catalog/succession.ts';
+import type { RaftGroup } from '../../log/group/group.ts';
+import type { ReplicatedLogContext } from '../../log/replicated-log.ts';
 import { json } from '../../peers/json-shapes.ts';
-import { declareRequest, tryRequestPeer } from '../../peers/typed-requests.ts';
+import { declarePeerRequest, tryRequestPeer } from '../../peers/typed-requests.ts';
 
-const lacking = json.object({ identities: json.strings });
-const regionLacksMessage = declareRequest('regionLacks', {
-  request: lacking,
-  response: lacking,
+const identitiesShape = json.object({ identities: json.strings });
+const regionLacksMessage = declarePeerRequest('regionLacks', {
+  request: identitiesShape,
+  response: identitiesShape,
   timeoutMs: 2_000,
 });
 
-export function tellWhatLacks({ databases, inbox }: Pick<LogContext, 'databases' | 'inbox'>): void {
-  inbox.answer(regionLacksMessage, (_, { identities }) => ({
-    identities: identities.filter((identity) => lacks(databases, identity)),
+export function serveMissingReplicaRequests({
+  databases,
+  inbox,
+}: Pick<ReplicatedLogContext, 'databases' | 'inbox'>): void {
+  inbox.handleRequest(regionLacksMessage, (_, { identities }) => ({
+    identities: identities.filter((identity) => isReplicaMissing(databases, identity)),
   }));
 }
 
 /** A node that is entering the region has a replica of its own, and none of the region. */
-function lacks(databases: Databases, identity: string): boolean {
+function isReplicaMissing(databases: Databases, identity: string): boolean {
   const name = databases.nameOf(identity);
   if (name === undefined) return false;
-  return databases.lacking.has(name) || databases.replication(name).region === undefined;
+  return databases.namesNeedingBootstrap.has(name) || databases.replication(name).region === undefined;
 }
 
 /**
  * Runs on the leader of the region. Resolves with whether it has begun any database.
- * @param alone runs work while no log changes the databases of this node
+ * @param runExclusive runs work while no log changes the databases of this node
  */
-export async function beginMissed(
-  { databases, log, self, store, transport }: LogContext,
-  group: Pick<Group, 'status'>,
-  alone: AppliedLog['alone'],
+export async function initReplicasAfterMissedSwitch(
+  { databases, log, self, store, transport }: ReplicatedLogContext,
+  group: Pick<RaftGroup, 'status'>,
+  alone: AppliedLogIndexTracker['runExclusive'],
 ): Promise<boolean> {
-  const lackingHere = () => [...databases.lacking].filter((name) => databases.replication(name).region !== undefined);
-  const identities = lackingHere().map((name) => identityOf(databases, name));
+  const missingHere = () =>
+    [...databases.namesNeedingBootstrap].filter((name) => databases.replication(name).region !== undefined);
+  const identities = missingHere().map((name) => clusterWideDatabaseIdentityOf(databases, name));
   if (identities.length === 0) return false;
   const { members, term } = group.status();
-  const answers = await Promise.all(
+  const responses = await Promise.all(
     members
       .filter(({ name }) => name !== self)
       .map(({ name }) => tryRequestPeer(transport, name, regionLacksMessage, { identities })),
   );
   // Invariant 1.
-  const missed = identities.filter((each) => answers.every((answer) => answer?.identities.includes(each)));
+  const missed = identities.filter((each) => responses.every((response) => response?.identities.includes(each)));
   return alone(async () => {
-    const names = lackingHere().filter((name) => missed.includes(identityOf(databases, name)));
+    const names = missingHere().filter((name) => missed.includes(clusterWideDatabaseIdentityOf(databases, name)));
     if (names.length === 0 || group.status().term !== term) return false; // Invariant 2.
     const placed = names.map((name) => ({
       name,
@@ -68,7 +72,7 @@ export async function beginMissed(
     }));
     log.info({ databases: names }, 'the whole region has missed a switch: it copies the other regions');
     return databases.exchange({ placed, dropped: [] }, async (operations) => {
-      await store.commit([...operations, ...placed.map(({ number }) => unmarkLacking(number))]);
+      await store.commit([...operations, ...placed.map(({ number }) => deleteNeedsBootstrapMarker(number))]);
       return true;
     });
   });

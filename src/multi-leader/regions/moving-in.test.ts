@@ -1,9 +1,9 @@
 import { expect, onTestFinished, test, vi } from 'vitest';
-import { openTestDatabases, write } from '../../../test/support/memory-database.ts';
+import { openTestDatabases, writeDocument } from '../../../test/support/memory-database.ts';
 import type { ReplicationRequest } from '../../replicator/replication-request.ts';
 import { systemClock } from '../../runtime/system-clock.ts';
-import { MovingIn } from './moving-in.ts';
-import { MovingReplicas } from './moving-replicas.ts';
+import { ReplacedReplicaMerger } from './moving-in.ts';
+import { ReplacedReplicaTracker } from './moving-replicas.ts';
 
 test('documents of a deleted database do not move into a new one of its name', async () => {
   const databases = await openTestDatabases();
@@ -15,11 +15,11 @@ test('documents of a deleted database do not move into a new one of its name', a
   });
   await databases.create('notes-local-1', { ...placed, replication: { ...kept, movesIntoIdentity: 'old' } });
   await databases.create('notes-local-2', { ...placed, replication: { ...kept, movesIntoIdentity: 'new' } });
-  for (const name of ['notes-local-1', 'notes-local-2']) await write(databases.get(name), 'own', {});
+  for (const name of ['notes-local-1', 'notes-local-2']) await writeDocument(databases.get(name), 'own', {});
   const moved: unknown[] = [];
-  const movingIn = new MovingIn({
+  const movingIn = new ReplacedReplicaMerger({
     databases,
-    moving: new MovingReplicas(databases),
+    moving: new ReplacedReplicaTracker(databases),
     scheduler: {
       add: ({ source }: ReplicationRequest) => {
         moved.push(source);
@@ -45,12 +45,12 @@ test('many replicas move a few at a time, until all are gone', async () => {
       replication: { strategy, reference, identity: name, region: 'n1#a' },
     });
     const replication = { strategy, movesInto: name, movesIntoIdentity: name };
-    await write(await databases.create(`${name}-local-1`, { incarnation, replication }), 'own', {});
+    await writeDocument(await databases.create(`${name}-local-1`, { incarnation, replication }), 'own', {});
   }
   const add = vi.fn((_request, _origin, onEnd) => setImmediate(onEnd, { outcome: { kind: 'completed' } }));
-  const movingIn = new MovingIn({
+  const movingIn = new ReplacedReplicaMerger({
     databases,
-    moving: new MovingReplicas(databases),
+    moving: new ReplacedReplicaTracker(databases),
     scheduler: { add, jobIdOf: () => '' } as never,
     clock: systemClock,
     log: { info: () => {}, warn: () => {}, error: () => {} },

@@ -7,42 +7,42 @@
  */
 
 import type { Databases } from '../../database/databases.ts';
-import type { JobEnd } from '../../replicator/job.ts';
+import type { ReplicationJobResult } from '../../replicator/job.ts';
 import { type ReplicationRequest, replicationDefaults } from '../../replicator/replication-request.ts';
-import type { Scheduler } from '../../replicator/scheduler.ts';
-import { BackgroundTask, type NextRun } from '../../runtime/background-task.ts';
-import type { Log } from '../../runtime/log.ts';
+import type { ReplicationScheduler } from '../../replicator/scheduler.ts';
+import { BackgroundTask, type NextTaskRun } from '../../runtime/background-task.ts';
+import type { Logger } from '../../runtime/log.ts';
 import type { Clock } from '../../runtime/ports.ts';
-import { sparingLog } from '../../runtime/sparing-log.ts';
-import type { MovingReplicas } from './moving-replicas.ts';
+import { createThrottledLogger } from '../../runtime/sparing-log.ts';
+import type { ReplacedReplicaTracker } from './moving-replicas.ts';
 
-const lookMs = 1_000;
+const pollMs = 1_000;
 const exchangeMs = 10;
 /** A replica with documents that the region refuses is tried again after this time. */
 const retryMs = 60_000;
 /** The replications of users share the scheduler with these, and new databases of the cluster wait behind each deletion. */
 const movedAtOnce = 32;
 
-export interface MovingInContext {
+export interface ReplacedReplicaMergerContext {
   readonly databases: Databases;
-  readonly scheduler: Pick<Scheduler, 'add' | 'jobIdOf' | 'remove'>;
-  readonly moving: MovingReplicas;
+  readonly scheduler: Pick<ReplicationScheduler, 'add' | 'jobIdOf' | 'remove'>;
+  readonly moving: ReplacedReplicaTracker;
   readonly clock: Clock;
-  readonly log: Log;
+  readonly log: Logger;
   readonly onDefect: (error: unknown) => void;
 }
 
-export class MovingIn extends BackgroundTask {
-  readonly #context: MovingInContext;
+export class ReplacedReplicaMerger extends BackgroundTask {
+  readonly #context: ReplacedReplicaMergerContext;
   /** The replicas that are moving or being deleted, with their jobs. */
   readonly #jobs = new Map<string, string | undefined>();
   /** For each replica that has not moved, when it is tried again. */
   readonly #retryAt = new Map<string, number>();
 
-  constructor(context: MovingInContext) {
+  constructor(context: ReplacedReplicaMergerContext) {
     const { clock, onDefect } = context;
-    super({ clock, run: () => this.#look(), onFailure: onDefect, pace: { afterMs: lookMs } });
-    this.#context = { ...context, log: sparingLog(context.log, context.clock) };
+    super({ clock, run: () => this.#startMoves(), onFailure: onDefect, pace: { afterMs: pollMs } });
+    this.#context = { ...context, log: createThrottledLogger(context.log, context.clock) };
   }
 
   override start(): void {
@@ -55,7 +55,7 @@ export class MovingIn extends BackgroundTask {
     this.wake();
   }
 
-  #look(): NextRun | undefined {
+  #startMoves(): NextTaskRun | undefined {
     const { clock, databases, moving, onDefect, scheduler } = this.#context;
     if (databases.isExchanging) return { afterMs: exchangeMs };
     for (const name of moving.names()) {
@@ -71,7 +71,7 @@ export class MovingIn extends BackgroundTask {
       }
       const into = moving.targetOf(name);
       if (into === undefined || clock.monotonic() < (this.#retryAt.get(name) ?? 0)) continue;
-      const request = moveOf(name, into);
+      const request = moveRequestOf(name, into);
       this.#jobs.set(name, scheduler.jobIdOf(request));
       scheduler.add(request, { kind: 'request' }, (end) => finish(this.#ended(name, into, end)));
     }
@@ -87,24 +87,24 @@ export class MovingIn extends BackgroundTask {
     }
   }
 
-  async #ended(name: string, into: string, { outcome, report }: JobEnd): Promise<void> {
+  async #ended(name: string, into: string, { outcome, report }: ReplicationJobResult): Promise<void> {
     const { clock, databases, log, moving } = this.#context;
     if (this.isClosed || outcome.kind === 'stopped' || moving.targetOf(name) === undefined) return;
     const refused = report?.history[0]?.doc_write_failures ?? 0;
-    if (outcome.kind === 'completed') moving.offered(name);
+    if (outcome.kind === 'completed') moving.recordOffered(name);
     if (outcome.kind === 'completed' && refused === 0) {
       this.#retryAt.delete(name);
       await databases.delete(name);
       log.info({ database: into }, 'the region has all documents that this node had');
       return;
     }
-    this.#retryAt.set(name, clock.monotonic() + (refused === 0 ? lookMs : retryMs));
+    this.#retryAt.set(name, clock.monotonic() + (refused === 0 ? pollMs : retryMs));
     const reason = outcome.kind === 'failed' ? outcome.reason : `the region refuses ${refused} documents`;
     log.warn({ database: into, reason, keptAs: name }, 'documents of this node are not in the region yet');
   }
 }
 
-function moveOf(from: string, into: string): ReplicationRequest {
+function moveRequestOf(from: string, into: string): ReplicationRequest {
   return {
     ...replicationDefaults,
     source: { kind: 'local', name: from },

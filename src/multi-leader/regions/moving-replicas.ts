@@ -1,30 +1,31 @@
 /** The own replicas of a node that its region's ones, or the successors of a switch, have replaced. moving-in.ts brings their documents there. */
 
 import type { Databases } from '../../database/databases.ts';
-import { originOf } from '../../log/catalog/feed-lineage.ts';
-import { identityOf } from '../../log/catalog/replication-choice.ts';
+import { originalDatabaseIdentityOf } from '../../log/catalog/feed-lineage.ts';
+import { clusterWideDatabaseIdentityOf } from '../../log/catalog/replication-choice.ts';
 
 interface Move {
   readonly into: string;
   readonly identity: string | undefined;
 }
 
-export class MovingReplicas {
+export class ReplacedReplicaTracker {
   readonly #databases: Databases;
   readonly #moves = new Map<string, Move>();
   /** For each database, the replicas with documents that were not offered to it yet. */
-  readonly #lacked = new Map<string, Set<string>>();
+  readonly #unmergedByTarget = new Map<string, Set<string>>();
 
   constructor(databases: Databases) {
     this.#databases = databases;
     databases.follow((name) => {
-      this.offered(name);
+      this.recordOffered(name);
       this.#moves.delete(name);
       const replication = databases.replication(name);
       const { movesInto: into, movesIntoIdentity: identity } = 'movesInto' in replication ? replication : {};
       if (into === undefined) return;
       this.#moves.set(name, { into, identity });
-      if (this.hasOwnWrites(name)) this.#lacked.set(into, (this.#lacked.get(into) ?? new Set<string>()).add(name));
+      if (this.hasOwnWrites(name))
+        this.#unmergedByTarget.set(into, (this.#unmergedByTarget.get(into) ?? new Set<string>()).add(name));
     });
   }
 
@@ -44,29 +45,30 @@ export class MovingReplicas {
     const { identity, into } = this.#moves.get(name) ?? {};
     if (into === undefined || !this.#databases.has(into)) return undefined;
     const { past = [] } = this.#databases.replication(into);
-    const identities = [identityOf(this.#databases, into), ...past.map((former) => former.identity)];
-    return identity === undefined || identities.some((each) => originOf(each) === originOf(identity))
+    const identities = [clusterWideDatabaseIdentityOf(this.#databases, into), ...past.map((former) => former.identity)];
+    return identity === undefined ||
+      identities.some((each) => originalDatabaseIdentityOf(each) === originalDatabaseIdentityOf(identity))
       ? into
       : undefined;
   }
 
   /** A replica whose documents that database lacks. Without a name: that any database lacks. */
-  lackedBy(database?: string): string | undefined {
-    if (this.#lacked.size === 0) return undefined;
-    for (const into of database === undefined ? this.#lacked.keys() : [database])
-      for (const name of this.#lacked.get(into) ?? []) if (this.targetOf(name) !== undefined) return name;
+  unmergedReplicaOf(database?: string): string | undefined {
+    if (this.#unmergedByTarget.size === 0) return undefined;
+    for (const into of database === undefined ? this.#unmergedByTarget.keys() : [database])
+      for (const name of this.#unmergedByTarget.get(into) ?? []) if (this.targetOf(name) !== undefined) return name;
     return undefined;
   }
 
   /** The replicas that were moving into a deleted database of this name. */
   orphansOf(database: string): readonly string[] {
-    return [...(this.#lacked.get(database) ?? [])].filter((name) => this.targetOf(name) === undefined);
+    return [...(this.#unmergedByTarget.get(database) ?? [])].filter((name) => this.targetOf(name) === undefined);
   }
 
   /** Notes that the region has taken or refused every document of the replica. */
-  offered(name: string): void {
+  recordOffered(name: string): void {
     const into = this.#moves.get(name)?.into ?? '';
-    const names = this.#lacked.get(into);
-    if (names?.delete(name) === true && names.size === 0) this.#lacked.delete(into);
+    const names = this.#unmergedByTarget.get(into);
+    if (names?.delete(name) === true && names.size === 0) this.#unmergedByTarget.delete(into);
   }
 }

@@ -7,47 +7,51 @@
  */
 
 import type { Databases } from '../../database/databases.ts';
-import type { AppliedLog } from '../../log/catalog/applied-log.ts';
-import type { Catalog } from '../../log/catalog/catalog.ts';
-import { type DatabaseRef, decodeCommand } from '../../log/catalog/commands.ts';
-import type { GroupContent } from '../../log/catalog/group-content.ts';
-import { type ContentCommand, isContent, LogTurns } from '../../log/catalog/log-turns.ts';
-import { identityOf } from '../../log/catalog/replication-choice.ts';
-import type { CommittedEntry } from '../../log/group/group.ts';
+import type { AppliedLogIndexTracker } from '../../log/catalog/applied-log.ts';
+import type { CatalogStateMachine } from '../../log/catalog/catalog.ts';
+import { type DatabaseRef, decodeRaftCommand } from '../../log/catalog/commands.ts';
+import type { RaftGroupDatabases } from '../../log/catalog/group-content.ts';
+import {
+  CommittedWriteApplier,
+  type DatabaseContentCommand,
+  isDatabaseContentCommand,
+} from '../../log/catalog/log-turns.ts';
+import { clusterWideDatabaseIdentityOf } from '../../log/catalog/replication-choice.ts';
+import type { CommittedLogEntry } from '../../log/group/group.ts';
 import type { LogPosition } from '../../log/group/raft/entry.ts';
-import { type StateMachine, UnappliableError } from '../../log/group/state-machine.ts';
-import type { Store } from '../../store/store.ts';
+import { type RaftStateMachine, UnappliableLogEntryError } from '../../log/group/state-machine.ts';
+import type { KeyValueStore } from '../../store/store.ts';
 
-export interface RegionContentContext {
-  readonly store: Store;
+export interface RegionStateMachineContext {
+  readonly store: KeyValueStore;
   readonly databases: Databases;
-  readonly catalog: Pick<Catalog, 'names' | 'database'>;
-  readonly log: AppliedLog;
+  readonly catalog: Pick<CatalogStateMachine, 'names' | 'database'>;
+  readonly log: AppliedLogIndexTracker;
   /** Resolves once the cluster's log is applied here through this index. */
   readonly clusterApplied: (index: number) => Promise<void>;
 }
 
-export class RegionContent implements StateMachine, GroupContent {
-  readonly #context: RegionContentContext;
+export class RegionStateMachine implements RaftStateMachine, RaftGroupDatabases {
+  readonly #context: RegionStateMachineContext;
 
-  constructor(context: RegionContentContext) {
+  constructor(context: RegionStateMachineContext) {
     this.#context = context;
   }
 
-  get log(): AppliedLog {
+  get log(): AppliedLogIndexTracker {
     return this.#context.log;
   }
 
   /** The databases whose replica here is that of the region. */
   names(): ReadonlyMap<DatabaseRef, string> {
-    return new Map([...this.#context.catalog.names()].filter(([, name]) => this.carries(name)));
+    return new Map([...this.#context.catalog.names()].filter(([, name]) => this.logsContentOf(name)));
   }
 
   loggedNames(): ReadonlyMap<DatabaseRef, string> {
     return this.names();
   }
 
-  carries(name: string): boolean {
+  logsContentOf(name: string): boolean {
     return this.#context.databases.replication(name).region !== undefined;
   }
 
@@ -55,8 +59,8 @@ export class RegionContent implements StateMachine, GroupContent {
     return undefined;
   }
 
-  stateInstalled(index: number): void {
-    this.log.stateInstalled(index);
+  snapshotInstalled(index: number): void {
+    this.log.snapshotInstalled(index);
   }
 
   appliedIndex(): number {
@@ -66,34 +70,34 @@ export class RegionContent implements StateMachine, GroupContent {
   /** Has nothing to do: no membership of a region is forced. */
   async enterLineage(): Promise<void> {}
 
-  apply(entries: readonly CommittedEntry[], through: LogPosition, isAwaited: () => boolean): Promise<void> {
-    return this.log.apply(entries, through, (news) => this.#apply(news, through, isAwaited));
+  apply(entries: readonly CommittedLogEntry[], through: LogPosition, isAwaited: () => boolean): Promise<void> {
+    return this.log.apply(entries, through, (newEntries) => this.#apply(newEntries, through, isAwaited));
   }
 
   /** Whether the database has the identity that the command names. Otherwise that one was dropped. */
-  #isMeant({ database, identity }: ContentCommand & { readonly identity?: string }): boolean {
+  #matchesIdentity({ database, identity }: DatabaseContentCommand & { readonly identity?: string }): boolean {
     const { catalog, databases } = this.#context;
     const name = catalog.names().get(database);
-    return name !== undefined && identityOf(databases, name) === identity;
+    return name !== undefined && clusterWideDatabaseIdentityOf(databases, name) === identity;
   }
 
-  async #apply(entries: readonly CommittedEntry[], through: LogPosition, isAwaited: () => boolean): Promise<void> {
+  async #apply(entries: readonly CommittedLogEntry[], through: LogPosition, isAwaited: () => boolean): Promise<void> {
     const { catalog, clusterApplied, log, store } = this.#context;
-    const turns = new LogTurns({
+    const batches = new CommittedWriteApplier({
       store,
       log,
       database: (reference) => catalog.database(reference),
-      isCounted: () => true,
+      tracksAppliedIndex: () => true,
     });
     for (const { index, data } of entries) {
-      const command = decodeCommand(data);
-      if (!isContent(command))
-        throw new UnappliableError(`The log of a region has a command to ${command.kind} a database.`);
+      const command = decodeRaftCommand(data);
+      if (!isDatabaseContentCommand(command))
+        throw new UnappliableLogEntryError(`The log of a region has a command to ${command.kind} a database.`);
       if (!catalog.names().has(command.database)) await clusterApplied(command.database);
-      if (!this.#isMeant(command)) continue;
-      const taking = turns.take(index, command);
+      if (!this.#matchesIdentity(command)) continue;
+      const taking = batches.take(index, command);
       if (taking !== undefined) await taking;
     }
-    await turns.end(through, isAwaited);
+    await batches.end(through, isAwaited);
   }
 }

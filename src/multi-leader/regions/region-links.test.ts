@@ -1,25 +1,25 @@
 import { expect, test } from 'vitest';
-import type { Topology } from '../../config/config.ts';
+import type { ReplicationTopology } from '../../config/config.ts';
 import { systemClock } from '../../runtime/system-clock.ts';
-import type { RegionStanding } from '../core/regions.ts';
-import { RegionLinks } from './region-links.ts';
+import type { RegionStatus } from '../core/regions.ts';
+import { RegionLinkPlanner } from './region-links.ts';
 
 /** What a node says that can copy from all others. */
-function said(region: string | undefined, topology: Topology, group?: string): RegionStanding {
+function said(region: string | undefined, topology: ReplicationTopology, group?: string): RegionStatus {
   const leader = group === undefined ? undefined : 'n2';
   return { region, group, members: [], leader, topology, passesOn: true };
 }
 
-type Others = Readonly<Record<string, RegionStanding>>;
+type Others = Readonly<Record<string, RegionStatus>>;
 
 /** The links of n1 in seoul. `sources` gives the nodes from which it pulls, long after it began to ask. */
-function openLinks(topology: Topology) {
+function openLinks(topology: ReplicationTopology) {
   let others: Others = {};
   let now = 0;
   const logged: string[] = [];
   const disk = { isWritable: true };
   const note = (_: object, text: string) => logged.push(text);
-  const links = new RegionLinks({
+  const links = new RegionLinkPlanner({
     self: 'n1',
     topology,
     clock: { ...systemClock, monotonic: () => now },
@@ -40,12 +40,12 @@ function openLinks(topology: Topology) {
   return { disk, links, logged, sources };
 }
 
-function sourcesOf(topology: Topology, others: Others): readonly string[] {
+function sourcesOf(topology: ReplicationTopology, others: Others): readonly string[] {
   return openLinks(topology).sources(others);
 }
 
 test('a region with a single node has its own name in a topology, not that of the node', () => {
-  const others = (topology: Topology) => ({
+  const others = (topology: ReplicationTopology) => ({
     n2: said('oregon', topology),
     n3: said('berlin', topology),
     n4: said(undefined, topology),
@@ -56,7 +56,7 @@ test('a region with a single node has its own name in a topology, not that of th
 });
 
 test('a region whose nodes were told different topologies is no part of one', () => {
-  const others = (last: Topology) => ({
+  const others = (last: ReplicationTopology) => ({
     n2: said('oregon', 'ring', 'group'),
     n3: said('oregon', last, 'group'),
     n4: said('berlin', 'ring'),
@@ -90,7 +90,7 @@ test('a region pulls from the same node of another one until that node has lost 
 
 test('no change waits for a region that has lost its leader, or has a full disk', () => {
   const { disk, links, sources } = openLinks('ring');
-  const passesOn = () => links.standing({ name: 'seoul', group: undefined }).passesOn;
+  const passesOn = () => links.topologyStatus({ name: 'seoul', group: undefined }).passesOn;
   const berlin = said('berlin', 'ring');
   const oregon = said('oregon', 'ring', 'group');
   expect(sources({ n2: berlin, n3: oregon })).toEqual(['n3']);

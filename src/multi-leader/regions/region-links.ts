@@ -3,32 +3,32 @@
  * node that is a region of its own counts as one.
  */
 
-import type { Peer, Topology } from '../../config/config.ts';
-import type { Log } from '../../runtime/log.ts';
+import type { PeerNode, ReplicationTopology } from '../../config/config.ts';
+import type { Logger } from '../../runtime/log.ts';
 import type { Clock } from '../../runtime/ports.ts';
 import type { ClusterMember } from '../../services/services.ts';
-import type { RegionStanding } from '../core/regions.ts';
-import { Sources } from '../core/topology.ts';
-import type { LinkedPeer } from '../links/linked-peer.ts';
+import type { RegionStatus } from '../core/regions.ts';
+import { SourceRegionSelector } from '../core/topology.ts';
+import type { ReplicationPeer } from '../links/linked-peer.ts';
 
 /** How long a link stays that somebody asked for. */
 const wantedMs = 60_000;
 
-export interface RegionLinksContext {
+export interface RegionLinkPlannerContext {
   readonly self: string;
-  readonly topology: Topology;
+  readonly topology: ReplicationTopology;
   readonly clock: Clock;
-  readonly log: Pick<Log, 'info' | 'warn'>;
-  readonly peers: () => readonly Peer[];
+  readonly log: Pick<Logger, 'info' | 'warn'>;
+  readonly peers: () => readonly PeerNode[];
   /** The members of the cluster; none while this node does not know them. */
   readonly members: () => readonly Pick<ClusterMember, 'name' | 'kind'>[];
-  readonly others: () => ReadonlyMap<string, RegionStanding | undefined>;
+  readonly others: () => ReadonlyMap<string, RegionStatus | undefined>;
   readonly isPresent: (node: string) => boolean;
   /** Whether the disk of this node takes data. */
   readonly isWritable: () => boolean;
 }
 
-export interface OwnRegion {
+export interface LocalRegionIdentity {
   /** See `--region`. */
   readonly name: string | undefined;
   /** Undefined while the node writes multi-leader databases by itself. */
@@ -39,14 +39,14 @@ export interface OwnRegion {
 interface Neighbour {
   readonly name: string;
   readonly group: string | undefined;
-  readonly nodes: readonly Peer[];
+  readonly nodes: readonly PeerNode[];
   /** False: no other region copies through this one. */
   readonly isMember: boolean;
 }
 
-export class RegionLinks {
-  readonly #context: RegionLinksContext;
-  readonly #sources: Sources;
+export class RegionLinkPlanner {
+  readonly #context: RegionLinkPlannerContext;
+  readonly #selector: SourceRegionSelector;
   /** The node from which this one pulls, for each other region. */
   readonly #pulledFrom = new Map<string, string>();
   /** Until when a node is pulled from although the topology does not name its region. */
@@ -55,9 +55,9 @@ export class RegionLinks {
   readonly #seenMembers = new Set<string>();
   #detour: string | undefined;
 
-  constructor(context: RegionLinksContext) {
+  constructor(context: RegionLinkPlannerContext) {
     this.#context = context;
-    this.#sources = new Sources(context.topology);
+    this.#selector = new SourceRegionSelector(context.topology);
   }
 
   /** Why the region copied from all others at the last call of {@link sources}, although it was told otherwise. */
@@ -66,21 +66,21 @@ export class RegionLinks {
   }
 
   /** The nodes from which the region pulls. */
-  sources(own: OwnRegion): readonly LinkedPeer[] {
+  sources(own: LocalRegionIdentity): readonly ReplicationPeer[] {
     const { clock, log, others, self, topology } = this.#context;
     const neighbours = this.#neighbours(own);
-    const inTouch = neighbours.filter(isMember).map(({ name, nodes }) => {
-      const isGiving = nodes.some((node) => this.#gives(node));
-      const standings = nodes.flatMap((node) => (this.#hears(node) ? [others().get(node.name)] : []));
-      const [first] = standings;
+    const connectivity = neighbours.filter(isMember).map(({ name, nodes }) => {
+      const canPull = nodes.some((node) => this.#canPullFrom(node));
+      const statuses = nodes.flatMap((node) => (this.#isReachable(node) ? [others().get(node.name)] : []));
+      const [first] = statuses;
       return {
         name,
         // Any of the nodes may lead the region, and then chooses by what it was told.
-        topology: standings.every((standing) => standing?.topology === first?.topology) ? first?.topology : undefined,
-        passesOn: isGiving && standings.every((standing) => standing?.passesOn === true),
+        topology: statuses.every((status) => status?.topology === first?.topology) ? first?.topology : undefined,
+        passesOn: canPull && statuses.every((status) => status?.passesOn === true),
       };
     });
-    const { names, reason } = this.#sources.of(own.name ?? self, inTouch, clock.monotonic());
+    const { names, reason } = this.#selector.choose(own.name ?? self, connectivity, clock.monotonic());
     if (reason !== undefined && reason !== this.#detour)
       log.warn({ reason, topology }, 'each region copies from all others for now');
     if (reason === undefined && this.#detour !== undefined)
@@ -94,10 +94,10 @@ export class RegionLinks {
   }
 
   /** What this node says to others, so that all of them choose alike. */
-  standing(own: OwnRegion): Pick<RegionStanding, 'topology' | 'passesOn'> {
+  topologyStatus(own: LocalRegionIdentity): Pick<RegionStatus, 'topology' | 'passesOn'> {
     const members = this.#neighbours(own).filter(isMember);
-    const areGiving = members.every(({ nodes }) => nodes.some((node) => this.#gives(node)));
-    return { topology: this.#context.topology, passesOn: areGiving && this.#context.isWritable() };
+    const canPullFromAll = members.every(({ nodes }) => nodes.some((node) => this.#canPullFrom(node)));
+    return { topology: this.#context.topology, passesOn: canPullFromAll && this.#context.isWritable() };
   }
 
   /** Pulls from a node for some time, because somebody has to know how far this one has copied it. */
@@ -110,25 +110,25 @@ export class RegionLinks {
     return nodes.some(({ name }) => now < (this.#wanted.get(name) ?? Number.NEGATIVE_INFINITY));
   }
 
-  #hears({ name }: Peer): boolean {
+  #isReachable({ name }: PeerNode): boolean {
     return this.#context.isPresent(name);
   }
 
   /** Whether changes can be copied from the node. One that has lost the leader of its region refuses to read. */
-  #gives(node: Peer): boolean {
+  #canPullFrom(node: PeerNode): boolean {
     const { group, leader } = this.#context.others().get(node.name) ?? {};
-    return this.#hears(node) && (group === undefined || leader !== undefined);
+    return this.#isReachable(node) && (group === undefined || leader !== undefined);
   }
 
-  #neighbours({ group: into }: OwnRegion): readonly Neighbour[] {
+  #neighbours({ group: into }: LocalRegionIdentity): readonly Neighbour[] {
     const { members, others, peers } = this.#context;
     const kinds = new Map(members().map(({ kind, name }) => [name, kind]));
-    const standings = others();
+    const statuses = others();
     const found = new Map<string, Neighbour>();
     for (const peer of peers()) {
       // A witness has no documents, so nothing can be copied from it.
       if (kinds.get(peer.name) === 'witness' || this.#isGone(peer, kinds.has(peer.name))) continue;
-      const { group, region = peer.name } = standings.get(peer.name) ?? {};
+      const { group, region = peer.name } = statuses.get(peer.name) ?? {};
       if (group !== undefined && group === into) continue;
       const known = found.get(group ?? peer.name);
       found.set(group ?? peer.name, {
@@ -143,19 +143,19 @@ export class RegionLinks {
   }
 
   /** A removed node that does not answer. `--peers` may still name it. */
-  #isGone(peer: Peer, isMember: boolean): boolean {
+  #isGone(peer: PeerNode, isMember: boolean): boolean {
     if (isMember) this.#seenMembers.add(peer.name);
-    return !isMember && this.#seenMembers.has(peer.name) && !this.#hears(peer);
+    return !isMember && this.#seenMembers.has(peer.name) && !this.#isReachable(peer);
   }
 
   /** The same node as long as it gives changes: another one means another connection. */
-  #nodeOf(region: string, nodes: readonly Peer[]): Peer {
-    const giving = nodes.filter((node) => this.#gives(node));
+  #nodeOf(region: string, nodes: readonly PeerNode[]): PeerNode {
+    const pullable = nodes.filter((node) => this.#canPullFrom(node));
     // If the whole region is cut off, or has no leader, another node of it would be no better.
-    const able = giving.length === 0 ? nodes : giving;
-    const known = able.find(({ name }) => name === this.#pulledFrom.get(region));
-    const leader = this.#context.others().get(able[0]!.name)?.leader;
-    const node = known ?? able.find(({ name }) => name === leader) ?? able[0]!;
+    const candidates = pullable.length === 0 ? nodes : pullable;
+    const known = candidates.find(({ name }) => name === this.#pulledFrom.get(region));
+    const leader = this.#context.others().get(candidates[0]!.name)?.leader;
+    const node = known ?? candidates.find(({ name }) => name === leader) ?? candidates[0]!;
     this.#pulledFrom.set(region, node.name);
     return node;
   }

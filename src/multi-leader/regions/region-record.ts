@@ -1,9 +1,9 @@
 /** What a node remembers of the region whose group it belongs to. */
 
-import { regionKey } from '../../store/keys.ts';
-import type { Operation, Store } from '../../store/store.ts';
+import { regionRecordKey } from '../../store/keys.ts';
+import type { KeyValueStore, StoreOperation } from '../../store/store.ts';
 
-export interface RegionRecord {
+export interface RegionMembershipRecord {
   /** The uuid of the cluster. A copied data directory becomes another cluster, which is not of this region. */
   readonly cluster: string;
   /** The name of the region, as `--region` gave it. */
@@ -19,11 +19,11 @@ export interface RegionRecord {
   readonly through: readonly string[];
 }
 
-export function readRegion(store: Pick<Store, 'get'>): RegionRecord | undefined {
-  const bytes = store.get(regionKey);
-  return bytes === undefined ? undefined : (JSON.parse(Buffer.from(bytes).toString()) as RegionRecord);
+export function readRegionRecord(store: Pick<KeyValueStore, 'get'>): RegionMembershipRecord | undefined {
+  const bytes = store.get(regionRecordKey);
+  return bytes === undefined ? undefined : (JSON.parse(Buffer.from(bytes).toString()) as RegionMembershipRecord);
 }
 
-export function regionOperation(record: RegionRecord): Operation {
-  return { kind: 'put', key: regionKey, value: Buffer.from(JSON.stringify(record)) };
+export function putRegionRecordOperation(record: RegionMembershipRecord): StoreOperation {
+  return { kind: 'put', key: regionRecordKey, value: Buffer.from(JSON.stringify(record)) };
 }

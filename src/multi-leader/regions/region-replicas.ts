@@ -8,64 +8,77 @@
  * One batch changes all replicas. Readers of their feeds begin again after it, because the replicas then count differently.
  */
 
-import { isPulled } from '../../config/strategies.ts';
-import type { Databases, PlacedDatabase } from '../../database/databases.ts';
-import type { Replication } from '../../database/model.ts';
+import { isPullReplicated } from '../../config/strategies.ts';
+import type { Databases, ReplacementDatabase } from '../../database/databases.ts';
+import type { DatabaseReplicationConfig } from '../../database/model.ts';
 import { TercetError } from '../../errors/errors.ts';
-import { AppliedLog } from '../../log/catalog/applied-log.ts';
-import type { Catalog } from '../../log/catalog/catalog.ts';
-import { type DatabaseRef, decodeCommand } from '../../log/catalog/commands.ts';
-import { incarnationOf } from '../../log/catalog/incarnation.ts';
-import { isContent, LogTurns } from '../../log/catalog/log-turns.ts';
-import { nameAside } from '../../log/catalog/set-aside.ts';
-import { withoutEntry } from '../../log/catalog/succession.ts';
-import { entryIn, logRange } from '../../log/group/driver-log.ts';
-import { stateBeforeLog } from '../../log/group/founding.ts';
-import { regionGroup } from '../../log/group/kinds.ts';
-import { asTerm, type Entry } from '../../log/group/raft/entry.ts';
-import { committedEntry } from '../../log/group/replica.ts';
-import type { Arrangement, Arrival, ArrivedDatabase } from '../../log/state-transfer/arrangement.ts';
-import type { Random } from '../../runtime/ports.ts';
-import { appliedKeyOf, DatabaseKeys, groupKey, keyKinds, regionKey } from '../../store/keys.ts';
-import type { Operation, Store } from '../../store/store.ts';
-import { RegionContent } from './region-content.ts';
-import { type RegionRecord, regionOperation } from './region-record.ts';
+import { AppliedLogIndexTracker } from '../../log/catalog/applied-log.ts';
+import type { CatalogStateMachine } from '../../log/catalog/catalog.ts';
+import { type DatabaseRef, decodeRaftCommand } from '../../log/catalog/commands.ts';
+import { deriveReplicaIncarnation } from '../../log/catalog/incarnation.ts';
+import { CommittedWriteApplier, isDatabaseContentCommand } from '../../log/catalog/log-turns.ts';
+import { nodeLocalDatabaseNameOf } from '../../log/catalog/set-aside.ts';
+import { clearLastAppliedEntryOperations } from '../../log/catalog/succession.ts';
+import { decodeStoredLogEntry, raftLogKeyRange } from '../../log/group/driver-log.ts';
+import { preLogSnapshotIndex } from '../../log/group/founding.ts';
+import { regionRaftGroupNumber } from '../../log/group/kinds.ts';
+import { asRaftTerm, type RaftLogEntry } from '../../log/group/raft/entry.ts';
+import { toStateMachineEntries } from '../../log/group/replica.ts';
+import type {
+  ReceivedSnapshot,
+  ReceivedSnapshotDatabase,
+  SnapshotInstallPlan,
+} from '../../log/state-transfer/arrangement.ts';
+import type { RandomSource } from '../../runtime/ports.ts';
+import {
+  appliedLogPositionKey,
+  DatabaseKeyBuilder,
+  databaseKeyKinds,
+  raftGroupRecordKey,
+  regionRecordKey,
+} from '../../store/keys.ts';
+import type { KeyValueStore, StoreOperation } from '../../store/store.ts';
+import { RegionStateMachine } from './region-content.ts';
+import { putRegionRecordOperation, type RegionMembershipRecord } from './region-record.ts';
 
-export interface ReplicasContext {
-  readonly store: Store;
+export interface RegionReplicasContext {
+  readonly store: KeyValueStore;
   readonly databases: Databases;
-  readonly catalog: Catalog;
+  readonly catalog: CatalogStateMachine;
 }
 
-type PulledReplication = Extract<Replication, { readonly strategy: 'multi-leader'; readonly identity: string }>;
+type PulledReplication = Extract<
+  DatabaseReplicationConfig,
+  { readonly strategy: 'multi-leader'; readonly identity: string }
+>;
 
 /** The cluster's multi-leader databases on this node. */
-function replicasHere({ catalog, databases }: Pick<ReplicasContext, 'catalog' | 'databases'>) {
+function replicasHere({ catalog, databases }: Pick<RegionReplicasContext, 'catalog' | 'databases'>) {
   return [...catalog.names()].flatMap(([reference, name]) => {
     const replication = databases.replication(name);
-    const isShared = isPulled(replication) && 'identity' in replication;
+    const isShared = isPullReplicated(replication) && 'identity' in replication;
     return isShared ? [{ reference, name, replication: replication as PulledReplication }] : [];
   });
 }
 
 /** Makes the replicas of this node those of a region that it founds. */
-export function foundRegion(
-  context: ReplicasContext,
-  { applied, record }: { readonly applied: AppliedLog; readonly record: RegionRecord },
+export function foundRegionFromOwnReplicas(
+  context: RegionReplicasContext,
+  { applied, record }: { readonly applied: AppliedLogIndexTracker; readonly record: RegionMembershipRecord },
 ): Promise<void> {
   const { catalog, databases, store } = context;
   const { group: region } = record;
-  return catalog.log.alone(async () => {
+  return catalog.log.runExclusive(async () => {
     const placed = replicasHere(context).map(({ name, replication }) => ({
       name,
       number: databases.numberOf(name),
-      incarnation: incarnationOf(replication, { identity: replication.identity, place: region }),
+      incarnation: deriveReplicaIncarnation(replication, { identity: replication.identity, diskOrRegion: region }),
       replication: { ...replication, region },
     }));
-    const begin = { index: stateBeforeLog, term: asTerm(0) };
+    const begin = { index: preLogSnapshotIndex, term: asRaftTerm(0) };
     await databases.exchange({ placed, dropped: [] }, async (operations) => {
-      const counted = placed.flatMap(({ number }) => withoutEntry(store, number));
-      await store.commit([...operations, ...counted, regionOperation(record), applied.operation(begin)]);
+      const counted = placed.flatMap(({ number }) => clearLastAppliedEntryOperations(store, number));
+      await store.commit([...operations, ...counted, putRegionRecordOperation(record), applied.operation(begin)]);
       return true;
     });
   });
@@ -73,12 +86,12 @@ export function foundRegion(
 
 /** Lets the replicas go on by themselves. The group must be closed. */
 export async function leaveRegion(
-  context: ReplicasContext,
-  { group, random }: { readonly group: number; readonly random: Random },
+  context: RegionReplicasContext,
+  { group, random }: { readonly group: number; readonly random: RandomSource },
 ): Promise<void> {
   const { catalog, databases, store } = context;
-  await applyRest(context, group);
-  return catalog.log.alone(async () => {
+  await applyRegionLogTail(context, group);
+  return catalog.log.runExclusive(async () => {
     const placed = replicasHere(context)
       .filter(({ replication }) => replication.region !== undefined)
       .map(({ name, replication: { region: _, ...replication } }) => ({
@@ -88,14 +101,14 @@ export async function leaveRegion(
         incarnation: random.hex(8),
         replication,
       }));
-    const keys = [regionKey, appliedKeyOf(group), groupKey(group)];
-    for await (const entries of store.scan(logRange(group), { keysOnly: true }))
+    const keys = [regionRecordKey, appliedLogPositionKey(group), raftGroupRecordKey(group)];
+    for await (const entries of store.scan(raftLogKeyRange(group), { keysOnly: true }))
       keys.push(...entries.map(({ key }) => key));
     await databases.exchange({ placed, dropped: [] }, async (operations) => {
-      const counted = placed.flatMap(({ number }) => withoutEntry(store, number));
-      const kinds = [keyKinds.chapters, keyKinds.lacking];
-      const ofRegion = placed.flatMap(({ number }) => kinds.map((kind) => new DatabaseKeys(number).single(kind)));
-      const gone = [...keys, ...ofRegion].map((key): Operation => ({ kind: 'delete', key }));
+      const counted = placed.flatMap(({ number }) => clearLastAppliedEntryOperations(store, number));
+      const kinds = [databaseKeyKinds.chapters, databaseKeyKinds.needsBootstrap];
+      const ofRegion = placed.flatMap(({ number }) => kinds.map((kind) => new DatabaseKeyBuilder(number).single(kind)));
+      const gone = [...keys, ...ofRegion].map((key): StoreOperation => ({ kind: 'delete', key }));
       await store.commit([...operations, ...counted, ...gone]);
       return true;
     });
@@ -106,11 +119,14 @@ export async function leaveRegion(
  * Whether entries that the node has in its log only write to a database that is not here. Either it was deleted, or the cluster's log
  * has not brought it here yet.
  */
-export async function lacksDatabases({ catalog, store }: ReplicasContext, group: number): Promise<boolean> {
-  const rest = await unapplied(store, new AppliedLog({ store, group }));
-  return rest.flatMap(committedEntry).some(({ data }) => {
-    const command = decodeCommand(data);
-    return isContent(command) && !catalog.names().has(command.database);
+export async function regionLogHasUnknownDatabases(
+  { catalog, store }: RegionReplicasContext,
+  group: number,
+): Promise<boolean> {
+  const tail = await readUnappliedEntries(store, new AppliedLogIndexTracker({ store, group }));
+  return tail.flatMap(toStateMachineEntries).some(({ data }) => {
+    const command = decodeRaftCommand(data);
+    return isDatabaseContentCommand(command) && !catalog.names().has(command.database);
   });
 }
 
@@ -118,42 +134,53 @@ export async function lacksDatabases({ catalog, store }: ReplicasContext, group:
  * Applies the entries that the node has in its log only. Their writes may have been acknowledged, and the log goes with the region.
  * Entries that were not committed do no harm: other replicas take them as changes of this one.
  */
-async function applyRest({ catalog, databases, store }: ReplicasContext, group: number): Promise<void> {
-  const log = new AppliedLog({ store, group });
-  const rest = await unapplied(store, log);
-  const last = rest.at(-1);
+async function applyRegionLogTail({ catalog, databases, store }: RegionReplicasContext, group: number): Promise<void> {
+  const log = new AppliedLogIndexTracker({ store, group });
+  const tail = await readUnappliedEntries(store, log);
+  const last = tail.at(-1);
   if (last === undefined) return;
-  const content = new RegionContent({ store, databases, catalog, log, clusterApplied: async () => {} });
-  await content.apply(rest.flatMap(committedEntry), last, () => true);
+  const content = new RegionStateMachine({ store, databases, catalog, log, clusterApplied: async () => {} });
+  await content.apply(tail.flatMap(toStateMachineEntries), last, () => true);
 }
 
 /**
  * Applies the writes to a dropped database that the node has in the region's log only, before the database is set aside. The leader
  * acknowledges a write before it applies it, and the region's log skips a database that is gone.
  */
-export async function applyRestTo({ databases, store }: Omit<ReplicasContext, 'catalog'>, name: string): Promise<void> {
+export async function applyRegionLogTailToDatabase(
+  { databases, store }: Omit<RegionReplicasContext, 'catalog'>,
+  name: string,
+): Promise<void> {
   const replication = databases.replication(name);
   if (replication.region === undefined) return;
-  const log = new AppliedLog({ store, group: regionGroup });
-  const turns = new LogTurns({ store, log, database: () => databases.get(name), isCounted: () => true });
-  for (const { data, index } of (await unapplied(store, log)).flatMap(committedEntry)) {
-    const command = decodeCommand(data);
-    if ('identity' in command && command.identity === replication.identity) await turns.take(index, command);
+  const log = new AppliedLogIndexTracker({ store, group: regionRaftGroupNumber });
+  const batches = new CommittedWriteApplier({
+    store,
+    log,
+    database: () => databases.get(name),
+    tracksAppliedIndex: () => true,
+  });
+  for (const { data, index } of (await readUnappliedEntries(store, log)).flatMap(toStateMachineEntries)) {
+    const command = decodeRaftCommand(data);
+    if ('identity' in command && command.identity === replication.identity) await batches.take(index, command);
   }
-  await turns.contentsDone();
-  await turns.runAll();
+  await batches.whenBlobsStored();
+  await batches.flushAll();
 }
 
-async function unapplied(store: Store, log: AppliedLog): Promise<readonly Entry[]> {
-  const rest: Entry[] = [];
+async function readUnappliedEntries(
+  store: KeyValueStore,
+  log: AppliedLogIndexTracker,
+): Promise<readonly RaftLogEntry[]> {
+  const tail: RaftLogEntry[] = [];
   // What the disk damaged ends the log here. The other nodes of the region have the rest.
-  for await (const pairs of store.scan(logRange(log.group), { onLost: () => {} })) {
+  for await (const pairs of store.scan(raftLogKeyRange(log.group), { onLost: () => {} })) {
     for (const pair of pairs) {
-      const entry = entryIn(pair);
-      if (entry?.index === log.index + rest.length + 1) rest.push(entry);
+      const entry = decodeStoredLogEntry(pair);
+      if (entry?.index === log.index + tail.length + 1) tail.push(entry);
     }
   }
-  return rest;
+  return tail;
 }
 
 /**
@@ -161,31 +188,31 @@ async function unapplied(store: Store, log: AppliedLog): Promise<readonly Entry[
  * and nobody has written to them.
  * @throws Error when the state has databases that the cluster's log has not brought here yet: the caller tries again
  */
-export async function arrangeRegion(
-  context: ReplicasContext,
+export async function planRegionSnapshotInstall(
+  context: RegionReplicasContext,
   { clusterApplied, region }: { readonly clusterApplied: number; readonly region: string },
-  { databases: arrived }: Arrival,
-): Promise<Arrangement> {
+  { databases: arrived }: ReceivedSnapshot,
+): Promise<SnapshotInstallPlan> {
   const { databases, store } = context;
   const here = new Map(replicasHere(context).map((replica) => [replica.reference, replica]));
   const late = arrived.find(({ offered }) => offered.reference > clusterApplied);
   if (late !== undefined) throw new Error(`the cluster's log has not brought ${late.offered.name} here yet`);
-  const isHere = ({ offered }: ArrivedDatabase) =>
+  const isHere = ({ offered }: ReceivedSnapshotDatabase) =>
     here.get(offered.reference)?.replication.identity === offered.identity;
   const known = arrived.filter(isHere);
   const dropped = arrived.filter((database) => !isHere(database));
   const numbers = new Map<DatabaseRef, number>(known.map(({ number, offered }) => [offered.reference, number]));
-  const placed: PlacedDatabase[] = [];
-  const settings: Operation[] = [];
+  const placed: ReplacementDatabase[] = [];
+  const settings: StoreOperation[] = [];
   for (const [reference, { name, replication }] of here) {
     const isOwn = replication.region === undefined;
     const before = databases.numberOf(name);
     const number = numbers.get(reference) ?? (isOwn ? await databases.reserve() : before);
-    const incarnation = incarnationOf(replication, { identity: replication.identity, place: region });
+    const incarnation = deriveReplicaIncarnation(replication, { identity: replication.identity, diskOrRegion: region });
     placed.push({ name, number, incarnation, replication: { ...replication, region } });
     // An empty one, too: its first write may be on its way to the disk.
-    if (isOwn) placed.push(aside(databases, name, replication.identity));
-    settings.push(...sameSettings(store, before, number, numbers.has(reference)));
+    if (isOwn) placed.push(renameOwnReplica(databases, name, replication.identity));
+    settings.push(...copySettingsOperations(store, before, number, numbers.has(reference)));
   }
   return {
     placed,
@@ -198,10 +225,10 @@ export async function arrangeRegion(
 }
 
 /** The own replica of a database, under another name, until its documents are in the region's one. */
-function aside(databases: Databases, name: string, identity: string): PlacedDatabase {
+function renameOwnReplica(databases: Databases, name: string, identity: string): ReplacementDatabase {
   const { incarnation } = databases.get(name);
   return {
-    name: nameAside(name, incarnation),
+    name: nodeLocalDatabaseNameOf(name, incarnation),
     number: databases.numberOf(name),
     incarnation,
     replication: { strategy: 'multi-leader', movesInto: name, movesIntoIdentity: identity },
@@ -212,10 +239,15 @@ function aside(databases: Databases, name: string, identity: string): PlacedData
  * The cluster's log says the settings, and this node may have heard more of it than the one that sent the state.
  * @param isOffered whether the state has settings, which count if the disk damaged those that are here
  */
-function sameSettings(store: Store, from: number, to: number, isOffered: boolean): readonly Operation[] {
-  const key = new DatabaseKeys(to).single(keyKinds.settings);
+function copySettingsOperations(
+  store: KeyValueStore,
+  from: number,
+  to: number,
+  isOffered: boolean,
+): readonly StoreOperation[] {
+  const key = new DatabaseKeyBuilder(to).single(databaseKeyKinds.settings);
   try {
-    const value = store.get(new DatabaseKeys(from).single(keyKinds.settings));
+    const value = store.get(new DatabaseKeyBuilder(from).single(databaseKeyKinds.settings));
     return [value === undefined ? { kind: 'delete', key } : { kind: 'put', key, value }];
   } catch (cause) {
     if (isOffered && cause instanceof TercetError && cause.code === 'damaged_data') return [];

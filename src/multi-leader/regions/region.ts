@@ -8,50 +8,66 @@
  * A node without `--region` takes writes by itself, and so does one that hears of no group in its region.
  */
 
-import type { Addresses } from '../../cluster/addresses.ts';
+import type { NodeAddressBook } from '../../cluster/addresses.ts';
 import type { RegionOfNode } from '../../cluster/copy-progress.ts';
-import { succeeds } from '../../cluster/wholeness/filling.ts';
-import type { NodeStage } from '../../cluster/wholeness/stage.ts';
-import type { Topology } from '../../config/config.ts';
+import { tryAwaitOperation } from '../../cluster/wholeness/filling.ts';
+import type { ReadinessStageTracker } from '../../cluster/wholeness/stage.ts';
+import type { ReplicationTopology } from '../../config/config.ts';
 import { limits } from '../../config/config.ts';
-import type { RouteWrites } from '../../database/databases.ts';
+import type { WritePathFactory } from '../../database/databases.ts';
 import type { DatabaseSettings } from '../../database/settings.ts';
-import type { Writes } from '../../database/writing/writes.ts';
+import type { DatabaseWritePath } from '../../database/writing/writes.ts';
 import { failure, TercetError } from '../../errors/errors.ts';
-import { regionGroup } from '../../log/group/kinds.ts';
-import { nodeIdOf } from '../../log/group/node-id.ts';
-import { Leadership } from '../../log/leadership.ts';
-import { type LogContext, ReplicatedLog } from '../../log/replicated-log.ts';
-import { shownStatus } from '../../log/shown-status.ts';
-import type { CommandLog } from '../../log/writes/command-log.ts';
-import { catalogAck } from '../../log/writes/command-log.ts';
-import { LoggedWrites } from '../../log/writes/logged-writes.ts';
-import { isFilling, mayPull, type RegionPlace } from '../../replication/wholeness.ts';
-import type { ClusterMember, ClusterStatus, LeaderServices, RegionServices } from '../../services/services.ts';
-import { decideRegion, givesWay, hasGroup, type KnownGroup, type RegionStanding } from '../core/regions.ts';
-import type { LinkedPeer } from '../links/linked-peer.ts';
-import { appliedLog, type ClusterParts, type Membership, openMembership } from './membership.ts';
-import { tellWhatLacks } from './missed-switches.ts';
-import { type OwnRegion, RegionLinks } from './region-links.ts';
-import { type RegionRecord, readRegion, regionOperation } from './region-record.ts';
-import { foundRegion, lacksDatabases, leaveRegion, type ReplicasContext } from './region-replicas.ts';
-import { Standings } from './standings.ts';
+import { regionRaftGroupNumber } from '../../log/group/kinds.ts';
+import { buildNodeId } from '../../log/group/node-id.ts';
+import { RaftLeaderTracker } from '../../log/leadership.ts';
+import { ReplicatedLog, type ReplicatedLogContext } from '../../log/replicated-log.ts';
+import { toPublicClusterStatus } from '../../log/shown-status.ts';
+import type { RaftCommandProposer } from '../../log/writes/command-log.ts';
+import { catalogAckSettings } from '../../log/writes/command-log.ts';
+import { RaftLogWritePath } from '../../log/writes/logged-writes.ts';
+import { isBootstrapStage, mayPullFromLeaders, type RegionJoinState } from '../../replication/wholeness.ts';
+import type { ClusterMember, LeadershipServices, RaftGroupStatus, RegionServices } from '../../services/services.ts';
+import {
+  decideRegionFormation,
+  type KnownRegionGroup,
+  type RegionStatus,
+  regionHasGroup,
+  shouldLeaveForBetterGroup,
+} from '../core/regions.ts';
+import type { ReplicationPeer } from '../links/linked-peer.ts';
+import {
+  type ClusterCatalogAndGroup,
+  createRegionAppliedLog,
+  type OpenedRegionGroup,
+  openRegionGroup,
+} from './membership.ts';
+import { serveMissingReplicaRequests } from './missed-switches.ts';
+import { type LocalRegionIdentity, RegionLinkPlanner } from './region-links.ts';
+import { putRegionRecordOperation, type RegionMembershipRecord, readRegionRecord } from './region-record.ts';
+import {
+  foundRegionFromOwnReplicas,
+  leaveRegion,
+  type RegionReplicasContext,
+  regionLogHasUnknownDatabases,
+} from './region-replicas.ts';
+import { RegionStatusPoller } from './standings.ts';
 
 /** How long a node waits for others that do not answer, before it founds a group without them. */
-const patienceMs = 10_000;
+const foundingTimeoutMs = 10_000;
 const strandedMs = 30_000;
 /** How long another group has to be the better one before a member moves there. */
-const worseMs = 5_000;
+const groupChangeDelayMs = 5_000;
 const clusterAppliedMsMax = 5_000;
 
-export interface RegionContext extends LogContext {
+export interface RegionManagerContext extends ReplicatedLogContext {
   /** See `--region`. */
   readonly name: string | undefined;
   /** See `--topology`. Default: each region copies from all. */
-  readonly topology?: Topology | undefined;
+  readonly topology?: ReplicationTopology | undefined;
   readonly clusterUuid: string;
-  readonly stage: Pick<NodeStage, 'now' | 'onChange'>;
-  readonly addresses: Addresses;
+  readonly stage: Pick<ReadinessStageTracker, 'current' | 'onChange'>;
+  readonly addresses: NodeAddressBook;
   /** Changes settings of a database through the cluster's log. */
   readonly changeSettings: (database: string, change: Partial<DatabaseSettings>) => Promise<void>;
   /** Why this node is no member of the cluster any more, and what to do; undefined while it is one. */
@@ -60,30 +76,30 @@ export interface RegionContext extends LogContext {
   readonly members: () => readonly Pick<ClusterMember, 'name' | 'kind'>[];
 }
 
-export class Region implements RegionServices {
-  readonly leadership: LeaderServices;
-  readonly #context: RegionContext;
+export class RegionManager implements RegionServices {
+  readonly leadership: LeadershipServices;
+  readonly #context: RegionManagerContext;
   readonly #replicated: ReplicatedLog;
-  readonly #standings: Standings;
+  readonly #statusPoller: RegionStatusPoller;
   readonly #listeners = new Set<() => void>();
-  readonly #links: RegionLinks;
-  #parts: ClusterParts | undefined;
-  #membership: Membership | undefined;
+  readonly #linkPlanner: RegionLinkPlanner;
+  #parts: ClusterCatalogAndGroup | undefined;
+  #opened: OpenedRegionGroup | undefined;
   #since = 0;
-  #place: RegionPlace = 'alone';
+  #place: RegionJoinState = 'alone';
   /** Since when this node has known of a group of its region that is better than its own. */
   #worseSince: number | undefined;
-  #hasHeardAll = false;
+  #haveAllResponded = false;
   #isClosing = false;
-  #toldReason = '';
+  #loggedReason = '';
 
-  constructor(context: RegionContext) {
+  constructor(context: RegionManagerContext) {
     this.#context = context;
     const { addresses, clock, inbox, transport } = context;
     this.#replicated = new ReplicatedLog('region', context);
-    tellWhatLacks(context);
-    this.leadership = new Leadership({ ...context, group: () => this.#replicated.group });
-    this.#links = new RegionLinks({
+    serveMissingReplicaRequests(context);
+    this.leadership = new RaftLeaderTracker({ ...context, group: () => this.#replicated.group });
+    this.#linkPlanner = new RegionLinkPlanner({
       self: context.self,
       topology: context.topology ?? 'all',
       clock,
@@ -94,14 +110,14 @@ export class Region implements RegionServices {
       isPresent: (node) => this.isPresent(node),
       isWritable: () => context.store.health().kind === 'writable',
     });
-    this.#standings = new Standings({
+    this.#statusPoller = new RegionStatusPoller({
       inbox,
       transport,
       clock,
       peers: () => addresses.peers(),
-      own: () => this.standing(),
-      membership: () => this.#membership?.group.committedMembership(),
-      onRound: () => this.#tend(),
+      own: () => this.regionStatus(),
+      membership: () => this.#opened?.group.committedMembership(),
+      onRound: () => this.#reconcile(),
       onDefect: (error) => context.log.error({ err: error }, 'a defect in the work on regions'),
     });
   }
@@ -113,43 +129,45 @@ export class Region implements RegionServices {
   id(): string | undefined {
     const { store } = this.#context;
     // A node that waits for the region's state has its own replicas still.
-    return appliedLog(store).index > 0 ? readRegion(store)?.group : undefined;
+    return createRegionAppliedLog(store).index > 0 ? readRegionRecord(store)?.group : undefined;
   }
 
-  get log(): CommandLog {
+  get log(): RaftCommandProposer {
     return this.#replicated.commands;
   }
 
   /** Every request asks for it, so it is kept from the last change. */
-  get place(): RegionPlace {
+  get place(): RegionJoinState {
     return this.#place;
   }
 
   /** Whether {@link place} rests on an answer of every node that could change it. */
   knowsPlace(): boolean {
-    return this.#context.name === undefined || this.#place !== 'alone' || this.#hasHeardAll;
+    return this.#context.name === undefined || this.#place !== 'alone' || this.#haveAllResponded;
   }
 
-  #findPlace(): RegionPlace {
+  #findPlace(): RegionJoinState {
     const { name, self } = this.#context;
     if (this.id() !== undefined) return 'inside';
     if (name === undefined || !this.#isMember(self)) return 'alone';
     const present = [...this.others()].filter(([node]) => this.isPresent(node) && this.#isMember(node));
-    return hasGroup(name, new Map(present)) ? 'outside' : 'alone';
+    return regionHasGroup(name, new Map(present)) ? 'outside' : 'alone';
   }
 
   /** Routes the writes of a database whose content the region's log carries; undefined for any other. */
-  readonly routeWrites = (...[database, replication, local]: Parameters<RouteWrites>): Writes | undefined => {
+  readonly routeWrites = (
+    ...[database, replication, local]: Parameters<WritePathFactory>
+  ): DatabaseWritePath | undefined => {
     if (replication.region === undefined) return undefined;
     const { identity, reference } = replication;
-    return new LoggedWrites({
+    return new RaftLogWritePath({
       database,
       reference,
       local,
       log: this.#replicated.commands,
-      ack: () => catalogAck,
+      ack: () => catalogAckSettings,
       forward: (edits, options) =>
-        this.#replicated.forward({ name: database.name, reference, settings: catalogAck, edits }, options),
+        this.#replicated.forward({ name: database.name, reference, settings: catalogAckSettings, edits }, options),
       region: {
         identity,
         revisionsLimit: () =>
@@ -163,42 +181,42 @@ export class Region implements RegionServices {
   /** A member without a link may run the oldest version. */
   #areAllUpgraded(): boolean {
     const { self, transport } = this.#context;
-    return (this.#membership?.group.status().members ?? []).every(({ name }) => {
+    return (this.#opened?.group.status().members ?? []).every(({ name }) => {
       const link = transport.linkState(name);
       return name === self || (link.kind === 'up' && link.isOldest !== true);
     });
   }
 
-  status(): ClusterStatus | undefined {
-    return this.#membership && shownStatus(this.#membership.group.status());
+  status(): RaftGroupStatus | undefined {
+    return this.#opened && toPublicClusterStatus(this.#opened.group.status());
   }
 
-  standing(): RegionStanding {
+  regionStatus(): RegionStatus {
     const { name } = this.#context;
-    const group = this.#membership?.group;
+    const group = this.#opened?.group;
     const { id, members = [] } = group?.status() ?? {};
     return {
       region: name,
-      group: this.#membership?.record.group,
+      group: this.#opened?.record.group,
       id,
       members: members.map((member) => member.name),
-      leader: group?.standing().leader,
-      isEmpty: this.#context.stage.now === 'replaying',
-      ...this.#links.standing(this.#own),
+      leader: group?.statusSummary().leader,
+      isEmpty: this.#context.stage.current === 'replaying',
+      ...this.#linkPlanner.topologyStatus(this.#own),
     };
   }
 
   /** What the other nodes of the cluster say; undefined: a node has not answered yet. */
-  others(): ReadonlyMap<string, RegionStanding | undefined> {
-    return this.#standings.others();
+  others(): ReadonlyMap<string, RegionStatus | undefined> {
+    return this.#statusPoller.others();
   }
 
   isPresent(node: string): boolean {
-    return this.#standings.isPresent(node);
+    return this.#statusPoller.isPresent(node);
   }
 
   silentMs(node: string): number {
-    return this.#standings.silentMs(node);
+    return this.#statusPoller.silentMs(node);
   }
 
   /** Calls back when this node enters or leaves a region, when another node leads it, and after each round of questions. */
@@ -208,35 +226,35 @@ export class Region implements RegionServices {
   }
 
   /** The nodes from which this one pulls multi-leader databases. There are none while another node leads this region. */
-  sources(): { readonly peers: readonly LinkedPeer[]; readonly into: string | undefined } {
-    return { peers: this.#isPulling ? this.#links.sources(this.#own) : [], into: this.id() };
+  sources(): { readonly peers: readonly ReplicationPeer[]; readonly into: string | undefined } {
+    return { peers: this.#isPulling ? this.#linkPlanner.sources(this.#own) : [], into: this.id() };
   }
 
   get #isPulling(): boolean {
-    if (!mayPull(this.#context.stage.now, this.#place)) return false;
-    return this.id() === undefined || this.#membership?.group.standing().leaderReady === true;
+    if (!mayPullFromLeaders(this.#context.stage.current, this.#place)) return false;
+    return this.id() === undefined || this.#opened?.group.statusSummary().leaderReady === true;
   }
 
   /** False while this node has the replicas of a region, and knows no leader that would bring it their changes. */
   get isCurrent(): boolean {
-    return this.#membership?.group.standing().leader !== undefined || this.id() === undefined;
+    return this.#opened?.group.statusSummary().leader !== undefined || this.id() === undefined;
   }
 
   topology(): ReturnType<RegionServices['topology']> {
     return {
       name: this.#context.topology ?? 'all',
-      detour: this.#isPulling ? this.#links.detour : undefined,
+      detour: this.#isPulling ? this.#linkPlanner.detour : undefined,
     };
   }
 
   /** The region as its links see it. */
-  get #own(): OwnRegion {
+  get #own(): LocalRegionIdentity {
     return { name: this.#context.name, group: this.id() };
   }
 
-  /** See {@link RegionLinks.want}. */
+  /** See {@link RegionLinkPlanner.want}. */
   wantLink(node: string): void {
-    this.#links.want(node);
+    this.#linkPlanner.want(node);
   }
 
   /** Also true while this node does not know the members. */
@@ -247,7 +265,7 @@ export class Region implements RegionServices {
 
   /** Whether a forced leader of the cluster went on without the node, and expects it back. The node keeps its place in its region. */
   #isLeftBehind(node: string): boolean {
-    return this.#open.group.status().leftBehind?.some(({ name }) => name === node) === true;
+    return this.#clusterParts.group.status().leftBehind?.some(({ name }) => name === node) === true;
   }
 
   /** Whether an operator has removed the node, or has gone on without it and it does not answer. */
@@ -256,7 +274,7 @@ export class Region implements RegionServices {
   }
 
   get isAlone(): boolean {
-    return (this.#membership?.memberNames().length ?? 0) < 2;
+    return (this.#opened?.memberNames().length ?? 0) < 2;
   }
 
   regionOf(node: string): string | undefined {
@@ -285,31 +303,32 @@ export class Region implements RegionServices {
   ofNode(): RegionOfNode | undefined {
     const group = this.id();
     if (group === undefined) return undefined;
-    const members = this.#membership?.group.status().members ?? [];
+    const members = this.#opened?.group.status().members ?? [];
     const voters = members.filter(({ kind }) => kind === 'voter');
     const others = this.others();
     // A link tells of a stopped process sooner than the next round of questions.
-    const answers = (name: string) => this.isPresent(name) && this.#context.transport.linkState(name).kind === 'up';
+    const isResponding = (name: string) =>
+      this.isPresent(name) && this.#context.transport.linkState(name).kind === 'up';
     return {
       group,
       voters: voters.map(({ name }) => name),
-      answering: voters.flatMap(({ id, name }) => (answers(name) && others.get(name)?.id === id ? [name] : [])),
-      leader: this.standing().leader,
+      answering: voters.flatMap(({ id, name }) => (isResponding(name) && others.get(name)?.id === id ? [name] : [])),
+      leader: this.regionStatus().leader,
     };
   }
 
-  async open(parts: ClusterParts): Promise<void> {
+  async open(parts: ClusterCatalogAndGroup): Promise<void> {
     this.#parts = parts;
     this.#since = this.#context.clock.monotonic();
-    await this.#goOn();
+    await this.#resumeFromRecord();
     this.#changed();
     this.#context.stage.onChange(() => this.#changed());
   }
 
   /** Goes on where a crash, or a disk that refused a write, ended an earlier step. */
-  async #goOn(): Promise<void> {
+  async #resumeFromRecord(): Promise<void> {
     const { clusterUuid, name, store } = this.#context;
-    const record = readRegion(store);
+    const record = readRegionRecord(store);
     if (record === undefined) return;
     const isSame = record.name === name && record.cluster === clusterUuid;
     if (isSame && this.#context.transport.takesPeers) await this.#enter(record);
@@ -318,7 +337,7 @@ export class Region implements RegionServices {
 
   /** Begins to ask the other nodes. */
   start(): void {
-    if (this.#context.transport.takesPeers) this.#standings.wake();
+    if (this.#context.transport.takesPeers) this.#statusPoller.wake();
   }
 
   handOver(): Promise<void> {
@@ -327,23 +346,22 @@ export class Region implements RegionServices {
 
   async close(): Promise<void> {
     this.#isClosing = true;
-    await this.#standings.close();
-    this.#membership?.stopListening();
+    await this.#statusPoller.close();
+    this.#opened?.stopListening();
     await this.#replicated.close();
   }
 
-  get #open(): ClusterParts {
+  get #clusterParts(): ClusterCatalogAndGroup {
     if (this.#parts === undefined) throw failure('service_unavailable', 'The node is starting.');
     return this.#parts;
   }
 
   /** Whether the node waits in vain to be taken into the group: its members left it, or may be gone. */
-  #isStranded({ group, record, since }: Membership): boolean {
+  #isStranded({ group, record, since }: OpenedRegionGroup): boolean {
     const { awaitsAdmission, founded } = group.status();
     const others = this.others();
     // Two emptied members both name the group while they wait, and neither can take the other one in.
-    const isInGroup = (standing: RegionStanding | undefined) =>
-      standing?.group === record.group && standing.members.length > 0;
+    const isInGroup = (status: RegionStatus | undefined) => status?.group === record.group && status.members.length > 0;
     const haveLeft = record.through.every(
       (name) =>
         name === this.#context.self || this.#isGivenUp(name) || (this.isPresent(name) && !isInGroup(others.get(name))),
@@ -353,79 +371,79 @@ export class Region implements RegionServices {
   }
 
   /** Takes the next step towards one group for the whole region. */
-  async #tend(): Promise<void> {
+  async #reconcile(): Promise<void> {
     const { clock, members, name: region, self, store } = this.#context;
     const isMember = members().some(({ kind, name }) => name === self && kind !== 'witness');
     const others = this.others();
-    if (this.#membership === undefined && !this.#isClosing) {
-      await this.#goOn();
-      const isLeaving = this.#membership === undefined && readRegion(store) !== undefined;
+    if (this.#opened === undefined && !this.#isClosing) {
+      await this.#resumeFromRecord();
+      const isLeaving = this.#opened === undefined && readRegionRecord(store) !== undefined;
       if (isLeaving) return;
     }
     if (region !== undefined && isMember && !this.#isClosing) {
-      if (this.#membership === undefined) {
-        const isPatienceOver = clock.monotonic() - this.#since >= patienceMs;
-        const decision = decideRegion({
+      if (this.#opened === undefined) {
+        const hasWaitTimedOut = clock.monotonic() - this.#since >= foundingTimeoutMs;
+        const decision = decideRegionFormation({
           self,
           region,
           // The last answer of a removed node may name a group that has ended.
           others: new Map([...others].filter(([name]) => this.isPresent(name) || this.#isMember(name))),
-          isPatienceOver,
-          isFilling: isFilling(this.#context.stage.now),
+          hasWaitTimedOut,
+          isBootstrapping: isBootstrapStage(this.#context.stage.current),
         });
         if (decision.kind === 'found') await this.#found(region);
         else if (decision.kind === 'join') await this.#join(region, decision);
-        else this.#tell(decision.reason);
+        else this.#logWaitReason(decision.reason);
       } else if (
         // A node that is in the region still enters its group anew.
-        this.#membership.group.standing().removal !== undefined ||
-        this.#givesWay(region, others) ||
-        this.#isStranded(this.#membership) ||
-        this.#isDeserted(this.#membership)
+        this.#opened.group.statusSummary().removal !== undefined ||
+        this.#shouldLeaveForBetterGroup(region, others) ||
+        this.#isStranded(this.#opened) ||
+        this.#hasLostMajority(this.#opened)
       )
         await this.#leave();
-      else await this.#dismiss();
+      else await this.#removeDepartedMembers();
     }
     this.#changed();
   }
 
-  #givesWay(region: string, others: ReadonlyMap<string, RegionStanding | undefined>): boolean {
+  #shouldLeaveForBetterGroup(region: string, others: ReadonlyMap<string, RegionStatus | undefined>): boolean {
     const { clock } = this.#context;
-    const { group, members } = this.standing();
+    const { group, members } = this.regionStatus();
     const present = new Map([...others].filter(([name]) => this.isPresent(name)));
-    const isWorse = group !== undefined && givesWay({ region, group, members }, present);
+    const isWorse = group !== undefined && shouldLeaveForBetterGroup({ region, group, members }, present);
     this.#worseSince = isWorse ? (this.#worseSince ?? clock.monotonic()) : undefined;
     // The members of both groups may have heard of each other at different times.
-    const waitMs = members.length > 1 ? worseMs : 0;
+    const waitMs = members.length > 1 ? groupChangeDelayMs : 0;
     return this.#worseSince !== undefined && clock.monotonic() - this.#worseSince >= waitMs;
   }
 
   async #found(region: string): Promise<void> {
     const { clusterUuid: cluster, log, random, self, store } = this.#context;
     const member = random.hex(16);
-    const group = nodeIdOf(self, member);
-    const record: RegionRecord = { cluster, name: region, group, member, through: [] };
-    await foundRegion(this.#replicas, { record, applied: appliedLog(store) });
+    const group = buildNodeId(self, member);
+    const record: RegionMembershipRecord = { cluster, name: region, group, member, through: [] };
+    await foundRegionFromOwnReplicas(this.#replicasContext, { record, applied: createRegionAppliedLog(store) });
     log.info({ region, group: record.group }, 'founded the group of its region');
     await this.#enter(record);
   }
 
-  async #join(region: string, { group, members: through }: KnownGroup): Promise<void> {
+  async #join(region: string, { group, members: through }: KnownRegionGroup): Promise<void> {
     const { clusterUuid: cluster, log, random, store } = this.#context;
-    const record: RegionRecord = { cluster, name: region, group, member: random.hex(16), through };
-    await store.commit([regionOperation(record)]);
+    const record: RegionMembershipRecord = { cluster, name: region, group, member: random.hex(16), through };
+    await store.commit([putRegionRecordOperation(record)]);
     log.info({ region, group }, 'joins the group of its region');
     await this.#enter(record);
   }
 
   async #leave(): Promise<void> {
     const { log, random } = this.#context;
-    const region = this.#membership?.record.name;
-    this.#membership?.stopListening();
+    const region = this.#opened?.record.name;
+    this.#opened?.stopListening();
     await this.#replicated.leave();
-    this.#membership = undefined;
-    if (!(await this.#isRestKnown())) return;
-    await leaveRegion(this.#replicas, { group: regionGroup, random });
+    this.#opened = undefined;
+    if (!(await this.#canApplyLogTail())) return;
+    await leaveRegion(this.#replicasContext, { group: regionRaftGroupNumber, random });
     log.info({ region }, 'left the group of a region, with all that it had');
     this.#changed();
   }
@@ -434,22 +452,25 @@ export class Region implements RegionServices {
    * Whether every database that exists is here for the writes that this node has in the region's log only. After a crash, the
    * cluster's log may have to bring some of them first, and for that the node needs the others.
    */
-  async #isRestKnown(): Promise<boolean> {
-    if (!this.#context.transport.takesPeers || !(await lacksDatabases(this.#replicas, regionGroup))) return true;
-    if (await succeeds(this.#open.group.readBarrier())) return true;
-    this.#tell('the node has writes of its former region to databases that the cluster has to name first');
+  async #canApplyLogTail(): Promise<boolean> {
+    if (
+      !this.#context.transport.takesPeers ||
+      !(await regionLogHasUnknownDatabases(this.#replicasContext, regionRaftGroupNumber))
+    )
+      return true;
+    if (await tryAwaitOperation(this.#clusterParts.group.readBarrier())) return true;
+    this.#logWaitReason('the node has writes of its former region to databases that the cluster has to name first');
     return false;
   }
 
   /** Members that are in another region now, or not in the cluster any more. */
-  #departed({ group, record }: Membership): readonly string[] {
+  #departedMembers({ group, record }: OpenedRegionGroup): readonly string[] {
     const others = this.others();
     return group.status().members.flatMap(({ name }) => {
       if (name === this.#context.self) return [];
-      const standing = this.isPresent(name) ? others.get(name) : undefined;
+      const status = this.isPresent(name) ? others.get(name) : undefined;
       const isElsewhere =
-        standing !== undefined &&
-        (standing.region !== record.name || (standing.group ?? record.group) !== record.group);
+        status !== undefined && (status.region !== record.name || (status.group ?? record.group) !== record.group);
       const isRemoved = !this.#isMember(name) && !this.#isLeftBehind(name);
       return isElsewhere || isRemoved ? [name] : [];
     });
@@ -459,15 +480,15 @@ export class Region implements RegionServices {
    * Whether so many members have gone elsewhere, or come back with an empty disk, that the others cannot even remove them from the
    * group.
    */
-  #isDeserted(membership: Membership): boolean {
-    const { group, record } = membership;
-    if (group.standing().leader !== undefined) return false;
+  #hasLostMajority(opened: OpenedRegionGroup): boolean {
+    const { group, record } = opened;
+    if (group.statusSummary().leader !== undefined) return false;
     // This node may have been away, and know old members only.
     const isLed = [...this.others()].some(
-      ([name, standing]) => this.isPresent(name) && standing?.group === record.group && standing.leader !== undefined,
+      ([name, status]) => this.isPresent(name) && status?.group === record.group && status.leader !== undefined,
     );
     const voters = group.status().members.filter(({ kind }) => kind === 'voter');
-    const departed = this.#departed(membership);
+    const departed = this.#departedMembers(opened);
     const isWiped = ({ id, name }: (typeof voters)[number]) => {
       const present = this.isPresent(name) ? this.others().get(name)?.id : undefined;
       return present !== undefined && present !== id;
@@ -478,31 +499,31 @@ export class Region implements RegionServices {
     return !isLed && voters.length > 0 && left.length * 2 <= voters.length;
   }
 
-  async #dismiss(): Promise<void> {
+  async #removeDepartedMembers(): Promise<void> {
     const { log, name: region } = this.#context;
-    if (this.#membership?.group.standing().leaderReady !== true) return;
-    for (const name of this.#departed(this.#membership)) {
-      const outcome = await this.#membership.group.removeMember(name);
+    if (this.#opened?.group.statusSummary().leaderReady !== true) return;
+    for (const name of this.#departedMembers(this.#opened)) {
+      const outcome = await this.#opened.group.removeMember(name);
       log.info({ region, node: name, outcome }, 'removes a node from the group of its region');
     }
   }
 
-  get #replicas(): ReplicasContext {
+  get #replicasContext(): RegionReplicasContext {
     const { databases, store } = this.#context;
-    return { store, databases, catalog: this.#open.catalog };
+    return { store, databases, catalog: this.#clusterParts.catalog };
   }
 
-  async #enter(record: RegionRecord): Promise<void> {
+  async #enter(record: RegionMembershipRecord): Promise<void> {
     const isExpected = (node: string) => this.others().get(node)?.region === record.name;
-    this.#membership = await openMembership(this.#context, this.#open, record, {
+    this.#opened = await openRegionGroup(this.#context, this.#clusterParts, record, {
       isExpected,
       contacts: () =>
-        [...this.others()].flatMap(([node, standing]) =>
-          this.isPresent(node) && standing?.group === record.group ? [node] : [],
+        [...this.others()].flatMap(([node, status]) =>
+          this.isPresent(node) && status?.group === record.group ? [node] : [],
         ),
       arriving: () =>
         [...this.others().keys()].filter((node) => isExpected(node) && this.isPresent(node) && this.#isMember(node)),
-      askMembership: async (node) => this.#standings.membershipAt(node),
+      fetchMembership: async (node) => this.#statusPoller.membershipAt(node),
       clusterApplied: (index) => this.#clusterApplied(index),
       replicated: this.#replicated,
       onChange: () => this.#changed(),
@@ -513,21 +534,21 @@ export class Region implements RegionServices {
   /** Resolves once the cluster's log is applied here through this index, or the node closes. */
   async #clusterApplied(index: number): Promise<void> {
     while (!this.#isClosing) {
-      if (await succeeds(this.#open.group.appliedThrough(index, clusterAppliedMsMax))) return;
-      this.#tell(`waits for the cluster's log, which has a database that the region writes to`);
+      if (await tryAwaitOperation(this.#clusterParts.group.appliedThrough(index, clusterAppliedMsMax))) return;
+      this.#logWaitReason(`waits for the cluster's log, which has a database that the region writes to`);
     }
     throw failure('service_unavailable', 'The node is closing.');
   }
 
   /** A reason that stays the same is logged once. */
-  #tell(reason: string): void {
-    if (reason !== this.#toldReason) this.#context.log.info({ reason }, 'the region is not complete yet');
-    this.#toldReason = reason;
+  #logWaitReason(reason: string): void {
+    if (reason !== this.#loggedReason) this.#context.log.info({ reason }, 'the region is not complete yet');
+    this.#loggedReason = reason;
   }
 
   #changed(): void {
     this.#place = this.#findPlace();
-    this.#hasHeardAll = ![...this.others().values()].includes(undefined);
+    this.#haveAllResponded = ![...this.others().values()].includes(undefined);
     for (const listener of [...this.#listeners]) listener();
   }
 }

@@ -1,20 +1,20 @@
 /** What the other nodes say of their regions. Each node asks all others again and again. */
 
 import { type CommittedMembership, committedMembershipShape } from '../../log/group/removal.ts';
-import type { Inbox } from '../../peers/inbox.ts';
+import type { PeerInbox } from '../../peers/inbox.ts';
 import { json } from '../../peers/json-shapes.ts';
 import type { PeerTransport } from '../../peers/peer-transport.ts';
-import { declareRequest, tryRequestPeer } from '../../peers/typed-requests.ts';
+import { declarePeerRequest, tryRequestPeer } from '../../peers/typed-requests.ts';
 import { BackgroundTask } from '../../runtime/background-task.ts';
 import type { Clock } from '../../runtime/ports.ts';
-import type { RegionStanding } from '../core/regions.ts';
+import type { RegionStatus } from '../core/regions.ts';
 
-const askMs = 1_000;
+const pollMs = 1_000;
 
 const [text, flag] = [json.string.optional(), json.boolean.optional()];
-const regionStandingMessage = declareRequest('regionStanding', {
+const regionStatusMessage = declarePeerRequest('regionStatus', {
   request: json.object({ op: json.oneOf('standing', 'membership') }),
-  /** The response to `standing` has the fields of a RegionStanding, and the other one only `membership`. */
+  /** The response to `status` has the fields of a RegionStatus, and the other one only `membership`. */
   response: json.object({
     region: text,
     group: text,
@@ -29,11 +29,11 @@ const regionStandingMessage = declareRequest('regionStanding', {
   timeoutMs: 2_000,
 });
 
-export interface StandingsContext {
-  readonly inbox: Inbox;
+export interface RegionStatusPollerContext {
+  readonly inbox: PeerInbox;
   readonly transport: Pick<PeerTransport, 'request' | 'reportMalformed' | 'linkState'>;
   readonly peers: () => readonly { readonly name: string }[];
-  readonly own: () => RegionStanding;
+  readonly own: () => RegionStatus;
   readonly membership: () => CommittedMembership | undefined;
   readonly clock: Clock;
   /** Called after each round of questions. */
@@ -41,21 +41,21 @@ export interface StandingsContext {
   readonly onDefect: (error: unknown) => void;
 }
 
-export class Standings extends BackgroundTask {
-  readonly #context: StandingsContext;
+export class RegionStatusPoller extends BackgroundTask {
+  readonly #context: RegionStatusPollerContext;
   /** The last answer of each node. */
-  readonly #known = new Map<string, RegionStanding>();
+  readonly #known = new Map<string, RegionStatus>();
   /** Nodes that answered in the last round. */
   #present: ReadonlySet<string> = new Set();
   /** When each node that does not answer was first asked in vain, by the monotonic clock. */
   #silentSince: ReadonlyMap<string, number> = new Map();
 
-  constructor(context: StandingsContext) {
+  constructor(context: RegionStatusPollerContext) {
     const { clock, onDefect } = context;
-    super({ clock, run: () => this.#askAll(), onFailure: onDefect, pace: { beatMs: askMs } });
+    super({ clock, run: () => this.#pollAll(), onFailure: onDefect, pace: { beatMs: pollMs } });
     this.#context = context;
     // A node of release 0.3.0 uses the marks of sessions, and `_revs_limit`, only if its whole region says that it reads them.
-    context.inbox.answer(regionStandingMessage, (_, { op }) =>
+    context.inbox.handleRequest(regionStatusMessage, (_, { op }) =>
       op === 'standing'
         ? { ...context.own(), readsMarks: true, readsLimit: true }
         : { membership: context.membership() },
@@ -63,7 +63,7 @@ export class Standings extends BackgroundTask {
   }
 
   /** Every other node of the cluster; undefined for one that has not answered yet. */
-  others(): ReadonlyMap<string, RegionStanding | undefined> {
+  others(): ReadonlyMap<string, RegionStatus | undefined> {
     return new Map(this.#context.peers().map(({ name }) => [name, this.#known.get(name)]));
   }
 
@@ -79,32 +79,32 @@ export class Standings extends BackgroundTask {
 
   /** The members of the region's group as that node knows them. Never rejects. */
   async membershipAt(peer: string): Promise<CommittedMembership | undefined> {
-    return (await this.#ask(peer, 'membership'))?.membership;
+    return (await this.#request(peer, 'membership'))?.membership;
   }
 
-  async #askAll(): Promise<void> {
+  async #pollAll(): Promise<void> {
     const present = new Set<string>();
-    const askedAt = this.#context.clock.monotonic();
+    const requestedAt = this.#context.clock.monotonic();
     await Promise.all(
       this.#context.peers().map(async ({ name }) => {
-        const said = await this.#ask(name, 'standing');
-        if (said === undefined) return;
-        const { group, id, isEmpty = false, leader, members = [], passesOn = false, region, topology } = said;
+        const response = await this.#request(name, 'standing');
+        if (response === undefined) return;
+        const { group, id, isEmpty = false, leader, members = [], passesOn = false, region, topology } = response;
         this.#known.set(name, { region, group, id, leader, topology, passesOn, isEmpty, members });
         present.add(name);
       }),
     );
     // A silent node may have taken documents since its last answer.
-    for (const [name, standing] of this.#known)
-      if (!present.has(name) && standing.isEmpty === true) this.#known.set(name, { ...standing, isEmpty: false });
+    for (const [name, status] of this.#known)
+      if (!present.has(name) && status.isEmpty === true) this.#known.set(name, { ...status, isEmpty: false });
     this.#present = present;
     const silent = this.#context.peers().filter(({ name }) => !present.has(name));
-    this.#silentSince = new Map(silent.map(({ name }) => [name, this.#silentSince.get(name) ?? askedAt]));
+    this.#silentSince = new Map(silent.map(({ name }) => [name, this.#silentSince.get(name) ?? requestedAt]));
     if (!this.isClosed) await this.#context.onRound();
   }
 
   /** Undefined: the peer does not answer. */
-  #ask(peer: string, op: 'standing' | 'membership') {
-    return tryRequestPeer(this.#context.transport, peer, regionStandingMessage, { op });
+  #request(peer: string, op: 'standing' | 'membership') {
+    return tryRequestPeer(this.#context.transport, peer, regionStatusMessage, { op });
   }
 }

@@ -5,46 +5,46 @@
 
 import type { Database } from '../../database/database.ts';
 import { TercetError } from '../../errors/errors.ts';
-import { chapterAt } from '../../replication/chapters.ts';
-import { formatPosition, namedPositions, parsePosition } from '../../replication/position.ts';
-import { parseCheckpoint } from '../../replicator/core/checkpoint.ts';
-import type { StreamCheckpoint } from '../core/stream-model.ts';
+import { feedChapterAt } from '../../replication/chapters.ts';
+import { feedPositionsInToken, formatFeedPosition, parseSinceToken } from '../../replication/position.ts';
+import { parseReplicationCheckpoint } from '../../replicator/core/checkpoint.ts';
+import type { LeaderStreamCheckpoint } from '../core/stream-model.ts';
 
-const none: StreamCheckpoint = { reach: undefined, passedOver: 0 };
+const noCheckpoint: LeaderStreamCheckpoint = { reach: undefined, passedOver: 0 };
 
 /** A checkpoint that cannot be read counts as none: all revisions are then compared. */
-export function readCheckpoint(replica: Database, id: string): StreamCheckpoint {
-  const stored = storedIn(replica, id);
-  const ofHttp = parseCheckpoint(stored);
-  if (ofHttp !== undefined) {
-    const passedOver = ofHttp.history.reduce((sum, entry) => sum + entry.doc_write_failures, 0);
-    return checkpointOf({ sequence: ofHttp.source_last_seq, end: ofHttp.source_last_seq, passedOver });
+export function readLeaderStreamCheckpoint(replica: Database, id: string): LeaderStreamCheckpoint {
+  const stored = readStoredJson(replica, id);
+  const httpCheckpoint = parseReplicationCheckpoint(stored);
+  if (httpCheckpoint !== undefined) {
+    const passedOver = httpCheckpoint.history.reduce((sum, entry) => sum + entry.doc_write_failures, 0);
+    return checkpointOf({ sequence: httpCheckpoint.source_last_seq, end: httpCheckpoint.source_last_seq, passedOver });
   }
   // Clients can bring local documents to another replica, of which they are not true.
-  if (stored?.session_id !== replica.incarnation) return sinceSwitch(replica);
+  if (stored?.session_id !== replica.incarnation) return checkpointAfterSwitch(replica);
   const { doc_write_failures: passedOver, source_end_seq: end, source_last_seq: sequence } = stored;
-  const isWhole = typeof sequence === 'string' && typeof end === 'string' && typeof passedOver === 'number';
-  return isWhole ? checkpointOf({ sequence, end, passedOver }) : none;
+  const isValid = typeof sequence === 'string' && typeof end === 'string' && typeof passedOver === 'number';
+  return isValid ? checkpointOf({ sequence, end, passedOver }) : noCheckpoint;
 }
 
 /** After a switch all replicas begin with the feed of its base, which they need not compare. */
-function sinceSwitch({ feed: { baseFeed } }: Database): StreamCheckpoint {
-  if (baseFeed?.end === undefined) return none;
+function checkpointAfterSwitch({ feed: { baseFeed } }: Database): LeaderStreamCheckpoint {
+  if (baseFeed?.end === undefined) return noCheckpoint;
   const { chapters, end: place, incarnation } = baseFeed;
-  const end = formatPosition({ incarnation, place, chapter: chapterAt(chapters, place) });
+  const end = formatFeedPosition({ incarnation, place, chapter: feedChapterAt(chapters, place) });
   return checkpointOf({ sequence: end, end, passedOver: 0 });
 }
 
-export async function writeCheckpoint(
+export async function writeLeaderStreamCheckpoint(
   replica: Database,
   id: string,
-  { passedOver, reach }: StreamCheckpoint,
+  { passedOver, reach }: LeaderStreamCheckpoint,
 ): Promise<void> {
   // A backup knows a checkpoint by CouchDB's names for these members, and leaves it out.
   const stored = {
     doc_write_failures: passedOver,
     session_id: replica.incarnation,
-    source_end_seq: reach && formatPosition(reach.end),
+    source_end_seq: reach && formatFeedPosition(reach.end),
     source_last_seq: reach?.sequence,
   };
   await replica.replaceLocal({
@@ -54,7 +54,7 @@ export async function writeCheckpoint(
   });
 }
 
-function storedIn(replica: Database, id: string): Readonly<Record<string, unknown>> | undefined {
+function readStoredJson(replica: Database, id: string): Readonly<Record<string, unknown>> | undefined {
   try {
     const found = replica.readLocal(`_local/${id}`);
     return found && JSON.parse(Buffer.from(found.body).toString());
@@ -69,9 +69,9 @@ function checkpointOf(stored: {
   readonly sequence: string;
   readonly end: string;
   readonly passedOver: number;
-}): StreamCheckpoint {
+}): LeaderStreamCheckpoint {
   const { passedOver, sequence } = stored;
-  const [reached, end] = [sequence, stored.end].map((token) => namedPositions(parsePosition(token))[0]);
-  if (reached === undefined || end === undefined || reached.place > end.place) return none;
+  const [reached, end] = [sequence, stored.end].map((token) => feedPositionsInToken(parseSinceToken(token))[0]);
+  if (reached === undefined || end === undefined || reached.place > end.place) return noCheckpoint;
   return { reach: { place: reached.place, sequence, end }, passedOver };
 }

@@ -6,28 +6,33 @@
  *                    u8 1 │ revision                     the leaf comes whole; see cluster/revision-bytes.ts
  */
 
-import { positionFields } from '../../cluster/position-fields.ts';
-import { type PreparedRevision, prepareRevision, readRevision, writeRevision } from '../../cluster/revision-bytes.ts';
-import type { WholeRevision } from '../../database/reading/whole-documents.ts';
-import { type Codec, type JsonShape, json, type ValueOf } from '../../peers/json-shapes.ts';
+import { feedPositionJsonFields } from '../../cluster/position-fields.ts';
+import {
+  decodeWireRevision,
+  encodeWireRevision,
+  prepareRevisionForEncoding,
+  type RevisionReadyToEncode,
+} from '../../cluster/revision-bytes.ts';
+import type { FullRevision } from '../../database/reading/whole-documents.ts';
+import { type DecodedValueOf, type JsonShape, json, type MessageCodec } from '../../peers/json-shapes.ts';
 import { ByteReader, ByteWriter } from '../../peers/message-bytes.ts';
-import { declareRequest } from '../../peers/typed-requests.ts';
-import type { Batch, DatabaseNews } from '../core/stream-model.ts';
+import { declarePeerRequest } from '../../peers/typed-requests.ts';
+import type { ChangeFeedBatch, DatabaseFeedUpdate } from '../core/stream-model.ts';
 
 /** The changes of a batch, in parts that are written one by one. All leaves of a document are in one part. */
-export type Rows = readonly Uint8Array[];
+export type EncodedChangeRows = readonly Uint8Array[];
 
-export type NamedLeaf = readonly [id: string, revision: string];
+export type LeafRevisionRef = readonly [id: string, revision: string];
 
 /** The most bytes of an answer with revisions or with a content, unless one document has more. */
-export const fetchedBytesMax = 1_048_576;
+export const fetchResponseBytesMax = 1_048_576;
 
-const [database, end] = [json.string, json.object(positionFields)];
+const [database, end] = [json.string, json.object(feedPositionJsonFields)];
 const namedLeaves = json.array(json.tuple(json.string, json.string));
 const position = json.object({ run: json.string, after: json.number, through: json.number });
 const reach = json.object({ place: json.number, sequence: json.string, end, entry: json.number.optional() });
 /** In the JSON of an answer, the rows of a batch are the number of its parts. */
-const batchShape = json.objectOf<Batch<number>>({
+const batchShape = json.objectOf<ChangeFeedBatch<number>>({
   after: json.number,
   reach,
   rows: json.number,
@@ -36,13 +41,13 @@ const batchShape = json.objectOf<Batch<number>>({
   functions: namedLeaves.optional(),
 });
 const batch = batchShape.optional();
-const databases = json.array(json.objectOf<DatabaseNews<number>>({ database, end, batch }));
+const databases = json.array(json.objectOf<DatabaseFeedUpdate<number>>({ database, end, batch }));
 const failed = json.object({ id: json.string, revision: json.string, reason: json.string });
 /** The transport notices a silent peer within seconds. This time only has to let all answers pass a slow line. */
 const timeoutMs = 300_000;
 
-export const streamMessages = {
-  streamNews: declareRequest('streamNews', {
+export const leaderStreamMessages = {
+  streamUpdates: declarePeerRequest('streamUpdates', {
     /** `heardElsewhere`: nodes whose writes reach the reader on another way, so that their bodies need not come along. */
     request: json.object({
       position: position.optional(),
@@ -52,7 +57,7 @@ export const streamMessages = {
     response: withParts(json.object({ position, databases, hasMore: json.boolean, hasBodies: json.boolean })),
     timeoutMs,
   }),
-  streamBatch: declareRequest('streamBatch', {
+  streamBatch: declarePeerRequest('streamBatch', {
     request: json.object({
       database,
       since: reach.optional(),
@@ -64,14 +69,14 @@ export const streamMessages = {
     response: withParts(json.object({ batch })),
     timeoutMs,
   }),
-  streamRevisions: declareRequest('streamRevisions', {
+  streamRevisions: declarePeerRequest('streamRevisions', {
     /** `end`: that of the feed which named the leaves. */
     request: json.object({ database, end, leaves: namedLeaves }),
     /** The parts have the first `answered` leaves, or those that came from them. */
     response: withParts(json.object({ answered: json.number, failed: json.array(failed) })),
     timeoutMs,
   }),
-  streamContent: declareRequest('streamContent', {
+  streamContent: declarePeerRequest('streamContent', {
     request: json.object({ database, blob: json.string, start: json.number }),
     /** `fault`: why this content cannot be read. */
     response: withParts(json.object({ fault: json.string.optional() })),
@@ -79,15 +84,17 @@ export const streamMessages = {
   }),
 };
 
-type Messages = typeof streamMessages;
-export type Questions = { readonly [Name in keyof Messages]: ValueOf<Messages[Name]['request']> };
-export type Answer<Name extends keyof Messages> = ValueOf<Messages[Name]['response']>;
+type Messages = typeof leaderStreamMessages;
+export type LeaderStreamRequests = { readonly [Name in keyof Messages]: DecodedValueOf<Messages[Name]['request']> };
+export type LeaderStreamResponse<Name extends keyof Messages> = DecodedValueOf<Messages[Name]['response']>;
 
 /** The decoded parts are views of the bytes. */
-function withParts<Json>(shape: JsonShape<Json>): Codec<{ readonly json: Json; readonly parts: Rows }> {
+function withParts<Json>(
+  shape: JsonShape<Json>,
+): MessageCodec<{ readonly json: Json; readonly parts: EncodedChangeRows }> {
   return {
-    encode(answer) {
-      const all = [shape.encode(answer.json), ...answer.parts];
+    encode(response) {
+      const all = [shape.encode(response.json), ...response.parts];
       const writer = new ByteWriter(all.reduce((sum, { length }) => sum + 4 + length, 0));
       for (const part of all) writer.u32(part.length).bytes(part);
       return writer.written();
@@ -102,14 +109,14 @@ function withParts<Json>(shape: JsonShape<Json>): Codec<{ readonly json: Json; r
   };
 }
 
-const [named, whole] = [0, 1];
+const [referenceTag, revisionTag] = [0, 1];
 
-/** Gathers leaves into {@link Rows}. */
-export class RowsWriter {
+/** Gathers leaves into {@link EncodedChangeRows}. */
+export class ChangeRowsEncoder {
   hasBodies = false;
   readonly #isOldest: boolean;
   readonly #parts: Uint8Array[] = [];
-  #leaves: (NamedLeaf | PreparedRevision)[] = [];
+  #leaves: (LeafRevisionRef | RevisionReadyToEncode)[] = [];
   #bytesInParts = 0;
   #bytesMaxOfLeaves = 0;
 
@@ -123,25 +130,25 @@ export class RowsWriter {
     return this.#bytesInParts + this.#bytesMaxOfLeaves;
   }
 
-  name(leaf: NamedLeaf): void {
+  addReference(leaf: LeafRevisionRef): void {
     this.#leaves.push(leaf);
     this.#bytesMaxOfLeaves += 5 + 3 * (leaf[0].length + leaf[1].length);
   }
 
-  carry(revision: WholeRevision): void {
-    const prepared = prepareRevision(revision, revision.path.ids, this.#isOldest);
+  addRevision(revision: FullRevision): void {
+    const prepared = prepareRevisionForEncoding(revision, revision.path.ids, this.#isOldest);
     this.#leaves.push(prepared);
     this.#bytesMaxOfLeaves += 1 + prepared.bytesMax;
     this.hasBodies = true;
   }
 
   /** Ends the present part, and returns all parts. */
-  endPart(): Rows {
+  endPart(): EncodedChangeRows {
     if (this.#leaves.length === 0) return this.#parts;
     const writer = new ByteWriter(this.#bytesMaxOfLeaves);
     for (const leaf of this.#leaves) {
-      if ('revision' in leaf) writeRevision(writer.u8(whole), leaf);
-      else writer.u8(named).utf8(leaf[0]).utf8(leaf[1]);
+      if ('revision' in leaf) encodeWireRevision(writer.u8(revisionTag), leaf);
+      else writer.u8(referenceTag).utf8(leaf[0]).utf8(leaf[1]);
     }
     const part = writer.written();
     this.#parts.push(part);
@@ -152,19 +159,19 @@ export class RowsWriter {
   }
 }
 
-export interface Leaves {
+export interface DecodedLeafRevisions {
   /** The leaves of each document, also the carried ones. */
   readonly all: ReadonlyMap<string, readonly string[]>;
-  readonly carried: readonly WholeRevision[];
+  readonly carried: readonly FullRevision[];
 }
 
-/** @throws GarbageError */
-export function decodeLeaves(part: Uint8Array): Leaves {
+/** @throws MalformedMessageError */
+export function decodeLeafRevisions(part: Uint8Array): DecodedLeafRevisions {
   const reader = new ByteReader(part);
   const all = new Map<string, string[]>();
-  const carried: WholeRevision[] = [];
+  const carried: FullRevision[] = [];
   while (!reader.isAtEnd) {
-    const leaf = reader.u8() === whole ? readRevision(reader).revision : undefined;
+    const leaf = reader.u8() === revisionTag ? decodeWireRevision(reader).revision : undefined;
     const { id, revision } = leaf ?? { id: reader.utf8(), revision: reader.utf8() };
     if (leaf !== undefined) carried.push(leaf);
     const others = all.get(id);

@@ -1,13 +1,13 @@
 /** The databases that leaders copy from each other, by the identity under which all nodes know them. */
 
-import { isPulled } from '../../config/strategies.ts';
+import { isPullReplicated } from '../../config/strategies.ts';
 import type { Database } from '../../database/database.ts';
 import type { Databases } from '../../database/databases.ts';
 
 /** `replaced`: the replica was created, deleted, or exchanged for another one. */
 type Listener = (identity: string, change: 'replaced' | 'written') => void;
 
-export class CopiedDatabases {
+export class MultiLeaderReplicaRegistry {
   readonly #databases: Databases;
   readonly #replicas = new Map<string, Database>();
   /** By name. */
@@ -16,10 +16,10 @@ export class CopiedDatabases {
 
   constructor(databases: Databases) {
     this.#databases = databases;
-    databases.follow((name) => this.#lookAt(name));
+    databases.follow((name) => this.#refresh(name));
     databases.onUpdate(({ kind, name }) => {
       const identity = this.#identities.get(name);
-      if (kind === 'updated' && identity !== undefined) this.#tell(identity, 'written');
+      if (kind === 'updated' && identity !== undefined) this.#notify(identity, 'written');
     });
   }
 
@@ -43,29 +43,29 @@ export class CopiedDatabases {
     return () => this.#listeners.delete(listener);
   }
 
-  #lookAt(name: string): void {
-    const [former, identity] = [this.#identities.get(name), this.#presentIdentity(name)];
+  #refresh(name: string): void {
+    const [former, identity] = [this.#identities.get(name), this.#currentIdentity(name)];
     if (former !== undefined && former !== identity) {
       this.#identities.delete(name);
       this.#replicas.delete(former);
-      this.#tell(former, 'replaced');
+      this.#notify(former, 'replaced');
     }
     if (identity === undefined || this.#replicas.get(identity) === this.#databases.get(name)) return;
     this.#identities.set(name, identity);
     this.#replicas.set(identity, this.#databases.get(name));
-    this.#tell(identity, 'replaced');
+    this.#notify(identity, 'replaced');
   }
 
-  #presentIdentity(name: string): string | undefined {
+  #currentIdentity(name: string): string | undefined {
     const replication = this.#databases.replication(name);
     // With a copied `_replicator`, every replication would run on every node.
-    if (!this.#databases.has(name) || !isPulled(replication) || name === '_replicator') return undefined;
+    if (!this.#databases.has(name) || !isPullReplicated(replication) || name === '_replicator') return undefined;
     if ('identity' in replication) return replication.identity;
     // Databases that nodes have created each by itself have only their name in common.
     return 'movesInto' in replication ? undefined : `/${name}`;
   }
 
-  #tell(...change: Parameters<Listener>): void {
+  #notify(...change: Parameters<Listener>): void {
     for (const listener of this.#listeners) listener(...change);
   }
 }

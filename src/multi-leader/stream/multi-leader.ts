@@ -5,19 +5,23 @@
 
 import type { Database } from '../../database/database.ts';
 import type { ReplicatedRevision } from '../../database/model.ts';
-import type { CopySource } from '../../database/repair/mending.ts';
+import type { RepairCopyFetcher } from '../../database/repair/mending.ts';
 import { PeerRequestError } from '../../peers/peer-link.ts';
 import type { PeerTransport } from '../../peers/peer-transport.ts';
-import { ContentFault, classify, type WantedRevisions } from '../../replicator/endpoint.ts';
-import { missingHere, writeDocuments } from '../../replicator/local-endpoint.ts';
+import {
+  AttachmentReadError,
+  classifyReplicationError,
+  type RevisionsByDocumentId,
+} from '../../replicator/endpoint.ts';
+import { revisionsMissingInReplica, writeRevisionsToReplica } from '../../replicator/local-endpoint.ts';
 import type { Clock } from '../../runtime/ports.ts';
-import { Room } from '../../runtime/room.ts';
-import { withTimeout } from '../../runtime/within.ts';
-import type { Strategy } from '../../services/strategy.ts';
-import type { CopiedDatabases } from './copied-databases.ts';
-import { copiesAt } from './peer-copies.ts';
-import { RemoteSource } from './remote-source.ts';
-import { fetchDocuments, type RemoteDatabase } from './writing.ts';
+import { Semaphore } from '../../runtime/room.ts';
+import { withTimeoutSignal } from '../../runtime/within.ts';
+import type { ReplicationStrategy } from '../../services/strategy.ts';
+import type { MultiLeaderReplicaRegistry } from './copied-databases.ts';
+import { fetchRepairCopiesFromPeer } from './peer-copies.ts';
+import { LeaderStreamClient } from './remote-source.ts';
+import { fetchRevisionsFromPeer, type PeerDatabaseHandle } from './writing.ts';
 
 /** The longest time for fetching the revisions of one request. */
 const fetchMsMax = 10_000;
@@ -26,25 +30,25 @@ const fetchesAtOnce = 16;
 /** The longest time for the copies of damaged documents from one peer. */
 const copiesMsMax = 60_000;
 
-export interface MultiLeaderContext {
+export interface MultiLeaderStrategyContext {
   readonly clock: Clock;
-  readonly copied: Pick<CopiedDatabases, 'identityOf'>;
+  readonly copied: Pick<MultiLeaderReplicaRegistry, 'identityOf'>;
   readonly transport: Pick<PeerTransport, 'linkState' | 'request' | 'reportMalformed'>;
   readonly peers: () => readonly string[];
   /** Copies everything that other nodes have now. Returns the nodes from which changes may be missing. */
   readonly copyAll: () => Promise<readonly string[]>;
 }
 
-export class MultiLeader implements Strategy {
-  readonly #context: MultiLeaderContext;
-  readonly #fetches = new Room(fetchesAtOnce);
+export class MultiLeaderStrategy implements ReplicationStrategy {
+  readonly #context: MultiLeaderStrategyContext;
+  readonly #fetches = new Semaphore(fetchesAtOnce);
 
-  constructor(context: MultiLeaderContext) {
+  constructor(context: MultiLeaderStrategyContext) {
     this.#context = context;
   }
 
   /** Asks all peers, because each may have leaves that no other has. */
-  readonly copies: CopySource = async (replica, damaged, stopped) => {
+  readonly copies: RepairCopyFetcher = async (replica, damaged, stopped) => {
     const { clock, copied, peers, transport } = this.#context;
     const revisions = new Map<string, ReplicatedRevision[]>();
     const silent: string[] = [];
@@ -52,11 +56,11 @@ export class MultiLeader implements Strategy {
     if (database === undefined) return { revisions, silent, forgotten: new Map() };
     const ids = damaged.map(({ id }) => id);
     for (const peer of peers()) {
-      await withTimeout(clock, copiesMsMax, async (overdue) => {
+      await withTimeoutSignal(clock, copiesMsMax, async (overdue) => {
         const signal = AbortSignal.any([stopped, overdue]);
-        const source = new RemoteSource(transport, peer, signal, copiesMsMax);
+        const source = new LeaderStreamClient(transport, peer, signal, copiesMsMax);
         try {
-          for await (const copy of copiesAt({ source, database }, { replica, ids, signal })) {
+          for await (const copy of fetchRepairCopiesFromPeer({ source, database }, { replica, ids, signal })) {
             const others = revisions.get(copy.id) ?? [];
             if (others.every(({ revision }) => revision !== copy.revision)) revisions.set(copy.id, [...others, copy]);
           }
@@ -70,24 +74,24 @@ export class MultiLeader implements Strategy {
   };
 
   /** Asks one peer after the other, until no revision is missing. */
-  async fetchMissing(replica: Database, wanted: WantedRevisions): Promise<void> {
+  async fetchMissing(replica: Database, wanted: RevisionsByDocumentId): Promise<void> {
     const { clock, copied, peers, transport } = this.#context;
     const database = copied.identityOf(replica.name);
     if (database === undefined) return;
-    await withTimeout(clock, fetchMsMax, async (signal) => {
-      const leave = await this.#fetches.enter(1);
+    await withTimeoutSignal(clock, fetchMsMax, async (signal) => {
+      const release = await this.#fetches.acquire(1);
       try {
         for (const peer of peers().filter((name) => transport.linkState(name).kind === 'up')) {
-          const missing = missingHere(replica, wanted);
+          const missing = revisionsMissingInReplica(replica, wanted);
           if (missing.size === 0) return;
-          const source = new RemoteSource(transport, peer, signal, fetchMsMax);
+          const source = new LeaderStreamClient(transport, peer, signal, fetchMsMax);
           // The next peer may have revisions that this one cannot give. Revisions that no peer gives are reported as missing.
-          await joinFrom({ source, database }, { replica, missing, signal }).catch((error: unknown) => {
+          await fetchMissingFrom({ source, database }, { replica, missing, signal }).catch((error: unknown) => {
             if (isDefect(error, signal)) throw error;
           });
         }
       } finally {
-        leave();
+        release();
       }
     });
   }
@@ -98,13 +102,13 @@ export class MultiLeader implements Strategy {
   }
 }
 
-async function joinFrom(
-  remote: RemoteDatabase,
+async function fetchMissingFrom(
+  remote: PeerDatabaseHandle,
   {
     missing,
     replica,
     signal,
-  }: { readonly replica: Database; readonly missing: WantedRevisions; readonly signal: AbortSignal },
+  }: { readonly replica: Database; readonly missing: RevisionsByDocumentId; readonly signal: AbortSignal },
 ): Promise<void> {
   const { database, source } = remote;
   // A question for revisions has to name the end of the peer's feed, which any batch tells.
@@ -116,11 +120,11 @@ async function joinFrom(
     wantsBodies: false,
   });
   if (batch === undefined) return;
-  for await (const { documents } of fetchDocuments(remote, batch.reach.end, missing))
-    await writeDocuments(replica, documents, { author: undefined, signal });
+  for await (const { documents } of fetchRevisionsFromPeer(remote, batch.reach.end, missing))
+    await writeRevisionsToReplica(replica, documents, { author: undefined, signal });
 }
 
 function isDefect(error: unknown, signal: AbortSignal): boolean {
-  const isExpected = signal.aborted || error instanceof PeerRequestError || error instanceof ContentFault;
-  return !isExpected && classify(error).isDefect;
+  const isExpected = signal.aborted || error instanceof PeerRequestError || error instanceof AttachmentReadError;
+  return !isExpected && classifyReplicationError(error).isDefect;
 }

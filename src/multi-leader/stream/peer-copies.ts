@@ -4,32 +4,36 @@ import { limits } from '../../config/config.ts';
 import type { Database } from '../../database/database.ts';
 import type { AttachmentEdit, ReplicatedRevision } from '../../database/model.ts';
 import type { AttachmentStub } from '../../document/document.ts';
-import { checkedContent, type TransferAttachment, type TransferDocument } from '../../replicator/endpoint.ts';
-import { unlessLost } from '../../store/changed-on-disk.ts';
-import { decodeLeaves } from './codec.ts';
-import { fetchDocuments, type RemoteDatabase } from './writing.ts';
+import {
+  type AttachmentInTransit,
+  type RevisionInTransit,
+  readAttachmentCheckingLength,
+} from '../../replicator/endpoint.ts';
+import { readUnlessDamaged } from '../../store/changed-on-disk.ts';
+import { decodeLeafRevisions } from './codec.ts';
+import { fetchRevisionsFromPeer, type PeerDatabaseHandle } from './writing.ts';
 
-interface Wanted {
+interface RepairRequest {
   readonly replica: Database;
   readonly ids: readonly string[];
   readonly signal: AbortSignal;
 }
 
 /** Documents that the peer cannot read count as documents that it does not have. */
-export async function* copiesAt(
-  remote: RemoteDatabase,
-  { ids, replica, signal }: Wanted,
+export async function* fetchRepairCopiesFromPeer(
+  remote: PeerDatabaseHandle,
+  { ids, replica, signal }: RepairRequest,
 ): AsyncIterable<ReplicatedRevision> {
   for await (const { reach, rows } of remote.source.feed(remote.database, ids)) {
-    const leaves = rows.flatMap((part) => [...decodeLeaves(part).all].filter(([id]) => ids.includes(id)));
-    for await (const { documents } of fetchDocuments(remote, reach.end, new Map(leaves)))
-      for (const document of documents) yield await withContents(replica, document, signal);
+    const leaves = rows.flatMap((part) => [...decodeLeafRevisions(part).all].filter(([id]) => ids.includes(id)));
+    for await (const { documents } of fetchRevisionsFromPeer(remote, reach.end, new Map(leaves)))
+      for (const document of documents) yield await storeAttachments(replica, document, signal);
   }
 }
 
-async function withContents(
+async function storeAttachments(
   database: Database,
-  document: TransferDocument,
+  document: RevisionInTransit,
   signal: AbortSignal,
 ): Promise<ReplicatedRevision> {
   const here = document.attachments.length === 0 ? [] : attachmentsHere(database, document.id);
@@ -37,7 +41,8 @@ async function withContents(
   for (const one of document.attachments) {
     const { contentType, name, revpos } = one;
     const known = here.find((stub) => isSame(stub, one) && database.blobs.isWhole(stub.blob));
-    const blob = known ?? (await database.blobs.store(checkedContent(one, signal), limits.attachmentBytesMax));
+    const blob =
+      known ?? (await database.blobs.store(readAttachmentCheckingLength(one, signal), limits.attachmentBytesMax));
     const { digest, length } = blob;
     attachments.push({
       kind: 'stored',
@@ -51,10 +56,10 @@ async function withContents(
 }
 
 function attachmentsHere(database: Database, id: string): readonly AttachmentStub[] {
-  const winner = unlessLost(() => database.read(id));
+  const winner = readUnlessDamaged(() => database.read(id));
   return winner?.kind === 'found' ? winner.document.attachments : [];
 }
 
-function isSame(stub: AttachmentStub, { digest, length, name }: TransferAttachment): boolean {
+function isSame(stub: AttachmentStub, { digest, length, name }: AttachmentInTransit): boolean {
   return stub.name === name && stub.digest === digest && stub.length === length;
 }

@@ -1,55 +1,63 @@
 /** Answers the leaders that copy from this node. It keeps nothing about them but their open questions. */
 
-import { setImmediate as nextTurn } from 'node:timers/promises';
+import { setImmediate as nextTick } from 'node:timers/promises';
 import type { Database } from '../../database/database.ts';
-import type { Inbox } from '../../peers/inbox.ts';
-import { asRefusal, PeerRefusal } from '../../peers/peer-acceptor.ts';
-import type { TypedMessage } from '../../peers/typed-requests.ts';
-import type { Part } from '../../runtime/parts.ts';
-import type { Clock, Random } from '../../runtime/ports.ts';
-import { Timers } from '../../runtime/timers.ts';
-import { ChangedDatabases } from '../core/changed-databases.ts';
-import type { DatabaseNews } from '../core/stream-model.ts';
-import { type Answer, type Questions, streamMessages } from './codec.ts';
-import type { CopiedDatabases } from './copied-databases.ts';
-import { type BatchWish, confirms, endOf, type ReadBatch, readBatch, readContent, readRevisions } from './reading.ts';
+import type { PeerInbox } from '../../peers/inbox.ts';
+import { PeerRefusal, toPeerRefusal } from '../../peers/peer-acceptor.ts';
+import type { TypedPeerRequest } from '../../peers/typed-requests.ts';
+import type { LifecycleComponent } from '../../runtime/parts.ts';
+import type { Clock, RandomSource } from '../../runtime/ports.ts';
+import { TimerGroup } from '../../runtime/timers.ts';
+import { ChangedDatabaseList } from '../core/changed-databases.ts';
+import type { DatabaseFeedUpdate } from '../core/stream-model.ts';
+import { type LeaderStreamRequests, type LeaderStreamResponse, leaderStreamMessages } from './codec.ts';
+import type { MultiLeaderReplicaRegistry } from './copied-databases.ts';
+import {
+  type ChangeBatchReadOptions,
+  type EncodedChangeBatch,
+  feedContainsPosition,
+  feedEndPositionOf,
+  readAttachmentChunk,
+  readChangeBatch,
+  readRequestedRevisions,
+} from './reading.ts';
 
 const waitMsMax = 10_000;
-const databasesInNewsMax = 256;
+const databasesPerUpdateMax = 256;
 /** The reader asks for the changes of a database that has more. */
 const carriedRowsMax = 256;
 /** News and short batches are small enough to overtake long frames; see peers/peer-frames.ts. */
 const bytesMax = { carried: 64_000, short: 100_000, long: 4_000_000 } as const;
 
-export interface StreamSourceContext {
-  readonly copied: CopiedDatabases;
-  readonly inbox: Pick<Inbox, 'answer'>;
+export interface LeaderStreamServerContext {
+  readonly copied: MultiLeaderReplicaRegistry;
+  readonly inbox: Pick<PeerInbox, 'handleRequest'>;
   readonly clock: Clock;
-  readonly random: Random;
+  readonly random: RandomSource;
   /** False while this node has lost the leader of its region, and so cannot tell whether it has all changes. */
   readonly isCurrent: () => boolean;
 }
 
-export class StreamSource implements Part {
-  readonly #context: StreamSourceContext;
-  readonly #changed: ChangedDatabases;
-  readonly #waiting = new Timers();
+export class LeaderStreamServer implements LifecycleComponent {
+  readonly #context: LeaderStreamServerContext;
+  readonly #changed: ChangedDatabaseList;
+  readonly #waiting = new TimerGroup();
   #isClosed = false;
 
-  constructor(context: StreamSourceContext) {
+  constructor(context: LeaderStreamServerContext) {
     this.#context = context;
     const { copied, random } = context;
-    this.#changed = new ChangedDatabases(random.hex(8));
-    for (const identity of copied.replicas.keys()) this.#note(identity);
+    this.#changed = new ChangedDatabaseList(random.hex(8));
+    for (const identity of copied.replicas.keys()) this.#recordChange(identity);
     copied.onChange((identity, change) => {
       if (change === 'replaced') this.#changed.forget(identity);
-      this.#note(identity);
+      this.#recordChange(identity);
     });
-    this.#answer(streamMessages.streamNews, (question, isOldest) => this.#news(question, isOldest));
-    this.#answer(streamMessages.streamBatch, (question, isOldest) => this.#batch(question, isOldest));
-    this.#answer(streamMessages.streamRevisions, (question, isOldest) => this.#revisions(question, isOldest));
-    this.#answer(streamMessages.streamContent, ({ blob, database, start }) =>
-      readContent(this.#replica(database), blob, start),
+    this.#handle(leaderStreamMessages.streamUpdates, (request, isOldest) => this.#updates(request, isOldest));
+    this.#handle(leaderStreamMessages.streamBatch, (request, isOldest) => this.#batch(request, isOldest));
+    this.#handle(leaderStreamMessages.streamRevisions, (request, isOldest) => this.#revisions(request, isOldest));
+    this.#handle(leaderStreamMessages.streamContent, ({ blob, database, start }) =>
+      readAttachmentChunk(this.#replica(database), blob, start),
     );
   }
 
@@ -58,37 +66,37 @@ export class StreamSource implements Part {
     this.#waiting.fireAll();
   }
 
-  #note(identity: string): void {
+  #recordChange(identity: string): void {
     const replica = this.#context.copied.replicas.get(identity);
     if (replica === undefined) return;
-    this.#changed.note(identity, replica.place);
+    this.#changed.recordChange(identity, replica.place);
     this.#waiting.fireAll();
   }
 
-  #answer<Request, Response>(
-    message: TypedMessage<Request, Response>,
-    work: (question: Request, isOldest: boolean) => Promise<NoInfer<Response>>,
+  #handle<Request, Response>(
+    message: TypedPeerRequest<Request, Response>,
+    work: (request: Request, isOldest: boolean) => Promise<NoInfer<Response>>,
   ): void {
-    this.#context.inbox.answer(message, async (_from, question, isOldest) => {
+    this.#context.inbox.handleRequest(message, async (_from, request, isOldest) => {
       try {
-        this.#mustBeOpen();
-        return await work(question, isOldest);
+        this.#throwIfClosed();
+        return await work(request, isOldest);
       } catch (cause) {
         // The store may close while a batch is being read.
-        this.#mustBeOpen();
-        throw asRefusal(cause);
+        this.#throwIfClosed();
+        throw toPeerRefusal(cause);
       }
     });
   }
 
-  async #news(
-    { heardElsewhere, mayWait, position: known }: Questions['streamNews'],
+  async #updates(
+    { heardElsewhere, mayWait, position: known }: LeaderStreamRequests['streamUpdates'],
     isOldest: boolean,
-  ): Promise<Answer<'streamNews'>> {
-    if (mayWait && !this.#changed.hasNews(known)) await this.#nextChange();
+  ): Promise<LeaderStreamResponse<'streamUpdates'>> {
+    if (mayWait && !this.#changed.hasChangesSince(known)) await this.#nextChange();
     if (!this.#context.isCurrent()) throw new PeerRefusal('its region has no leader');
-    const { databases: changed, hasMore, position } = this.#changed.since(known, databasesInNewsMax);
-    const databases: DatabaseNews<number>[] = [];
+    const { databases: changed, hasMore, position } = this.#changed.since(known, databasesPerUpdateMax);
+    const databases: DatabaseFeedUpdate<number>[] = [];
     const parts: Uint8Array[] = [];
     let bytesLeft: number = bytesMax.carried;
     let hasBodies = false;
@@ -104,7 +112,7 @@ export class StreamSource implements Part {
               bodiesExceptOf: heardElsewhere,
               isOldest,
             });
-      databases.push({ database, end: read?.batch.reach.end ?? endOf(replica), batch: read?.batch });
+      databases.push({ database, end: read?.batch.reach.end ?? feedEndPositionOf(replica), batch: read?.batch });
       if (read === undefined) continue;
       parts.push(...read.parts);
       bytesLeft -= read.bytes;
@@ -116,20 +124,20 @@ export class StreamSource implements Part {
   async #nextChange(): Promise<void> {
     await this.#waiting.pause(this.#context.clock, waitMsMax);
     // The clients of the commit get their answers first.
-    await nextTurn();
+    await nextTick();
   }
 
   async #batch(
-    { database, ids, since, size, wantsBodies }: Questions['streamBatch'],
+    { database, ids, since, size, wantsBodies }: LeaderStreamRequests['streamBatch'],
     isOldest: boolean,
-  ): Promise<Answer<'streamBatch'>> {
+  ): Promise<LeaderStreamResponse<'streamBatch'>> {
     const replica = this.#context.copied.readable(database);
     if (replica === undefined) return { json: { batch: undefined }, parts: [] };
-    const known = since !== undefined && (await confirms(replica, since.end)) ? since.place : 0;
+    const known = since !== undefined && (await feedContainsPosition(replica, since.end)) ? since.place : 0;
     // A question for no document only asks where the feed ends.
     const after = ids?.length === 0 ? replica.place : known;
     const bodiesExceptOf = wantsBodies ? [] : undefined;
-    const { batch, parts } = await readBatch(replica, {
+    const { batch, parts } = await readChangeBatch(replica, {
       after,
       bytesMax: bytesMax[size],
       bodiesExceptOf,
@@ -140,13 +148,14 @@ export class StreamSource implements Part {
   }
 
   async #revisions(
-    { database, end, leaves }: Questions['streamRevisions'],
+    { database, end, leaves }: LeaderStreamRequests['streamRevisions'],
     isOldest: boolean,
-  ): Promise<Answer<'streamRevisions'>> {
+  ): Promise<LeaderStreamResponse<'streamRevisions'>> {
     const replica = this.#replica(database);
     // The reader would take revisions that an emptied node lacks for purged ones, although the node's region has them.
-    if (!(await confirms(replica, end))) throw new PeerRefusal(`its replica of ${replica.name} was replaced`);
-    return readRevisions(replica, leaves, isOldest);
+    if (!(await feedContainsPosition(replica, end)))
+      throw new PeerRefusal(`its replica of ${replica.name} was replaced`);
+    return readRequestedRevisions(replica, leaves, isOldest);
   }
 
   #replica(identity: string): Database {
@@ -155,15 +164,18 @@ export class StreamSource implements Part {
     return replica;
   }
 
-  #mustBeOpen(): void {
+  #throwIfClosed(): void {
     if (this.#isClosed) throw new PeerRefusal('the node is closing');
   }
 }
 
 /** The batch that goes along with news, if the changes are few. */
-async function lastChanges(replica: Database, wish: BatchWish): Promise<ReadBatch | undefined> {
-  const count = replica.place - wish.after;
-  if (count <= 0 || count > carriedRowsMax || wish.bytesMax <= 0) return undefined;
+async function lastChanges(
+  replica: Database,
+  options: ChangeBatchReadOptions,
+): Promise<EncodedChangeBatch | undefined> {
+  const count = replica.place - options.after;
+  if (count <= 0 || count > carriedRowsMax || options.bytesMax <= 0) return undefined;
   // A fault of one database must not end the news of all. The reader asks for the batch by itself, and then gets the error.
-  return readBatch(replica, wish).catch(() => undefined);
+  return readChangeBatch(replica, options).catch(() => undefined);
 }

@@ -5,88 +5,88 @@ import type { Database } from '../../database/database.ts';
 import { assert, TercetError } from '../../errors/errors.ts';
 import { PeerRequestError } from '../../peers/peer-link.ts';
 import type { PeerTransport } from '../../peers/peer-transport.ts';
-import type { CopyProgress, Tally } from '../../replication/stream-progress.ts';
-import { classify, type Refusal } from '../../replicator/endpoint.ts';
+import type { DatabaseCopyProgress, ReplicatedRevisionCounts } from '../../replication/stream-progress.ts';
+import { classifyReplicationError, type SkippedRevision } from '../../replicator/endpoint.ts';
 import type { Clock } from '../../runtime/ports.ts';
 import {
-  type NewsQuestion,
-  type StreamEffect,
-  type StreamEvent,
-  type StreamTimer,
-  streamPace,
+  defaultLeaderStreamPacing,
+  type FeedUpdatesRequest,
+  type LeaderStreamEffect,
+  type LeaderStreamEvent,
+  type LeaderStreamTimer,
 } from '../core/stream-model.ts';
-import { StreamReader } from '../core/stream-reader.ts';
-import { readCheckpoint, writeCheckpoint } from './checkpoints.ts';
-import type { Rows } from './codec.ts';
-import type { CopiedDatabases } from './copied-databases.ts';
-import { RemoteSource } from './remote-source.ts';
-import { type Writing, writeBatch } from './writing.ts';
+import { LeaderStreamReader } from '../core/stream-reader.ts';
+import { readLeaderStreamCheckpoint, writeLeaderStreamCheckpoint } from './checkpoints.ts';
+import type { EncodedChangeRows } from './codec.ts';
+import type { MultiLeaderReplicaRegistry } from './copied-databases.ts';
+import { LeaderStreamClient } from './remote-source.ts';
+import { type ChangeBatchWriteOptions, writeChangeBatch } from './writing.ts';
 
-export interface StreamContext {
+export interface LeaderStreamContext {
   readonly peer: string;
-  readonly copied: CopiedDatabases;
+  readonly copied: MultiLeaderReplicaRegistry;
   readonly transport: Pick<PeerTransport, 'request' | 'reportMalformed' | 'linkState'>;
   readonly clock: Clock;
   readonly checkpointIdOf: (replica: Database) => string;
   /** The nodes whose writes come here on another way than through this peer. */
   readonly heardElsewhere: () => readonly string[];
   /** Called for every revision that is passed over. */
-  readonly onRefused: (replica: Database, refusal: Refusal) => void;
+  readonly onRefused: (replica: Database, refusal: SkippedRevision) => void;
   readonly onDefect: (error: unknown) => void;
 }
 
-export interface ComparisonWatch extends Pick<Writing, 'onRefused'> {
+export interface FullComparisonCallbacks extends Pick<ChangeBatchWriteOptions, 'onRefused'> {
   /** Called after each batch with the number of changes that are still to compare. */
   readonly onPending: (changes: number) => void;
 }
 
-type Event = StreamEvent<Rows>;
-type Task = Extract<StreamEffect<Rows>, { readonly task: number }>;
+type Event = LeaderStreamEvent<EncodedChangeRows>;
+type Task = Extract<LeaderStreamEffect<EncodedChangeRows>, { readonly task: number }>;
 
-export class Stream {
-  readonly #context: StreamContext;
-  readonly #reader: StreamReader<Rows>;
-  readonly #source: RemoteSource;
+export class LeaderReplicationStream {
+  readonly #context: LeaderStreamContext;
+  readonly #reader: LeaderStreamReader<EncodedChangeRows>;
+  readonly #source: LeaderStreamClient;
   readonly #closing = new AbortController();
-  readonly #timers = new Map<StreamTimer, () => void>();
+  readonly #timers = new Map<LeaderStreamTimer, () => void>();
   readonly #stopListening: () => void;
 
-  constructor(context: StreamContext) {
+  constructor(context: LeaderStreamContext) {
     this.#context = context;
     const { checkpointIdOf, clock, copied, peer, transport } = context;
     const checkpointOf = (identity: string) => {
       const replica = copied.replicas.get(identity);
-      return replica && readCheckpoint(replica, checkpointIdOf(replica));
+      return replica && readLeaderStreamCheckpoint(replica, checkpointIdOf(replica));
     };
     // Each batch that pauses between two tries listens.
     setMaxListeners(0, this.#closing.signal);
-    this.#reader = new StreamReader({ pace: streamPace, checkpointOf }, clock.monotonic());
-    this.#source = new RemoteSource(transport, peer, this.#closing.signal);
+    this.#reader = new LeaderStreamReader({ pace: defaultLeaderStreamPacing, checkpointOf }, clock.monotonic());
+    this.#source = new LeaderStreamClient(transport, peer, this.#closing.signal);
     this.#stopListening = copied.onChange((database, change) => {
-      if (change === 'replaced') this.#tell({ kind: 'replaced', database });
+      if (change === 'replaced') this.#dispatch({ kind: 'replaced', database });
     });
-    this.#tell({ kind: 'start' });
+    this.#dispatch({ kind: 'start' });
   }
 
-  progress(identity: string): CopyProgress {
+  progress(identity: string): DatabaseCopyProgress {
     return this.#reader.progress(identity, this.#context.clock.monotonic());
   }
 
-  lacks(identity: string): boolean {
-    return this.#reader.lacks(identity);
+  isIncomplete(identity: string): boolean {
+    return this.#reader.isIncomplete(identity);
   }
 
   /**
    * Compares a database once more from the start of the peer's feed, and copies missing revisions. The stream goes on beside that,
    * and keeps its checkpoint. Resolves with the reason if the comparison does not reach the end of the feed.
    */
-  async compareAgain(database: string, watch: ComparisonWatch): Promise<string | undefined> {
+  async compareAgain(database: string, callbacks: FullComparisonCallbacks): Promise<string | undefined> {
     const replica = this.#replica(database);
     try {
       for await (const batch of this.#source.feed(database)) {
-        await this.#write({ batch, database, replica, onRefused: watch.onRefused });
+        await this.#write({ batch, database, replica, onRefused: callbacks.onRefused });
         if (batch.pending === 0) return undefined;
-        watch.onPending(batch.pending);
+        callbacks.onPending(batch.pending);
       }
       return 'the database was deleted there';
     } catch (error) {
@@ -101,16 +101,16 @@ export class Stream {
     for (const cancel of this.#timers.values()) cancel();
   }
 
-  #tell(event: Event): void {
+  #dispatch(event: Event): void {
     if (this.#closing.signal.aborted) return;
     for (const effect of this.#reader.step(event, this.#context.clock.monotonic())) this.#perform(effect);
   }
 
-  #perform(effect: StreamEffect<Rows>): void {
+  #perform(effect: LeaderStreamEffect<EncodedChangeRows>): void {
     const { clock, onDefect } = this.#context;
     switch (effect.kind) {
       case 'wake': {
-        const wake = () => this.#tell({ kind: 'woken', timer: effect.timer });
+        const wake = () => this.#dispatch({ kind: 'woken', timer: effect.timer });
         this.#timers.set(effect.timer, clock.after(effect.delayMs, wake));
         return;
       }
@@ -123,36 +123,36 @@ export class Stream {
           });
         return;
       case 'ask':
-        this.#report(this.#ask(effect.question), (reason) => ({ kind: 'no_news', reason }));
+        this.#dispatchWhenDone(this.#requestUpdates(effect.request), (reason) => ({ kind: 'no_news', reason }));
         return;
       default:
-        this.#report(this.#do(effect), (reason) => ({ kind: 'failed', task: effect.task, reason }));
+        this.#dispatchWhenDone(this.#execute(effect), (reason) => ({ kind: 'failed', task: effect.task, reason }));
     }
   }
 
-  #report(work: Promise<Event>, failed: (reason: string) => Event): void {
+  #dispatchWhenDone(work: Promise<Event>, failed: (reason: string) => Event): void {
     work
       .then(
-        (event) => this.#tell(event),
+        (event) => this.#dispatch(event),
         (error: unknown) => {
-          if (!this.#closing.signal.aborted) this.#tell(failed(this.#reasonOf(error)));
+          if (!this.#closing.signal.aborted) this.#dispatch(failed(this.#reasonOf(error)));
         },
       )
       .catch(this.#context.onDefect);
   }
 
-  async #ask(question: NewsQuestion): Promise<Event> {
+  async #requestUpdates(request: FeedUpdatesRequest): Promise<Event> {
     const heardElsewhere = this.#context.heardElsewhere();
-    return { kind: 'news', news: await this.#source.news({ ...question, heardElsewhere }) };
+    return { kind: 'news', news: await this.#source.updates({ ...request, heardElsewhere }) };
   }
 
-  async #do(effect: Task): Promise<Event> {
+  async #execute(effect: Task): Promise<Event> {
     const { checkpointIdOf, onRefused } = this.#context;
     const { task } = effect;
-    if (effect.kind === 'read') return { kind: 'read', task, batch: await this.#source.batch(effect.question) };
+    if (effect.kind === 'read') return { kind: 'read', task, batch: await this.#source.batch(effect.request) };
     const replica = this.#replica(effect.database);
     if (effect.kind === 'save') {
-      await writeCheckpoint(replica, checkpointIdOf(replica), effect.checkpoint);
+      await writeLeaderStreamCheckpoint(replica, checkpointIdOf(replica), effect.checkpoint);
       return { kind: 'saved', task };
     }
     const { batch, database } = effect;
@@ -165,9 +165,9 @@ export class Stream {
     return { kind: 'written', task, tally };
   }
 
-  #write(work: Omit<Writing, 'clock' | 'signal' | 'source'>): Promise<Tally> {
+  #write(work: Omit<ChangeBatchWriteOptions, 'clock' | 'signal' | 'source'>): Promise<ReplicatedRevisionCounts> {
     const { clock } = this.#context;
-    return writeBatch({ source: this.#source, clock, signal: this.#closing.signal, ...work });
+    return writeChangeBatch({ source: this.#source, clock, signal: this.#closing.signal, ...work });
   }
 
   #replica(identity: string): Database {
@@ -183,7 +183,7 @@ export class Stream {
       if (link.kind === 'up') return error.message;
       return `${peer} cannot be reached${link.kind === 'down' ? `: ${link.reason}` : ''}`;
     }
-    const { isDefect, reason } = classify(error);
+    const { isDefect, reason } = classifyReplicationError(error);
     if (isDefect) onDefect(error);
     return reason;
   }

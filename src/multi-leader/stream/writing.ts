@@ -5,84 +5,96 @@
 
 import { limits } from '../../config/config.ts';
 import type { Database } from '../../database/database.ts';
-import type { WholeRevision } from '../../database/reading/whole-documents.ts';
-import { isNestedDeeper } from '../../document/json/nesting.ts';
-import type { Position } from '../../replication/position.ts';
-import type { Tally } from '../../replication/stream-progress.ts';
-import { fetchPatiently, type Patience, writePatiently } from '../../replicator/document-retries.ts';
-import type { FetchedChunk, Refusal, TransferDocument, WantedRevisions } from '../../replicator/endpoint.ts';
-import { writeDocuments } from '../../replicator/local-endpoint.ts';
-import { eachSideBySide } from '../../runtime/side-by-side.ts';
-import { runInSlices } from '../../runtime/time-slices.ts';
-import type { Batch } from '../core/stream-model.ts';
-import { decodeLeaves, type Rows } from './codec.ts';
-import type { RemoteSource } from './remote-source.ts';
+import type { FullRevision } from '../../database/reading/whole-documents.ts';
+import { exceedsJsonDepth } from '../../document/json/nesting.ts';
+import type { FeedPosition } from '../../replication/position.ts';
+import type { ReplicatedRevisionCounts } from '../../replication/stream-progress.ts';
+import {
+  type DocumentRetryContext,
+  fetchDocumentsWithRetries,
+  writeDocumentsWithRetries,
+} from '../../replicator/document-retries.ts';
+import type {
+  FetchedRevisionsChunk,
+  RevisionInTransit,
+  RevisionsByDocumentId,
+  SkippedRevision,
+} from '../../replicator/endpoint.ts';
+import { writeRevisionsToReplica } from '../../replicator/local-endpoint.ts';
+import { forEachConcurrently } from '../../runtime/side-by-side.ts';
+import { runInTimeSlices } from '../../runtime/time-slices.ts';
+import type { ChangeFeedBatch } from '../core/stream-model.ts';
+import { decodeLeafRevisions, type EncodedChangeRows } from './codec.ts';
+import type { LeaderStreamClient } from './remote-source.ts';
 
 /** One part is compared while others wait for the disk or the network. */
 const partsAtOnce = 3;
 const pauses = { firstMs: 500, maxMs: 5_000 } as const;
 
 /** A database at another node. */
-export interface RemoteDatabase {
-  readonly source: RemoteSource;
+export interface PeerDatabaseHandle {
+  readonly source: LeaderStreamClient;
   /** The identity of the database. */
   readonly database: string;
 }
 
-export interface Writing extends RemoteDatabase, Pick<Patience, 'clock' | 'onRefused' | 'signal'> {
+export interface ChangeBatchWriteOptions
+  extends PeerDatabaseHandle,
+    Pick<DocumentRetryContext, 'clock' | 'onRefused' | 'signal'> {
   readonly replica: Database;
-  readonly batch: Batch<Rows>;
+  readonly batch: ChangeFeedBatch<EncodedChangeRows>;
   /** See WriteOptions. */
   readonly isGathered?: true;
 }
 
 /** Resolves when each revision of the batch is committed here, or was passed over. */
-export async function writeBatch(writing: Writing): Promise<Tally> {
-  const { batch, clock, isGathered, replica, signal } = writing;
-  const tally = { checked: 0, missing: 0, written: 0, passedOver: 0 };
-  const patience: Patience = {
+export async function writeChangeBatch(options: ChangeBatchWriteOptions): Promise<ReplicatedRevisionCounts> {
+  const { batch, clock, isGathered, replica, signal } = options;
+  const counts = { checked: 0, missing: 0, written: 0, passedOver: 0 };
+  const retryContext: DocumentRetryContext = {
     clock,
     signal,
     pauses,
-    source: { fetchDocuments: (wanted) => fetchDocuments(writing, batch.reach.end, wanted) },
+    source: { fetchDocuments: (wanted) => fetchRevisionsFromPeer(options, batch.reach.end, wanted) },
     target: {
-      writeDocuments: (documents) => writeDocuments(replica, documents, { author: undefined, isGathered, signal }),
+      writeDocuments: (documents) =>
+        writeRevisionsToReplica(replica, documents, { author: undefined, isGathered, signal }),
     },
     onRefused: (refusal) => {
-      tally.passedOver += 1;
-      writing.onRefused(refusal);
+      counts.passedOver += 1;
+      options.onRefused(refusal);
     },
   };
-  const write = async (documents: readonly TransferDocument[]) => {
-    const { written } = await writePatiently(documents, patience);
-    tally.written += written;
+  const write = async (documents: readonly RevisionInTransit[]) => {
+    const { written } = await writeDocumentsWithRetries(documents, retryContext);
+    counts.written += written;
   };
-  const fetch = async (wanted: WantedRevisions) => {
-    for await (const fetched of fetchPatiently(wanted, patience)) await write(fetched.documents);
+  const fetch = async (wanted: RevisionsByDocumentId) => {
+    for await (const fetched of fetchDocumentsWithRetries(wanted, retryContext)) await write(fetched.documents);
   };
   for (const [id, revision] of batch.functions ?? []) {
     const wanted = new Map([[id, [revision]]]);
     if (replica.revisionsDifference(wanted).has(id)) await fetch(wanted);
   }
-  await eachSideBySide(batch.rows, partsAtOnce, async (part) => {
+  await forEachConcurrently(batch.rows, partsAtOnce, async (part) => {
     signal.throwIfAborted();
-    const { all, carried, lacking } = await runInSlices(`database:${replica.name}`, compared(replica, part));
+    const { all, carried, lacking } = await runInTimeSlices(`database:${replica.name}`, compareLeaves(replica, part));
     signal.throwIfAborted();
-    for (const leaves of all.values()) tally.checked += leaves.length;
-    for (const missing of lacking.values()) tally.missing += missing.size;
+    for (const leaves of all.values()) counts.checked += leaves.length;
+    for (const missing of lacking.values()) counts.missing += missing.size;
     const taken = carried.filter(({ id, revision }) => lacking.get(id)?.has(revision));
     for (const { id } of taken) lacking.delete(id);
-    const { documents, refused } = chunkOf(taken, [], writing);
-    for (const refusal of refused) patience.onRefused(refusal);
+    const { documents, refused } = toFetchedChunk(taken, [], options);
+    for (const refusal of refused) retryContext.onRefused(refusal);
     await write(documents);
     await fetch(new Map([...lacking].map(([id, missing]) => [id, [...missing]])));
   });
-  return tally;
+  return counts;
 }
 
 /** The leaves of a part, and those that the replica lacks. Each document is a step, because its graph may be large. */
-function* compared(replica: Database, part: Rows[number]) {
-  const { all, carried } = decodeLeaves(part);
+function* compareLeaves(replica: Database, part: EncodedChangeRows[number]) {
+  const { all, carried } = decodeLeafRevisions(part);
   const lacking = new Map<string, ReadonlySet<string>>();
   for (const [id, leaves] of all) {
     const difference = replica.revisionsDifference(new Map([[id, leaves]]), { waysBack: true }).get(id);
@@ -93,27 +105,37 @@ function* compared(replica: Database, part: Rows[number]) {
 }
 
 /** @param end that of the feed which named the revisions */
-export async function* fetchDocuments(
-  remote: RemoteDatabase,
-  end: Position,
-  wanted: WantedRevisions,
-): AsyncIterable<FetchedChunk> {
+export async function* fetchRevisionsFromPeer(
+  remote: PeerDatabaseHandle,
+  end: FeedPosition,
+  wanted: RevisionsByDocumentId,
+): AsyncIterable<FetchedRevisionsChunk> {
   const { database, source } = remote;
   const leaves = [...wanted].flatMap(([id, revisions]) => revisions.map((revision) => [id, revision] as const));
   for await (const { failed, revisions } of source.revisions({ database, end, leaves }))
-    yield chunkOf(revisions, failed, remote);
+    yield toFetchedChunk(revisions, failed, remote);
 }
 
-function chunkOf(
-  revisions: readonly WholeRevision[],
-  failed: readonly Refusal[],
-  { database, source }: RemoteDatabase,
-): FetchedChunk {
-  const documents: TransferDocument[] = [];
-  const refused: Refusal[] = [];
-  for (const { attachments: stored, body, deleted, id, marks, parents, path, revision, stamp } of revisions) {
+function toFetchedChunk(
+  revisions: readonly FullRevision[],
+  failed: readonly SkippedRevision[],
+  { database, source }: PeerDatabaseHandle,
+): FetchedRevisionsChunk {
+  const documents: RevisionInTransit[] = [];
+  const refused: SkippedRevision[] = [];
+  for (const {
+    attachments: stored,
+    body,
+    deleted,
+    id,
+    marks: fieldVersions,
+    parents,
+    path,
+    revision,
+    stamp,
+  } of revisions) {
     // An operator may have raised this limit on the other node. Every replication keeps the default.
-    if (isNestedDeeper(body, limits.jsonDepthMax)) {
+    if (exceedsJsonDepth(body, limits.jsonDepthMax)) {
       refused.push({ id, revision, reason: 'The JSON is nested too deeply.' });
       continue;
     }
@@ -121,7 +143,7 @@ function chunkOf(
       const open = () => source.content(database, blob);
       return { name, contentType, revpos, length: blob.length, digest: blob.digest, open };
     });
-    documents.push({ id, revision, path, deleted, body, stamp, parents, marks, attachments });
+    documents.push({ id, revision, path, deleted, body, stamp, parents, marks: fieldVersions, attachments });
   }
   return { documents, refused, failed };
 }

@@ -1,6 +1,6 @@
 /** The events of `GET /_cluster/events`. An event is a fact that differs from the last one about the same subject. */
 
-export type Fact =
+export type ClusterEventPayload =
   /** The node's role in the cluster's group, or with `region` in that of its region. */
   | {
       readonly kind: 'role';
@@ -17,9 +17,9 @@ export type Fact =
   /** `open`: whether the database has documents in conflict. */
   | { readonly kind: 'conflict'; readonly database: string; readonly open: boolean };
 
-export type ClusterEvent = Fact & { readonly id: string; readonly at: string; readonly node: string };
+export type ClusterEvent = ClusterEventPayload & { readonly id: string; readonly at: string; readonly node: string };
 
-export function subjectOf(fact: Fact): string {
+export function clusterEventKeyOf(fact: ClusterEventPayload): string {
   switch (fact.kind) {
     case 'role':
       return `role ${fact.region ?? ''}`;
@@ -36,7 +36,7 @@ export function subjectOf(fact: Fact): string {
 }
 
 /** Whether the fact holds of a subject that nobody has mentioned. It is an event only after another fact. */
-export function isAssumed(fact: Fact): boolean {
+export function isDefaultClusterEvent(fact: ClusterEventPayload): boolean {
   switch (fact.kind) {
     case 'role':
       return fact.term === 0;

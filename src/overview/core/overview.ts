@@ -1,26 +1,26 @@
 /** The answer of `GET /_cluster/overview`: all nodes, as far as the asked one reaches them. */
 
-import type { StrategyName } from '../../config/strategies.ts';
+import type { ReplicationStrategyName } from '../../config/strategies.ts';
 import type { ClusterEvent } from './events.ts';
-import type { ShownCluster } from './status-answers.ts';
+import type { ClusterStatusResponse } from './status-answers.ts';
 
-export interface Overview {
+export interface ClusterOverview {
   /** The node that was asked. */
   readonly node: string;
   /** The time by its clock. */
   readonly at: string;
-  readonly nodes: readonly OverviewNode[];
+  readonly nodes: readonly ClusterOverviewNode[];
 }
 
 /** What a node says about itself. */
-export interface Report {
-  readonly cluster: ShownCluster;
+export interface NodeStatusReport {
+  readonly cluster: ClusterStatusResponse;
   /** Absent for a node that only `tercet status` itself reaches. */
-  readonly health?: Health;
+  readonly health?: NodeHealth;
   readonly events?: readonly ClusterEvent[];
 }
 
-export interface OverviewNode extends Partial<Report> {
+export interface ClusterOverviewNode extends Partial<NodeStatusReport> {
   readonly name: string;
   readonly url: string | null;
   readonly region: string | null;
@@ -33,7 +33,7 @@ export interface OverviewNode extends Partial<Report> {
   readonly refusal?: string | undefined;
 }
 
-export interface Health {
+export interface NodeHealth {
   /** Null for a node in memory, and for a disk that does not tell. */
   readonly room: { readonly free_bytes: number; readonly size_bytes: number } | null;
   readonly damaged_values: number;
@@ -47,8 +47,8 @@ export interface Health {
   /** The databases that are being switched to another strategy. Absent: none. */
   readonly switches?: readonly {
     readonly database: string;
-    readonly from: StrategyName;
-    readonly to: StrategyName;
+    readonly from: ReplicationStrategyName;
+    readonly to: ReplicationStrategyName;
     readonly state: 'copying' | 'closed';
   }[];
   /** The time of the figures below. A node with thousands of databases counts them only every few seconds. */
@@ -57,36 +57,36 @@ export interface Health {
   /** The changes that all present databases have had here. */
   readonly changes: number;
   /** The number of databases, without those of the system. */
-  readonly databases: Readonly<Partial<Record<StrategyName, number>>>;
-  readonly needs: readonly CountedNeed[];
+  readonly databases: Readonly<Partial<Record<ReplicationStrategyName, number>>>;
+  readonly needs: readonly CountedAckRequirement[];
   /** Where the leaderless databases are. Nodes before 0.5.0 send neither this nor the members below. */
-  readonly placements?: readonly Placement[];
+  readonly placements?: readonly DatabasesWithSameOwners[];
   /** The databases that this node has outside of the cluster's catalog. */
-  readonly local?: SomeDatabases;
+  readonly local?: DatabaseCountAndNames;
   /** The databases that refuse their users until a restore is complete. */
-  readonly restoring?: SomeDatabases;
+  readonly restoring?: DatabaseCountAndNames;
   /** The databases that went on without their documents, because all copies were lost. */
-  readonly lost?: SomeDatabases;
+  readonly lost?: DatabaseCountAndNames;
 }
 
 /** A number of databases, and the first few of their names. */
-export interface SomeDatabases {
+export interface DatabaseCountAndNames {
   readonly databases: number;
   readonly names: readonly string[];
 }
 
 /** The leaderless databases that have the same owners and counts. */
-export interface Placement extends SomeDatabases {
+export interface DatabasesWithSameOwners extends DatabaseCountAndNames {
   readonly owners: readonly string[];
   /** The number of owners that they get when the cluster has enough voters. */
   readonly wanted: number;
   readonly r: number;
   /** Those of them whose replica on the reporting node is bootstrapping. */
-  readonly filling: SomeDatabases;
+  readonly filling: DatabaseCountAndNames;
 }
 
 /** The nodes that must confirm a write, for a database that a majority may not satisfy. */
-export type Need =
+export type WriteAckRequirement =
   | { readonly followers: number | 'all' }
   | {
       readonly owners: readonly string[];
@@ -96,4 +96,4 @@ export type Need =
     };
 
 /** Databases with equal needs are counted together, so the answer does not grow with their number. */
-export type CountedNeed = Need & { readonly databases: number; readonly example: string };
+export type CountedAckRequirement = WriteAckRequirement & { readonly databases: number; readonly example: string };

@@ -5,13 +5,19 @@
  * followers have died. So a group counts as led only if its leader and a majority have answered this very overview.
  */
 
-import { majorityOf } from '../../replication/quorum.ts';
-import type { CountedNeed, Health, Overview, OverviewNode, Report } from './overview.ts';
-import { leaderOf, regionsIn, type ShownCluster } from './status-answers.ts';
+import { majoritySizeOf } from '../../replication/quorum.ts';
+import type {
+  ClusterOverview,
+  ClusterOverviewNode,
+  CountedAckRequirement,
+  NodeHealth,
+  NodeStatusReport,
+} from './overview.ts';
+import { type ClusterStatusResponse, findLeaderStatus, latestRegionStatuses } from './status-answers.ts';
 
-export type AnsweringNode = OverviewNode & Report;
+export type RespondingNode = ClusterOverviewNode & NodeStatusReport;
 
-export interface GroupSituation {
+export interface GroupQuorumState {
   readonly leader: string | undefined;
   /** Voters and witnesses. */
   readonly electors: readonly string[];
@@ -21,32 +27,32 @@ export interface GroupSituation {
   readonly spare: number;
 }
 
-export interface Situation {
-  readonly asked: AnsweringNode;
+export interface ObservedClusterState {
+  readonly asked: RespondingNode;
   /** Without nodes of another cluster. */
-  readonly answering: readonly AnsweringNode[];
-  readonly silent: readonly OverviewNode[];
+  readonly answering: readonly RespondingNode[];
+  readonly silent: readonly ClusterOverviewNode[];
   /** The status of the leader, or else of the node that knows most. */
-  readonly view: ShownCluster;
+  readonly view: ClusterStatusResponse;
   /** The health of the node that knows most databases. */
-  readonly catalog: Health | undefined;
-  readonly group: GroupSituation;
+  readonly catalog: NodeHealth | undefined;
+  readonly group: GroupQuorumState;
   /** The regions with several nodes of which one answers. */
-  readonly regions: readonly (GroupSituation & { readonly name: string; readonly term: number })[];
+  readonly regions: readonly (GroupQuorumState & { readonly name: string; readonly term: number })[];
 }
 
 /** Undefined: the asked node does not answer. */
-export function situationOf({ node, nodes }: Overview): Situation | undefined {
+export function observedClusterStateOf({ node, nodes }: ClusterOverview): ObservedClusterState | undefined {
   const asked = nodes.filter(isAnswering).find(({ name }) => name === node);
   if (asked === undefined) return undefined;
-  const strangers = namesOf(asked.cluster.split?.nodes ?? []);
-  const answering = nodes.filter(isAnswering).filter(({ name }) => !strangers.includes(name));
+  const foreignNodes = nodeNamesOf(asked.cluster.split?.nodes ?? []);
+  const answering = nodes.filter(isAnswering).filter(({ name }) => !foreignNodes.includes(name));
   const views = answering.map(({ cluster }) => cluster).filter((each) => each.nodes.length > 0);
-  const leading = leaderOf(answering);
+  const leading = findLeaderStatus(answering);
   const view = leading ?? views.toSorted((left, right) => right.commit - left.commit)[0] ?? asked.cluster;
-  const isMember = (name: string) => view.nodes.length === 0 || namesOf(view.nodes).includes(name);
-  const sound = answering.filter(({ cluster }) => !cluster.disk);
-  const voting = sound.filter(({ cluster }) => cluster.kind === 'voter' || cluster.kind === 'witness');
+  const isMember = (name: string) => view.nodes.length === 0 || nodeNamesOf(view.nodes).includes(name);
+  const withHealthyDisk = answering.filter(({ cluster }) => !cluster.disk);
+  const voting = withHealthyDisk.filter(({ cluster }) => cluster.kind === 'voter' || cluster.kind === 'witness');
   return {
     asked,
     answering,
@@ -54,13 +60,13 @@ export function situationOf({ node, nodes }: Overview): Situation | undefined {
     view,
     catalog: answering
       .flatMap(({ health }) => health ?? [])
-      .toSorted((left, right) => databaseCount(right) - databaseCount(left))[0],
+      .toSorted((left, right) => totalDatabaseCount(right) - totalDatabaseCount(left))[0],
     group: groupOf(view.nodes, leading?.has_quorum ? leading.node : null, voting),
-    regions: regionsIn(answering).map(({ leader, name, nodes: members, term }) => ({
+    regions: latestRegionStatuses(answering).map(({ leader, name, nodes: members, term }) => ({
       ...groupOf(
         members,
         leader,
-        sound.filter(({ cluster }) => cluster.region?.nodes.length),
+        withHealthyDisk.filter(({ cluster }) => cluster.region?.nodes.length),
       ),
       name: name ?? '',
       term,
@@ -71,26 +77,26 @@ export function situationOf({ node, nodes }: Overview): Situation | undefined {
 function groupOf(
   members: readonly { readonly name: string; readonly kind?: string }[],
   leader: string | null,
-  voting: readonly OverviewNode[],
-): GroupSituation {
-  const electors = namesOf(members.filter(({ kind }) => kind !== 'learner'));
-  const missing = electors.filter((name) => !namesOf(voting).includes(name));
-  const spare = electors.length - missing.length - majorityOf(Math.max(1, electors.length));
+  voting: readonly ClusterOverviewNode[],
+): GroupQuorumState {
+  const electors = nodeNamesOf(members.filter(({ kind }) => kind !== 'learner'));
+  const missing = electors.filter((name) => !nodeNamesOf(voting).includes(name));
+  const spare = electors.length - missing.length - majoritySizeOf(Math.max(1, electors.length));
   const isLed = leader !== null && spare >= 0 && !missing.includes(leader);
   return { leader: isLed ? leader : undefined, electors, missing, spare };
 }
 
 /** The nodes that can store a document now. */
-export function writersIn({ answering }: Situation): readonly AnsweringNode[] {
+export function writableNodesIn({ answering }: ObservedClusterState): readonly RespondingNode[] {
   return answering.filter(({ cluster: { disk, kind } }) => !disk && (kind === 'voter' || kind === 'learner'));
 }
 
 /** The databases whose writes wait for more nodes than can confirm them. */
-export function unmetNeeds(situation: Situation): readonly CountedNeed[] {
-  const { catalog, group, view } = situation;
-  const writers = namesOf(writersIn(situation));
+export function unmetAckRequirements(state: ObservedClusterState): readonly CountedAckRequirement[] {
+  const { catalog, group, view } = state;
+  const writers = nodeNamesOf(writableNodesIn(state));
   const present = (names: readonly string[]) => names.filter((name) => writers.includes(name)).length;
-  const voters = namesOf(view.nodes.filter(({ kind }) => kind === 'voter'));
+  const voters = nodeNamesOf(view.nodes.filter(({ kind }) => kind === 'voter'));
   const confirming = voters.filter((name) => !group.missing.includes(name)).length;
   return (catalog?.needs ?? []).filter((need) => {
     if ('owners' in need) {
@@ -102,14 +108,14 @@ export function unmetNeeds(situation: Situation): readonly CountedNeed[] {
   });
 }
 
-export function namesOf(nodes: readonly { readonly name: string }[]): readonly string[] {
+export function nodeNamesOf(nodes: readonly { readonly name: string }[]): readonly string[] {
   return nodes.map(({ name }) => name);
 }
 
-export function databaseCount({ databases }: Health): number {
+export function totalDatabaseCount({ databases }: NodeHealth): number {
   return Object.values(databases).reduce((sum, count) => sum + count, 0);
 }
 
-function isAnswering(node: OverviewNode): node is AnsweringNode {
+function isAnswering(node: ClusterOverviewNode): node is RespondingNode {
   return node.cluster !== undefined;
 }

@@ -1,9 +1,9 @@
 /** The status that each node tells, and whether that is well. */
 
-import type { DiskCode } from '../../errors/errors.ts';
+import type { DiskErrorCode } from '../../errors/errors.ts';
 
 /** The answer of `GET /_cluster`. */
-export interface ShownCluster {
+export interface ClusterStatusResponse {
   readonly node: string;
   readonly version: string;
   readonly region_name: string | null;
@@ -12,8 +12,8 @@ export interface ShownCluster {
   /** Why no leader is elected, and what to do. */
   readonly missing_votes: string | null;
   readonly left_behind: readonly string[];
-  readonly silent_nodes: readonly ShownSilence[];
-  readonly silent_regions: readonly ShownSilence[];
+  readonly silent_nodes: readonly SilentPeerJson[];
+  readonly silent_regions: readonly SilentPeerJson[];
   /** Null when the node is no member of the group. */
   readonly kind: string | null;
   /** Set when the node has been removed: the node that said so, and what to do. */
@@ -28,7 +28,7 @@ export interface ShownCluster {
   /** What is wrong with the node's disk. */
   readonly disk: string | null;
   /** The code of that trouble. Nodes of 0.3.0 do not send it. */
-  readonly disk_code?: DiskCode;
+  readonly disk_code?: DiskErrorCode;
   readonly role: string;
   readonly term: number;
   readonly leader: string | null;
@@ -61,14 +61,14 @@ export interface ShownCluster {
     readonly lag_ms: number | null;
   }[];
   /** The group that leads the databases of the node's region. Null for a region of one node. */
-  readonly region: ShownRegion | null;
+  readonly region: RegionStatusJson | null;
   /** `detour`: why the node copies from all regions nevertheless. */
   readonly topology: { readonly name: string; readonly detour: string | null } | null;
   /** From where the node copies multi-leader databases. */
-  readonly links: readonly ShownLink[];
+  readonly links: readonly ReplicationLinkJson[];
 }
 
-interface ShownRegion {
+interface RegionStatusJson {
   readonly name: string | null;
   readonly term: number;
   readonly leader: string | null;
@@ -80,12 +80,12 @@ interface ShownRegion {
   }[];
 }
 
-export interface ShownSilence {
+export interface SilentPeerJson {
   readonly name: string;
   readonly silent_ms: number;
 }
 
-export interface ShownLink {
+export interface ReplicationLinkJson {
   readonly from: string;
   readonly changes_pending: number | null;
   readonly lag_ms: number;
@@ -93,33 +93,33 @@ export interface ShownLink {
 }
 
 /** The answer of `GET /_cluster/nodes/{name}/removal`. */
-export interface ShownRemoval {
+export interface RemovalPlanResponse {
   readonly refused?: string;
   readonly warning?: string;
   readonly hands_over: boolean;
   readonly quorum_after: { readonly voters: number; readonly needed: number; readonly in_touch: number };
 }
 
-export interface SeenNode {
+export interface PolledNodeStatus {
   readonly name: string;
   readonly url: string | null;
   /** Undefined when the node did not answer. */
-  readonly cluster?: ShownCluster | undefined;
+  readonly cluster?: ClusterStatusResponse | undefined;
   /** Whether the node is in another group than the node that was asked first. */
   readonly isStranger?: boolean;
 }
 
 /** Two nodes may both say that they lead, until the old leader hears of the new one. The higher term is right. */
-export function leaderOf(seen: readonly SeenNode[]): ShownCluster | undefined {
-  return seen
+export function findLeaderStatus(polled: readonly PolledNodeStatus[]): ClusterStatusResponse | undefined {
+  return polled
     .flatMap(({ cluster, isStranger }) => (cluster?.role === 'leader' && !isStranger ? [cluster] : []))
     .toSorted((left, right) => right.term - left.term)[0];
 }
 
 /** Each region with several nodes, as the node of it says that has heard of the latest leader. */
-export function regionsIn(seen: readonly SeenNode[]): readonly ShownRegion[] {
-  const rank = ({ leader }: ShownRegion) => (leader === null ? 0 : 1);
-  const views = seen
+export function latestRegionStatuses(polled: readonly PolledNodeStatus[]): readonly RegionStatusJson[] {
+  const rank = ({ leader }: RegionStatusJson) => (leader === null ? 0 : 1);
+  const views = polled
     .flatMap(({ cluster }) => cluster?.region ?? [])
     .toSorted((left, right) => left.term - right.term || rank(left) - rank(right));
   const latest = new Map(views.map((region) => [region.name ?? '', region]));
@@ -127,8 +127,8 @@ export function regionsIn(seen: readonly SeenNode[]): readonly ShownRegion[] {
 }
 
 /** Whether databases of every strategy take writes, and the regions reach each other. */
-export function isWell(seen: readonly SeenNode[]): boolean {
-  const isLed = seen.some(({ cluster }) => cluster?.role === 'leader' && cluster.has_quorum === true);
-  const isApart = seen.some(({ cluster }) => cluster?.split || cluster?.silent_regions.length);
-  return isLed && !isApart && regionsIn(seen).every(({ leader }) => leader !== null);
+export function isClusterHealthy(polled: readonly PolledNodeStatus[]): boolean {
+  const isLed = polled.some(({ cluster }) => cluster?.role === 'leader' && cluster.has_quorum === true);
+  const isApart = polled.some(({ cluster }) => cluster?.split || cluster?.silent_regions.length);
+  return isLed && !isApart && latestRegionStatuses(polled).every(({ leader }) => leader !== null);
 }

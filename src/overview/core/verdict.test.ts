@@ -1,25 +1,25 @@
 import { expect, test } from 'vitest';
-import type { Health, OverviewNode } from './overview.ts';
-import { english } from './sentences.ts';
-import { korean } from './sentences-korean.ts';
-import type { ShownCluster } from './status-answers.ts';
-import { type Verdict, verdictOf } from './verdict.ts';
+import type { ClusterOverviewNode, NodeHealth } from './overview.ts';
+import { englishHealthMessages } from './sentences.ts';
+import { koreanHealthMessages } from './sentences-korean.ts';
+import type { ClusterStatusResponse } from './status-answers.ts';
+import { type HealthSummary, summarizeClusterHealth } from './verdict.ts';
 
 /** How a node differs from a healthy one in a cluster of three that n1 leads. */
-type Change = Partial<ShownCluster> & {
-  readonly health?: Partial<Health>;
-  readonly silent?: Partial<OverviewNode>;
+type Change = Partial<ClusterStatusResponse> & {
+  readonly health?: Partial<NodeHealth>;
+  readonly silent?: Partial<ClusterOverviewNode>;
 };
 type Changes = Readonly<Partial<Record<'n1' | 'n2' | 'n3' | 'all', Change>>>;
 
 const names = ['n1', 'n2', 'n3'] as const;
 const members = names.map((name) => ({ name, url: null, kind: 'voter', lag_entries: 0, lag_ms: 0 }));
-const healthy: Health = {
+const healthy: NodeHealth = {
   ...{ counted_at: '', room: null, certificate: null, linked: [], refusals: [], needs: [], databases: {} },
   ...{ damaged_values: 0, changes: 0, hints: 0, failing_replications: 0, open_conflicts: 0 },
 };
 
-function nodeOf(name: string, { health, silent, ...change }: Change): OverviewNode {
+function nodeOf(name: string, { health, silent, ...change }: Change): ClusterOverviewNode {
   const known = { name, url: `http://${name}`, region: change.region_name ?? null };
   if (silent) return { ...known, answers: false, last_heard_ms: 9_000, ...silent };
   const cluster = {
@@ -34,9 +34,9 @@ function nodeOf(name: string, { health, silent, ...change }: Change): OverviewNo
   return { ...known, answers: true, cluster, health: { ...healthy, ...health } };
 }
 
-function askN2(changes: Changes, words = english): Verdict {
+function askN2(changes: Changes, words = englishHealthMessages): HealthSummary {
   const nodes = names.map((name) => nodeOf(name, { ...changes.all, ...changes[name] }));
-  return verdictOf({ node: 'n2', at: '', nodes }, words, (milliseconds) => `T-${milliseconds}`);
+  return summarizeClusterHealth({ node: 'n2', at: '', nodes }, words, (milliseconds) => `T-${milliseconds}`);
 }
 
 const dead = { silent: {} };
@@ -45,7 +45,7 @@ const empty = { ...unled, kind: null, nodes: [], commit: 0 };
 const disk = (cause: string) => ({ ...empty, disk: `read-only: ${cause}` });
 const region = { name: 'seoul', term: 1, leader: 'n2', nodes: members.slice(1) };
 const ledger = { databases: 3, example: 'ledger' };
-const needing = (...needs: Health['needs']) => ({ health: { needs } });
+const needing = (...needs: NodeHealth['needs']) => ({ health: { needs } });
 const owned = { ...ledger, owners: ['n2', 'n3'], stand_ins: [], w: 2, pw: 0 };
 const none = { databases: 0, names: [] };
 const carts = { databases: 900, names: ['carts'] };
@@ -58,7 +58,7 @@ const writes = 'All databases take writes.';
 const notHere = 'Single-leader databases take no writes or linearizable reads through n2.';
 const unconfirmed = 'Too few nodes are in reach to confirm writes to ledger and 2 more.';
 
-const table: readonly (readonly [Verdict['cause'], Verdict['tone'], Changes, says: string])[] = [
+const table: readonly (readonly [HealthSummary['cause'], HealthSummary['tone'], Changes, says: string])[] = [
   ['well', 'good', {}, `3 nodes answer, and n1 leads. ${writes}`],
   ['unreached', 'bad', { all: dead }, 'unknown'],
   ['silent', 'warn', { n3: dead }, `n3 has not answered since T-9000. ${writes} No further voter`],
@@ -158,19 +158,19 @@ const table: readonly (readonly [Verdict['cause'], Verdict['tone'], Changes, say
   ['versionsDiffer', 'warn', { n3: { version: '2' } }, 'n2 1, n3 2'],
 ];
 
-const textOf = ({ action, effect, what }: Verdict) => `${what} ${effect} ${action}`;
+const textOf = ({ action, effect, what }: HealthSummary) => `${what} ${effect} ${action}`;
 
 test.each(table)('says %s in the tone %s (row %#)', (cause, tone, changes, says) => {
-  const [inEnglish, inKorean] = [askN2(changes), askN2(changes, korean)];
+  const [inEnglish, inKorean] = [askN2(changes), askN2(changes, koreanHealthMessages)];
   expect(inEnglish).toMatchObject({ cause, tone });
   expect(textOf(inEnglish)).toContain(says);
   for (const part of [inKorean.what, inKorean.effect]) expect(part).toMatch(/니다/);
-  const named = (verdict: Verdict) => new Set(textOf(verdict).match(/`.*?`|\bn\d\b|T-\d+/g));
+  const named = (summary: HealthSummary) => new Set(textOf(summary).match(/`.*?`|\bn\d\b|T-\d+/g));
   expect(named(inKorean)).toEqual(named(inEnglish));
 });
 
 test('the table has every cause', () => {
-  expect(table.map(([cause]) => cause)).toEqual(expect.arrayContaining(Object.keys(english.causes)));
+  expect(table.map(([cause]) => cause)).toEqual(expect.arrayContaining(Object.keys(englishHealthMessages.causes)));
 });
 
 test('a second fault is named too, and the consequences of the first are not', () => {

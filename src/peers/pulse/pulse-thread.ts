@@ -3,34 +3,39 @@
 import { request as requestHttp } from 'node:http';
 import { request as requestHttps } from 'node:https';
 import { isIP, type Socket } from 'node:net';
-import { trusting } from '../../runtime/certificates.ts';
-import { lookupBy } from '../../runtime/name-lookups.ts';
-import { answerQuestions } from '../../runtime/thread-port.ts';
-import { orderMs, type PulseDial, type PulseOrder, pulseMs } from './pulse.ts';
+import { createTlsContextWithCa } from '../../runtime/certificates.ts';
+import { toDnsLookupFunction } from '../../runtime/name-lookups.ts';
+import { serveThreadRequests } from '../../runtime/thread-port.ts';
+import {
+  type HeartbeatTarget,
+  type HeartbeatThreadRequest,
+  heartbeatRenewalIntervalMs,
+  heartbeatThreadIntervalMs,
+} from './pulse.ts';
 
 const connectMsMax = 3_000;
-const orderLastsMs = 3 * orderMs;
+const leaseMs = 3 * heartbeatRenewalIntervalMs;
 /** A peer that refuses the pulse says so in its log each time. */
 const afterRefusalMs = 60_000;
 const beat = Buffer.of(0);
 
 const sockets = new Map<string, Socket>();
 const nextDialAtMs = new Map<string, number>();
-let orderedAtMs = 0;
+let renewedAtMs = 0;
 let timer: NodeJS.Timeout | undefined;
 
-answerQuestions<PulseOrder>(({ authorities, dials }) => {
-  orderedAtMs = performance.now();
+serveThreadRequests<HeartbeatThreadRequest>(({ authorities, dials }) => {
+  renewedAtMs = performance.now();
   for (const dial of dials)
-    if (!sockets.has(dial.peer) && orderedAtMs >= (nextDialAtMs.get(dial.peer) ?? 0)) open(dial, authorities);
+    if (!sockets.has(dial.peer) && renewedAtMs >= (nextDialAtMs.get(dial.peer) ?? 0)) open(dial, authorities);
 }, String);
 
-function open({ address, headers, peer, url }: PulseDial, authorities: Uint8Array | undefined): void {
-  nextDialAtMs.set(peer, orderedAtMs + connectMsMax);
+function open({ address, headers, peer, url }: HeartbeatTarget, authorities: Uint8Array | undefined): void {
+  nextDialAtMs.set(peer, renewedAtMs + connectMsMax);
   const request = (url.startsWith('https:') ? requestHttps : requestHttp)(url, {
-    ...(authorities && { secureContext: trusting('--tls-ca', Buffer.from(authorities)) }),
+    ...(authorities && { secureContext: createTlsContextWithCa('--tls-ca', Buffer.from(authorities)) }),
     agent: false,
-    lookup: lookupBy(async () => [{ address, family: isIP(address) }]),
+    lookup: toDnsLookupFunction(async () => [{ address, family: isIP(address) }]),
     headers,
     timeout: connectMsMax,
   });
@@ -40,7 +45,7 @@ function open({ address, headers, peer, url }: PulseDial, authorities: Uint8Arra
     nextDialAtMs.set(peer, performance.now() + afterRefusalMs);
     request.destroy();
   });
-  request.on('upgrade', (_answer, socket) => keep(peer, socket));
+  request.on('upgrade', (_response, socket) => keep(peer, socket));
   request.end();
 }
 
@@ -50,11 +55,11 @@ function keep(peer: string, socket: Socket): void {
   socket.setNoDelay(true).setTimeout(0).resume();
   socket.on('error', () => socket.destroy());
   socket.on('close', () => sockets.get(peer) === socket && sockets.delete(peer));
-  timer ??= setInterval(send, pulseMs);
+  timer ??= setInterval(send, heartbeatThreadIntervalMs);
 }
 
 function send(): void {
-  if (performance.now() - orderedAtMs < orderLastsMs) {
+  if (performance.now() - renewedAtMs < leaseMs) {
     for (const socket of sockets.values()) if (!socket.writableNeedDrain) socket.write(beat);
     return;
   }

@@ -7,19 +7,19 @@
  * The pulse only shortens a wait. Where it is missing, as from an idle leader, the election timeout decides.
  */
 
-import type { ConnectOptionsSource } from '../../runtime/certificates.ts';
-import type { Log } from '../../runtime/log.ts';
+import type { TlsConnectOptionsSource } from '../../runtime/certificates.ts';
+import type { Logger } from '../../runtime/log.ts';
 import type { Clock } from '../../runtime/ports.ts';
-import { Thread } from '../../runtime/thread.ts';
+import { WorkerThread } from '../../runtime/thread.ts';
 
-export const pulseMs = 50;
+export const heartbeatThreadIntervalMs = 50;
 /** A busy node renews its order this often. */
-export const orderMs = 1_000;
-/** A node is busy after two spans of `orderMs` in a row with this many writes. */
+export const heartbeatRenewalIntervalMs = 1_000;
+/** A node is busy after two spans of `heartbeatRenewalIntervalMs` in a row with this many writes. */
 const busyWritesMin = 10;
 
 /** An invitation with its proof, so that the thread needs no secret. */
-export interface PulseDial {
+export interface HeartbeatTarget {
   readonly peer: string;
   readonly url: string;
   /** The IP address at which the stream has reached the peer. Lookups of the thread would escape the limits of name-lookups.ts. */
@@ -27,22 +27,22 @@ export interface PulseDial {
   readonly headers: Readonly<Record<string, string>>;
 }
 
-export interface PulseOrder {
-  readonly dials: readonly PulseDial[];
-  /** See {@link ConnectOptionsSource}. */
+export interface HeartbeatThreadRequest {
+  readonly dials: readonly HeartbeatTarget[];
+  /** See {@link TlsConnectOptionsSource}. */
   readonly authorities: Uint8Array | undefined;
 }
 
-export interface PulseOptions {
+export interface HeartbeatSenderOptions {
   readonly clock: Clock;
-  readonly log: Log;
-  readonly trust?: ConnectOptionsSource | undefined;
-  readonly dials: () => readonly PulseDial[];
+  readonly log: Logger;
+  readonly trust?: TlsConnectOptionsSource | undefined;
+  readonly dials: () => readonly HeartbeatTarget[];
 }
 
-export class Pulse {
-  readonly #options: PulseOptions;
-  readonly #thread = new Thread<PulseOrder>({
+export class HeartbeatSender {
+  readonly #options: HeartbeatSenderOptions;
+  readonly #thread = new WorkerThread<HeartbeatThreadRequest>({
     module: new URL('./pulse-thread', import.meta.url),
     data: undefined,
     heapMegabytesMax: 64,
@@ -52,17 +52,17 @@ export class Pulse {
   #wasBusy = false;
   #isOver = false;
 
-  constructor(options: PulseOptions) {
+  constructor(options: HeartbeatSenderOptions) {
     this.#options = options;
   }
 
-  noteWrite(): void {
+  recordLeaderWrite(): void {
     this.#writes += 1;
     const nowMs = this.#options.clock.monotonic();
-    const spans = (nowMs - this.#sinceMs) / orderMs;
+    const spans = (nowMs - this.#sinceMs) / heartbeatRenewalIntervalMs;
     if (spans < 1) return;
     const isBusy = spans < 2 && this.#writes >= busyWritesMin;
-    if (isBusy && this.#wasBusy) this.#order();
+    if (isBusy && this.#wasBusy) this.#renew();
     this.#wasBusy = isBusy;
     this.#sinceMs = nowMs;
     this.#writes = 0;
@@ -73,7 +73,7 @@ export class Pulse {
     return this.#thread.close();
   }
 
-  #order(): void {
+  #renew(): void {
     const { log, trust } = this.#options;
     const dials = this.#isOver ? [] : this.#options.dials();
     if (dials.length === 0) return;

@@ -1,6 +1,6 @@
 import { expect, it } from 'vitest';
 import { TestClock } from '../../../test/support/test-clock.ts';
-import { watchPulse } from './watch.ts';
+import { monitorPeerHeartbeat } from './watch.ts';
 
 type Step = readonly ['pulse' | 'silence' | 'own pause', ms: number];
 const steady: Step = ['pulse', 2_000];
@@ -30,18 +30,18 @@ it.each<[string, Step[], string[]]>([
   ['gives a dead connection up', [steady, ['silence', 30_000]], ['stopped at 2350', 'lost']],
 ])('%s', (_, steps, expected) => {
   const clock = new TestClock();
-  const told: string[] = [];
+  const events: string[] = [];
   let [bytes, isBeating] = [0, false];
-  watchPulse({
+  monitorPeerHeartbeat({
     clock,
-    bytesHeard: () => (isBeating ? ++bytes : bytes),
-    onStopped: () => told.push(`stopped at ${clock.monotonic()}`),
-    onLost: () => told.push('lost'),
+    bytesReceived: () => (isBeating ? ++bytes : bytes),
+    onStopped: () => events.push(`stopped at ${clock.monotonic()}`),
+    onLost: () => events.push('lost'),
   });
   for (const [step, ms] of steps) {
     isBeating = step === 'pulse';
     if (step === 'own pause') clock.jump(ms);
     else clock.pass(ms);
   }
-  expect(told).toEqual(expected);
+  expect(events).toEqual(expected);
 });

@@ -7,21 +7,21 @@
  */
 
 import type { Clock } from '../../runtime/ports.ts';
-import { pulseMs } from './pulse.ts';
+import { heartbeatThreadIntervalMs } from './pulse.ts';
 
 /** More than the 200 ms after which TCP sends a lost packet again. */
-const silentLooksMin = 7;
+const silentChecksMin = 7;
 /** The first looks only learn the line. */
-const learningLooks = 20;
-const patienceFactor = 3;
+const learningChecks = 20;
+const timeoutFactor = 3;
 /** A silence counts half after 35 seconds. */
-const fading = 0.999;
-const lostAfterLooks = 200;
+const decay = 0.999;
+const lostAfterChecks = 200;
 
-export interface PulseWatchOptions {
+export interface HeartbeatMonitorOptions {
   readonly clock: Clock;
   /** A number that changes whenever bytes arrive from the peer. */
-  readonly bytesHeard: () => number;
+  readonly bytesReceived: () => number;
   /** Called once for each silence that is too long. */
   readonly onStopped: () => void;
   /** Called when the watch has ended, because the connection is of no use any more. */
@@ -29,22 +29,22 @@ export interface PulseWatchOptions {
 }
 
 /** Returns a function that ends the watch. */
-export function watchPulse({ bytesHeard, clock, onLost, onStopped }: PulseWatchOptions): () => void {
-  let [bytes, heardLooks, silentLooks, longest] = [bytesHeard(), 0, 0, 0];
-  let cancel = clock.after(pulseMs, look);
-  function look(): void {
+export function monitorPeerHeartbeat({ bytesReceived, clock, onLost, onStopped }: HeartbeatMonitorOptions): () => void {
+  let [bytes, liveChecks, silentChecks, longest] = [bytesReceived(), 0, 0, 0];
+  let cancel = clock.after(heartbeatThreadIntervalMs, check);
+  function check(): void {
     const before = bytes;
-    bytes = bytesHeard();
-    if (bytes === before) silentLooks += 1;
+    bytes = bytesReceived();
+    if (bytes === before) silentChecks += 1;
     else {
-      longest = Math.max(longest * fading, silentLooks);
-      heardLooks += 1;
-      silentLooks = 0;
+      longest = Math.max(longest * decay, silentChecks);
+      liveChecks += 1;
+      silentChecks = 0;
     }
-    if (silentLooks < lostAfterLooks) cancel = clock.after(pulseMs, look);
+    if (silentChecks < lostAfterChecks) cancel = clock.after(heartbeatThreadIntervalMs, check);
     else onLost();
-    const patience = Math.max(silentLooksMin, Math.ceil(patienceFactor * longest));
-    if (heardLooks >= learningLooks && silentLooks === patience) onStopped();
+    const timeoutChecks = Math.max(silentChecksMin, Math.ceil(timeoutFactor * longest));
+    if (liveChecks >= learningChecks && silentChecks === timeoutChecks) onStopped();
   }
   return () => cancel();
 }

@@ -4,20 +4,23 @@
  *     selector {"kind":"novel","year":{"$gt":1800}}      index of kind and year      key ["novel",1851]      matches
  */
 
-import { documentWith, parseFieldPath } from '../../document/json/field-paths.ts';
+import { buildDocumentFromPaths, parseFieldPath } from '../../document/json/field-paths.ts';
 import type { JsonObject } from '../../document/json/json-values.ts';
-import { fieldsOf } from './normal-selector.ts';
+import { fieldsReadBySelector } from './normal-selector.ts';
 
 /** The fields that a selector reads, each with its place in the keys of an index. */
-export type Covering = readonly { readonly path: readonly string[]; readonly place: number }[];
+export type CoveringIndexFields = readonly { readonly path: readonly string[]; readonly place: number }[];
 
 /**
  * @param fields the fields of the index, in the order of its keys; none for the list of all documents
- * @param selector in the form that normalSelector returns
+ * @param selector in the form that normalizeSelector returns
  * @returns undefined when the selector reads other fields, too
  */
-export function coveringOf(fields: readonly string[], selector: JsonObject): Covering | undefined {
-  const read = fieldsOf(selector).filter((field) => field !== '_id');
+export function findCoveringIndexFields(
+  fields: readonly string[],
+  selector: JsonObject,
+): CoveringIndexFields | undefined {
+  const read = fieldsReadBySelector(selector).filter((field) => field !== '_id');
   if (!read.every((field) => fields.includes(field))) return undefined;
   const covering = read.map((field) => ({ path: parseFieldPath(field), place: fields.indexOf(field) }));
   const isInside = covering.some(({ path }) =>
@@ -27,6 +30,6 @@ export function coveringOf(fields: readonly string[], selector: JsonObject): Cov
 }
 
 /** A document that the selector treats like the one that has this key. */
-export function documentOfKey(covering: Covering, id: string, key: readonly unknown[]): JsonObject {
-  return documentWith([[['_id'], id], ...covering.map(({ path, place }) => [path, key[place]] as const)]);
+export function documentFromIndexKey(covering: CoveringIndexFields, id: string, key: readonly unknown[]): JsonObject {
+  return buildDocumentFromPaths([[['_id'], id], ...covering.map(({ path, place }) => [path, key[place]] as const)]);
 }

@@ -11,32 +11,32 @@
  */
 
 import { canonicalJson } from '../../document/json/canonical-json.ts';
-import { isJsonObject, isPlainValue, type JsonObject } from '../../document/json/json-values.ts';
+import { isJsonObject, isJsonPrimitive, type JsonObject } from '../../document/json/json-values.ts';
 import { compareCodeUnits } from '../code-units.ts';
-import { compareCollated, compareValues, type ValueOrder } from '../collation.ts';
-import { conditionOf } from './normal-selector.ts';
+import { type CollationMode, compareCollated, compareCollatedStrictly } from '../collation.ts';
+import { selectorConditionOf } from './normal-selector.ts';
 
 /** Both ends are JSON values. Without `high` the interval has no upper end. */
-export interface Interval {
+export interface FieldValueInterval {
   readonly low: unknown;
   readonly high: unknown;
 }
 
 /** In order, without overlaps. Empty: no value fits. */
-export type Intervals = readonly Interval[];
+export type FieldValueIntervals = readonly FieldValueInterval[];
 
 type Compare = (a: unknown, b: unknown) => number;
 
 /** Sorts after every string with the same beginning. */
-const last: Readonly<Record<ValueOrder, string>> = { collated: '\uffff', code_units: '\u{10ffff}' };
+const last: Readonly<Record<CollationMode, string>> = { collated: '\uffff', code_units: '\u{10ffff}' };
 const firstArray: readonly unknown[] = [];
 const firstObject: JsonObject = {};
-const everything: Intervals = [{ low: null, high: undefined }];
-const arrays: Interval = { low: firstArray, high: firstObject };
-const objects: Interval = { low: firstObject, high: undefined };
-const texts: Interval = { low: '', high: firstArray };
-const numbers: Interval = { low: true, high: '' };
-const ofTypes: Readonly<Record<string, Interval>> = {
+const everything: FieldValueIntervals = [{ low: null, high: undefined }];
+const arrays: FieldValueInterval = { low: firstArray, high: firstObject };
+const objects: FieldValueInterval = { low: firstObject, high: undefined };
+const texts: FieldValueInterval = { low: '', high: firstArray };
+const numbers: FieldValueInterval = { low: true, high: '' };
+const ofTypes: Readonly<Record<string, FieldValueInterval>> = {
   null: { low: null, high: null },
   boolean: { low: false, high: true },
   number: numbers,
@@ -48,8 +48,12 @@ const ofTypes: Readonly<Record<string, Interval>> = {
 const pointsMax = 10_000;
 const asciiStart = /^[ -~]*/;
 
-export function intervalsOf(selector: JsonObject, field: string, order: ValueOrder): Intervals {
-  const condition = conditionOf(selector);
+export function selectorIntervalsForField(
+  selector: JsonObject,
+  field: string,
+  order: CollationMode,
+): FieldValueIntervals {
+  const condition = selectorConditionOf(selector);
   switch (condition.kind) {
     case 'anything':
       return everything;
@@ -57,30 +61,30 @@ export function intervalsOf(selector: JsonObject, field: string, order: ValueOrd
       return condition.field === field ? operatorIntervals(condition, order) : everything;
     case 'all':
       return condition.of
-        .map((part) => intervalsOf(part, field, order))
-        .reduce((a, b) => common(a, b, order), everything);
+        .map((part) => selectorIntervalsForField(part, field, order))
+        .reduce((a, b) => intersectIntervals(a, b, order), everything);
     case 'any':
       if (condition.of.length === 0) return everything;
-      return merged(
-        condition.of.flatMap((part) => intervalsOf(part, field, order)),
+      return mergeIntervals(
+        condition.of.flatMap((part) => selectorIntervalsForField(part, field, order)),
         order,
       );
   }
 }
 
 /** Whether the intervals accept every value. */
-export function isUnbounded([first, ...others]: Intervals): boolean {
+export function areIntervalsUnbounded([first, ...others]: FieldValueIntervals): boolean {
   return others.length === 0 && first?.low === null && first.high === undefined;
 }
 
-export function isPoint({ high, low }: Interval): boolean {
+export function isPointInterval({ high, low }: FieldValueInterval): boolean {
   return low === high && low !== firstArray && low !== firstObject;
 }
 
 function operatorIntervals(
   { argument, field, operator }: { readonly argument: unknown; readonly field: string; readonly operator: string },
-  order: ValueOrder,
-): Intervals {
+  order: CollationMode,
+): FieldValueIntervals {
   switch (operator) {
     case '$eq': {
       const value = asStored(argument);
@@ -98,7 +102,7 @@ function operatorIntervals(
       if (order === 'code_units' && typeof argument !== 'string') return operator.startsWith('$g') ? everything : [];
       return [comparison(operator, argument)];
     case '$beginsWith':
-      return [beginning(argument as string, order)];
+      return [prefixInterval(argument as string, order)];
     case '$type':
       return Object.hasOwn(ofTypes, argument as string) ? [ofTypes[argument as string]!] : [];
     case '$regex':
@@ -117,9 +121,9 @@ function operatorIntervals(
   }
 }
 
-function comparison(operator: string, argument: unknown): Interval {
+function comparison(operator: string, argument: unknown): FieldValueInterval {
   const isAbove = operator.startsWith('$g');
-  if (isPlainValue(argument)) {
+  if (isJsonPrimitive(argument)) {
     return isAbove ? { low: argument, high: undefined } : { low: null, high: argument };
   }
   if (isJsonObject(argument)) return isAbove ? objects : { low: null, high: undefined };
@@ -127,34 +131,39 @@ function comparison(operator: string, argument: unknown): Interval {
 }
 
 /** Characters beyond ASCII may combine with the next one and then sort elsewhere. */
-function beginning(prefix: string, order: ValueOrder): Interval {
+function prefixInterval(prefix: string, order: CollationMode): FieldValueInterval {
   const [start] = asciiStart.exec(prefix) as unknown as readonly [string];
   return start === '' ? texts : { low: start, high: start + last[order] };
 }
 
-function includedIn(list: readonly unknown[], order: ValueOrder): Intervals {
+function includedIn(list: readonly unknown[], order: CollationMode): FieldValueIntervals {
   if (list.length > pointsMax) return everything;
-  const points = list.filter(isPlainValue).map((value) => ({ low: value, high: value }));
+  const points = list.filter(isJsonPrimitive).map((value) => ({ low: value, high: value }));
   // An id is always a text.
-  if (order === 'code_units') return merged(points, order);
-  return merged([...points, arrays, ...(list.some(isJsonObject) ? [objects] : [])], order);
+  if (order === 'code_units') return mergeIntervals(points, order);
+  return mergeIntervals([...points, arrays, ...(list.some(isJsonObject) ? [objects] : [])], order);
 }
 
 /** Sorts the members of objects as stored documents have them. */
 function asStored(value: unknown): unknown {
-  return isPlainValue(value) ? value : JSON.parse(canonicalJson(value, Number.POSITIVE_INFINITY));
+  return isJsonPrimitive(value) ? value : JSON.parse(canonicalJson(value, Number.POSITIVE_INFINITY));
 }
 
-function comparing(order: ValueOrder): Compare {
+function comparatorFor(order: CollationMode): Compare {
   if (order === 'collated') return compareCollated;
-  return (a, b) => (typeof a === 'string' && typeof b === 'string' ? compareCodeUnits(a, b) : compareValues(a, b));
+  return (a, b) =>
+    typeof a === 'string' && typeof b === 'string' ? compareCodeUnits(a, b) : compareCollatedStrictly(a, b);
 }
 
-function common(some: Intervals, others: Intervals, order: ValueOrder): Intervals {
-  if (isUnbounded(some)) return others;
-  if (isUnbounded(others)) return some;
-  const compare = comparing(order);
-  const found: Interval[] = [];
+function intersectIntervals(
+  some: FieldValueIntervals,
+  others: FieldValueIntervals,
+  order: CollationMode,
+): FieldValueIntervals {
+  if (areIntervalsUnbounded(some)) return others;
+  if (areIntervalsUnbounded(others)) return some;
+  const compare = comparatorFor(order);
+  const found: FieldValueInterval[] = [];
   for (let a = 0, b = 0; a < some.length && b < others.length; ) {
     const one = some[a]!;
     const other = others[b]!;
@@ -168,10 +177,10 @@ function common(some: Intervals, others: Intervals, order: ValueOrder): Interval
   return found;
 }
 
-function merged(intervals: Intervals, order: ValueOrder): Intervals {
-  const compare = comparing(order);
+function mergeIntervals(intervals: FieldValueIntervals, order: CollationMode): FieldValueIntervals {
+  const compare = comparatorFor(order);
   const inOrder = withWholeTypes(intervals).toSorted((a, b) => compare(a.low, b.low));
-  const found: Interval[] = [];
+  const found: FieldValueInterval[] = [];
   for (const interval of inOrder) {
     const before = found.at(-1);
     if (before === undefined || (before.high !== undefined && compare(before.high, interval.low) < 0)) {
@@ -184,10 +193,10 @@ function merged(intervals: Intervals, order: ValueOrder): Intervals {
 }
 
 /** A single array or object is kept as it is. If there are other intervals, all values of its type are accepted. */
-function withWholeTypes(intervals: Intervals): Intervals {
+function withWholeTypes(intervals: FieldValueIntervals): FieldValueIntervals {
   if (intervals.length === 1) return intervals;
   return intervals.map((interval) => {
-    if (!isPoint(interval) || isPlainValue(interval.low)) return interval;
+    if (!isPointInterval(interval) || isJsonPrimitive(interval.low)) return interval;
     return isJsonObject(interval.low) ? objects : arrays;
   });
 }

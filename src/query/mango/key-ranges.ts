@@ -8,9 +8,14 @@
  * An end has as many fields as are bounded, and covers all keys that begin with them.
  */
 
-import { type Interval, type Intervals, isPoint, isUnbounded } from './intervals.ts';
+import {
+  areIntervalsUnbounded,
+  type FieldValueInterval,
+  type FieldValueIntervals,
+  isPointInterval,
+} from './intervals.ts';
 
-export interface KeyRange {
+export interface IndexKeyRange {
   readonly low: readonly unknown[];
   readonly high: readonly unknown[];
 }
@@ -18,24 +23,24 @@ export interface KeyRange {
 /** If there were more ranges, a single one that covers them all is read. */
 const rangesMax = 10_000;
 
-const wholeIndex: KeyRange = { low: [], high: [] };
+const wholeIndex: IndexKeyRange = { low: [], high: [] };
 
 /** In order. Empty: no document can match. */
-export function keyRanges([first, ...others]: readonly Intervals[]): readonly KeyRange[] {
+export function buildIndexKeyRanges([first, ...others]: readonly FieldValueIntervals[]): readonly IndexKeyRange[] {
   if (first === undefined) return [wholeIndex];
-  const below = keyRanges(others);
+  const below = buildIndexKeyRanges(others);
   if (below.length === 0) return [];
   // If a field accepts any value, the fields after it cannot limit the range.
-  if (isUnbounded(first)) return [wholeIndex];
-  const around: KeyRange = { low: below[0]!.low, high: below.at(-1)!.high };
-  const points = first.filter(isPoint).length;
+  if (areIntervalsUnbounded(first)) return [wholeIndex];
+  const around: IndexKeyRange = { low: below[0]!.low, high: below.at(-1)!.high };
+  const points = first.filter(isPointInterval).length;
   const isTooMuch = points * below.length + first.length - points > rangesMax;
   const ranges = first.flatMap((interval) =>
-    (isPoint(interval) && !isTooMuch ? below : [around]).map((range) => joined(interval, range)),
+    (isPointInterval(interval) && !isTooMuch ? below : [around]).map((range) => prependInterval(interval, range)),
   );
   return ranges.length > rangesMax ? [{ low: ranges[0]!.low, high: ranges.at(-1)!.high }] : ranges;
 }
 
-function joined({ high, low }: Interval, range: KeyRange): KeyRange {
+function prependInterval({ high, low }: FieldValueInterval, range: IndexKeyRange): IndexKeyRange {
   return { low: [low, ...range.low], high: high === undefined ? [] : [high, ...range.high] };
 }

@@ -24,7 +24,7 @@ const opposites: Readonly<Record<string, string>> = {
 /** Matches no document, since every document has an id. */
 const nothing: JsonObject = { _id: { $exists: false } };
 
-interface Place {
+interface FieldContext {
   /** Path in the form `author.name`. Empty for the document itself. */
   readonly field: string;
   readonly negated: boolean;
@@ -34,41 +34,42 @@ interface Place {
  * @param selector one that compileSelector accepts
  * @throws TercetError `invalid_selector` for an operator without a field
  */
-export function normalSelector(selector: JsonObject): JsonObject {
-  return normalCondition(selector, { field: '', negated: false });
+export function normalizeSelector(selector: JsonObject): JsonObject {
+  return normalizeCondition(selector, { field: '', negated: false });
 }
 
-function normalCondition(condition: unknown, place: Place): JsonObject {
-  if (!isJsonObject(condition)) return operation('$eq', condition, place);
+function normalizeCondition(condition: unknown, context: FieldContext): JsonObject {
+  if (!isJsonObject(condition)) return operation('$eq', condition, context);
   const names = Object.keys(condition);
-  if (names.length === 0 && place.field === '') return place.negated ? nothing : {};
-  if (names.length === 0) return operation('$eq', condition, place);
-  const members = names.map((name) => normalMember(name, condition[name], place));
-  if (members.length === 1) return members[0]!;
-  return place.negated ? { $or: members } : { $and: members };
+  if (names.length === 0 && context.field === '') return context.negated ? nothing : {};
+  if (names.length === 0) return operation('$eq', condition, context);
+  const parts = names.map((name) => normalizeField(name, condition[name], context));
+  if (parts.length === 1) return parts[0]!;
+  return context.negated ? { $or: parts } : { $and: parts };
 }
 
-function normalMember(name: string, argument: unknown, place: Place): JsonObject {
-  const { field, negated } = place;
+function normalizeField(name: string, argument: unknown, context: FieldContext): JsonObject {
+  const { field, negated } = context;
   if (!name.startsWith('$')) {
-    return normalCondition(argument, { ...place, field: field === '' ? name : `${field}.${name}` });
+    return normalizeCondition(argument, { ...context, field: field === '' ? name : `${field}.${name}` });
   }
-  const each = (inside: Place) => (argument as readonly unknown[]).map((item) => normalCondition(item, inside));
+  const each = (inside: FieldContext) =>
+    (argument as readonly unknown[]).map((item) => normalizeCondition(item, inside));
   switch (name) {
     case '$and':
-      return negated ? { $or: each(place) } : { $and: each(place) };
+      return negated ? { $or: each(context) } : { $and: each(context) };
     case '$or':
-      return negated ? { $and: each(place) } : { $or: each(place) };
+      return negated ? { $and: each(context) } : { $or: each(context) };
     case '$nor':
       return negated ? { $or: each({ field, negated: false }) } : { $and: each({ field, negated: true }) };
     case '$not':
-      return normalCondition(argument, { field, negated: !negated });
+      return normalizeCondition(argument, { field, negated: !negated });
     default:
-      return operation(name, argument, place);
+      return operation(name, argument, context);
   }
 }
 
-function operation(name: string, argument: unknown, { field, negated }: Place): JsonObject {
+function operation(name: string, argument: unknown, { field, negated }: FieldContext): JsonObject {
   if (field === '') throw failure('invalid_selector', 'One or more conditions is missing a field name.');
   if (!negated) return { [field]: { [name]: argument } };
   if (name === '$exists') return { [field]: { $exists: argument !== true } };
@@ -77,7 +78,7 @@ function operation(name: string, argument: unknown, { field, negated }: Place): 
 }
 
 /** A parsed normal selector. */
-export type Condition =
+export type SelectorCondition =
   | { readonly kind: 'anything' }
   | { readonly kind: 'all' | 'any'; readonly of: readonly JsonObject[] }
   | {
@@ -87,10 +88,10 @@ export type Condition =
       readonly argument: unknown;
     };
 
-export function conditionOf(normal: JsonObject): Condition {
-  const [member] = Object.entries(normal);
-  if (member === undefined) return { kind: 'anything' };
-  const [name, inner] = member;
+export function selectorConditionOf(normal: JsonObject): SelectorCondition {
+  const [entry] = Object.entries(normal);
+  if (entry === undefined) return { kind: 'anything' };
+  const [name, inner] = entry;
   if (name === '$and' || name === '$or') {
     return { kind: name === '$and' ? 'all' : 'any', of: inner as readonly JsonObject[] };
   }
@@ -99,34 +100,34 @@ export function conditionOf(normal: JsonObject): Condition {
 }
 
 /** The conditions that must all hold. */
-export function conjunction(normal: JsonObject): readonly JsonObject[] {
-  const condition = conditionOf(normal);
-  return condition.kind === 'all' ? condition.of.flatMap(conjunction) : [normal];
+export function selectorConjuncts(normal: JsonObject): readonly JsonObject[] {
+  const condition = selectorConditionOf(normal);
+  return condition.kind === 'all' ? condition.of.flatMap(selectorConjuncts) : [normal];
 }
 
 /** All fields that a selector reads. */
-export function fieldsOf(normal: JsonObject): readonly string[] {
-  const condition = conditionOf(normal);
+export function fieldsReadBySelector(normal: JsonObject): readonly string[] {
+  const condition = selectorConditionOf(normal);
   switch (condition.kind) {
     case 'anything':
       return [];
     case 'field':
       return [condition.field];
     default:
-      return [...new Set(condition.of.flatMap(fieldsOf))];
+      return [...new Set(condition.of.flatMap(fieldsReadBySelector))];
   }
 }
 
 /** Whether only documents with this field can match. */
-export function requiresField(normal: JsonObject, field: string): boolean {
-  const condition = conditionOf(normal);
+export function selectorRequiresField(normal: JsonObject, field: string): boolean {
+  const condition = selectorConditionOf(normal);
   switch (condition.kind) {
     case 'anything':
       return false;
     case 'all':
-      return condition.of.some((part) => requiresField(part, field));
+      return condition.of.some((part) => selectorRequiresField(part, field));
     case 'any':
-      return condition.of.length > 0 && condition.of.every((part) => requiresField(part, field));
+      return condition.of.length > 0 && condition.of.every((part) => selectorRequiresField(part, field));
     case 'field':
       return condition.field === field && !(condition.operator === '$exists' && condition.argument === false);
   }

@@ -2,30 +2,36 @@ import { Buffer } from 'node:buffer';
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { canonicalJson } from '../../document/json/canonical-json.ts';
-import { parseFieldPath, valueAt } from '../../document/json/field-paths.ts';
+import { parseFieldPath, valueAtFieldPath } from '../../document/json/field-paths.ts';
 import type { JsonObject } from '../../document/json/json-values.ts';
-import { readCollation } from '../../indexes/thread/collation.ts';
+import { loadCollationTable } from '../../indexes/thread/collation.ts';
 import { compareCodeUnits } from '../code-units.ts';
-import { compareValues } from '../collation.ts';
+import { compareCollatedStrictly } from '../collation.ts';
 import { compileSelector } from '../selector.ts';
-import { SortKeys } from '../sort-key.ts';
-import { TextOrder } from '../text-order.ts';
-import type { Intervals } from './intervals.ts';
-import type { KeyRange } from './key-ranges.ts';
-import { normalSelector } from './normal-selector.ts';
-import { type FieldIndex, type IndexScan, missingIndexes, planQuery, type Wanted } from './planner.ts';
+import { SortKeyEncoder } from '../sort-key.ts';
+import { TextCollationEncoder } from '../text-order.ts';
+import type { FieldValueIntervals } from './intervals.ts';
+import type { IndexKeyRange } from './key-ranges.ts';
+import { normalizeSelector } from './normal-selector.ts';
+import {
+  findMissingIndexFields,
+  type IndexScan,
+  type MangoIndex,
+  planQuery,
+  type QueryPlannerInput,
+} from './planner.ts';
 
-const sortKeys = new SortKeys(new TextOrder(readCollation()));
+const sortKeys = new SortKeyEncoder(new TextCollationEncoder(loadCollationTable()));
 
 type Document = JsonObject & { readonly _id: string };
 
-function index(...fields: string[]): FieldIndex {
+function index(...fields: string[]): MangoIndex {
   return { design: `_design/${fields.join('-')}`, name: 'i', fields, filter: undefined };
 }
 
-function wanted(selector: JsonObject, more: Partial<Wanted> = {}): Wanted {
+function wanted(selector: JsonObject, more: Partial<QueryPlannerInput> = {}): QueryPlannerInput {
   return {
-    selector: normalSelector(selector),
+    selector: normalizeSelector(selector),
     sort: [],
     descending: false,
     useIndex: undefined,
@@ -34,9 +40,9 @@ function wanted(selector: JsonObject, more: Partial<Wanted> = {}): Wanted {
 }
 
 /** Whether a key is in a range. A key that begins with an end of the range belongs to it. */
-function isWithin(key: readonly unknown[], { high, low }: KeyRange): boolean {
+function isWithin(key: readonly unknown[], { high, low }: IndexKeyRange): boolean {
   const compare = (end: readonly unknown[]) => {
-    const [own, ends] = [key.slice(0, end.length), end].map((each) => sortKeys.of(each).subarray(0, -1));
+    const [own, ends] = [key.slice(0, end.length), end].map((each) => sortKeys.encode(each).subarray(0, -1));
     return Buffer.compare(own!, ends!);
   };
   return compare(low) >= 0 && compare(high) <= 0;
@@ -44,19 +50,23 @@ function isWithin(key: readonly unknown[], { high, low }: KeyRange): boolean {
 
 function idsOfScan({ index: { fields }, ranges }: IndexScan, documents: readonly Document[]): string[] {
   const rows = documents.flatMap((document) => {
-    const key = fields.map((field) => valueAt(document, parseFieldPath(field)));
+    const key = fields.map((field) => valueAtFieldPath(document, parseFieldPath(field)));
     return key.includes(undefined) ? [] : [{ id: document._id, key }];
   });
   return ranges.flatMap((range) => rows.filter(({ key }) => isWithin(key, range)).map(({ id }) => id));
 }
 
-function isAmong(id: string, intervals: Intervals): boolean {
+function isAmong(id: string, intervals: FieldValueIntervals): boolean {
   const compare = (a: unknown, b: unknown) =>
-    typeof a === 'string' && typeof b === 'string' ? compareCodeUnits(a, b) : compareValues(a, b);
+    typeof a === 'string' && typeof b === 'string' ? compareCodeUnits(a, b) : compareCollatedStrictly(a, b);
   return intervals.some(({ high, low }) => compare(id, low) >= 0 && (high === undefined || compare(id, high) <= 0));
 }
 
-function candidates(query: Wanted, indexes: readonly FieldIndex[], documents: readonly Document[]): string[] {
+function candidates(
+  query: QueryPlannerInput,
+  indexes: readonly MangoIndex[],
+  documents: readonly Document[],
+): string[] {
   const plan = planQuery(query, indexes);
   switch (plan?.kind) {
     case 'index':
@@ -126,7 +136,7 @@ describe('a normal selector', () => {
     fc.assert(
       fc.property(selectors, documentsArbitrary, (selector, documents) => {
         const matching = (each: JsonObject) => documents.filter(compileSelector(each));
-        expect(matching(normalSelector(selector))).toEqual(matching(selector));
+        expect(matching(normalizeSelector(selector))).toEqual(matching(selector));
       }),
       { numRuns: 1_000 },
     );
@@ -139,11 +149,11 @@ describe('a normal selector', () => {
     [{ $nor: [{ a: 1 }, { b: { $regex: 'x' } }] }, { $and: [{ a: { $ne: 1 } }, { b: { $not: { $regex: 'x' } } }] }],
     [{}, {}],
   ])('of %j is %j, as in CouchDB', (selector, normal) => {
-    expect(normalSelector(selector)).toEqual(normal);
+    expect(normalizeSelector(selector)).toEqual(normal);
   });
 
   it('refuses an operator without a field', () => {
-    expect(() => normalSelector({ $gt: 1 })).toThrow('missing a field name');
+    expect(() => normalizeSelector({ $gt: 1 })).toThrow('missing a field name');
   });
 });
 
@@ -160,7 +170,7 @@ describe('a plan', () => {
     );
   });
 
-  const planOf = (selector: JsonObject, indexes: readonly FieldIndex[], more: Partial<Wanted> = {}) => {
+  const planOf = (selector: JsonObject, indexes: readonly MangoIndex[], more: Partial<QueryPlannerInput> = {}) => {
     const plan = planQuery(wanted(selector, more), indexes);
     return plan?.kind === 'index' ? { design: plan.index.design, ranges: plan.ranges } : plan;
   };
@@ -204,7 +214,7 @@ describe('a plan', () => {
   });
 
   it('takes an index with a filter only when it is named', () => {
-    const partial: FieldIndex = { ...a, design: '_design/partial', filter: { b: { $eq: 1 } } };
+    const partial: MangoIndex = { ...a, design: '_design/partial', filter: { b: { $eq: 1 } } };
     expect(planOf({ a: 1 }, [partial])).toMatchObject({ kind: 'documents' });
     const useIndex = { design: '_design/partial' };
     expect(planOf({ a: 1 }, [a, partial], { useIndex })).toMatchObject(useIndex);
@@ -236,6 +246,6 @@ describe('a plan', () => {
     [{ $or: [{ a: 1 }, { b: 2 }] }, [], [['a'], ['b']]],
     [{ a: { $ne: 1 } }, [], []],
   ])('names for %j, sorted by %j, the missing indexes %j', (selector, sort, fields) => {
-    expect(missingIndexes({ selector: normalSelector(selector), sort })).toEqual(fields);
+    expect(findMissingIndexFields({ selector: normalizeSelector(selector), sort })).toEqual(fields);
   });
 });

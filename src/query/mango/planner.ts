@@ -15,12 +15,22 @@
  */
 
 import type { JsonObject } from '../../document/json/json-values.ts';
-import { type Intervals, intervalsOf, isPoint, isUnbounded } from './intervals.ts';
-import { type KeyRange, keyRanges } from './key-ranges.ts';
-import { conditionOf, conjunction, fieldsOf, requiresField } from './normal-selector.ts';
+import {
+  areIntervalsUnbounded,
+  type FieldValueIntervals,
+  isPointInterval,
+  selectorIntervalsForField,
+} from './intervals.ts';
+import { buildIndexKeyRanges, type IndexKeyRange } from './key-ranges.ts';
+import {
+  fieldsReadBySelector,
+  selectorConditionOf,
+  selectorConjuncts,
+  selectorRequiresField,
+} from './normal-selector.ts';
 
 /** An index of a database. */
-export interface FieldIndex {
+export interface MangoIndex {
   /** `_design/…` */
   readonly design: string;
   readonly name: string;
@@ -30,62 +40,67 @@ export interface FieldIndex {
 }
 
 /** Names an index, or all indexes of a design document. */
-export interface IndexName {
+export interface MangoIndexName {
   readonly design: string;
   readonly name?: string | undefined;
 }
 
-export interface Wanted {
-  /** In the form that normalSelector returns. */
+export interface QueryPlannerInput {
+  /** In the form that normalizeSelector returns. */
   readonly selector: JsonObject;
   /** All fields have the same direction. */
   readonly sort: readonly string[];
   readonly descending: boolean;
-  readonly useIndex: IndexName | undefined;
+  readonly useIndex: MangoIndexName | undefined;
 }
 
 export interface IndexScan {
-  readonly index: FieldIndex;
-  readonly ranges: readonly KeyRange[];
+  readonly index: MangoIndex;
+  readonly ranges: readonly IndexKeyRange[];
 }
 
-export type Plan =
+export type QueryPlan =
   /** No document can match. */
   | { readonly kind: 'nothing' }
   | ({ readonly kind: 'index' } & IndexScan)
   /** Read documents by id, in these intervals. */
-  | { readonly kind: 'documents'; readonly ids: Intervals }
+  | { readonly kind: 'documents'; readonly ids: FieldValueIntervals }
   /** All documents that any of the scans finds, by id. */
   | { readonly kind: 'union'; readonly scans: readonly IndexScan[] };
 
 /** The reason why an index cannot be used for a query, in CouchDB's words. */
-export type Unfit = 'is_partial' | 'field_mismatch' | 'sort_order_mismatch';
+export type IndexUnusableReason = 'is_partial' | 'field_mismatch' | 'sort_order_mismatch';
 
 /** Undefined: no index has the requested order. */
-export function planQuery(wanted: Wanted, indexes: readonly FieldIndex[]): Plan | undefined {
-  const { selector, sort, useIndex } = wanted;
-  const ids = intervalsOf(selector, '_id', 'code_units');
+export function planQuery(query: QueryPlannerInput, indexes: readonly MangoIndex[]): QueryPlan | undefined {
+  const { selector, sort, useIndex } = query;
+  const ids = selectorIntervalsForField(selector, '_id', 'code_units');
   if (asksForNothing(selector) || ids.length === 0) return { kind: 'nothing' };
   const isByIdAnyway = sort.every((field) => field === '_id');
   // Documents with known ids are read directly.
-  if (isByIdAnyway && useIndex === undefined && ids.every(isPoint)) return { kind: 'documents', ids };
-  const fit = indexes.filter((index) => unfitness(wanted, index) === undefined);
-  const named = fit.filter((index) => isNamed(index, useIndex));
-  const [chosen] = inOrderOfChoice(selector, named.length > 0 ? named : fit);
+  if (isByIdAnyway && useIndex === undefined && ids.every(isPointInterval)) return { kind: 'documents', ids };
+  const fit = indexes.filter((index) => indexUnusableReasonOf(query, index) === undefined);
+  const named = fit.filter((index) => matchesIndexName(index, useIndex));
+  const [chosen] = rankCandidateIndexes(selector, named.length > 0 ? named : fit);
   if (chosen !== undefined) return scanOrNothing(chosen);
   if (!isByIdAnyway) return undefined;
-  const scans = isUnbounded(ids) ? unionOf(selector, indexes) : undefined;
+  const scans = areIntervalsUnbounded(ids) ? unionOf(selector, indexes) : undefined;
   return scans === undefined ? { kind: 'documents', ids } : { kind: 'union', scans };
 }
 
-export function isNamed({ design, name }: FieldIndex, wanted: IndexName | undefined): boolean {
-  return wanted !== undefined && design === wanted.design && (wanted.name === undefined || name === wanted.name);
+export function matchesIndexName({ design, name }: MangoIndex, indexName: MangoIndexName | undefined): boolean {
+  return (
+    indexName !== undefined && design === indexName.design && (indexName.name === undefined || name === indexName.name)
+  );
 }
 
-export function unfitness({ selector, sort, useIndex }: Wanted, index: FieldIndex): Unfit | undefined {
-  if (index.filter !== undefined && !isNamed(index, useIndex)) return 'is_partial';
+export function indexUnusableReasonOf(
+  { selector, sort, useIndex }: QueryPlannerInput,
+  index: MangoIndex,
+): IndexUnusableReason | undefined {
+  if (index.filter !== undefined && !matchesIndexName(index, useIndex)) return 'is_partial';
   const hasAll = index.fields.every(
-    (field) => sort.includes(field) || field === '_id' || field === '_rev' || requiresField(selector, field),
+    (field) => sort.includes(field) || field === '_id' || field === '_rev' || selectorRequiresField(selector, field),
   );
   if (!hasAll) return 'field_mismatch';
   return isInOrder(selector, index.fields, sort) ? undefined : 'sort_order_mismatch';
@@ -96,21 +111,21 @@ function isInOrder(selector: JsonObject, fields: readonly string[], sort: readon
   const [first, ...others] = fields;
   if (sort.length === 0) return true;
   if (first === undefined) return false;
-  if (first === sort[0]) return sort.every((field, place) => fields[place] === field);
+  if (first === sort[0]) return sort.every((field, at) => fields[at] === field);
   return constantFields(selector).includes(first) && isInOrder(selector, others, sort);
 }
 
 /** The fields that must equal a value. */
 function constantFields(selector: JsonObject): readonly string[] {
-  return conjunction(selector).flatMap((part) => {
-    const condition = conditionOf(part);
+  return selectorConjuncts(selector).flatMap((part) => {
+    const condition = selectorConditionOf(part);
     return condition.kind === 'field' && condition.operator === '$eq' ? [condition.field] : [];
   });
 }
 
 /** In CouchDB a selector that is only an empty list matches nothing. */
 function asksForNothing(selector: JsonObject): boolean {
-  const condition = conditionOf(selector);
+  const condition = selectorConditionOf(selector);
   return (condition.kind === 'all' || condition.kind === 'any') && condition.of.length === 0;
 }
 
@@ -126,8 +141,8 @@ const indexableOperators: ReadonlySet<string> = new Set([
 
 /** The fields that CouchDB considers when it chooses an index. */
 export function indexableFields(selector: JsonObject): readonly string[] {
-  const fields = conjunction(selector).flatMap((part) => {
-    const condition = conditionOf(part);
+  const fields = selectorConjuncts(selector).flatMap((part) => {
+    const condition = selectorConditionOf(part);
     return condition.kind === 'field' && indexableOperators.has(condition.operator) ? [condition.field] : [];
   });
   return [...new Set(fields)];
@@ -144,16 +159,16 @@ interface Candidate extends IndexScan {
 }
 
 /** The best index comes first. */
-export function inOrderOfChoice(selector: JsonObject, indexes: readonly FieldIndex[]): readonly Candidate[] {
+export function rankCandidateIndexes(selector: JsonObject, indexes: readonly MangoIndex[]): readonly Candidate[] {
   const indexable = indexableFields(selector);
   const candidates = indexes.map((index) => {
-    const intervals = index.fields.map((field) => intervalsOf(selector, field, 'collated'));
+    const intervals = index.fields.map((field) => selectorIntervalsForField(selector, field, 'collated'));
     const used = lengthWhile(index.fields, (field) => indexable.includes(field));
     return {
       index,
       used,
-      bounded: lengthWhile(intervals, (each) => !isUnbounded(each)),
-      ranges: keyRanges(intervals),
+      bounded: lengthWhile(intervals, (each) => !areIntervalsUnbounded(each)),
+      ranges: buildIndexKeyRanges(intervals),
     };
   });
   return candidates.toSorted(
@@ -165,7 +180,7 @@ export function inOrderOfChoice(selector: JsonObject, indexes: readonly FieldInd
   );
 }
 
-function byName(a: FieldIndex, b: FieldIndex): number {
+function byName(a: MangoIndex, b: MangoIndex): number {
   return a.design < b.design ? -1 : a.design > b.design ? 1 : a.name < b.name ? -1 : 1;
 }
 
@@ -174,15 +189,15 @@ function lengthWhile<Item>(items: readonly Item[], holds: (item: Item) => boolea
   return end < 0 ? items.length : end;
 }
 
-function scanOrNothing({ index, ranges }: IndexScan): Plan {
+function scanOrNothing({ index, ranges }: IndexScan): QueryPlan {
   return ranges.length === 0 ? { kind: 'nothing' } : { kind: 'index', index, ranges };
 }
 
 /** Undefined: one of the alternatives would need all documents anyway. */
-function unionOf(selector: JsonObject, indexes: readonly FieldIndex[]): readonly IndexScan[] | undefined {
-  const parts = conjunction(selector);
+function unionOf(selector: JsonObject, indexes: readonly MangoIndex[]): readonly IndexScan[] | undefined {
+  const parts = selectorConjuncts(selector);
   for (const part of parts) {
-    const condition = conditionOf(part);
+    const condition = selectorConditionOf(part);
     if (condition.kind !== 'any' || condition.of.length > alternativesMax) continue;
     const others = parts.filter((other) => other !== part);
     const scans = condition.of.map((side) => boundedScan({ $and: [side, ...others] }, indexes));
@@ -191,10 +206,10 @@ function unionOf(selector: JsonObject, indexes: readonly FieldIndex[]): readonly
   return undefined;
 }
 
-function boundedScan(selector: JsonObject, indexes: readonly FieldIndex[]): IndexScan | undefined {
-  const wanted = { selector, sort: [], descending: false, useIndex: undefined };
-  const fit = indexes.filter((index) => unfitness(wanted, index) === undefined);
-  const [best] = inOrderOfChoice(selector, fit).toSorted((a, b) => b.bounded - a.bounded);
+function boundedScan(selector: JsonObject, indexes: readonly MangoIndex[]): IndexScan | undefined {
+  const query = { selector, sort: [], descending: false, useIndex: undefined };
+  const fit = indexes.filter((index) => indexUnusableReasonOf(query, index) === undefined);
+  const [best] = rankCandidateIndexes(selector, fit).toSorted((a, b) => b.bounded - a.bounded);
   return best === undefined || best.bounded === 0 ? undefined : { index: best.index, ranges: best.ranges };
 }
 
@@ -202,29 +217,32 @@ function boundedScan(selector: JsonObject, indexes: readonly FieldIndex[]): Inde
  * Fields of the indexes that would help a query without one; several if each alternative needs its own. Empty: no index would
  * help.
  */
-export function missingIndexes({ selector, sort }: Pick<Wanted, 'selector' | 'sort'>): readonly (readonly string[])[] {
+export function findMissingIndexFields({
+  selector,
+  sort,
+}: Pick<QueryPlannerInput, 'selector' | 'sort'>): readonly (readonly string[])[] {
   const constant = constantFields(selector).filter((field) => !sort.includes(field));
   const isRanged = ([field, parts]: readonly [string, readonly JsonObject[]]) =>
     !constant.includes(field) &&
-    requiresField({ $and: parts }, field) &&
-    !isUnbounded(intervalsOf({ $and: parts }, field, 'collated'));
+    selectorRequiresField({ $and: parts }, field) &&
+    !areIntervalsUnbounded(selectorIntervalsForField({ $and: parts }, field, 'collated'));
   const ranged = [...partsByField(selector)].find(isRanged);
   const behind = sort.length > 0 ? sort : ranged === undefined ? [] : [ranged[0]];
   const fields = [...new Set([...constant, ...behind])].filter((field) => field !== '_id');
   if (fields.length > 0) return [fields];
-  const alternatives = conjunction(selector)
-    .map(conditionOf)
+  const alternatives = selectorConjuncts(selector)
+    .map(selectorConditionOf)
     .find(({ kind }) => kind === 'any');
   if (alternatives?.kind !== 'any') return [];
-  const each = alternatives.of.map((side) => missingIndexes({ selector: side, sort }));
+  const each = alternatives.of.map((side) => findMissingIndexFields({ selector: side, sort }));
   return each.some((found) => found.length === 0) ? [] : each.flat();
 }
 
 /** For each field the conditions that read it, so that a question about one field does not go through all others. */
 function partsByField(selector: JsonObject): ReadonlyMap<string, readonly JsonObject[]> {
   const byField = new Map<string, JsonObject[]>();
-  for (const part of conjunction(selector)) {
-    for (const field of fieldsOf(part)) {
+  for (const part of selectorConjuncts(selector)) {
+    for (const field of fieldsReadBySelector(part)) {
       const parts = byField.get(field) ?? [];
       parts.push(part);
       byField.set(field, parts);

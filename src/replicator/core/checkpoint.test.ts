@@ -1,18 +1,18 @@
 import { describe, expect, test } from 'vitest';
-import { digest128 } from '../../runtime/digest.ts';
+import { sha256Digest128 } from '../../runtime/digest.ts';
 import {
-  type Checkpoint,
+  buildReplicationCheckpoint,
+  type CheckpointHistoryEntry,
+  checkpointHistoryEntriesMax,
   compareCheckpoints,
-  type HistoryEntry,
-  historyEntriesMax,
-  makeCheckpoint,
-  parseCheckpoint,
+  computeReplicationId,
+  parseReplicationCheckpoint,
+  type ReplicationCheckpoint,
   type ReplicationIdentity,
-  replicationId,
-  sharedHistory,
+  sharedCheckpointHistory,
 } from './checkpoint.ts';
 
-function entry(session: string, recorded: string, ordinal = 1): HistoryEntry {
+function entry(session: string, recorded: string, ordinal = 1): CheckpointHistoryEntry {
   return {
     session_id: session,
     start_time: 'Thu, 01 Jan 1970 00:00:00 GMT',
@@ -29,8 +29,8 @@ function entry(session: string, recorded: string, ordinal = 1): HistoryEntry {
   };
 }
 
-function checkpoint(...entries: readonly HistoryEntry[]): Checkpoint {
-  return makeCheckpoint(entries[0]!, entries.slice(1));
+function checkpoint(...entries: readonly CheckpointHistoryEntry[]): ReplicationCheckpoint {
+  return buildReplicationCheckpoint(entries[0]!, entries.slice(1));
 }
 
 describe('comparing checkpoints', () => {
@@ -70,7 +70,7 @@ describe('comparing checkpoints', () => {
   test('only the shared part of the history is carried on', () => {
     const source = checkpoint(entry('s3', '90', 9), entry('s2', '60', 6), entry('s1', '20'));
     const target = checkpoint(entry('s2', '50', 5), entry('s1', '20'));
-    const history = sharedHistory(source, compareCheckpoints(source, target));
+    const history = sharedCheckpointHistory(source, compareCheckpoints(source, target));
     expect(history.map((one) => [one.session_id, one.recorded_seq])).toEqual([
       ['s2', '50'],
       ['s1', '20'],
@@ -80,15 +80,16 @@ describe('comparing checkpoints', () => {
 
 describe('writing checkpoints', () => {
   test('a session has one entry, its newest', () => {
-    const made = makeCheckpoint(entry('s2', '70', 2), [entry('s2', '60', 1), entry('s1', '20')]);
+    const made = buildReplicationCheckpoint(entry('s2', '70', 2), [entry('s2', '60', 1), entry('s1', '20')]);
     expect(made.history.map((one) => one.recorded_seq)).toEqual(['70', '20']);
     expect(made.source_last_seq).toBe('70');
   });
 
   test('the history is bounded and forgets the oldest sessions', () => {
     let made = checkpoint(entry('s0', '0'));
-    for (let number = 1; number < 80; number++) made = makeCheckpoint(entry(`s${number}`, `${number}`), made.history);
-    expect(made.history.length).toBe(historyEntriesMax);
+    for (let number = 1; number < 80; number++)
+      made = buildReplicationCheckpoint(entry(`s${number}`, `${number}`), made.history);
+    expect(made.history.length).toBe(checkpointHistoryEntriesMax);
     expect(made.history[0]?.session_id).toBe('s79');
     expect(made.history.at(-1)?.session_id).toBe('s30');
   });
@@ -100,7 +101,7 @@ describe('writing checkpoints', () => {
       const now = { ...entry(`s${number}`, `${number}`), doc_write_failures: failures };
       const { history } = made;
       // A session writes many checkpoints. Each of them continues the history that the session found at its start.
-      for (const ordinal of [1, 2, 3]) made = makeCheckpoint({ ...now, ordinal }, history);
+      for (const ordinal of [1, 2, 3]) made = buildReplicationCheckpoint({ ...now, ordinal }, history);
     }
     expect(made.history.reduce((sum, one) => sum + one.doc_write_failures, 0)).toBe(4);
   });
@@ -109,7 +110,9 @@ describe('writing checkpoints', () => {
 describe('reading checkpoints of another party', () => {
   test('a checkpoint survives JSON', () => {
     const made = checkpoint(entry('s2', '60', 3), entry('s1', '20'));
-    expect(parseCheckpoint(JSON.parse(JSON.stringify({ _id: '_local/x', _rev: '0-1', ...made })))).toEqual(made);
+    expect(parseReplicationCheckpoint(JSON.parse(JSON.stringify({ _id: '_local/x', _rev: '0-1', ...made })))).toEqual(
+      made,
+    );
   });
 
   test.each([
@@ -122,7 +125,7 @@ describe('reading checkpoints of another party', () => {
     ['a history that is no list', { ...checkpoint(entry('s', '1')), history: 'all' }],
     ['a malformed entry', { ...checkpoint(entry('s', '1')), history: [{ session_id: 's' }] }],
   ])('%s counts as no checkpoint', (_name, value) => {
-    expect(parseCheckpoint(value)).toBeUndefined();
+    expect(parseReplicationCheckpoint(value)).toBeUndefined();
   });
 });
 
@@ -136,7 +139,8 @@ describe('replication ids', () => {
     filterParameters: undefined,
     winningRevisionsOnly: false,
   };
-  const idOf = (changed: Partial<ReplicationIdentity> = {}) => replicationId({ ...identity, ...changed }, digest128);
+  const idOf = (changed: Partial<ReplicationIdentity> = {}) =>
+    computeReplicationId({ ...identity, ...changed }, sha256Digest128);
 
   test('the same replication always has the same id of 32 hex digits', () => {
     expect(idOf()).toBe(idOf());

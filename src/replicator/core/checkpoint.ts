@@ -14,14 +14,14 @@
  * Left out: CouchDB's older checkpoint formats. A checkpoint that cannot be read counts as none.
  */
 
-import type { Digest } from '../../document/graph/revision.ts';
+import type { DigestFunction } from '../../document/graph/revision.ts';
 import { isJsonObject } from '../../document/json/json-values.ts';
 
 /** The number of sessions that a checkpoint keeps; older ones are dropped. */
-export const historyEntriesMax = 50;
+export const checkpointHistoryEntriesMax = 50;
 
 /** One session in a checkpoint's history. The member names are CouchDB's, and the sequences are the source's. */
-export interface HistoryEntry {
+export interface CheckpointHistoryEntry {
   readonly session_id: string;
   readonly start_time: string;
   readonly end_time: string;
@@ -39,13 +39,13 @@ export interface HistoryEntry {
 }
 
 /** The body of a `_local/<replication id>` document. */
-export interface Checkpoint {
+export interface ReplicationCheckpoint {
   readonly session_id: string;
   readonly source_last_seq: string;
   readonly replication_id_version: number;
   readonly replicator: string;
   /** Newest session first. */
-  readonly history: readonly HistoryEntry[];
+  readonly history: readonly CheckpointHistoryEntry[];
 }
 
 const replicationIdVersion = 4;
@@ -68,7 +68,7 @@ export interface ReplicationIdentity {
 }
 
 /** The id of the `_local` documents: 32 lowercase hex digits. */
-export function replicationId(identity: ReplicationIdentity, digest: Digest): string {
+export function computeReplicationId(identity: ReplicationIdentity, digest: DigestFunction): string {
   const parts = [
     'tercet-replication',
     replicationIdVersion,
@@ -84,7 +84,7 @@ export function replicationId(identity: ReplicationIdentity, digest: Digest): st
 }
 
 /** Where to resume. `shared` names the latest session that both sides have recorded. */
-export type Comparison =
+export type CheckpointComparison =
   | {
       readonly kind: 'shared';
       readonly sessionId: string;
@@ -94,25 +94,31 @@ export type Comparison =
   | { readonly kind: 'nothing_shared' };
 
 /** Finds the latest session that both sides have recorded. */
-export function compareCheckpoints(source: Checkpoint | undefined, target: Checkpoint | undefined): Comparison {
+export function compareCheckpoints(
+  source: ReplicationCheckpoint | undefined,
+  target: ReplicationCheckpoint | undefined,
+): CheckpointComparison {
   if (source === undefined || target === undefined) return { kind: 'nothing_shared' };
   const onTarget = new Map(target.history.map((entry) => [entry.session_id, entry]));
   for (const entry of source.history) {
-    const twin = onTarget.get(entry.session_id);
-    if (twin === undefined) continue;
-    const older = twin.ordinal < entry.ordinal ? twin : entry;
+    const targetEntry = onTarget.get(entry.session_id);
+    if (targetEntry === undefined) continue;
+    const older = targetEntry.ordinal < entry.ordinal ? targetEntry : entry;
     return {
       kind: 'shared',
       sessionId: entry.session_id,
       sequence: older.recorded_seq,
-      ordinal: Math.max(twin.ordinal, entry.ordinal),
+      ordinal: Math.max(targetEntry.ordinal, entry.ordinal),
     };
   }
   return { kind: 'nothing_shared' };
 }
 
 /** The history from the shared session on, which is true of both sides; empty without a shared session. */
-export function sharedHistory(source: Checkpoint | undefined, comparison: Comparison): readonly HistoryEntry[] {
+export function sharedCheckpointHistory(
+  source: ReplicationCheckpoint | undefined,
+  comparison: CheckpointComparison,
+): readonly CheckpointHistoryEntry[] {
   if (source === undefined || comparison.kind === 'nothing_shared') return [];
   const from = source.history.findIndex((entry) => entry.session_id === comparison.sessionId);
   return source.history
@@ -124,10 +130,13 @@ export function sharedHistory(source: Checkpoint | undefined, comparison: Compar
  * Puts a session's newest entry in front of the older sessions. When old sessions are dropped, the oldest remaining one
  * takes over their count of refused documents.
  */
-export function makeCheckpoint(entry: HistoryEntry, older: readonly HistoryEntry[]): Checkpoint {
+export function buildReplicationCheckpoint(
+  entry: CheckpointHistoryEntry,
+  older: readonly CheckpointHistoryEntry[],
+): ReplicationCheckpoint {
   const others = older.filter((one) => one.session_id !== entry.session_id);
   const history = [entry, ...others];
-  const forgotten = history.splice(historyEntriesMax);
+  const forgotten = history.splice(checkpointHistoryEntriesMax);
   const oldest = history.at(-1)!;
   const failures = forgotten.reduce((sum, one) => sum + one.doc_write_failures, oldest.doc_write_failures);
   history[history.length - 1] = { ...oldest, doc_write_failures: failures };
@@ -141,12 +150,12 @@ export function makeCheckpoint(entry: HistoryEntry, older: readonly HistoryEntry
 }
 
 /** Reads a checkpoint from another system's JSON. Undefined unless all members that are needed have the right form. */
-export function parseCheckpoint(value: unknown): Checkpoint | undefined {
+export function parseReplicationCheckpoint(value: unknown): ReplicationCheckpoint | undefined {
   if (!isJsonObject(value) || typeof value.session_id !== 'string') return undefined;
   if (typeof value.source_last_seq !== 'string' || !Array.isArray(value.history)) return undefined;
   if (value.replication_id_version !== replicationIdVersion) return undefined;
-  const history: HistoryEntry[] = [];
-  for (const item of value.history.slice(0, historyEntriesMax)) {
+  const history: CheckpointHistoryEntry[] = [];
+  for (const item of value.history.slice(0, checkpointHistoryEntriesMax)) {
     const entry = parseEntry(item);
     if (entry === undefined) return undefined;
     history.push(entry);
@@ -160,7 +169,7 @@ export function parseCheckpoint(value: unknown): Checkpoint | undefined {
   };
 }
 
-function parseEntry(value: unknown): HistoryEntry | undefined {
+function parseEntry(value: unknown): CheckpointHistoryEntry | undefined {
   if (!isJsonObject(value)) return undefined;
   const { session_id: sessionId, recorded_seq: recorded, ordinal } = value;
   if (typeof sessionId !== 'string' || typeof recorded !== 'string') return undefined;
@@ -169,22 +178,22 @@ function parseEntry(value: unknown): HistoryEntry | undefined {
     session_id: sessionId,
     recorded_seq: recorded,
     ordinal: ordinal as number,
-    start_time: text(value.start_time),
-    end_time: text(value.end_time),
-    start_last_seq: text(value.start_last_seq),
-    end_last_seq: text(value.end_last_seq),
-    missing_checked: count(value.missing_checked),
-    missing_found: count(value.missing_found),
-    docs_read: count(value.docs_read),
-    docs_written: count(value.docs_written),
-    doc_write_failures: count(value.doc_write_failures),
+    start_time: stringOrEmpty(value.start_time),
+    end_time: stringOrEmpty(value.end_time),
+    start_last_seq: stringOrEmpty(value.start_last_seq),
+    end_last_seq: stringOrEmpty(value.end_last_seq),
+    missing_checked: integerOrZero(value.missing_checked),
+    missing_found: integerOrZero(value.missing_found),
+    docs_read: integerOrZero(value.docs_read),
+    docs_written: integerOrZero(value.docs_written),
+    doc_write_failures: integerOrZero(value.doc_write_failures),
   };
 }
 
-function text(value: unknown): string {
+function stringOrEmpty(value: unknown): string {
   return typeof value === 'string' ? value : '';
 }
 
-function count(value: unknown): number {
+function integerOrZero(value: unknown): number {
   return Number.isSafeInteger(value) ? (value as number) : 0;
 }

@@ -1,18 +1,22 @@
 /** The attempts of a replication: how one begins, where it resumes, and what follows when it fails. */
 
 import { assert } from '../../errors/errors.ts';
-import { compareCheckpoints, sharedHistory } from './checkpoint.ts';
-import type { Effect, ReplicatorEvent, ReplicatorState, Run } from './replicator-model.ts';
+import { compareCheckpoints, sharedCheckpointHistory } from './checkpoint.ts';
+import type { ReplicationRun, ReplicatorEffect, ReplicatorEvent, ReplicatorState } from './replicator-model.ts';
 
 /** Every attempt begins by reading both checkpoints. */
-export function beginAttempt(state: ReplicatorState, now: number, effects: Effect[]): ReplicatorState {
+export function beginReplicationAttempt(
+  state: ReplicatorState,
+  now: number,
+  effects: ReplicatorEffect[],
+): ReplicatorState {
   const attempt = state.attempt + 1;
   effects.push({ kind: 'read_checkpoints', attempt });
   return { ...state, attempt, phase: { kind: 'reading_checkpoints', since: now } };
 }
 
 /** Starts the run at the latest sequence that both checkpoints confirm. */
-export function resume(
+export function resumeFromCheckpoints(
   state: ReplicatorState,
   event: Extract<ReplicatorEvent, { readonly kind: 'checkpoints_read' }>,
 ): ReplicatorState {
@@ -26,7 +30,7 @@ export function resume(
       ? shared
       : (options.since ?? shared)
     : (state.reached ?? options.since ?? '0');
-  const run: Run = {
+  const run: ReplicationRun = {
     attempt: state.attempt,
     startedFrom: since,
     batches: [],
@@ -40,17 +44,17 @@ export function resume(
     saving: { kind: 'none' },
     feed: 'behind',
     pending: undefined,
-    olderHistory: sharedHistory(event.source, comparison),
+    olderHistory: sharedCheckpointHistory(event.source, comparison),
   };
   const ordinal = ownSession ? Math.max(state.ordinal, comparison.ordinal) : state.ordinal;
   return { ...state, ordinal, phase: { kind: 'running', run } };
 }
 
 /** Ends the replication for good, or waits before the next attempt. */
-export function giveUpAttempt(
+export function failReplicationAttempt(
   state: ReplicatorState,
   event: Extract<ReplicatorEvent, { readonly kind: 'failed' }>,
-  effects: Effect[],
+  effects: ReplicatorEffect[],
 ): ReplicatorState {
   const failures = state.failures + 1;
   const { backOff, failuresMax } = state.options;
@@ -58,7 +62,7 @@ export function giveUpAttempt(
   if (event.fault === 'fatal' || (failuresMax !== undefined && failures >= failuresMax)) {
     const outcome = { kind: 'failed', fault: event.fault, reason: event.reason } as const;
     effects.push({ kind: 'end', outcome });
-    return { ...state, failures, phase: { kind: 'ended', outcome, run: runOf(state) } };
+    return { ...state, failures, phase: { kind: 'ended', outcome, run: replicationRunOf(state) } };
   }
   assert(event.random >= 0 && event.random < 1, 'jitter is a number in [0, 1)');
   const longest = Math.min(backOff.maxMs, backOff.firstMs * 2 ** Math.min(failures - 1, 30));
@@ -76,6 +80,6 @@ export function giveUpAttempt(
 }
 
 /** The present run, or the last one of a replication that has ended. */
-export function runOf(state: ReplicatorState): Run | undefined {
+export function replicationRunOf(state: ReplicatorState): ReplicationRun | undefined {
   return state.phase.kind === 'running' || state.phase.kind === 'ended' ? state.phase.run : undefined;
 }

@@ -1,6 +1,6 @@
 /** The events, effects and state of the replicator core; replicator.ts explains them. */
 
-import type { Checkpoint, HistoryEntry } from './checkpoint.ts';
+import type { CheckpointHistoryEntry, ReplicationCheckpoint } from './checkpoint.ts';
 
 export interface ReplicatorOptions {
   /** Whether to wait for more changes at the end of the feed, instead of ending. */
@@ -21,7 +21,7 @@ export interface ReplicatorOptions {
 }
 
 /** Counts of the whole session, including repeated work. */
-export interface Statistics {
+export interface ReplicatorStatistics {
   readonly revisionsChecked: number;
   readonly missingRevisionsFound: number;
   readonly documentsRead: number;
@@ -38,14 +38,14 @@ export type ReplicatorEvent =
   | { readonly kind: 'start'; readonly now: number }
   | { readonly kind: 'stop'; readonly now: number }
   | { readonly kind: 'tick'; readonly now: number }
-  | (Finding & { readonly attempt: number; readonly now: number });
+  | (ReplicatorEffectResult & { readonly attempt: number; readonly now: number });
 
 /** The result of an effect. */
-export type Finding =
+export type ReplicatorEffectResult =
   | {
       readonly kind: 'checkpoints_read';
-      readonly source: Checkpoint | undefined;
-      readonly target: Checkpoint | undefined;
+      readonly source: ReplicationCheckpoint | undefined;
+      readonly target: ReplicationCheckpoint | undefined;
     }
   | {
       readonly kind: 'changes_read';
@@ -89,7 +89,7 @@ export type Finding =
       readonly random: number;
     };
 
-export type Outcome =
+export type ReplicationOutcome =
   | { readonly kind: 'completed' }
   | { readonly kind: 'stopped' }
   | { readonly kind: 'failed'; readonly fault: 'fatal' | 'transient'; readonly reason: string };
@@ -98,7 +98,7 @@ export type Outcome =
  * The work for the driver. It answers every effect that has an `attempt` by one event with the same attempt, or by
  * `failed`.
  */
-export type Effect =
+export type ReplicatorEffect =
   /** Check that both databases exist (and create the target if that was requested), then read both checkpoints. */
   | { readonly kind: 'read_checkpoints'; readonly attempt: number }
   | {
@@ -115,28 +115,28 @@ export type Effect =
   | { readonly kind: 'write'; readonly attempt: number; readonly batch: number }
   /** Make all writes to the target durable. */
   | { readonly kind: 'commit'; readonly attempt: number }
-  | { readonly kind: 'write_checkpoint'; readonly attempt: number; readonly checkpoint: Checkpoint }
+  | { readonly kind: 'write_checkpoint'; readonly attempt: number; readonly checkpoint: ReplicationCheckpoint }
   | { readonly kind: 'tick_after'; readonly delayMs: number }
   /** Cancel what is under way and forget all batches. */
   | { readonly kind: 'abandon' }
-  | { readonly kind: 'end'; readonly outcome: Outcome };
+  | { readonly kind: 'end'; readonly outcome: ReplicationOutcome };
 
 /** The progress of a batch. A batch in the past tense waits for its next step. */
-export type Station = 'read' | 'comparing' | 'compared' | 'fetching' | 'fetched' | 'writing' | 'finished';
+export type ReplicationBatchStage = 'read' | 'comparing' | 'compared' | 'fetching' | 'fetched' | 'writing' | 'finished';
 
-export interface Batch {
+export interface ReplicationBatch {
   readonly number: number;
   readonly since: string;
   readonly through: string;
   readonly rows: number;
-  readonly station: Station;
+  readonly stage: ReplicationBatchStage;
 }
 
 /** One attempt that has begun to read changes. Sequences are the source's. */
-export interface Run {
+export interface ReplicationRun {
   readonly attempt: number;
   readonly startedFrom: string;
-  readonly batches: readonly Batch[];
+  readonly batches: readonly ReplicationBatch[];
   readonly nextBatch: number;
   readonly reading: { readonly batch: number } | undefined;
   readonly readThrough: string;
@@ -150,7 +150,7 @@ export interface Run {
     | { readonly kind: 'committing' | 'committed' | 'writing'; readonly sequence: string };
   readonly feed: 'behind' | 'caught_up';
   readonly pending: number | undefined;
-  readonly olderHistory: readonly HistoryEntry[];
+  readonly olderHistory: readonly CheckpointHistoryEntry[];
 }
 
 export interface ReplicatorState {
@@ -162,14 +162,14 @@ export interface ReplicatorState {
   readonly failures: number;
   /** The number of checkpoints that this session has written. */
   readonly ordinal: number;
-  readonly statistics: Statistics;
+  readonly statistics: ReplicatorStatistics;
   /** The end of the finished prefix of the latest run. Without checkpoints, the next attempt continues there. */
   readonly reached: string | undefined;
   readonly phase:
     | { readonly kind: 'idle' }
     | { readonly kind: 'reading_checkpoints'; readonly since: number }
-    | { readonly kind: 'running'; readonly run: Run }
+    | { readonly kind: 'running'; readonly run: ReplicationRun }
     | { readonly kind: 'backing_off'; readonly until: number; readonly reason: string }
     /** Has the last run, if there was one. */
-    | { readonly kind: 'ended'; readonly outcome: Outcome; readonly run: Run | undefined };
+    | { readonly kind: 'ended'; readonly outcome: ReplicationOutcome; readonly run: ReplicationRun | undefined };
 }

@@ -1,6 +1,11 @@
 import { describe, expect, test } from 'vitest';
-import { checkInvariants, createReplicator, report, step } from './replicator.ts';
-import type { Effect, ReplicatorEvent, ReplicatorOptions, ReplicatorState } from './replicator-model.ts';
+import {
+  buildReplicationReport,
+  checkReplicatorInvariants,
+  createReplicatorState,
+  stepReplicator,
+} from './replicator.ts';
+import type { ReplicatorEffect, ReplicatorEvent, ReplicatorOptions, ReplicatorState } from './replicator-model.ts';
 
 const options: ReplicatorOptions = {
   continuous: false,
@@ -20,39 +25,39 @@ const nothingSpecial = { goalReached: false, documentWriteFailures: 0 };
 /** Feeds events to a replicator and records the effects of each. */
 class Harness {
   state: ReplicatorState;
-  effects: readonly Effect[] = [];
+  effects: readonly ReplicatorEffect[] = [];
   now = 0;
 
   constructor(changed: Partial<ReplicatorOptions> = {}) {
-    this.state = createReplicator({ ...options, ...changed }, 'session', 0);
+    this.state = createReplicatorState({ ...options, ...changed }, 'session', 0);
   }
 
-  tell(event: ReplicatorEvent): readonly Effect[] {
-    const { state, effects } = step(this.state, event);
+  tell(event: ReplicatorEvent): readonly ReplicatorEffect[] {
+    const { state, effects } = stepReplicator(this.state, event);
     this.state = state;
     this.effects = effects;
     return effects;
   }
 
   /** Answers an effect of the current attempt. */
-  reply(event: Record<string, unknown> & { readonly kind: string }): readonly Effect[] {
+  reply(event: Record<string, unknown> & { readonly kind: string }): readonly ReplicatorEffect[] {
     return this.tell({ attempt: this.state.attempt, now: this.now, ...event } as ReplicatorEvent);
   }
 
-  begin(): readonly Effect[] {
+  begin(): readonly ReplicatorEffect[] {
     this.tell({ kind: 'start', now: this.now });
     return this.reply({ kind: 'checkpoints_read', source: undefined, target: undefined });
   }
 
-  read(batch: number, lastSequence: string, pending: number): readonly Effect[] {
+  read(batch: number, lastSequence: string, pending: number): readonly ReplicatorEffect[] {
     return this.reply({ kind: 'changes_read', batch, rows: 10, lastSequence, pending, ...nothingSpecial });
   }
 
-  compare(batch: number, revisionsMissing = 10): readonly Effect[] {
+  compare(batch: number, revisionsMissing = 10): readonly ReplicatorEffect[] {
     return this.reply({ kind: 'compared', batch, revisionsChecked: 10, revisionsMissing });
   }
 
-  fetch(batch: number): readonly Effect[] {
+  fetch(batch: number): readonly ReplicatorEffect[] {
     return this.reply({
       kind: 'fetched',
       batch,
@@ -62,16 +67,16 @@ class Harness {
     });
   }
 
-  write(batch: number): readonly Effect[] {
+  write(batch: number): readonly ReplicatorEffect[] {
     return this.reply({ kind: 'written', batch, documentsWritten: 10, documentWriteFailures: 0 });
   }
 
-  fail(fault: 'fatal' | 'transient' = 'transient', random = 0): readonly Effect[] {
+  fail(fault: 'fatal' | 'transient' = 'transient', random = 0): readonly ReplicatorEffect[] {
     return this.reply({ kind: 'failed', fault, reason: 'no route', random });
   }
 }
 
-function kinds(effects: readonly Effect[]): readonly string[] {
+function kinds(effects: readonly ReplicatorEffect[]): readonly string[] {
   return effects.map((effect) => ('batch' in effect ? `${effect.kind} ${effect.batch}` : effect.kind));
 }
 
@@ -88,7 +93,7 @@ describe('the way of a batch', () => {
       checkpoint: { source_last_seq: '10', session_id: 'session' },
     });
     expect(harness.reply({ kind: 'checkpoint_written' })).toEqual([{ kind: 'end', outcome: { kind: 'completed' } }]);
-    expect(report(harness.state, 5)?.history[0]).toMatchObject({
+    expect(buildReplicationReport(harness.state, 5)?.history[0]).toMatchObject({
       missing_checked: 10,
       missing_found: 10,
       docs_read: 10,
@@ -159,7 +164,7 @@ describe('the way of a batch', () => {
     harness.begin();
     const page = { kind: 'changes_read', batch: 1, rows: 10, lastSequence: '10', pending: 0 };
     harness.reply({ ...page, goalReached: false, documentWriteFailures: 2 });
-    expect(report(harness.state, 5)?.history[0]).toMatchObject({ doc_write_failures: 2 });
+    expect(buildReplicationReport(harness.state, 5)?.history[0]).toMatchObject({ doc_write_failures: 2 });
   });
 });
 
@@ -243,16 +248,16 @@ describe('invariants', () => {
     [
       'a finished batch that is kept',
       {
-        batches: [{ number: 1, since: '0', through: '20', rows: 1, station: 'finished' as const, endSeenAt: 0 }],
+        batches: [{ number: 1, since: '0', through: '20', rows: 1, stage: 'finished' as const, endSeenAt: 0 }],
       },
       'dropped at once',
     ],
   ])('%s is noticed', (_name, broken, message) => {
     const { state, run } = runningState();
-    checkInvariants(state);
-    expect(() => checkInvariants({ ...state, phase: { kind: 'running', run: { ...run, ...broken } } })).toThrow(
-      message,
-    );
+    checkReplicatorInvariants(state);
+    expect(() =>
+      checkReplicatorInvariants({ ...state, phase: { kind: 'running', run: { ...run, ...broken } } }),
+    ).toThrow(message);
   });
 });
 

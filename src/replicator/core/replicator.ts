@@ -30,21 +30,26 @@
  */
 
 import { assert } from '../../errors/errors.ts';
-import type { Checkpoint, HistoryEntry } from './checkpoint.ts';
-import { makeCheckpoint } from './checkpoint.ts';
-import { beginAttempt, giveUpAttempt, resume, runOf } from './replicator-attempt.ts';
+import type { CheckpointHistoryEntry, ReplicationCheckpoint } from './checkpoint.ts';
+import { buildReplicationCheckpoint } from './checkpoint.ts';
+import {
+  beginReplicationAttempt,
+  failReplicationAttempt,
+  replicationRunOf,
+  resumeFromCheckpoints,
+} from './replicator-attempt.ts';
 import type {
-  Batch,
-  Effect,
+  ReplicationBatch,
+  ReplicationBatchStage,
+  ReplicationRun,
+  ReplicatorEffect,
   ReplicatorEvent,
   ReplicatorOptions,
   ReplicatorState,
-  Run,
-  Station,
-  Statistics,
+  ReplicatorStatistics,
 } from './replicator-model.ts';
 
-const noStatistics: Statistics = {
+const noStatistics: ReplicatorStatistics = {
   revisionsChecked: 0,
   missingRevisionsFound: 0,
   documentsRead: 0,
@@ -53,7 +58,7 @@ const noStatistics: Statistics = {
 };
 
 /** A replication that has not begun. `sessionId` must be new for every replicator. */
-export function createReplicator(options: ReplicatorOptions, sessionId: string, now: number): ReplicatorState {
+export function createReplicatorState(options: ReplicatorOptions, sessionId: string, now: number): ReplicatorState {
   return {
     options,
     sessionId,
@@ -68,32 +73,32 @@ export function createReplicator(options: ReplicatorOptions, sessionId: string, 
 }
 
 /** The next state, and the effects for the driver. The effects of one step are independent of each other. */
-export function step(
+export function stepReplicator(
   state: ReplicatorState,
   event: ReplicatorEvent,
-): { readonly state: ReplicatorState; readonly effects: readonly Effect[] } {
+): { readonly state: ReplicatorState; readonly effects: readonly ReplicatorEffect[] } {
   if (state.phase.kind === 'ended') return { state, effects: [] }; // Invariant 6.
   if ('attempt' in event && event.attempt !== state.attempt) return { state, effects: [] }; // Invariant 5.
-  const effects: Effect[] = [];
-  const recorded = record(state, event, effects);
+  const effects: ReplicatorEffect[] = [];
+  const recorded = recordEvent(state, event, effects);
   const next = recorded.phase.kind === 'running' ? evaluate(recorded, event.now, effects) : recorded;
-  checkInvariants(next);
+  checkReplicatorInvariants(next);
   return { state: next, effects };
 }
 
 /** Records an event. {@link evaluate} decides what follows from it. */
-function record(state: ReplicatorState, event: ReplicatorEvent, effects: Effect[]): ReplicatorState {
+function recordEvent(state: ReplicatorState, event: ReplicatorEvent, effects: ReplicatorEffect[]): ReplicatorState {
   switch (event.kind) {
     case 'start':
       assert(state.phase.kind === 'idle', 'a replication starts once');
-      return beginAttempt(state, event.now, effects);
+      return beginReplicationAttempt(state, event.now, effects);
     case 'checkpoints_read':
-      return resume(state, event);
+      return resumeFromCheckpoints(state, event);
     case 'failed':
-      return giveUpAttempt(state, event, effects);
+      return failReplicationAttempt(state, event, effects);
     case 'stop':
       effects.push({ kind: 'abandon' }, { kind: 'end', outcome: { kind: 'stopped' } });
-      return { ...state, phase: { kind: 'ended', outcome: { kind: 'stopped' }, run: runOf(state) } };
+      return { ...state, phase: { kind: 'ended', outcome: { kind: 'stopped' }, run: replicationRunOf(state) } };
     case 'tick':
       return wake(state, event.now, effects);
     default:
@@ -106,14 +111,14 @@ function record(state: ReplicatorState, event: ReplicatorEvent, effects: Effect[
  * Timers may fire a little early, and the clock may be set back. After an early tick, the rest of the pause is requested
  * again. When the remaining pause is longer than any pause can be, the clock was set back, and the pause ends.
  */
-function wake(state: ReplicatorState, now: number, effects: Effect[]): ReplicatorState {
+function wake(state: ReplicatorState, now: number, effects: ReplicatorEffect[]): ReplicatorState {
   if (state.phase.kind === 'running') {
     const { run } = state.phase;
     return run.wakeAt === undefined ? state : withRun(state, { ...run, wakeAt: undefined });
   }
   if (state.phase.kind !== 'backing_off') return state;
   const leftMs = state.phase.until - now;
-  if (leftMs <= 0 || leftMs > state.options.backOff.maxMs) return beginAttempt(state, now, effects);
+  if (leftMs <= 0 || leftMs > state.options.backOff.maxMs) return beginReplicationAttempt(state, now, effects);
   effects.push({ kind: 'tick_after', delayMs: leftMs });
   return state;
 }
@@ -123,22 +128,25 @@ type ProgressEvent = Exclude<
   { readonly kind: 'start' | 'checkpoints_read' | 'failed' | 'stop' | 'tick' }
 >;
 
-function recordProgress(state: ReplicatorState, run: Run, event: ProgressEvent): ReplicatorState {
+function recordProgress(state: ReplicatorState, run: ReplicationRun, event: ProgressEvent): ReplicatorState {
   switch (event.kind) {
     case 'changes_read':
-      return counting(withRun(state, recordChanges(state.options, run, event)), event);
+      return addStatistics(withRun(state, recordChanges(state.options, run, event)), event);
     case 'compared': {
-      const station = event.revisionsMissing === 0 ? 'finished' : 'compared';
+      const stage = event.revisionsMissing === 0 ? 'finished' : 'compared';
       const counts = {
         revisionsChecked: event.revisionsChecked,
         missingRevisionsFound: event.revisionsMissing,
       };
-      return counting(withRun(state, moveBatch(run, event.batch, 'comparing', station)), counts);
+      return addStatistics(withRun(state, moveBatch(run, event.batch, 'comparing', stage)), counts);
     }
     case 'fetched':
-      return counting(withRun(state, moveBatch(run, event.batch, 'fetching', 'fetched')), event);
+      return addStatistics(withRun(state, moveBatch(run, event.batch, 'fetching', 'fetched')), event);
     case 'written':
-      return counting(withRun({ ...state, failures: 0 }, moveBatch(run, event.batch, 'writing', 'finished')), event);
+      return addStatistics(
+        withRun({ ...state, failures: 0 }, moveBatch(run, event.batch, 'writing', 'finished')),
+        event,
+      );
     case 'committed':
       assert(run.saving.kind === 'committing', 'only a commit under way can end');
       return withRun(state, { ...run, saving: { kind: 'committed', sequence: run.saving.sequence } });
@@ -156,25 +164,25 @@ function recordProgress(state: ReplicatorState, run: Run, event: ProgressEvent):
   }
 }
 
-function counting(state: ReplicatorState, counts: Partial<Statistics>): ReplicatorState {
+function addStatistics(state: ReplicatorState, counts: Partial<ReplicatorStatistics>): ReplicatorState {
   const statistics = { ...state.statistics };
-  for (const name of Object.keys(statistics) as (keyof Statistics)[]) statistics[name] += counts[name] ?? 0;
+  for (const name of Object.keys(statistics) as (keyof ReplicatorStatistics)[]) statistics[name] += counts[name] ?? 0;
   return { ...state, statistics };
 }
 
 function recordChanges(
   options: ReplicatorOptions,
-  run: Run,
+  run: ReplicationRun,
   event: Extract<ReplicatorEvent, { readonly kind: 'changes_read' }>,
-): Run {
+): ReplicationRun {
   assert(run.reading !== undefined && run.reading.batch === event.batch, 'changes answer the read under way');
   const atEnd = event.pending === undefined ? event.rows < options.batchRows : event.pending === 0;
-  const batch: Batch = {
+  const batch: ReplicationBatch = {
     number: event.batch,
     since: run.readThrough,
     through: event.lastSequence,
     rows: event.rows,
-    station: event.rows === 0 ? 'finished' : 'read',
+    stage: event.rows === 0 ? 'finished' : 'read',
   };
   // A source that gets changes faster than they are read has no end. So a one-shot run also ends at a goal.
   const enough = !options.continuous && event.goalReached;
@@ -190,12 +198,12 @@ function recordChanges(
 }
 
 /** Decides from the state alone which work should be under way now. */
-function evaluate(state: ReplicatorState, now: number, effects: Effect[]): ReplicatorState {
+function evaluate(state: ReplicatorState, now: number, effects: ReplicatorEffect[]): ReplicatorState {
   assert(state.phase.kind === 'running', 'only a running attempt is evaluated');
   let run = withoutFinishedPrefix(state.phase.run);
-  run = startStation(state, run, effects, 'read', 'comparing');
-  run = startStation(state, run, effects, 'compared', 'fetching');
-  run = startStation(state, run, effects, 'fetched', 'writing');
+  run = startStage(state, run, effects, 'read', 'comparing');
+  run = startStage(state, run, effects, 'compared', 'fetching');
+  run = startStage(state, run, effects, 'fetched', 'writing');
   run = startReading(state.options, run, effects);
   let next: ReplicatorState = {
     ...withRun(state, run),
@@ -203,39 +211,39 @@ function evaluate(state: ReplicatorState, now: number, effects: Effect[]): Repli
     // Being up to date counts as a success. Otherwise a quiet feed whose connection breaks once a day would add up failures.
     failures: isDrained(run) ? 0 : state.failures,
   };
-  next = save(next, run, now, effects);
+  next = checkpointIfDue(next, run, now, effects);
   return endWhenDone(next, effects);
 }
 
-function withoutFinishedPrefix(run: Run): Run {
-  const unfinished = run.batches.findIndex((batch) => batch.station !== 'finished');
+function withoutFinishedPrefix(run: ReplicationRun): ReplicationRun {
+  const unfinished = run.batches.findIndex((batch) => batch.stage !== 'finished');
   const finished = unfinished === -1 ? run.batches : run.batches.slice(0, unfinished);
   const last = finished.at(-1);
   if (last === undefined) return run;
   return { ...run, batches: run.batches.slice(finished.length), finishedThrough: last.through };
 }
 
-type WorkStation = 'comparing' | 'fetching' | 'writing';
-const effectOf = { comparing: 'compare', fetching: 'fetch', writing: 'write' } as const;
+type WorkStage = 'comparing' | 'fetching' | 'writing';
+const effectKindOfStage = { comparing: 'compare', fetching: 'fetch', writing: 'write' } as const;
 
-function startStation(
+function startStage(
   state: ReplicatorState,
-  run: Run,
-  effects: Effect[],
-  waitingAt: Station,
-  station: WorkStation,
-): Run {
-  let atWork = run.batches.filter((batch) => batch.station === station).length;
+  run: ReplicationRun,
+  effects: ReplicatorEffect[],
+  waitingAt: ReplicationBatchStage,
+  stage: WorkStage,
+): ReplicationRun {
+  let atWork = run.batches.filter((batch) => batch.stage === stage).length;
   const batches = run.batches.map((batch) => {
-    if (batch.station !== waitingAt || atWork >= state.options.atWorkMax[station]) return batch;
+    if (batch.stage !== waitingAt || atWork >= state.options.atWorkMax[stage]) return batch;
     atWork += 1;
-    effects.push({ kind: effectOf[station], attempt: state.attempt, batch: batch.number });
-    return { ...batch, station };
+    effects.push({ kind: effectKindOfStage[stage], attempt: state.attempt, batch: batch.number });
+    return { ...batch, stage };
   });
   return { ...run, batches };
 }
 
-function startReading(options: ReplicatorOptions, run: Run, effects: Effect[]): Run {
+function startReading(options: ReplicatorOptions, run: ReplicationRun, effects: ReplicatorEffect[]): ReplicationRun {
   if (run.reading !== undefined || run.batches.length >= options.batchesInFlightMax) return run;
   if (run.feed === 'caught_up' && !options.continuous) return run;
   const batch = run.nextBatch;
@@ -251,14 +259,19 @@ function startReading(options: ReplicatorOptions, run: Run, effects: Effect[]): 
 }
 
 /** Commits the target and then writes a checkpoint, when the last one is old enough or all work is done. */
-function save(state: ReplicatorState, run: Run, now: number, effects: Effect[]): ReplicatorState {
+function checkpointIfDue(
+  state: ReplicatorState,
+  run: ReplicationRun,
+  now: number,
+  effects: ReplicatorEffect[],
+): ReplicatorState {
   const { options } = state;
   if (!options.useCheckpoints) return state;
   if (run.saving.kind === 'committed') {
     const { sequence } = run.saving;
     const ordinal = state.ordinal + 1;
     const entry = historyEntry(state, run, { sequence, ordinal, now });
-    const checkpoint = makeCheckpoint(entry, run.olderHistory);
+    const checkpoint = buildReplicationCheckpoint(entry, run.olderHistory);
     effects.push({ kind: 'write_checkpoint', attempt: state.attempt, checkpoint });
     return { ...withRun(state, { ...run, saving: { kind: 'writing', sequence } }), ordinal };
   }
@@ -274,11 +287,11 @@ function save(state: ReplicatorState, run: Run, now: number, effects: Effect[]):
   return withRun(state, { ...run, saving: { kind: 'committing', sequence: run.finishedThrough } });
 }
 
-function isDrained(run: Run): boolean {
+function isDrained(run: ReplicationRun): boolean {
   return run.feed === 'caught_up' && run.batches.length === 0;
 }
 
-function endWhenDone(state: ReplicatorState, effects: Effect[]): ReplicatorState {
+function endWhenDone(state: ReplicatorState, effects: ReplicatorEffect[]): ReplicatorState {
   assert(state.phase.kind === 'running', 'only a running attempt can be done');
   const { run } = state.phase;
   const isSaved = !state.options.useCheckpoints || run.saved === run.finishedThrough;
@@ -287,35 +300,40 @@ function endWhenDone(state: ReplicatorState, effects: Effect[]): ReplicatorState
   return { ...state, phase: { kind: 'ended', outcome: { kind: 'completed' }, run } };
 }
 
-function moveBatch(run: Run, number: number, from: Station, to: Station): Run {
+function moveBatch(
+  run: ReplicationRun,
+  number: number,
+  from: ReplicationBatchStage,
+  to: ReplicationBatchStage,
+): ReplicationRun {
   let moved = false;
   const batches = run.batches.map((batch) => {
     if (batch.number !== number) return batch;
-    assert(batch.station === from, `batch ${number} is at ${from}`);
+    assert(batch.stage === from, `batch ${number} is at ${from}`);
     moved = true;
-    return { ...batch, station: to };
+    return { ...batch, stage: to };
   });
   assert(moved, `batch ${number} exists`);
   return { ...run, batches };
 }
 
-function withRun(state: ReplicatorState, run: Run): ReplicatorState {
+function withRun(state: ReplicatorState, run: ReplicationRun): ReplicatorState {
   return { ...state, phase: { kind: 'running', run } };
 }
 
 /** The session so far, in the form of a checkpoint, for people. Undefined before the session has read changes. */
-export function report(state: ReplicatorState, now: number): Checkpoint | undefined {
-  const run = runOf(state);
+export function buildReplicationReport(state: ReplicatorState, now: number): ReplicationCheckpoint | undefined {
+  const run = replicationRunOf(state);
   if (run === undefined) return undefined;
   const entry = historyEntry(state, run, { sequence: run.finishedThrough, ordinal: state.ordinal, now });
-  return makeCheckpoint(entry, run.olderHistory);
+  return buildReplicationCheckpoint(entry, run.olderHistory);
 }
 
 function historyEntry(
   state: ReplicatorState,
-  run: Run,
+  run: ReplicationRun,
   at: { readonly sequence: string; readonly ordinal: number; readonly now: number },
-): HistoryEntry {
+): CheckpointHistoryEntry {
   const { statistics, options } = state;
   return {
     session_id: state.sessionId,
@@ -334,7 +352,7 @@ function historyEntry(
 }
 
 /** Checks the invariants of the header that a state can show. @throws Error when one is broken */
-export function checkInvariants(state: ReplicatorState): void {
+export function checkReplicatorInvariants(state: ReplicatorState): void {
   if (state.phase.kind !== 'running') return;
   const { run } = state.phase;
   const { options } = state;
@@ -347,9 +365,9 @@ export function checkInvariants(state: ReplicatorState): void {
   }
   assert(since === run.readThrough, 'the last batch ends where the next read begins (2)');
   assert(run.batches.length <= options.batchesInFlightMax, 'batches in flight are bounded (3)');
-  for (const station of ['comparing', 'fetching', 'writing'] as const) {
-    const atWork = run.batches.filter((batch) => batch.station === station).length;
-    assert(atWork <= options.atWorkMax[station], `batches at work at ${station} are bounded (3)`);
+  for (const stage of ['comparing', 'fetching', 'writing'] as const) {
+    const atWork = run.batches.filter((batch) => batch.stage === stage).length;
+    assert(atWork <= options.atWorkMax[stage], `batches at work at ${stage} are bounded (3)`);
   }
-  assert(run.batches[0]?.station !== 'finished', 'the finished prefix is dropped at once (1)');
+  assert(run.batches[0]?.stage !== 'finished', 'the finished prefix is dropped at once (1)');
 }

@@ -12,58 +12,61 @@
 
 import type { Database } from '../../database/database.ts';
 import type { Databases } from '../../database/databases.ts';
-import type { Catalog } from '../../log/catalog/catalog.ts';
+import type { CatalogStateMachine } from '../../log/catalog/catalog.ts';
 import type { LoggedRevision } from '../../log/catalog/commands.ts';
-import { referenceOf } from '../../log/catalog/feed-lineage.ts';
-import { formerLogOf, type KnownDatabase } from '../../log/catalog/former-log.ts';
-import { storedAttachment } from '../../log/catalog/log-turns.ts';
-import { identityOf } from '../../log/catalog/replication-choice.ts';
-import { nameAside } from '../../log/catalog/set-aside.ts';
-import type { CommittedEntry } from '../../log/group/group.ts';
-import type { Log } from '../../runtime/log.ts';
-import type { Store } from '../../store/store.ts';
-import { type ContentPart, LateContents } from './late-contents.ts';
-import { worthRecovering } from './recovery.ts';
-import type { Late, LateAnswer, NotTaken } from './recovery-codec.ts';
+import { findDatabaseRefByIdentity } from '../../log/catalog/feed-lineage.ts';
+import { type DatabaseNameAndIdentity, findDivergedLogRecord } from '../../log/catalog/former-log.ts';
+import { loggedStubToAttachmentEdit } from '../../log/catalog/log-turns.ts';
+import { clusterWideDatabaseIdentityOf } from '../../log/catalog/replication-choice.ts';
+import { nodeLocalDatabaseNameOf } from '../../log/catalog/set-aside.ts';
+import type { CommittedLogEntry } from '../../log/group/group.ts';
+import type { Logger } from '../../runtime/log.ts';
+import type { KeyValueStore } from '../../store/store.ts';
+import { type AttachmentLogCommand, RecoveryAttachmentFinder } from './late-contents.ts';
+import { selectRevisionsToRecover } from './recovery.ts';
+import type { DeposedLeaderWrite, DeposedLeaderWriteResponse, RecoveredRevisionRejection } from './recovery-codec.ts';
 
-export interface BringingBackContext {
-  readonly catalog: Catalog;
+export interface WriteRecoveryContext {
+  readonly catalog: CatalogStateMachine;
   readonly databases: Databases;
-  readonly store: Store;
-  readonly log: Log;
+  readonly store: KeyValueStore;
+  readonly log: Logger;
   /** Asks the present leader, wherever it is. @throws when there is none, or it does not answer */
-  readonly ask: (late: Late) => Promise<LateAnswer>;
+  readonly sendToLeader: (write: DeposedLeaderWrite) => Promise<DeposedLeaderWriteResponse>;
 }
 
 /** The number of attachment chunks that are sent together, and share an fsync. */
 const chunksAtOnce = 8;
 
-/** @param lineage see {@link worthRecovering} */
-export async function bringBack(
-  context: BringingBackContext,
-  entries: readonly CommittedEntry[],
+/** @param lineage see {@link selectRevisionsToRecover} */
+export async function recoverDeposedLeaderWrites(
+  context: WriteRecoveryContext,
+  entries: readonly CommittedLogEntry[],
   { epoch, lineage }: { readonly epoch: number; readonly lineage: number | undefined },
 ): Promise<void> {
   const { catalog, databases, log, store } = context;
   // A fetched state may just be replacing the data here, and the entries left the log with it. This waits until that is done.
-  await catalog.log.alone(async () => undefined);
-  const former = formerLogOf(store, epoch);
+  await catalog.log.runExclusive(async () => undefined);
+  const former = findDivergedLogRecord(store, epoch);
   const common = former?.through.term === epoch ? former.through.index : 0;
   const own = entries.filter(({ index }) => index > common);
   const present = () =>
     [...catalog.names()].flatMap(([reference, name]) => {
-      const all = [{ reference, identity: identityOf(databases, name) }, ...(databases.replication(name).past ?? [])];
+      const all = [
+        { reference, identity: clusterWideDatabaseIdentityOf(databases, name) },
+        ...(databases.replication(name).past ?? []),
+      ];
       return all.map((each) => [each.reference, { name, identity: each.identity }] as const);
     });
-  const known = new Map<number, KnownDatabase>(former?.databases ?? present());
-  const contents = new LateContents(entries);
+  const known = new Map<number, DatabaseNameAndIdentity>(former?.databases ?? present());
+  const contents = new RecoveryAttachmentFinder(entries);
   const sum = { brought: 0, keptHere: 0 };
-  for (const { database, revisions, staysHere } of worthRecovering(own, epoch, lineage)) {
-    const meant = known.get(database);
+  for (const { database, revisions, staysHere } of selectRevisionsToRecover(own, epoch, lineage)) {
+    const target = known.get(database);
     // The group has dropped this database since.
-    if (meant === undefined) continue;
-    const batch = new LateBatch(context, { epoch, meant, contents });
-    const { brought, keptHere } = await (staysHere ? batch.keepHere(revisions) : batch.bring(revisions));
+    if (target === undefined) continue;
+    const batch = new RecoveryBatch(context, { epoch, target, contents });
+    const { brought, keptHere } = await (staysHere ? batch.keepHere(revisions) : batch.recover(revisions));
     sum.brought += brought;
     sum.keptHere += keptHere;
   }
@@ -72,8 +75,8 @@ export async function bringBack(
 
 interface BatchOptions {
   readonly epoch: number;
-  readonly meant: KnownDatabase;
-  readonly contents: LateContents;
+  readonly target: DatabaseNameAndIdentity;
+  readonly contents: RecoveryAttachmentFinder;
 }
 
 interface Counts {
@@ -81,32 +84,32 @@ interface Counts {
   readonly keptHere: number;
 }
 
-class LateBatch {
-  readonly #context: BringingBackContext;
+class RecoveryBatch {
+  readonly #context: WriteRecoveryContext;
   readonly #options: BatchOptions;
 
-  constructor(context: BringingBackContext, options: BatchOptions) {
+  constructor(context: WriteRecoveryContext, options: BatchOptions) {
     this.#context = context;
     this.#options = options;
   }
 
-  async bring(revisions: readonly LoggedRevision[]): Promise<Counts> {
+  async recover(revisions: readonly LoggedRevision[]): Promise<Counts> {
     const replica = this.#replica();
-    const isSwitched = replica !== undefined && !this.#context.catalog.carries(replica.name);
+    const isSwitched = replica !== undefined && !this.#context.catalog.logsContentOf(replica.name);
     const except = await (isSwitched ? this.#moveIn(replica.name, revisions) : this.#offer(revisions));
     if (except === 'unknown_database') {
-      const aside = this.#aside();
-      if (aside !== undefined) await this.#keep(aside, revisions);
-      return { brought: 0, keptHere: aside === undefined ? 0 : revisions.length };
+      const nodeLocal = this.#nodeLocal();
+      if (nodeLocal !== undefined) await this.#keep(nodeLocal, revisions);
+      return { brought: 0, keptHere: nodeLocal === undefined ? 0 : revisions.length };
     }
     for (const { id, reason } of except) {
-      const aside = this.#aside() ?? (await this.#context.databases.create(this.#asideName));
+      const nodeLocal = this.#nodeLocal() ?? (await this.#context.databases.create(this.#nodeLocalName));
       await this.#keep(
-        aside,
+        nodeLocal,
         revisions.filter((revision) => revision.id === id),
       );
       this.#context.log.error(
-        { database: this.#options.meant.name, document: id, reason, keptIn: aside.name },
+        { database: this.#options.target.name, document: id, reason, keptIn: nodeLocal.name },
         'a late write that the group cannot take is kept on this node',
       );
     }
@@ -114,56 +117,58 @@ class LateBatch {
   }
 
   async keepHere(revisions: readonly LoggedRevision[]): Promise<Counts> {
-    const aside = this.#aside() ?? (await this.#context.databases.create(this.#asideName));
-    await this.#keep(aside, revisions);
+    const nodeLocal = this.#nodeLocal() ?? (await this.#context.databases.create(this.#nodeLocalName));
+    await this.#keep(nodeLocal, revisions);
     this.#context.log.error(
-      { database: this.#options.meant.name, documents: revisions.length, keptIn: aside.name },
+      { database: this.#options.target.name, documents: revisions.length, keptIn: nodeLocal.name },
       'transactions that a forced membership gave up are kept on this node',
     );
     return { brought: 0, keptHere: revisions.length };
   }
 
   /** Offers revisions to the leader. Returns those that it cannot take, even with all contents that are here. */
-  async #offer(revisions: readonly LoggedRevision[]): Promise<readonly NotTaken[] | 'unknown_database'> {
-    const answer = await this.#write(revisions);
-    if (answer.kind === 'unknown_database') return answer.kind;
-    const incomplete = new Set(answer.except.flatMap(({ id, missing }) => (missing.length > 0 ? [id] : [])));
-    if (incomplete.size === 0) return answer.except;
-    for (const blob of new Set(answer.except.flatMap(({ missing }) => missing))) await this.#send(blob);
+  async #offer(
+    revisions: readonly LoggedRevision[],
+  ): Promise<readonly RecoveredRevisionRejection[] | 'unknown_database'> {
+    const response = await this.#write(revisions);
+    if (response.kind === 'unknown_database') return response.kind;
+    const incomplete = new Set(response.except.flatMap(({ id, missing }) => (missing.length > 0 ? [id] : [])));
+    if (incomplete.size === 0) return response.except;
+    for (const blob of new Set(response.except.flatMap(({ missing }) => missing))) await this.#sendAttachment(blob);
     const again = await this.#write(revisions.filter(({ id }) => incomplete.has(id)));
     if (again.kind === 'unknown_database') return again.kind;
-    return [...answer.except.filter(({ id }) => !incomplete.has(id)), ...again.except];
+    return [...response.except.filter(({ id }) => !incomplete.has(id)), ...again.except];
   }
 
   /** Lets revisions move into a database that has no single leader any more. Returns those whose attachments are not here. */
-  async #moveIn(into: string, revisions: readonly LoggedRevision[]): Promise<readonly NotTaken[]> {
+  async #moveIn(into: string, revisions: readonly LoggedRevision[]): Promise<readonly RecoveredRevisionRejection[]> {
     const { databases } = this.#context;
     const isHere = ({ blob }: { readonly blob: string }) => {
       const [part] = this.#contentOf(blob);
       return part !== undefined;
     };
-    const whole = revisions.filter(({ attachments }) => attachments.every(isHere));
+    const complete = revisions.filter(({ attachments }) => attachments.every(isHere));
     // A replica that moves in is deleted at the end of its feed, so it gets its revisions first.
-    const name = `${this.#asideName}-late`;
-    await this.#keep(databases.has(name) ? databases.get(name) : await databases.create(name), whole);
-    const { identity } = this.#options.meant;
+    const name = `${this.#nodeLocalName}-late`;
+    await this.#keep(databases.has(name) ? databases.get(name) : await databases.create(name), complete);
+    const { identity } = this.#options.target;
     const moving = { strategy: 'multi-leader', movesInto: into, movesIntoIdentity: identity } as const;
-    await databases.setAside(name, nameAside(into, databases.get(name).incarnation), moving);
+    await databases.setAside(name, nodeLocalDatabaseNameOf(into, databases.get(name).incarnation), moving);
     const reason = 'The content of an attachment is not here.';
-    return revisions.flatMap((each) => (whole.includes(each) ? [] : { id: each.id, reason, missing: [] }));
+    return revisions.flatMap((each) => (complete.includes(each) ? [] : { id: each.id, reason, missing: [] }));
   }
 
-  #write(revisions: readonly LoggedRevision[]): Promise<LateAnswer> {
-    const { epoch, meant } = this.#options;
+  #write(revisions: readonly LoggedRevision[]): Promise<DeposedLeaderWriteResponse> {
+    const { epoch, target } = this.#options;
     const command = { kind: 'write', database: 0, revisions } as const;
-    return this.#context.ask({ epoch, identity: meant.identity, command });
+    return this.#context.sendToLeader({ epoch, identity: target.identity, command });
   }
 
-  async #send(blob: string): Promise<void> {
-    const { epoch, meant } = this.#options;
-    const send = (parts: readonly ContentPart[]) =>
-      Promise.all(parts.map((command) => this.#context.ask({ epoch, identity: meant.identity, command })));
-    let chunks: ContentPart[] = [];
+  async #sendAttachment(blob: string): Promise<void> {
+    const { epoch, target } = this.#options;
+    const send = (parts: readonly AttachmentLogCommand[]) =>
+      Promise.all(parts.map((command) => this.#context.sendToLeader({ epoch, identity: target.identity, command })));
+    let chunks: AttachmentLogCommand[] = [];
     for (const part of this.#contentOf(blob)) {
       if (part.kind === 'blob' || chunks.length >= chunksAtOnce) {
         await send(chunks);
@@ -174,30 +179,30 @@ class LateBatch {
     await send(chunks);
   }
 
-  #contentOf(blob: string): Iterable<ContentPart> {
-    const places = [this.#replica(), this.#aside()].filter((place) => place !== undefined);
-    return this.#options.contents.of(blob, places);
+  #contentOf(blob: string): Iterable<AttachmentLogCommand> {
+    const databases = [this.#replica(), this.#nodeLocal()].filter((database) => database !== undefined);
+    return this.#options.contents.partsOf(blob, databases);
   }
 
   #replica(): Database | undefined {
     const { catalog, databases } = this.#context;
-    const reference = referenceOf(databases, catalog.names(), this.#options.meant.identity);
+    const reference = findDatabaseRefByIdentity(databases, catalog.names(), this.#options.target.identity);
     return reference === undefined ? undefined : catalog.database(reference);
   }
 
-  get #asideName(): string {
-    const { identity, name } = this.#options.meant;
-    return nameAside(name, identity);
+  get #nodeLocalName(): string {
+    const { identity, name } = this.#options.target;
+    return nodeLocalDatabaseNameOf(name, identity);
   }
 
-  #aside(): Database | undefined {
+  #nodeLocal(): Database | undefined {
     const { databases } = this.#context;
-    return databases.has(this.#asideName) ? databases.get(this.#asideName) : undefined;
+    return databases.has(this.#nodeLocalName) ? databases.get(this.#nodeLocalName) : undefined;
   }
 
   /** Keeps revisions on this node, without attachments whose content is not here. */
-  async #keep(aside: Database, revisions: readonly LoggedRevision[]): Promise<void> {
-    const { blobs } = aside;
+  async #keep(nodeLocal: Database, revisions: readonly LoggedRevision[]): Promise<void> {
+    const { blobs } = nodeLocal;
     for (const blob of new Set(revisions.flatMap(({ attachments }) => attachments.map((stub) => stub.blob)))) {
       if (blobs.willBeNamed(blob)) continue;
       for (const part of this.#contentOf(blob)) {
@@ -207,13 +212,13 @@ class LateBatch {
     }
     const arrivals = revisions.map((revision) => {
       const attachments = revision.attachments.filter(({ blob }) => blobs.willBeNamed(blob));
-      return { ...revision, attachments: attachments.map(storedAttachment) };
+      return { ...revision, attachments: attachments.map(loggedStubToAttachmentEdit) };
     });
-    for (const failed of await aside.insert(arrivals)) {
+    for (const failed of await nodeLocal.insert(arrivals)) {
       // Another try would not help, and would hold up the other writes.
       if (failed.kind === 'failed')
         this.#context.log.error(
-          { err: failed.error, database: aside.name, document: failed.id },
+          { err: failed.error, database: nodeLocal.name, document: failed.id },
           'a late write is lost',
         );
     }

@@ -4,26 +4,26 @@
  */
 
 import type { Database } from '../../database/database.ts';
-import { type Command, decodeCommand } from '../../log/catalog/commands.ts';
-import type { CommittedEntry } from '../../log/group/group.ts';
+import { decodeRaftCommand, type RaftCommand } from '../../log/catalog/commands.ts';
+import type { CommittedLogEntry } from '../../log/group/group.ts';
 
-export type ContentPart = Extract<Command, { kind: 'chunk' | 'blob' }>;
+export type AttachmentLogCommand = Extract<RaftCommand, { kind: 'chunk' | 'blob' }>;
 
-interface Logged {
-  readonly chunks: Map<string, Extract<ContentPart, { kind: 'chunk' }>[]>;
-  readonly blobs: Map<string, Extract<ContentPart, { kind: 'blob' }>>;
+interface LoggedAttachments {
+  readonly chunks: Map<string, Extract<AttachmentLogCommand, { kind: 'chunk' }>[]>;
+  readonly blobs: Map<string, Extract<AttachmentLogCommand, { kind: 'blob' }>>;
 }
 
-export class LateContents {
-  readonly #entries: readonly CommittedEntry[];
-  #logged: Logged | undefined;
+export class RecoveryAttachmentFinder {
+  readonly #entries: readonly CommittedLogEntry[];
+  #logged: LoggedAttachments | undefined;
 
-  constructor(entries: readonly CommittedEntry[]) {
+  constructor(entries: readonly CommittedLogEntry[]) {
     this.#entries = entries;
   }
 
   /** Yields the chunks of a content and then its record, or nothing if the content is not here. */
-  *of(blob: string, databases: readonly Database[]): Iterable<ContentPart> {
+  *partsOf(blob: string, databases: readonly Database[]): Iterable<AttachmentLogCommand> {
     const holder = databases.find(({ blobs }) => blobs.willBeNamed(blob));
     if (holder === undefined) {
       yield* this.#fromLog(blob);
@@ -36,7 +36,7 @@ export class LateContents {
     yield { kind: 'blob', database: 0, blob, digest, length, chunkSet };
   }
 
-  #fromLog(blob: string): readonly ContentPart[] {
+  #fromLog(blob: string): readonly AttachmentLogCommand[] {
     this.#logged ??= readContents(this.#entries);
     const record = this.#logged.blobs.get(blob);
     const chunks = (record && this.#logged.chunks.get(record.chunkSet)) ?? [];
@@ -45,10 +45,10 @@ export class LateContents {
   }
 }
 
-function readContents(entries: readonly CommittedEntry[]): Logged {
-  const logged: Logged = { chunks: new Map(), blobs: new Map() };
+function readContents(entries: readonly CommittedLogEntry[]): LoggedAttachments {
+  const logged: LoggedAttachments = { chunks: new Map(), blobs: new Map() };
   for (const { data } of entries) {
-    const command = decodeCommand(data);
+    const command = decodeRaftCommand(data);
     if (command.kind === 'blob') logged.blobs.set(command.blob, command);
     if (command.kind !== 'chunk') continue;
     const chunks = logged.chunks.get(command.chunkSet);

@@ -1,18 +1,23 @@
 /** The losing side of a forced promotion comes back, with databases and documents that only this side has. */
 
 import { afterEach, describe, expect, it } from 'vitest';
-import { bodyValue, write } from '../../../test/support/memory-database.ts';
-import { until } from '../../../test/support/peer-nodes.ts';
-import { applyInBatches, openReplica, TestLog, type TestReplica } from '../../../test/support/scripted-log.ts';
+import { readBodyValue, writeDocument } from '../../../test/support/memory-database.ts';
+import { retryUntilPassing } from '../../../test/support/peer-nodes.ts';
 import {
-  type ClusterNode,
+  applyEntriesInBatches,
+  openScriptedFollower,
+  type ScriptedLogReplica,
+  ScriptedRaftLog,
+} from '../../../test/support/scripted-log.ts';
+import {
   closeClusterNodes,
-  leaderAmong,
+  type SingleLeaderTestNode,
   startClusterNode,
+  waitForLeaderAmong,
 } from '../../../test/support/single-leader-nodes.ts';
-import { transfer } from '../../../test/support/state-transfer.ts';
+import { transferSnapshot } from '../../../test/support/state-transfer.ts';
 import type { AckSettings } from '../../database/model.ts';
-import { asIndex, asTerm, type Epoch } from '../../log/group/raft/entry.ts';
+import { asLogIndex, asRaftTerm, type LeaderEpoch } from '../../log/group/raft/entry.ts';
 import type { NodeId } from '../../replication/strategy.ts';
 
 const ack: AckSettings = {
@@ -27,58 +32,58 @@ const advertised = { isAdvertised: true };
 
 afterEach(closeClusterNodes);
 
-const epochsOf = (...began: readonly (readonly [term: number, firstIndex: number])[]): Epoch[] =>
+const epochsOf = (...began: readonly (readonly [term: number, firstIndex: number])[]): LeaderEpoch[] =>
   began.map(([term, firstIndex]) => {
-    return { term: asTerm(term), leader: `n${term}#0` as NodeId, firstIndex: asIndex(firstIndex) };
+    return { term: asRaftTerm(term), leader: `n${term}#0` as NodeId, firstIndex: asLogIndex(firstIndex) };
   });
 
 describe('A state of a group that went on by itself', () => {
   /** Two sides with the same entries 1 to 3. After that, each side has databases of its own. */
   async function forked() {
-    const log = new TestLog();
+    const log = new ScriptedRaftLog();
     const lost = await log.openLeader();
     for (const name of ['ledger', 'dropped']) await create(lost, name);
-    await write(lost.databases.get('ledger'), 'x', { by: 'both' });
-    await log.settled();
-    const kept = await openReplica();
-    await applyInBatches(kept, log.entries, [3]);
+    await writeDocument(lost.databases.get('ledger'), 'x', { by: 'both' });
+    await log.whenApplied();
+    const kept = await openScriptedFollower();
+    await applyEntriesInBatches(kept, log.entries, [3]);
     await kept.databases.drop('dropped', []);
-    const from = await openReplica(kept.store.crash());
-    await from.catalog.enterLineage({ index: asIndex(4), term: asTerm(9) });
+    const from = await openScriptedFollower(kept.store.crash());
+    await from.catalog.enterLineage({ index: asLogIndex(4), term: asRaftTerm(9) });
     await create(lost, 'own');
-    for (const name of ['ledger', 'own']) await write(lost.databases.get(name), 'y', { by: 'one side' });
-    await log.settled();
+    for (const name of ['ledger', 'own']) await writeDocument(lost.databases.get(name), 'y', { by: 'one side' });
+    await log.whenApplied();
     const epochs = { from: epochsOf([1, 0], [9, 5]), to: epochsOf([1, 0]) };
     return { from, lost, transferred: { from, to: lost, scope: 'whole', epochs } as const };
   }
 
-  const asideOn = ({ databases }: TestReplica) => databases.names().filter((name) => name.includes('-local-'));
+  const asideOn = ({ databases }: ScriptedLogReplica) => databases.names().filter((name) => name.includes('-local-'));
 
   it('leaves what the group never knew under another name, and takes along what it dropped', async () => {
     const { lost, transferred } = await forked();
-    await transfer(transferred);
+    await transferSnapshot(transferred);
     expect(lost.databases.names()).toEqual(['ledger', expect.stringMatching(/^own-local-/)]);
-    expect(bodyValue(lost.databases.get(asideOn(lost)[0]!), 'y')).toEqual({ by: 'one side' });
+    expect(readBodyValue(lost.databases.get(asideOn(lost)[0]!), 'y')).toEqual({ by: 'one side' });
   });
 
   it('leaves a copy of what the log has no longer, and is older than where both went on', async () => {
     const { lost, transferred } = await forked();
-    await transfer({ ...transferred, logStart: 5 });
+    await transferSnapshot({ ...transferred, logStart: 5 });
     expect(asideOn(lost)).toEqual([expect.stringMatching(/^ledger-local-/), expect.stringMatching(/^own-local-/)]);
-    expect(bodyValue(lost.databases.get(asideOn(lost)[0]!), 'y')).toEqual({ by: 'one side' });
+    expect(readBodyValue(lost.databases.get(asideOn(lost)[0]!), 'y')).toEqual({ by: 'one side' });
     expect(lost.databases.get('ledger').read('y')).toEqual({ kind: 'missing' });
   });
 });
 
-async function create({ cluster }: Pick<ClusterNode, 'cluster'>, name: string): Promise<void> {
+async function create({ cluster }: Pick<SingleLeaderTestNode, 'cluster'>, name: string): Promise<void> {
   await cluster.createDatabase(name, { strategy: 'single-leader', ack });
 }
 
 interface Sides {
   /** Writes on the side that is given up. The other side keeps the state from before. */
-  readonly lost: (leader: ClusterNode) => Promise<void>;
+  readonly lost: (leader: SingleLeaderTestNode) => Promise<void>;
   /** Writes on the node that is forced to lead. */
-  readonly kept: (leader: ClusterNode) => Promise<void>;
+  readonly kept: (leader: SingleLeaderTestNode) => Promise<void>;
 }
 
 /**
@@ -87,10 +92,10 @@ interface Sides {
  */
 async function partedAndBack({ kept, lost }: Sides) {
   const nodes = await Promise.all(names.map((name) => startClusterNode(name, names, undefined, advertised)));
-  const leader = await leaderAmong(nodes);
+  const leader = await waitForLeaderAmong(nodes);
   await create(leader, 'common');
   await create(leader, 'dropped');
-  await write(leader.databases.get('common'), 'before', { n: 0 });
+  await writeDocument(leader.databases.get('common'), 'before', { n: 0 });
   const survivor = nodes.find((node) => node !== leader)!;
   await survivor.cluster.readBarrier();
   await survivor.close();
@@ -101,12 +106,12 @@ async function partedAndBack({ kept, lost }: Sides) {
   await Promise.all(others.map((node) => node.close()));
   const forced = await startClusterNode(survivor.name, names, survivor.directory, advertised);
   await forced.cluster.promote({ dryRun: false, force: true });
-  await leaderAmong([forced]);
+  await waitForLeaderAmong([forced]);
   await kept(forced);
   const back = await Promise.all(
     others.map(({ directory, name }) => startClusterNode(name, names, directory, advertised)),
   );
-  await until(() => {
+  await retryUntilPassing(() => {
     const status = forced.cluster.status();
     for (const { cluster } of back) {
       expect(cluster.status()).toMatchObject({ leader: forced.name, applied: status.applied });
@@ -120,7 +125,8 @@ it('keeps the databases that only it had, on its own nodes, and none of their do
   const { back, forced } = await partedAndBack({
     lost: async (leader) => {
       for (const name of ['lost0', 'lost1']) await create(leader, name);
-      for (const name of ['lost0', 'lost1', 'common']) await write(leader.databases.get(name), `in-${name}`, { name });
+      for (const name of ['lost0', 'lost1', 'common'])
+        await writeDocument(leader.databases.get(name), `in-${name}`, { name });
     },
     kept: async (leader) => {
       await leader.cluster.deleteDatabase('dropped');
@@ -128,7 +134,9 @@ it('keeps the databases that only it had, on its own nodes, and none of their do
     },
   });
   const all = ['common', 'lost1', 'new0', 'new1', 'new2', 'new3'];
-  await until(() => expect(bodyValue(forced.databases.get('common'), 'in-common')).toEqual({ name: 'common' }));
+  await retryUntilPassing(() =>
+    expect(readBodyValue(forced.databases.get('common'), 'in-common')).toEqual({ name: 'common' }),
+  );
   expect(forced.databases.names().filter((name) => !name.startsWith('_'))).toEqual(all);
   for (const name of all.slice(1)) expect(forced.databases.get(name).documentCount()).toBe(0);
   for (const { databases } of back) {
@@ -136,7 +144,7 @@ it('keeps the databases that only it had, on its own nodes, and none of their do
     expect(aside).toEqual([expect.stringMatching(/^lost0-local-/), expect.stringMatching(/^lost1-local-/)]);
     for (const name of aside) {
       const original = name.slice(0, 5);
-      expect(bodyValue(databases.get(name), `in-${original}`)).toEqual({ name: original });
+      expect(readBodyValue(databases.get(name), `in-${original}`)).toEqual({ name: original });
     }
     expect(databases.names().filter((name) => !name.startsWith('_') && !aside.includes(name))).toEqual(all);
   }

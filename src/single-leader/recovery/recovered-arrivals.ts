@@ -5,45 +5,45 @@
 
 import type { Database } from '../../database/database.ts';
 import type { Databases } from '../../database/databases.ts';
-import { switched } from '../../database/gate.ts';
+import { databaseSwitchedError } from '../../database/gate.ts';
 import type { DocumentRevision } from '../../database/model.ts';
 import type { Revision } from '../../document/graph/revision.ts';
-import type { Catalog } from '../../log/catalog/catalog.ts';
+import type { CatalogStateMachine } from '../../log/catalog/catalog.ts';
 import type { LoggedRevision } from '../../log/catalog/commands.ts';
-import { referenceOf } from '../../log/catalog/feed-lineage.ts';
-import { storedAttachment } from '../../log/catalog/log-turns.ts';
-import { type CommandLog, catalogAck } from '../../log/writes/command-log.ts';
-import { type Noted, RecoveredNotes } from './recovered-notes.ts';
-import type { Late, LateAnswer, NotTaken } from './recovery-codec.ts';
+import { findDatabaseRefByIdentity } from '../../log/catalog/feed-lineage.ts';
+import { loggedStubToAttachmentEdit } from '../../log/catalog/log-turns.ts';
+import { catalogAckSettings, type RaftCommandProposer } from '../../log/writes/command-log.ts';
+import { RecoveredRevisionJournal, type RecoveredRevisionRecord } from './recovered-notes.ts';
+import type { DeposedLeaderWrite, DeposedLeaderWriteResponse, RecoveredRevisionRejection } from './recovery-codec.ts';
 
-export interface RecoveredArrivalsContext {
-  readonly catalog: Catalog;
+export interface RecoveredWriteReceiverContext {
+  readonly catalog: CatalogStateMachine;
   readonly databases: Databases;
-  readonly log: CommandLog;
+  readonly log: RaftCommandProposer;
 }
 
-export class RecoveredArrivals {
-  readonly #context: RecoveredArrivalsContext;
-  readonly #notes = new RecoveredNotes();
+export class RecoveredWriteReceiver {
+  readonly #context: RecoveredWriteReceiverContext;
+  readonly #journal = new RecoveredRevisionJournal();
 
-  constructor(context: RecoveredArrivalsContext) {
+  constructor(context: RecoveredWriteReceiverContext) {
     this.#context = context;
   }
 
   /** @throws TercetError `not_leader` when this node does not lead */
-  async take({ command, epoch, identity }: Late): Promise<LateAnswer> {
+  async take({ command, epoch, identity }: DeposedLeaderWrite): Promise<DeposedLeaderWriteResponse> {
     const { catalog, databases, log } = this.#context;
     log.requireLeading();
-    const reference = referenceOf(databases, catalog.names(), identity);
+    const reference = findDatabaseRefByIdentity(databases, catalog.names(), identity);
     const database = reference === undefined ? undefined : catalog.database(reference);
     if (reference === undefined || database === undefined) return { kind: 'unknown_database' };
     // This node may not write such a database. The deposed leader takes another way once it has heard of the switch.
-    if (!catalog.carries(database.name)) throw switched();
+    if (!catalog.logsContentOf(database.name)) throw databaseSwitchedError();
     const done = log.expedite();
     try {
       if (command.kind === 'write')
         return { kind: 'taken', except: await this.#join(database, epoch, command.revisions) };
-      const { applied } = await log.log([{ ...command, database: reference }], catalogAck, {});
+      const { applied } = await log.propose([{ ...command, database: reference }], catalogAckSettings, {});
       // A write that names a content is checked against applied state. Once the record of the content is applied, its chunks are,
       // too.
       if (command.kind === 'blob') await applied;
@@ -54,11 +54,15 @@ export class RecoveredArrivals {
   }
 
   /** Adds revisions, each of another document. Returns those that cannot be taken. */
-  async #join(database: Database, epoch: number, revisions: readonly LoggedRevision[]): Promise<readonly NotTaken[]> {
+  async #join(
+    database: Database,
+    epoch: number,
+    revisions: readonly LoggedRevision[],
+  ): Promise<readonly RecoveredRevisionRejection[]> {
     const keptBy = new Map<string, Revision>();
     const arrivals = revisions.map((revision) => ({
       ...revision,
-      attachments: revision.attachments.map(storedAttachment),
+      attachments: revision.attachments.map(loggedStubToAttachmentEdit),
     }));
     const failures = await database.insert(arrivals, {
       onOvertaken: (overtaken) => keptBy.set(overtaken.id, overtaken.keptBy),
@@ -67,7 +71,7 @@ export class RecoveredArrivals {
       failures.flatMap((one) => (one.kind === 'failed' ? [[one.id, one.error.reason] as const] : [])),
     );
     const taken = revisions.filter(({ id }) => !reasons.has(id));
-    await this.#notes.add(database, epoch, taken, ({ id, revision }): Noted => {
+    await this.#journal.add(database, epoch, taken, ({ id, revision }): RecoveredRevisionRecord => {
       const tombstone = keptBy.get(id) ?? tombstoneOf(database, id, revision);
       return { id, rev: revision, ...(tombstone !== undefined && { kept_by: tombstone }) };
     });

@@ -14,7 +14,7 @@ import { canonicalJson } from '../../document/json/canonical-json.ts';
 import { TercetError } from '../../errors/errors.ts';
 import type { LoggedRevision } from '../../log/catalog/commands.ts';
 
-export interface Noted {
+export interface RecoveredRevisionRecord {
   readonly id: string;
   readonly rev: string;
   readonly kept_by?: string;
@@ -22,50 +22,52 @@ export interface Noted {
 
 const revisionsPerPart = 1_000;
 
-interface Remembered {
+interface CachedJournal {
   readonly database: Database;
   readonly epoch: number;
   /** The names of all revisions that were noted, by revision and id. */
-  readonly noted: Set<string>;
+  readonly recorded: Set<string>;
   /** The number of the last part. */
   part: number;
   revision: string | undefined;
-  revisions: readonly Noted[];
+  revisions: readonly RecoveredRevisionRecord[];
 }
 
-export class RecoveredNotes {
-  #remembered: Remembered | undefined;
+export class RecoveredRevisionJournal {
+  #cached: CachedJournal | undefined;
 
   /** Notes revisions, except those that were noted before. */
   async add(
     database: Database,
     epoch: number,
     arrived: readonly LoggedRevision[],
-    noteOf: (revision: LoggedRevision) => Noted,
+    recordOf: (revision: LoggedRevision) => RecoveredRevisionRecord,
   ): Promise<void> {
     for (;;) {
-      const known = this.#of(database, epoch);
-      const news = arrived.filter(({ id, revision }) => !known.noted.has(nameOf(id, revision))).map(noteOf);
-      if (news.length === 0) return;
+      const known = this.#load(database, epoch);
+      const newRecords = arrived
+        .filter(({ id, revision }) => !known.recorded.has(revisionKeyOf(id, revision)))
+        .map(recordOf);
+      if (newRecords.length === 0) return;
       try {
-        await write(known, news);
+        await write(known, newRecords);
         return;
       } catch (cause) {
         // The notes may have changed: another leader may have written some, or the batch of another node has arrived. They are
         // read again.
-        this.#remembered = undefined;
+        this.#cached = undefined;
         if (!(cause instanceof TercetError) || cause.code !== 'conflict') throw cause;
       }
     }
   }
 
-  #of(database: Database, epoch: number): Remembered {
-    const remembered = this.#remembered;
-    if (remembered?.database === database && remembered.epoch === epoch) return remembered;
-    const read: Remembered = {
+  #load(database: Database, epoch: number): CachedJournal {
+    const cached = this.#cached;
+    if (cached?.database === database && cached.epoch === epoch) return cached;
+    const read: CachedJournal = {
       database,
       epoch,
-      noted: new Set(),
+      recorded: new Set(),
       part: 1,
       revision: undefined,
       revisions: [],
@@ -73,31 +75,31 @@ export class RecoveredNotes {
     for (let part = 1; ; part += 1) {
       const present = database.readLocal(nameOfPart(epoch, part));
       if (present === undefined) break;
-      const { revisions = [] } = JSON.parse(Buffer.from(present.body).toString()) as Partial<Remembered>;
+      const { revisions = [] } = JSON.parse(Buffer.from(present.body).toString()) as Partial<CachedJournal>;
       Object.assign(read, { part, revision: present.revision, revisions });
-      for (const { id, rev } of revisions) read.noted.add(nameOf(id, rev));
+      for (const { id, rev } of revisions) read.recorded.add(revisionKeyOf(id, rev));
     }
-    this.#remembered = read;
+    this.#cached = read;
     return read;
   }
 }
 
-async function write(known: Remembered, news: readonly Noted[]): Promise<void> {
+async function write(known: CachedJournal, newRecords: readonly RecoveredRevisionRecord[]): Promise<void> {
   const { database, epoch } = known;
   const isFull = known.revisions.length >= revisionsPerPart;
   const part = isFull ? known.part + 1 : known.part;
-  const revisions = isFull ? news : [...known.revisions, ...news];
+  const revisions = isFull ? newRecords : [...known.revisions, ...newRecords];
   const body = Buffer.from(canonicalJson({ epoch, revisions }, 8));
   const base = isFull ? undefined : known.revision;
   const { revision } = await database.writeLocal(nameOfPart(epoch, part), base, body);
   Object.assign(known, { part, revision, revisions });
-  for (const { id, rev } of news) known.noted.add(nameOf(id, rev));
+  for (const { id, rev } of newRecords) known.recorded.add(revisionKeyOf(id, rev));
 }
 
 function nameOfPart(epoch: number, part: number): string {
   return part === 1 ? `_local/recovered-epoch-${epoch}` : `_local/recovered-epoch-${epoch}-${part}`;
 }
 
-function nameOf(id: string, revision: string): string {
+function revisionKeyOf(id: string, revision: string): string {
   return `${revision} ${id}`;
 }

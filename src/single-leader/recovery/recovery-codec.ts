@@ -7,30 +7,30 @@
  * names the database. Answers are rare and small, so they are JSON.
  */
 
-import { type Command, decodeCommand, encodeCommand } from '../../log/catalog/commands.ts';
-import { json, type ValueOf } from '../../peers/json-shapes.ts';
+import { decodeRaftCommand, encodeRaftCommand, type RaftCommand } from '../../log/catalog/commands.ts';
+import { type DecodedValueOf, json } from '../../peers/json-shapes.ts';
 import { ByteReader, ByteWriter } from '../../peers/message-bytes.ts';
 import { PeerRefusal } from '../../peers/peer-acceptor.ts';
-import { declareRequest } from '../../peers/typed-requests.ts';
+import { declarePeerRequest } from '../../peers/typed-requests.ts';
 
-export interface Late {
+export interface DeposedLeaderWrite {
   /** The epoch in which the command was logged. */
   readonly epoch: number;
   readonly identity: string;
-  readonly command: Extract<Command, { kind: 'write' | 'chunk' | 'blob' }>;
+  readonly command: Extract<RaftCommand, { kind: 'write' | 'chunk' | 'blob' }>;
 }
 
-export type NotTaken = ValueOf<typeof notTaken>;
-export type LateAnswer = ValueOf<typeof lateWritesMessage.response>;
+export type RecoveredRevisionRejection = DecodedValueOf<typeof rejection>;
+export type DeposedLeaderWriteResponse = DecodedValueOf<typeof deposedLeaderWritesMessage.response>;
 
 /** A revision that the leader cannot take. With the contents of the attachments in `missing` the leader could take it. */
-const notTaken = json.object({ id: json.string, reason: json.string, missing: json.strings });
+const rejection = json.object({ id: json.string, reason: json.string, missing: json.strings });
 
-export const lateWritesMessage = declareRequest('lateWrites', {
+export const deposedLeaderWritesMessage = declarePeerRequest('deposedLeaderWrites', {
   // The bytes are a view of a larger buffer. The copy can be kept until it is logged.
-  request: { encode: encodeLate, decode: (bytes) => decodeLate(bytes.slice()) },
+  request: { encode: encodeDeposedLeaderWrite, decode: (bytes) => decodeDeposedLeaderWrite(bytes.slice()) },
   /** `unknown_database`: the group has no such database. */
-  response: json.union('kind', { taken: { except: json.array(notTaken) }, unknown_database: {} }),
+  response: json.union('kind', { taken: { except: json.array(rejection) }, unknown_database: {} }),
   timeoutMs: 15_000,
   isRepeatable: true,
 });
@@ -38,18 +38,18 @@ export const lateWritesMessage = declareRequest('lateWrites', {
 const epochBytes = 6;
 const lengthBytes = 2;
 
-export function encodeLate({ command, epoch, identity }: Late): Uint8Array {
-  const data = encodeCommand(command);
+export function encodeDeposedLeaderWrite({ command, epoch, identity }: DeposedLeaderWrite): Uint8Array {
+  const data = encodeRaftCommand(command);
   const bytesMax = epochBytes + lengthBytes + 3 * identity.length + data.length;
   return new ByteWriter(bytesMax).u48(epoch).utf8(identity).bytes(data).written();
 }
 
-/** The command is a view of `bytes`. @throws GarbageError, PeerRefusal */
-export function decodeLate(bytes: Uint8Array): Late {
+/** The command is a view of `bytes`. @throws MalformedMessageError, PeerRefusal */
+export function decodeDeposedLeaderWrite(bytes: Uint8Array): DeposedLeaderWrite {
   const reader = new ByteReader(bytes);
   const epoch = reader.u48();
   const identity = reader.utf8();
-  const command = decodeCommand(reader.rest());
+  const command = decodeRaftCommand(reader.rest());
   if (command.kind !== 'write' && command.kind !== 'chunk' && command.kind !== 'blob')
     throw new PeerRefusal(`a ${command.kind} is no late write`);
   return { epoch, identity, command };

@@ -1,25 +1,41 @@
 /** Writes that only a deposed leader had: which ones come back, and what happens if a client has changed the document since. */
 
 import { afterEach, describe, expect, it } from 'vitest';
-import { bodyValue, collectChanges, edit, revisionOf, write } from '../../../test/support/memory-database.ts';
-import { applyInBatches, openReplica, TestLog } from '../../../test/support/scripted-log.ts';
-import { closeClusterNodes, leaderAmong, startClusterNode } from '../../../test/support/single-leader-nodes.ts';
+import {
+  collectChanges,
+  documentEdit,
+  readBodyValue,
+  writeDocument,
+  writtenRevisionOf,
+} from '../../../test/support/memory-database.ts';
+import { applyEntriesInBatches, openScriptedFollower, ScriptedRaftLog } from '../../../test/support/scripted-log.ts';
+import { closeClusterNodes, startClusterNode, waitForLeaderAmong } from '../../../test/support/single-leader-nodes.ts';
 import type { Database } from '../../database/database.ts';
 import type { AckSettings } from '../../database/model.ts';
-import { type Command, decodeCommand, encodeCommand, type LoggedRevision } from '../../log/catalog/commands.ts';
-import { formerLogOperations } from '../../log/catalog/former-log.ts';
-import type { CommittedEntry } from '../../log/group/group.ts';
-import { asIndex, asTerm } from '../../log/group/raft/entry.ts';
-import { bringBack as bring } from './bringing-back.ts';
-import { RecoveredArrivals } from './recovered-arrivals.ts';
-import { worthRecovering } from './recovery.ts';
-import { decodeLate, encodeLate, type Late, lateWritesMessage } from './recovery-codec.ts';
+import {
+  decodeRaftCommand,
+  encodeRaftCommand,
+  type LoggedRevision,
+  type RaftCommand,
+} from '../../log/catalog/commands.ts';
+import { putDivergedLogOperations } from '../../log/catalog/former-log.ts';
+import type { CommittedLogEntry } from '../../log/group/group.ts';
+import { asLogIndex, asRaftTerm } from '../../log/group/raft/entry.ts';
+import { recoverDeposedLeaderWrites as bring } from './bringing-back.ts';
+import { RecoveredWriteReceiver } from './recovered-arrivals.ts';
+import { selectRevisionsToRecover } from './recovery.ts';
+import {
+  type DeposedLeaderWrite,
+  decodeDeposedLeaderWrite,
+  deposedLeaderWritesMessage,
+  encodeDeposedLeaderWrite,
+} from './recovery-codec.ts';
 
 const ack: AckSettings = { policy: 'async', followers: 'majority', onTimeout: 'block', timeoutMs: 1_000 };
 const epoch = 3;
 
 async function opened(settings = ack) {
-  const log = new TestLog();
+  const log = new ScriptedRaftLog();
   const leader = await log.openLeader();
   await leader.cluster.createDatabase('ledger', { strategy: 'single-leader', ack: settings });
   return { log, leader, ledger: leader.databases.get('ledger') };
@@ -32,8 +48,8 @@ async function parted(ids: readonly string[], settings = ack) {
   const [old, now] = [await opened(settings), await opened(settings)];
   const bases = new Map<string, string>();
   for (const id of ids) {
-    bases.set(id, await write(old.ledger, id, { id }));
-    expect(await write(now.ledger, id, { id })).toBe(bases.get(id));
+    bases.set(id, await writeDocument(old.ledger, id, { id }));
+    expect(await writeDocument(now.ledger, id, { id })).toBe(bases.get(id));
   }
   const kept = old.log.entries.length;
   const tail = () => old.log.entries.slice(kept);
@@ -41,7 +57,7 @@ async function parted(ids: readonly string[], settings = ack) {
 }
 
 interface Taking {
-  readonly asked: Late[];
+  readonly asked: DeposedLeaderWrite[];
   readonly logged: string[];
 }
 
@@ -51,34 +67,34 @@ interface Taking {
  */
 async function bringBack(
   { leader, log, ledger }: Opened,
-  entries: readonly CommittedEntry[],
+  entries: readonly CommittedLogEntry[],
   old?: Opened,
 ): Promise<Taking> {
   const { catalog, cluster, databases } = leader;
-  const arrivals = new RecoveredArrivals({ catalog, databases, log: cluster.log });
+  const arrivals = new RecoveredWriteReceiver({ catalog, databases, log: cluster.log });
   const taking: Taking = { asked: [], logged: [] };
   const complain = (fields: object) => taking.logged.push(JSON.stringify(fields));
   const context = {
     ...(old?.leader ?? leader),
     log: { info: complain, warn: complain, error: complain },
-    ask: async (late: Late) => {
+    sendToLeader: async (late: DeposedLeaderWrite) => {
       taking.asked.push(late);
       // Both sides have the ledger from before they parted.
       const told = {
         ...late,
         identity: late.identity === old?.ledger.incarnation ? ledger.incarnation : late.identity,
       };
-      const { decode, encode } = lateWritesMessage.response;
-      return decode(encode(await arrivals.take(decodeLate(encodeLate(told)))));
+      const { decode, encode } = deposedLeaderWritesMessage.response;
+      return decode(encode(await arrivals.take(decodeDeposedLeaderWrite(encodeDeposedLeaderWrite(told)))));
     },
   };
   await bring(context, entries, { epoch, lineage: log.lineage });
-  await log.settled();
+  await log.whenApplied();
   return taking;
 }
 
 async function remove(database: Database, id: string, base: string | undefined): Promise<string> {
-  return revisionOf((await database.edit([edit(id, {}, base, true)]))[0]);
+  return writtenRevisionOf((await database.edit([documentEdit(id, {}, base, true)]))[0]);
 }
 
 function noteOf(database: Database): { id: string; rev: string; kept_by?: string }[] {
@@ -94,8 +110,8 @@ const winnerOf = (database: Database, id: string) => {
 describe('A write that comes back', () => {
   it('is current again where nobody wrote since', async () => {
     const { now, old, bases, tail } = await parted(['x']);
-    const changed = await write(old.ledger, 'x', { by: 'old' }, bases.get('x'));
-    const created = await write(old.ledger, 'new', { by: 'old' });
+    const changed = await writeDocument(old.ledger, 'x', { by: 'old' }, bases.get('x'));
+    const created = await writeDocument(old.ledger, 'new', { by: 'old' });
     await bringBack(now, tail());
     expect(winnerOf(now.ledger, 'x')).toMatchObject({ revision: changed });
     expect(winnerOf(now.ledger, 'new')).toMatchObject({ revision: created });
@@ -108,9 +124,9 @@ describe('A write that comes back', () => {
   it('leaves current what somebody wrote since, however the digests compare', async () => {
     const ids = Array.from({ length: 24 }, (_, n) => `doc-${n}`);
     const { now, old, bases, tail } = await parted(ids);
-    for (const id of ids) await write(old.ledger, id, { by: 'old' }, bases.get(id));
+    for (const id of ids) await writeDocument(old.ledger, id, { by: 'old' }, bases.get(id));
     const current = new Map<string, string>();
-    for (const id of ids) current.set(id, await write(now.ledger, id, { by: 'new' }, bases.get(id)));
+    for (const id of ids) current.set(id, await writeDocument(now.ledger, id, { by: 'new' }, bases.get(id)));
     await bringBack(now, tail());
     for (const id of ids) {
       expect(winnerOf(now.ledger, id)).toMatchObject({ revision: current.get(id) });
@@ -119,45 +135,45 @@ describe('A write that comes back', () => {
     const notes = noteOf(now.ledger);
     expect(notes.map(({ id }) => id)).toEqual(ids);
     for (const { id, rev, kept_by: keptBy } of notes) {
-      expect(bodyValue(now.ledger, id, rev)).toEqual({ by: 'old' });
-      expect(bodyValue(now.ledger, id, keptBy)).toEqual({ by: 'old' });
+      expect(readBodyValue(now.ledger, id, rev)).toEqual({ by: 'old' });
+      expect(readBodyValue(now.ledger, id, keptBy)).toEqual({ by: 'old' });
     }
   });
 
   it('gives its author a conflict as to everybody who was overtaken, and others none', async () => {
     const { now, old, bases, tail } = await parted(['x']);
-    const late = await write(old.ledger, 'x', { by: 'old' }, bases.get('x'));
-    const current = await write(now.ledger, 'x', { by: 'new' }, bases.get('x'));
+    const late = await writeDocument(old.ledger, 'x', { by: 'old' }, bases.get('x'));
+    const current = await writeDocument(now.ledger, 'x', { by: 'new' }, bases.get('x'));
     await bringBack(now, tail());
-    expect(await now.ledger.edit([edit('x', { by: 'author' }, late)])).toMatchObject([
+    expect(await now.ledger.edit([documentEdit('x', { by: 'author' }, late)])).toMatchObject([
       { kind: 'failed', error: { status: 409 } },
     ]);
-    const next = await write(now.ledger, 'x', { by: 'reader' }, current);
-    await now.log.settled();
+    const next = await writeDocument(now.ledger, 'x', { by: 'reader' }, current);
+    await now.log.whenApplied();
     expect(winnerOf(now.ledger, 'x')).toMatchObject({ revision: next });
   });
 
   it('does not bring back what was deleted since, and deletes nothing that was written since', async () => {
     const { now, old, bases, tail } = await parted(['deleted', 'written', 'both']);
-    await write(old.ledger, 'deleted', { by: 'old' }, bases.get('deleted'));
+    await writeDocument(old.ledger, 'deleted', { by: 'old' }, bases.get('deleted'));
     await remove(old.ledger, 'written', bases.get('written'));
     await remove(old.ledger, 'both', bases.get('both'));
     await remove(now.ledger, 'deleted', bases.get('deleted'));
-    const current = await write(now.ledger, 'written', { by: 'new' }, bases.get('written'));
+    const current = await writeDocument(now.ledger, 'written', { by: 'new' }, bases.get('written'));
     await remove(now.ledger, 'both', bases.get('both'));
     await bringBack(now, tail());
     expect(winnerOf(now.ledger, 'deleted')).toBe('deleted');
     expect(winnerOf(now.ledger, 'written')).toMatchObject({ revision: current });
     expect(winnerOf(now.ledger, 'both')).toBe('deleted');
     // A client that creates the document again goes on as after any deletion.
-    await write(now.ledger, 'deleted', { by: 'new' });
+    await writeDocument(now.ledger, 'deleted', { by: 'new' });
   });
 
   it('adds nothing when it comes again, from the same disk or another', async () => {
     const { now, old, bases, tail } = await parted(['x', 'y']);
-    await write(old.ledger, 'x', { by: 'old' }, bases.get('x'));
-    await write(old.ledger, 'y', { by: 'old' }, bases.get('y'));
-    await write(now.ledger, 'x', { by: 'new' }, bases.get('x'));
+    await writeDocument(old.ledger, 'x', { by: 'old' }, bases.get('x'));
+    await writeDocument(old.ledger, 'y', { by: 'old' }, bases.get('y'));
+    await writeDocument(now.ledger, 'x', { by: 'new' }, bases.get('x'));
     await bringBack(now, tail());
     const before = [now.log.entries.length, await feedOf(now.ledger), noteOf(now.ledger)];
     await bringBack(now, tail());
@@ -170,9 +186,9 @@ describe('A write that comes back', () => {
     const first = await parted(['x']);
     const second = await parted(['x']);
     const base = first.bases.get('x');
-    await write(first.old.ledger, 'x', { by: 'first' }, base);
-    await write(second.old.ledger, 'x', { by: 'second' }, base);
-    const current = await write(first.now.ledger, 'x', { by: 'new' }, base);
+    await writeDocument(first.old.ledger, 'x', { by: 'first' }, base);
+    await writeDocument(second.old.ledger, 'x', { by: 'second' }, base);
+    const current = await writeDocument(first.now.ledger, 'x', { by: 'new' }, base);
     await bringBack(first.now, first.tail());
     await bringBack(first.now, second.tail());
     expect(winnerOf(first.now.ledger, 'x')).toMatchObject({ revision: current });
@@ -184,11 +200,11 @@ describe('A write that comes back', () => {
 
   it('has the tombstone noted also when an earlier try ended before the note', async () => {
     const { now, old, bases, tail } = await parted(['x']);
-    await write(old.ledger, 'x', { by: 'old' }, bases.get('x'));
-    await write(now.ledger, 'x', { by: 'new' }, bases.get('x'));
+    await writeDocument(old.ledger, 'x', { by: 'old' }, bases.get('x'));
+    await writeDocument(now.ledger, 'x', { by: 'new' }, bases.get('x'));
     const answer = now.log.answer;
     now.log.answer = (entry, rule) =>
-      decodeCommand(entry.data).kind === 'local'
+      decodeRaftCommand(entry.data).kind === 'local'
         ? { kind: 'rejected', reason: 'not_leader', leader: undefined }
         : answer(entry, rule);
     await expect(bringBack(now, tail())).rejects.toMatchObject({ status: 503 });
@@ -204,13 +220,13 @@ describe('A write that comes back', () => {
     })();
     const blob = await old.ledger.storeBlob(content, 1e6);
     const attachments = [{ kind: 'stored', name: 'file', contentType: 'text/plain', blob }] as const;
-    await old.ledger.edit([{ ...edit('x', { by: 'old' }, bases.get('x')), attachments }]);
-    await write(now.ledger, 'x', { by: 'new' }, bases.get('x'));
+    await old.ledger.edit([{ ...documentEdit('x', { by: 'old' }, bases.get('x')), attachments }]);
+    await writeDocument(now.ledger, 'x', { by: 'new' }, bases.get('x'));
     await bringBack(now, tail());
     const keptBy = noteOf(now.ledger)[0]?.kept_by;
     for (const sizes of [[1], [3, 1], [1_000]]) {
-      const follower = await openReplica();
-      await applyInBatches(follower, now.log.entries, sizes);
+      const follower = await openScriptedFollower();
+      await applyEntriesInBatches(follower, now.log.entries, sizes);
       const copy = follower.databases.get('ledger');
       expect(await feedOf(copy)).toEqual(await feedOf(now.ledger));
       expect(copy.readOpenRevisions('x', [keptBy!])).toMatchObject([
@@ -229,8 +245,8 @@ describe('Late writes on their way', () => {
     const blob = await old.ledger.storeBlob(content, 1e6);
     const attachments = [{ kind: 'stored', name: 'file', contentType: 'text/plain', blob }] as const;
     const before = tail().length;
-    await old.ledger.edit([{ ...edit('x', { by: 'old' }), attachments }]);
-    await write(old.ledger, 'y', { by: 'old' });
+    await old.ledger.edit([{ ...documentEdit('x', { by: 'old' }), attachments }]);
+    await writeDocument(old.ledger, 'y', { by: 'old' });
     await bringBack(now, tail().slice(before), old);
     expect(winnerOf(now.ledger, 'x')).toMatchObject({ attachments: [{ name: 'file', length: 600_000 }] });
     expect(winnerOf(now.ledger, 'y')).toMatchObject({ id: 'y' });
@@ -240,7 +256,7 @@ describe('Late writes on their way', () => {
     const { now, old } = await parted([]);
     const isToldEarly = { isToldEarly: true } as const;
     const lost = revisionNaming('b'.repeat(64));
-    const commands: Command[] = [
+    const commands: RaftCommand[] = [
       { kind: 'write', database: 1, revisions: [lost], ...isToldEarly },
       { kind: 'write', database: 1, revisions: [plainRevision('y')], ...isToldEarly },
     ];
@@ -259,11 +275,11 @@ describe('Late writes on their way', () => {
     const { now } = await parted([]);
     const { store } = now.leader;
     const databases = [[1, { name: 'ledger', identity: now.ledger.incarnation }]] as const;
-    const commands = ['x', 'y'].map((id): Command => {
+    const commands = ['x', 'y'].map((id): RaftCommand => {
       return { kind: 'write', database: 1, revisions: [plainRevision(id)], isToldEarly: true };
     });
     const note = (lineage: number, term: number) =>
-      store.commit(formerLogOperations(store, { lineage, through: { term, index: 1 }, databases }));
+      store.commit(putDivergedLogOperations(store, { lineage, through: { term, index: 1 }, databases }));
     await note(epoch + 2, epoch);
     await bringBack(now, entriesOf(commands));
     expect([winnerOf(now.ledger, 'x'), winnerOf(now.ledger, 'y')]).toMatchObject(['missing', { id: 'y' }]);
@@ -276,7 +292,7 @@ describe('Late writes on their way', () => {
   it('go many at a time, and are noted in parts', async () => {
     const { now } = await parted([]);
     const ids = Array.from({ length: 1_300 }, (_, n) => `doc-${n}`);
-    const commands = ids.map((id): Command => {
+    const commands = ids.map((id): RaftCommand => {
       return { kind: 'write', database: 1, revisions: [plainRevision(id)], isToldEarly: true };
     });
     const { asked } = await bringBack(now, entriesOf(commands));
@@ -297,11 +313,11 @@ describe('A node that is brought what it cannot take now', () => {
 
   it('refuses it, to be offered again, and does not call that a defect', async () => {
     const nodes = [await startClusterNode('n1', ['n1', 'n2']), await startClusterNode('n2', ['n1', 'n2'])];
-    const leader = await leaderAmong(nodes);
+    const leader = await waitForLeaderAmong(nodes);
     const follower = nodes.find((node) => node !== leader)!;
     const command = { kind: 'write', database: 1, revisions: [] } as const;
-    const late = encodeLate({ epoch, identity: 'aa', command });
-    const asked = leader.ask(follower.name, lateWritesMessage.kind, late);
+    const late = encodeDeposedLeaderWrite({ epoch, identity: 'aa', command });
+    const asked = leader.ask(follower.name, deposedLeaderWritesMessage.kind, late);
     await expect(asked).rejects.toMatchObject({ kind: 'refused', delivery: 'not_delivered' });
     expect(follower.defects).toEqual([]);
   });
@@ -310,8 +326,8 @@ describe('A node that is brought what it cannot take now', () => {
 describe('What is worth bringing back', () => {
   it('is what somebody was told of; everything older, once a forced membership gave up what was committed', async () => {
     const { now, old, tail } = await parted([], { ...ack, policy: 'semi-sync' });
-    await write(old.ledger, 'x', { by: 'old' });
-    const current = await write(now.ledger, 'x', { by: 'new' });
+    await writeDocument(old.ledger, 'x', { by: 'old' });
+    const current = await writeDocument(now.ledger, 'x', { by: 'new' });
     await bringBack(now, tail());
     expect(now.ledger.readOpenRevisions('x', 'all')).toMatchObject([{ document: { revision: current } }]);
     now.log.lineage = epoch + 1;
@@ -321,7 +337,7 @@ describe('What is worth bringing back', () => {
   });
 
   it('is neither what was purged since nor anything but documents', () => {
-    const commands: Command[] = [
+    const commands: RaftCommand[] = [
       { kind: 'chunk', database: 1, chunkSet: 'c1', index: 0, bytes: Uint8Array.of(1) },
       { kind: 'blob', database: 1, blob: 'b1', digest: 'md5-', length: 1, chunkSet: 'c1' },
       { kind: 'write', database: 1, revisions: [revisionNaming('b1')] },
@@ -333,7 +349,9 @@ describe('What is worth bringing back', () => {
       { kind: 'drop', database: 1 },
     ];
     const brought = (lineage: number) =>
-      worthRecovering(entriesOf(commands), epoch, lineage).flatMap(({ revisions }) => revisions.map(({ id }) => id));
+      selectRevisionsToRecover(entriesOf(commands), epoch, lineage).flatMap(({ revisions }) =>
+        revisions.map(({ id }) => id),
+      );
     expect(brought(0)).toEqual(['b2']);
     expect(brought(epoch + 1)).toEqual(['b1', 'b2']);
   });
@@ -341,11 +359,11 @@ describe('What is worth bringing back', () => {
   it('is nothing that was purged later, nor what that was made from', async () => {
     const { now, old, tail } = await parted([]);
     for (const id of ['purged', 'written again']) {
-      const first = await write(old.ledger, id, { n: 1 });
-      const second = await write(old.ledger, id, { n: 2 }, first);
+      const first = await writeDocument(old.ledger, id, { n: 1 });
+      const second = await writeDocument(old.ledger, id, { n: 2 }, first);
       await old.ledger.purge(new Map([[id, [second]]]));
     }
-    const again = await write(old.ledger, 'written again', { n: 3 });
+    const again = await writeDocument(old.ledger, 'written again', { n: 3 });
     await bringBack(now, tail());
     expect(winnerOf(now.ledger, 'purged')).toBe('missing');
     expect(winnerOf(now.ledger, 'written again')).toMatchObject({ revision: again });
@@ -354,8 +372,8 @@ describe('What is worth bringing back', () => {
   it('is the last of revisions made one from the other, with the way back', async () => {
     const { now, old, bases, tail } = await parted(['x']);
     let last = bases.get('x');
-    for (const n of [1, 2, 3]) last = await write(old.ledger, 'x', { n }, last);
-    const current = await write(now.ledger, 'x', { by: 'new' }, bases.get('x'));
+    for (const n of [1, 2, 3]) last = await writeDocument(old.ledger, 'x', { n }, last);
+    const current = await writeDocument(now.ledger, 'x', { by: 'new' }, bases.get('x'));
     await bringBack(now, tail().toReversed());
     expect(winnerOf(now.ledger, 'x')).toMatchObject({ revision: current });
     const [kept, ...others] = noteOf(now.ledger);
@@ -390,11 +408,11 @@ function plainRevision(id: string): LoggedRevision {
   };
 }
 
-function entriesOf(commands: readonly Command[]): CommittedEntry[] {
+function entriesOf(commands: readonly RaftCommand[]): CommittedLogEntry[] {
   return commands.map((command, at) => ({
-    index: asIndex(at + 1),
-    term: asTerm(epoch),
-    data: encodeCommand(command),
+    index: asLogIndex(at + 1),
+    term: asRaftTerm(epoch),
+    data: encodeRaftCommand(command),
   }));
 }
 
@@ -409,11 +427,11 @@ describe('a transaction that only a deposed leader had', () => {
     ['a forced membership', epoch + 1],
   ])('does not come back in part after %s', async (_, lineage) => {
     const { bases, now, old, tail } = await parted(['lamp']);
-    const edits = [edit('lamp', { left: 0 }, bases.get('lamp')), edit('order', {})];
+    const edits = [documentEdit('lamp', { left: 0 }, bases.get('lamp')), documentEdit('order', {})];
     const [, order] = await old.ledger.transact({ reads: new Map(), edits });
-    if (lineage > 0) await write(old.ledger, 'order', { isPaid: true }, order);
-    await write(old.ledger, 'other', {});
-    await write(now.ledger, 'lamp', { soldTo: 'another' }, bases.get('lamp'));
+    if (lineage > 0) await writeDocument(old.ledger, 'order', { isPaid: true }, order);
+    await writeDocument(old.ledger, 'other', {});
+    await writeDocument(now.ledger, 'lamp', { soldTo: 'another' }, bases.get('lamp'));
     now.log.lineage = lineage;
     await bringBack(now, tail(), old);
     expect(['order', 'other'].map((id) => now.ledger.read(id).kind)).toEqual(['missing', 'found']);

@@ -16,11 +16,16 @@
  */
 
 import { failure } from '../../errors/errors.ts';
-import { type Command, type DatabaseRef, decodeCommand, type LoggedRevision } from '../../log/catalog/commands.ts';
-import type { CommittedEntry } from '../../log/group/group.ts';
+import {
+  type DatabaseRef,
+  decodeRaftCommand,
+  type LoggedRevision,
+  type RaftCommand,
+} from '../../log/catalog/commands.ts';
+import type { CommittedLogEntry } from '../../log/group/group.ts';
 
 /** Revisions of one database, each of another document. */
-export interface LateRevisions {
+export interface RecoverableRevisionBatch {
   readonly database: DatabaseRef;
   readonly revisions: readonly LoggedRevision[];
   /** The revisions are those of transactions, or were made from such. */
@@ -37,16 +42,16 @@ const batchBytes = 1_000_000;
  * @param lineage the term in which a membership was last forced; undefined: not known at the moment
  * @throws TercetError `no_leader` when the lineage is not known: revisions that are left out would be forgotten
  */
-export function worthRecovering(
-  entries: readonly CommittedEntry[],
+export function selectRevisionsToRecover(
+  entries: readonly CommittedLogEntry[],
   epoch: number,
   lineage: number | undefined,
-): readonly LateRevisions[] {
+): readonly RecoverableRevisionBatch[] {
   if (lineage === undefined) throw failure('no_leader');
   const inOrder = entries.toSorted((left, right) => left.index - right.index);
   const databases = new Map<DatabaseRef, LastRevisions>();
   const staying = new Map<DatabaseRef, LastRevisions>();
-  for (const command of inOrder.map(({ data }) => decodeCommand(data))) {
+  for (const command of inOrder.map(({ data }) => decodeRaftCommand(data))) {
     // The client may have heard of the write before it was committed, or a forced membership may have given it up after that.
     const isOwed = command.kind === 'write' && (command.isToldEarly === true || epoch < lineage);
     if (!isOwed && command.kind !== 'purge') continue;
@@ -57,12 +62,12 @@ export function worthRecovering(
     if (command.kind === 'purge') for (const each of [last, kept]) forget(each, command.request);
     else
       for (const revision of command.revisions)
-        add(command.isTransaction === true || kept.has(parentOf(revision)) ? kept : last, revision);
+        add(command.isTransaction === true || kept.has(parentKeyOf(revision)) ? kept : last, revision);
   }
   return [...batchesOf(databases), ...batchesOf(staying).map((batch) => ({ ...batch, staysHere: true as const }))];
 }
 
-function batchesOf(databases: ReadonlyMap<DatabaseRef, LastRevisions>): readonly LateRevisions[] {
+function batchesOf(databases: ReadonlyMap<DatabaseRef, LastRevisions>): readonly RecoverableRevisionBatch[] {
   return [...databases].flatMap(([database, last]) =>
     inBatches([...last.values()]).map((revisions) => ({ database, revisions })),
   );
@@ -73,26 +78,26 @@ type LastRevisions = Map<string, LoggedRevision>;
 /** Adds a revision in the place of its parent. As in any replication, the parent comes along as an id on the path. */
 function add(last: LastRevisions, revision: LoggedRevision): void {
   const { id, path } = revision;
-  const parent = parentOf(revision);
+  const parent = parentKeyOf(revision);
   const replaced = last.get(parent);
   const ids = [path.ids[0]!, ...(replaced?.path.ids ?? [])];
   const reachesFurther = ids.length > path.ids.length;
   last.delete(parent);
   last.set(
-    nameOf(id, revision.revision),
+    revisionKeyOf(id, revision.revision),
     reachesFurther ? { ...revision, path: { start: path.start, ids } } : revision,
   );
 }
 
-function parentOf({ id, path }: LoggedRevision): string {
-  return path.ids[1] === undefined ? '' : nameOf(id, `${path.start - 1}-${path.ids[1]}`);
+function parentKeyOf({ id, path }: LoggedRevision): string {
+  return path.ids[1] === undefined ? '' : revisionKeyOf(id, `${path.start - 1}-${path.ids[1]}`);
 }
 
-function forget(last: LastRevisions, request: Extract<Command, { kind: 'purge' }>['request']): void {
-  for (const [id, revisions] of request) for (const revision of revisions) last.delete(nameOf(id, revision));
+function forget(last: LastRevisions, request: Extract<RaftCommand, { kind: 'purge' }>['request']): void {
+  for (const [id, revisions] of request) for (const revision of revisions) last.delete(revisionKeyOf(id, revision));
 }
 
-function nameOf(id: string, revision: string): string {
+function revisionKeyOf(id: string, revision: string): string {
   return `${revision} ${id}`;
 }
 

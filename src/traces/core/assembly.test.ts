@@ -1,13 +1,13 @@
 import fc from 'fast-check';
 import { expect, test } from 'vitest';
-import { traceOf } from './assembly.ts';
-import type { NodeRecord } from './trace.ts';
+import { assembleWriteTrace } from './assembly.ts';
+import type { NodeTraceRecord } from './trace.ts';
 
 const write = '1-a';
 const common = { database: 'carts', document: 'cart', state: 'ended' } as const;
 
 /** Each message takes 100, and the disk of n2 takes 500. The measured offset of its clock is wrong by `error`. */
-function records({ ahead = 0, error = 0 } = {}): readonly NodeRecord[] {
+function records({ ahead = 0, error = 0 } = {}): readonly NodeTraceRecord[] {
   const [insert, stored] = [{ kind: 'insert' }, { kind: 'stored' }] as const;
   return [
     {
@@ -41,7 +41,7 @@ function records({ ahead = 0, error = 0 } = {}): readonly NodeRecord[] {
 test('causes come before their effects whatever the clocks, and times within a node stay', () => {
   fc.assert(
     fc.property(fc.record({ ahead: fc.integer(), error: fc.integer({ min: -5_000, max: 5_000 }) }), (clock) => {
-      const { events, uncertainty_us: uncertainty } = traceOf(records(clock))!;
+      const { events, uncertainty_us: uncertainty } = assembleWriteTrace(records(clock))!;
       expect(events.map(({ cause }) => cause)).toEqual([undefined, 0, 1, 2, 3, 4, 5]);
       expect([events[3]!.at - events[2]!.at, events[6]!.at]).toEqual([500, 720]);
       expect(Math.abs(events[2]!.at - 110)).toBeLessThanOrEqual(uncertainty);
@@ -50,7 +50,7 @@ test('causes come before their effects whatever the clocks, and times within a n
 });
 
 test('nothing is made up for a node without a record', () => {
-  expect(traceOf(records().slice(0, 1))).toMatchObject({
+  expect(assembleWriteTrace(records().slice(0, 1))).toMatchObject({
     nodes: [{ recorded: 'all' }, { recorded: 'nothing' }],
     events: [{ kind: 'request' }, { arrivesAt: undefined }, { sent: undefined }, { kind: 'answered' }],
   });

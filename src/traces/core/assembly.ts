@@ -9,21 +9,28 @@
  * 3. Steps of other writes to the same document are left out.
  */
 
-import { type MessageKind, type NodeRecord, type Sighting, type Trace, type TraceEvent, unnamedEdit } from './trace.ts';
+import {
+  type NodeTraceRecord,
+  type TimedTraceStep,
+  type TracedMessageKind,
+  tracedEditIdPrefix,
+  type WriteTrace,
+  type WriteTraceEvent,
+} from './trace.ts';
 
-type Placed = Sighting & { readonly node: string };
-type StepName = MessageKind | 'request' | 'persisted' | 'applied' | 'answered';
+type NodeStep = TimedTraceStep & { readonly node: string };
+type StepName = TracedMessageKind | 'request' | 'persisted' | 'applied' | 'answered';
 
-const takings: readonly StepName[] = ['request', 'forward', 'copy'];
+const intakeSteps: readonly StepName[] = ['request', 'forward', 'copy'];
 const confirmations: readonly StepName[] = ['persisted', 'accepted', 'stored'];
 
 /** The arrivals and local steps after which a node takes each step. */
 const leadingTo: Readonly<Record<StepName, readonly StepName[]>> = {
   request: [],
   forward: ['request', 'reply'],
-  append: takings,
-  insert: [...takings, 'refused', 'insert'],
-  persisted: [...takings, 'append', 'insert'],
+  append: intakeSteps,
+  insert: [...intakeSteps, 'refused', 'insert'],
+  persisted: [...intakeSteps, 'append', 'insert'],
   accepted: ['persisted'],
   stored: ['insert', 'persisted'],
   refused: ['insert'],
@@ -36,17 +43,17 @@ const leadingTo: Readonly<Record<StepName, readonly StepName[]>> = {
 };
 
 /** Undefined without the record of the node that got the request. */
-export function traceOf(all: readonly NodeRecord[]): Trace | undefined {
+export function assembleWriteTrace(all: readonly NodeTraceRecord[]): WriteTrace | undefined {
   const first = all.find(({ clocks }) => clocks !== undefined);
   if (first === undefined) return undefined;
   const clocks = new Map(first.clocks);
   const records = all.filter(({ node }) => clocks.get(node));
   const seen = records.flatMap(({ node, sightings }) =>
-    sightings.map((sighting): Placed => ({ ...sighting, node, at: sighting.at - clocks.get(node)!.ahead })),
+    sightings.map((step): NodeStep => ({ ...step, node, at: step.at - clocks.get(node)!.ahead })),
   );
   const { edit, revision } = ownWrite(seen);
   const own = seen.filter(({ write }) => write === undefined || write === revision || write === edit);
-  const sentOf = pairs(own);
+  const sentOf = pairSendsWithArrivals(own);
   const shifts = shiftsFor(sentOf, records.length);
   const shiftOf = (node: string) => (shifts.get(node) ?? 0) - (shifts.get(first.node) ?? 0);
   const begin = first.sightings.find(({ kind }) => kind === 'request')?.at ?? 0;
@@ -64,41 +71,41 @@ export function traceOf(all: readonly NodeRecord[]): Trace | undefined {
 }
 
 /** Invariant 3. An answer names its revision. When the outcome is unknown, steps count only if no other write was seen. */
-function ownWrite(seen: readonly Placed[]): Partial<Record<'edit' | 'revision', string | undefined>> {
+function ownWrite(seen: readonly NodeStep[]): Partial<Record<'edit' | 'revision', string | undefined>> {
   const answer = seen.find((step) => step.kind === 'answered');
   if (answer === undefined || answer.revision !== undefined) return { revision: answer?.revision };
   const writes = [...new Set(seen.flatMap(({ at, write }) => (at <= answer.at && write) || []))];
   const only = (some: readonly string[]) => (some.length === 1 ? some[0] : undefined);
   const isRefused = answer.status >= 400 && answer.status < 500;
   return {
-    edit: only(writes.filter((write) => write.startsWith(unnamedEdit))),
-    revision: isRefused ? undefined : only(writes.filter((write) => !write.startsWith(unnamedEdit))),
+    edit: only(writes.filter((write) => write.startsWith(tracedEditIdPrefix))),
+    revision: isRefused ? undefined : only(writes.filter((write) => !write.startsWith(tracedEditIdPrefix))),
   };
 }
 
 /** The sending of each arrival. Equal messages between two nodes arrive in the order in which they were sent. */
-function pairs(steps: readonly Placed[]): ReadonlyMap<Placed, Placed> {
-  const onTheWay = new Map<string, Placed[]>();
-  const sentOf = new Map<Placed, Placed>();
+function pairSendsWithArrivals(steps: readonly NodeStep[]): ReadonlyMap<NodeStep, NodeStep> {
+  const inFlight = new Map<string, NodeStep[]>();
+  const sentOf = new Map<NodeStep, NodeStep>();
   for (const step of steps.filter(({ kind }) => kind === 'sent')) {
-    const key = JSON.stringify(endsOf(step));
-    onTheWay.set(key, [...(onTheWay.get(key) ?? []), step]);
+    const key = JSON.stringify(endpointsOf(step));
+    inFlight.set(key, [...(inFlight.get(key) ?? []), step]);
   }
   for (const step of steps.filter(({ kind }) => kind === 'arrived')) {
-    const sent = onTheWay.get(JSON.stringify(endsOf(step)))?.shift();
+    const sent = inFlight.get(JSON.stringify(endpointsOf(step)))?.shift();
     if (sent !== undefined) sentOf.set(step, sent);
   }
   return sentOf;
 }
 
-function endsOf(step: Placed): Pick<TraceEvent, 'from' | 'to' | 'message'> {
+function endpointsOf(step: NodeStep): Pick<WriteTraceEvent, 'from' | 'to' | 'message'> {
   if (!('peer' in step)) return {};
   const { kind, message, node, peer } = step;
   return kind === 'arrived' ? { from: peer, to: node, message } : { from: node, to: peer, message };
 }
 
 /** A message that seems to arrive before it was sent shows an error in a clock's offset. The receiver moves by that much (2). */
-function shiftsFor(sentOf: ReadonlyMap<Placed, Placed>, rounds: number): ReadonlyMap<string, number> {
+function shiftsFor(sentOf: ReadonlyMap<NodeStep, NodeStep>, rounds: number): ReadonlyMap<string, number> {
   const shifts = new Map<string, number>();
   for (let round = 0; round < rounds; round += 1) {
     for (const [arrived, sent] of sentOf) {
@@ -110,12 +117,12 @@ function shiftsFor(sentOf: ReadonlyMap<Placed, Placed>, rounds: number): Readonl
 }
 
 function eventsOf(
-  steps: readonly Placed[],
-  sentOf: ReadonlyMap<Placed, Placed>,
-  timeOf: (step: Placed) => number,
-): readonly TraceEvent[] {
+  steps: readonly NodeStep[],
+  sentOf: ReadonlyMap<NodeStep, NodeStep>,
+  timeOf: (step: NodeStep) => number,
+): readonly WriteTraceEvent[] {
   const ordered = steps.toSorted((left, right) => timeOf(left) - timeOf(right));
-  const ids = new Map<Placed | undefined, number>(ordered.map((step, id) => [step, id]));
+  const ids = new Map<NodeStep | undefined, number>(ordered.map((step, id) => [step, id]));
   const arrivals = new Map([...sentOf].map(([arrived, sent]) => [sent, timeOf(arrived)]));
   return ordered.map((step, id) => {
     const { kind, node } = step;
@@ -128,7 +135,7 @@ function eventsOf(
       node,
       kind,
       cause,
-      ...endsOf(step),
+      ...endpointsOf(step),
       arrivesAt: arrivals.get(step),
       sent,
       ...status,
@@ -136,13 +143,13 @@ function eventsOf(
   });
 }
 
-function causeOf(step: Placed, earlier: readonly Placed[]): Placed | undefined {
+function causeOf(step: NodeStep, earlier: readonly NodeStep[]): NodeStep | undefined {
   const here = earlier.filter(({ kind, node }) => node === step.node && kind !== 'sent' && kind !== 'lost');
   const last = (names: readonly StepName[]) => here.findLast((each) => names.includes(nameOf(each)));
   // A follower that has passed the request on waits for the reply alone, although it stores the write meanwhile.
   return (step.kind === 'answered' ? last(['reply']) : undefined) ?? last(leadingTo[nameOf(step)]);
 }
 
-function nameOf(step: Placed): StepName {
+function nameOf(step: NodeStep): StepName {
   return 'message' in step ? step.message.kind : step.kind;
 }

@@ -1,6 +1,6 @@
 /** What each node records of a traced write, and the answer of `GET /_cluster/traces/{id}`. Times are microseconds. */
 
-export type MessageKind =
+export type TracedMessageKind =
   /** A node passes the client's request on, and gets the answer for the client. */
   | 'forward'
   | 'reply'
@@ -16,31 +16,31 @@ export type MessageKind =
   | 'copy'
   | 'news';
 
-export interface Message {
-  readonly kind: MessageKind;
+export interface TracedMessage {
+  readonly kind: TracedMessageKind;
   readonly epoch?: number;
   /** The size of the frame, which may carry other writes too. */
   readonly bytes?: number;
 }
 
-export type Step =
+export type WriteTraceStep =
   | { readonly kind: 'request' | 'persisted' | 'applied' }
   | { readonly kind: 'answered'; readonly status: number; readonly revision: string | undefined }
-  | { readonly kind: 'sent' | 'arrived' | 'lost'; readonly peer: string; readonly message: Message };
+  | { readonly kind: 'sent' | 'arrived' | 'lost'; readonly peer: string; readonly message: TracedMessage };
 
 /** A step by the clock of its node. */
-export type Sighting = Step & {
+export type TimedTraceStep = WriteTraceStep & {
   readonly at: number;
   /**
-   * Which write of the document the step belongs to: a revision, or {@link unnamedEdit} and the digest of an edit that has made
+   * Which write of the document the step belongs to: a revision, or {@link tracedEditIdPrefix} and the digest of an edit that has made
    * none. Undefined: the traced request itself.
    */
   readonly write: string | undefined;
 };
 
-export const unnamedEdit = 'edit ';
+export const tracedEditIdPrefix = 'edit ';
 
-export interface Subject {
+export interface TracedDocument {
   readonly database: string;
   readonly document: string;
 }
@@ -51,9 +51,9 @@ export interface ClockOffset {
   readonly uncertainty: number;
 }
 
-export interface NodeRecord extends Subject {
+export interface NodeTraceRecord extends TracedDocument {
   readonly node: string;
-  readonly sightings: readonly Sighting[];
+  readonly sightings: readonly TimedTraceStep[];
   /** `cut`: the node stopped early, and steps may be missing. */
   readonly state: 'listening' | 'ended' | 'cut';
   /** Only the node that got the request has these, for all nodes. Null: that one did not answer. */
@@ -61,30 +61,30 @@ export interface NodeRecord extends Subject {
 }
 
 /** Members have the names of the laboratory's happenings. */
-export interface TraceEvent {
+export interface WriteTraceEvent {
   /** The index in the list, which is ordered by time. */
   readonly id: number;
   /** Since the request. */
   readonly at: number;
   readonly node: string;
-  readonly kind: Step['kind'];
+  readonly kind: WriteTraceStep['kind'];
   /** For an arrival its `sent`. Otherwise the last step at the same node that leads to such a step. */
   readonly cause?: number | undefined;
   readonly from?: string;
   readonly to?: string;
-  readonly message?: Message;
+  readonly message?: TracedMessage;
   /** Absent when the other end has not recorded the message, as `sent` is. */
   readonly arrivesAt?: number | undefined;
   readonly sent?: number | undefined;
   readonly status?: number;
 }
 
-export interface Trace extends Subject {
+export interface WriteTrace extends TracedDocument {
   readonly revision: string | null;
   /** Whether more events may come. */
   readonly listening: boolean;
   /** The times of another node may differ by so much from the clock of the node that got the request. */
   readonly uncertainty_us: number;
   readonly nodes: readonly { readonly name: string; readonly recorded: 'all' | 'part' | 'nothing' }[];
-  readonly events: readonly TraceEvent[];
+  readonly events: readonly WriteTraceEvent[];
 }

@@ -9,13 +9,13 @@ import timers from 'node:timers/promises';
 import threads, { type Worker } from 'node:worker_threads';
 import zlib from 'node:zlib';
 import type { SeededRandom } from '../../../simulation/random.ts';
-import { pause } from '../../../src/runtime/pause.ts';
+import { sleepOnClock } from '../../../src/runtime/pause.ts';
 import type { HeldTime } from './held-time.ts';
 
 /** Gives each owner the members that follow it. @returns a function that takes that back */
-export function replaceMembers(...changes: readonly (readonly [owner: object, members: object])[]): () => void {
-  const before = changes.flatMap(([owner, members]) =>
-    Object.entries(members).map(([name, value]) => {
+export function replaceProperties(...changes: readonly (readonly [owner: object, members: object])[]): () => void {
+  const before = changes.flatMap(([owner, properties]) =>
+    Object.entries(properties).map(([name, value]) => {
       const descriptor = Object.getOwnPropertyDescriptor(owner, name);
       Object.defineProperty(owner, name, { value, configurable: true, writable: true });
       return { owner, name, descriptor };
@@ -43,10 +43,10 @@ export function holdProcess(time: HeldTime, random: SeededRandom): () => void {
     new Uint8Array(crypto.createHash(name).update(data).digest()).buffer;
   const pbkdf2 = (...given: [...Parameters<typeof crypto.pbkdf2Sync>, (error: null, key: Buffer) => void]) =>
     setImmediate(given[5], null, crypto.pbkdf2Sync(given[0], given[1], given[2], given[3], given[4]));
-  return replaceMembers(
+  return replaceProperties(
     [globalThis, { ...timersOf(time), Date: dateOf(time) }],
     [performance, { now: time.monotonic }],
-    [timers, { setTimeout: (ms: number) => pause(time, ms) }],
+    [timers, { setTimeout: (ms: number) => sleepOnClock(time, ms) }],
     [AbortSignal, { timeout: (ms: number) => timeoutSignal(time, ms) }],
     [Math, { random: () => random.next() }],
     [crypto, { randomBytes: bytes, pbkdf2 }],

@@ -5,13 +5,13 @@
 
 import { setTimeout as realTimeout } from 'node:timers';
 import { EventQueue } from '../../../simulation/event-queue.ts';
-import { pause } from '../../../src/runtime/pause.ts';
+import { sleepOnClock } from '../../../src/runtime/pause.ts';
 import type { Clock } from '../../../src/runtime/ports.ts';
-import { promisesSettled } from '../../../src/runtime/time-slices.ts';
+import { drainMicrotasks } from '../../../src/runtime/time-slices.ts';
 
 const startedAt = Date.UTC(2030, 0, 1);
 /** A loop that waits for the clock without a timer would otherwise never end. */
-const turnsMax = 10_000;
+const ticksMax = 10_000;
 /** What `process.getActiveResourcesInfo` calls the loading of a module, and requests to the file system. */
 const awaited = /^(MessagePort|FSReq|CloseReq)/;
 
@@ -41,7 +41,7 @@ export class HeldTime implements Clock {
   /** A jump does not shorten this wait, so a node that is cut off stays so while days pass. */
   async wait(delayMs: number): Promise<void> {
     const untilMs = this.ranMs + delayMs;
-    do await pause(this, untilMs - this.ranMs);
+    do await sleepOnClock(this, untilMs - this.ranMs);
     while (this.ranMs < untilMs);
   }
 
@@ -66,24 +66,24 @@ export class HeldTime implements Clock {
       while (this.#timers.nextAt() === atMs) {
         this.#timers.take()!.run!();
         // Node settles promises between two timers.
-        await promisesSettled();
+        await drainMicrotasks();
       }
     }
     return work;
   }
 
   async #untilIdle(): Promise<void> {
-    for (let turns = 0, idleTurns = 0; idleTurns < 2 && turns < turnsMax; ) {
+    for (let ticks = 0, idleTicks = 0; idleTicks < 2 && ticks < ticksMax; ) {
       await new Promise((resolve) => setImmediate(resolve));
       const resources = process.getActiveResourcesInfo();
       // The immediate that has just fired is still listed.
       if (resources.indexOf('Immediate') !== resources.lastIndexOf('Immediate')) {
-        turns += 1;
-        idleTurns = 0;
+        ticks += 1;
+        idleTicks = 0;
       } else if (resources.some((kind) => awaited.test(kind)) || [...this.hiddenWork.values()].some((runs) => runs())) {
         await new Promise((resolve) => realTimeout(resolve, 0));
-        idleTurns = 0;
-      } else idleTurns += 1;
+        idleTicks = 0;
+      } else idleTicks += 1;
     }
   }
 }

@@ -2,10 +2,10 @@
 
 import type { SeededRandom } from '../../../simulation/random.ts';
 import { type NodeOptions, openNode, type TercetNode } from '../../../src/node.ts';
-import type { Log } from '../../../src/runtime/log.ts';
+import type { Logger } from '../../../src/runtime/log.ts';
 import { createMemoryStore, type MemoryStore } from '../../../src/store/memory-store.ts';
-import type { Entry } from '../../../src/store/store.ts';
-import { onMachine } from '../../../src/wiring/machine.ts';
+import type { StoreEntry } from '../../../src/store/store.ts';
+import { withHostMachine } from '../../../src/wiring/machine.ts';
 import { clocksDifferMsMax } from '../model/documents.ts';
 import type { HeldTime } from './held-time.ts';
 import type { Network } from './network.ts';
@@ -14,7 +14,7 @@ export interface Surroundings {
   readonly time: HeldTime;
   readonly network: Network;
   readonly random: SeededRandom;
-  readonly onLog: (host: string, level: keyof Log, message: string, fields: object) => void;
+  readonly onLog: (host: string, level: keyof Logger, message: string, fields: object) => void;
 }
 
 interface Process {
@@ -63,7 +63,7 @@ export class Host {
     const { identity, store } = this.#disk;
     const ending = new AbortController();
     const ended = ending.signal;
-    const logAt = (level: keyof Log) => (fields: object, message: string) =>
+    const logAt = (level: keyof Logger) => (fields: object, message: string) =>
       void (ended.aborted || onLog(name, level, message, fields));
     const machine = {
       clock: { after: time.after, monotonic: time.monotonic, now: () => time.now() + this.#skewMs },
@@ -73,7 +73,7 @@ export class Host {
       openStore: async () => Object.assign(store, { identity }),
     };
     const node = openNode(
-      onMachine(machine, {
+      withHostMachine(machine, {
         ...options,
         name,
         listen: new URL(url).host,
@@ -105,7 +105,7 @@ export class Host {
     // The scan shows this moment, and comes in one piece before the node closes its store.
     const durable = this.#process!.store.scan(allKeys, { chunkBytes: Infinity })[Symbol.asyncIterator]().next();
     this.#endProcess();
-    const entries: readonly Entry[] = (await durable).value ?? [];
+    const entries: readonly StoreEntry[] = (await durable).value ?? [];
     await copy.commit(entries.map((entry) => ({ kind: 'put', ...entry })));
     this.#disk = { ...this.#disk, store: copy };
   }

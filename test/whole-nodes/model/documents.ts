@@ -108,12 +108,12 @@ export class Documents {
 
   /** Excuses the loss of the chosen writes, also of those that begin until the returned function is called. */
   mayLose(excuse: Excuse, isChosen: (write: Write) => boolean): () => void {
-    const mark = (write: Write) => {
+    const excuseIfChosen = (write: Write) => {
       if (isChosen(write)) write.excuse ??= excuse;
     };
-    this.#writes.forEach(mark);
-    this.#losses.add(mark);
-    return () => this.#losses.delete(mark);
+    this.#writes.forEach(excuseIfChosen);
+    this.#losses.add(excuseIfChosen);
+    return () => this.#losses.delete(excuseIfChosen);
   }
 
   /** Checks a revision that a node has shown. */

@@ -1,6 +1,6 @@
 /** The operator takes a backup, and restores one of its databases under another name. */
 
-import { restore } from '../../../src/cli/restore.ts';
+import { runRestoreCommand } from '../../../src/cli/restore.ts';
 import { takeBackup } from '../backups.ts';
 import { BrokenPromise } from '../model/broken-promise.ts';
 import { Operator } from '../operator.ts';
@@ -13,7 +13,7 @@ export const step: Step = {
     const operator = Operator.of(world);
     const database = random.pick(world.databases);
     const restoreCopy = (file: string, copy: string) =>
-      operator.insist(restore, random, file, '--database', database.name, '--as', copy);
+      operator.insist(runRestoreCommand, random, file, '--database', database.name, '--as', copy);
     const backup = await takeBackup(world, random);
     if (backup === undefined) return;
     const copy = `copy-${random.hex(4)}`;

@@ -1,6 +1,6 @@
 /** The operator makes another node the leader. */
 
-import { promote } from '../../../src/cli/promote.ts';
+import { runPromoteLeaderCommand } from '../../../src/cli/promote.ts';
 import { Operator } from '../operator.ts';
 import type { Step } from '../steps.ts';
 
@@ -8,6 +8,6 @@ export const step: Step = {
   weight: 2,
   async run(world, random) {
     const { members } = world.cluster;
-    await Operator.of(world).run(promote, random.pick(members), random.pick(members).name);
+    await Operator.of(world).run(runPromoteLeaderCommand, random.pick(members), random.pick(members).name);
   },
 };

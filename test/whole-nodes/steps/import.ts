@@ -2,7 +2,7 @@
 
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { importFile } from '../../../src/cli/import.ts';
+import { runImportCommand } from '../../../src/cli/import.ts';
 import { Operator } from '../operator.ts';
 import type { Step } from '../steps.ts';
 
@@ -15,7 +15,7 @@ export const step: Step = {
     const rows = writes.map(({ id, token }) => JSON.stringify({ _id: id, imported: true, n: 3, [token]: true }));
     const file = join(world.directory, `${batch}.jsonl`);
     writeFileSync(file, rows.join('\n'));
-    await Operator.of(world).insist(importFile, random, name, file);
+    await Operator.of(world).insist(runImportCommand, random, name, file);
     for (const write of writes) documents.end(write, 'acknowledged');
   },
 };

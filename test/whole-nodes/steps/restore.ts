@@ -1,6 +1,6 @@
 /** The operator restores a backup into a database in use. That loses nothing newer, and revives nothing. */
 
-import { restore } from '../../../src/cli/restore.ts';
+import { runRestoreCommand } from '../../../src/cli/restore.ts';
 import { someBackup } from '../backups.ts';
 import { Operator } from '../operator.ts';
 import type { Step } from '../steps.ts';
@@ -10,6 +10,12 @@ export const step: Step = {
   async run(world, random) {
     const backup = await someBackup(world, random);
     if (backup === undefined) return;
-    await Operator.of(world).insist(restore, random, backup.file, '--database', random.pick(world.databases).name);
+    await Operator.of(world).insist(
+      runRestoreCommand,
+      random,
+      backup.file,
+      '--database',
+      random.pick(world.databases).name,
+    );
   },
 };

@@ -1,6 +1,6 @@
 /** The operator sets a database back to a backup, with `tercet restore --replace`. */
 
-import { restore } from '../../../src/cli/restore.ts';
+import { runRestoreCommand } from '../../../src/cli/restore.ts';
 import { someBackup } from '../backups.ts';
 import { Operator } from '../operator.ts';
 import type { Step } from '../steps.ts';
@@ -15,7 +15,7 @@ export const step: Step = {
     await operator.change(async () => {
       const excuse = 'the database was set back to a backup (backup.md)';
       const end = documents.mayLose(excuse, ({ endedAtMs }) => endedAtMs >= backup.beganAtMs);
-      await operator.insist(restore, random, backup.file, '--database', name, '--replace');
+      await operator.insist(runRestoreCommand, random, backup.file, '--database', name, '--replace');
       // A node that is cut off takes writes into the old database until it hears of the new one.
       await operator.untilCalm();
       end();

@@ -1,6 +1,6 @@
 /** The operator gives a database another strategy, and sometimes takes that back. */
 
-import { switchStrategy } from '../../../src/cli/switch.ts';
+import { runSwitchStrategyCommand } from '../../../src/cli/switch.ts';
 import { drawReplication } from '../layout.ts';
 import { Operator } from '../operator.ts';
 import type { Step } from '../steps.ts';
@@ -13,7 +13,7 @@ export const step: Step = {
     const { strategy, ...settings } = replication;
     const flags = Object.entries(settings).flatMap(([key, value]) => ['--set', `${key}=${value}`]);
     const run = (...words: string[]) =>
-      Operator.of(world).run(switchStrategy, random.pick(world.cluster.members), name, ...words);
+      Operator.of(world).run(runSwitchStrategyCommand, random.pick(world.cluster.members), name, ...words);
     documents.replications.push(replication);
     const cancelled = random.chance(0.2) && world.time.wait(random.between(1, 500)).then(() => run('--cancel'));
     await Promise.all([run(strategy, ...flags), cancelled]);

@@ -1,11 +1,11 @@
 import { counting, each } from '../../claims.ts';
-import type { Director, QuestionWords, Waiting } from '../../engine/director.ts';
-import type { Story } from '../../run.ts';
+import type { QuizWords, ScenarioDirector, ScriptSteps } from '../../engine/director.ts';
+import type { ScenarioStory } from '../../run.ts';
 import { surveyOf } from '../../stages/leaderless/survey.ts';
 import { oneRegion } from '../places.ts';
 import { leaderlessStory } from './opening.ts';
 
-const question: QuestionWords = {
+const quiz: QuizWords = {
   right: 1,
   en: {
     text: 'With N = 5 and W = 2, what is the smallest R that is sure to find the write?',
@@ -21,7 +21,7 @@ const question: QuestionWords = {
   },
 };
 
-function* script(run: Director): Waiting {
+function* script(run: ScenarioDirector): ScriptSteps {
   run.chapter({
     en: [
       'Three numbers',
@@ -65,7 +65,7 @@ function* script(run: Director): Waiting {
       ],
       before: [{ told: 'jiyeong', values: ['v6'], copies: ['n5'] }],
     },
-    question,
+    quiz,
   );
   yield* run.rest();
   if (!run.hasPersonDone('quorum')) run.act({ kind: 'quorum', n: 5, r: 4, w: 2 });
@@ -89,4 +89,6 @@ const story = leaderlessStory(script, {
   settings: { quorum: { n: 5, r: 1, w: 2 }, hasHints: false },
 });
 
-export const stories: readonly Story[] = [{ ...story, survey: (quorum, seed) => surveyOf(story.setup, quorum, seed) }];
+export const stories: readonly ScenarioStory[] = [
+  { ...story, survey: (quorum, seed) => surveyOf(story.setup, quorum, seed) },
+];

@@ -1,7 +1,7 @@
-import type { Director, QuestionWords, Waiting } from '../../engine/director.ts';
+import type { QuizWords, ScenarioDirector, ScriptSteps } from '../../engine/director.ts';
 import { leaderlessStory, stored } from './opening.ts';
 
-const question: QuestionWords = {
+const quiz: QuizWords = {
   right: 0,
   en: {
     text: 'Minsu turns to n2. How long must he wait before it takes writes?',
@@ -16,7 +16,7 @@ const question: QuestionWords = {
   },
 };
 
-function* script(run: Director): Waiting {
+function* script(run: ScenarioDirector): ScriptSteps {
   const before = yield* stored(run, 'Bread');
   run.act({ kind: 'kill', node: 'n1' });
   run.chapter(
@@ -29,7 +29,7 @@ function* script(run: Director): Waiting {
       before: [{ told: 'minsu', by: 'n1' }],
       now: [{ node: 'n1', status: 'down' }],
     },
-    question,
+    quiz,
   );
   yield* run.rest(1);
   const { ms } = yield* run.write('minsu', 'n2', 'Milk');

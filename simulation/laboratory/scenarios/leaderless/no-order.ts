@@ -1,8 +1,8 @@
 import { each } from '../../claims.ts';
-import type { Director, QuestionWords, Waiting } from '../../engine/director.ts';
+import type { QuizWords, ScenarioDirector, ScriptSteps } from '../../engine/director.ts';
 import { leaderlessStory, stored } from './opening.ts';
 
-const question: QuestionWords = {
+const quiz: QuizWords = {
   right: 2,
   en: {
     text: 'Which write will the replicas treat as the earlier one?',
@@ -18,7 +18,7 @@ const question: QuestionWords = {
   },
 };
 
-function* script(run: Director): Waiting {
+function* script(run: ScenarioDirector): ScriptSteps {
   yield* stored(run, 'Bread');
   run.act({ kind: 'write', client: 'minsu', node: 'n1', value: 'Milk' });
   run.act({ kind: 'write', client: 'jiyeong', node: 'n3', value: 'Eggs' });
@@ -40,7 +40,7 @@ function* script(run: Director): Waiting {
         { node: 'n3', values: ['Eggs'] },
       ],
     },
-    question,
+    quiz,
   );
   yield* run.spread('Milk');
   yield* run.spread('Eggs');

@@ -1,16 +1,16 @@
 /** The setup and the first steps that stories without a leader share. */
 
 import { counting, each } from '../../claims.ts';
-import type { Director, Script, Waiting } from '../../engine/director.ts';
+import type { ScenarioDirector, ScenarioScript, ScriptSteps } from '../../engine/director.ts';
 import { storyOf } from '../../engine/play.ts';
 import { wordFor } from '../../names.ts';
-import type { Story } from '../../run.ts';
-import type { Setup } from '../../setup.ts';
+import type { ScenarioStory } from '../../run.ts';
+import type { LabSetup } from '../../setup.ts';
 import { LeaderlessStage } from '../../stages/leaderless/stage.ts';
 import { oneRegion } from '../places.ts';
 
 /** By default quorums are strict, and no anti-entropy runs beside the story. */
-export function leaderlessStory(script: Script, setup?: Partial<Setup>): Story {
+export function leaderlessStory(script: ScenarioScript, setup?: Partial<LabSetup>): ScenarioStory {
   const settings = { preset: 'voldemort', quorum: { n: 3, r: 2, w: 2 }, ...setup?.settings } as const;
   return storyOf(
     LeaderlessStage,
@@ -20,7 +20,7 @@ export function leaderlessStory(script: Script, setup?: Partial<Setup>): Story {
 }
 
 /** Minsu writes a value, and all replicas get it. Returns the milliseconds until his answer. */
-export function* stored(run: Director, value: string): Waiting<number> {
+export function* stored(run: ScenarioDirector, value: string): ScriptSteps<number> {
   const word = wordFor(value);
   const replicas = run.nodes.filter((name) => run.state(name).role === 'replica');
   run.chapter({
@@ -47,7 +47,7 @@ export function* stored(run: Director, value: string): Waiting<number> {
 }
 
 /** n3 is down while version 7 replaces version 6, and starts again. */
-export function* missedWrite(run: Director): Waiting {
+export function* missedWrite(run: ScenarioDirector): ScriptSteps {
   yield* stored(run, 'v6');
   run.act({ kind: 'kill', node: 'n3' });
   run.chapter({

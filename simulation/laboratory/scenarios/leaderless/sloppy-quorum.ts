@@ -1,9 +1,9 @@
 import { each } from '../../claims.ts';
-import type { Director, QuestionWords, Waiting } from '../../engine/director.ts';
+import type { QuizWords, ScenarioDirector, ScriptSteps } from '../../engine/director.ts';
 import { oneRegion } from '../places.ts';
 import { leaderlessStory, stored } from './opening.ts';
 
-const question: QuestionWords = {
+const quiz: QuizWords = {
   right: 0,
   en: {
     text: 'R + W > N holds: 2 + 2 > 3. Jiyeong reads at n2. What does she get?',
@@ -22,7 +22,7 @@ const question: QuestionWords = {
 const away = ['n2', 'n3'];
 const standIns = ['n4', 'n5'];
 
-function* script(run: Director): Waiting {
+function* script(run: ScenarioDirector): ScriptSteps {
   yield* stored(run, 'Bread');
   for (const from of ['n1', ...standIns]) for (const to of away) run.act({ kind: 'cut', from, to });
   run.chapter({
@@ -56,7 +56,7 @@ function* script(run: Director): Waiting {
       ],
       now: each(standIns, { kept: ['Milk'] }),
     },
-    question,
+    quiz,
   );
   yield* run.rest();
   yield* run.read('jiyeong', 'n2');

@@ -1,8 +1,8 @@
 import { each } from '../../claims.ts';
-import type { Director, QuestionWords, Waiting } from '../../engine/director.ts';
+import type { QuizWords, ScenarioDirector, ScriptSteps } from '../../engine/director.ts';
 import { leaderlessStory, missedWrite } from './opening.ts';
 
-const question: QuestionWords = {
+const quiz: QuizWords = {
   right: 1,
   en: {
     text: 'Jiyeong’s read asks all three replicas, and their answers differ. What does she get?',
@@ -17,7 +17,7 @@ const question: QuestionWords = {
   },
 };
 
-function* script(run: Director): Waiting {
+function* script(run: ScenarioDirector): ScriptSteps {
   yield* missedWrite(run);
   run.chapter(
     {
@@ -31,7 +31,7 @@ function* script(run: Director): Waiting {
       ],
       now: [...each(['n1', 'n2'], { values: ['v7'] }), { node: 'n3', status: 'up', values: ['v6'] }],
     },
-    question,
+    quiz,
   );
   yield* run.rest();
   run.act({ kind: 'read', client: 'jiyeong', node: 'n1' });

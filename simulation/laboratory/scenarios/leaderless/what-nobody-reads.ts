@@ -1,9 +1,9 @@
 import { each } from '../../claims.ts';
-import type { Director, QuestionWords, Waiting } from '../../engine/director.ts';
-import type { Story } from '../../run.ts';
+import type { QuizWords, ScenarioDirector, ScriptSteps } from '../../engine/director.ts';
+import type { ScenarioStory } from '../../run.ts';
 import { leaderlessStory, missedWrite } from './opening.ts';
 
-const ofReadRepair: QuestionWords = {
+const ofReadRepair: QuizWords = {
   right: 2,
   en: {
     text: 'Nobody looks at the photo. When does n3 get version 7?',
@@ -17,7 +17,7 @@ const ofReadRepair: QuestionWords = {
   },
 };
 
-const ofAntiEntropy: QuestionWords = {
+const ofAntiEntropy: QuizWords = {
   right: 1,
   en: {
     text: 'Nobody looks at the photo. How do the replicas find the difference?',
@@ -34,7 +34,7 @@ const ofAntiEntropy: QuestionWords = {
 
 const descent = [{ arrived: 'sums' }, { arrived: 'narrow' }];
 
-function* withReadRepair(run: Director): Waiting {
+function* withReadRepair(run: ScenarioDirector): ScriptSteps {
   yield* missedWrite(run);
   run.chapter(
     {
@@ -76,7 +76,7 @@ function* withReadRepair(run: Director): Waiting {
   });
 }
 
-function* withAntiEntropy(run: Director): Waiting {
+function* withAntiEntropy(run: ScenarioDirector): ScriptSteps {
   yield* run.write('minsu', 'n1', 'Bread', { document: 'cart' });
   yield* run.write('minsu', 'n1', 'Seoul', { document: 'trip' });
   yield* run.rest();
@@ -130,7 +130,7 @@ function* withAntiEntropy(run: Director): Waiting {
   });
 }
 
-export const stories: readonly Story[] = [
+export const stories: readonly ScenarioStory[] = [
   {
     ...leaderlessStory(withReadRepair, {
       document: 'photo',

@@ -1,9 +1,9 @@
 import { each } from '../../claims.ts';
-import type { Director, QuestionWords, Waiting } from '../../engine/director.ts';
+import type { QuizWords, ScenarioDirector, ScriptSteps } from '../../engine/director.ts';
 import { aroundTheWorld } from '../places.ts';
 import { multiLeaderStory, shared } from './opening.ts';
 
-const question: QuestionWords = {
+const quiz: QuizWords = {
   right: 0,
   en: {
     text: 'Each now gets the other edit. Do n3 and n4 end up equal?',
@@ -19,7 +19,7 @@ const question: QuestionWords = {
   },
 };
 
-function* script(run: Director): Waiting {
+function* script(run: ScenarioDirector): ScriptSteps {
   run.chapter({
     en: [
       'Four cities, one revision',
@@ -60,7 +60,7 @@ function* script(run: Director): Waiting {
         { node: 'n4', values: ['Jeju'] },
       ],
     },
-    question,
+    quiz,
   );
   yield* run.rest();
   run.act({ kind: 'heal' });

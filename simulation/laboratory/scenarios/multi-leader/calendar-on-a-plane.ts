@@ -1,9 +1,9 @@
 import { each } from '../../claims.ts';
-import type { Director, QuestionWords, Waiting } from '../../engine/director.ts';
-import type { Place } from '../../setup.ts';
+import type { QuizWords, ScenarioDirector, ScriptSteps } from '../../engine/director.ts';
+import type { LabParticipant } from '../../setup.ts';
 import { multiLeaderStory } from './opening.ts';
 
-const question: QuestionWords = {
+const quiz: QuizWords = {
   right: 2,
   en: {
     text: 'The plane lands, and the phone connects. Which of the new events remain?',
@@ -19,14 +19,14 @@ const question: QuestionWords = {
   },
 };
 
-const places: readonly Place[] = [
+const places: readonly LabParticipant[] = [
   { name: 'n1', kind: 'node' },
   { name: 'phone', kind: 'phone' },
   { name: 'jiyeong', kind: 'client' },
 ];
 const replicas = ['n1', 'phone'];
 
-function* script(run: Director): Waiting {
+function* script(run: ScenarioDirector): ScriptSteps {
   run.chapter({
     en: [
       'A database in his pocket',
@@ -74,7 +74,7 @@ function* script(run: Director): Waiting {
         { node: 'n1', values: ['Dentist', 'Dinner'] },
       ],
     },
-    question,
+    quiz,
   );
   yield* run.rest();
   run.act({ kind: 'rejoin', node: 'phone' });

@@ -1,7 +1,7 @@
 import { each } from '../../claims.ts';
-import type { ChapterWords, Director, QuestionWords, Script, Waiting } from '../../engine/director.ts';
-import type { Story, Text } from '../../run.ts';
-import type { Settings } from '../../setup.ts';
+import type { ChapterWords, QuizWords, ScenarioDirector, ScenarioScript, ScriptSteps } from '../../engine/director.ts';
+import type { BilingualText, ScenarioStory } from '../../run.ts';
+import type { LabStrategySettings } from '../../setup.ts';
 import { aroundTheWorld } from '../places.ts';
 import { multiLeaderStory } from './opening.ts';
 
@@ -10,7 +10,7 @@ const beyond = ['n3', 'n4'];
 /** The last hop of a ring, which comes when all nodes have the write already. */
 const roundTheRing = { arrived: 'changes', from: 'n4', to: 'n1' };
 
-function questionWith(right: number, answer: Text): QuestionWords {
+function quizWith(right: number, answer: BilingualText): QuizWords {
   return {
     right,
     en: {
@@ -27,7 +27,7 @@ function questionWith(right: number, answer: Text): QuestionWords {
 }
 
 /** The same incident in every topology: one write spreads, n2 dies, and Minsu writes again. */
-function* incident(run: Director, first: ChapterWords, question: QuestionWords): Waiting {
+function* incident(run: ScenarioDirector, first: ChapterWords, quiz: QuizWords): ScriptSteps {
   yield* run.rest(300);
   run.chapter(first);
   yield* run.write('minsu', 'n1', 'Sokcho');
@@ -47,18 +47,18 @@ function* incident(run: Director, first: ChapterWords, question: QuestionWords):
       ],
       now: [...each(run.nodes, { values: ['Sokcho'] }), { node: 'n2', status: 'down' }],
     },
-    question,
+    quiz,
   );
   yield* run.rest();
   yield* run.write('minsu', 'n1', 'Busan');
 }
 
 /** A ring or a star has lost the only way out of n1. */
-function* withDetour(run: Director, first: ChapterWords): Waiting {
+function* withDetour(run: ScenarioDirector, first: ChapterWords): ScriptSteps {
   yield* incident(
     run,
     first,
-    questionWith(1, {
+    quizWith(1, {
       en: 'Once the links have changed. The only way led through n2. Tercet notices that by itself, and copies all-to-all while a node is missing.',
       ko: '복제 경로가 바뀐 뒤에 받습니다. 하나뿐인 길이 n2 노드를 지나기 때문입니다. Tercet은 이를 스스로 알아채고, 노드가 빠진 동안 전체 연결로 복제합니다.',
     }),
@@ -94,7 +94,7 @@ function* withDetour(run: Director, first: ChapterWords): Waiting {
 
 const carried = (from: string, to: string) => ({ arrived: 'revisions', from, to, values: ['Sokcho'] });
 
-const ring = (run: Director) =>
+const ring = (run: ScenarioDirector) =>
   withDetour(run, {
     en: [
       'Round the world',
@@ -113,7 +113,7 @@ const ring = (run: Director) =>
     ],
   });
 
-const star = (run: Director) =>
+const star = (run: ScenarioDirector) =>
   withDetour(run, {
     en: [
       'Everything goes through New York',
@@ -126,7 +126,7 @@ const star = (run: Director) =>
     after: [carried('n1', 'n2'), beyond.map((to) => carried('n2', to))],
   });
 
-function* allToAll(run: Director): Waiting {
+function* allToAll(run: ScenarioDirector): ScriptSteps {
   yield* incident(
     run,
     {
@@ -140,7 +140,7 @@ function* allToAll(run: Director): Waiting {
       ],
       after: [['n2', ...beyond].map((to) => carried('n1', to))],
     },
-    questionWith(0, {
+    quizWith(0, {
       en: 'As fast as before. Both copy from n1 directly, and never needed n2 for that.',
       ko: '평소와 똑같이 받습니다. 둘 다 n1 노드에서 직접 복제하므로 n2 노드는 필요 없습니다.',
     }),
@@ -160,7 +160,11 @@ function* allToAll(run: Director): Waiting {
   });
 }
 
-function storyWith(topology: NonNullable<Settings['topology']>, script: Script, label: Text): Story {
+function storyWith(
+  topology: NonNullable<LabStrategySettings['topology']>,
+  script: ScenarioScript,
+  label: BilingualText,
+): ScenarioStory {
   return { ...multiLeaderStory(script, { places, settings: { resolver: 'keep', topology } }), label };
 }
 

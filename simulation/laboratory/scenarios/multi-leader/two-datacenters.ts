@@ -1,10 +1,10 @@
 import { each } from '../../claims.ts';
-import type { Director, QuestionWords, Waiting } from '../../engine/director.ts';
+import type { QuizWords, ScenarioDirector, ScriptSteps } from '../../engine/director.ts';
 import { wordFor } from '../../names.ts';
-import type { Story } from '../../run.ts';
+import type { ScenarioStory } from '../../run.ts';
 import { merged, multiLeaderStory, shared } from './opening.ts';
 
-const ofKeeping: QuestionWords = {
+const ofKeeping: QuizWords = {
   right: 2,
   en: {
     text: 'The line will be mended. What happens to the two edits?',
@@ -24,7 +24,7 @@ const ofKeeping: QuestionWords = {
   },
 };
 
-const ofClocks: QuestionWords = {
+const ofClocks: QuizWords = {
   right: 0,
   en: {
     text: 'The rule is “last write wins”, and the clock of n1 is a minute ahead. Which value remains?',
@@ -39,7 +39,7 @@ const ofClocks: QuestionWords = {
   },
 };
 
-function* cutApart(run: Director): Waiting {
+function* cutApart(run: ScenarioDirector): ScriptSteps {
   run.chapter({
     en: [
       'A leader in each city',
@@ -70,7 +70,7 @@ function* cutApart(run: Director): Waiting {
   });
 }
 
-function* editBoth(run: Director, question: QuestionWords): Waiting {
+function* editBoth(run: ScenarioDirector, quiz: QuizWords): ScriptSteps {
   yield* run.write('minsu', 'n1', 'Busan');
   yield* run.rest(300);
   yield* run.write('emma', 'n2', 'Jeju');
@@ -91,13 +91,13 @@ function* editBoth(run: Director, question: QuestionWords): Waiting {
       ],
       now: each(run.nodes, { parents: [0, 1] }),
     },
-    question,
+    quiz,
   );
   yield* run.rest();
   run.act({ kind: 'mend', from: 'n1', to: 'n2' });
 }
 
-function* keeping(run: Director): Waiting {
+function* keeping(run: ScenarioDirector): ScriptSteps {
   yield* cutApart(run);
   yield* editBoth(run, ofKeeping);
   yield* run.spread('Busan');
@@ -116,7 +116,7 @@ function* keeping(run: Director): Waiting {
   });
 }
 
-function* byClocks(run: Director): Waiting {
+function* byClocks(run: ScenarioDirector): ScriptSteps {
   yield* cutApart(run);
   run.act({ kind: 'skew', node: 'n1', ms: 60_000 });
   yield* editBoth(run, ofClocks);
@@ -135,7 +135,7 @@ function* byClocks(run: Director): Waiting {
   });
 }
 
-export const stories: readonly Story[] = [
+export const stories: readonly ScenarioStory[] = [
   { ...multiLeaderStory(keeping), label: { en: 'Keep both', ko: '둘 다 보관' } },
   {
     ...multiLeaderStory(byClocks, { settings: { resolver: 'last-write-wins' } }),

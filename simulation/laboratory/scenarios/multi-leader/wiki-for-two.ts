@@ -1,8 +1,8 @@
 import { each } from '../../claims.ts';
-import type { Director, QuestionWords, Waiting } from '../../engine/director.ts';
+import type { QuizWords, ScenarioDirector, ScriptSteps } from '../../engine/director.ts';
 import { merged, multiLeaderStory, shared } from './opening.ts';
 
-const question: QuestionWords = {
+const quiz: QuizWords = {
   right: 1,
   en: {
     text: 'Two revisions of one page are about to meet. What does the page say in the end?',
@@ -18,7 +18,7 @@ const question: QuestionWords = {
   },
 };
 
-function* script(run: Director): Waiting {
+function* script(run: ScenarioDirector): ScriptSteps {
   run.chapter({
     en: [
       'A page with two paragraphs',
@@ -49,7 +49,7 @@ function* script(run: Director): Waiting {
         { node: 'n2', values: ['By bus\nTwo nights'] },
       ],
     },
-    question,
+    quiz,
   );
   const first = yield* run.first(run.nodes, ({ documents }) => documents.some(({ values }) => values.length > 1));
   run.chapter({

@@ -1,7 +1,7 @@
-import type { Director, QuestionWords, Waiting } from '../../engine/director.ts';
+import type { QuizWords, ScenarioDirector, ScriptSteps } from '../../engine/director.ts';
 import { elected, firstWrite, singleLeaderStory } from './opening.ts';
 
-const question: QuestionWords = {
+const quiz: QuizWords = {
   right: 1,
   en: {
     text: 'Two healthy nodes are left. When does one of them lead?',
@@ -17,7 +17,7 @@ const question: QuestionWords = {
   },
 };
 
-function* script(run: Director): Waiting {
+function* script(run: ScenarioDirector): ScriptSteps {
   run.chapter({
     en: [
       'A person chooses the leader',
@@ -45,7 +45,7 @@ function* script(run: Director): Waiting {
       ko: ['새벽 세 시', '리더가 죽었습니다. 운영자는 자고 있습니다.'],
       now: [{ node: 'n1', status: 'down' }],
     },
-    question,
+    quiz,
   );
   yield* run.rest();
   yield* run.write('jiyeong', 'n2', 'Jeju');

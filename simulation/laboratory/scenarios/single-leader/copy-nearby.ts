@@ -1,9 +1,9 @@
 import { each } from '../../claims.ts';
-import type { Director, QuestionWords, Waiting } from '../../engine/director.ts';
+import type { QuizWords, ScenarioDirector, ScriptSteps } from '../../engine/director.ts';
 import { aroundTheWorld } from '../places.ts';
 import { elected, singleLeaderStory } from './opening.ts';
 
-const question: QuestionWords = {
+const quiz: QuizWords = {
   right: 2,
   en: {
     text: 'Emma reads the same value from n3, in her own city. How long does that take?',
@@ -17,7 +17,7 @@ const question: QuestionWords = {
   },
 };
 
-function* script(run: Director): Waiting {
+function* script(run: ScenarioDirector): ScriptSteps {
   const leader = yield* elected(run);
   yield* run.rest(200);
   run.chapter({
@@ -48,7 +48,7 @@ function* script(run: Director): Waiting {
       ],
       before: [{ told: 'emma', by: 'n1', values: ['Jeju'], ms: (ms) => ms >= 170 && ms <= 190 }],
     },
-    question,
+    quiz,
   );
   yield* run.rest();
   const near = yield* run.read('emma', 'n3', { consistency: 'eventual' });

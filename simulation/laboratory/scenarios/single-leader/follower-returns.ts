@@ -1,8 +1,8 @@
 import { each } from '../../claims.ts';
-import type { Director, QuestionWords, Waiting } from '../../engine/director.ts';
+import type { QuizWords, ScenarioDirector, ScriptSteps } from '../../engine/director.ts';
 import { firstWrite, opening, singleLeaderStory } from './opening.ts';
 
-const question: QuestionWords = {
+const quiz: QuizWords = {
   right: 2,
   en: {
     text: 'The follower is about to start again. What does the leader send it?',
@@ -16,7 +16,7 @@ const question: QuestionWords = {
   },
 };
 
-function* script(run: Director): Waiting {
+function* script(run: ScenarioDirector): ScriptSteps {
   const [leader, , away] = yield* opening(run);
   yield* firstWrite(run, leader);
   run.act({ kind: 'kill', node: away });
@@ -50,7 +50,7 @@ function* script(run: Director): Waiting {
       ],
       now: [{ node: away, log: 'Seoul' }],
     },
-    question,
+    quiz,
   );
   yield* run.rest();
   run.act({ kind: 'restart', node: away });

@@ -1,8 +1,8 @@
 import { each } from '../../claims.ts';
-import type { Director, QuestionWords, Waiting } from '../../engine/director.ts';
+import type { QuizWords, ScenarioDirector, ScriptSteps } from '../../engine/director.ts';
 import { elected, firstWrite, opening, singleLeaderStory } from './opening.ts';
 
-const question: QuestionWords = {
+const quiz: QuizWords = {
   right: 2,
   en: {
     text: 'The others will go on without this leader, and Jiyeong will write “Jeju”. What becomes of “Busan”?',
@@ -18,7 +18,7 @@ const question: QuestionWords = {
   },
 };
 
-function* script(run: Director): Waiting {
+function* script(run: ScenarioDirector): ScriptSteps {
   const [old, ...others] = yield* opening(run);
   yield* firstWrite(run, old);
   run.act({ kind: 'isolate', node: old });
@@ -49,7 +49,7 @@ function* script(run: Director): Waiting {
       ],
       before: [{ told: 'minsu', outcome: 'ok', values: ['Busan'], copies: [old] }],
     },
-    question,
+    quiz,
   );
   const leader = yield* elected(run, others);
   const follower = others.find((name) => name !== leader)!;

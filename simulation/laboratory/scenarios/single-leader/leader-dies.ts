@@ -1,8 +1,8 @@
 import { each } from '../../claims.ts';
-import type { Director, QuestionWords, Waiting } from '../../engine/director.ts';
+import type { QuizWords, ScenarioDirector, ScriptSteps } from '../../engine/director.ts';
 import { firstWrite, opening, singleLeaderStory } from './opening.ts';
 
-const question: QuestionWords = {
+const quiz: QuizWords = {
   right: 2,
   en: {
     text: 'Who accepts writes until there is a new leader?',
@@ -18,7 +18,7 @@ const question: QuestionWords = {
   },
 };
 
-function* script(run: Director): Waiting {
+function* script(run: ScenarioDirector): ScriptSteps {
   const [old, ...others] = yield* opening(run);
   yield* firstWrite(run, old);
   run.act({ kind: 'kill', node: old });
@@ -35,7 +35,7 @@ function* script(run: Director): Waiting {
       now: [{ node: old, status: 'down' }],
       after: [{ never: { role: 'leader' } }],
     },
-    question,
+    quiz,
   );
   const candidate = yield* run.first(others, ({ role }) => role === 'candidate');
   run.chapter({

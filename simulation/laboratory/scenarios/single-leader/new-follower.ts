@@ -1,9 +1,9 @@
 import { each } from '../../claims.ts';
-import type { Director, QuestionWords, Waiting } from '../../engine/director.ts';
+import type { QuizWords, ScenarioDirector, ScriptSteps } from '../../engine/director.ts';
 import { oneRegion } from '../places.ts';
 import { opening, singleLeaderStory } from './opening.ts';
 
-const question: QuestionWords = {
+const quiz: QuizWords = {
   right: 2,
   en: {
     text: 'How does n4 get the data?',
@@ -19,7 +19,7 @@ const question: QuestionWords = {
   },
 };
 
-function* script(run: Director): Waiting {
+function* script(run: ScenarioDirector): ScriptSteps {
   run.act({ kind: 'kill', node: 'n4' });
   const [leader, ...followers] = yield* opening(run);
   const members = [leader, ...followers];
@@ -52,7 +52,7 @@ function* script(run: Director): Waiting {
       ],
       now: [{ node: 'n4', values: [] }, ...each(members, { log: (log) => !log.includes('Seoul') })],
     },
-    question,
+    quiz,
   );
   yield* run.rest();
   run.act({ kind: 'restart', node: 'n4' });

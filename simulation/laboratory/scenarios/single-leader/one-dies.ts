@@ -1,7 +1,7 @@
-import type { Director, QuestionWords, Waiting } from '../../engine/director.ts';
+import type { QuizWords, ScenarioDirector, ScriptSteps } from '../../engine/director.ts';
 import { firstWrite, opening, singleLeaderStory } from './opening.ts';
 
-const question: QuestionWords = {
+const quiz: QuizWords = {
   right: 1,
   en: {
     text: 'One node of three is gone. Which nodes still answer reads?',
@@ -16,7 +16,7 @@ const question: QuestionWords = {
   },
 };
 
-function* script(run: Director): Waiting {
+function* script(run: ScenarioDirector): ScriptSteps {
   const [leader, alive, dead] = yield* opening(run);
   yield* firstWrite(run, leader);
   run.act({ kind: 'kill', node: dead });
@@ -29,7 +29,7 @@ function* script(run: Director): Waiting {
       ],
       now: [{ node: dead, status: 'down' }],
     },
-    question,
+    quiz,
   );
   yield* run.rest();
   yield* run.read('minsu', leader);

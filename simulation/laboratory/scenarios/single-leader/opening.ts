@@ -1,15 +1,15 @@
 /** The setup and the first steps that stories with one leader share. */
 
 import { each } from '../../claims.ts';
-import type { Director, Script, Waiting } from '../../engine/director.ts';
+import type { ScenarioDirector, ScenarioScript, ScriptSteps } from '../../engine/director.ts';
 import { storyOf } from '../../engine/play.ts';
-import type { Story } from '../../run.ts';
-import type { Setup } from '../../setup.ts';
+import type { ScenarioStory } from '../../run.ts';
+import type { LabSetup } from '../../setup.ts';
 import { SingleLeaderStage } from '../../stages/single-leader/stage.ts';
 import { oneRegion } from '../places.ts';
 
-export function singleLeaderStory(script: Script, setup?: Partial<Setup>): Story {
-  const usual: Setup = {
+export function singleLeaderStory(script: ScenarioScript, setup?: Partial<LabSetup>): ScenarioStory {
+  const usual: LabSetup = {
     strategy: 'single-leader',
     places: oneRegion(3),
     document: 'trip',
@@ -19,7 +19,7 @@ export function singleLeaderStory(script: Script, setup?: Partial<Setup>): Story
 }
 
 /** Waits until one of these nodes leads, and has committed an entry of its epoch. */
-export function elected(run: Director, among = run.nodes): Waiting<string> {
+export function elected(run: ScenarioDirector, among = run.nodes): ScriptSteps<string> {
   return run.first(
     among,
     ({ epoch, log = [], role }) => role === 'leader' && log.some((cell) => cell.epoch === epoch && cell.isCommitted),
@@ -27,7 +27,7 @@ export function elected(run: Director, among = run.nodes): Waiting<string> {
 }
 
 /** Waits for the first election, which is no part of the story. Returns the leader, then its followers. */
-export function* opening(run: Director): Waiting<readonly [string, string, string]> {
+export function* opening(run: ScenarioDirector): ScriptSteps<readonly [string, string, string]> {
   const leader = yield* elected(run);
   yield* run.rest();
   const [one, other] = run.nodes.filter((name) => name !== leader);
@@ -35,7 +35,7 @@ export function* opening(run: Director): Waiting<readonly [string, string, strin
 }
 
 /** Minsu writes Seoul, and all nodes get it. */
-export function* firstWrite(run: Director, leader: string): Waiting {
+export function* firstWrite(run: ScenarioDirector, leader: string): ScriptSteps {
   const { epoch } = run.state(leader);
   run.chapter({
     en: [

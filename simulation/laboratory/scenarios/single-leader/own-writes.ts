@@ -1,7 +1,7 @@
-import type { Director, QuestionWords, Waiting } from '../../engine/director.ts';
+import type { QuizWords, ScenarioDirector, ScriptSteps } from '../../engine/director.ts';
 import { opening, singleLeaderStory } from './opening.ts';
 
-const question: QuestionWords = {
+const quiz: QuizWords = {
   right: 0,
   en: {
     text: 'Minsu reloads the page, and his read goes to the slow follower. What does he see?',
@@ -17,7 +17,7 @@ const question: QuestionWords = {
   },
 };
 
-function* script(run: Director): Waiting {
+function* script(run: ScenarioDirector): ScriptSteps {
   const [leader, fast, slow] = yield* opening(run);
   yield* run.write('minsu', leader, 'Seoul');
   yield* run.spread('Seoul');
@@ -42,7 +42,7 @@ function* script(run: Director): Waiting {
       ko: ['저장되었습니다', `‘부산’은 ${leader}, ${fast} 노드에 기록되었고 민수는 답을 받았습니다.`],
       before: [{ told: 'minsu', outcome: 'ok', values: ['Busan'], copies: [leader, fast] }],
     },
-    question,
+    quiz,
   );
   yield* run.read('minsu', slow, { consistency: 'eventual' });
   run.chapter({

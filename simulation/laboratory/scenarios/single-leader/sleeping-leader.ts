@@ -1,9 +1,9 @@
 import { each } from '../../claims.ts';
-import type { Director, QuestionWords, Waiting } from '../../engine/director.ts';
-import type { Story } from '../../run.ts';
+import type { QuizWords, ScenarioDirector, ScriptSteps } from '../../engine/director.ts';
+import type { ScenarioStory } from '../../run.ts';
 import { elected, firstWrite, opening, singleLeaderStory } from './opening.ts';
 
-const question: QuestionWords = {
+const quiz: QuizWords = {
   right: 1,
   en: {
     text: 'The old leader wakes, and finds a write from Minsu. Can it commit that write in its old epoch?',
@@ -20,7 +20,7 @@ const question: QuestionWords = {
 };
 
 /** The leader sleeps with a write of Minsu unread, and the others elect a new one. */
-function* asleep(run: Director, old: string, others: readonly string[]) {
+function* asleep(run: ScenarioDirector, old: string, others: readonly string[]) {
   const asked = run.act({ kind: 'write', client: 'minsu', node: old, value: 'Busan' });
   const leader = yield* elected(run, others);
   const [past, epoch] = [run.state(old).epoch, run.state(leader).epoch];
@@ -40,12 +40,12 @@ function* asleep(run: Director, old: string, others: readonly string[]) {
         { node: old, role: 'leader', epoch: past, log: 'Seoul' },
       ],
     },
-    question,
+    quiz,
   );
   return { asked, leader, past, epoch };
 }
 
-function* suspended(run: Director): Waiting {
+function* suspended(run: ScenarioDirector): ScriptSteps {
   const [old, ...others] = yield* opening(run);
   yield* firstWrite(run, old);
   run.act({ kind: 'skew', node: old, ms: 0, percent: 10 });
@@ -126,7 +126,7 @@ function* suspended(run: Director): Waiting {
   });
 }
 
-function* collecting(run: Director): Waiting {
+function* collecting(run: ScenarioDirector): ScriptSteps {
   const [old, ...others] = yield* opening(run);
   yield* firstWrite(run, old);
   run.act({ kind: 'pause', node: old });
@@ -181,7 +181,7 @@ function* collecting(run: Director): Waiting {
   });
 }
 
-export const stories: readonly Story[] = [
+export const stories: readonly ScenarioStory[] = [
   { ...singleLeaderStory(suspended), label: { en: 'Its clock crawls', ko: '시계가 느려질 때' } },
   { ...singleLeaderStory(collecting), label: { en: 'Its clock runs on', ko: '시계는 제대로 갈 때' } },
 ];

@@ -1,8 +1,8 @@
 import { each } from '../../claims.ts';
-import type { Director, QuestionWords, Waiting } from '../../engine/director.ts';
+import type { QuizWords, ScenarioDirector, ScriptSteps } from '../../engine/director.ts';
 import { opening, singleLeaderStory } from './opening.ts';
 
-const question: QuestionWords = {
+const quiz: QuizWords = {
   right: 1,
   en: {
     text: 'Minsu sends “Seoul” to a follower. What does the follower do?',
@@ -18,7 +18,7 @@ const question: QuestionWords = {
   },
 };
 
-function* script(run: Director): Waiting {
+function* script(run: ScenarioDirector): ScriptSteps {
   run.chapter({
     en: [
       'One computer can break',
@@ -45,7 +45,7 @@ function* script(run: Director): Waiting {
       ],
       now: [{ node: leader, role: 'leader' }, ...each([one, other], { role: 'follower' })],
     },
-    question,
+    quiz,
   );
   yield* run.rest();
   const asked = run.act({ kind: 'write', client: 'minsu', node: one, value: 'Seoul' });

@@ -1,8 +1,8 @@
 import { each } from '../../claims.ts';
-import type { Director, QuestionWords, Waiting } from '../../engine/director.ts';
+import type { QuizWords, ScenarioDirector, ScriptSteps } from '../../engine/director.ts';
 import { firstWrite, opening, singleLeaderStory } from './opening.ts';
 
-const question: QuestionWords = {
+const quiz: QuizWords = {
   right: 1,
   en: {
     text: 'Minsu is about to write “Busan”. When does he hear “saved”?',
@@ -18,7 +18,7 @@ const question: QuestionWords = {
   },
 };
 
-function* script(run: Director): Waiting {
+function* script(run: ScenarioDirector): ScriptSteps {
   const [leader, alive, dead] = yield* opening(run);
   yield* firstWrite(run, leader);
   run.act({ kind: 'kill', node: dead });
@@ -35,7 +35,7 @@ function* script(run: Director): Waiting {
       before: [{ told: 'minsu', copies: run.nodes }],
       now: [{ node: dead, status: 'down' }],
     },
-    question,
+    quiz,
   );
   yield* run.rest();
   const asked = run.act({ kind: 'write', client: 'minsu', node: leader, value: 'Busan' });

@@ -1,8 +1,8 @@
 import { each } from '../../claims.ts';
-import type { Director, QuestionWords, Waiting } from '../../engine/director.ts';
+import type { QuizWords, ScenarioDirector, ScriptSteps } from '../../engine/director.ts';
 import { opening, singleLeaderStory } from './opening.ts';
 
-const question: QuestionWords = {
+const quiz: QuizWords = {
   right: 0,
   en: {
     text: 'When Minsu hears “saved”, how many disks are sure to have his write?',
@@ -17,7 +17,7 @@ const question: QuestionWords = {
   },
 };
 
-function* script(run: Director): Waiting {
+function* script(run: ScenarioDirector): ScriptSteps {
   const [leader, ...followers] = yield* opening(run);
   run.chapter(
     {
@@ -32,7 +32,7 @@ function* script(run: Director): Waiting {
       now: [{ node: leader, role: 'leader' }],
       after: [{ did: 'write', value: 'Seoul' }],
     },
-    question,
+    quiz,
   );
   yield* run.rest();
   const { ms } = yield* run.write('minsu', leader, 'Seoul');

@@ -1,7 +1,7 @@
-import type { Director, QuestionWords, Waiting } from '../../engine/director.ts';
+import type { QuizWords, ScenarioDirector, ScriptSteps } from '../../engine/director.ts';
 import { opening, singleLeaderStory } from './opening.ts';
 
-const question: QuestionWords = {
+const quiz: QuizWords = {
   right: 0,
   en: {
     text: 'Which follower decides how long Minsu waits?',
@@ -15,7 +15,7 @@ const question: QuestionWords = {
   },
 };
 
-function* script(run: Director): Waiting {
+function* script(run: ScenarioDirector): ScriptSteps {
   const [leader, fast, slow] = yield* opening(run);
   run.act({ kind: 'slow', node: slow, ms: 120 });
   run.chapter(
@@ -34,7 +34,7 @@ function* script(run: Director): Waiting {
         { never: { arrived: 'append_accepted', from: slow } },
       ],
     },
-    question,
+    quiz,
   );
   yield* run.rest();
   const some = yield* run.write('minsu', leader, 'Seoul');

@@ -1,8 +1,8 @@
 import { each } from '../../claims.ts';
-import type { Director, QuestionWords, Waiting } from '../../engine/director.ts';
+import type { QuizWords, ScenarioDirector, ScriptSteps } from '../../engine/director.ts';
 import { opening, singleLeaderStory } from './opening.ts';
 
-const question: QuestionWords = {
+const quiz: QuizWords = {
   right: 1,
   en: {
     text: 'Jiyeong reloads, and her request reaches the other follower. What does she see?',
@@ -18,7 +18,7 @@ const question: QuestionWords = {
   },
 };
 
-function* script(run: Director): Waiting {
+function* script(run: ScenarioDirector): ScriptSteps {
   const [leader, ahead, behind] = yield* opening(run);
   yield* run.write('minsu', leader, '0:0');
   yield* run.spread('0:0');
@@ -50,7 +50,7 @@ function* script(run: Director): Waiting {
       ],
       before: [{ told: 'jiyeong', by: ahead, values: ['1:0'] }],
     },
-    question,
+    quiz,
   );
   yield* run.rest(10);
   yield* run.read('jiyeong', behind, { consistency: 'eventual' });

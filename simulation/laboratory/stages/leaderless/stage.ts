@@ -1,20 +1,20 @@
 /** Replicas with the production rounds of reads and writes. The first N nodes are owners, and the others forward requests. */
 
 import type { Revision } from '../../../../src/document/graph/revision.ts';
-import { settingsFrom } from '../../../../src/leaderless/core/presets.ts';
+import { buildLeaderlessSettings } from '../../../../src/leaderless/core/presets.ts';
 import { LeaderlessCluster } from '../../../leaderless/cluster.ts';
 import type { LeaderlessNode } from '../../../leaderless/leaderless-node.ts';
 import type { ToldRevision } from '../../../leaderless/messages.ts';
 import {
-  type Asked,
-  type Machine,
+  type LabMachine,
+  type LabReplyCallback,
   namesOf,
-  type Reply,
-  type Stage,
-  type Surroundings,
+  type PendingLabRequest,
+  type StageContext,
+  type StrategyStage,
   visibleDisk,
 } from '../../engine/stage.ts';
-import { Values } from '../values.ts';
+import { ValueTextTable } from '../values.ts';
 import { LeaderlessView, live } from './view.ts';
 import { leaderlessWords } from './words.ts';
 
@@ -27,20 +27,20 @@ const outcomes = {
   conflict: 'conflict',
 } as const;
 
-export class LeaderlessStage implements Stage {
+export class LeaderlessStage implements StrategyStage {
   readonly messages = leaderlessWords;
-  readonly settlingMs = 3_000;
-  readonly #lines: Surroundings['lines'];
+  readonly drainMs = 3_000;
+  readonly #lines: StageContext['lines'];
   readonly #cluster: LeaderlessCluster;
-  readonly #values = new Values();
+  readonly #values = new ValueTextTable();
   readonly #view: LeaderlessView;
   /** The revisions that each client got with its last answer. */
   readonly #seen = new Map<string, readonly Revision[]>();
 
-  constructor({ lines, setup, world }: Surroundings) {
+  constructor({ lines, setup, world }: StageContext) {
     const { hasHints = true, isSloppy, preset = 'dynamo', quorum, showsGraphs = false } = setup.settings;
     const names = namesOf(setup, 'node');
-    const wishes = {
+    const requested = {
       ...quorum,
       ...(isSloppy && { quorum: 'sloppy' as const }),
       preset,
@@ -48,8 +48,8 @@ export class LeaderlessStage implements Stage {
       readTimeoutMs: timeoutMs,
       writeTimeoutMs: timeoutMs,
     };
-    const settings = settingsFrom(wishes, names.length);
-    const placement = { owners: names.slice(0, settings.n), standIns: names.slice(settings.n) };
+    const settings = buildLeaderlessSettings(requested, names.length);
+    const placement = { owners: names.slice(0, settings.n), fallbackNodes: names.slice(settings.n) };
     this.#lines = lines;
     this.#view = new LeaderlessView(this.#values, showsGraphs);
     this.#cluster = new LeaderlessCluster({ world, nodes: names.length, settings, placement, canary: {} });
@@ -61,7 +61,7 @@ export class LeaderlessStage implements Stage {
     this.#cluster.start();
   }
 
-  machine(name: string): Machine {
+  machine(name: string): LabMachine {
     const node = this.#cluster.node(name);
     return {
       clock: node.clock,
@@ -82,12 +82,12 @@ export class LeaderlessStage implements Stage {
     return this.#view.stateOf(this.#cluster.node(name));
   }
 
-  serve(request: Asked, reply: Reply): void {
+  serve(request: PendingLabRequest, reply: LabReplyCallback): void {
     const node = this.#cluster.node(request.node);
     node.run(() => (node.isOwner() ? this.#coordinate(node, request, reply) : this.#forward(node, request, reply)));
   }
 
-  #forward(node: LeaderlessNode, request: Asked, reply: Reply): void {
+  #forward(node: LeaderlessNode, request: PendingLabRequest, reply: LabReplyCallback): void {
     const { network, owners } = this.#cluster;
     const owner = owners.find((one) => one.isUp() && network.areConnected(node.id, one.id));
     if (owner === undefined) return reply({ outcome: 'refused' });
@@ -99,7 +99,7 @@ export class LeaderlessStage implements Stage {
     );
   }
 
-  #coordinate(node: LeaderlessNode, request: Asked, reply: Reply): void {
+  #coordinate(node: LeaderlessNode, request: PendingLabRequest, reply: LabReplyCallback): void {
     const { client, document: id } = request;
     const settings = { ...this.#cluster.settings, ...request.quorum };
     if (request.kind === 'read') {

@@ -4,13 +4,13 @@ import { longTails, readAfterWrite } from '../../../leaderless/stale-reads.ts';
 import { SeededRandom } from '../../../random.ts';
 import { checkQuorum } from '../../engine/check-choices.ts';
 import { clientRoundTripMs } from '../../engine/lines.ts';
-import type { Survey } from '../../run.ts';
-import type { Quorum, Setup } from '../../setup.ts';
+import type { StaleReadSurvey } from '../../run.ts';
+import type { LabQuorum, LabSetup } from '../../setup.ts';
 
 const readsMax = 2_000;
 const readsInStep = 50;
 
-export function* surveyOf(setup: Setup, quorum: Quorum, seed: number): Iterable<Survey> {
+export function* surveyOf(setup: LabSetup, quorum: LabQuorum, seed: number): Iterable<StaleReadSurvey> {
   checkQuorum(setup, quorum);
   const random = new SeededRandom(seed);
   let [stale, readMs, writeMs] = [0, 0, 0];

@@ -2,25 +2,25 @@
 
 import type { LeaderlessNode } from '../../../leaderless/leaderless-node.ts';
 import type { PeerMessage, PeerReply, PeerRequest, ToldRevision } from '../../../leaderless/messages.ts';
-import type { Flight } from '../../../network.ts';
-import type { Stage } from '../../engine/stage.ts';
-import type { Said } from '../../happening.ts';
+import type { InFlightMessage } from '../../../network.ts';
+import type { StrategyStage } from '../../engine/stage.ts';
+import type { LabMessage } from '../../happening.ts';
 import { shownGraph } from '../shown-graph.ts';
-import type { Values } from '../values.ts';
+import type { ValueTextTable } from '../values.ts';
 import type { leaderlessWords } from './words.ts';
 
-type Kind = [keyof typeof leaderlessWords, Said['topic']];
+type Kind = [keyof typeof leaderlessWords, LabMessage['topic']];
 
 export class LeaderlessView {
-  readonly #values: Values;
+  readonly #values: ValueTextTable;
   readonly #showsGraphs: boolean;
 
-  constructor(values: Values, showsGraphs: boolean) {
+  constructor(values: ValueTextTable, showsGraphs: boolean) {
     this.#values = values;
     this.#showsGraphs = showsGraphs;
   }
 
-  stateOf(node: LeaderlessNode): ReturnType<Stage['look']> {
+  stateOf(node: LeaderlessNode): ReturnType<StrategyStage['look']> {
     const store = node.store();
     if (store === undefined) return undefined;
     const graphOf = (id: string) =>
@@ -42,7 +42,7 @@ export class LeaderlessView {
     };
   }
 
-  saidBy({ message, to }: Flight<PeerMessage>, sender: LeaderlessNode): Said {
+  saidBy({ message, to }: InFlightMessage<PeerMessage>, sender: LeaderlessNode): LabMessage {
     if (message.kind === 'heartbeat' || message.kind === 'group')
       return { kind: 'heartbeat', topic: 'routine', values: [] };
     const [kind, topic] =

@@ -1,4 +1,4 @@
-import type { Run } from '../../run.ts';
+import type { LabRun } from '../../run.ts';
 import { clientWords } from '../client-words.ts';
 
 /** The messages between leaderless replicas. */
@@ -134,4 +134,4 @@ export const leaderlessWords = {
       ko: '데이터가 온전한지, 어떤 삭제 기록을 정리했는지 복제본끼리 알립니다.',
     },
   },
-} satisfies Run['messages'];
+} satisfies LabRun['messages'];

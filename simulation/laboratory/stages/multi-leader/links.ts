@@ -3,35 +3,35 @@
  * greet each other, which tells the core whether changes still pass through all of them.
  */
 
-import { Sources } from '../../../../src/multi-leader/core/topology.ts';
-import type { Replication } from '../../../regions/replication.ts';
+import { SourceRegionSelector } from '../../../../src/multi-leader/core/topology.ts';
+import type { SimulatedReplication } from '../../../regions/replication.ts';
 import type { NodeProcess } from '../../../simulated-node.ts';
-import type { Settings } from '../../setup.ts';
+import type { LabStrategySettings } from '../../setup.ts';
 
 const greetingMs = 250;
 const silenceMsMax = 600;
-const patienceMs = 1_500;
+const fallbackDelayMs = 1_500;
 
 interface LinksOptions {
   readonly self: string;
   readonly others: readonly string[];
-  readonly topology: NonNullable<Settings['topology']>;
+  readonly topology: NonNullable<LabStrategySettings['topology']>;
   readonly process: NodeProcess;
   /** Starts a replication. */
-  readonly pull: (from: string) => Replication;
+  readonly pull: (from: string) => SimulatedReplication;
   readonly greet: (to: string, hearsAll: boolean) => void;
 }
 
-export class Links {
+export class InboundReplications {
   readonly #options: LinksOptions;
-  readonly #sources: Sources;
-  readonly #pulls = new Map<string, Replication>();
+  readonly #sources: SourceRegionSelector;
+  readonly #pulls = new Map<string, SimulatedReplication>();
   readonly #greetings = new Map<string, { readonly atMs: number; readonly hearsAll: boolean }>();
   #cancelTimer = () => {};
 
   constructor(options: LinksOptions) {
     this.#options = options;
-    this.#sources = new Sources(options.topology, patienceMs);
+    this.#sources = new SourceRegionSelector(options.topology, fallbackDelayMs);
     this.#tend();
   }
 
@@ -55,7 +55,7 @@ export class Links {
     const isHeard = (name: string) => now - (this.#greetings.get(name)?.atMs ?? -Infinity) <= silenceMsMax;
     const passesOn = (name: string) => isHeard(name) && this.#greetings.get(name)!.hearsAll;
     const inTouch = others.map((name) => ({ name, topology, passesOn: passesOn(name) }));
-    this.#pullFrom(this.#sources.of(self, inTouch, now).names);
+    this.#pullFrom(this.#sources.choose(self, inTouch, now).names);
     if (topology === 'all') return;
     for (const to of others) greet(to, others.every(isHeard));
     this.#cancelTimer = process.clock.after(greetingMs, () => this.#tend());

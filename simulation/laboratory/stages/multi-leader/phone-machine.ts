@@ -1,24 +1,24 @@
 /** A phone that can be switched off and put to sleep. Its replica outlives both. */
 
 import { SimulatedClock } from '../../../clock.ts';
-import { Phone } from '../../../regions/phone.ts';
+import { ReplicatingPhone } from '../../../regions/phone.ts';
 import type { NodeProcess } from '../../../simulated-node.ts';
-import type { Callback, World } from '../../../world.ts';
-import type { Machine } from '../../engine/stage.ts';
+import type { Callback, SimulatedWorld } from '../../../world.ts';
+import type { LabMachine } from '../../engine/stage.ts';
 
-export class PhoneMachine implements Machine {
+export class PhoneMachine implements LabMachine {
   readonly clock: SimulatedClock;
-  readonly replica: Phone;
-  readonly #world: World;
-  readonly #onStart: Callback<[NodeProcess, Phone]>;
+  readonly replica: ReplicatingPhone;
+  readonly #world: SimulatedWorld;
+  readonly #onStart: Callback<[NodeProcess, ReplicatingPhone]>;
   #process: NodeProcess | undefined;
   #lives = 0;
   /** Undefined: the phone is awake. */
   #backlog: Callback[] | undefined;
 
-  constructor(name: string, world: World, onStart: Callback<[NodeProcess, Phone]>) {
+  constructor(name: string, world: SimulatedWorld, onStart: Callback<[NodeProcess, ReplicatingPhone]>) {
     this.clock = new SimulatedClock(world, 1, name);
-    this.replica = new Phone(name, world);
+    this.replica = new ReplicatingPhone(name, world);
     this.#world = world;
     this.#onStart = onStart;
   }

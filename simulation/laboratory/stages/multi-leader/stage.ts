@@ -4,36 +4,42 @@
  */
 
 import type { Revision } from '../../../../src/document/graph/revision.ts';
-import type { Content, Edit, Link } from '../../../regions/content.ts';
-import { Ledger } from '../../../regions/ledger.ts';
+import type { ReplicationEndpointNames, SimulatedEdit, SimulatedReplicaContent } from '../../../regions/content.ts';
+import { RegionCommandLedger } from '../../../regions/ledger.ts';
 import { replicatorOptions } from '../../../regions/pace.ts';
-import type { Ask } from '../../../regions/questions.ts';
+import type { SendRegionRequest } from '../../../regions/questions.ts';
 import { RegionNode } from '../../../regions/region-node.ts';
-import { Replication } from '../../../regions/replication.ts';
+import { SimulatedReplication } from '../../../regions/replication.ts';
 import { RegionsTruth } from '../../../regions/truth.ts';
 import type { NodeProcess, SimulatedNode } from '../../../simulated-node.ts';
 import { microsecondsOf } from '../../../world.ts';
-import { type Asked, namesOf, type Reply, type Stage, type Surroundings } from '../../engine/stage.ts';
+import {
+  type LabReplyCallback,
+  namesOf,
+  type PendingLabRequest,
+  type StageContext,
+  type StrategyStage,
+} from '../../engine/stage.ts';
 import { calmGroup } from '../calm-group.ts';
-import { Links } from './links.ts';
+import { InboundReplications } from './links.ts';
 import { PhoneMachine } from './phone-machine.ts';
-import { bodyOf, documentsOf, saidByAnswer, saidByQuestion, sidesOf } from './view.ts';
+import { bodyOf, documentsOf, labMessageOfRequest, labMessageOfResponse, sidesOf } from './view.ts';
 import { multiLeaderWords } from './words.ts';
 
 const tendTime = microsecondsOf(100);
 
-export class MultiLeaderStage implements Stage {
+export class MultiLeaderStage implements StrategyStage {
   readonly messages = multiLeaderWords;
   /** A replication notices a lost question after three seconds. */
-  readonly settlingMs = 5_500;
-  readonly #surroundings: Surroundings;
+  readonly drainMs = 5_500;
+  readonly #surroundings: StageContext;
   readonly #nodes = new Map<string, { readonly machine: SimulatedNode; readonly replica: RegionNode }>();
-  readonly #links = new Map<string, Links>();
+  readonly #links = new Map<string, InboundReplications>();
   readonly #phones = new Map<string, PhoneMachine>();
   /** The sides that each client got with its last read. */
   readonly #seen = new Map<string, readonly Revision[]>();
 
-  constructor(surroundings: Surroundings) {
+  constructor(surroundings: StageContext) {
     this.#surroundings = surroundings;
     const nodes = namesOf(surroundings.setup, 'node');
     for (const name of nodes)
@@ -53,7 +59,7 @@ export class MultiLeaderStage implements Stage {
     return this.#phones.get(name) ?? this.#nodes.get(name)!.machine;
   }
 
-  look(name: string): ReturnType<Stage['look']> {
+  look(name: string): ReturnType<StrategyStage['look']> {
     const machine = this.machine(name);
     const isPhone = machine instanceof PhoneMachine;
     if (!isPhone && !machine.isUp() && machine.process() === undefined) return undefined;
@@ -63,7 +69,7 @@ export class MultiLeaderStage implements Stage {
   }
 
   /** A node that has just started answers once it has elected itself and applied its log. */
-  serve(request: Asked, reply: Reply): void {
+  serve(request: PendingLabRequest, reply: LabReplyCallback): void {
     const { world } = this.#surroundings;
     const machine = this.machine(request.node);
     const process = machine.process();
@@ -75,7 +81,7 @@ export class MultiLeaderStage implements Stage {
     attempt();
   }
 
-  #answer(request: Asked, reply: Reply): void {
+  #answer(request: PendingLabRequest, reply: LabReplyCallback): void {
     const { client, document, node } = request;
     const sides = sidesOf(this.#contentOf(node), document);
     const revisions = sides.map(({ revision }) => revision);
@@ -84,16 +90,16 @@ export class MultiLeaderStage implements Stage {
       return reply({ outcome: 'ok', values: sides.map(({ value }) => value), copies: [node] });
     }
     // A client settles a conflict only if it has read all sides. Phones know no revisions with several parents.
-    const settles = client !== node && revisions.every((one) => this.#seen.get(client)?.includes(one));
+    const resolves = client !== node && revisions.every((one) => this.#seen.get(client)?.includes(one));
     const body = bodyOf(request, sides[0]?.value);
     this.#write(
       node,
-      { id: document, base: revisions[0], deleted: false, body, ...(settles && { sides: revisions }) },
+      { id: document, base: revisions[0], deleted: false, body, ...(resolves && { sides: revisions }) },
       reply,
     );
   }
 
-  #write(name: string, edit: Edit, reply: Reply): void {
+  #write(name: string, edit: SimulatedEdit, reply: LabReplyCallback): void {
     const phone = this.#phones.get(name);
     if (phone !== undefined)
       return reply(phone.replica.edit(edit) ? { outcome: 'ok', copies: [name] } : { outcome: 'conflict' });
@@ -103,7 +109,7 @@ export class MultiLeaderStage implements Stage {
     });
   }
 
-  #contentOf(name: string): Content {
+  #contentOf(name: string): SimulatedReplicaContent {
     return (this.#phones.get(name) ?? this.#nodes.get(name)!).replica.content;
   }
 
@@ -113,13 +119,13 @@ export class MultiLeaderStage implements Stage {
     const replica = new RegionNode({
       node: machine,
       region: name,
-      ledger: new Ledger(),
+      ledger: new RegionCommandLedger(),
       truth: new RegionsTruth(() => []),
       rule: setup.settings.resolver ?? 'keep',
       canary: {},
       note: (what, detail) => world.note(name, what, detail),
       pull: (process, target) => {
-        const links = new Links({
+        const links = new InboundReplications({
           self: name,
           others,
           topology: setup.settings.topology ?? 'all',
@@ -146,21 +152,28 @@ export class MultiLeaderStage implements Stage {
     this.#phones.set(name, phone);
   }
 
-  #replicate(link: Link, source: Ask, target: Ask, { clock, life }: NodeProcess): Replication {
+  #replicate(
+    link: ReplicationEndpointNames,
+    source: SendRegionRequest,
+    target: SendRegionRequest,
+    { clock, life }: NodeProcess,
+  ): SimulatedReplication {
     const random = this.#surroundings.world.random.fork(`${link.from} ${link.to} ${life}`);
     const replicator = { ...replicatorOptions, batchRows: 100 };
-    const replication = new Replication({ link, source, target, replicator, clock, random, canary: {} });
+    const replication = new SimulatedReplication({ link, source, target, replicator, clock, random, canary: {} });
     replication.start();
     return replication;
   }
 
-  #connect(from: string, to: string): Ask {
+  #connect(from: string, to: string): SendRegionRequest {
     const { lines } = this.#surroundings;
-    return (question, answer) =>
-      lines.send(from, to, saidByQuestion(question), () =>
+    return (request, answer) =>
+      lines.send(from, to, labMessageOfRequest(request), () =>
         this.#nodes
           .get(to)!
-          .replica.ask(question, (told) => lines.send(to, from, saidByAnswer(told, question), () => answer(told))),
+          .replica.ask(request, (told) =>
+            lines.send(to, from, labMessageOfResponse(told, request), () => answer(told)),
+          ),
       );
   }
 

@@ -1,15 +1,15 @@
 /** Translates the contents and questions of regions. Each line of a value is one member of the body, so lines merge separately. */
 
-import type { Content, HeldDocument } from '../../../regions/content.ts';
-import type { Answer, Question } from '../../../regions/questions.ts';
-import type { Said, ShownDocument, ShownRevision } from '../../happening.ts';
+import type { HeldDocument, SimulatedReplicaContent } from '../../../regions/content.ts';
+import type { RegionRequest, RegionResponse } from '../../../regions/questions.ts';
+import type { LabMessage, ShownDocument, ShownRevision } from '../../happening.ts';
 import { shownGraph } from '../shown-graph.ts';
 import type { multiLeaderWords } from './words.ts';
 
 const encoder = new TextEncoder();
 const decoder = new TextDecoder();
 /** Contents never change, and the recorder looks at one after every tick. */
-const shown = new WeakMap<Content['documents'], readonly ShownDocument[]>();
+const shown = new WeakMap<SimulatedReplicaContent['documents'], readonly ShownDocument[]>();
 
 export function bodyOf({ line, value }: { readonly line?: number; readonly value: string }, before = ''): Uint8Array {
   const lines = line === undefined ? { ...value.split('\n') } : { ...before.split('\n'), [line]: value };
@@ -21,7 +21,7 @@ function textOf(body: Uint8Array): string {
 }
 
 /** The live leaves, the winner first. */
-export function sidesOf({ documents }: Content, id: string) {
+export function sidesOf({ documents }: SimulatedReplicaContent, id: string) {
   const document = documents.get(id);
   return (document?.graph.leaves ?? []).flatMap(({ deleted, revision }) => {
     const held = document?.bodies.get(revision);
@@ -29,7 +29,7 @@ export function sidesOf({ documents }: Content, id: string) {
   });
 }
 
-export function documentsOf(content: Content): readonly ShownDocument[] {
+export function documentsOf(content: SimulatedReplicaContent): readonly ShownDocument[] {
   const documents =
     shown.get(content.documents) ??
     [...content.documents.keys()].sort().map((id) => ({
@@ -48,22 +48,22 @@ function graphOf({ bodies, graph }: HeldDocument): readonly ShownRevision[] {
   });
 }
 
-export function saidByQuestion(question: Question): Said {
-  switch (question.kind) {
+export function labMessageOfRequest(request: RegionRequest): LabMessage {
+  switch (request.kind) {
     case 'changes':
-      return said('ask_changes', 'routine', question);
+      return said('ask_changes', 'routine', request);
     case 'missing':
-      return said('offer', 'replication', question);
+      return said('offer', 'replication', request);
     case 'fetch':
-      return said('fetch', 'replication', question);
+      return said('fetch', 'replication', request);
     case 'write':
-      return said('revisions', 'replication', question);
+      return said('revisions', 'replication', request);
     default:
-      return said('checkpoint', 'routine', question);
+      return said('checkpoint', 'routine', request);
   }
 }
 
-export function saidByAnswer(answer: Answer, question: Question): Said {
+export function labMessageOfResponse(answer: RegionResponse, request: RegionRequest): LabMessage {
   switch (answer.kind) {
     case 'changes':
       return answer.rows.length === 0 ? said('no_changes', 'routine', answer) : said('changes', 'replication', answer);
@@ -75,11 +75,15 @@ export function saidByAnswer(answer: Answer, question: Question): Said {
     case 'unknown':
       return said('not_now', 'routine', answer);
     default:
-      return question.kind === 'write' ? said('stored', 'replication', answer) : said('checkpoint', 'routine', answer);
+      return request.kind === 'write' ? said('stored', 'replication', answer) : said('checkpoint', 'routine', answer);
   }
 }
 
-function said(kind: keyof typeof multiLeaderWords, topic: Said['topic'], content: Question | Answer): Said {
+function said(
+  kind: keyof typeof multiLeaderWords,
+  topic: LabMessage['topic'],
+  content: RegionRequest | RegionResponse,
+): LabMessage {
   if (!('revisions' in content)) return { kind, topic, values: [], detail: content };
   const revisions = content.revisions.map(({ body, path: _, ...rest }) => ({ ...rest, value: textOf(body) }));
   const values = revisions.filter(({ deleted }) => !deleted).map(({ value }) => value);

@@ -1,4 +1,4 @@
-import type { Run } from '../../run.ts';
+import type { LabRun } from '../../run.ts';
 import { clientWords } from '../client-words.ts';
 
 /** The messages of replications between regions, and with phones. */
@@ -75,4 +75,4 @@ export const multiLeaderWords = {
       ko: '노드가 아직 준비되지 않았습니다. 잠시 뒤에 복제를 다시 시도합니다.',
     },
   },
-} satisfies Run['messages'];
+} satisfies LabRun['messages'];

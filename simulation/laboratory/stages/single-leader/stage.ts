@@ -1,21 +1,28 @@
 /** A group with the production Raft core and driver. As in production, a node forwards writes, and waits a while for a leader. */
 
-import type { Arrivals } from '../../../../src/log/group/joining.ts';
-import { nameOf } from '../../../../src/log/group/node-id.ts';
+import type { JoiningNodesView } from '../../../../src/log/group/joining.ts';
+import { nodeNameOf } from '../../../../src/log/group/node-id.ts';
 import type { AckPolicy } from '../../../../src/log/group/raft/ack-policy.ts';
 import type { NodeId } from '../../../../src/replication/strategy.ts';
-import type { Cluster } from '../../../cluster.ts';
+import type { SimulatedCluster } from '../../../cluster.ts';
 import { absent } from '../../../history.ts';
 import type { SimulatedNode } from '../../../simulated-node.ts';
 import { microsecondsOf } from '../../../world.ts';
-import { type Asked, ackOf, namesOf, type Reply, type Stage, type Surroundings } from '../../engine/stage.ts';
-import type { Ack } from '../../setup.ts';
+import {
+  ackOf,
+  type LabReplyCallback,
+  namesOf,
+  type PendingLabRequest,
+  type StageContext,
+  type StrategyStage,
+} from '../../engine/stage.ts';
+import type { LabAckPolicy } from '../../setup.ts';
 import { calmGroup } from '../calm-group.ts';
-import { Values } from '../values.ts';
+import { ValueTextTable } from '../values.ts';
 import { latestValue, SingleLeaderView } from './view.ts';
 import { singleLeaderWords } from './words.ts';
 
-const policies: Readonly<Record<Ack, AckPolicy>> = {
+const policies: Readonly<Record<LabAckPolicy, AckPolicy>> = {
   async: { kind: 'async' },
   'semi-sync': { kind: 'semi_sync', followers: 'majority' },
   sync: { kind: 'sync' },
@@ -23,17 +30,22 @@ const policies: Readonly<Record<Ack, AckPolicy>> = {
 const leaderWait = microsecondsOf(3_000);
 const retryTime = microsecondsOf(20);
 const joiningTime = microsecondsOf(300);
-const expectsAll: Arrivals = { isExpected: () => true, asked: new Map(), announced: [], awaitsAbsent: false };
+const expectsAll: JoiningNodesView = {
+  isExpected: () => true,
+  joinRequests: new Map(),
+  announced: [],
+  awaitsAbsent: false,
+};
 
-export class SingleLeaderStage implements Stage {
+export class SingleLeaderStage implements StrategyStage {
   readonly messages = singleLeaderWords;
-  readonly settlingMs = 2_500;
-  readonly #surroundings: Surroundings;
-  readonly #cluster: Cluster;
-  readonly #values = new Values();
+  readonly drainMs = 2_500;
+  readonly #surroundings: StageContext;
+  readonly #cluster: SimulatedCluster;
+  readonly #values = new ValueTextTable();
   readonly #view = new SingleLeaderView(this.#values);
 
-  constructor(surroundings: Surroundings) {
+  constructor(surroundings: StageContext) {
     const { lines, setup, world } = surroundings;
     this.#surroundings = surroundings;
     this.#cluster = calmGroup(
@@ -65,7 +77,7 @@ export class SingleLeaderStage implements Stage {
     else leader.request((id) => ({ kind: 'transfer', id, to: node.id }));
   }
 
-  serve(request: Asked, reply: Reply): void {
+  serve(request: PendingLabRequest, reply: LabReplyCallback): void {
     const { world } = this.#surroundings;
     const process = this.machine(request.node).process();
     const deadline = world.now() + leaderWait;
@@ -96,14 +108,14 @@ export class SingleLeaderStage implements Stage {
     });
   }
 
-  #attempt(request: Asked, reply: Reply): void {
+  #attempt(request: PendingLabRequest, reply: LabReplyCallback): void {
     if (request.kind === 'read') return this.#read(request, reply);
     const node = this.machine(request.node);
     const [leader, process] = [node.knownLeader(), node.process()!];
     // The machine of a dead leader refuses the connection, so the write has certainly not happened.
     if (leader === undefined || this.machine(leader).process() === undefined) return reply({ outcome: 'refused' });
     if (leader === node.id) return this.#write(request, reply);
-    const forwarded = { ...request, node: nameOf(leader) };
+    const forwarded = { ...request, node: nodeNameOf(leader) };
     this.#surroundings.lines.ask(
       node.name,
       forwarded,
@@ -115,7 +127,7 @@ export class SingleLeaderStage implements Stage {
     );
   }
 
-  #write(request: Extract<Asked, { kind: 'write' }>, reply: Reply): void {
+  #write(request: Extract<PendingLabRequest, { kind: 'write' }>, reply: LabReplyCallback): void {
     const { document } = request;
     const node = this.machine(request.node);
     const policy = policies[ackOf(this.#surroundings.setup, request)!];
@@ -126,12 +138,12 @@ export class SingleLeaderStage implements Stage {
       reply({
         outcome: 'ok',
         position: told.index,
-        copies: told.durableOn.map((id) => nameOf(id as NodeId)),
+        copies: told.durableOn.map((id) => nodeNameOf(id as NodeId)),
       });
     });
   }
 
-  #read(request: Extract<Asked, { kind: 'read' }>, reply: Reply): void {
+  #read(request: Extract<PendingLabRequest, { kind: 'read' }>, reply: LabReplyCallback): void {
     const { after = 0, consistency = 'linearizable', document, node } = request;
     this.machine(node).read({ document, level: consistency, after, staleMsMax: 0 }, (told) => {
       if (told.kind === 'refused') return reply({ outcome: 'refused' });

@@ -1,29 +1,29 @@
 /** Translates the states and messages of a group. A term is called an epoch here. */
 
-import type { Entry } from '../../../../src/log/group/raft/entry.ts';
+import type { RaftLogEntry } from '../../../../src/log/group/raft/entry.ts';
 import type { RaftMessage } from '../../../../src/log/group/raft/messages.ts';
-import { decodeCommand, type Letter } from '../../../commands.ts';
+import { decodeCommand, type NodeEnvelope } from '../../../commands.ts';
 import { absent } from '../../../history.ts';
 import type { SimulatedNode } from '../../../simulated-node.ts';
-import type { Stage } from '../../engine/stage.ts';
-import type { LogCell, Said } from '../../happening.ts';
-import type { Values } from '../values.ts';
+import type { StrategyStage } from '../../engine/stage.ts';
+import type { LabMessage, LogCell } from '../../happening.ts';
+import type { ValueTextTable } from '../values.ts';
 import type { singleLeaderWords } from './words.ts';
 
 const cellsMax = 12;
 
 export class SingleLeaderView {
-  readonly #values: Pick<Values, 'textOf'>;
+  readonly #values: Pick<ValueTextTable, 'textOf'>;
   /** The highest commit index that was sent to each node. A heartbeat with a higher one is news. */
   readonly #commits = new Map<string, number>();
   /** The recorder looks at a log after every tick, and compares a cell at once if it is the same object. */
-  readonly #cells = new WeakMap<Entry, LogCell>();
+  readonly #cells = new WeakMap<RaftLogEntry, LogCell>();
 
-  constructor(values: Pick<Values, 'textOf'>) {
+  constructor(values: Pick<ValueTextTable, 'textOf'>) {
     this.#values = values;
   }
 
-  stateOf(node: SimulatedNode): ReturnType<Stage['look']> {
+  stateOf(node: SimulatedNode): ReturnType<StrategyStage['look']> {
     const [inside, applied] = [node.inside(), node.applied()];
     if (inside === undefined || applied === undefined) return undefined;
     const { commit, log, role, term } = inside.raft;
@@ -52,7 +52,7 @@ export class SingleLeaderView {
     };
   }
 
-  saidBy({ message, to }: Letter, sender: SimulatedNode): Said {
+  saidBy({ message, to }: NodeEnvelope, sender: SimulatedNode): LabMessage {
     if (message.kind === 'state_request') return { kind: message.kind, topic: 'repair', values: [] };
     if (message.kind === 'state') {
       const values = [...message.state.documents.values()].map((value) => this.#values.textOf(value));
@@ -70,12 +70,12 @@ export class SingleLeaderView {
     return { kind, topic, epoch: raft.term, ...content };
   }
 
-  #contentOf(message: { readonly entries: readonly Entry[] }): Pick<Said, 'values' | 'detail'> {
+  #contentOf(message: { readonly entries: readonly RaftLogEntry[] }): Pick<LabMessage, 'values' | 'detail'> {
     const entries = message.entries.map((entry) => this.#cellOf(entry));
     return { values: this.#textsOf(message.entries), detail: { ...message, entries } };
   }
 
-  #shownCell(entry: Entry, isCommitted: boolean): LogCell {
+  #shownCell(entry: RaftLogEntry, isCommitted: boolean): LogCell {
     const known = this.#cells.get(entry);
     if (known?.isCommitted === isCommitted) return known;
     const cell = { ...this.#cellOf(entry), isCommitted };
@@ -83,7 +83,7 @@ export class SingleLeaderView {
     return cell;
   }
 
-  #cellOf(entry: Entry): Omit<LogCell, 'isCommitted'> {
+  #cellOf(entry: RaftLogEntry): Omit<LogCell, 'isCommitted'> {
     const [write] = writesOf([entry]);
     return {
       index: entry.index,
@@ -94,7 +94,7 @@ export class SingleLeaderView {
     };
   }
 
-  #textsOf(entries: readonly Entry[]): string[] {
+  #textsOf(entries: readonly RaftLogEntry[]): string[] {
     return writesOf(entries).map(({ value }) => this.#values.textOf(value));
   }
 }
@@ -106,7 +106,7 @@ export function latestValue(node: SimulatedNode, document: string): number {
   return logged?.value ?? node.applied()!.documents.get(document) ?? absent;
 }
 
-function writesOf(entries: readonly Entry[]) {
+function writesOf(entries: readonly RaftLogEntry[]) {
   return entries.flatMap(({ body }) => {
     const command = body.kind === 'data' ? decodeCommand(body.data) : undefined;
     if (command === undefined || command.kind === 'transaction') return [];
@@ -115,7 +115,7 @@ function writesOf(entries: readonly Entry[]) {
   });
 }
 
-function kindOf(message: RaftMessage, hasNewCommit: boolean): [keyof typeof singleLeaderWords, Said['topic']] {
+function kindOf(message: RaftMessage, hasNewCommit: boolean): [keyof typeof singleLeaderWords, LabMessage['topic']] {
   switch (message.kind) {
     case 'heartbeat_request':
     case 'heartbeat_response':

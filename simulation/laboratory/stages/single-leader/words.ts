@@ -1,4 +1,4 @@
-import type { Run } from '../../run.ts';
+import type { LabRun } from '../../run.ts';
 import { clientWords } from '../client-words.ts';
 
 /** The messages of a group with one leader. */
@@ -179,4 +179,4 @@ export const singleLeaderWords = {
       ko: '넘겨받은 쓰기가 커밋되었습니다. 넘겨준 노드는 따로 보관하던 사본을 지워도 됩니다.',
     },
   },
-} satisfies Run['messages'];
+} satisfies LabRun['messages'];

@@ -1,15 +1,21 @@
 /** A multi-leader database that gets a single leader. The log and the switch are production code; see ../../../switching/node.ts. */
 
-import type { Cluster } from '../../../cluster.ts';
+import type { SimulatedCluster } from '../../../cluster.ts';
 import type { SimulatedNode } from '../../../simulated-node.ts';
-import type { Fetched } from '../../../switching/copies.ts';
-import { Ledger, type Writing } from '../../../switching/ledger.ts';
-import { type Surroundings as Around, SwitchingNode, type Talk } from '../../../switching/node.ts';
-import type { Replica, Revision } from '../../../switching/replica.ts';
-import type { Written } from '../../../switching/writes.ts';
+import type { FetchedFeedRows } from '../../../switching/copies.ts';
+import { SwitchingLedger, type SwitchingWriteRequest } from '../../../switching/ledger.ts';
+import { type SwitchingRunContext as Around, type SwitchingMessage, SwitchingNode } from '../../../switching/node.ts';
+import type { SwitchingReplica, SwitchingRevision } from '../../../switching/replica.ts';
+import type { SwitchingWriteResult } from '../../../switching/writes.ts';
 import { microsecondsOf } from '../../../world.ts';
-import { type Asked, namesOf, type Reply, type Stage, type Surroundings } from '../../engine/stage.ts';
-import type { Said, ShownDocument } from '../../happening.ts';
+import {
+  type LabReplyCallback,
+  namesOf,
+  type PendingLabRequest,
+  type StageContext,
+  type StrategyStage,
+} from '../../engine/stage.ts';
+import type { LabMessage, ShownDocument } from '../../happening.ts';
 import { calmGroup } from '../calm-group.ts';
 import { SingleLeaderView } from '../single-leader/view.ts';
 import { switchingWords } from './words.ts';
@@ -17,21 +23,21 @@ import { switchingWords } from './words.ts';
 const tendTime = microsecondsOf(100);
 const diskMs = 3;
 /** Follows the name of a document in a node's copy. */
-export const copyMark = '′';
+export const copySuffix = '′';
 
-export class SwitchingStage implements Stage {
+export class SwitchingStage implements StrategyStage {
   readonly messages = switchingWords;
-  readonly settlingMs = 4_000;
-  readonly #surroundings: Surroundings;
-  readonly #cluster: Cluster;
+  readonly drainMs = 4_000;
+  readonly #surroundings: StageContext;
+  readonly #cluster: SimulatedCluster;
   readonly #nodes = new Map<string, SwitchingNode>();
   readonly #view: SingleLeaderView;
   #writes = 0;
 
-  constructor(surroundings: Surroundings) {
+  constructor(surroundings: StageContext) {
     const { lines, setup, world } = surroundings;
     const names = namesOf(setup, 'node');
-    const ledger = new Ledger(names, { strategy: setup.strategy });
+    const ledger = new SwitchingLedger(names, { strategy: setup.strategy });
     const around: Around = {
       world,
       ledger,
@@ -62,13 +68,13 @@ export class SwitchingStage implements Stage {
     return this.#cluster.node(name);
   }
 
-  look(name: string): ReturnType<Stage['look']> {
+  look(name: string): ReturnType<StrategyStage['look']> {
     const state = this.#view.stateOf(this.machine(name));
     const { copy, own } = this.#nodes.get(name)!;
     return (
       state && {
         ...state,
-        documents: [...documentsOf(own, ''), ...(copy ? documentsOf(copy, copyMark) : [])],
+        documents: [...documentsOf(own, ''), ...(copy ? documentsOf(copy, copySuffix) : [])],
       }
     );
   }
@@ -78,7 +84,7 @@ export class SwitchingStage implements Stage {
     this.#nodes.get(name)!.run(({ leader }) => leader.prepare({ strategy }));
   }
 
-  serve(request: Asked, reply: Reply): void {
+  serve(request: PendingLabRequest, reply: LabReplyCallback): void {
     const { document, node } = request;
     this.#nodes.get(node)!.run((life) => {
       if (request.kind === 'read')
@@ -109,17 +115,17 @@ export class SwitchingStage implements Stage {
   }
 }
 
-function documentsOf(replica: Replica, mark: string): ShownDocument[] {
+function documentsOf(replica: SwitchingReplica, suffix: string): ShownDocument[] {
   const ids = new Set(replica.feed.map(({ document }) => document));
-  return [...ids].sort().map((id) => ({ id: id + mark, values: valuesOf(replica.leaves(id)) }));
+  return [...ids].sort().map((id) => ({ id: id + suffix, values: valuesOf(replica.leaves(id)) }));
 }
 
-function valuesOf(revisions: readonly Pick<Revision, 'value'>[]): string[] {
+function valuesOf(revisions: readonly Pick<SwitchingRevision, 'value'>[]): string[] {
   return revisions.map(({ value }) => value);
 }
 
-function saidBy({ content: detail, isAnswer, kind }: Talk): Said {
-  const said = (name: string, values: readonly string[] = []): Said => ({
+function saidBy({ content: detail, isAnswer, kind }: SwitchingMessage): LabMessage {
+  const said = (name: string, values: readonly string[] = []): LabMessage => ({
     kind: name,
     topic: kind === 'forward' ? 'client' : 'replication',
     values,
@@ -127,13 +133,13 @@ function saidBy({ content: detail, isAnswer, kind }: Talk): Said {
   });
   switch (kind) {
     case 'push':
-      return isAnswer ? said('stored') : said('revisions', valuesOf(detail as readonly Revision[]));
+      return isAnswer ? said('stored') : said('revisions', valuesOf(detail as readonly SwitchingRevision[]));
     case 'fetch':
-      return isAnswer ? said('copied', valuesOf((detail as Fetched).revisions)) : said('copy');
+      return isAnswer ? said('copied', valuesOf((detail as FetchedFeedRows).revisions)) : said('copy');
     case 'forward': {
-      const { kind: outcome } = detail as Written;
+      const { kind: outcome } = detail as SwitchingWriteResult;
       if (isAnswer) return said(outcome === 'acknowledged' ? 'write_ok' : outcome);
-      const writing = detail as Writing;
+      const writing = detail as SwitchingWriteRequest;
       return said('forward', valuesOf(writing.kind === 'write' ? [writing.draft] : writing.revisions));
     }
     default:

@@ -1,4 +1,4 @@
-import type { Run } from '../../run.ts';
+import type { LabRun } from '../../run.ts';
 import { multiLeaderWords } from '../multi-leader/words.ts';
 import { singleLeaderWords } from '../single-leader/words.ts';
 
@@ -63,4 +63,4 @@ export const switchingWords = {
       ko: '리더의 요청을 처리한 뒤, 복제본과 사본이 어디까지 왔는지 알립니다.',
     },
   },
-} satisfies Run['messages'];
+} satisfies LabRun['messages'];

@@ -19,29 +19,29 @@
  * The core is a generator: it yields one effect at a time, and the driver resumes it with the result.
  */
 
-import type { Position } from '../../../replication/position.ts';
+import type { FeedPosition } from '../../../replication/position.ts';
 import {
-  isHolder,
-  type Placement,
-  type Succeed,
-  type Switch,
-  type SwitchCommand,
+  isReplicaHolder,
+  type StrategyPlacement,
+  type StrategySwitchCommand,
+  type StrategySwitchState,
+  type SwitchCutoverCommand,
 } from '../../../replication/switch-state.ts';
 import {
-  baseNodeOf,
-  changesToGo,
-  chooseBase,
-  confirmers,
-  type FeedEnd,
-  heldOf,
-  hindrancesOf,
-  type Situation,
-  type Standings,
-  type SwitchQuestion,
+  chooseSwitchBaseReplica,
+  type FeedEndPosition,
+  findStrategySwitchBlockers,
+  findSwitchBaseNode,
+  nodesRequiredForSwitch,
+  positionInBaseFeed,
+  type StrategySwitchStatusByNode,
+  type StrategySwitchStepRequest,
+  type StrategySwitchTopology,
+  switchBacklogByNode,
 } from './standing.ts';
 
 /** Writes wait no longer than this, as long as the leader lives and has its majority. */
-export const pauseMsMax = 1_000;
+export const switchWritePauseMsMax = 1_000;
 /** The rest of the pause is for committing the outcome. */
 const tryShare = 0.8;
 /** From `close` to its outcome the leader needs up to ten round trips to the farthest node. The others are a margin. */
@@ -49,55 +49,55 @@ const roundTripsMax = 15;
 const farPauseMsMax = 4_000;
 /** With more changes to go at any node, a try would not end in time. */
 const changesToGoMax = 500;
-export const standingMsMax = 2_000;
-const lookMs = 200;
+export const switchStatusTimeoutMs = 2_000;
+const pollMs = 200;
 /** The rest after a failed try doubles, so that a switch that cannot succeed costs clients little. */
-const restMsMin = 500;
+const backoffMsMin = 500;
 const triesMax = 10;
 /** The switch is rolled back when, for so long, some node has been silent or has failed to get data from another one. */
 const stuckMsMax = 300_000;
 
-/** The longest pause of writes. Over long lines no try could end within {@link pauseMsMax}. */
-export function pauseMsOver(roundTripMs: number): number {
-  return Math.min(farPauseMsMax, Math.max(pauseMsMax, roundTripsMax * roundTripMs));
+/** The longest pause of writes. Over long lines no try could end within {@link switchWritePauseMsMax}. */
+export function writePauseMsForRoundTrip(roundTripMs: number): number {
+  return Math.min(farPauseMsMax, Math.max(switchWritePauseMsMax, roundTripsMax * roundTripMs));
 }
 
-export interface View<To extends Placement> extends Omit<Situation, 'to'> {
+export interface StrategySwitchLeaderView<To extends StrategyPlacement> extends Omit<StrategySwitchTopology, 'to'> {
   /** Milliseconds of a clock that never goes back. */
   readonly now: number;
-  readonly state: Switch<To>;
+  readonly state: StrategySwitchState<To>;
 }
 
-export type SwitchEffect<To extends Placement> =
+export type StrategySwitchEffect<To extends StrategyPlacement> =
   | { readonly kind: 'look'; readonly afterMs: number }
   | {
       readonly kind: 'ask';
       readonly nodes: readonly string[];
-      readonly question: SwitchQuestion;
+      readonly request: StrategySwitchStepRequest;
       readonly timeoutMs: number;
     }
   /** Resume when the entry is applied here, or when it has failed. The next look shows what came of it. */
-  | { readonly kind: 'log'; readonly command: SwitchCommand<To> };
+  | { readonly kind: 'log'; readonly command: StrategySwitchCommand<To> };
 
-export interface SwitchResults<To extends Placement> {
+export interface StrategySwitchEffectResults<To extends StrategyPlacement> {
   /** Undefined: the switch is over, or this node does not lead any more. */
-  readonly look: View<To> | undefined;
-  readonly ask: Standings;
+  readonly look: StrategySwitchLeaderView<To> | undefined;
+  readonly ask: StrategySwitchStatusByNode;
   readonly log: undefined;
 }
 
-export type Steps<To extends Placement, Result = void> = Generator<
-  SwitchEffect<To>,
+export type StrategySwitchSteps<To extends StrategyPlacement, Result = void> = Generator<
+  StrategySwitchEffect<To>,
   Result,
-  SwitchResults<To>[keyof SwitchResults<To>]
+  StrategySwitchEffectResults<To>[keyof StrategySwitchEffectResults<To>]
 >;
 
 /** Runs until the switch is over, or this node does not lead any more. */
-export function* leadSwitch<To extends Placement>(): Steps<To> {
-  let restsUntil = 0;
+export function* leadStrategySwitch<To extends StrategyPlacement>(): StrategySwitchSteps<To> {
+  let backoffUntil = 0;
   let stuckSince: number | undefined;
   let roundTripMs = Number.POSITIVE_INFINITY;
-  for (let view = yield* look<To>(0); view !== undefined; view = yield* look<To>(lookMs)) {
+  for (let view = yield* observe<To>(0); view !== undefined; view = yield* observe<To>(pollMs)) {
     const { now, state } = view;
     if (state.closed !== undefined) {
       // Invariant 4.
@@ -109,22 +109,22 @@ export function* leadSwitch<To extends Placement>(): Steps<To> {
       yield* log({ kind: 'cancel', prepared: state.prepared, reason });
       continue;
     }
-    if (now < restsUntil) continue;
-    const nodes = confirmers(view);
-    const standings = yield* ask<To>(nodes, { op: 'standing' }, standingMsMax);
-    const heardAt = (yield* look<To>(0))?.now;
-    if (heardAt === undefined) return;
+    if (now < backoffUntil) continue;
+    const nodes = nodesRequiredForSwitch(view);
+    const statuses = yield* requestStatuses<To>(nodes, { op: 'standing' }, switchStatusTimeoutMs);
+    const respondedAt = (yield* observe<To>(0))?.now;
+    if (respondedAt === undefined) return;
     // A silent node comes first, because it makes other nodes fail.
-    const stuck = nodes.find((node) => !standings.has(node)) ?? nodes.find((node) => standings.get(node)!.isStuck);
+    const stuck = nodes.find((node) => !statuses.has(node)) ?? nodes.find((node) => statuses.get(node)!.isStuck);
     stuckSince = stuck === undefined ? undefined : (stuckSince ?? now);
-    const overdue = heardAt - (stuckSince ?? heardAt) >= stuckMsMax ? stuck : undefined;
+    const overdue = respondedAt - (stuckSince ?? respondedAt) >= stuckMsMax ? stuck : undefined;
     // The quickest round shows the length of the lines. A slower one shows load, which must not lengthen the pause.
-    roundTripMs = Math.min(roundTripMs, heardAt - now);
-    const command = nextStep({ ...view, to: state.to }, state, standings, overdue);
+    roundTripMs = Math.min(roundTripMs, respondedAt - now);
+    const command = nextStep({ ...view, to: state.to }, state, statuses, overdue);
     if (command?.kind === 'close') {
-      const pauseMs = pauseMsOver(roundTripMs);
-      yield* tryOnce<To>(state.prepared, heardAt + tryShare * pauseMs);
-      restsUntil = heardAt + pauseMs + restMsMin * 2 ** state.tries;
+      const pauseMs = writePauseMsForRoundTrip(roundTripMs);
+      yield* tryCutover<To>(state.prepared, respondedAt + tryShare * pauseMs);
+      backoffUntil = respondedAt + pauseMs + backoffMsMin * 2 ** state.tries;
     } else if (command !== undefined) yield* log(command);
   }
 }
@@ -133,24 +133,24 @@ export function* leadSwitch<To extends Placement>(): Steps<To> {
  * The command for a switch that is copying. Undefined: the switch has to wait.
  * @param overdue a node that has held the switch up for too long
  */
-function nextStep<To extends Placement>(
-  situation: Situation,
-  { base, prepared, to }: Switch<To>,
-  standings: Standings,
+function nextStep<To extends StrategyPlacement>(
+  topology: StrategySwitchTopology,
+  { base, prepared, to }: StrategySwitchState<To>,
+  statuses: StrategySwitchStatusByNode,
   overdue: string | undefined,
-): SwitchCommand<To> | undefined {
-  const hindrances = hindrancesOf(situation, standings, base);
-  const lasting = hindrances.find(({ kind, node }) => kind === 'owner_gone' || kind === 'no_room' || node === overdue);
+): StrategySwitchCommand<To> | undefined {
+  const blockers = findStrategySwitchBlockers(topology, statuses, base);
+  const lasting = blockers.find(({ kind, node }) => kind === 'owner_gone' || kind === 'no_room' || node === overdue);
   if (lasting !== undefined) return { kind: 'cancel', prepared, reason: lasting.reason };
   // A silent node may have the base.
-  if (hindrances.some(({ kind }) => kind !== 'busy')) return undefined;
+  if (blockers.some(({ kind }) => kind !== 'busy')) return undefined;
   // A node that copies a lost base stays busy until it gets another one.
-  if (![...standings.values()].some(({ own }) => own.incarnation === base)) {
-    const other = chooseBase(situation, standings);
+  if (![...statuses.values()].some(({ own }) => own.incarnation === base)) {
+    const other = chooseSwitchBaseReplica(topology, statuses);
     return other === undefined ? undefined : { kind: 'prepare', to, base: other, replaces: prepared };
   }
-  if (hindrances.length > 0) return undefined;
-  const toGo = [...changesToGo(situation, standings, base).values()];
+  if (blockers.length > 0) return undefined;
+  const toGo = [...switchBacklogByNode(topology, statuses, base).values()];
   return toGo.length > 0 && Math.max(...toGo) <= changesToGoMax ? { kind: 'close', prepared } : undefined;
 }
 
@@ -161,9 +161,9 @@ interface Setback {
   readonly isCopyWrong?: true;
 }
 
-function* tryOnce<To extends Placement>(prepared: number, deadline: number): Steps<To> {
+function* tryCutover<To extends StrategyPlacement>(prepared: number, deadline: number): StrategySwitchSteps<To> {
   yield* log<To>({ kind: 'close', prepared });
-  const view = yield* look<To>(0);
+  const view = yield* observe<To>(0);
   const closed = view?.state.closed;
   if (view === undefined || closed === undefined) return;
   const outcome = yield* equalize(view, closed, deadline);
@@ -174,20 +174,21 @@ function* tryOnce<To extends Placement>(prepared: number, deadline: number): Ste
 }
 
 /** Makes the replicas and copies of a closed database equal. */
-function* equalize<To extends Placement>(
-  view: View<To>,
+function* equalize<To extends StrategyPlacement>(
+  view: StrategySwitchLeaderView<To>,
   closed: number,
   deadline: number,
-): Steps<To, Succeed | Setback> {
+): StrategySwitchSteps<To, SwitchCutoverCommand | Setback> {
   const { base, to } = view.state;
-  const everyone = confirmers(view);
-  const round = (nodes: readonly string[], question: SwitchQuestion) => askInTry<To>(nodes, question, deadline);
+  const everyone = nodesRequiredForSwitch(view);
+  const round = (nodes: readonly string[], request: StrategySwitchStepRequest) =>
+    requestBeforeDeadline<To>(nodes, request, deadline);
 
   const shut = yield* round(everyone, { op: 'shut', closed }); // Invariant 1.
   if ('kind' in shut) return shut;
   const ended = yield* round(everyone, { op: 'end', closed });
   if ('kind' in ended) return ended;
-  const baseNode = baseNodeOf(ended, base);
+  const baseNode = findSwitchBaseNode(ended, base);
   if (baseNode === undefined) return setback('No node answers for the replica that the others copy.');
 
   const ends = endsOf(ended).filter(({ incarnation }) => incarnation !== base);
@@ -195,46 +196,47 @@ function* equalize<To extends Placement>(
   if ('kind' in gathered) return gathered;
   const { counters, ...at } = gathered.get(baseNode)!.own;
 
-  const holders = everyone.filter((node) => isHolder(to, node) && node !== baseNode);
+  const holders = everyone.filter((node) => isReplicaHolder(to, node) && node !== baseNode);
   const reached = yield* round(holders, { op: 'reach', closed, at });
   if ('kind' in reached) return reached;
-  for (const [node, standing] of reached) {
-    const held = heldOf(standing, base);
-    if (held === undefined || held.place < at.place) return setback(`${node} lacks the last changes.`);
-    if (held.place > at.place || held.counters !== counters)
+  for (const [node, status] of reached) {
+    const position = positionInBaseFeed(status, base);
+    if (position === undefined || position.place < at.place) return setback(`${node} lacks the last changes.`);
+    if (position.place > at.place || position.counters !== counters)
       return { ...setback(`The copy of ${node} differs from that of ${baseNode}.`), isCopyWrong: true };
   }
 
-  const last = yield* look<To>(0);
-  if (last === undefined || !isSame(everyone, confirmers(last))) return setback('The members of the cluster changed.');
-  return { kind: 'succeed', closed, at, gathered: ends.map(({ node: _, ...end }): Position => end) };
+  const last = yield* observe<To>(0);
+  if (last === undefined || !haveSameNodes(everyone, nodesRequiredForSwitch(last)))
+    return setback('The members of the cluster changed.');
+  return { kind: 'succeed', closed, at, gathered: ends.map(({ node: _, ...end }): FeedPosition => end) };
 }
 
-function* askInTry<To extends Placement>(
+function* requestBeforeDeadline<To extends StrategyPlacement>(
   nodes: readonly string[],
-  question: SwitchQuestion,
+  request: StrategySwitchStepRequest,
   deadline: number,
-): Steps<To, Standings | Setback> {
+): StrategySwitchSteps<To, StrategySwitchStatusByNode | Setback> {
   if (nodes.length === 0) return new Map();
-  const timeoutMs = deadline - ((yield* look<To>(0))?.now ?? deadline);
+  const timeoutMs = deadline - ((yield* observe<To>(0))?.now ?? deadline);
   if (timeoutMs <= 0) return setback('The pause of writes would have been too long.');
-  const standings = yield* ask<To>(nodes, question, timeoutMs);
-  const late = question.op === 'shut' ? 'had a slow write, or did not answer in time' : 'did not answer in time';
+  const statuses = yield* requestStatuses<To>(nodes, request, timeoutMs);
+  const late = request.op === 'shut' ? 'had a slow write, or did not answer in time' : 'did not answer in time';
   for (const node of nodes) {
     // Invariant 2.
-    const words = standings.has(node) ? standings.get(node)!.hindrance : late;
-    if (words !== undefined) return setback(`${node} ${words}.`);
+    const problem = statuses.has(node) ? statuses.get(node)!.hindrance : late;
+    if (problem !== undefined) return setback(`${node} ${problem}.`);
   }
-  return standings;
+  return statuses;
 }
 
 /**
  * The nodes of a region share a feed, and the one that answers last may have more of it. Among equal ones its leader counts: the
  * base has been reading from it, and would read all local documents of another node anew.
  */
-function endsOf(standings: Standings): readonly FeedEnd[] {
-  const ends = new Map<string, FeedEnd>();
-  for (const [node, { isFollower, own }] of standings) {
+function endsOf(statuses: StrategySwitchStatusByNode): readonly FeedEndPosition[] {
+  const ends = new Map<string, FeedEndPosition>();
+  for (const [node, { isFollower, own }] of statuses) {
     const { counters: _, ...end } = own;
     const known = ends.get(end.incarnation)?.place;
     if (end.place > (known ?? 0) || (end.place === known && !isFollower)) ends.set(end.incarnation, { ...end, node });
@@ -242,7 +244,7 @@ function endsOf(standings: Standings): readonly FeedEnd[] {
   return [...ends.values()];
 }
 
-function isSame(left: readonly string[], right: readonly string[]): boolean {
+function haveSameNodes(left: readonly string[], right: readonly string[]): boolean {
   return left.length === right.length && left.every((node) => right.includes(node));
 }
 
@@ -250,18 +252,20 @@ function setback(reason: string): Setback {
   return { kind: 'setback', reason };
 }
 
-function* look<To extends Placement>(afterMs: number): Steps<To, View<To> | undefined> {
-  return (yield { kind: 'look', afterMs }) as View<To> | undefined;
+function* observe<To extends StrategyPlacement>(
+  afterMs: number,
+): StrategySwitchSteps<To, StrategySwitchLeaderView<To> | undefined> {
+  return (yield { kind: 'look', afterMs }) as StrategySwitchLeaderView<To> | undefined;
 }
 
-function* ask<To extends Placement>(
+function* requestStatuses<To extends StrategyPlacement>(
   nodes: readonly string[],
-  question: SwitchQuestion,
+  request: StrategySwitchStepRequest,
   timeoutMs: number,
-): Steps<To, Standings> {
-  return (yield { kind: 'ask', nodes, question, timeoutMs }) as Standings;
+): StrategySwitchSteps<To, StrategySwitchStatusByNode> {
+  return (yield { kind: 'ask', nodes, request, timeoutMs }) as StrategySwitchStatusByNode;
 }
 
-function* log<To extends Placement>(command: SwitchCommand<To>): Steps<To> {
+function* log<To extends StrategyPlacement>(command: StrategySwitchCommand<To>): StrategySwitchSteps<To> {
   yield { kind: 'log', command };
 }

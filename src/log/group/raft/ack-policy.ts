@@ -13,17 +13,17 @@
  * need copies of the documents.
  */
 
-import { reachedBy } from '../../../replication/quorum.ts';
+import { highestValueAtQuorum } from '../../../replication/quorum.ts';
 import type { NodeId } from '../../../replication/strategy.ts';
-import type { LogIndex, LogPosition, MemberKind } from './entry.ts';
-import { asIndex, lesser } from './entry.ts';
+import type { LogIndex, LogPosition, RaftMemberKind } from './entry.ts';
+import { asLogIndex, minLogIndex } from './entry.ts';
 
 export type AckPolicy =
   | { readonly kind: 'async' }
   | { readonly kind: 'semi_sync'; readonly followers: number | 'majority' }
   | { readonly kind: 'sync' };
 
-export interface AckRule {
+export interface AckPolicyWithTimeout {
   readonly policy: AckPolicy;
   /** After `timeoutTicks`: wait on, acknowledge what there is and say so, or give an error of unknown outcome. */
   readonly onTimeout: 'block' | 'degrade' | 'fail';
@@ -37,64 +37,74 @@ export interface AckRule {
  * - `unknown`: this replica no longer leads, and did not hear that the write was committed. It may be committed, or come back as
  * a recovered branch.
  */
-export type AckOutcome = 'met' | 'degraded' | 'timed_out' | 'unknown';
+export type ProposalAckOutcome = 'met' | 'degraded' | 'timed_out' | 'unknown';
 
-export interface Receipt extends LogPosition {
+export interface ProposalAckReceipt extends LogPosition {
   readonly policy: AckPolicy;
   /** The members that had the entry on disk when the client was told. Witnesses have its position only. */
-  readonly durableOn: readonly { readonly id: NodeId; readonly kind: MemberKind }[];
+  readonly durableOn: readonly { readonly id: NodeId; readonly kind: RaftMemberKind }[];
   readonly committed: boolean;
 }
 
 /** How far a member's log is durable. */
-export interface Holding {
+export interface MemberDurableIndex {
   readonly id: NodeId;
-  readonly kind: MemberKind;
+  readonly kind: RaftMemberKind;
   readonly isLeader: boolean;
   readonly durableThrough: LogIndex;
 }
 
-export interface Durability {
+export interface LogDurabilityState {
   readonly commit: LogIndex;
-  readonly holdings: readonly Holding[];
+  readonly durableIndexes: readonly MemberDurableIndex[];
 }
 
 /** Everything through this index may be acknowledged under the policy. */
-export function acknowledgeableThrough(policy: AckPolicy, { commit, holdings }: Durability): LogIndex {
+export function highestAcknowledgeableIndex(
+  policy: AckPolicy,
+  { commit, durableIndexes }: LogDurabilityState,
+): LogIndex {
   switch (policy.kind) {
     case 'async':
-      return leaderHolds(holdings);
+      return durableOnLeader(durableIndexes);
     case 'semi_sync':
       if (policy.followers === 'majority') return commit;
-      return lesser(commit, lesser(leaderHolds(holdings), heldByFollowers(policy.followers, holdings)));
+      return minLogIndex(
+        commit,
+        minLogIndex(durableOnLeader(durableIndexes), durableOnFollowers(policy.followers, durableIndexes)),
+      );
     case 'sync':
-      return lesser(commit, heldByAllVoters(holdings));
+      return minLogIndex(commit, durableOnAllVoters(durableIndexes));
   }
 }
 
 /** A leader that removes itself may not be a member any more. Its disk does not count then. */
-function leaderHolds(holdings: readonly Holding[]): LogIndex {
-  return holdings.find((holding) => holding.isLeader)?.durableThrough ?? asIndex(0);
+function durableOnLeader(durableIndexes: readonly MemberDurableIndex[]): LogIndex {
+  return durableIndexes.find((member) => member.isLeader)?.durableThrough ?? asLogIndex(0);
 }
 
-function heldByFollowers(count: number, holdings: readonly Holding[]): LogIndex {
-  const followers = holdings.filter((holding) => !holding.isLeader && holding.kind === 'voter');
-  if (count === 0) return asIndex(Number.MAX_SAFE_INTEGER);
-  const reached = reachedBy(
+function durableOnFollowers(count: number, durableIndexes: readonly MemberDurableIndex[]): LogIndex {
+  const followers = durableIndexes.filter((member) => !member.isLeader && member.kind === 'voter');
+  if (count === 0) return asLogIndex(Number.MAX_SAFE_INTEGER);
+  const reached = highestValueAtQuorum(
     count,
-    followers.map((holding) => holding.durableThrough),
+    followers.map((member) => member.durableThrough),
   );
-  return asIndex(Math.max(0, reached));
+  return asLogIndex(Math.max(0, reached));
 }
 
-function heldByAllVoters(holdings: readonly Holding[]): LogIndex {
-  const voters = holdings.filter((holding) => holding.kind !== 'learner');
-  return asIndex(Math.min(...voters.map((holding) => holding.durableThrough)));
+function durableOnAllVoters(durableIndexes: readonly MemberDurableIndex[]): LogIndex {
+  const voters = durableIndexes.filter((member) => member.kind !== 'learner');
+  return asLogIndex(Math.min(...voters.map((member) => member.durableThrough)));
 }
 
 /** The receipt for an entry, as things are now. */
-export function receiptFor(position: LogPosition, policy: AckPolicy, durability: Durability): Receipt {
-  const holders = durability.holdings.filter((holding) => holding.durableThrough >= position.index);
+export function buildProposalAckReceipt(
+  position: LogPosition,
+  policy: AckPolicy,
+  durability: LogDurabilityState,
+): ProposalAckReceipt {
+  const holders = durability.durableIndexes.filter((member) => member.durableThrough >= position.index);
   return {
     index: position.index,
     term: position.term,

@@ -1,31 +1,34 @@
 import { describe, expect, it } from 'vitest';
-import type { TestGroup } from '../../../../test/support/raft-cores.ts';
+import type { TestRaftCoreGroup } from '../../../../test/support/raft-cores.ts';
 import {
-  cut,
+  deliverFromPeer,
   flushDisk,
-  fromPeer,
   groupLedBy,
-  heal,
-  noticesOf,
+  healPartitions,
+  partitionPair,
   proposeText,
-  replicaOf,
-  settle,
-  tick,
+  raftCoreNamed,
+  raftNoticesOf,
+  runUntilIdle,
+  tickGroup,
 } from '../../../../test/support/raft-cores.ts';
-import type { AckRule } from './ack-policy.ts';
-import { asTerm } from './entry.ts';
+import type { AckPolicyWithTimeout } from './ack-policy.ts';
+import { asRaftTerm } from './entry.ts';
 
 const three = ['n1', 'n2', 'n3'];
 
-function rule(policy: AckRule['policy'], onTimeout: AckRule['onTimeout'] = 'block'): AckRule {
+function rule(
+  policy: AckPolicyWithTimeout['policy'],
+  onTimeout: AckPolicyWithTimeout['onTimeout'] = 'block',
+): AckPolicyWithTimeout {
   return { policy, onTimeout, timeoutTicks: 5 };
 }
 
 const majority = { kind: 'semi_sync', followers: 'majority' } as const;
 
-function outcomes(group: TestGroup, id: number): string[] {
-  const told = noticesOf(replicaOf(group, 'n1'), 'acknowledged').filter((notice) => notice.id === id);
-  return told.map(({ outcome }) => outcome);
+function outcomes(group: TestRaftCoreGroup, id: number): string[] {
+  const acknowledged = raftNoticesOf(raftCoreNamed(group, 'n1'), 'acknowledged').filter((notice) => notice.id === id);
+  return acknowledged.map(({ outcome }) => outcome);
 }
 
 describe('acknowledging proposals', () => {
@@ -33,8 +36,8 @@ describe('acknowledging proposals', () => {
     const group = groupLedBy(three);
     const id = proposeText(group, 'n1', 'x', rule({ kind: 'async' }));
     expect(outcomes(group, id)).toEqual([]);
-    flushDisk(group, replicaOf(group, 'n1'));
-    const [notice] = noticesOf(replicaOf(group, 'n1'), 'acknowledged');
+    flushDisk(group, raftCoreNamed(group, 'n1'));
+    const [notice] = raftNoticesOf(raftCoreNamed(group, 'n1'), 'acknowledged');
     expect(notice).toMatchObject({
       id,
       outcome: 'met',
@@ -45,24 +48,23 @@ describe('acknowledging proposals', () => {
   it('majority is told by the disks of two followers while the disk of the leader is slow', () => {
     const group = groupLedBy(three);
     const id = proposeText(group, 'n1', 'x', rule(majority));
-    const queue = replicaOf(group, 'n1').queue.splice(0);
-    settle(group);
+    const queue = raftCoreNamed(group, 'n1').queue.splice(0);
+    runUntilIdle(group);
     expect(outcomes(group, id)).toEqual(['met']);
-    expect(noticesOf(replicaOf(group, 'n1'), 'acknowledged')[0]?.receipt.durableOn.map(({ id }) => id)).toEqual([
-      'n2',
-      'n3',
-    ]);
+    expect(raftNoticesOf(raftCoreNamed(group, 'n1'), 'acknowledged')[0]?.receipt.durableOn.map(({ id }) => id)).toEqual(
+      ['n2', 'n3'],
+    );
     expect(queue.length).toBeGreaterThan(0);
   });
 
   it('sync waits for the last voter', () => {
     const group = groupLedBy(three);
-    cut(group, 'n1', 'n3');
+    partitionPair(group, 'n1', 'n3');
     const id = proposeText(group, 'n1', 'x', rule({ kind: 'sync' }));
-    tick(group, 20);
+    tickGroup(group, 20);
     expect(outcomes(group, id)).toEqual([]);
-    heal(group);
-    tick(group, 20);
+    healPartitions(group);
+    tickGroup(group, 20);
     expect(outcomes(group, id)).toEqual(['met']);
   });
 
@@ -72,21 +74,21 @@ describe('acknowledging proposals', () => {
     { onTimeout: 'fail', expected: ['timed_out'] },
   ] as const)('after the timeout, $onTimeout tells $expected', ({ onTimeout, expected }) => {
     const group = groupLedBy(three);
-    cut(group, 'n1', 'n3');
+    partitionPair(group, 'n1', 'n3');
     const id = proposeText(group, 'n1', 'x', rule({ kind: 'sync' }, onTimeout));
-    tick(group, 4);
+    tickGroup(group, 4);
     expect(outcomes(group, id)).toEqual([]);
-    tick(group, 1);
+    tickGroup(group, 1);
     expect(outcomes(group, id)).toEqual(expected);
   });
 
   it('degrades to nothing less than the disk of the leader', () => {
     const group = groupLedBy(three);
     const id = proposeText(group, 'n1', 'x', rule(majority, 'degrade'));
-    const n1 = replicaOf(group, 'n1');
+    const n1 = raftCoreNamed(group, 'n1');
     const held = n1.queue.splice(0);
     group.network = [];
-    tick(group, 6);
+    tickGroup(group, 6);
     expect(outcomes(group, id)).toEqual([]);
     n1.queue = held;
     flushDisk(group, n1);
@@ -94,17 +96,17 @@ describe('acknowledging proposals', () => {
   });
 
   describe('of a leader that is deposed', () => {
-    function depose(group: TestGroup): void {
-      fromPeer(group, 'n2', 'n1', { kind: 'fenced', term: asTerm(7), lineage: asTerm(0) });
+    function depose(group: TestRaftCoreGroup): void {
+      deliverFromPeer(group, 'n2', 'n1', { kind: 'fenced', term: asRaftTerm(7), lineage: asRaftTerm(0) });
     }
 
     /** A leader that was replaced. No other member has the entry of its last proposal. */
-    function deposedAlone(): { readonly group: TestGroup; readonly id: number } {
+    function deposedAlone(): { readonly group: TestRaftCoreGroup; readonly id: number } {
       const group = groupLedBy(three);
       const id = proposeText(group, 'n1', 'x', rule(majority));
       group.network = [];
       depose(group);
-      for (const other of ['n2', 'n3']) cut(group, 'n1', other);
+      for (const other of ['n2', 'n3']) partitionPair(group, 'n1', other);
       return { group, id };
     }
 
@@ -114,58 +116,63 @@ describe('acknowledging proposals', () => {
       const beyondCommit = proposeText(group, 'n1', 'y', rule({ kind: 'sync' }));
       depose(group);
       expect([outcomes(group, id), outcomes(group, beyondCommit)]).toEqual([[], ['unknown']]);
-      tick(group, 2 * group.options.electionTicksMax - 1);
+      tickGroup(group, 2 * group.options.electionTicksMax - 1);
       expect(outcomes(group, id)).toEqual(['met']);
-      const [told] = noticesOf(replicaOf(group, 'n1'), 'acknowledged').filter((notice) => notice.id === id);
-      expect(told?.receipt).toMatchObject({ term: 1, index: 2, committed: true });
+      const [acknowledged] = raftNoticesOf(raftCoreNamed(group, 'n1'), 'acknowledged').filter(
+        (notice) => notice.id === id,
+      );
+      expect(acknowledged?.receipt).toMatchObject({ term: 1, index: 2, committed: true });
     });
 
     it('are unknown when the next leader has something else there', () => {
       const { group, id } = deposedAlone();
-      while (replicaOf(group, 'n2').raft.role.kind !== 'leader' && replicaOf(group, 'n3').raft.role.kind !== 'leader')
-        tick(group);
+      while (
+        raftCoreNamed(group, 'n2').raft.role.kind !== 'leader' &&
+        raftCoreNamed(group, 'n3').raft.role.kind !== 'leader'
+      )
+        tickGroup(group);
       expect(outcomes(group, id)).toEqual([]);
-      heal(group);
-      while (noticesOf(replicaOf(group, 'n1'), 'recovered').length === 0) tick(group);
+      healPartitions(group);
+      while (raftNoticesOf(raftCoreNamed(group, 'n1'), 'recovered').length === 0) tickGroup(group);
       expect(outcomes(group, id)).toEqual(['unknown']);
     });
 
     it('are unknown when nobody tells for two elections', () => {
       const { group, id } = deposedAlone();
-      tick(group, 2 * group.options.electionTicksMax - 1);
+      tickGroup(group, 2 * group.options.electionTicksMax - 1);
       expect(outcomes(group, id)).toEqual([]);
-      tick(group);
+      tickGroup(group);
       expect(outcomes(group, id)).toEqual(['unknown']);
     });
   });
 
   it('policies differ from proposal to proposal', () => {
     const group = groupLedBy(three);
-    cut(group, 'n1', 'n3');
+    partitionPair(group, 'n1', 'n3');
     const waits = proposeText(group, 'n1', 'x', rule({ kind: 'sync' }));
-    const told = proposeText(group, 'n1', 'y', rule(majority));
-    settle(group);
-    expect([outcomes(group, waits), outcomes(group, told)]).toEqual([[], ['met']]);
+    const acknowledged = proposeText(group, 'n1', 'y', rule(majority));
+    runUntilIdle(group);
+    expect([outcomes(group, waits), outcomes(group, acknowledged)]).toEqual([[], ['met']]);
   });
 
   it('rejects what it cannot take, and says who can', () => {
     const group = groupLedBy(three);
     const id = proposeText(group, 'n2', 'x');
-    expect(noticesOf(replicaOf(group, 'n2'), 'proposal_rejected')).toEqual([
+    expect(raftNoticesOf(raftCoreNamed(group, 'n2'), 'proposal_rejected')).toEqual([
       { kind: 'proposal_rejected', id, reason: 'not_leader', leader: 'n1' },
     ]);
   });
 
   it('rejects more than it may hold uncommitted, and takes proposals again once they are committed', () => {
     const group = groupLedBy(three, { uncommittedBytesMax: 10 });
-    const n1 = replicaOf(group, 'n1');
+    const n1 = raftCoreNamed(group, 'n1');
     const ids = ['123456', '123456', '123456'].map((text) => proposeText(group, 'n1', text));
-    expect(noticesOf(n1, 'proposal_rejected')).toEqual([
+    expect(raftNoticesOf(n1, 'proposal_rejected')).toEqual([
       { kind: 'proposal_rejected', id: ids[2], reason: 'overloaded', leader: 'n1' },
     ]);
-    settle(group);
+    runUntilIdle(group);
     const id = proposeText(group, 'n1', 'again');
-    settle(group);
+    runUntilIdle(group);
     expect(outcomes(group, id)).toEqual(['met']);
   });
 });

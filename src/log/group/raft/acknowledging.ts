@@ -1,26 +1,26 @@
 /** Answers the clients of a leader's proposals, as the rule of each proposal allows; the rules are in ack-policy.ts. */
 
-import type { AckOutcome, AckPolicy, Durability, Holding } from './ack-policy.ts';
-import { acknowledgeableThrough, receiptFor } from './ack-policy.ts';
+import type { AckPolicy, LogDurabilityState, MemberDurableIndex, ProposalAckOutcome } from './ack-policy.ts';
+import { buildProposalAckReceipt, highestAcknowledgeableIndex } from './ack-policy.ts';
 import type { LogIndex } from './entry.ts';
-import { asIndex } from './entry.ts';
-import { holds } from './log.ts';
-import { membershipOf } from './log-changes.ts';
-import { notify } from './outbox.ts';
-import type { LeaderRole, PendingAck, Raft } from './state.ts';
+import { asLogIndex } from './entry.ts';
+import { logContainsPosition } from './log.ts';
+import { currentMembershipOf } from './log-changes.ts';
+import { emitRaftNotice } from './outbox.ts';
+import type { LeaderRole, PendingProposalAck, RaftState } from './state.ts';
 
-function durabilityOf(raft: Raft, role: LeaderRole): Durability {
-  const members = membershipOf(raft)?.members ?? [];
-  const holdings = members.map(({ id, kind }): Holding => {
+function durabilityOf(raft: RaftState, role: LeaderRole): LogDurabilityState {
+  const members = currentMembershipOf(raft)?.members ?? [];
+  const durableIndexes = members.map(({ id, kind }): MemberDurableIndex => {
     const isLeader = id === raft.self;
-    const durableThrough = isLeader ? raft.log.persisted : (role.progress.get(id)?.match ?? asIndex(0));
+    const durableThrough = isLeader ? raft.log.persisted : (role.progress.get(id)?.match ?? asLogIndex(0));
     return { id, kind, isLeader, durableThrough };
   });
-  return { commit: raft.commit, holdings };
+  return { commit: raft.commit, durableIndexes };
 }
 
 /** Answers every proposal whose policy holds, or whose timeout is over. */
-export function settleAcks(raft: Raft, role: LeaderRole): void {
+export function acknowledgeProposals(raft: RaftState, role: LeaderRole): void {
   if (role.pending.length === 0) return;
   const durability = durabilityOf(raft, role);
   // One threshold for each policy, not for each proposal: many proposals are open at once, and each step needs this.
@@ -31,23 +31,23 @@ export function settleAcks(raft: Raft, role: LeaderRole): void {
     const name = isCounted ? policy.followers : kind;
     const known = thresholds.get(name);
     if (known !== undefined) return known;
-    const through = acknowledgeableThrough(policy, durability);
+    const through = highestAcknowledgeableIndex(policy, durability);
     thresholds.set(name, through);
     return through;
   };
   role.pending = role.pending.filter((pending) => {
     const outcome = outcomeOf(pending, raft.now, thresholdOf);
     if (outcome === undefined) return true;
-    tell(raft, pending, outcome, durability);
+    emitAck(raft, pending, outcome, durability);
     return false;
   });
 }
 
 function outcomeOf(
-  { position, rule, deadline }: PendingAck,
+  { position, rule, deadline }: PendingProposalAck,
   now: number,
   thresholdOf: (policy: AckPolicy) => LogIndex,
-): AckOutcome | undefined {
+): ProposalAckOutcome | undefined {
   if (position.index <= thresholdOf(rule.policy)) return 'met';
   if (now < deadline) return undefined;
   if (rule.onTimeout === 'fail') return 'timed_out';
@@ -57,22 +57,27 @@ function outcomeOf(
 
 const leaderAlone: AckPolicy = { kind: 'async' };
 
-function tell(raft: Raft, { id, position, rule }: PendingAck, outcome: AckOutcome, known: Durability): void {
-  const receipt = receiptFor(position, rule.policy, known);
-  notify(raft, { kind: 'acknowledged', id, outcome, receipt });
+function emitAck(
+  raft: RaftState,
+  { id, position, rule }: PendingProposalAck,
+  outcome: ProposalAckOutcome,
+  durability: LogDurabilityState,
+): void {
+  const receipt = buildProposalAckReceipt(position, rule.policy, durability);
+  emitRaftNotice(raft, { kind: 'acknowledged', id, outcome, receipt });
 }
 
 /**
  * This replica no longer leads, and some of its proposals are not committed. The next leader has most of them, and commits them
  * with its first entry. So the clients wait until this replica hears of that commit.
  */
-export function leaveOpen(raft: Raft, role: LeaderRole): void {
-  const known = durabilityOf(raft, role);
+export function keepPendingAcksOnStepDown(raft: RaftState, role: LeaderRole): void {
+  const durability = durabilityOf(raft, role);
   const through = raft.now + 2 * raft.options.electionTicksMax;
   for (const pending of role.pending) {
     const deadline = Math.min(pending.deadline, through);
-    if (!isMetByCommit(pending.rule.policy)) tell(raft, pending, 'unknown', known);
-    else raft.leftOpen.push({ ...pending, deadline, known, lineage: raft.lineage });
+    if (!isMetByCommit(pending.rule.policy)) emitAck(raft, pending, 'unknown', durability);
+    else raft.formerLeaderAcks.push({ ...pending, deadline, durability, lineage: raft.lineage });
   }
   role.pending = [];
 }
@@ -82,13 +87,13 @@ function isMetByCommit(policy: AckPolicy): boolean {
   return policy.kind === 'async' || (policy.kind === 'semi_sync' && policy.followers === 'majority');
 }
 
-export function settleLeftOpen(raft: Raft): void {
-  raft.leftOpen = raft.leftOpen.filter((open) => {
-    const { deadline, known, lineage, position } = open;
-    const isInLog = lineage === raft.lineage && holds(raft.log, position);
+export function completeFormerLeaderAcks(raft: RaftState): void {
+  raft.formerLeaderAcks = raft.formerLeaderAcks.filter((pending) => {
+    const { deadline, durability, lineage, position } = pending;
+    const isInLog = lineage === raft.lineage && logContainsPosition(raft.log, position);
     const isCommitted = isInLog && position.index <= raft.commit;
     if (isInLog && !isCommitted && raft.now < deadline) return true;
-    tell(raft, open, isCommitted ? 'met' : 'unknown', { ...known, commit: raft.commit });
+    emitAck(raft, pending, isCommitted ? 'met' : 'unknown', { ...durability, commit: raft.commit });
     return false;
   });
 }

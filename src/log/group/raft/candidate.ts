@@ -12,33 +12,33 @@
  * are elections that the leader itself wants, or an operator of a group with an appointed leader.
  */
 
-import { tally } from '../../../replication/quorum.ts';
+import { tallyVotes } from '../../../replication/quorum.ts';
 import type { NodeId } from '../../../replication/strategy.ts';
-import { asTerm } from './entry.ts';
-import type { PromotionOutcome, RaftRequest } from './events.ts';
+import { asRaftTerm } from './entry.ts';
+import type { LeaderPromotionOutcome, RaftRequest } from './events.ts';
 import { becomeLeader } from './leader.ts';
-import { isUpToDate, lastPosition } from './log.ts';
-import { appendOwn, membershipOf } from './log-changes.ts';
-import { electors, forced } from './membership.ts';
+import { isCandidateLogUpToDate, lastLogPosition } from './log.ts';
+import { appendEntryInCurrentTerm, currentMembershipOf } from './log-changes.ts';
+import { buildForcedMembership, votingMembersOf } from './membership.ts';
 import type { CandidacyReason, PreVoteRequest, PreVoteResponse, VoteRequest, VoteResponse } from './messages.ts';
-import { greet, notify, send, sendWhenDurable } from './outbox.ts';
+import { emitRaftNotice, sendRaftMessage, sendTermProbe, sendWhenDurable } from './outbox.ts';
 import {
   becomeFollower,
-  changeRole,
-  enterTerm,
-  isDiskSilent,
+  changeRaftRole,
+  enterNewTerm,
+  isDiskUnresponsive,
   isElectionDue,
+  isEligibleToLead,
   isLeaderAlive,
-  mayLead,
   resetElectionTimer,
 } from './roles.ts';
-import type { CandidateRole, PreCandidateRole, Raft, Role } from './state.ts';
+import type { CandidateRole, PreCandidateRole, RaftRoleState, RaftState } from './state.ts';
 
-export function tickElection(raft: Raft): void {
+export function tickElectionTimer(raft: RaftState): void {
   const { role } = raft;
-  if (!isElectionDue(raft) || isForcing(role)) return;
-  if (standsByItself(raft)) {
-    askWhetherToStand(raft, 'timeout', undefined);
+  if (!isElectionDue(raft) || isForcingLeadership(role)) return;
+  if (campaignsByItself(raft)) {
+    startPreVote(raft, 'timeout', undefined);
     return;
   }
   // After so long a silence, a replica that may not stand knows no leader either.
@@ -46,12 +46,12 @@ export function tickElection(raft: Raft): void {
   resetElectionTimer(raft);
   // A replica that stands learns from the answers whether the others have gone on. A replica that may not stand has to ask all
   // the same: otherwise a witness that a forced membership left behind would wait for its leader for ever.
-  for (const id of otherElectors(raft)) greet(raft, id);
+  for (const id of otherVotingMembers(raft)) sendTermProbe(raft, id);
 }
 
 /** With an appointed leader only the one appointed last stands by itself, because it may have been away for a moment. */
-function standsByItself(raft: Raft): boolean {
-  if (!mayLead(raft) || isDiskSilent(raft)) return false;
+function campaignsByItself(raft: RaftState): boolean {
+  if (!isEligibleToLead(raft) || isDiskUnresponsive(raft)) return false;
   return raft.options.leaderChoice === 'elected' || raft.epochs.at(-1)?.leader === raft.self;
 }
 
@@ -59,7 +59,7 @@ function standsByItself(raft: Raft): boolean {
  * The leader's process or machine seems gone, so there is no need to wait for its silence. This is only a hint: a pre-vote is won only if a
  * majority has no leader either. It is ignored with leases, which rely on the silence.
  */
-export function leaderGone(raft: Raft, node: NodeId): void {
+export function handleLeaderGoneHint(raft: RaftState, node: NodeId): void {
   const { options, role } = raft;
   if (role.kind !== 'follower' || role.leader !== node) return;
   if (options.leaseTicks > 0 || options.leaderChoice !== 'elected') return;
@@ -67,63 +67,63 @@ export function leaderGone(raft: Raft, node: NodeId): void {
   raft.leaderHeardAt = raft.now - options.electionTicksMin;
   raft.goneLeader = node;
   resetElectionTimer(raft);
-  if (raft.electionTicks === 1 && standsByItself(raft)) askWhetherToStand(raft, 'timeout', undefined);
+  if (raft.electionTicks === 1 && campaignsByItself(raft)) startPreVote(raft, 'timeout', undefined);
 }
 
-export function promote(raft: Raft, id: number): void {
-  const obstacle = obstacleTo(raft);
-  if (obstacle !== undefined) notify(raft, { kind: 'promotion_ended', id, outcome: obstacle });
-  else askWhetherToStand(raft, raft.options.leaderChoice === 'appointed' ? 'appointment' : 'timeout', id);
+export function startRequestedElection(raft: RaftState, id: number): void {
+  const blocker = promotionBlockerOf(raft);
+  if (blocker !== undefined) emitRaftNotice(raft, { kind: 'promotion_ended', id, outcome: blocker });
+  else startPreVote(raft, raft.options.leaderChoice === 'appointed' ? 'appointment' : 'timeout', id);
 }
 
-function obstacleTo(raft: Raft): PromotionOutcome | undefined {
+function promotionBlockerOf(raft: RaftState): LeaderPromotionOutcome | undefined {
   if (raft.role.kind === 'leader') return 'already_leader';
-  if (isForcing(raft.role)) return 'not_elected';
-  if (!mayLead(raft)) return 'no_voter';
+  if (isForcingLeadership(raft.role)) return 'not_elected';
+  if (!isEligibleToLead(raft)) return 'no_voter';
   // Leases rely on the silence of this replica, too. If it is the only elector, there is no other leader with a lease.
-  if (raft.options.leaderChoice !== 'elected' || otherElectors(raft).length === 0) return undefined;
+  if (raft.options.leaderChoice !== 'elected' || otherVotingMembers(raft).length === 0) return undefined;
   return isLeaderAlive(raft) ? 'leader_alive' : undefined;
 }
 
-function askWhetherToStand(raft: Raft, reason: PreCandidateRole['reason'], promotion: number | undefined): void {
+function startPreVote(raft: RaftState, reason: PreCandidateRole['reason'], promotion: number | undefined): void {
   resetElectionTimer(raft);
-  changeRole(raft, { kind: 'pre_candidate', answers: new Map(), reason, promotion });
-  const last = lastPosition(raft.log);
-  for (const id of otherElectors(raft)) send(raft, id, { kind: 'pre_vote_request', last, reason });
+  changeRaftRole(raft, { kind: 'pre_candidate', answers: new Map(), reason, promotion });
+  const last = lastLogPosition(raft.log);
+  for (const id of otherVotingMembers(raft)) sendRaftMessage(raft, id, { kind: 'pre_vote_request', last, reason });
 }
 
 /** Stands in the next term. The pre-vote was won, or is not needed. */
-function stand(raft: Raft, reason: CandidacyReason, promotion: number | undefined): void {
-  enterTerm(raft, asTerm(raft.term + 1), raft.self);
+function startElection(raft: RaftState, reason: CandidacyReason, promotion: number | undefined): void {
+  enterNewTerm(raft, asRaftTerm(raft.term + 1), raft.self);
   becomeCandidate(raft, reason, promotion);
-  const last = lastPosition(raft.log);
-  for (const id of otherElectors(raft)) sendWhenDurable(raft, id, { kind: 'vote_request', last, reason });
+  const last = lastLogPosition(raft.log);
+  for (const id of otherVotingMembers(raft)) sendWhenDurable(raft, id, { kind: 'vote_request', last, reason });
 }
 
-function becomeCandidate(raft: Raft, reason: CandidateRole['reason'], promotion: number | undefined): void {
+function becomeCandidate(raft: RaftState, reason: CandidateRole['reason'], promotion: number | undefined): void {
   resetElectionTimer(raft);
   // The write at the end of this step has the vote in it.
   const ownVoteTicket = raft.outbox.issued + 1;
-  changeRole(raft, { kind: 'candidate', answers: new Map(), ownVoteTicket, reason, promotion });
+  changeRaftRole(raft, { kind: 'candidate', answers: new Map(), ownVoteTicket, reason, promotion });
 }
 
 /**
- * Makes this replica the leader without an election: see `force` in events.ts. Term, lineage and membership reach the disk
+ * Makes this replica the leader without an election: see `forceLeadership` in events.ts. Term, lineage and membership reach the disk
  * together, before it leads. Until then it sends and hears nothing. Every message carries the lineage: if a crash took back one
  * that was sent already, the others would be fenced out and have no leader.
  */
-export function force(raft: Raft, request: ForceRequest): void {
+export function forceLeadership(raft: RaftState, request: ForceRequest): void {
   const { id, term, members } = request;
   const isVoter = members.some((member) => member.id === raft.self && member.kind === 'voter');
   if (!isVoter || term <= raft.term || term <= raft.lineage || awaitsEpoch(raft)) {
-    notify(raft, { kind: 'promotion_ended', id, outcome: isVoter ? 'not_elected' : 'no_voter' });
+    emitRaftNotice(raft, { kind: 'promotion_ended', id, outcome: isVoter ? 'not_elected' : 'no_voter' });
     return;
   }
   becomeFollower(raft, raft.term, undefined);
-  enterTerm(raft, term, raft.self);
+  enterNewTerm(raft, term, raft.self);
   raft.lineage = term;
-  const membership = forced(membershipOf(raft), { members, lineage: term });
-  appendOwn(raft, { kind: 'membership', membership });
+  const membership = buildForcedMembership(currentMembershipOf(raft), { members, lineage: term });
+  appendEntryInCurrentTerm(raft, { kind: 'membership', membership });
   becomeCandidate(raft, 'force', id);
 }
 
@@ -132,32 +132,32 @@ export function force(raft: Raft, request: ForceRequest): void {
  * hide the place where the logs parted from members that come back (follower.ts). The members of the first one can still stand
  * for election.
  */
-function awaitsEpoch(raft: Raft): boolean {
-  return (raft.epochs.at(-1)?.term ?? 0) < (membershipOf(raft)?.lineage ?? 0);
+function awaitsEpoch(raft: RaftState): boolean {
+  return (raft.epochs.at(-1)?.term ?? 0) < (currentMembershipOf(raft)?.lineage ?? 0);
 }
 
 /** Whether a forced membership is on its way to the disk. */
-export function isForcing(role: Role): boolean {
+export function isForcingLeadership(role: RaftRoleState): boolean {
   return role.kind === 'candidate' && role.reason === 'force';
 }
 
 type ForceRequest = Extract<RaftRequest, { kind: 'force' }>;
 
-function otherElectors(raft: Raft): NodeId[] {
-  const membership = membershipOf(raft);
+function otherVotingMembers(raft: RaftState): NodeId[] {
+  const membership = currentMembershipOf(raft);
   if (membership === undefined) return [];
-  return electors(membership).flatMap(({ id }) => (id === raft.self ? [] : [id]));
+  return votingMembersOf(membership).flatMap(({ id }) => (id === raft.self ? [] : [id]));
 }
 
-export function receivePreVoteRequest(raft: Raft, from: NodeId, request: PreVoteRequest): void {
-  const mayVote = !isDeafTo(raft, request) && hasVoice(raft) && !isDiskSilent(raft);
-  const granted = mayVote && isUpToDate(request.last, lastPosition(raft.log));
-  send(raft, from, { kind: 'pre_vote_response', standingFor: asTerm(request.term + 1), granted });
-  if (granted && raft.goneLeader !== undefined && from < raft.self) giveWay(raft);
+export function receivePreVoteRequest(raft: RaftState, from: NodeId, request: PreVoteRequest): void {
+  const mayVote = !refusesVoteForLiveLeader(raft, request) && isAbleToVote(raft) && !isDiskUnresponsive(raft);
+  const granted = mayVote && isCandidateLogUpToDate(request.last, lastLogPosition(raft.log));
+  sendRaftMessage(raft, from, { kind: 'pre_vote_response', standingFor: asRaftTerm(request.term + 1), granted });
+  if (granted && raft.goneLeader !== undefined && from < raft.self) yieldElection(raft);
 }
 
 /** Leaves the election to a replica whose turn came first. On a slow line the turns overlap, and two would split the votes. */
-function giveWay(raft: Raft): void {
+function yieldElection(raft: RaftState): void {
   if ('promotion' in raft.role && raft.role.promotion !== undefined) return;
   raft.goneLeader = undefined;
   becomeFollower(raft, raft.term, undefined);
@@ -165,7 +165,7 @@ function giveWay(raft: Raft): void {
 }
 
 /** Whether a leader was heard lately, and the candidate has no permission to stand against it. */
-export function isDeafTo(raft: Raft, { reason }: PreVoteRequest | VoteRequest): boolean {
+export function refusesVoteForLiveLeader(raft: RaftState, { reason }: PreVoteRequest | VoteRequest): boolean {
   if (reason === 'transfer') return false;
   if (reason === 'appointment' && raft.options.leaderChoice === 'appointed') return false;
   return isLeaderAlive(raft);
@@ -176,17 +176,17 @@ export function isDeafTo(raft: Raft, { reason }: PreVoteRequest | VoteRequest): 
  * may be one of the members with which the forced leader goes on. The candidate has that membership, so its log is the newer one,
  * and it counts only the votes of its members. A replica that knows no membership has an empty disk, and no vote.
  */
-function hasVoice(raft: Raft): boolean {
-  return membershipOf(raft) !== undefined;
+function isAbleToVote(raft: RaftState): boolean {
+  return currentMembershipOf(raft) !== undefined;
 }
 
 /** This replica is in the term of the request by now. */
-export function receiveVoteRequest(raft: Raft, from: NodeId, { last }: VoteRequest): void {
+export function receiveVoteRequest(raft: RaftState, from: NodeId, { last }: VoteRequest): void {
   const isFree = raft.vote === undefined || raft.vote === from;
   // The logs are compared even if the vote was given before: the candidate may have lost entries since.
-  const granted = isFree && hasVoice(raft) && isUpToDate(last, lastPosition(raft.log));
+  const granted = isFree && isAbleToVote(raft) && isCandidateLogUpToDate(last, lastLogPosition(raft.log));
   if (!granted) {
-    send(raft, from, { kind: 'vote_response', granted: false });
+    sendRaftMessage(raft, from, { kind: 'vote_response', granted: false });
     return;
   }
   if (raft.vote === undefined) {
@@ -197,21 +197,21 @@ export function receiveVoteRequest(raft: Raft, from: NodeId, { last }: VoteReque
   sendWhenDurable(raft, from, { kind: 'vote_response', granted: true });
 }
 
-export function receivePreVoteResponse(raft: Raft, from: NodeId, response: PreVoteResponse): void {
+export function receivePreVoteResponse(raft: RaftState, from: NodeId, response: PreVoteResponse): void {
   if (raft.role.kind !== 'pre_candidate' || response.standingFor !== raft.term + 1) return;
   raft.role.answers.set(from, response.granted);
 }
 
-export function receiveVoteResponse(raft: Raft, from: NodeId, { granted }: VoteResponse): void {
+export function receiveVoteResponse(raft: RaftState, from: NodeId, { granted }: VoteResponse): void {
   if (raft.role.kind === 'candidate') raft.role.answers.set(from, granted);
 }
 
 /** Acts on the answers that have come so far. */
-export function evaluatePreCandidate(raft: Raft, role: PreCandidateRole): void {
+export function evaluatePreVotes(raft: RaftState, role: PreCandidateRole): void {
   const { promotion, reason } = role;
-  switch (tally(votesOf(raft, role.answers, true))) {
+  switch (tallyVotes(votesOf(raft, role.answers, true))) {
     case 'won':
-      stand(raft, reason, promotion);
+      startElection(raft, reason, promotion);
       return;
     case 'lost':
       becomeFollower(raft, raft.term, undefined);
@@ -221,13 +221,13 @@ export function evaluatePreCandidate(raft: Raft, role: PreCandidateRole): void {
   }
 }
 
-export function evaluateCandidate(raft: Raft, role: CandidateRole): void {
+export function evaluateElectionVotes(raft: RaftState, role: CandidateRole): void {
   const isOwnVoteDurable = raft.outbox.persisted >= role.ownVoteTicket;
   if (role.reason === 'force') {
     if (isOwnVoteDurable) becomeLeader(raft);
     return;
   }
-  switch (tally(votesOf(raft, role.answers, isOwnVoteDurable ? true : undefined))) {
+  switch (tallyVotes(votesOf(raft, role.answers, isOwnVoteDurable ? true : undefined))) {
     case 'won':
       becomeLeader(raft);
       return;
@@ -239,14 +239,18 @@ export function evaluateCandidate(raft: Raft, role: CandidateRole): void {
   }
 }
 
-function votesOf(raft: Raft, answers: ReadonlyMap<NodeId, boolean>, own: true | undefined): (boolean | undefined)[] {
-  const membership = membershipOf(raft);
-  const ids = membership === undefined ? [] : electors(membership);
+function votesOf(
+  raft: RaftState,
+  answers: ReadonlyMap<NodeId, boolean>,
+  own: true | undefined,
+): (boolean | undefined)[] {
+  const membership = currentMembershipOf(raft);
+  const ids = membership === undefined ? [] : votingMembersOf(membership);
   return ids.map(({ id }) => (id === raft.self ? own : answers.get(id)));
 }
 
 /** The leader wants this replica to take over (thesis §3.10). */
-export function receiveTimeoutNow(raft: Raft): void {
-  if (!mayLead(raft) || isDiskSilent(raft) || raft.role.kind === 'leader') return;
-  stand(raft, 'transfer', 'promotion' in raft.role ? raft.role.promotion : undefined);
+export function receiveTimeoutNow(raft: RaftState): void {
+  if (!isEligibleToLead(raft) || isDiskUnresponsive(raft) || raft.role.kind === 'leader') return;
+  startElection(raft, 'transfer', 'promotion' in raft.role ? raft.role.promotion : undefined);
 }

@@ -7,10 +7,10 @@
  */
 
 import { assert } from '../../../errors/errors.ts';
-import type { Entry, Epoch, LogIndex } from './entry.ts';
+import type { LeaderEpoch, LogIndex, RaftLogEntry } from './entry.ts';
 
-export function epochsIn(entries: readonly Entry[]): Epoch[] {
-  const epochs: Epoch[] = [];
+export function leaderEpochsInEntries(entries: readonly RaftLogEntry[]): LeaderEpoch[] {
+  const epochs: LeaderEpoch[] = [];
   for (const { index, term, body } of entries) {
     if (body.kind === 'epoch') epochs.push({ term, leader: body.leader, firstIndex: index });
   }
@@ -18,23 +18,26 @@ export function epochsIn(entries: readonly Entry[]): Epoch[] {
 }
 
 /** The epochs that began at or before `index`. */
-export function epochsThrough(epochs: readonly Epoch[], index: LogIndex): Epoch[] {
+export function leaderEpochsThroughIndex(epochs: readonly LeaderEpoch[], index: LogIndex): LeaderEpoch[] {
   return epochs.filter((epoch) => epoch.firstIndex <= index);
 }
 
 /** The epoch that an index belongs to; undefined before the first. */
-export function epochAt(epochs: readonly Epoch[], index: LogIndex): Epoch | undefined {
+export function leaderEpochAtIndex(epochs: readonly LeaderEpoch[], index: LogIndex): LeaderEpoch | undefined {
   return epochs.findLast((epoch) => epoch.firstIndex <= index);
 }
 
 /** The latest epoch that both logs have. Each term began only once, so the logs are equal up to there. */
-export function lastCommonEpoch(left: readonly Epoch[], right: readonly Epoch[]): Epoch | undefined {
+export function lastCommonLeaderEpoch(
+  left: readonly LeaderEpoch[],
+  right: readonly LeaderEpoch[],
+): LeaderEpoch | undefined {
   return left.findLast((epoch) =>
     right.some(({ term, firstIndex }) => term === epoch.term && firstIndex === epoch.firstIndex),
   );
 }
 
-export function checkEpochs(epochs: readonly Epoch[]): void {
+export function checkEpochInvariants(epochs: readonly LeaderEpoch[]): void {
   epochs.forEach((epoch, at) => {
     const before = epochs[at - 1];
     const follows = before === undefined || (before.term < epoch.term && before.firstIndex < epoch.firstIndex);

@@ -1,21 +1,30 @@
 /** The requests to a Raft core, the writes that it wants, and its notices; see raft.ts for the story. */
 
-import type { CoreEffect, CoreEvent, NodeId } from '../../../replication/strategy.ts';
-import type { AckOutcome, AckRule, Receipt } from './ack-policy.ts';
-import type { Entry, Epoch, LogIndex, LogPosition, Member, Membership, StatePoint, Term } from './entry.ts';
+import type { NodeId, ReplicationCoreEffect, ReplicationCoreEvent } from '../../../replication/strategy.ts';
+import type { AckPolicyWithTimeout, ProposalAckOutcome, ProposalAckReceipt } from './ack-policy.ts';
+import type {
+  LeaderEpoch,
+  LogIndex,
+  LogPosition,
+  RaftLogEntry,
+  RaftMember,
+  RaftMembership,
+  RaftSnapshotMetadata,
+  RaftTerm,
+} from './entry.ts';
 import type { MembershipChange } from './membership.ts';
 import type { RaftMessage } from './messages.ts';
 
 /** The caller chooses the id, and uses it only once with the same core. The notice that answers has the same id. */
-export interface Proposal {
+export interface RaftProposal {
   readonly id: number;
   readonly data: Uint8Array;
-  readonly ack: AckRule;
+  readonly ack: AckPolicyWithTimeout;
 }
 
 export type RaftRequest =
   /** Each proposal is answered by `proposal_rejected`, or by `acknowledged`. */
-  | { readonly kind: 'propose'; readonly proposals: readonly Proposal[] }
+  | { readonly kind: 'propose'; readonly proposals: readonly RaftProposal[] }
   /** Any replica takes reads. Answered by `read_ready` or `read_refused`. */
   | { readonly kind: 'read'; readonly id: number }
   /** Hand leadership over to `to`; undefined: to the voter whose log is furthest. Answered by `transfer_ended`. */
@@ -28,7 +37,7 @@ export type RaftRequest =
    * side could ever reach or choose, so it is drawn from the wall clock in milliseconds. The replica leads without an election,
    * once the membership is on its disk. Answered by `promotion_ended`.
    */
-  | { readonly kind: 'force'; readonly id: number; readonly term: Term; readonly members: readonly Member[] }
+  | { readonly kind: 'force'; readonly id: number; readonly term: RaftTerm; readonly members: readonly RaftMember[] }
   /** Answered by `membership_change_ended`. */
   | { readonly kind: 'change_membership'; readonly id: number; readonly change: MembershipChange }
   /** The machine of this member says that its process has ended. That is no proof, because a firewall may say the same. */
@@ -40,47 +49,47 @@ export type RaftRequest =
    * or before, the `persist` that follows. Until it is visible, the old applied state does not count for a `read_ready`: it may
    * have a higher index, and not be what the group has.
    */
-  | { readonly kind: 'state_installed'; readonly point: StatePoint };
+  | { readonly kind: 'state_installed'; readonly point: RaftSnapshotMetadata };
 
-export type RaftEvent = CoreEvent<RaftMessage, RaftRequest>;
+export type RaftEvent = ReplicationCoreEvent<RaftMessage, RaftRequest>;
 
-export interface HardState {
-  readonly term: Term;
+export interface RaftHardState {
+  readonly term: RaftTerm;
   /** The candidate that this replica voted for in `term`. */
   readonly vote: NodeId | undefined;
   /** The highest lineage that this replica has heard of. */
-  readonly lineage: Term;
+  readonly lineage: RaftTerm;
 }
 
 /** One atomic change of what a replica keeps of its log. The parts apply in the order of the fields. */
-export interface LogWrite {
-  readonly hardState: HardState | undefined;
+export interface RaftLogWrite {
+  readonly hardState: RaftHardState | undefined;
   /** Forget the whole log: it now begins after `start`, and nothing is in it. */
   readonly reset: boolean;
   /** Entries from here on are forgotten. They were handed over by `recovered` in the same step. */
   readonly truncateFrom: LogIndex | undefined;
-  readonly entries: readonly Entry[];
+  readonly entries: readonly RaftLogEntry[];
   /** The log begins after this point: entries through it are forgotten. */
-  readonly start: StatePoint | undefined;
+  readonly start: RaftSnapshotMetadata | undefined;
 }
 
-/** Everything a core needs to go on after a restart, as `LogWrite`s have left it on the disk. */
-export interface DurableState {
-  readonly hardState: HardState;
-  readonly start: StatePoint;
+/** Everything a core needs to go on after a restart, as `RaftLogWrite`s have left it on the disk. */
+export interface RaftDurableState {
+  readonly hardState: RaftHardState;
+  readonly start: RaftSnapshotMetadata;
   /** The entries have no gaps, and begin at `start.index + 1`. */
-  readonly entries: readonly Entry[];
+  readonly entries: readonly RaftLogEntry[];
   /** The index through which the applied state on the disk reaches. */
   readonly applied: LogIndex;
 }
 
-export type RoleName = 'follower' | 'pre_candidate' | 'candidate' | 'leader';
+export type RaftRoleName = 'follower' | 'pre_candidate' | 'candidate' | 'leader';
 
-export type ProposalRejection = 'not_leader' | 'transferring' | 'overloaded';
-export type ReadRefusal = 'no_leader' | 'leadership_lost' | 'timed_out' | 'witness';
-export type TransferOutcome = 'done' | 'timed_out' | 'not_leader' | 'no_such_voter' | 'already_transferring';
-export type PromotionOutcome = 'elected' | 'not_elected' | 'already_leader' | 'leader_alive' | 'no_voter';
-export type MembershipOutcome =
+export type ProposalRejectionReason = 'not_leader' | 'transferring' | 'overloaded';
+export type ReadIndexRefusalReason = 'no_leader' | 'leadership_lost' | 'timed_out' | 'witness';
+export type LeadershipTransferOutcome = 'done' | 'timed_out' | 'not_leader' | 'no_such_voter' | 'already_transferring';
+export type LeaderPromotionOutcome = 'elected' | 'not_elected' | 'already_leader' | 'leader_alive' | 'no_voter';
+export type MembershipChangeOutcome =
   | 'committed'
   | 'not_leader'
   | 'not_ready'
@@ -101,14 +110,14 @@ export type MembershipOutcome =
  * The part of a state that is fetched: the changes since the applied index, or everything, if the state here is no basis for
  * changes.
  */
-export type StateScope = 'changes' | 'whole';
+export type SnapshotScope = 'changes' | 'whole';
 
 export type RaftNotice =
   /** The proposal did not happen. `leader` is the replica to ask, if known. */
   | {
       readonly kind: 'proposal_rejected';
       readonly id: number;
-      readonly reason: ProposalRejection;
+      readonly reason: ProposalRejectionReason;
       readonly leader: NodeId | undefined;
     }
   /** The place of a proposal in the log. Its outcome is still open. */
@@ -116,8 +125,8 @@ export type RaftNotice =
   | {
       readonly kind: 'acknowledged';
       readonly id: number;
-      readonly outcome: AckOutcome;
-      readonly receipt: Receipt;
+      readonly outcome: ProposalAckOutcome;
+      readonly receipt: ProposalAckReceipt;
     }
   /** A read that sees everything applied through `index` is linearizable, as long as the lineage is the same. */
   | {
@@ -126,21 +135,21 @@ export type RaftNotice =
       readonly index: LogIndex;
       readonly by: 'quorum' | 'lease';
     }
-  | { readonly kind: 'read_refused'; readonly id: number; readonly reason: ReadRefusal }
-  | { readonly kind: 'transfer_ended'; readonly id: number; readonly outcome: TransferOutcome }
-  | { readonly kind: 'promotion_ended'; readonly id: number; readonly outcome: PromotionOutcome }
-  | { readonly kind: 'membership_change_ended'; readonly id: number; readonly outcome: MembershipOutcome }
+  | { readonly kind: 'read_refused'; readonly id: number; readonly reason: ReadIndexRefusalReason }
+  | { readonly kind: 'transfer_ended'; readonly id: number; readonly outcome: LeadershipTransferOutcome }
+  | { readonly kind: 'promotion_ended'; readonly id: number; readonly outcome: LeaderPromotionOutcome }
+  | { readonly kind: 'membership_change_ended'; readonly id: number; readonly outcome: MembershipChangeOutcome }
   /** This membership is in force here from now on; it may not be committed yet. */
-  | { readonly kind: 'membership'; readonly index: LogIndex; readonly membership: Membership }
+  | { readonly kind: 'membership'; readonly index: LogIndex; readonly membership: RaftMembership }
   | {
       readonly kind: 'role';
-      readonly role: RoleName;
-      readonly term: Term;
+      readonly role: RaftRoleName;
+      readonly term: RaftTerm;
       readonly leader: NodeId | undefined;
       readonly commit: LogIndex;
     }
   /** A majority went on without this replica under a forced membership. It has no say until it is taken in again. */
-  | { readonly kind: 'fenced_out'; readonly lineage: Term }
+  | { readonly kind: 'fenced_out'; readonly lineage: RaftTerm }
   /**
    * The leader knows that entries through `confirmed` were on this replica's disk, but the log ends before that. So the disk lost
    * writes that it had synced, and perhaps a vote with them. This replica must not go on under its id.
@@ -152,7 +161,7 @@ export type RaftNotice =
    * These entries are about to leave this replica's log, and perhaps no other replica has them. The driver keeps them durably, in
    * the same batch as the `persist` of this step or before it, and hands them to the leader as branches.
    */
-  | { readonly kind: 'recovered'; readonly epoch: Epoch | undefined; readonly entries: readonly Entry[] }
+  | { readonly kind: 'recovered'; readonly epoch: LeaderEpoch | undefined; readonly entries: readonly RaftLogEntry[] }
   /**
    * The log no longer reaches back to this replica. The driver has to fetch a state from `from` that includes at least `atLeast`,
    * and then to answer with `state_installed`. `changes`: the changes since the applied index are enough. `whole`: the state that
@@ -162,7 +171,7 @@ export type RaftNotice =
       readonly kind: 'state_needed';
       readonly from: NodeId;
       readonly atLeast: LogIndex;
-      readonly scope: StateScope;
+      readonly scope: SnapshotScope;
     };
 
-export type RaftEffect = CoreEffect<RaftMessage, LogWrite, Entry, RaftNotice>;
+export type RaftEffect = ReplicationCoreEffect<RaftMessage, RaftLogWrite, RaftLogEntry, RaftNotice>;

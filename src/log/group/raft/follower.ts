@@ -15,20 +15,26 @@
 
 import { assert } from '../../../errors/errors.ts';
 import type { NodeId } from '../../../replication/strategy.ts';
-import type { Entry, LogIndex, LogPosition, Membership, StatePoint } from './entry.ts';
-import { asIndex, lesser, plus } from './entry.ts';
-import { lastCommonEpoch } from './epochs.ts';
-import type { StateScope } from './events.ts';
-import { holds, lastIndex, lastPossibleAgreement } from './log.ts';
-import { append, isFencedOut, membershipOf, resetTo, truncate } from './log-changes.ts';
-import { hasSay, memberOf } from './membership.ts';
-import type { AppendRequest, HeartbeatRequest, StateOffer } from './messages.ts';
-import { notify, send, sendWhenDurable } from './outbox.ts';
-import { becomeFollower, commitThrough, resetElectionTimer } from './roles.ts';
-import type { Raft } from './state.ts';
+import type { LogIndex, LogPosition, RaftLogEntry, RaftMembership, RaftSnapshotMetadata } from './entry.ts';
+import { asLogIndex, minLogIndex, offsetLogIndex } from './entry.ts';
+import { lastCommonLeaderEpoch } from './epochs.ts';
+import type { SnapshotScope } from './events.ts';
+import { lastLogIndex, lastPossibleLogMatch, logContainsPosition } from './log.ts';
+import {
+  appendToRaftLog,
+  currentMembershipOf,
+  isReplicaFencedOut,
+  resetLogToSnapshot,
+  truncateConflictingEntries,
+} from './log-changes.ts';
+import { findRaftMember, isMembershipUnfenced } from './membership.ts';
+import type { AppendEntriesRequest, RaftHeartbeatRequest, SnapshotOfferMessage } from './messages.ts';
+import { emitRaftNotice, sendRaftMessage, sendWhenDurable } from './outbox.ts';
+import { advanceCommitIndex, becomeFollower, resetElectionTimer } from './roles.ts';
+import type { RaftState } from './state.ts';
 
 /** Follows the sender, which leads this term, and notes that it lives. */
-function followLeader(raft: Raft, leader: NodeId): void {
+function followLeader(raft: RaftState, leader: NodeId): void {
   const { role } = raft;
   assert(role.kind !== 'leader', 'raft invariant 3: a term has at most one leader (§5.2)');
   raft.leaderHeardAt = raft.now;
@@ -39,63 +45,64 @@ function followLeader(raft: Raft, leader: NodeId): void {
   resetElectionTimer(raft);
 }
 
-export function receiveHeartbeat(raft: Raft, from: NodeId, { commit, round }: HeartbeatRequest): void {
+export function receiveLeaderHeartbeat(raft: RaftState, from: NodeId, { commit, round }: RaftHeartbeatRequest): void {
   const before = raft.role;
   followLeader(raft, from);
   // The leader may wait until this replica has fetched a state. A restart made the replica forget that, and a rejection reminds
   // the leader.
-  if (raft.role !== before) reject(raft, from, { index: plus(lastIndex(raft.log), 1), term: raft.term });
+  if (raft.role !== before)
+    rejectAppend(raft, from, { index: offsetLogIndex(lastLogIndex(raft.log), 1), term: raft.term });
   // The leader tells a member no higher commit index than that member has confirmed. Within one life, a log gets shorter only
   // where the leader's state takes its place.
-  if (raft.isLogAsFound && commit > lastIndex(raft.log))
-    notify(raft, { kind: 'forgetful', confirmed: commit, last: lastIndex(raft.log) });
-  commitThrough(raft, commit);
-  if (round > 0) send(raft, from, { kind: 'heartbeat_response', round });
+  if (raft.isTailUncutSinceStart && commit > lastLogIndex(raft.log))
+    emitRaftNotice(raft, { kind: 'forgetful', confirmed: commit, last: lastLogIndex(raft.log) });
+  advanceCommitIndex(raft, commit);
+  if (round > 0) sendRaftMessage(raft, from, { kind: 'heartbeat_response', round });
 }
 
-export function receiveAppend(raft: Raft, from: NodeId, request: AppendRequest): void {
+export function receiveAppendEntries(raft: RaftState, from: NodeId, request: AppendEntriesRequest): void {
   followLeader(raft, from);
-  const fit = fitOf(raft, request);
-  switch (fit.kind) {
+  const check = checkConsistency(raft, request);
+  switch (check.kind) {
     case 'diverged':
       // Any state of the leader will do. It may have none as new as this entry, because it may wait for this replica to commit.
-      askForState(raft, from, asIndex(0));
+      requestSnapshot(raft, from, asLogIndex(0));
       return;
     case 'gap':
-      reject(raft, from, request.previous);
+      rejectAppend(raft, from, request.previous);
       return;
     case 'fits': {
-      const end = endOfWitnessing(raft, fit.entries);
+      const end = endOfWitnessing(raft, check.entries);
       if (end !== undefined) {
-        askForState(raft, from, end);
+        requestSnapshot(raft, from, end);
         return;
       }
-      if (fit.entries.length > 0) take(raft, fit.entries);
-      commitThrough(raft, lesser(request.commit, fit.through));
-      sendWhenDurable(raft, from, { kind: 'append_accepted', match: fit.through });
+      if (check.entries.length > 0) acceptEntries(raft, check.entries);
+      advanceCommitIndex(raft, minLogIndex(request.commit, check.through));
+      sendWhenDurable(raft, from, { kind: 'append_accepted', match: check.through });
       return;
     }
   }
 }
 
-type Fit =
+type ConsistencyCheck =
   /** `entries` are new here; with them the log equals the leader's through `through`. */
-  | { readonly kind: 'fits'; readonly entries: readonly Entry[]; readonly through: LogIndex }
+  | { readonly kind: 'fits'; readonly entries: readonly RaftLogEntry[]; readonly through: LogIndex }
   | { readonly kind: 'gap' }
   /** A committed entry here contradicts the leader, at `at` at the latest. */
   | { readonly kind: 'diverged'; readonly at: LogIndex };
 
-function fitOf(raft: Raft, { previous, entries }: AppendRequest): Fit {
+function checkConsistency(raft: RaftState, { previous, entries }: AppendEntriesRequest): ConsistencyCheck {
   const { log } = raft;
-  if (previous.index < log.start.index) return fitBeforeStart(raft, previous.index, entries);
-  if (!holds(log, previous)) {
+  if (previous.index < log.start.index) return checkBeforeLogStart(raft, previous.index, entries);
+  if (!logContainsPosition(log, previous)) {
     return previous.index <= raft.commit ? divergedAt(raft, previous.index) : { kind: 'gap' };
   }
-  const firstNew = entries.findIndex((entry) => !holds(log, entry));
-  const through = plus(previous.index, entries.length);
+  const firstNew = entries.findIndex((entry) => !logContainsPosition(log, entry));
+  const through = offsetLogIndex(previous.index, entries.length);
   if (firstNew < 0) return { kind: 'fits', entries: [], through };
   const fresh = entries.slice(firstNew);
-  const at = plus(previous.index, firstNew + 1);
+  const at = offsetLogIndex(previous.index, firstNew + 1);
   return at <= raft.commit ? divergedAt(raft, at) : { kind: 'fits', entries: fresh, through };
 }
 
@@ -103,107 +110,116 @@ function fitOf(raft: Raft, { previous, entries }: AppendRequest): Fit {
  * The append begins before the start of this log. The entries there are gone and cannot be compared, so the state here is either
  * trusted or not.
  */
-function fitBeforeStart(raft: Raft, previousIndex: LogIndex, entries: readonly Entry[]): Fit {
+function checkBeforeLogStart(
+  raft: RaftState,
+  previousIndex: LogIndex,
+  entries: readonly RaftLogEntry[],
+): ConsistencyCheck {
   // These entries were committed in the leader's own lineage, so the leader has them, too (§5.4). This is an old append that came
   // late.
-  if (hasSay(membershipOf(raft), raft.lineage)) return { kind: 'fits', entries: [], through: raft.commit };
+  if (isMembershipUnfenced(currentMembershipOf(raft), raft.lineage))
+    return { kind: 'fits', entries: [], through: raft.commit };
   const start = entries.find((entry) => entry.index === raft.log.start.index);
   if (start === undefined || start.term !== raft.log.start.term)
-    return { kind: 'diverged', at: plus(previousIndex, 1) };
+    return { kind: 'diverged', at: offsetLogIndex(previousIndex, 1) };
   return { kind: 'fits', entries: [], through: raft.log.start.index };
 }
 
-function divergedAt(raft: Raft, at: LogIndex): Fit {
-  const isForced = !hasSay(membershipOf(raft), raft.lineage);
+function divergedAt(raft: RaftState, at: LogIndex): ConsistencyCheck {
+  const isForced = !isMembershipUnfenced(currentMembershipOf(raft), raft.lineage);
   assert(isForced, 'raft invariant 1: within a lineage nobody contradicts what is committed (§5.4)');
   return { kind: 'diverged', at };
 }
 
-function take(raft: Raft, entries: readonly Entry[]): void {
-  const first = entries[0] as Entry;
-  if (first.index <= lastIndex(raft.log)) truncate(raft, first.index);
-  append(raft, entries);
+function acceptEntries(raft: RaftState, entries: readonly RaftLogEntry[]): void {
+  const first = entries[0] as RaftLogEntry;
+  if (first.index <= lastLogIndex(raft.log)) truncateConflictingEntries(raft, first.index);
+  appendToRaftLog(raft, entries);
 }
 
-function reject(raft: Raft, leader: NodeId, { index, term }: LogPosition): void {
-  const hint = lastPossibleAgreement(raft.log, index, term);
-  send(raft, leader, { kind: 'append_rejected', previousIndex: index, hint });
+function rejectAppend(raft: RaftState, leader: NodeId, { index, term }: LogPosition): void {
+  const hint = lastPossibleLogMatch(raft.log, index, term);
+  sendRaftMessage(raft, leader, { kind: 'append_rejected', previousIndex: index, hint });
 }
 
 /**
  * The leader's log does not reach back to this replica. A witness has no documents, so a position is all the state that it needs.
  */
-export function receiveStateOffer(raft: Raft, from: NodeId, { point }: StateOffer): void {
+export function receiveSnapshotOffer(raft: RaftState, from: NodeId, { point }: SnapshotOfferMessage): void {
   followLeader(raft, from);
-  if (point.index <= raft.commit && hasSay(membershipOf(raft), raft.lineage)) {
+  if (point.index <= raft.commit && isMembershipUnfenced(currentMembershipOf(raft), raft.lineage)) {
     sendWhenDurable(raft, from, { kind: 'append_accepted', match: raft.commit });
     return;
   }
-  if (isWitness(point.membership, raft.self)) installState(raft, point);
-  else askForState(raft, from, point.index);
+  if (isWitness(point.membership, raft.self)) restoreRaftFromSnapshot(raft, point);
+  else requestSnapshot(raft, from, point.index);
 }
 
 /** Asks each leader once, and again if the transfer should have ended long ago. */
-function askForState(raft: Raft, from: NodeId, atLeast: LogIndex): void {
-  const scope = scopeOfState(raft);
-  const asked = raft.stateAsked;
-  const isSame = asked?.from === from && asked.scope === scope;
-  if (isSame && raft.now - asked.atTick < raft.options.stateTransferTicksMax) return;
-  raft.stateAsked = { from, atTick: raft.now, scope };
-  notify(raft, { kind: 'state_needed', from, atLeast, scope });
+function requestSnapshot(raft: RaftState, from: NodeId, atLeast: LogIndex): void {
+  const scope = neededSnapshotScope(raft);
+  const requested = raft.requestedSnapshot;
+  const isSame = requested?.from === from && requested.scope === scope;
+  if (isSame && raft.now - requested.atTick < raft.options.stateTransferTicksMax) return;
+  raft.requestedSnapshot = { from, atTick: raft.now, scope };
+  emitRaftNotice(raft, { kind: 'state_needed', from, atLeast, scope });
 }
 
 /**
  * The kind of state that this replica could build upon now. It may change during a fetch: the replica may be fenced out, or catch
  * up by the log of another leader.
  */
-function scopeOfState(raft: Raft): StateScope {
-  return isFencedOut(raft) || isWitness(membershipOf(raft), raft.self) ? 'whole' : 'changes';
+function neededSnapshotScope(raft: RaftState): SnapshotScope {
+  return isReplicaFencedOut(raft) || isWitness(currentMembershipOf(raft), raft.self) ? 'whole' : 'changes';
 }
 
 /**
  * Whether a state that was fetched as `scope` still fits here. Changes must have the lineage of the state that they are laid
  * over: the node that sent them may have gone over to a forced membership, whose log is shorter or different.
  */
-export function maySettleIn(raft: Raft, scope: StateScope, { membership }: StatePoint): boolean {
-  if (scope !== scopeOfState(raft)) return false;
-  return scope === 'whole' || membershipOf(raft) === undefined || membership?.lineage === raft.lineage;
+export function isSnapshotStillUsable(
+  raft: RaftState,
+  scope: SnapshotScope,
+  { membership }: RaftSnapshotMetadata,
+): boolean {
+  if (scope !== neededSnapshotScope(raft)) return false;
+  return scope === 'whole' || currentMembershipOf(raft) === undefined || membership?.lineage === raft.lineage;
 }
 
 /**
  * The first new entry that shows that this replica, a witness, is to be another kind of member, or none. A leader that does not
  * know it as a witness sends data, even of earlier entries.
  */
-function endOfWitnessing(raft: Raft, entries: readonly Entry[]): LogIndex | undefined {
-  if (!isWitness(membershipOf(raft), raft.self)) return undefined;
-  const isEnd = ({ body }: Entry) =>
+function endOfWitnessing(raft: RaftState, entries: readonly RaftLogEntry[]): LogIndex | undefined {
+  if (!isWitness(currentMembershipOf(raft), raft.self)) return undefined;
+  const isEnd = ({ body }: RaftLogEntry) =>
     body.kind === 'data' || (body.kind === 'membership' && !isWitness(body.membership, raft.self));
   return entries.find(isEnd)?.index;
 }
 
-function isWitness(membership: Membership | undefined, id: NodeId): boolean {
-  return membership !== undefined && memberOf(membership, id)?.kind === 'witness';
+function isWitness(membership: RaftMembership | undefined, id: NodeId): boolean {
+  return membership !== undefined && findRaftMember(membership, id)?.kind === 'witness';
 }
 
 /** Notes that the applied state includes everything through `point`. */
-export function installState(raft: Raft, point: StatePoint): void {
+export function restoreRaftFromSnapshot(raft: RaftState, point: RaftSnapshotMetadata): void {
   // A witness can stay a witness from any position on.
-  const isNews = isFencedOut(raft) || !isWitness(point.membership, raft.self);
-  const isWhole = scopeOfState(raft) === 'whole' && isNews;
-  raft.stateAsked = undefined;
+  const replacesState = isReplicaFencedOut(raft) || !isWitness(point.membership, raft.self);
+  const isFullReset = neededSnapshotScope(raft) === 'whole' && replacesState;
+  raft.requestedSnapshot = undefined;
   // The group may have gone on to another term while the state was on its way.
   if (point.term > raft.term) becomeFollower(raft, point.term, undefined);
-  if (isWhole) {
-    resetTo(raft, point, plus(lastAgreement(raft, point), 1));
+  if (isFullReset) {
+    resetLogToSnapshot(raft, point, offsetLogIndex(lastSharedIndex(raft, point), 1));
   } else if (point.index <= raft.commit) {
     return;
-  } else if (holds(raft.log, point)) {
+  } else if (logContainsPosition(raft.log, point)) {
     // The entries were here already, but not known to be committed, so those after them may stay. A fetched state includes their
     // effects. A witness was given no state, and still has to apply them.
-    if (isWitness(membershipOf(raft), raft.self)) commitThrough(raft, point.index);
+    if (isWitness(currentMembershipOf(raft), raft.self)) advanceCommitIndex(raft, point.index);
     else raft.commit = point.index;
   } else {
-    resetTo(raft, point, plus(raft.commit, 1));
+    resetLogToSnapshot(raft, point, offsetLogIndex(raft.commit, 1));
   }
   if (raft.role.kind === 'follower' && raft.role.leader !== undefined)
     sendWhenDurable(raft, raft.role.leader, { kind: 'append_accepted', match: point.index });
@@ -216,10 +232,10 @@ export function installState(raft: Raft, point: StatePoint): void {
  *     own log     10:epoch 4   11:4   12:4   13:4             14:4
  *     the state   10:epoch 4   11:4   12:4   13:forced at 9   14:epoch 9     agreed through 12
  */
-function lastAgreement({ epochs, log }: Raft, point: StatePoint): LogIndex {
-  const common = lastCommonEpoch(epochs, point.epochs);
-  if (common === undefined) return asIndex(0);
-  const next = point.epochs.find(({ term }) => term > common.term)?.firstIndex ?? plus(point.index, 1);
+function lastSharedIndex({ epochs, log }: RaftState, point: RaftSnapshotMetadata): LogIndex {
+  const common = lastCommonLeaderEpoch(epochs, point.epochs);
+  if (common === undefined) return asLogIndex(0);
+  const next = point.epochs.find(({ term }) => term > common.term)?.firstIndex ?? offsetLogIndex(point.index, 1);
   // The entry before the next epoch may be the one that forced a membership; there is never more than one.
-  return lastPossibleAgreement(log, plus(next, -2), common.term).index;
+  return lastPossibleLogMatch(log, offsetLogIndex(next, -2), common.term).index;
 }

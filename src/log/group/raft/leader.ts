@@ -1,7 +1,7 @@
 /**
  * A leader: one order of entries for everyone, committed once a majority has them.
  *
- * Events only record facts (an entry appended, a position accepted, a round answered). evaluateLeader alone acts on these facts,
+ * Events only record facts (an entry appended, a position accepted, a round answered). advanceRaftLeader alone acts on these facts,
  * always in the same order: commit, acknowledge, read, hand over, send.
  *
  * Only entries of the leader's own term commit by counting. Entries of earlier terms that a majority has may still be
@@ -12,132 +12,142 @@
  */
 
 import { assert } from '../../../errors/errors.ts';
-import { majorityOf, reachedBy } from '../../../replication/quorum.ts';
-import { settleAcks } from './acknowledging.ts';
+import { highestValueAtQuorum, majoritySizeOf } from '../../../replication/quorum.ts';
+import { acknowledgeProposals } from './acknowledging.ts';
 import type { LogIndex } from './entry.ts';
-import { asIndex, plus } from './entry.ts';
-import type { Proposal, ProposalRejection } from './events.ts';
-import { entriesBetween, lastIndex, termAt } from './log.ts';
-import { appendOwn, membershipOf } from './log-changes.ts';
-import { electors, memberOf } from './membership.ts';
-import { notify } from './outbox.ts';
-import type { Progress } from './progress.ts';
-import { createLeaderReads, needsRound, settleReads } from './reads.ts';
-import { awaitsOwnDisk, settleChange } from './reconfigure.ts';
-import { greetLeftBehind, sendAppends, sendHeartbeats, syncProgress } from './replicate.ts';
-import { becomeFollower, changeRole, commitThrough, isDiskSilent } from './roles.ts';
-import type { LeaderRole, Raft } from './state.ts';
-import { advanceTransfer, leaveToLivelier } from './transfer.ts';
+import { asLogIndex, offsetLogIndex } from './entry.ts';
+import type { ProposalRejectionReason, RaftProposal } from './events.ts';
+import { lastLogIndex, logEntriesBetween, termAtLogIndex } from './log.ts';
+import { appendEntryInCurrentTerm, currentMembershipOf } from './log-changes.ts';
+import { findRaftMember, votingMembersOf } from './membership.ts';
+import { emitRaftNotice } from './outbox.ts';
+import type { FollowerProgress } from './progress.ts';
+import { createLeaderReadIndexState, readsNeedHeartbeatRound, releaseConfirmedReads } from './reads.ts';
+import { completeMembershipChange, isMembershipAwaitingFsync } from './reconfigure.ts';
+import {
+  sendAppendEntriesToFollowers,
+  sendRaftHeartbeats,
+  sendTermProbesToFormerMembers,
+  syncProgressWithMembership,
+} from './replicate.ts';
+import { advanceCommitIndex, becomeFollower, changeRaftRole, isDiskUnresponsive } from './roles.ts';
+import type { LeaderRole, RaftState } from './state.ts';
+import { advanceLeadershipTransfer, transferLeadershipOnDiskStall } from './transfer.ts';
 
-export function becomeLeader(raft: Raft): void {
+export function becomeLeader(raft: RaftState): void {
   const role: LeaderRole = {
     kind: 'leader',
     progress: new Map(),
-    epochIndex: plus(lastIndex(raft.log), 1),
+    epochIndex: offsetLogIndex(lastLogIndex(raft.log), 1),
     pending: [],
     uncommittedBytes: 0,
     heartbeatAt: raft.now,
-    greetedAt: raft.now,
-    reads: createLeaderReads(),
+    formerMembersProbedAt: raft.now,
+    reads: createLeaderReadIndexState(),
     transfer: undefined,
     change: undefined,
   };
-  changeRole(raft, role);
-  syncProgress(raft, role);
-  appendOwn(raft, { kind: 'epoch', leader: raft.self });
+  changeRaftRole(raft, role);
+  syncProgressWithMembership(raft, role);
+  appendEntryInCurrentTerm(raft, { kind: 'epoch', leader: raft.self });
 }
 
-export function propose(raft: Raft, role: LeaderRole, proposals: readonly Proposal[]): void {
+export function appendProposals(raft: RaftState, role: LeaderRole, proposals: readonly RaftProposal[]): void {
   for (const proposal of proposals) {
     const rejection = rejectionOf(raft, role);
-    if (rejection === undefined) log(raft, role, proposal);
-    else reject(raft, proposal, rejection);
+    if (rejection === undefined) appendProposal(raft, role, proposal);
+    else rejectProposal(raft, proposal, rejection);
   }
 }
 
-function rejectionOf(raft: Raft, role: LeaderRole): ProposalRejection | undefined {
+function rejectionOf(raft: RaftState, role: LeaderRole): ProposalRejectionReason | undefined {
   if (role.transfer !== undefined) return 'transferring';
   return role.uncommittedBytes >= raft.options.uncommittedBytesMax ? 'overloaded' : undefined;
 }
 
-export function reject(raft: Raft, { id }: Proposal, reason: ProposalRejection): void {
+export function rejectProposal(raft: RaftState, { id }: RaftProposal, reason: ProposalRejectionReason): void {
   const { role } = raft;
   const known = role.kind === 'follower' ? role.leader : undefined;
   const leader = role.kind === 'leader' ? (role.transfer?.to ?? raft.self) : known;
-  notify(raft, { kind: 'proposal_rejected', id, reason, leader });
+  emitRaftNotice(raft, { kind: 'proposal_rejected', id, reason, leader });
 }
 
-function log(raft: Raft, role: LeaderRole, { id, data, ack }: Proposal): void {
-  const index = appendOwn(raft, { kind: 'data', data });
+function appendProposal(raft: RaftState, role: LeaderRole, { id, data, ack }: RaftProposal): void {
+  const index = appendEntryInCurrentTerm(raft, { kind: 'data', data });
   role.uncommittedBytes += data.length;
   const position = { index, term: raft.term };
   const deadline = ack.onTimeout === 'block' ? Number.POSITIVE_INFINITY : raft.now + ack.timeoutTicks;
   role.pending.push({ id, position, rule: ack, deadline });
-  notify(raft, { kind: 'proposal_logged', id, position });
+  emitRaftNotice(raft, { kind: 'proposal_logged', id, position });
 }
 
 /** Steps down if a majority does not answer: another leader may have been elected (CheckQuorum, thesis §6.2). */
-export function tickLeader(raft: Raft, role: LeaderRole): void {
-  const heard = electorValues(raft, role, raft.now, ({ heardAt }) => heardAt);
-  const majorityHeardAt = reachedBy(majorityOf(heard.length), heard);
+export function tickLeader(raft: RaftState, role: LeaderRole): void {
+  const heard = votingMemberValues(raft, role, raft.now, ({ heardAt }) => heardAt);
+  const majorityHeardAt = highestValueAtQuorum(majoritySizeOf(heard.length), heard);
   if (raft.now - majorityHeardAt >= raft.options.electionTicksMin) {
     becomeFollower(raft, raft.term, undefined);
     return;
   }
-  if (raft.now - role.heartbeatAt >= raft.options.heartbeatTicks) sendHeartbeats(raft, role);
-  if (raft.now - role.greetedAt >= raft.options.electionTicksMin) greetLeftBehind(raft, role);
-  if (isDiskSilent(raft)) leaveToLivelier(raft, role);
+  if (raft.now - role.heartbeatAt >= raft.options.heartbeatTicks) sendRaftHeartbeats(raft, role);
+  if (raft.now - role.formerMembersProbedAt >= raft.options.electionTicksMin) sendTermProbesToFormerMembers(raft, role);
+  if (isDiskUnresponsive(raft)) transferLeadershipOnDiskStall(raft, role);
 }
 
 /** One number for each elector; `own` is the number of the leader itself. */
-function electorValues(raft: Raft, role: LeaderRole, own: number, measure: (progress: Progress) => number): number[] {
-  const membership = membershipOf(raft);
+function votingMemberValues(
+  raft: RaftState,
+  role: LeaderRole,
+  own: number,
+  measure: (progress: FollowerProgress) => number,
+): number[] {
+  const membership = currentMembershipOf(raft);
   assert(membership !== undefined, 'a leader has a membership');
-  return electors(membership).map(({ id }) => {
+  return votingMembersOf(membership).map(({ id }) => {
     const progress = role.progress.get(id);
     return progress === undefined ? own : measure(progress);
   });
 }
 
 /** Does everything that follows from the recorded facts. */
-export function evaluateLeader(raft: Raft, role: LeaderRole): void {
-  const isHeld = awaitsOwnDisk(raft, role);
+export function advanceRaftLeader(raft: RaftState, role: LeaderRole): void {
+  const isHeld = isMembershipAwaitingFsync(raft, role);
   if (!isHeld) advanceCommit(raft, role);
-  settleAcks(raft, role);
-  settleChange(raft, role);
-  const settle = () => {
-    const rounds = electorValues(raft, role, role.reads.round, ({ round }) => round);
-    settleReads(raft, role, rounds, majorityOf(rounds.length));
+  acknowledgeProposals(raft, role);
+  completeMembershipChange(raft, role);
+  const releaseReads = () => {
+    const rounds = votingMemberValues(raft, role, role.reads.round, ({ round }) => round);
+    releaseConfirmedReads(raft, role, rounds, majoritySizeOf(rounds.length));
   };
-  settle();
-  if (needsRound(role)) {
-    sendHeartbeats(raft, role);
+  releaseReads();
+  if (readsNeedHeartbeatRound(role)) {
+    sendRaftHeartbeats(raft, role);
     // A leader alone has its majority at once.
-    settle();
+    releaseReads();
   }
-  advanceTransfer(raft, role);
-  if (!isHeld) sendAppends(raft, role);
+  advanceLeadershipTransfer(raft, role);
+  if (!isHeld) sendAppendEntriesToFollowers(raft, role);
   if (isRemoved(raft)) becomeFollower(raft, raft.term, undefined);
 }
 
-function advanceCommit(raft: Raft, role: LeaderRole): void {
-  const durable = electorValues(raft, role, raft.log.persisted, ({ match }) => match);
-  const index = asIndex(reachedBy(majorityOf(durable.length), durable));
-  if (index <= raft.commit || termAt(raft.log, index) !== raft.term) return;
+function advanceCommit(raft: RaftState, role: LeaderRole): void {
+  const durable = votingMemberValues(raft, role, raft.log.persisted, ({ match }) => match);
+  const index = asLogIndex(highestValueAtQuorum(majoritySizeOf(durable.length), durable));
+  if (index <= raft.commit || termAtLogIndex(raft.log, index) !== raft.term) return;
   releaseBytes(raft, role, index);
-  commitThrough(raft, index);
+  advanceCommitIndex(raft, index);
 }
 
-function releaseBytes(raft: Raft, role: LeaderRole, commit: LogIndex): void {
+function releaseBytes(raft: RaftState, role: LeaderRole, commit: LogIndex): void {
   if (role.uncommittedBytes === 0) return;
-  for (const { index, body } of entriesBetween(raft.log, plus(raft.commit, 1), commit)) {
+  for (const { index, body } of logEntriesBetween(raft.log, offsetLogIndex(raft.commit, 1), commit)) {
     if (index > role.epochIndex && body.kind === 'data') role.uncommittedBytes -= body.data.length;
   }
 }
 
 /** A leader that removed itself leads until that is committed (thesis §4.2.2). */
-function isRemoved(raft: Raft): boolean {
-  const placed = raft.memberships.at(-1);
-  if (placed === undefined || placed.index > raft.commit) return false;
-  return memberOf(placed.membership, raft.self)?.kind !== 'voter';
+function isRemoved(raft: RaftState): boolean {
+  const logged = raft.memberships.at(-1);
+  if (logged === undefined || logged.index > raft.commit) return false;
+  return findRaftMember(logged.membership, raft.self)?.kind !== 'voter';
 }

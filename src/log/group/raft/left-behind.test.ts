@@ -2,40 +2,45 @@
 
 import { describe, expect, it } from 'vitest';
 import {
-  crash,
-  createGroup,
-  cut,
-  give,
+  crashRaftCore,
+  createRaftCoreGroup,
+  giveRaftEvent,
   groupLedBy,
-  heal,
-  leaderOf,
-  members,
-  nextId,
+  healPartitions,
+  leadingRaftCoreOf,
+  nextRequestId,
   nodeId,
-  noticesOf,
-  replicaOf,
-  restart,
-  type TestGroup,
-  tick,
+  parseRaftMembers,
+  partitionPair,
+  raftCoreNamed,
+  raftNoticesOf,
+  restartRaftCore,
+  type TestRaftCoreGroup,
+  tickGroup,
 } from '../../../../test/support/raft-cores.ts';
-import { asTerm, type Membership } from './entry.ts';
-import { isFencedOut, membershipOf } from './log-changes.ts';
-import { changed, forced } from './membership.ts';
+import { asRaftTerm, type RaftMembership } from './entry.ts';
+import { currentMembershipOf, isReplicaFencedOut } from './log-changes.ts';
+import { applyMembershipChange, buildForcedMembership } from './membership.ts';
 
 const three = ['n1', 'n2', 'n3'];
 const [earlier, later] = [1_000_000, 2_000_000];
 
-function cutAll(group: TestGroup): void {
-  for (const one of three) for (const other of three) if (one !== other) cut(group, one, other);
+function cutAll(group: TestRaftCoreGroup): void {
+  for (const one of three) for (const other of three) if (one !== other) partitionPair(group, one, other);
 }
 
-function force(group: TestGroup, name: string, term: number): void {
-  const request = { kind: 'force', id: nextId(), term: asTerm(term), members: members(name) } as const;
-  give(group, replicaOf(group, name), request);
-  tick(group);
+function force(group: TestRaftCoreGroup, name: string, term: number): void {
+  const request = {
+    kind: 'force',
+    id: nextRequestId(),
+    term: asRaftTerm(term),
+    members: parseRaftMembers(name),
+  } as const;
+  giveRaftEvent(group, raftCoreNamed(group, name), request);
+  tickGroup(group);
 }
 
-function leadersOf(group: TestGroup): string[] {
+function leadersOf(group: TestRaftCoreGroup): string[] {
   return [...group.replicas.values()].flatMap(({ id, raft }) => (raft.role.kind === 'leader' ? [id] : []));
 }
 
@@ -49,28 +54,28 @@ describe('two sides that know nothing of each other', () => {
     force(group, first, earlier);
     force(group, second, later);
     expect(leadersOf(group).toSorted()).toEqual(['n1', 'n2']);
-    heal(group);
-    tick(group, 40);
+    healPartitions(group);
+    tickGroup(group, 40);
     expect(leadersOf(group)).toEqual([second]);
-    expect(noticesOf(replicaOf(group, first), 'fenced_out')).toMatchObject([{ lineage: later }]);
+    expect(raftNoticesOf(raftCoreNamed(group, first), 'fenced_out')).toMatchObject([{ lineage: later }]);
   });
 
   it('become one when a majority removed a replica that was forced since, also after a restart of that', () => {
     const group = groupLedBy(three);
-    cut(group, 'n3', 'n1');
-    cut(group, 'n3', 'n2');
+    partitionPair(group, 'n3', 'n1');
+    partitionPair(group, 'n3', 'n2');
     const change = { kind: 'remove', node: nodeId('n3') } as const;
-    give(group, replicaOf(group, 'n1'), { kind: 'change_membership', id: nextId(), change });
-    tick(group, 3);
+    giveRaftEvent(group, raftCoreNamed(group, 'n1'), { kind: 'change_membership', id: nextRequestId(), change });
+    tickGroup(group, 3);
     force(group, 'n3', earlier);
-    crash(replicaOf(group, 'n3'));
-    restart(group, replicaOf(group, 'n3'));
-    tick(group, 60);
+    crashRaftCore(raftCoreNamed(group, 'n3'));
+    restartRaftCore(group, raftCoreNamed(group, 'n3'));
+    tickGroup(group, 60);
     expect(leadersOf(group)).toEqual(['n1', 'n3']);
-    heal(group);
-    tick(group, 40);
+    healPartitions(group);
+    tickGroup(group, 40);
     expect(leadersOf(group)).toEqual(['n3']);
-    expect(three.filter((name) => isFencedOut(replicaOf(group, name).raft))).toEqual(['n1', 'n2']);
+    expect(three.filter((name) => isReplicaFencedOut(raftCoreNamed(group, name).raft))).toEqual(['n1', 'n2']);
   });
 
   it('hear of each other although the leader is asked for reads all the time', () => {
@@ -78,51 +83,55 @@ describe('two sides that know nothing of each other', () => {
     cutAll(group);
     force(group, 'n1', earlier);
     force(group, 'n2', later);
-    heal(group);
-    for (let turn = 0; turn < 40; turn += 1) {
-      give(group, replicaOf(group, 'n1'), { kind: 'read', id: nextId() });
-      give(group, replicaOf(group, 'n2'), { kind: 'read', id: nextId() });
-      tick(group);
+    healPartitions(group);
+    for (let round = 0; round < 40; round += 1) {
+      giveRaftEvent(group, raftCoreNamed(group, 'n1'), { kind: 'read', id: nextRequestId() });
+      giveRaftEvent(group, raftCoreNamed(group, 'n2'), { kind: 'read', id: nextRequestId() });
+      tickGroup(group);
     }
-    expect(leaderOf(group)?.id).toBe('n2');
+    expect(leadingRaftCoreOf(group)?.id).toBe('n2');
     expect(leadersOf(group)).toEqual(['n2']);
   });
 });
 
 describe('whom a forced membership went on without', () => {
-  const before: Membership = { members: members('n1', 'n2', 'w1:witness'), lineage: asTerm(0) };
-  const alone = forced(before, { members: members('n1'), lineage: asTerm(9) });
+  const before: RaftMembership = { members: parseRaftMembers('n1', 'n2', 'w1:witness'), lineage: asRaftTerm(0) };
+  const alone = buildForcedMembership(before, { members: parseRaftMembers('n1'), lineage: asRaftTerm(9) });
 
   it('is remembered as what it was, also when the next one is forced', () => {
-    expect(alone).toEqual({ members: members('n1'), lineage: 9, leftBehind: members('n2', 'w1:witness') });
-    const next = forced(alone, { members: members('n2'), lineage: asTerm(10) });
-    expect(next.leftBehind).toEqual(members('n1', 'w1:witness'));
-    expect(forced(before, { ...before, lineage: asTerm(9) })).toEqual({ ...before, lineage: 9 });
+    expect(alone).toEqual({
+      members: parseRaftMembers('n1'),
+      lineage: 9,
+      leftBehind: parseRaftMembers('n2', 'w1:witness'),
+    });
+    const next = buildForcedMembership(alone, { members: parseRaftMembers('n2'), lineage: asRaftTerm(10) });
+    expect(next.leftBehind).toEqual(parseRaftMembers('n1', 'w1:witness'));
+    expect(buildForcedMembership(before, { ...before, lineage: asRaftTerm(9) })).toEqual({ ...before, lineage: 9 });
   });
 
   it('is expected until it is taken in again, or removed', () => {
-    const added = changed(alone, { kind: 'add_learner', node: nodeId('n2') });
-    const membership: Membership = {
-      members: members('n1', 'n2:learner'),
-      lineage: asTerm(9),
-      leftBehind: members('w1:witness'),
+    const added = applyMembershipChange(alone, { kind: 'add_learner', node: nodeId('n2') });
+    const membership: RaftMembership = {
+      members: parseRaftMembers('n1', 'n2:learner'),
+      lineage: asRaftTerm(9),
+      leftBehind: parseRaftMembers('w1:witness'),
     };
     expect(added).toEqual({ kind: 'changed', membership });
-    const removed = changed(membership, { kind: 'remove', node: nodeId('w1') });
+    const removed = applyMembershipChange(membership, { kind: 'remove', node: nodeId('w1') });
     expect(removed).toEqual({
       kind: 'changed',
-      membership: { members: members('n1', 'n2:learner'), lineage: 9 },
+      membership: { members: parseRaftMembers('n1', 'n2:learner'), lineage: 9 },
     });
-    expect(changed(alone, { kind: 'remove', node: nodeId('n9') })).toEqual({ kind: 'no_such_member' });
+    expect(applyMembershipChange(alone, { kind: 'remove', node: nodeId('n9') })).toEqual({ kind: 'no_such_member' });
   });
 
   it('counts for nothing: the leader goes on alone', () => {
-    const group = createGroup({ names: three });
+    const group = createRaftCoreGroup({ names: three });
     cutAll(group);
     force(group, 'n1', earlier);
-    tick(group, 60);
-    const { raft } = replicaOf(group, 'n1');
-    expect([raft.role.kind, membershipOf(raft)?.leftBehind]).toEqual(['leader', members('n2', 'n3')]);
+    tickGroup(group, 60);
+    const { raft } = raftCoreNamed(group, 'n1');
+    expect([raft.role.kind, currentMembershipOf(raft)?.leftBehind]).toEqual(['leader', parseRaftMembers('n2', 'n3')]);
     expect(raft.commit).toBe(raft.log.persisted);
   });
 });

@@ -4,17 +4,32 @@
  */
 
 import { assert } from '../../../errors/errors.ts';
-import type { Entry, EntryBody, LogIndex, LogPosition, Membership, StatePoint } from './entry.ts';
-import { plus } from './entry.ts';
-import { epochsIn, epochsThrough } from './epochs.ts';
-import { appendEntries, entriesBetween, lastIndex, resetLog, termAt, truncatePrefix, truncateTail } from './log.ts';
-import { hasSay, type PlacedMembership } from './membership.ts';
-import { truncateUnderway } from './outbox.ts';
-import { handOver } from './recovered-writes.ts';
-import type { Raft } from './state.ts';
+import type {
+  LogIndex,
+  LogPosition,
+  RaftEntryBody,
+  RaftLogEntry,
+  RaftMembership,
+  RaftSnapshotMetadata,
+} from './entry.ts';
+import { offsetLogIndex } from './entry.ts';
+import { leaderEpochsInEntries, leaderEpochsThroughIndex } from './epochs.ts';
+import {
+  appendToInMemoryLog,
+  lastLogIndex,
+  logEntriesBetween,
+  resetInMemoryLog,
+  termAtLogIndex,
+  truncateLogPrefix,
+  truncateLogSuffix,
+} from './log.ts';
+import { isMembershipUnfenced, type LoggedMembership } from './membership.ts';
+import { truncateInflightLogWrites } from './outbox.ts';
+import { noticesForTruncatedEntries } from './recovered-writes.ts';
+import type { RaftState } from './state.ts';
 
-export function membershipsIn(entries: readonly Entry[]): PlacedMembership[] {
-  const memberships: PlacedMembership[] = [];
+export function membershipsInEntries(entries: readonly RaftLogEntry[]): LoggedMembership[] {
+  const memberships: LoggedMembership[] = [];
   for (const { index, body } of entries) {
     if (body.kind === 'membership') memberships.push({ index, membership: body.membership });
   }
@@ -22,100 +37,105 @@ export function membershipsIn(entries: readonly Entry[]): PlacedMembership[] {
 }
 
 /** The membership in force: the latest in the log, committed or not (thesis §4.1). */
-export function membershipOf(raft: Raft): Membership | undefined {
+export function currentMembershipOf(raft: RaftState): RaftMembership | undefined {
   return raft.memberships.at(-1)?.membership;
 }
 
 /** Whether the membership in force is committed, so that no later leader takes it back. */
-export function isMembershipCommitted({ commit, memberships }: Raft): boolean {
+export function isMembershipCommitted({ commit, memberships }: RaftState): boolean {
   return (memberships.at(-1)?.index ?? 0) <= commit;
 }
 
 /** The membership in force at `index`. */
-export function membershipAt({ memberships }: Raft, index: LogIndex): Membership | undefined {
-  return memberships.findLast((placed) => placed.index <= index)?.membership;
+export function membershipAtIndex({ memberships }: RaftState, index: LogIndex): RaftMembership | undefined {
+  return memberships.findLast((logged) => logged.index <= index)?.membership;
 }
 
 /**
  * The place of the forced membership under which entries are committed now; undefined: no membership was ever forced. Only the
  * first entry of the next leader can follow it. So the epochs tell its place, even if the log no longer does.
  */
-export function forcedAt(raft: Raft): LogPosition | undefined {
-  const term = membershipAt(raft, raft.commit)?.lineage;
+export function forcedMembershipPosition(raft: RaftState): LogPosition | undefined {
+  const term = membershipAtIndex(raft, raft.commit)?.lineage;
   if (term === undefined || term === 0) return undefined;
   const next = raft.epochs.find((epoch) => epoch.term >= term)?.firstIndex;
-  return { term, index: next === undefined ? lastIndex(raft.log) : plus(next, -1) };
+  return { term, index: next === undefined ? lastLogIndex(raft.log) : offsetLogIndex(next, -1) };
 }
 
 /**
  * Whether a membership was forced without this replica. Until it is taken in again, its state is not the one with which the group
  * goes on.
  */
-export function isFencedOut(raft: Raft): boolean {
-  const membership = membershipOf(raft);
-  return membership !== undefined && !hasSay(membership, raft.lineage);
+export function isReplicaFencedOut(raft: RaftState): boolean {
+  const membership = currentMembershipOf(raft);
+  return membership !== undefined && !isMembershipUnfenced(membership, raft.lineage);
 }
 
-export function append(raft: Raft, entries: readonly Entry[]): void {
-  appendEntries(raft.log, entries);
-  raft.epochs.push(...epochsIn(entries));
-  raft.memberships.push(...membershipsIn(entries));
+export function appendToRaftLog(raft: RaftState, entries: readonly RaftLogEntry[]): void {
+  appendToInMemoryLog(raft.log, entries);
+  raft.epochs.push(...leaderEpochsInEntries(entries));
+  raft.memberships.push(...membershipsInEntries(entries));
   raft.outbox.unsaved.entries.push(...entries);
 }
 
 /** Appends one entry of the current term and returns its index. */
-export function appendOwn(raft: Raft, body: EntryBody): LogIndex {
-  const index = plus(lastIndex(raft.log), 1);
-  append(raft, [{ index, term: raft.term, body }]);
+export function appendEntryInCurrentTerm(raft: RaftState, body: RaftEntryBody): LogIndex {
+  const index = offsetLogIndex(lastLogIndex(raft.log), 1);
+  appendToRaftLog(raft, [{ index, term: raft.term, body }]);
   return index;
 }
 
 /** Removes the entries from `from` on, after handing over their data. */
-export function truncate(raft: Raft, from: LogIndex): void {
+export function truncateConflictingEntries(raft: RaftState, from: LogIndex): void {
   assert(from > raft.commit, 'raft invariant 1: what is committed is never truncated');
   const { outbox } = raft;
-  const forgotten = truncateTail(raft.log, from);
-  raft.isLogAsFound = false;
-  outbox.unsaved.recovered.push(...handOver(forgotten, raft.epochs));
+  const forgotten = truncateLogSuffix(raft.log, from);
+  raft.isTailUncutSinceStart = false;
+  outbox.unsaved.recovered.push(...noticesForTruncatedEntries(forgotten, raft.epochs));
   outbox.unsaved.truncateFrom = from;
-  truncateUnderway(outbox, from);
-  raft.epochs = epochsThrough(raft.epochs, plus(from, -1));
-  raft.memberships = raft.memberships.filter((placed) => placed.index < from);
+  truncateInflightLogWrites(outbox, from);
+  raft.epochs = leaderEpochsThroughIndex(raft.epochs, offsetLogIndex(from, -1));
+  raft.memberships = raft.memberships.filter((logged) => logged.index < from);
 }
 
 /** Begins the log anew after a fetched state. Hands over the old entries from `recoverFrom` on. */
-export function resetTo(raft: Raft, point: StatePoint, recoverFrom: LogIndex): void {
+export function resetLogToSnapshot(raft: RaftState, point: RaftSnapshotMetadata, recoverFrom: LogIndex): void {
   const { log, outbox } = raft;
-  const forgotten = recoverFrom > log.start.index ? recoverFrom : plus(log.start.index, 1);
-  const entries = entriesBetween(log, forgotten, lastIndex(log));
-  outbox.unsaved.recovered.push(...handOver(entries, raft.epochs));
+  const forgotten = recoverFrom > log.start.index ? recoverFrom : offsetLogIndex(log.start.index, 1);
+  const entries = logEntriesBetween(log, forgotten, lastLogIndex(log));
+  outbox.unsaved.recovered.push(...noticesForTruncatedEntries(entries, raft.epochs));
   outbox.unsaved.reset = true;
   outbox.unsaved.start = point;
-  resetLog(log, point);
-  raft.isLogAsFound = false;
-  truncateUnderway(outbox, plus(point.index, 1));
+  resetInMemoryLog(log, point);
+  raft.isTailUncutSinceStart = false;
+  truncateInflightLogWrites(outbox, offsetLogIndex(point.index, 1));
   raft.epochs = [...point.epochs];
-  raft.memberships = placedAt(point);
+  raft.memberships = membershipsOfSnapshot(point);
   raft.commit = point.index;
 }
 
-export function placedAt({ index, membership }: StatePoint): PlacedMembership[] {
+export function membershipsOfSnapshot({ index, membership }: RaftSnapshotMetadata): LoggedMembership[] {
   return membership === undefined ? [] : [{ index, membership }];
 }
 
 /** Forgets the entries through `through`, which live on in the applied state. */
-export function forgetPrefix(raft: Raft, through: LogIndex): void {
+export function truncateAppliedLogPrefix(raft: RaftState, through: LogIndex): void {
   if (through <= raft.log.start.index) return;
   assert(through <= raft.commit, 'only what is applied can be forgotten');
-  const point = pointAt(raft, through);
-  truncatePrefix(raft.log, through);
+  const point = snapshotMetadataAtIndex(raft, through);
+  truncateLogPrefix(raft.log, through);
   raft.outbox.unsaved.start = point;
-  raft.memberships = [...placedAt(point), ...raft.memberships.filter((placed) => placed.index > through)];
+  raft.memberships = [...membershipsOfSnapshot(point), ...raft.memberships.filter((logged) => logged.index > through)];
 }
 
 /** The facts that hold at `index`, which is committed and not before the start of the log. */
-export function pointAt(raft: Raft, index: LogIndex): StatePoint {
-  const term = termAt(raft.log, index);
+export function snapshotMetadataAtIndex(raft: RaftState, index: LogIndex): RaftSnapshotMetadata {
+  const term = termAtLogIndex(raft.log, index);
   assert(term !== undefined && index <= raft.commit, 'the log knows what was committed there');
-  return { index, term, membership: membershipAt(raft, index), epochs: epochsThrough(raft.epochs, index) };
+  return {
+    index,
+    term,
+    membership: membershipAtIndex(raft, index),
+    epochs: leaderEpochsThroughIndex(raft.epochs, index),
+  };
 }

@@ -13,78 +13,78 @@
  */
 
 import { assert } from '../../../errors/errors.ts';
-import type { Entry, LogIndex, LogPosition, Term } from './entry.ts';
-import { lesser, plus } from './entry.ts';
+import type { LogIndex, LogPosition, RaftLogEntry, RaftTerm } from './entry.ts';
+import { minLogIndex, offsetLogIndex } from './entry.ts';
 
-export interface Log {
+export interface InMemoryRaftLog {
   start: LogPosition;
-  entries: Entry[];
+  entries: RaftLogEntry[];
   /** The index through which the log is durable here. */
   persisted: LogIndex;
 }
 
-export function createLog(start: LogPosition, entries: readonly Entry[]): Log {
+export function createInMemoryRaftLog(start: LogPosition, entries: readonly RaftLogEntry[]): InMemoryRaftLog {
   return {
     start: { index: start.index, term: start.term },
     entries: [...entries],
-    persisted: plus(start.index, entries.length),
+    persisted: offsetLogIndex(start.index, entries.length),
   };
 }
 
-export function lastIndex(log: Log): LogIndex {
-  return plus(log.start.index, log.entries.length);
+export function lastLogIndex(log: InMemoryRaftLog): LogIndex {
+  return offsetLogIndex(log.start.index, log.entries.length);
 }
 
-export function lastPosition(log: Log): LogPosition {
+export function lastLogPosition(log: InMemoryRaftLog): LogPosition {
   const entry = log.entries.at(-1) ?? log.start;
   return { index: entry.index, term: entry.term };
 }
 
 /** Undefined where the log does not reach: before its start or after its end. */
-export function termAt(log: Log, index: LogIndex): Term | undefined {
-  return index === log.start.index ? log.start.term : entryAt(log, index)?.term;
+export function termAtLogIndex(log: InMemoryRaftLog, index: LogIndex): RaftTerm | undefined {
+  return index === log.start.index ? log.start.term : logEntryAtIndex(log, index)?.term;
 }
 
-export function entryAt(log: Log, index: LogIndex): Entry | undefined {
+export function logEntryAtIndex(log: InMemoryRaftLog, index: LogIndex): RaftLogEntry | undefined {
   return log.entries[index - log.start.index - 1];
 }
 
 /** Whether the log has an entry with this index and this term. */
-export function holds(log: Log, position: LogPosition): boolean {
-  return termAt(log, position.index) === position.term;
+export function logContainsPosition(log: InMemoryRaftLog, position: LogPosition): boolean {
+  return termAtLogIndex(log, position.index) === position.term;
 }
 
 /** Entries from `from` through `through`, both included. */
-export function entriesBetween(log: Log, from: LogIndex, through: LogIndex): Entry[] {
+export function logEntriesBetween(log: InMemoryRaftLog, from: LogIndex, through: LogIndex): RaftLogEntry[] {
   assert(from > log.start.index, 'entries before the start are gone');
   return log.entries.slice(from - log.start.index - 1, Math.max(0, through - log.start.index));
 }
 
-export function appendEntries(log: Log, entries: readonly Entry[]): void {
+export function appendToInMemoryLog(log: InMemoryRaftLog, entries: readonly RaftLogEntry[]): void {
   for (const entry of entries) {
-    assert(entry.index === lastIndex(log) + 1, 'log invariant 1: indexes have no gaps');
-    assert(entry.term >= lastPosition(log).term, 'log invariant 1: terms never fall');
+    assert(entry.index === lastLogIndex(log) + 1, 'log invariant 1: indexes have no gaps');
+    assert(entry.term >= lastLogPosition(log).term, 'log invariant 1: terms never fall');
     log.entries.push(entry);
   }
 }
 
 /** Forgets the entries from `from` on and returns them. */
-export function truncateTail(log: Log, from: LogIndex): Entry[] {
+export function truncateLogSuffix(log: InMemoryRaftLog, from: LogIndex): RaftLogEntry[] {
   assert(from > log.start.index, 'entries before the start cannot be truncated');
-  log.persisted = lesser(log.persisted, plus(from, -1));
+  log.persisted = minLogIndex(log.persisted, offsetLogIndex(from, -1));
   return log.entries.splice(from - log.start.index - 1);
 }
 
 /** Forgets the entries through `through`. */
-export function truncatePrefix(log: Log, through: LogIndex): void {
-  const term = termAt(log, through);
+export function truncateLogPrefix(log: InMemoryRaftLog, through: LogIndex): void {
+  const term = termAtLogIndex(log, through);
   assert(term !== undefined && through <= log.persisted, 'only what is durable in the log can be its new start');
   log.entries.splice(0, through - log.start.index);
   log.start = { index: through, term };
 }
 
 /** Forgets everything: the log now begins after `start`, which a fetched state includes. */
-export function resetLog(log: Log, start: LogPosition): void {
+export function resetInMemoryLog(log: InMemoryRaftLog, start: LogPosition): void {
   log.start = { index: start.index, term: start.term };
   log.entries = [];
   log.persisted = start.index;
@@ -94,24 +94,24 @@ export function resetLog(log: Log, start: LogPosition): void {
  * The last position at or before `index` whose term is at most `term`: nothing after it can agree with a log that has
  * `term` at `index`, because terms never fall (§5.3, the last paragraphs).
  */
-export function lastPossibleAgreement(log: Log, index: LogIndex, term: Term): LogPosition {
-  let at = lesser(index, lastIndex(log));
-  while (at > log.start.index && (termAt(log, at) as Term) > term) at = plus(at, -1);
-  return { index: at, term: termAt(log, at) ?? log.start.term };
+export function lastPossibleLogMatch(log: InMemoryRaftLog, index: LogIndex, term: RaftTerm): LogPosition {
+  let at = minLogIndex(index, lastLogIndex(log));
+  while (at > log.start.index && (termAtLogIndex(log, at) as RaftTerm) > term) at = offsetLogIndex(at, -1);
+  return { index: at, term: termAtLogIndex(log, at) ?? log.start.term };
 }
 
 /** §5.4.1: the later last term wins; with equal terms the longer log does. */
-export function isUpToDate(candidate: LogPosition, own: LogPosition): boolean {
+export function isCandidateLogUpToDate(candidate: LogPosition, own: LogPosition): boolean {
   return candidate.term > own.term || (candidate.term === own.term && candidate.index >= own.index);
 }
 
-export function checkLog(log: Log): void {
+export function checkRaftLogInvariants(log: InMemoryRaftLog): void {
   let previous: LogPosition = log.start;
   for (const entry of log.entries) {
     assert(entry.index === previous.index + 1, 'log invariant 1: indexes have no gaps');
     assert(entry.term >= previous.term, 'log invariant 1: terms never fall');
     previous = entry;
   }
-  const isWithin = log.persisted >= log.start.index && log.persisted <= lastIndex(log);
+  const isWithin = log.persisted >= log.start.index && log.persisted <= lastLogIndex(log);
   assert(isWithin, 'log invariant 2: persisted lies within the log');
 }

@@ -16,7 +16,7 @@
  */
 
 import type { NodeId } from '../../../replication/strategy.ts';
-import type { LogIndex, Member, MemberKind, Membership, Term } from './entry.ts';
+import type { LogIndex, RaftMember, RaftMemberKind, RaftMembership, RaftTerm } from './entry.ts';
 
 interface Paired {
   /** A learner that becomes a voter in the same change, so that a group grows from one elector to three. */
@@ -40,91 +40,94 @@ export type MembershipChange =
   | { readonly kind: 'remove'; readonly node: NodeId };
 
 /** A change that gives a node its vote. */
-export type Vote = Extract<MembershipChange, { kind: 'add_witness' | 'promote_learner' }>;
+export type VoteGrantingChange = Extract<MembershipChange, { kind: 'add_witness' | 'promote_learner' }>;
 
 /** The membership after a change, or the reason why there is none. */
-export type ChangeResult =
-  | { readonly kind: 'changed'; readonly membership: Membership }
+export type MembershipAfterChange =
+  | { readonly kind: 'changed'; readonly membership: RaftMembership }
   | { readonly kind: 'already_so' }
   | { readonly kind: 'no_such_member' }
   | { readonly kind: 'not_alone' }
   | { readonly kind: 'last_voter' };
 
-export function changed(membership: Membership, change: MembershipChange): ChangeResult {
-  const result = changedByOne(membership, change);
-  const partner = partnerIn(change);
+export function applyMembershipChange(membership: RaftMembership, change: MembershipChange): MembershipAfterChange {
+  const result = applySingleChange(membership, change);
+  const partner = coPromotedLearnerOf(change);
   if (partner === undefined || result.kind !== 'changed') return result;
-  return electors(membership).length === 1 ? promoted(result.membership, partner) : { kind: 'not_alone' };
+  return votingMembersOf(membership).length === 1 ? promoteLearner(result.membership, partner) : { kind: 'not_alone' };
 }
 
-export function partnerIn(change: MembershipChange): NodeId | undefined {
+export function coPromotedLearnerOf(change: MembershipChange): NodeId | undefined {
   return 'partner' in change ? change.partner : undefined;
 }
 
-function changedByOne(membership: Membership, change: MembershipChange): ChangeResult {
+function applySingleChange(membership: RaftMembership, change: MembershipChange): MembershipAfterChange {
   switch (change.kind) {
     case 'add_learner':
-      return added(membership, change, 'learner');
+      return addMember(membership, change, 'learner');
     case 'add_witness':
-      return added(membership, change, 'witness');
+      return addMember(membership, change, 'witness');
     case 'promote_learner':
-      return promoted(membership, change.node);
+      return promoteLearner(membership, change.node);
     case 'demote':
-      return demoted(membership, change.node);
+      return demoteMember(membership, change.node);
     case 'leave_behind':
-      return leftBehindBy(membership, change.node);
+      return leaveBehind(membership, change.node);
     case 'move':
-      return moved(membership, change);
+      return moveMember(membership, change);
     case 'remove':
-      return removed(membership, change.node);
+      return removeMember(membership, change.node);
   }
 }
 
-function added(
-  membership: Membership,
+function addMember(
+  membership: RaftMembership,
   { node, url }: { readonly node: NodeId; readonly url?: string },
-  kind: MemberKind,
-): ChangeResult {
-  if (memberOf(membership, node) !== undefined) return { kind: 'already_so' };
-  const member: Member = { id: node, kind, ...(url !== undefined && { url }) };
+  kind: RaftMemberKind,
+): MembershipAfterChange {
+  if (findRaftMember(membership, node) !== undefined) return { kind: 'already_so' };
+  const member: RaftMember = { id: node, kind, ...(url !== undefined && { url }) };
   return withMembers(withoutLeftBehind(membership, node), [...membership.members, member]);
 }
 
-function promoted(membership: Membership, node: NodeId): ChangeResult {
-  const member = memberOf(membership, node);
+function promoteLearner(membership: RaftMembership, node: NodeId): MembershipAfterChange {
+  const member = findRaftMember(membership, node);
   if (member === undefined) return { kind: 'no_such_member' };
   if (member.kind !== 'learner') return { kind: 'already_so' };
-  return withMembers(membership, replaced(membership, { ...member, kind: 'voter' }));
+  return withMembers(membership, replaceMember(membership, { ...member, kind: 'voter' }));
 }
 
-function demoted(membership: Membership, node: NodeId): ChangeResult {
-  const member = memberOf(membership, node);
+function demoteMember(membership: RaftMembership, node: NodeId): MembershipAfterChange {
+  const member = findRaftMember(membership, node);
   if (member === undefined) return { kind: 'no_such_member' };
   if (member.kind === 'learner') return { kind: 'already_so' };
   // As a learner, a witness that returns would get all documents.
-  if (member.kind === 'witness') return leftBehindBy(membership, node);
-  return withMembers(membership, replaced(membership, { ...member, kind: 'learner' }));
+  if (member.kind === 'witness') return leaveBehind(membership, node);
+  return withMembers(membership, replaceMember(membership, { ...member, kind: 'learner' }));
 }
 
-function leftBehindBy(membership: Membership, node: NodeId): ChangeResult {
-  const member = memberOf(membership, node);
+function leaveBehind(membership: RaftMembership, node: NodeId): MembershipAfterChange {
+  const member = findRaftMember(membership, node);
   if (member === undefined) return { kind: 'no_such_member' };
-  return removed(withLeftBehind(membership, [...(membership.leftBehind ?? []), member]), node);
+  return removeMember(withLeftBehind(membership, [...(membership.leftBehind ?? []), member]), node);
 }
 
-function moved(membership: Membership, { node, url }: { readonly node: NodeId; readonly url: string }): ChangeResult {
-  const member = memberOf(membership, node);
+function moveMember(
+  membership: RaftMembership,
+  { node, url }: { readonly node: NodeId; readonly url: string },
+): MembershipAfterChange {
+  const member = findRaftMember(membership, node);
   if (member === undefined) return { kind: 'no_such_member' };
   if (member.url === url) return { kind: 'already_so' };
-  return withMembers(membership, replaced(membership, { ...member, url }));
+  return withMembers(membership, replaceMember(membership, { ...member, url }));
 }
 
-function replaced({ members }: Membership, member: Member): readonly Member[] {
+function replaceMember({ members }: RaftMembership, member: RaftMember): readonly RaftMember[] {
   return members.map((other) => (other.id === member.id ? member : other));
 }
 
-function removed(membership: Membership, node: NodeId): ChangeResult {
-  if (memberOf(membership, node) === undefined) {
+function removeMember(membership: RaftMembership, node: NodeId): MembershipAfterChange {
+  if (findRaftMember(membership, node) === undefined) {
     const kept = withoutLeftBehind(membership, node);
     return kept === membership ? { kind: 'no_such_member' } : { kind: 'changed', membership: kept };
   }
@@ -132,39 +135,39 @@ function removed(membership: Membership, node: NodeId): ChangeResult {
   return withMembers(membership, rest);
 }
 
-function withMembers(membership: Membership, members: readonly Member[]): ChangeResult {
+function withMembers(membership: RaftMembership, members: readonly RaftMember[]): MembershipAfterChange {
   // Witnesses alone could elect no leader, and hold no document.
   if (!members.some((member) => member.kind === 'voter')) return { kind: 'last_voter' };
   return { kind: 'changed', membership: { ...membership, members } };
 }
 
 /** The membership with which the rest of a group goes on. */
-export function forced(
-  before: Membership | undefined,
-  { members, lineage }: Pick<Membership, 'members' | 'lineage'>,
-): Membership {
+export function buildForcedMembership(
+  before: RaftMembership | undefined,
+  { members, lineage }: Pick<RaftMembership, 'members' | 'lineage'>,
+): RaftMembership {
   const known = [...(before?.members ?? []), ...(before?.leftBehind ?? [])];
   const missing = known.filter(({ id }) => !members.some((member) => member.id === id));
   return withLeftBehind({ members, lineage }, missing);
 }
 
 /** Returns the same object if the node was not left behind. */
-function withoutLeftBehind(membership: Membership, node: NodeId): Membership {
+function withoutLeftBehind(membership: RaftMembership, node: NodeId): RaftMembership {
   const { leftBehind = [], ...rest } = membership;
   const missing = leftBehind.filter(({ id }) => id !== node);
   return missing.length === leftBehind.length ? membership : withLeftBehind(rest, missing);
 }
 
-function withLeftBehind(membership: Membership, leftBehind: readonly Member[]): Membership {
+function withLeftBehind(membership: RaftMembership, leftBehind: readonly RaftMember[]): RaftMembership {
   return leftBehind.length === 0 ? membership : { ...membership, leftBehind };
 }
 
-export function memberOf(membership: Membership, node: NodeId): Member | undefined {
+export function findRaftMember(membership: RaftMembership, node: NodeId): RaftMember | undefined {
   return membership.members.find((member) => member.id === node);
 }
 
 /** The members whose votes and positions count: voters and witnesses. */
-export function electors(membership: Membership): readonly Member[] {
+export function votingMembersOf(membership: RaftMembership): readonly RaftMember[] {
   return membership.members.filter((member) => member.kind !== 'learner');
 }
 
@@ -172,12 +175,15 @@ export function electors(membership: Membership): readonly Member[] {
  * Whether the members have a say. They have none if this replica has heard of a later lineage: others went on without this
  * membership, so it elects no leader any more.
  */
-export function hasSay(membership: Membership | undefined, lineage: Term): membership is Membership {
+export function isMembershipUnfenced(
+  membership: RaftMembership | undefined,
+  lineage: RaftTerm,
+): membership is RaftMembership {
   return membership !== undefined && membership.lineage === lineage;
 }
 
 /** A membership and its place in the log. */
-export interface PlacedMembership {
+export interface LoggedMembership {
   readonly index: LogIndex;
-  readonly membership: Membership;
+  readonly membership: RaftMembership;
 }

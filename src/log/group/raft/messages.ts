@@ -3,26 +3,26 @@
  * either, its questions are answered by `fenced`, and its other messages are ignored.
  */
 
-import type { Entry, LogIndex, LogPosition, StatePoint, Term } from './entry.ts';
+import type { LogIndex, LogPosition, RaftLogEntry, RaftSnapshotMetadata, RaftTerm } from './entry.ts';
 
-interface Stamp {
+interface MessageHeader {
   /** The sender's current term. */
-  readonly term: Term;
+  readonly term: RaftTerm;
   /** The sender's lineage; see Membership in entry.ts. */
-  readonly lineage: Term;
+  readonly lineage: RaftTerm;
 }
 
 /** Would you vote for me in the term after mine? Promises nothing and changes nothing (thesis §9.6). */
-export interface PreVoteRequest extends Stamp {
+export interface PreVoteRequest extends MessageHeader {
   readonly kind: 'pre_vote_request';
   readonly last: LogPosition;
   readonly reason: CandidacyReason;
 }
 
-export interface PreVoteResponse extends Stamp {
+export interface PreVoteResponse extends MessageHeader {
   readonly kind: 'pre_vote_response';
   /** The term that was asked for. */
-  readonly standingFor: Term;
+  readonly standingFor: RaftTerm;
   readonly granted: boolean;
 }
 
@@ -33,32 +33,32 @@ export interface PreVoteResponse extends Stamp {
  */
 export type CandidacyReason = 'timeout' | 'transfer' | 'appointment';
 
-export interface VoteRequest extends Stamp {
+export interface VoteRequest extends MessageHeader {
   readonly kind: 'vote_request';
   readonly last: LogPosition;
   readonly reason: CandidacyReason;
 }
 
-export interface VoteResponse extends Stamp {
+export interface VoteResponse extends MessageHeader {
   readonly kind: 'vote_response';
   readonly granted: boolean;
 }
 
-export interface AppendRequest extends Stamp {
+export interface AppendEntriesRequest extends MessageHeader {
   readonly kind: 'append_request';
   /** The position right before the first entry. */
   readonly previous: LogPosition;
-  readonly entries: readonly Entry[];
+  readonly entries: readonly RaftLogEntry[];
   readonly commit: LogIndex;
 }
 
 /** Sent once the follower's log is durable through `match`, and equal to the leader's up to there. */
-export interface AppendAccepted extends Stamp {
+export interface AppendEntriesAccepted extends MessageHeader {
   readonly kind: 'append_accepted';
   readonly match: LogIndex;
 }
 
-export interface AppendRejected extends Stamp {
+export interface AppendEntriesRejected extends MessageHeader {
   readonly kind: 'append_rejected';
   /** `previous.index` of the request. */
   readonly previousIndex: LogIndex;
@@ -70,7 +70,7 @@ export interface AppendRejected extends Stamp {
 }
 
 /** Shows that the leader lives. Linearizable reads also use it to ask whether this replica still leads (thesis §6.4). */
-export interface HeartbeatRequest extends Stamp {
+export interface RaftHeartbeatRequest extends MessageHeader {
   readonly kind: 'heartbeat_request';
   /** Never higher than the entries that the receiver is known to hold. */
   readonly commit: LogIndex;
@@ -78,24 +78,24 @@ export interface HeartbeatRequest extends Stamp {
   readonly round: number;
 }
 
-export interface HeartbeatResponse extends Stamp {
+export interface RaftHeartbeatResponse extends MessageHeader {
   readonly kind: 'heartbeat_response';
   readonly round: number;
 }
 
 /** The receiver is too far behind for the log: it should fetch a state that includes `point`. */
-export interface StateOffer extends Stamp {
+export interface SnapshotOfferMessage extends MessageHeader {
   readonly kind: 'state_offer';
-  readonly point: StatePoint;
+  readonly point: RaftSnapshotMetadata;
 }
 
 /** A follower asks how far it must have applied to answer its reads. The answer has the same `request`. */
-export interface ReadIndexRequest extends Stamp {
+export interface ReadIndexRequest extends MessageHeader {
   readonly kind: 'read_index_request';
   readonly request: number;
 }
 
-export interface ReadIndexResponse extends Stamp {
+export interface ReadIndexResponse extends MessageHeader {
   readonly kind: 'read_index_response';
   readonly request: number;
   readonly index: LogIndex;
@@ -104,12 +104,12 @@ export interface ReadIndexResponse extends Stamp {
 }
 
 /** Stand for election at once (thesis §3.10). */
-export interface TimeoutNow extends Stamp {
+export interface TimeoutNowMessage extends MessageHeader {
   readonly kind: 'timeout_now';
 }
 
 /** Answers a message from an old term or lineage. Its stamp has the present ones. */
-export interface Fenced extends Stamp {
+export interface StaleTermResponse extends MessageHeader {
   readonly kind: 'fenced';
 }
 
@@ -118,13 +118,13 @@ export type RaftMessage =
   | PreVoteResponse
   | VoteRequest
   | VoteResponse
-  | AppendRequest
-  | AppendAccepted
-  | AppendRejected
-  | HeartbeatRequest
-  | HeartbeatResponse
-  | StateOffer
+  | AppendEntriesRequest
+  | AppendEntriesAccepted
+  | AppendEntriesRejected
+  | RaftHeartbeatRequest
+  | RaftHeartbeatResponse
+  | SnapshotOfferMessage
   | ReadIndexRequest
   | ReadIndexResponse
-  | TimeoutNow
-  | Fenced;
+  | TimeoutNowMessage
+  | StaleTermResponse;

@@ -14,13 +14,13 @@
 
 import { assert } from '../../../errors/errors.ts';
 import type { NodeId } from '../../../replication/strategy.ts';
-import type { Entry, LogIndex, StatePoint } from './entry.ts';
-import type { LogWrite, RaftEffect, RaftNotice } from './events.ts';
-import { lastIndex } from './log.ts';
+import type { LogIndex, RaftLogEntry, RaftSnapshotMetadata } from './entry.ts';
+import type { RaftEffect, RaftLogWrite, RaftNotice } from './events.ts';
+import { lastLogIndex } from './log.ts';
 import type { RaftMessage } from './messages.ts';
-import type { Raft } from './state.ts';
+import type { RaftState } from './state.ts';
 
-interface Held {
+interface HeldMessage {
   readonly to: NodeId;
   readonly message: RaftMessage;
   /** Undefined until the step that held it ends. */
@@ -28,34 +28,34 @@ interface Held {
 }
 
 /** A write on its way to the disk, and the index through which it makes the log durable. */
-interface Underway {
+interface InflightWrite {
   readonly ticket: number;
   through: LogIndex;
 }
 
-interface Unsaved {
+interface UnsavedChanges {
   hardState: boolean;
   reset: boolean;
   truncateFrom: LogIndex | undefined;
-  entries: Entry[];
-  start: StatePoint | undefined;
+  entries: RaftLogEntry[];
+  start: RaftSnapshotMetadata | undefined;
   /** Given before the write, which forgets these entries. */
   recovered: RaftNotice[];
 }
 
-export interface Outbox {
+export interface RaftOutbox {
   issued: number;
   persisted: number;
-  underway: Underway[];
-  held: Held[];
-  unsaved: Unsaved;
+  inflight: InflightWrite[];
+  held: HeldMessage[];
+  unsaved: UnsavedChanges;
 }
 
-export function createOutbox(): Outbox {
-  return { issued: 0, persisted: 0, underway: [], held: [], unsaved: nothingUnsaved() };
+export function createRaftOutbox(): RaftOutbox {
+  return { issued: 0, persisted: 0, inflight: [], held: [], unsaved: nothingUnsaved() };
 }
 
-function nothingUnsaved(): Unsaved {
+function nothingUnsaved(): UnsavedChanges {
   return {
     hardState: false,
     reset: false,
@@ -66,67 +66,67 @@ function nothingUnsaved(): Unsaved {
   };
 }
 
-type Unstamped<Message> = Message extends RaftMessage ? Omit<Message, 'term' | 'lineage'> : never;
+type WithoutHeader<Message> = Message extends RaftMessage ? Omit<Message, 'term' | 'lineage'> : never;
 
 /**
  * Adds term and lineage to a message that the sender has just made. It changes the object, because a copy would cost many times
  * as much.
  */
-function stamped({ lineage, term }: Raft, message: Unstamped<RaftMessage>): RaftMessage {
+function addHeader({ lineage, term }: RaftState, message: WithoutHeader<RaftMessage>): RaftMessage {
   return Object.assign(message, { term, lineage }) as RaftMessage;
 }
 
 /** For messages whose promises do not depend on the disk. */
-export function send(raft: Raft, to: NodeId, message: Unstamped<RaftMessage>): void {
-  raft.effects.push({ kind: 'send', to, message: stamped(raft, message) });
+export function sendRaftMessage(raft: RaftState, to: NodeId, message: WithoutHeader<RaftMessage>): void {
+  raft.effects.push({ kind: 'send', to, message: addHeader(raft, message) });
 }
 
 /**
  * Makes two replicas compare their terms and lineages, so that the one that is behind learns of it. Any replica may ask any other
  * for a read index; the answer is not used.
  */
-export function greet(raft: Raft, to: NodeId): void {
-  send(raft, to, { kind: 'read_index_request', request: raft.nextReadRequest });
+export function sendTermProbe(raft: RaftState, to: NodeId): void {
+  sendRaftMessage(raft, to, { kind: 'read_index_request', request: raft.nextReadRequest });
   raft.nextReadRequest += 1;
 }
 
 /** Sends once everything that was changed through the end of this step is durable. */
-export function sendWhenDurable(raft: Raft, to: NodeId, message: Unstamped<RaftMessage>): void {
-  raft.outbox.held.push({ to, message: stamped(raft, message), ticket: undefined });
+export function sendWhenDurable(raft: RaftState, to: NodeId, message: WithoutHeader<RaftMessage>): void {
+  raft.outbox.held.push({ to, message: addHeader(raft, message), ticket: undefined });
 }
 
-export function notify(raft: Raft, notice: RaftNotice): void {
+export function emitRaftNotice(raft: RaftState, notice: RaftNotice): void {
   raft.effects.push(notice);
 }
 
-export function forgetHeld(outbox: Outbox): void {
+export function dropHeldRaftMessages(outbox: RaftOutbox): void {
   outbox.held = [];
 }
 
 /** Notes that writes on their way no longer make the entries from `from` on durable. */
-export function truncateUnderway(outbox: Outbox, from: LogIndex): void {
-  for (const write of outbox.underway) {
+export function truncateInflightLogWrites(outbox: RaftOutbox, from: LogIndex): void {
+  for (const write of outbox.inflight) {
     if (write.through >= from) write.through = (from - 1) as LogIndex;
   }
 }
 
 /** Notes that the disk holds everything through `ticket`. */
-export function recordPersisted(raft: Raft, ticket: number): void {
+export function recordLogWritePersisted(raft: RaftState, ticket: number): void {
   const { outbox, log } = raft;
   assert(ticket <= outbox.issued, 'only what was written can become durable');
   if (ticket <= outbox.persisted) return;
   outbox.persisted = ticket;
-  for (const write of outbox.underway) {
+  for (const write of outbox.inflight) {
     if (write.ticket <= ticket && write.through > log.persisted) log.persisted = write.through;
   }
-  outbox.underway = outbox.underway.filter((write) => write.ticket > ticket);
+  outbox.inflight = outbox.inflight.filter((write) => write.ticket > ticket);
 }
 
 /**
  * Ends a step. Returns its effects in the order that the driver needs: entries are handed over before the write that forgets
  * them, and the write comes before everything that may rely on it.
  */
-export function seal(raft: Raft): readonly RaftEffect[] {
+export function takeRaftStepEffects(raft: RaftState): readonly RaftEffect[] {
   const write = takeWrite(raft);
   releaseHeld(raft);
   const effects = raft.effects;
@@ -134,43 +134,43 @@ export function seal(raft: Raft): readonly RaftEffect[] {
   return write.length === 0 ? effects : [...write, ...effects];
 }
 
-function takeWrite(raft: Raft): RaftEffect[] {
+function takeWrite(raft: RaftState): RaftEffect[] {
   const { outbox, log } = raft;
   const { entries, hardState, recovered, reset, start, truncateFrom } = outbox.unsaved;
   const isEmpty = !hardState && !reset && entries.length === 0;
   if (isEmpty && truncateFrom === undefined && start === undefined) return [];
   outbox.unsaved = nothingUnsaved();
   outbox.issued += 1;
-  outbox.underway.push({ ticket: outbox.issued, through: lastIndex(log) });
+  outbox.inflight.push({ ticket: outbox.issued, through: lastLogIndex(log) });
   const { term, vote, lineage } = raft;
   const state = hardState ? { term, vote, lineage } : undefined;
-  const write: LogWrite = { hardState: state, reset, truncateFrom, entries, start };
+  const write: RaftLogWrite = { hardState: state, reset, truncateFrom, entries, start };
   return [...recovered, { kind: 'persist', ticket: outbox.issued, write }];
 }
 
-function releaseHeld(raft: Raft): void {
+function releaseHeld(raft: RaftState): void {
   const { outbox } = raft;
   if (outbox.held.length === 0) return;
   for (const held of outbox.held) held.ticket ??= outbox.issued;
   const ready = outbox.held.filter((held) => (held.ticket as number) <= outbox.persisted);
   outbox.held = outbox.held.filter((held) => (held.ticket as number) > outbox.persisted);
-  for (const { to, message } of withoutOvertaken(ready)) raft.effects.push({ kind: 'send', to, message });
+  for (const { to, message } of dropSupersededAccepts(ready)) raft.effects.push({ kind: 'send', to, message });
 }
 
 /** If one fsync made several appends durable, one answer is enough: the one that goes furthest. */
-function withoutOvertaken(ready: readonly Held[]): readonly Held[] {
+function dropSupersededAccepts(ready: readonly HeldMessage[]): readonly HeldMessage[] {
   return ready.filter(({ to, message }, at) => {
     if (message.kind !== 'append_accepted') return true;
     return !ready.some(
-      (other, place) =>
+      (other, otherAt) =>
         other.to === to &&
         other.message.kind === 'append_accepted' &&
-        (other.message.match > message.match || (other.message.match === message.match && place > at)),
+        (other.message.match > message.match || (other.message.match === message.match && otherAt > at)),
     );
   });
 }
 
-export function checkOutbox({ outbox }: Raft): void {
+export function checkOutboxInvariants({ outbox }: RaftState): void {
   const { unsaved, issued, persisted, held } = outbox;
   const isSaved = !unsaved.hardState && !unsaved.reset && unsaved.entries.length === 0;
   assert(isSaved && unsaved.truncateFrom === undefined, 'outbox invariant 1: nothing is unsaved between steps');

@@ -1,19 +1,24 @@
 import { expect, it } from 'vitest';
-import { asIndex } from './entry.ts';
-import { createProgress, isStalled, recordAccepted, recordAppend } from './progress.ts';
+import { asLogIndex } from './entry.ts';
+import {
+  createFollowerProgress,
+  isAppendEntriesStalled,
+  recordAppendEntriesAccepted,
+  recordAppendEntriesSent,
+} from './progress.ts';
 import { raftDefaults } from './state.ts';
 
 function sentAt0(bytes: number) {
-  const progress = createProgress(asIndex(1), 0);
-  recordAccepted(progress, asIndex(1), asIndex(0));
-  recordAppend(progress, { last: asIndex(2), bytes, sentAt: 0 });
+  const progress = createFollowerProgress(asLogIndex(1), 0);
+  recordAppendEntriesAccepted(progress, asLogIndex(1), asLogIndex(0));
+  recordAppendEntriesSent(progress, { last: asLogIndex(2), bytes, sentAt: 0 });
   return progress;
 }
 
 it('a long append is given time to arrive before it is taken for lost', () => {
-  const patience = raftDefaults.electionTicksMin;
-  expect(isStalled(sentAt0(100), patience, raftDefaults)).toBe(true);
-  expect(isStalled(sentAt0(50_000_000), patience, raftDefaults)).toBe(false);
-  expect(isStalled(sentAt0(50_000_000), 10 * patience, raftDefaults)).toBe(false);
-  expect(isStalled(sentAt0(50_000_000), 100 * patience, raftDefaults)).toBe(true);
+  const timeoutTicks = raftDefaults.electionTicksMin;
+  expect(isAppendEntriesStalled(sentAt0(100), timeoutTicks, raftDefaults)).toBe(true);
+  expect(isAppendEntriesStalled(sentAt0(50_000_000), timeoutTicks, raftDefaults)).toBe(false);
+  expect(isAppendEntriesStalled(sentAt0(50_000_000), 10 * timeoutTicks, raftDefaults)).toBe(false);
+  expect(isAppendEntriesStalled(sentAt0(50_000_000), 100 * timeoutTicks, raftDefaults)).toBe(true);
 });

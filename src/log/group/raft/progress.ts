@@ -15,29 +15,29 @@
 
 import { assert } from '../../../errors/errors.ts';
 import type { LogIndex } from './entry.ts';
-import { asIndex, greater, plus } from './entry.ts';
+import { asLogIndex, maxLogIndex, offsetLogIndex } from './entry.ts';
 import type { RaftOptions } from './state.ts';
 
 /** An append that was not answered yet. */
-interface Inflight {
+interface InflightAppend {
   readonly last: LogIndex;
   readonly bytes: number;
   readonly sentAt: number;
 }
 
-export interface Progress {
+export interface FollowerProgress {
   /** The index through which the member's log is durable, and equal to the leader's. */
   match: LogIndex;
   /** The next entry to send. */
   next: LogIndex;
   mode: 'probe' | 'replicate' | 'state_transfer';
-  inflight: Inflight[];
+  inflight: InflightAppend[];
   /** The number of answers in a row that did not come in time. */
   stalls: number;
   /** When the state was offered. Only used in `state_transfer`. */
   offeredAt: number;
   /** The commit index that the member was told last. */
-  commitTold: LogIndex;
+  sentCommit: LogIndex;
   /** When the member last answered in this term. It begins as the tick of the election, which gives the member some time. */
   heardAt: number;
   /** The last heartbeat round that the member answered. */
@@ -46,22 +46,22 @@ export interface Progress {
   isForgetful: boolean;
 }
 
-export function createProgress(next: LogIndex, now: number): Progress {
+export function createFollowerProgress(next: LogIndex, now: number): FollowerProgress {
   return {
-    match: asIndex(0),
+    match: asLogIndex(0),
     next,
     mode: 'probe',
     inflight: [],
     stalls: 0,
     offeredAt: now,
-    commitTold: asIndex(0),
+    sentCommit: asLogIndex(0),
     heardAt: now,
     round: 0,
     isForgetful: false,
   };
 }
 
-export function mayAppend(progress: Progress, options: RaftOptions): boolean {
+export function maySendAppendEntries(progress: FollowerProgress, options: RaftOptions): boolean {
   switch (progress.mode) {
     case 'probe':
       return progress.inflight.length === 0;
@@ -75,31 +75,31 @@ export function mayAppend(progress: Progress, options: RaftOptions): boolean {
   }
 }
 
-export function recordAppend(progress: Progress, append: Inflight): void {
+export function recordAppendEntriesSent(progress: FollowerProgress, append: InflightAppend): void {
   progress.inflight.push(append);
-  if (progress.mode === 'replicate') progress.next = plus(append.last, 1);
+  if (progress.mode === 'replicate') progress.next = offsetLogIndex(append.last, 1);
 }
 
 /** Notes that the member's log agrees with the leader's, durably, through `match`. */
-export function recordAccepted(progress: Progress, match: LogIndex, logStart: LogIndex): void {
+export function recordAppendEntriesAccepted(progress: FollowerProgress, match: LogIndex, logStart: LogIndex): void {
   if (progress.mode === 'state_transfer' && match < logStart) return;
-  progress.match = greater(progress.match, match);
+  progress.match = maxLogIndex(progress.match, match);
   progress.stalls = 0;
   if (progress.mode === 'replicate') {
     progress.inflight = progress.inflight.filter((append) => append.last > match);
   } else {
     progress.mode = 'replicate';
     progress.inflight = [];
-    progress.next = plus(progress.match, 1);
+    progress.next = offsetLogIndex(progress.match, 1);
   }
-  progress.next = greater(progress.next, plus(progress.match, 1));
+  progress.next = maxLogIndex(progress.next, offsetLogIndex(progress.match, 1));
 }
 
 /** Goes back to one append at a time, and begins at `next`. */
-export function probeFrom(progress: Progress, next: LogIndex): void {
+export function probeFollowerFromIndex(progress: FollowerProgress, next: LogIndex): void {
   progress.mode = 'probe';
   progress.inflight = [];
-  progress.next = greater(next, plus(progress.match, 1));
+  progress.next = maxLogIndex(next, offsetLogIndex(progress.match, 1));
 }
 
 const stallsMax = 5;
@@ -113,29 +113,29 @@ const paceBytesPerTick = 262_144;
  * Whether the oldest append has waited so long for an answer that it, or its answer, counts as lost. Answers to heartbeats prove
  * nothing here, because they do not wait for long appends.
  */
-export function isStalled(progress: Progress, now: number, options: RaftOptions): boolean {
+export function isAppendEntriesStalled(progress: FollowerProgress, now: number, options: RaftOptions): boolean {
   const oldest = progress.inflight[0];
   if (oldest === undefined) return false;
   // A member that lives and does not answer probes is busy, perhaps with a state that it fetches.
   const probeTicks = 2 * options.heartbeatTicks * 2 ** Math.min(progress.stalls, stallsMax);
-  const patience = progress.mode === 'probe' ? probeTicks : options.electionTicksMin;
+  const timeoutTicks = progress.mode === 'probe' ? probeTicks : options.electionTicksMin;
   const bytes = progress.inflight.reduce((sum, append) => sum + append.bytes, 0);
-  return now - oldest.sentAt >= patience + Math.floor(bytes / paceBytesPerTick);
+  return now - oldest.sentAt >= timeoutTicks + Math.floor(bytes / paceBytesPerTick);
 }
 
 /** Stops waiting and probes. It goes on from the last probe, or else from the last place that is known to agree. */
-export function retry(progress: Progress): void {
+export function retryStalledFollower(progress: FollowerProgress): void {
   progress.stalls += 1;
-  probeFrom(progress, progress.mode === 'probe' ? progress.next : plus(progress.match, 1));
+  probeFollowerFromIndex(progress, progress.mode === 'probe' ? progress.next : offsetLogIndex(progress.match, 1));
 }
 
-export function offerState(progress: Progress, now: number): void {
+export function recordSnapshotOffered(progress: FollowerProgress, now: number): void {
   progress.mode = 'state_transfer';
   progress.inflight = [];
   progress.offeredAt = now;
 }
 
-export function checkProgress(progress: Progress, options: RaftOptions): void {
+export function checkFollowerProgressInvariants(progress: FollowerProgress, options: RaftOptions): void {
   assert(progress.match < progress.next, 'progress invariant 1: what is sent next is not held yet');
   const inflightMax = progress.mode === 'replicate' ? options.inflightAppendsMax : 1;
   assert(progress.inflight.length <= inflightMax, 'progress invariant 2: appends on their way are bounded');

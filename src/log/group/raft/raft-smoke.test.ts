@@ -1,31 +1,31 @@
 /** Runs cores with drops, reorders, duplicates, crashes and cuts, from a seed. The simulator goes further. */
 
 import { describe, expect, it } from 'vitest';
-import type { Replica, TestGroup } from '../../../../test/support/raft-cores.ts';
+import type { TestRaftCore, TestRaftCoreGroup } from '../../../../test/support/raft-cores.ts';
 import {
-  crash,
-  createGroup,
-  cut,
-  deliver,
-  fetchState,
+  addRaftCore,
+  crashRaftCore,
+  createRaftCoreGroup,
+  deliverRaftMessage,
   flushDisk,
-  give,
-  heal,
-  join,
-  leaderOf,
-  nextId,
+  giveRaftEvent,
+  healPartitions,
+  installSnapshotFrom,
+  leadingRaftCoreOf,
+  nextRequestId,
   nodeId,
+  partitionPair,
   proposeText,
-  restart,
-  tick,
+  restartRaftCore,
+  tickGroup,
 } from '../../../../test/support/raft-cores.ts';
 import { assert } from '../../../errors/errors.ts';
 import type { NodeId } from '../../../replication/strategy.ts';
-import type { Entry, LogIndex, LogPosition } from './entry.ts';
-import { asIndex } from './entry.ts';
+import type { LogIndex, LogPosition, RaftLogEntry } from './entry.ts';
+import { asLogIndex } from './entry.ts';
 import type { RaftEffect } from './events.ts';
-import { entryAt, lastIndex, termAt } from './log.ts';
-import { membershipOf } from './log-changes.ts';
+import { lastLogIndex, logEntryAtIndex, termAtLogIndex } from './log.ts';
+import { currentMembershipOf } from './log-changes.ts';
 
 /** Facts that were seen once and must hold for ever. */
 interface Witnessed {
@@ -43,7 +43,7 @@ function highestCommitted(seen: Witnessed): number {
   return Math.max(0, ...seen.committed.keys());
 }
 
-function observe(seen: Witnessed, replica: Replica, effect: RaftEffect): void {
+function observe(seen: Witnessed, replica: TestRaftCore, effect: RaftEffect): void {
   switch (effect.kind) {
     case 'role':
       if (effect.role === 'leader') checkNewLeader(seen, replica);
@@ -65,32 +65,32 @@ function observe(seen: Witnessed, replica: Replica, effect: RaftEffect): void {
   }
 }
 
-function checkNewLeader(seen: Witnessed, { id, raft }: Replica): void {
+function checkNewLeader(seen: Witnessed, { id, raft }: TestRaftCore): void {
   const known = seen.leaders.get(`${raft.lineage}/${raft.term}`);
   assert(known === undefined || known === id, 'election safety (§5.2)');
   seen.leaders.set(`${raft.lineage}/${raft.term}`, id);
   for (const { index, term } of seen.committed.values()) {
-    const isThere = index <= raft.log.start.index || termAt(raft.log, index) === term;
+    const isThere = index <= raft.log.start.index || termAtLogIndex(raft.log, index) === term;
     assert(isThere, `leader completeness (§5.4): ${id} lacks ${index}:${term}`);
   }
 }
 
-function checkApplied(seen: Witnessed, { index, term }: Entry): void {
+function checkApplied(seen: Witnessed, { index, term }: RaftLogEntry): void {
   const known = seen.committed.get(index);
   assert(known === undefined || known.term === term, 'state machine safety (§5.4.3)');
   seen.committed.set(index, { index, term });
 }
 
-function checkLogMatching(group: TestGroup): void {
+function checkLogMatching(group: TestRaftCoreGroup): void {
   const replicas = [...group.replicas.values()];
   for (const [at, one] of replicas.entries()) {
     for (const other of replicas.slice(at + 1)) {
-      let index = asIndex(Math.min(lastIndex(one.raft.log), lastIndex(other.raft.log)));
+      let index = asLogIndex(Math.min(lastLogIndex(one.raft.log), lastLogIndex(other.raft.log)));
       let mustMatch = false;
-      const isInBoth = (place: LogIndex) =>
-        entryAt(one.raft.log, place) !== undefined && entryAt(other.raft.log, place) !== undefined;
-      for (; isInBoth(index); index = asIndex(index - 1)) {
-        const isEqual = termAt(one.raft.log, index) === termAt(other.raft.log, index);
+      const isInBoth = (index: LogIndex) =>
+        logEntryAtIndex(one.raft.log, index) !== undefined && logEntryAtIndex(other.raft.log, index) !== undefined;
+      for (; isInBoth(index); index = asLogIndex(index - 1)) {
+        const isEqual = termAtLogIndex(one.raft.log, index) === termAtLogIndex(other.raft.log, index);
         assert(isEqual || !mustMatch, 'log matching (§5.3)');
         mustMatch ||= isEqual;
       }
@@ -98,14 +98,14 @@ function checkLogMatching(group: TestGroup): void {
   }
 }
 
-type Chance = readonly [weight: number, act: (group: TestGroup, seen: Witnessed) => void];
+type Chance = readonly [weight: number, act: (group: TestRaftCoreGroup, seen: Witnessed) => void];
 
-function pick<T>(group: TestGroup, items: readonly T[]): T | undefined {
+function pick<T>(group: TestRaftCoreGroup, items: readonly T[]): T | undefined {
   return items[Math.floor(group.random() * items.length)];
 }
 
-function anyReplica(group: TestGroup): Replica {
-  return pick(group, [...group.replicas.values()]) as Replica;
+function anyReplica(group: TestRaftCoreGroup): TestRaftCore {
+  return pick(group, [...group.replicas.values()]) as TestRaftCore;
 }
 
 const chances: readonly Chance[] = [
@@ -119,96 +119,96 @@ const chances: readonly Chance[] = [
   [1.5, crashAny],
   [6, restartAny],
   [0.7, isolateLeader],
-  [0.8, (group) => cut(group, anyReplica(group).id, anyReplica(group).id)],
-  [1.2, heal],
-  [0.3, (group) => give(group, anyReplica(group), { kind: 'transfer', id: nextId(), to: undefined })],
+  [0.8, (group) => partitionPair(group, anyReplica(group).id, anyReplica(group).id)],
+  [1.2, healPartitions],
+  [0.3, (group) => giveRaftEvent(group, anyReplica(group), { kind: 'transfer', id: nextRequestId(), to: undefined })],
   [0.5, truncateSomewhere],
   [2, fetchWhereNeeded],
   [0.6, changeMembers],
 ];
 
 /** Clocks run apart. A leader that is cut off may be stopped, and not know that it was replaced. */
-function tickOne(group: TestGroup): void {
+function tickOne(group: TestRaftCoreGroup): void {
   group.now += group.random() < 0.4 ? 1 : 0;
   const replica = anyReplica(group);
-  const isAsleep = group.cuts.size >= 2 && replica.raft.role.kind === 'leader' && group.random() < 0.95;
-  if (!isAsleep) give(group, replica, tickEvent(group));
+  const isAsleep = group.partitions.size >= 2 && replica.raft.role.kind === 'leader' && group.random() < 0.95;
+  if (!isAsleep) giveRaftEvent(group, replica, tickEvent(group));
 }
 
-function isolateLeader(group: TestGroup): void {
-  const leader = leaderOf(group);
+function isolateLeader(group: TestRaftCoreGroup): void {
+  const leader = leadingRaftCoreOf(group);
   if (leader === undefined) return;
-  for (const id of group.replicas.keys()) cut(group, leader.id, id);
+  for (const id of group.replicas.keys()) partitionPair(group, leader.id, id);
 }
 
-function tickEvent(group: TestGroup) {
+function tickEvent(group: TestRaftCoreGroup) {
   return { kind: 'tick', now: group.now, random: group.random() } as const;
 }
 
-function deliverAny(group: TestGroup): void {
+function deliverAny(group: TestRaftCoreGroup): void {
   // Most messages arrive in order, and some overtake others.
   const at = group.random() < 0.7 ? 0 : Math.floor(group.random() * group.network.length);
   const [sent] = group.network.splice(at, 1);
-  if (sent !== undefined) deliver(group, sent);
+  if (sent !== undefined) deliverRaftMessage(group, sent);
 }
 
-function repeatAny(group: TestGroup): void {
+function repeatAny(group: TestRaftCoreGroup): void {
   const sent = pick(group, group.network);
   if (sent !== undefined && group.network.length < 500) group.network.push(sent);
 }
 
-function flushSome(group: TestGroup): void {
+function flushSome(group: TestRaftCoreGroup): void {
   const replica = anyReplica(group);
   const isSlow = [...group.replicas.values()].indexOf(replica) === Math.floor(group.now / 25) % 3;
   if (!replica.isUp || (isSlow && group.random() < 0.9)) return;
   flushDisk(group, replica, 1 + Math.floor(group.random() * replica.queue.length));
 }
 
-function readAnywhere(group: TestGroup, seen: Witnessed): void {
-  const id = nextId();
+function readAnywhere(group: TestRaftCoreGroup, seen: Witnessed): void {
+  const id = nextRequestId();
   seen.reads.set(id, highestCommitted(seen));
-  give(group, anyReplica(group), { kind: 'read', id });
+  giveRaftEvent(group, anyReplica(group), { kind: 'read', id });
 }
 
-function crashAny(group: TestGroup): void {
+function crashAny(group: TestRaftCoreGroup): void {
   const replica = anyReplica(group);
   // Some of the writes on their way still reach the disk before the crash.
   if (replica.isUp && group.random() < 0.5) flushSome(group);
-  crash(replica);
+  crashRaftCore(replica);
 }
 
-function restartAny(group: TestGroup): void {
+function restartAny(group: TestRaftCoreGroup): void {
   const replica = anyReplica(group);
-  if (!replica.isUp) restart(group, replica);
+  if (!replica.isUp) restartRaftCore(group, replica);
 }
 
-function truncateSomewhere(group: TestGroup): void {
+function truncateSomewhere(group: TestRaftCoreGroup): void {
   const replica = anyReplica(group);
-  const through = asIndex(Math.min(replica.disk.applied, replica.raft.commit));
-  give(group, replica, { kind: 'truncate_prefix', through });
+  const through = asLogIndex(Math.min(replica.disk.applied, replica.raft.commit));
+  giveRaftEvent(group, replica, { kind: 'truncate_prefix', through });
 }
 
-function fetchWhereNeeded(group: TestGroup): void {
+function fetchWhereNeeded(group: TestRaftCoreGroup): void {
   for (const replica of group.replicas.values()) {
-    const wanted = replica.raft.stateAsked;
+    const wanted = replica.raft.requestedSnapshot;
     const source = wanted === undefined ? undefined : group.replicas.get(wanted.from);
-    if (replica.isUp && source?.isUp) fetchState(group, replica, source);
+    if (replica.isUp && source?.isUp) installSnapshotFrom(group, replica, source);
   }
 }
 
-function changeMembers(group: TestGroup): void {
+function changeMembers(group: TestRaftCoreGroup): void {
   const replica = anyReplica(group);
   const node = pick(group, ['n1', 'n2', 'n3', 'n4', 'n5', 'n6'].map(nodeId)) as NodeId;
-  if (!group.replicas.has(node)) join(group, node);
+  if (!group.replicas.has(node)) addRaftCore(group, node);
   const kind = pick(group, ['add_learner', 'promote_learner', 'promote_learner', 'remove'] as const);
-  const isSmall = (membershipOf(replica.raft)?.members.length ?? 0) <= 3;
+  const isSmall = (currentMembershipOf(replica.raft)?.members.length ?? 0) <= 3;
   if (kind === undefined || (kind === 'remove' && isSmall)) return;
-  give(group, replica, { kind: 'change_membership', id: nextId(), change: { kind, node } });
+  giveRaftEvent(group, replica, { kind: 'change_membership', id: nextRequestId(), change: { kind, node } });
 }
 
 const weights = chances.reduce((sum, [weight]) => sum + weight, 0);
 
-function act(group: TestGroup, seen: Witnessed): void {
+function act(group: TestRaftCoreGroup, seen: Witnessed): void {
   let left = group.random() * weights;
   for (const [weight, run] of chances) {
     left -= weight;
@@ -236,16 +236,16 @@ function runSeed(seed: number, names: readonly string[], steps: number): Witness
     promotionLagEntriesMax: 5,
     stateTransferTicksMax: 20,
   };
-  const group = createGroup({ names, options, seed, observe: (...told) => observe(seen, ...told) });
+  const group = createRaftCoreGroup({ names, options, seed, observe: (...observed) => observe(seen, ...observed) });
   for (let done = 0; done < steps; done++) {
     act(group, seen);
     if (done % 50 === 0) checkLogMatching(group);
   }
-  heal(group);
-  for (const replica of group.replicas.values()) if (!replica.isUp) restart(group, replica);
+  healPartitions(group);
+  for (const replica of group.replicas.values()) if (!replica.isUp) restartRaftCore(group, replica);
   const before = highestCommitted(seen);
   for (let round = 0; round < 12; round++) {
-    tick(group, 20);
+    tickGroup(group, 20);
     fetchWhereNeeded(group);
     for (const { id } of group.replicas.values()) proposeText(group, id, 'after healing');
   }

@@ -28,31 +28,49 @@
  */
 
 import { assert } from '../../../errors/errors.ts';
-import type { Core, NodeId, Tick } from '../../../replication/strategy.ts';
-import { settleLeftOpen } from './acknowledging.ts';
-import { evaluateCandidate, evaluatePreCandidate, force, leaderGone, promote, tickElection } from './candidate.ts';
-import type { LogIndex, Membership, StatePoint } from './entry.ts';
-import { asIndex, asTerm, greater, lesser } from './entry.ts';
-import { checkEpochs, epochsIn } from './epochs.ts';
-import type { DurableState, RaftEffect, RaftEvent, StateScope } from './events.ts';
-import { installState, maySettleIn } from './follower.ts';
-import { evaluateLeader, propose, reject, tickLeader } from './leader.ts';
-import { checkLog, createLog, entryAt, lastIndex } from './log.ts';
-import { forgetPrefix, membershipsIn, placedAt, pointAt } from './log-changes.ts';
-import { checkOutbox, createOutbox, recordPersisted, seal } from './outbox.ts';
-import { checkProgress } from './progress.ts';
-import { readOnFollower, readOnLeader, tickFollowerReads } from './reads.ts';
-import { receive } from './receive.ts';
-import { changeMembership } from './reconfigure.ts';
-import { becomeFollower, followerRole, forgiveSilence, mayLead, resetElectionTimer } from './roles.ts';
-import type { LeaderRole, Raft, RaftOptions } from './state.ts';
-import { announce, nothingTold } from './told.ts';
-import { requestTransfer } from './transfer.ts';
+import type { ClockTickEvent, NodeId, ReplicationCore } from '../../../replication/strategy.ts';
+import { completeFormerLeaderAcks } from './acknowledging.ts';
+import {
+  evaluateElectionVotes,
+  evaluatePreVotes,
+  forceLeadership,
+  handleLeaderGoneHint,
+  startRequestedElection,
+  tickElectionTimer,
+} from './candidate.ts';
+import type { LogIndex, RaftMembership, RaftSnapshotMetadata } from './entry.ts';
+import { asLogIndex, asRaftTerm, maxLogIndex, minLogIndex } from './entry.ts';
+import { checkEpochInvariants, leaderEpochsInEntries } from './epochs.ts';
+import type { RaftDurableState, RaftEffect, RaftEvent, SnapshotScope } from './events.ts';
+import { isSnapshotStillUsable, restoreRaftFromSnapshot } from './follower.ts';
+import { advanceRaftLeader, appendProposals, rejectProposal, tickLeader } from './leader.ts';
+import { checkRaftLogInvariants, createInMemoryRaftLog, lastLogIndex, logEntryAtIndex } from './log.ts';
+import {
+  membershipsInEntries,
+  membershipsOfSnapshot,
+  snapshotMetadataAtIndex,
+  truncateAppliedLogPrefix,
+} from './log-changes.ts';
+import { checkOutboxInvariants, createRaftOutbox, recordLogWritePersisted, takeRaftStepEffects } from './outbox.ts';
+import { checkFollowerProgressInvariants } from './progress.ts';
+import { startReadIndexOnFollower, startReadIndexOnLeader, tickFollowerReads } from './reads.ts';
+import { receiveRaftMessage } from './receive.ts';
+import { proposeMembershipChange } from './reconfigure.ts';
+import {
+  becomeFollower,
+  createFollowerRole,
+  extendTimeoutsAfterPause,
+  isEligibleToLead,
+  resetElectionTimer,
+} from './roles.ts';
+import type { LeaderRole, RaftOptions, RaftState } from './state.ts';
+import { announceRaftStateChanges, initialAnnouncedRaftState } from './told.ts';
+import { requestLeadershipTransfer } from './transfer.ts';
 
-export interface RaftSetup {
+export interface CreateRaftStateOptions {
   readonly self: NodeId;
   readonly options: RaftOptions;
-  readonly durable: DurableState;
+  readonly durable: RaftDurableState;
   /** The tick at which it starts, and a uniform number in [0, 1). */
   readonly now: number;
   readonly random: number;
@@ -62,33 +80,33 @@ export interface RaftSetup {
  * The first state of a new replica. `membership` has the members of a new group, or is undefined for a replica that waits to be
  * taken in.
  */
-export function freshState(membership: Membership | undefined): DurableState {
-  const start = { index: asIndex(0), term: asTerm(0), membership, epochs: [] };
-  const lineage = membership?.lineage ?? asTerm(0);
+export function initialRaftDurableState(membership: RaftMembership | undefined): RaftDurableState {
+  const start = { index: asLogIndex(0), term: asRaftTerm(0), membership, epochs: [] };
+  const lineage = membership?.lineage ?? asRaftTerm(0);
   return {
-    hardState: { term: asTerm(0), vote: undefined, lineage },
+    hardState: { term: asRaftTerm(0), vote: undefined, lineage },
     start,
     entries: [],
-    applied: asIndex(0),
+    applied: asLogIndex(0),
   };
 }
 
 /** A replica as its disk left it: a follower that knows no leader. */
-export function createRaft({ self, options, durable, now, random }: RaftSetup): Raft {
+export function createRaftState({ self, options, durable, now, random }: CreateRaftStateOptions): RaftState {
   checkOptions(options);
   const { hardState, start, entries, applied } = durable;
-  const raft: Raft = {
+  const raft: RaftState = {
     self,
     options,
     ...hardState,
-    log: createLog(start, entries),
-    isLogAsFound: true,
-    aloneIn: undefined,
-    epochs: [...start.epochs, ...epochsIn(entries)],
-    memberships: [...placedAt(start), ...membershipsIn(entries)],
-    commit: greater(start.index, applied),
-    role: followerRole(undefined),
-    leftOpen: [],
+    log: createInMemoryRaftLog(start, entries),
+    isTailUncutSinceStart: true,
+    soleVoterTerm: undefined,
+    epochs: [...start.epochs, ...leaderEpochsInEntries(entries)],
+    memberships: [...membershipsOfSnapshot(start), ...membershipsInEntries(entries)],
+    commit: maxLogIndex(start.index, applied),
+    role: createFollowerRole(undefined),
+    formerLeaderAcks: [],
     now,
     random,
     diskSilence: 0,
@@ -97,15 +115,15 @@ export function createRaft({ self, options, durable, now, random }: RaftSetup): 
     goneLeader: undefined,
     // The replica may have heard a leader right before it stopped, and leases rely on that. Term 0 has no leader.
     leaderHeardAt: hardState.term === 0 && options.leaseTicks === 0 ? now - options.electionTicksMin : now,
-    stateAsked: undefined,
+    requestedSnapshot: undefined,
     nextReadRequest: Math.floor(random * 2 ** 40),
-    outbox: createOutbox(),
-    told: nothingTold,
+    outbox: createRaftOutbox(),
+    announced: initialAnnouncedRaftState,
     effects: [],
   };
   resetElectionTimer(raft);
-  assert(applied <= lastIndex(raft.log), 'what is applied on the disk is in the log or before it');
-  checkInvariants(raft);
+  assert(applied <= lastLogIndex(raft.log), 'what is applied on the disk is in the log or before it');
+  checkRaftInvariants(raft);
   return raft;
 }
 
@@ -118,80 +136,80 @@ function checkOptions(options: RaftOptions): void {
 }
 
 /** Changes the replica by one event, and returns the effects. The driver's duties are listed in strategy.ts. */
-export function step(raft: Raft, event: RaftEvent): readonly RaftEffect[] {
+export function stepRaft(raft: RaftState, event: RaftEvent): readonly RaftEffect[] {
   record(raft, event);
   evaluate(raft);
-  announce(raft);
-  return seal(raft);
+  announceRaftStateChanges(raft);
+  return takeRaftStepEffects(raft);
 }
 
-function record(raft: Raft, event: RaftEvent): void {
+function record(raft: RaftState, event: RaftEvent): void {
   switch (event.kind) {
     case 'tick':
       tick(raft, event);
       return;
     case 'received':
-      receive(raft, event.from, event.message);
+      receiveRaftMessage(raft, event.from, event.message);
       return;
     case 'persisted':
-      recordPersisted(raft, event.ticket);
+      recordLogWritePersisted(raft, event.ticket);
       return;
     case 'propose':
       if (raft.role.kind === 'leader') {
-        propose(raft, raft.role, event.proposals);
+        appendProposals(raft, raft.role, event.proposals);
         return;
       }
-      for (const proposal of event.proposals) reject(raft, proposal, 'not_leader');
+      for (const proposal of event.proposals) rejectProposal(raft, proposal, 'not_leader');
       return;
     case 'read':
       read(raft, event.id);
       return;
     case 'transfer':
-      requestTransfer(raft, event.id, event.to);
+      requestLeadershipTransfer(raft, event.id, event.to);
       return;
     case 'promote':
-      promote(raft, event.id);
+      startRequestedElection(raft, event.id);
       return;
     case 'force':
-      force(raft, event);
+      forceLeadership(raft, event);
       return;
     case 'change_membership':
-      changeMembership(raft, event.id, event.change);
+      proposeMembershipChange(raft, event.id, event.change);
       return;
     case 'gone':
-      leaderGone(raft, event.node);
+      handleLeaderGoneHint(raft, event.node);
       return;
     case 'truncate_prefix':
-      forgetPrefix(raft, lesser(event.through, raft.log.persisted));
+      truncateAppliedLogPrefix(raft, minLogIndex(event.through, raft.log.persisted));
       return;
     case 'state_installed':
-      installState(raft, event.point);
+      restoreRaftFromSnapshot(raft, event.point);
       return;
   }
 }
 
-function tick(raft: Raft, { diskSilence = 0, missed = 0, now, random }: Tick): void {
+function tick(raft: RaftState, { diskSilence = 0, missed = 0, now, random }: ClockTickEvent): void {
   assert(now >= raft.now, 'monotonic time does not go back');
   raft.now = now;
   raft.random = random;
   raft.diskSilence = diskSilence;
-  if (missed > 0) forgiveSilence(raft, missed);
+  if (missed > 0) extendTimeoutsAfterPause(raft, missed);
   if (raft.role.kind === 'leader') {
     tickLeader(raft, raft.role);
     return;
   }
   if (raft.role.kind === 'follower') tickFollowerReads(raft, raft.role);
-  tickElection(raft);
+  tickElectionTimer(raft);
 }
 
-function read(raft: Raft, id: number): void {
+function read(raft: RaftState, id: number): void {
   const { role } = raft;
   switch (role.kind) {
     case 'leader':
-      readOnLeader(raft, role, { kind: 'here', id });
+      startReadIndexOnLeader(raft, role, { kind: 'here', id });
       return;
     case 'follower':
-      readOnFollower(raft, role, id);
+      startReadIndexOnFollower(raft, role, id);
       return;
     case 'pre_candidate':
     case 'candidate':
@@ -200,56 +218,56 @@ function read(raft: Raft, id: number): void {
 }
 
 /** One role may lead to the next at once: a replica alone goes all the way to leader. */
-function evaluate(raft: Raft): void {
+function evaluate(raft: RaftState): void {
   // Entries or a state that came after the replica began to stand may say that it is no voter.
-  if ('answers' in raft.role && !mayLead(raft)) becomeFollower(raft, raft.term, undefined);
-  if (raft.role.kind === 'pre_candidate') evaluatePreCandidate(raft, raft.role);
-  if (raft.role.kind === 'candidate') evaluateCandidate(raft, raft.role);
-  if (raft.role.kind === 'leader') evaluateLeader(raft, raft.role);
-  if (raft.leftOpen.length > 0) settleLeftOpen(raft);
+  if ('answers' in raft.role && !isEligibleToLead(raft)) becomeFollower(raft, raft.term, undefined);
+  if (raft.role.kind === 'pre_candidate') evaluatePreVotes(raft, raft.role);
+  if (raft.role.kind === 'candidate') evaluateElectionVotes(raft, raft.role);
+  if (raft.role.kind === 'leader') advanceRaftLeader(raft, raft.role);
+  if (raft.formerLeaderAcks.length > 0) completeFormerLeaderAcks(raft);
 }
 
 /** Asserts the invariants in the header. For tests and the simulator: it looks at the whole log. */
-export function checkInvariants(raft: Raft): void {
+export function checkRaftInvariants(raft: RaftState): void {
   const { log, commit, role } = raft;
-  checkLog(log);
-  checkOutbox(raft);
-  assert(log.start.index <= commit && commit <= lastIndex(log), 'raft invariant 1: commit lies within the log');
+  checkRaftLogInvariants(log);
+  checkOutboxInvariants(raft);
+  assert(log.start.index <= commit && commit <= lastLogIndex(log), 'raft invariant 1: commit lies within the log');
   const lastTerm = log.entries.at(-1)?.term ?? log.start.term;
   assert(lastTerm <= raft.term, 'raft invariant 2: the log holds no later term than the current one');
   checkDerived(raft);
   if (role.kind === 'candidate') {
     assert(raft.vote === raft.self, 'raft invariant 3: a candidate voted for itself');
-    assert(mayLead(raft), 'raft invariant 4: only a voter with a say, or one that removed itself, stands');
+    assert(isEligibleToLead(raft), 'raft invariant 4: only a voter with a say, or one that removed itself, stands');
   }
   if (role.kind === 'leader') checkLeader(raft, role);
 }
 
-function checkDerived({ epochs, memberships, log }: Raft): void {
-  checkEpochs(epochs);
+function checkDerived({ epochs, memberships, log }: RaftState): void {
+  checkEpochInvariants(epochs);
   for (const epoch of epochs) {
-    const body = entryAt(log, epoch.firstIndex)?.body;
+    const body = logEntryAtIndex(log, epoch.firstIndex)?.body;
     const isInLog = body?.kind === 'epoch' && body.leader === epoch.leader;
     assert(isInLog || epoch.firstIndex <= log.start.index, 'raft invariant 5: epochs are those of the log');
   }
-  memberships.forEach((placed, at) => {
-    const isInLog = entryAt(log, placed.index)?.body.kind === 'membership';
-    assert(isInLog || placed.index <= log.start.index, 'raft invariant 5: memberships are those of the log');
+  memberships.forEach((logged, at) => {
+    const isInLog = logEntryAtIndex(log, logged.index)?.body.kind === 'membership';
+    assert(isInLog || logged.index <= log.start.index, 'raft invariant 5: memberships are those of the log');
     const before = memberships[at - 1];
-    assert(before === undefined || before.index < placed.index, 'raft invariant 5: memberships are in order');
+    assert(before === undefined || before.index < logged.index, 'raft invariant 5: memberships are in order');
   });
 }
 
-function checkLeader(raft: Raft, role: LeaderRole): void {
+function checkLeader(raft: RaftState, role: LeaderRole): void {
   const { log } = raft;
   assert(raft.vote === raft.self, 'raft invariant 3: a leader voted for itself');
   const epoch = raft.epochs.at(-1);
   const isOwnEpoch = epoch?.term === raft.term && epoch.leader === raft.self;
   assert(isOwnEpoch && epoch.firstIndex === role.epochIndex, 'raft invariant 3: a leader began the latest epoch');
-  assert(mayLead(raft), 'raft invariant 4: only a voter with a say, or one that removes itself, leads');
+  assert(isEligibleToLead(raft), 'raft invariant 4: only a voter with a say, or one that removes itself, leads');
   for (const progress of role.progress.values()) {
-    checkProgress(progress, raft.options);
-    assert(progress.match <= lastIndex(log), 'a member holds nothing of this term that its leader does not');
+    checkFollowerProgressInvariants(progress, raft.options);
+    assert(progress.match <= lastLogIndex(log), 'a member holds nothing of this term that its leader does not');
   }
   role.pending.forEach((pending, at) => {
     const before = role.pending[at - 1];
@@ -262,8 +280,8 @@ function checkLeader(raft: Raft, role: LeaderRole): void {
  * The facts that go with a state of exactly the entries through `index`, for the replica that installs it. The index is
  * committed, and not before the start of the log.
  */
-export function statePoint(raft: Raft, index: LogIndex): StatePoint {
-  return pointAt(raft, index);
+export function committedSnapshotMetadata(raft: RaftState, index: LogIndex): RaftSnapshotMetadata {
+  return snapshotMetadataAtIndex(raft, index);
 }
 
 /**
@@ -271,11 +289,11 @@ export function statePoint(raft: Raft, index: LogIndex): StatePoint {
  * `state_installed`, in the same turn. If the answer is no, the state is dropped, and the core asks again for what it needs by
  * then.
  */
-export function mayInstall(raft: Raft, scope: StateScope, point: StatePoint): boolean {
-  return maySettleIn(raft, scope, point);
+export function mayInstallSnapshot(raft: RaftState, scope: SnapshotScope, point: RaftSnapshotMetadata): boolean {
+  return isSnapshotStillUsable(raft, scope, point);
 }
 
 /** The replica as a driver holds it. */
-export function raftCore(raft: Raft): Core<RaftEvent, RaftEffect> {
-  return { step: (event) => step(raft, event), checkInvariants: () => checkInvariants(raft) };
+export function wrapRaftForDriver(raft: RaftState): ReplicationCore<RaftEvent, RaftEffect> {
+  return { step: (event) => stepRaft(raft, event), checkInvariants: () => checkRaftInvariants(raft) };
 }

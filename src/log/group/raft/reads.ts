@@ -20,22 +20,22 @@
  * round, and no round is needed where the follower and the leader are a majority.
  */
 
-import { majorityOf, reachedBy } from '../../../replication/quorum.ts';
+import { highestValueAtQuorum, majoritySizeOf } from '../../../replication/quorum.ts';
 import type { NodeId } from '../../../replication/strategy.ts';
 import type { LogIndex } from './entry.ts';
-import type { ReadRefusal } from './events.ts';
-import { isFencedOut, membershipOf } from './log-changes.ts';
-import { electors, memberOf } from './membership.ts';
-import { notify, send } from './outbox.ts';
-import type { FollowerRole, LeaderRole, Raft } from './state.ts';
+import type { ReadIndexRefusalReason } from './events.ts';
+import { currentMembershipOf, isReplicaFencedOut } from './log-changes.ts';
+import { findRaftMember, votingMembersOf } from './membership.ts';
+import { emitRaftNotice, sendRaftMessage } from './outbox.ts';
+import type { FollowerRole, LeaderRole, RaftState } from './state.ts';
 
-export type ReadProof = 'quorum' | 'lease';
+export type LinearizableReadProof = 'quorum' | 'lease';
 
 type ReadOrigin =
   | { readonly kind: 'here'; readonly id: number }
   | { readonly kind: 'follower'; readonly node: NodeId; readonly request: number };
 
-export interface LeaderReads {
+export interface LeaderReadIndexState {
   /** Reads from before the first commit of the term. */
   early: ReadOrigin[];
   waiting: { readonly origin: ReadOrigin; readonly index: LogIndex; readonly round: number }[];
@@ -48,7 +48,7 @@ export interface LeaderReads {
   isLeaseForfeited: boolean;
 }
 
-export function createLeaderReads(): LeaderReads {
+export function createLeaderReadIndexState(): LeaderReadIndexState {
   return {
     early: [],
     waiting: [],
@@ -65,157 +65,167 @@ interface WaitingRead {
   readonly deadline: number;
 }
 
-interface AskedRead extends WaitingRead {
+interface RequestedRead extends WaitingRead {
   /** The first question that was sent after the read began. The answer to it, or to any later one, is new enough. */
   readonly since: number;
 }
 
-export interface FollowerReads {
+export interface FollowerReadIndexState {
   /** Reads for which no question was sent yet. */
   queued: WaitingRead[];
   /** Reads for which a question was sent, the latest one at `sentAt`. */
-  asked: { readonly request: number; readonly reads: readonly AskedRead[]; readonly sentAt: number } | undefined;
+  requested:
+    | { readonly request: number; readonly reads: readonly RequestedRead[]; readonly sentAt: number }
+    | undefined;
 }
 
-export function createFollowerReads(): FollowerReads {
-  return { queued: [], asked: undefined };
+export function createFollowerReadIndexState(): FollowerReadIndexState {
+  return { queued: [], requested: undefined };
 }
 
-function hasLease(raft: Raft, { reads }: LeaderRole): boolean {
+function hasLease(raft: RaftState, { reads }: LeaderRole): boolean {
   return raft.options.leaderChoice === 'elected' && !reads.isLeaseForfeited && raft.now < reads.leaseUntil;
 }
 
-export function readOnLeader(raft: Raft, role: LeaderRole, origin: ReadOrigin): void {
+export function startReadIndexOnLeader(raft: RaftState, role: LeaderRole, origin: ReadOrigin): void {
   const { reads } = role;
   if (raft.commit < role.epochIndex) reads.early.push(origin);
-  else if (hasLease(raft, role)) answer(raft, origin, raft.commit, 'lease');
-  else if (origin.kind === 'follower' && isMajorityWith(raft, origin.node)) answer(raft, origin, raft.commit, 'quorum');
+  else if (hasLease(raft, role)) respond(raft, origin, raft.commit, 'lease');
+  else if (origin.kind === 'follower' && isMajorityWith(raft, origin.node))
+    respond(raft, origin, raft.commit, 'quorum');
   else reads.waiting.push({ origin, index: raft.commit, round: reads.round + 1 });
 }
 
 /** A leader that is being removed is no elector, and neither is a learner. */
-function isMajorityWith(raft: Raft, follower: NodeId): boolean {
-  const all = electors(membershipOf(raft)!);
-  return all.filter(({ id }) => id === raft.self || id === follower).length >= majorityOf(all.length);
+function isMajorityWith(raft: RaftState, follower: NodeId): boolean {
+  const all = votingMembersOf(currentMembershipOf(raft)!);
+  return all.filter(({ id }) => id === raft.self || id === follower).length >= majoritySizeOf(all.length);
 }
 
-function answer(raft: Raft, origin: ReadOrigin, index: LogIndex, by: ReadProof): void {
-  if (origin.kind === 'here') notify(raft, { kind: 'read_ready', id: origin.id, index, by });
-  else send(raft, origin.node, { kind: 'read_index_response', request: origin.request, index, by });
+function respond(raft: RaftState, origin: ReadOrigin, index: LogIndex, by: LinearizableReadProof): void {
+  if (origin.kind === 'here') emitRaftNotice(raft, { kind: 'read_ready', id: origin.id, index, by });
+  else sendRaftMessage(raft, origin.node, { kind: 'read_index_response', request: origin.request, index, by });
 }
 
 /**
  * Answers the reads that heartbeat rounds have confirmed. `rounds` has the last round that each elector answered, the leader's
  * own included.
  */
-export function settleReads(raft: Raft, role: LeaderRole, rounds: readonly number[], majority: number): void {
+export function releaseConfirmedReads(
+  raft: RaftState,
+  role: LeaderRole,
+  rounds: readonly number[],
+  majority: number,
+): void {
   const { reads } = role;
   if (raft.commit >= role.epochIndex && reads.early.length > 0) {
     const early = reads.early;
     reads.early = [];
-    for (const origin of early) readOnLeader(raft, role, origin);
+    for (const origin of early) startReadIndexOnLeader(raft, role, origin);
   }
-  const confirmed = reachedBy(majority, rounds);
+  const confirmed = highestValueAtQuorum(majority, rounds);
   if (confirmed <= reads.confirmedRound) return;
   reads.confirmedRound = confirmed;
   extendLease(raft, reads, confirmed);
   const ready = reads.waiting.filter((read) => read.round <= confirmed);
   reads.waiting = reads.waiting.filter((read) => read.round > confirmed);
-  for (const { origin, index } of ready) answer(raft, origin, index, 'quorum');
+  for (const { origin, index } of ready) respond(raft, origin, index, 'quorum');
 }
 
-function extendLease(raft: Raft, reads: LeaderReads, confirmed: number): void {
+function extendLease(raft: RaftState, reads: LeaderReadIndexState, confirmed: number): void {
   const sentAt = reads.sent.find((sent) => sent.round === confirmed)?.at;
   reads.sent = reads.sent.filter((sent) => sent.round > confirmed);
   if (sentAt !== undefined && raft.options.leaseTicks > 0) reads.leaseUntil = sentAt + raft.options.leaseTicks;
 }
 
 /** Whether reads wait for a round that has not begun, and no earlier round is still on its way. */
-export function needsRound({ reads }: LeaderRole): boolean {
+export function readsNeedHeartbeatRound({ reads }: LeaderRole): boolean {
   const next = reads.waiting.at(-1)?.round;
   return next !== undefined && next > reads.round && reads.confirmedRound === reads.round;
 }
 
-export function refuseLeaderReads(raft: Raft, { reads }: LeaderRole): void {
+export function refusePendingLeaderReads(raft: RaftState, { reads }: LeaderRole): void {
   const origins = [...reads.early, ...reads.waiting.map((read) => read.origin)];
   for (const origin of origins) {
-    if (origin.kind === 'here') notify(raft, { kind: 'read_refused', id: origin.id, reason: 'leadership_lost' });
+    if (origin.kind === 'here')
+      emitRaftNotice(raft, { kind: 'read_refused', id: origin.id, reason: 'leadership_lost' });
   }
 }
 
-export function readOnFollower(raft: Raft, role: FollowerRole, id: number): void {
-  const membership = membershipOf(raft);
+export function startReadIndexOnFollower(raft: RaftState, role: FollowerRole, id: number): void {
+  const membership = currentMembershipOf(raft);
   // A witness could learn which index is new enough, but it has no documents to read.
-  if (membership !== undefined && memberOf(membership, raft.self)?.kind === 'witness') {
-    notify(raft, { kind: 'read_refused', id, reason: 'witness' });
+  if (membership !== undefined && findRaftMember(membership, raft.self)?.kind === 'witness') {
+    emitRaftNotice(raft, { kind: 'read_refused', id, reason: 'witness' });
     return;
   }
   if (role.leader === undefined) {
-    notify(raft, { kind: 'read_refused', id, reason: 'no_leader' });
+    emitRaftNotice(raft, { kind: 'read_refused', id, reason: 'no_leader' });
     return;
   }
   // A forced membership went on without this replica. Its state does not count until it has fetched the group's.
-  if (isFencedOut(raft)) {
-    notify(raft, { kind: 'read_refused', id, reason: 'no_leader' });
+  if (isReplicaFencedOut(raft)) {
+    emitRaftNotice(raft, { kind: 'read_refused', id, reason: 'no_leader' });
     return;
   }
   role.reads.queued.push({ id, deadline: raft.now + raft.options.readTicksMax });
-  askForIndex(raft, role);
+  requestIndexIfIdle(raft, role);
 }
 
-function askForIndex(raft: Raft, role: FollowerRole): void {
+function requestIndexIfIdle(raft: RaftState, role: FollowerRole): void {
   const { reads, leader } = role;
-  if (leader === undefined || reads.asked !== undefined || reads.queued.length === 0) return;
-  ask(raft, reads, leader);
+  if (leader === undefined || reads.requested !== undefined || reads.queued.length === 0) return;
+  sendReadIndexRequest(raft, reads, leader);
 }
 
-function ask(raft: Raft, reads: FollowerReads, leader: NodeId): void {
+function sendReadIndexRequest(raft: RaftState, reads: FollowerReadIndexState, leader: NodeId): void {
   const request = raft.nextReadRequest;
   raft.nextReadRequest += 1;
   const queued = reads.queued.map((read) => ({ ...read, since: request }));
-  reads.asked = { request, reads: [...(reads.asked?.reads ?? []), ...queued], sentAt: raft.now };
+  reads.requested = { request, reads: [...(reads.requested?.reads ?? []), ...queued], sentAt: raft.now };
   reads.queued = [];
-  send(raft, leader, { kind: 'read_index_request', request });
+  sendRaftMessage(raft, leader, { kind: 'read_index_request', request });
 }
 
 /**
  * If a leader answers slowly, there may be a later question already. Its answer to an earlier one still counts for the reads that
  * began before that one.
  */
-export function receiveReadIndex(
-  raft: Raft,
+export function receiveReadIndexResponse(
+  raft: RaftState,
   role: FollowerRole,
-  { request, index, by }: { readonly request: number; readonly index: LogIndex; readonly by: ReadProof },
+  { request, index, by }: { readonly request: number; readonly index: LogIndex; readonly by: LinearizableReadProof },
 ): void {
   const { reads } = role;
-  if (reads.asked === undefined || request > reads.asked.request) return;
-  const { reads: asked, request: latest } = reads.asked;
-  for (const { id, since } of asked) if (since <= request) notify(raft, { kind: 'read_ready', id, index, by });
-  const left = asked.filter(({ since }) => since > request);
-  reads.asked = request === latest || left.length === 0 ? undefined : { ...reads.asked, reads: left };
-  askForIndex(raft, role);
+  if (reads.requested === undefined || request > reads.requested.request) return;
+  const { reads: requested, request: latest } = reads.requested;
+  for (const { id, since } of requested)
+    if (since <= request) emitRaftNotice(raft, { kind: 'read_ready', id, index, by });
+  const left = requested.filter(({ since }) => since > request);
+  reads.requested = request === latest || left.length === 0 ? undefined : { ...reads.requested, reads: left };
+  requestIndexIfIdle(raft, role);
 }
 
 /** Asks again if a question or its answer was lost. Refuses reads that have waited too long. */
-export function tickFollowerReads(raft: Raft, role: FollowerRole): void {
+export function tickFollowerReads(raft: RaftState, role: FollowerRole): void {
   const { leader, reads } = role;
-  const all = [...(reads.asked?.reads ?? []), ...reads.queued];
+  const all = [...(reads.requested?.reads ?? []), ...reads.queued];
   if (all.length === 0) return;
   const isLate = ({ deadline }: WaitingRead) => raft.now >= deadline;
   refuse(raft, all.filter(isLate), 'timed_out');
   reads.queued = reads.queued.filter((read) => !isLate(read));
-  if (reads.asked === undefined) return;
-  const left = reads.asked.reads.filter((read) => !isLate(read));
-  const isOverdue = raft.now - reads.asked.sentAt >= 2 * raft.options.heartbeatTicks;
-  reads.asked = left.length === 0 ? undefined : { ...reads.asked, reads: left };
-  if (left.length > 0 && isOverdue && leader !== undefined) ask(raft, reads, leader);
-  else askForIndex(raft, role);
+  if (reads.requested === undefined) return;
+  const left = reads.requested.reads.filter((read) => !isLate(read));
+  const isOverdue = raft.now - reads.requested.sentAt >= 2 * raft.options.heartbeatTicks;
+  reads.requested = left.length === 0 ? undefined : { ...reads.requested, reads: left };
+  if (left.length > 0 && isOverdue && leader !== undefined) sendReadIndexRequest(raft, reads, leader);
+  else requestIndexIfIdle(raft, role);
 }
 
-export function refuseFollowerReads(raft: Raft, { reads }: FollowerRole): void {
-  refuse(raft, [...(reads.asked?.reads ?? []), ...reads.queued], 'no_leader');
+export function refusePendingFollowerReads(raft: RaftState, { reads }: FollowerRole): void {
+  refuse(raft, [...(reads.requested?.reads ?? []), ...reads.queued], 'no_leader');
 }
 
-function refuse(raft: Raft, reads: readonly WaitingRead[], reason: ReadRefusal): void {
-  for (const { id } of reads) notify(raft, { kind: 'read_refused', id, reason });
+function refuse(raft: RaftState, reads: readonly WaitingRead[], reason: ReadIndexRefusalReason): void {
+  for (const { id } of reads) emitRaftNotice(raft, { kind: 'read_refused', id, reason });
 }

@@ -2,36 +2,47 @@
 
 import type { NodeId } from '../../../replication/strategy.ts';
 import {
-  isDeafTo,
-  isForcing,
+  isForcingLeadership,
   receivePreVoteRequest,
   receivePreVoteResponse,
   receiveTimeoutNow,
   receiveVoteRequest,
   receiveVoteResponse,
+  refusesVoteForLiveLeader,
 } from './candidate.ts';
-import type { Term } from './entry.ts';
-import { receiveAppend, receiveHeartbeat, receiveStateOffer } from './follower.ts';
-import type { AppendAccepted, AppendRejected, HeartbeatResponse, RaftMessage, ReadIndexRequest } from './messages.ts';
-import { forgetHeld, send } from './outbox.ts';
-import { readOnLeader, receiveReadIndex } from './reads.ts';
-import { heardFrom, receiveAccepted, receiveHeartbeatResponse, receiveRejected } from './replicate.ts';
+import type { RaftTerm } from './entry.ts';
+import { receiveAppendEntries, receiveLeaderHeartbeat, receiveSnapshotOffer } from './follower.ts';
+import type {
+  AppendEntriesAccepted,
+  AppendEntriesRejected,
+  RaftHeartbeatResponse,
+  RaftMessage,
+  ReadIndexRequest,
+} from './messages.ts';
+import { dropHeldRaftMessages, sendRaftMessage } from './outbox.ts';
+import { receiveReadIndexResponse, startReadIndexOnLeader } from './reads.ts';
+import {
+  receiveAppendEntriesAccepted,
+  receiveAppendEntriesRejected,
+  receiveHeartbeatResponse,
+  recordFollowerContact,
+} from './replicate.ts';
 import { becomeFollower } from './roles.ts';
-import type { Raft } from './state.ts';
+import type { RaftState } from './state.ts';
 
 /** Compares the lineage first, and then the term: terms count only among replicas that agree on the members of the group. */
-export function receive(raft: Raft, from: NodeId, message: RaftMessage): void {
-  if (isForcing(raft.role)) return;
+export function receiveRaftMessage(raft: RaftState, from: NodeId, message: RaftMessage): void {
+  if (isForcingLeadership(raft.role)) return;
   if (message.lineage > raft.lineage) enterLineage(raft, message.lineage);
   // A pre-vote changes no term. The replica that gives it may be in a lower one, and the answer names the term that it is for.
   const isOfLowerTerm = message.term < raft.term && message.kind !== 'pre_vote_response';
   const isBehind = message.lineage < raft.lineage || isOfLowerTerm;
   if (isBehind) {
-    if (wantsAnswer(message)) send(raft, from, { kind: 'fenced' });
+    if (expectsResponse(message)) sendRaftMessage(raft, from, { kind: 'fenced' });
     return;
   }
   if (message.term > raft.term) {
-    if (message.kind === 'vote_request' && isDeafTo(raft, message)) return;
+    if (message.kind === 'vote_request' && refusesVoteForLiveLeader(raft, message)) return;
     // A request for a pre-vote must not change the term yet (thesis §9.6).
     if (message.kind !== 'pre_vote_request') becomeFollower(raft, message.term, undefined);
   }
@@ -39,14 +50,14 @@ export function receive(raft: Raft, from: NodeId, message: RaftMessage): void {
 }
 
 /** Others went on under a forced membership, so this replica loses its role and its promises. */
-function enterLineage(raft: Raft, lineage: Term): void {
+function enterLineage(raft: RaftState, lineage: RaftTerm): void {
   raft.lineage = lineage;
   raft.outbox.unsaved.hardState = true;
-  forgetHeld(raft.outbox);
+  dropHeldRaftMessages(raft.outbox);
   becomeFollower(raft, raft.term, undefined);
 }
 
-function wantsAnswer({ kind }: RaftMessage): boolean {
+function expectsResponse({ kind }: RaftMessage): boolean {
   switch (kind) {
     case 'pre_vote_request':
     case 'vote_request':
@@ -67,7 +78,7 @@ function wantsAnswer({ kind }: RaftMessage): boolean {
   }
 }
 
-function dispatch(raft: Raft, from: NodeId, message: RaftMessage): void {
+function dispatch(raft: RaftState, from: NodeId, message: RaftMessage): void {
   switch (message.kind) {
     case 'pre_vote_request':
       receivePreVoteRequest(raft, from, message);
@@ -82,19 +93,19 @@ function dispatch(raft: Raft, from: NodeId, message: RaftMessage): void {
       receiveVoteResponse(raft, from, message);
       return;
     case 'append_request':
-      receiveAppend(raft, from, message);
+      receiveAppendEntries(raft, from, message);
       return;
     case 'heartbeat_request':
-      receiveHeartbeat(raft, from, message);
+      receiveLeaderHeartbeat(raft, from, message);
       return;
     case 'state_offer':
-      receiveStateOffer(raft, from, message);
+      receiveSnapshotOffer(raft, from, message);
       return;
     case 'timeout_now':
       receiveTimeoutNow(raft);
       return;
     case 'read_index_response':
-      if (raft.role.kind === 'follower') receiveReadIndex(raft, raft.role, message);
+      if (raft.role.kind === 'follower') receiveReadIndexResponse(raft, raft.role, message);
       return;
     case 'append_accepted':
     case 'append_rejected':
@@ -108,25 +119,25 @@ function dispatch(raft: Raft, from: NodeId, message: RaftMessage): void {
   }
 }
 
-type ToLeader = AppendAccepted | AppendRejected | HeartbeatResponse | ReadIndexRequest;
+type ToLeader = AppendEntriesAccepted | AppendEntriesRejected | RaftHeartbeatResponse | ReadIndexRequest;
 
-function dispatchToLeader(raft: Raft, from: NodeId, message: ToLeader): void {
+function dispatchToLeader(raft: RaftState, from: NodeId, message: ToLeader): void {
   const { role } = raft;
   if (role.kind !== 'leader') return;
-  const progress = heardFrom(raft, role, from);
+  const progress = recordFollowerContact(raft, role, from);
   if (progress === undefined) return;
   switch (message.kind) {
     case 'append_accepted':
-      receiveAccepted(raft, progress, message);
+      receiveAppendEntriesAccepted(raft, progress, message);
       return;
     case 'append_rejected':
-      receiveRejected(raft, { from, progress }, message);
+      receiveAppendEntriesRejected(raft, { from, progress }, message);
       return;
     case 'heartbeat_response':
       receiveHeartbeatResponse(raft, progress, message);
       return;
     case 'read_index_request':
-      readOnLeader(raft, role, { kind: 'follower', node: from, request: message.request });
+      startReadIndexOnLeader(raft, role, { kind: 'follower', node: from, request: message.request });
       return;
   }
 }

@@ -1,58 +1,59 @@
 /** Changes the members of a leader's group, one at a time; membership.ts says why. */
 
-import { majorityOf } from '../../../replication/quorum.ts';
+import { majoritySizeOf } from '../../../replication/quorum.ts';
 import type { NodeId } from '../../../replication/strategy.ts';
-import type { Membership } from './entry.ts';
-import type { MembershipOutcome } from './events.ts';
-import { lastIndex } from './log.ts';
-import { appendOwn, isMembershipCommitted, membershipOf } from './log-changes.ts';
+import type { RaftMembership } from './entry.ts';
+import type { MembershipChangeOutcome } from './events.ts';
+import { lastLogIndex } from './log.ts';
+import { appendEntryInCurrentTerm, currentMembershipOf, isMembershipCommitted } from './log-changes.ts';
 import type { MembershipChange } from './membership.ts';
-import { changed, electors, hasSay, partnerIn } from './membership.ts';
-import { notify } from './outbox.ts';
-import { syncProgress } from './replicate.ts';
-import type { LeaderRole, Raft } from './state.ts';
+import { applyMembershipChange, coPromotedLearnerOf, isMembershipUnfenced, votingMembersOf } from './membership.ts';
+import { emitRaftNotice } from './outbox.ts';
+import { syncProgressWithMembership } from './replicate.ts';
+import type { LeaderRole, RaftState } from './state.ts';
 
-export function changeMembership(raft: Raft, id: number, change: MembershipChange): void {
-  const end = (outcome: MembershipOutcome) => notify(raft, { kind: 'membership_change_ended', id, outcome });
+export function proposeMembershipChange(raft: RaftState, id: number, change: MembershipChange): void {
+  const end = (outcome: MembershipChangeOutcome) =>
+    emitRaftNotice(raft, { kind: 'membership_change_ended', id, outcome });
   const { role } = raft;
-  const membership = membershipOf(raft);
+  const membership = currentMembershipOf(raft);
   if (role.kind !== 'leader' || membership === undefined) {
-    end(takeVoteBack(raft, change));
+    end(revokeSecondVoter(raft, change));
     return;
   }
-  const obstacle = obstacleTo(raft, role, change);
-  if (obstacle !== undefined) {
-    end(obstacle);
+  const blocker = changeBlockerOf(raft, role, change);
+  if (blocker !== undefined) {
+    end(blocker);
     return;
   }
-  const result = changed(membership, change);
+  const result = applyMembershipChange(membership, change);
   if (result.kind !== 'changed') {
     end(result.kind);
     return;
   }
-  if (isBeyondReach(raft, role, result.membership)) {
+  if (lacksActiveMajority(raft, role, result.membership)) {
     end('no_majority');
     return;
   }
-  if (electors(membership).length === 1) raft.aloneIn = raft.term;
-  if (!isNeededIn(result.membership, raft.self)) raft.aloneIn = undefined;
-  const index = appendOwn(raft, { kind: 'membership', membership: result.membership });
-  role.change = { id, index, isPaired: partnerIn(change) !== undefined };
-  syncProgress(raft, role);
+  if (votingMembersOf(membership).length === 1) raft.soleVoterTerm = raft.term;
+  if (!isNeededIn(result.membership, raft.self)) raft.soleVoterTerm = undefined;
+  const index = appendEntryInCurrentTerm(raft, { kind: 'membership', membership: result.membership });
+  role.change = { id, index, isPaired: coPromotedLearnerOf(change) !== undefined };
+  syncProgressWithMembership(raft, role);
 }
 
 /**
  * Whether the leader has given two members their votes, and a crash could make it forget that. These two are a majority. If they
  * knew of it, or counted for a commit, the leader could come back as the only elector and contradict them.
  */
-export function awaitsOwnDisk({ log }: Raft, { change }: LeaderRole): boolean {
+export function isMembershipAwaitingFsync({ log }: RaftState, { change }: LeaderRole): boolean {
   return change?.isPaired === true && log.persisted < change.index;
 }
 
 /** Whether every majority includes this member. */
-function isNeededIn(membership: Membership, node: NodeId): boolean {
-  const counted = electors(membership);
-  return counted.length <= 2 && counted.some(({ id }) => id === node);
+function isNeededIn(membership: RaftMembership, node: NodeId): boolean {
+  const voting = votingMembersOf(membership);
+  return voting.length <= 2 && voting.some(({ id }) => id === node);
 }
 
 /**
@@ -62,51 +63,61 @@ function isNeededIn(membership: Membership, node: NodeId): boolean {
  * committed entry. It may still append in its term, as a leader may that has not noticed the silence yet. A restart ends this
  * right, because the replica may have sent a membership that its own disk did not get.
  */
-export function mayTakeVoteBack(raft: Raft, from: NodeId): boolean {
-  return raft.aloneIn === raft.term && from !== raft.self && hasSay(membershipOf(raft), raft.lineage);
+export function mayRevokeSecondVoter(raft: RaftState, from: NodeId): boolean {
+  return (
+    raft.soleVoterTerm === raft.term &&
+    from !== raft.self &&
+    isMembershipUnfenced(currentMembershipOf(raft), raft.lineage)
+  );
 }
 
 /** The only change that a replica makes while it does not lead. Its next election commits the change. */
-function takeVoteBack(raft: Raft, change: MembershipChange): MembershipOutcome {
-  const membership = membershipOf(raft);
-  if (membership === undefined || change.kind !== 'leave_behind' || !mayTakeVoteBack(raft, change.node))
+function revokeSecondVoter(raft: RaftState, change: MembershipChange): MembershipChangeOutcome {
+  const membership = currentMembershipOf(raft);
+  if (membership === undefined || change.kind !== 'leave_behind' || !mayRevokeSecondVoter(raft, change.node))
     return 'not_leader';
-  const result = changed(membership, change);
+  const result = applyMembershipChange(membership, change);
   if (result.kind !== 'changed') return result.kind;
-  appendOwn(raft, { kind: 'membership', membership: result.membership });
+  appendEntryInCurrentTerm(raft, { kind: 'membership', membership: result.membership });
   return 'unknown';
 }
 
-function obstacleTo(raft: Raft, role: LeaderRole, change: MembershipChange): MembershipOutcome | undefined {
+function changeBlockerOf(
+  raft: RaftState,
+  role: LeaderRole,
+  change: MembershipChange,
+): MembershipChangeOutcome | undefined {
   // The erratum to thesis §4.1: an earlier change may still be alive until the leader has committed an entry of its own term.
   if (raft.commit < role.epochIndex) return 'not_ready';
   if (role.transfer !== undefined) return 'transferring';
   if (!isMembershipCommitted(raft)) return 'change_in_progress';
-  const partner = partnerIn(change);
-  if (partner !== undefined && !isCaughtUp(raft, role, partner)) return 'lagging';
+  const partner = coPromotedLearnerOf(change);
+  if (partner !== undefined && !isLearnerCaughtUp(raft, role, partner)) return 'lagging';
   if (change.kind !== 'promote_learner' && change.kind !== 'demote') return undefined;
-  return isCaughtUp(raft, role, change.kind === 'demote' ? change.successor : change.node) ? undefined : 'lagging';
+  return isLearnerCaughtUp(raft, role, change.kind === 'demote' ? change.successor : change.node)
+    ? undefined
+    : 'lagging';
 }
 
 /** Whether a learner could vote and confirm writes at once. Otherwise it would only make a majority harder to reach. */
-export function isCaughtUp(raft: Raft, role: LeaderRole, id: NodeId): boolean {
-  const last = lastIndex(raft.log);
+export function isLearnerCaughtUp(raft: RaftState, role: LeaderRole, id: NodeId): boolean {
+  const last = lastLogIndex(raft.log);
   const lag = last - (role.progress.get(id)?.match ?? last);
   return hasMembership(raft, role, id) && lag <= raft.options.promotionLagEntriesMax;
 }
 
 /** Whether a member takes part. A member that stopped a moment ago still seems to be in touch, but confirms no change. */
-export function isFollowing(raft: Raft, role: LeaderRole, id: NodeId): boolean {
-  return isInTouch(raft, role, id) && hasMembership(raft, role, id);
+export function isActiveFollower(raft: RaftState, role: LeaderRole, id: NodeId): boolean {
+  return isMemberRecentlyActive(raft, role, id) && hasMembership(raft, role, id);
 }
 
 /** A learner gives no vote before it has a membership, however short the log is. */
-function hasMembership(raft: Raft, role: LeaderRole, id: NodeId): boolean {
-  const match = role.progress.get(id)?.match ?? lastIndex(raft.log);
+function hasMembership(raft: RaftState, role: LeaderRole, id: NodeId): boolean {
+  const match = role.progress.get(id)?.match ?? lastLogIndex(raft.log);
   return match >= (raft.memberships.at(-1)?.index ?? 0);
 }
 
-export function isInTouch(raft: Raft, role: LeaderRole, id: NodeId): boolean {
+export function isMemberRecentlyActive(raft: RaftState, role: LeaderRole, id: NodeId): boolean {
   return raft.now - (role.progress.get(id)?.heardAt ?? raft.now) < raft.options.electionTicksMin;
 }
 
@@ -114,16 +125,16 @@ export function isInTouch(raft: Raft, role: LeaderRole, id: NodeId): boolean {
  * Whether too few members of the new membership are in touch. It counts at once, so it would end this leadership, and no leader
  * could take the change back. A new member counts as in touch, because the node has just spoken with it.
  */
-function isBeyondReach(raft: Raft, role: LeaderRole, next: Membership): boolean {
-  const counted = electors(next);
-  const inTouch = counted.filter(({ id }) => isInTouch(raft, role, id));
-  return inTouch.length < majorityOf(counted.length);
+function lacksActiveMajority(raft: RaftState, role: LeaderRole, next: RaftMembership): boolean {
+  const voting = votingMembersOf(next);
+  const active = voting.filter(({ id }) => isMemberRecentlyActive(raft, role, id));
+  return active.length < majoritySizeOf(voting.length);
 }
 
 /** Answers the request once the change is committed. */
-export function settleChange(raft: Raft, role: LeaderRole): void {
+export function completeMembershipChange(raft: RaftState, role: LeaderRole): void {
   const { change } = role;
   if (change === undefined || change.index > raft.commit) return;
   role.change = undefined;
-  notify(raft, { kind: 'membership_change_ended', id: change.id, outcome: 'committed' });
+  emitRaftNotice(raft, { kind: 'membership_change_ended', id: change.id, outcome: 'committed' });
 }

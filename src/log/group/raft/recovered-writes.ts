@@ -12,16 +12,19 @@
  * It does no harm to hand over too much: a revision that the leader has already changes nothing.
  */
 
-import type { Entry, Epoch } from './entry.ts';
-import { epochAt } from './epochs.ts';
+import type { LeaderEpoch, RaftLogEntry } from './entry.ts';
+import { leaderEpochAtIndex } from './epochs.ts';
 import type { RaftNotice } from './events.ts';
 
 /** Notices that hand over the data among `entries`, one for each epoch. */
-export function handOver(entries: readonly Entry[], epochs: readonly Epoch[]): RaftNotice[] {
-  const byEpoch = new Map<Epoch | undefined, Entry[]>();
+export function noticesForTruncatedEntries(
+  entries: readonly RaftLogEntry[],
+  epochs: readonly LeaderEpoch[],
+): RaftNotice[] {
+  const byEpoch = new Map<LeaderEpoch | undefined, RaftLogEntry[]>();
   for (const entry of entries) {
     if (entry.body.kind !== 'data') continue;
-    const epoch = epochAt(epochs, entry.index);
+    const epoch = leaderEpochAtIndex(epochs, entry.index);
     const group = byEpoch.get(epoch);
     if (group === undefined) byEpoch.set(epoch, [entry]);
     else group.push(entry);

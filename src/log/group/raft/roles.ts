@@ -2,76 +2,76 @@
 
 import { assert } from '../../../errors/errors.ts';
 import type { NodeId } from '../../../replication/strategy.ts';
-import { leaveOpen } from './acknowledging.ts';
-import type { LogIndex, Term } from './entry.ts';
-import { greater, lesser, plus } from './entry.ts';
-import { entriesBetween, lastIndex } from './log.ts';
-import { membershipAt, membershipOf } from './log-changes.ts';
-import { hasSay, memberOf } from './membership.ts';
-import { forgetHeld, notify } from './outbox.ts';
-import { createFollowerReads, refuseFollowerReads, refuseLeaderReads } from './reads.ts';
-import type { FollowerRole, Raft, Role } from './state.ts';
+import { keepPendingAcksOnStepDown } from './acknowledging.ts';
+import type { LogIndex, RaftTerm } from './entry.ts';
+import { maxLogIndex, minLogIndex, offsetLogIndex } from './entry.ts';
+import { lastLogIndex, logEntriesBetween } from './log.ts';
+import { currentMembershipOf, membershipAtIndex } from './log-changes.ts';
+import { findRaftMember, isMembershipUnfenced } from './membership.ts';
+import { dropHeldRaftMessages, emitRaftNotice } from './outbox.ts';
+import { createFollowerReadIndexState, refusePendingFollowerReads, refusePendingLeaderReads } from './reads.ts';
+import type { FollowerRole, RaftRoleState, RaftState } from './state.ts';
 
-export function followerRole(leader: NodeId | undefined): FollowerRole {
-  return { kind: 'follower', leader, reads: createFollowerReads() };
+export function createFollowerRole(leader: NodeId | undefined): FollowerRole {
+  return { kind: 'follower', leader, reads: createFollowerReadIndexState() };
 }
 
 /** Follows in `term`, which is the current one or a later one. */
-export function becomeFollower(raft: Raft, term: Term, leader: NodeId | undefined): void {
+export function becomeFollower(raft: RaftState, term: RaftTerm, leader: NodeId | undefined): void {
   const wasFollowing = raft.role.kind === 'follower' && raft.role.leader !== undefined;
-  if (term > raft.term) enterTerm(raft, term, undefined);
+  if (term > raft.term) enterNewTerm(raft, term, undefined);
   // A follower that learns of a new term, but not of its leader, goes on waiting and does not start its wait again.
   if (raft.role.kind !== 'follower' || wasFollowing) resetElectionTimer(raft);
-  changeRole(raft, followerRole(leader));
+  changeRaftRole(raft, createFollowerRole(leader));
 }
 
 /** Enters a new term, and drops messages with promises of an earlier one. */
-export function enterTerm(raft: Raft, term: Term, vote: NodeId | undefined): void {
+export function enterNewTerm(raft: RaftState, term: RaftTerm, vote: NodeId | undefined): void {
   assert(term > raft.term, 'raft invariant 2: terms only rise');
   raft.term = term;
   raft.goneLeader = undefined;
   raft.vote = vote;
   raft.outbox.unsaved.hardState = true;
-  forgetHeld(raft.outbox);
+  dropHeldRaftMessages(raft.outbox);
 }
 
-export function changeRole(raft: Raft, role: Role): void {
+export function changeRaftRole(raft: RaftState, role: RaftRoleState): void {
   leaveRole(raft, raft.role, role);
   raft.role = role;
 }
 
-function leaveRole(raft: Raft, old: Role, next: Role): void {
+function leaveRole(raft: RaftState, old: RaftRoleState, next: RaftRoleState): void {
   switch (old.kind) {
     case 'follower':
-      refuseFollowerReads(raft, old);
+      refusePendingFollowerReads(raft, old);
       return;
     case 'pre_candidate':
     case 'candidate':
       endPromotion(raft, old.promotion, next);
       return;
     case 'leader':
-      leaveOpen(raft, old);
-      refuseLeaderReads(raft, old);
+      keepPendingAcksOnStepDown(raft, old);
+      refusePendingLeaderReads(raft, old);
       if (old.transfer?.id !== undefined)
-        notify(raft, { kind: 'transfer_ended', id: old.transfer.id, outcome: 'done' });
+        emitRaftNotice(raft, { kind: 'transfer_ended', id: old.transfer.id, outcome: 'done' });
       if (old.change !== undefined)
-        notify(raft, { kind: 'membership_change_ended', id: old.change.id, outcome: 'unknown' });
+        emitRaftNotice(raft, { kind: 'membership_change_ended', id: old.change.id, outcome: 'unknown' });
       return;
   }
 }
 
-function endPromotion(raft: Raft, id: number | undefined, next: Role): void {
+function endPromotion(raft: RaftState, id: number | undefined, next: RaftRoleState): void {
   const goesOn = 'promotion' in next && next.promotion === id;
   if (id === undefined || goesOn) return;
-  notify(raft, { kind: 'promotion_ended', id, outcome: next.kind === 'leader' ? 'elected' : 'not_elected' });
+  emitRaftNotice(raft, { kind: 'promotion_ended', id, outcome: next.kind === 'leader' ? 'elected' : 'not_elected' });
 }
 
 /** Begins a new wait of a random length, so that replicas seldom stand at the same moment (§5.2). */
-export function resetElectionTimer(raft: Raft): void {
+export function resetElectionTimer(raft: RaftState): void {
   const { electionTicksMin, electionTicksMax } = raft.options;
   raft.electionTimerStart = raft.now;
   if (raft.goneLeader !== undefined) {
-    raft.electionTicks = 1 + 2 * turnOf(raft);
+    raft.electionTicks = 1 + 2 * electionRankOf(raft);
     return;
   }
   raft.electionTicks = electionTicksMin + Math.floor(raft.random * (electionTicksMax - electionTicksMin));
@@ -81,7 +81,7 @@ export function resetElectionTimer(raft: Raft): void {
  * Several replicas may hear at the same moment that their leader is gone. They stand one after the other, so that they do not
  * split the votes.
  */
-function turnOf({ goneLeader, memberships, self }: Raft): number {
+function electionRankOf({ goneLeader, memberships, self }: RaftState): number {
   const members = memberships.at(-1)?.membership.members ?? [];
   return members.filter(({ id, kind }) => kind === 'voter' && id !== goneLeader && id < self).length;
 }
@@ -94,9 +94,9 @@ function turnOf({ goneLeader, memberships, self }: Raft): number {
  * After the time of an election, others have certainly gone on without a leader that was stopped, so it steps down at once. A
  * follower gets the time of two heartbeats to read its leader's messages.
  */
-export function forgiveSilence(raft: Raft, missed: number): void {
+export function extendTimeoutsAfterPause(raft: RaftState, missed: number): void {
   if (missed >= raft.options.electionTicksMax) {
-    if (raft.role.kind === 'follower' && raft.role.leader !== undefined) forgiveLongSilence(raft);
+    if (raft.role.kind === 'follower' && raft.role.leader !== undefined) extendTimeoutsAfterLongPause(raft);
     return;
   }
   raft.electionTimerStart += missed;
@@ -105,19 +105,19 @@ export function forgiveSilence(raft: Raft, missed: number): void {
   for (const progress of raft.role.progress.values()) progress.heardAt += missed;
 }
 
-function forgiveLongSilence(raft: Raft): void {
+function extendTimeoutsAfterLongPause(raft: RaftState): void {
   const { electionTicksMin, heartbeatTicks } = raft.options;
-  const since = (patience: number) => raft.now - Math.max(0, patience - 2 * heartbeatTicks);
+  const since = (timeoutTicks: number) => raft.now - Math.max(0, timeoutTicks - 2 * heartbeatTicks);
   raft.electionTimerStart = Math.max(raft.electionTimerStart, since(raft.electionTicks));
   raft.leaderHeardAt = Math.max(raft.leaderHeardAt, since(electionTicksMin));
 }
 
-export function isElectionDue(raft: Raft): boolean {
+export function isElectionDue(raft: RaftState): boolean {
   return raft.now - raft.electionTimerStart >= raft.electionTicks;
 }
 
 /** Whether a leader was heard so recently that no replica needs to stand (thesis §4.2.3). Leases rely on this. */
-export function isLeaderAlive(raft: Raft): boolean {
+export function isLeaderAlive(raft: RaftState): boolean {
   return raft.role.kind === 'leader' || raft.now - raft.leaderHeardAt < raft.options.electionTicksMin;
 }
 
@@ -125,7 +125,7 @@ export function isLeaderAlive(raft: Raft): boolean {
  * Whether the disk has not answered for too long: see `diskSilenceTicksMax`. This replica could then neither give a vote nor
  * remember its own term.
  */
-export function isDiskSilent({ diskSilence, options }: Raft): boolean {
+export function isDiskUnresponsive({ diskSilence, options }: RaftState): boolean {
   return diskSilence >= options.diskSilenceTicksMax;
 }
 
@@ -133,10 +133,10 @@ export function isDiskSilent({ diskSilence, options }: Raft): boolean {
  * Whether this replica may lead: only a voter in a membership that has a say may. A leader that removed itself may, too, until
  * its removal is committed.
  */
-export function mayLead(raft: Raft): boolean {
-  const membership = membershipOf(raft);
-  if (!hasSay(membership, raft.lineage)) return false;
-  const own = memberOf(membership, raft.self);
+export function isEligibleToLead(raft: RaftState): boolean {
+  const membership = currentMembershipOf(raft);
+  if (!isMembershipUnfenced(membership, raft.lineage)) return false;
+  const own = findRaftMember(membership, raft.self);
   return own === undefined ? isLeaving(raft) : own.kind === 'voter';
 }
 
@@ -149,10 +149,11 @@ export function mayLead(raft: Raft): boolean {
  * when it is taken in again, perhaps as a witness without data. So this is true only of a replica that led the last term of its
  * log.
  */
-function isLeaving({ commit, epochs, lineage, memberships, self }: Raft): boolean {
+function isLeaving({ commit, epochs, lineage, memberships, self }: RaftState): boolean {
   const [before, latest] = memberships.slice(-2);
   if (before === undefined || latest === undefined || latest.index <= commit) return false;
-  const wasVoter = hasSay(before.membership, lineage) && memberOf(before.membership, self)?.kind === 'voter';
+  const wasVoter =
+    isMembershipUnfenced(before.membership, lineage) && findRaftMember(before.membership, self)?.kind === 'voter';
   return wasVoter && epochs.at(-1)?.leader === self;
 }
 
@@ -161,11 +162,11 @@ function isLeaving({ commit, epochs, lineage, memberships, self }: Raft): boolea
  * committed before that membership is. So the state machine knows that the lost side may have had other entries at the same
  * indexes.
  */
-export function commitThrough(raft: Raft, index: LogIndex): void {
-  const through = lesser(greater(index, raft.commit), lastIndex(raft.log));
-  const lineage = membershipAt(raft, through)?.lineage ?? 0;
+export function advanceCommitIndex(raft: RaftState, index: LogIndex): void {
+  const through = minLogIndex(maxLogIndex(index, raft.commit), lastLogIndex(raft.log));
+  const lineage = membershipAtIndex(raft, through)?.lineage ?? 0;
   if (through === raft.commit || lineage < raft.lineage) return;
-  const entries = entriesBetween(raft.log, plus(raft.commit, 1), through);
+  const entries = logEntriesBetween(raft.log, offsetLogIndex(raft.commit, 1), through);
   raft.commit = through;
   raft.effects.push({ kind: 'apply', entries });
 }

@@ -1,15 +1,15 @@
 /** The state of a Raft core, and its options. Only the files of this folder change it, only within a step. */
 
 import type { NodeId } from '../../../replication/strategy.ts';
-import type { AckRule, Durability } from './ack-policy.ts';
-import type { Epoch, LogIndex, LogPosition, Term } from './entry.ts';
-import type { RaftEffect, RoleName, StateScope } from './events.ts';
-import type { Log } from './log.ts';
-import type { PlacedMembership } from './membership.ts';
+import type { AckPolicyWithTimeout, LogDurabilityState } from './ack-policy.ts';
+import type { LeaderEpoch, LogIndex, LogPosition, RaftTerm } from './entry.ts';
+import type { RaftEffect, RaftRoleName, SnapshotScope } from './events.ts';
+import type { InMemoryRaftLog } from './log.ts';
+import type { LoggedMembership } from './membership.ts';
 import type { CandidacyReason } from './messages.ts';
-import type { Outbox } from './outbox.ts';
-import type { Progress } from './progress.ts';
-import type { FollowerReads, LeaderReads } from './reads.ts';
+import type { RaftOutbox } from './outbox.ts';
+import type { FollowerProgress } from './progress.ts';
+import type { FollowerReadIndexState, LeaderReadIndexState } from './reads.ts';
 
 export interface RaftOptions {
   /**
@@ -64,22 +64,22 @@ export const raftDefaults: RaftOptions = {
   readTicksMax: 80,
 };
 
-/** The ticks between two heartbeats of a resting group: see `restTicks` in driver.ts. */
-export function restTicksOf({ electionTicksMin }: RaftOptions): number {
+/** The ticks between two heartbeats of a resting group: see `idleTicks` in driver.ts. */
+export function idleHeartbeatTicksOf({ electionTicksMin }: RaftOptions): number {
   return Math.max(1, Math.floor(electionTicksMin / 4));
 }
 
-interface StateAsked {
+interface RequestedSnapshot {
   readonly from: NodeId;
   readonly atTick: number;
-  readonly scope: StateScope;
+  readonly scope: SnapshotScope;
 }
 
 export interface FollowerRole {
   readonly kind: 'follower';
   /** Undefined until a leader was heard in this term. */
   leader: NodeId | undefined;
-  readonly reads: FollowerReads;
+  readonly reads: FollowerReadIndexState;
 }
 
 export interface PreCandidateRole {
@@ -101,76 +101,76 @@ export interface CandidateRole {
 }
 
 /** A proposal whose client has no answer yet. */
-export interface PendingAck {
+export interface PendingProposalAck {
   readonly id: number;
   readonly position: LogPosition;
-  readonly rule: AckRule;
+  readonly rule: AckPolicyWithTimeout;
   /** Tick at which the rule's timeout ends; Infinity with `block`. */
   readonly deadline: number;
 }
 
 /** A proposal from the time when this replica led. */
-export interface LeftOpen extends PendingAck {
+export interface FormerLeaderPendingAck extends PendingProposalAck {
   /** How far each member had the log when this replica stopped leading. */
-  readonly known: Durability;
-  readonly lineage: Term;
+  readonly durability: LogDurabilityState;
+  readonly lineage: RaftTerm;
 }
 
-export interface Transfer {
+export interface LeadershipTransferState {
   /** Undefined: the leader began the transfer by itself. */
   readonly id: number | undefined;
   readonly to: NodeId;
   readonly deadline: number;
   /** The target was told to stand. */
-  readonly isTold: boolean;
+  readonly isTimeoutNowSent: boolean;
 }
 
 export interface LeaderRole {
   readonly kind: 'leader';
   /** The progress of every other member. */
-  readonly progress: Map<NodeId, Progress>;
+  readonly progress: Map<NodeId, FollowerProgress>;
   /** Index of the entry that began this term. */
   readonly epochIndex: LogIndex;
-  pending: PendingAck[];
+  pending: PendingProposalAck[];
   uncommittedBytes: number;
   heartbeatAt: number;
   /** When the leader last spoke to the members that were left behind. */
-  greetedAt: number;
-  readonly reads: LeaderReads;
-  transfer: Transfer | undefined;
+  formerMembersProbedAt: number;
+  readonly reads: LeaderReadIndexState;
+  transfer: LeadershipTransferState | undefined;
   /** A membership change under way: the client's id, the entry's index, and whether two members get their votes. */
   change: { readonly id: number; readonly index: LogIndex; readonly isPaired: boolean } | undefined;
 }
 
-export type Role = FollowerRole | PreCandidateRole | CandidateRole | LeaderRole;
+export type RaftRoleState = FollowerRole | PreCandidateRole | CandidateRole | LeaderRole;
 
-export interface Told {
-  readonly role: RoleName;
-  readonly term: Term | undefined;
+export interface AnnouncedRaftState {
+  readonly role: RaftRoleName;
+  readonly term: RaftTerm | undefined;
   readonly leader: NodeId | undefined;
-  readonly membership: PlacedMembership | undefined;
+  readonly membership: LoggedMembership | undefined;
   readonly isFencedOut: boolean;
 }
 
-export interface Raft {
+export interface RaftState {
   readonly self: NodeId;
   readonly options: RaftOptions;
-  term: Term;
+  term: RaftTerm;
   vote: NodeId | undefined;
-  lineage: Term;
-  readonly log: Log;
+  lineage: RaftTerm;
+  readonly log: InMemoryRaftLog;
   /** Whether the log still has all entries that were at its end when this life began. */
-  isLogAsFound: boolean;
+  isTailUncutSinceStart: boolean;
   /** The term in which this replica led as the only elector, in this life, as long as every majority since has needed it. */
-  aloneIn: Term | undefined;
+  soleVoterTerm: RaftTerm | undefined;
   /** Read from the log, oldest first. */
-  epochs: Epoch[];
+  epochs: LeaderEpoch[];
   /** Read from the log, oldest first; the last is in force. Empty: not taken into a group yet. */
-  memberships: PlacedMembership[];
+  memberships: LoggedMembership[];
   commit: LogIndex;
-  role: Role;
+  role: RaftRoleState;
   /** Proposals from the time when this replica led, as long as their outcome is not known. */
-  leftOpen: LeftOpen[];
+  formerLeaderAcks: FormerLeaderPendingAck[];
   now: number;
   random: number;
   /** For how many ticks the disk has not answered a write. */
@@ -183,12 +183,12 @@ export interface Raft {
   /** When a leader was last heard; votes are withheld for `electionTicksMin` after it. */
   leaderHeardAt: number;
   /** The state that was asked for and has not come yet. It is asked for only once. */
-  stateAsked: StateAsked | undefined;
+  requestedSnapshot: RequestedSnapshot | undefined;
   /** Begins at a random number after a restart, so that an old answer does not pass for the answer to a new question. */
   nextReadRequest: number;
-  readonly outbox: Outbox;
+  readonly outbox: RaftOutbox;
   /** The facts that the node around the core was told last, so that it is told only changes. */
-  told: Told;
+  announced: AnnouncedRaftState;
   /** Effects of the step under way. */
   effects: RaftEffect[];
 }

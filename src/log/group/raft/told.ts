@@ -1,10 +1,10 @@
 /** Tells the node around a core of each change of its state, once. */
 
-import { isFencedOut } from './log-changes.ts';
-import { notify } from './outbox.ts';
-import type { Raft, Told } from './state.ts';
+import { isReplicaFencedOut } from './log-changes.ts';
+import { emitRaftNotice } from './outbox.ts';
+import type { AnnouncedRaftState, RaftState } from './state.ts';
 
-export const nothingTold: Told = {
+export const initialAnnouncedRaftState: AnnouncedRaftState = {
   role: 'follower',
   term: undefined,
   leader: undefined,
@@ -13,29 +13,30 @@ export const nothingTold: Told = {
 };
 
 /** Called as the last part of a step, before the step is sealed. */
-export function announce(raft: Raft): void {
-  const before = raft.told;
-  const now = whatToTell(raft);
-  raft.told = now;
+export function announceRaftStateChanges(raft: RaftState): void {
+  const before = raft.announced;
+  const now = stateToAnnounce(raft);
+  raft.announced = now;
   const { role, term, leader, membership } = now;
-  if (membership !== undefined && membership !== before.membership) notify(raft, { kind: 'membership', ...membership });
-  if (now.isFencedOut && !before.isFencedOut) notify(raft, { kind: 'fenced_out', lineage: raft.lineage });
+  if (membership !== undefined && membership !== before.membership)
+    emitRaftNotice(raft, { kind: 'membership', ...membership });
+  if (now.isFencedOut && !before.isFencedOut) emitRaftNotice(raft, { kind: 'fenced_out', lineage: raft.lineage });
   if (role !== before.role || term !== before.term || leader !== before.leader)
-    notify(raft, { kind: 'role', role, term: raft.term, leader, commit: raft.commit });
+    emitRaftNotice(raft, { kind: 'role', role, term: raft.term, leader, commit: raft.commit });
 }
 
-function whatToTell(raft: Raft): Told {
+function stateToAnnounce(raft: RaftState): AnnouncedRaftState {
   const { role } = raft;
   return {
     role: role.kind,
     term: raft.term,
-    leader: leaderKnownTo(raft),
+    leader: knownLeaderOf(raft),
     membership: raft.memberships.at(-1),
-    isFencedOut: isFencedOut(raft),
+    isFencedOut: isReplicaFencedOut(raft),
   };
 }
 
-export function leaderKnownTo({ role, self }: Raft): Raft['vote'] {
+export function knownLeaderOf({ role, self }: RaftState): RaftState['vote'] {
   if (role.kind === 'leader') return self;
   return role.kind === 'follower' ? role.leader : undefined;
 }

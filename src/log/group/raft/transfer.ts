@@ -10,15 +10,15 @@
  */
 
 import type { NodeId } from '../../../replication/strategy.ts';
-import type { TransferOutcome } from './events.ts';
-import { lastIndex } from './log.ts';
-import { membershipOf } from './log-changes.ts';
-import { memberOf } from './membership.ts';
-import { notify, send } from './outbox.ts';
-import type { LeaderRole, Raft, Transfer } from './state.ts';
+import type { LeadershipTransferOutcome } from './events.ts';
+import { lastLogIndex } from './log.ts';
+import { currentMembershipOf } from './log-changes.ts';
+import { findRaftMember } from './membership.ts';
+import { emitRaftNotice, sendRaftMessage } from './outbox.ts';
+import type { LeaderRole, LeadershipTransferState, RaftState } from './state.ts';
 
-export function requestTransfer(raft: Raft, id: number, wanted: NodeId | undefined): void {
-  const refuse = (outcome: TransferOutcome) => notify(raft, { kind: 'transfer_ended', id, outcome });
+export function requestLeadershipTransfer(raft: RaftState, id: number, wanted: NodeId | undefined): void {
+  const refuse = (outcome: LeadershipTransferOutcome) => emitRaftNotice(raft, { kind: 'transfer_ended', id, outcome });
   const { role } = raft;
   if (role.kind !== 'leader') {
     refuse('not_leader');
@@ -36,33 +36,33 @@ export function requestTransfer(raft: Raft, id: number, wanted: NodeId | undefin
   begin(raft, role, id, to);
 }
 
-function begin(raft: Raft, role: LeaderRole, id: number | undefined, to: NodeId): void {
-  role.transfer = { id, to, deadline: raft.now + raft.options.electionTicksMax, isTold: false };
+function begin(raft: RaftState, role: LeaderRole, id: number | undefined, to: NodeId): void {
+  role.transfer = { id, to, deadline: raft.now + raft.options.electionTicksMax, isTimeoutNowSent: false };
 }
 
 /** The disk here does not answer. A member that has stored the entries which are stuck here should lead. */
-export function leaveToLivelier(raft: Raft, role: LeaderRole): void {
+export function transferLeadershipOnDiskStall(raft: RaftState, role: LeaderRole): void {
   if (role.transfer !== undefined || raft.options.leaderChoice !== 'elected') return;
   const to = bestSuccessor(raft, role);
   const match = to && role.progress.get(to)?.match;
   if (to === undefined || match === undefined) return;
-  if (match > raft.log.persisted || match === lastIndex(raft.log)) begin(raft, role, undefined, to);
+  if (match > raft.log.persisted || match === lastLogIndex(raft.log)) begin(raft, role, undefined, to);
 }
 
-function end(raft: Raft, { id }: Transfer, outcome: TransferOutcome): void {
-  if (id !== undefined) notify(raft, { kind: 'transfer_ended', id, outcome });
+function end(raft: RaftState, { id }: LeadershipTransferState, outcome: LeadershipTransferOutcome): void {
+  if (id !== undefined) emitRaftNotice(raft, { kind: 'transfer_ended', id, outcome });
 }
 
-function isEligible(raft: Raft, id: NodeId): boolean {
-  const membership = membershipOf(raft);
-  return id !== raft.self && membership !== undefined && memberOf(membership, id)?.kind === 'voter';
+function isEligible(raft: RaftState, id: NodeId): boolean {
+  const membership = currentMembershipOf(raft);
+  return id !== raft.self && membership !== undefined && findRaftMember(membership, id)?.kind === 'voter';
 }
 
 /**
  * The member with the longest log among those heard lately. If two are equal, the one heard last is better, because the other may
  * be busy.
  */
-function bestSuccessor(raft: Raft, role: LeaderRole): NodeId | undefined {
+function bestSuccessor(raft: RaftState, role: LeaderRole): NodeId | undefined {
   const candidates = [...role.progress].filter(
     ([id, { heardAt }]) => isEligible(raft, id) && raft.now - heardAt < raft.options.electionTicksMin,
   );
@@ -70,7 +70,7 @@ function bestSuccessor(raft: Raft, role: LeaderRole): NodeId | undefined {
   return candidates[0]?.[0];
 }
 
-export function advanceTransfer(raft: Raft, role: LeaderRole): void {
+export function advanceLeadershipTransfer(raft: RaftState, role: LeaderRole): void {
   const { transfer } = role;
   if (transfer === undefined) return;
   if (raft.now >= transfer.deadline || !isEligible(raft, transfer.to)) {
@@ -78,10 +78,10 @@ export function advanceTransfer(raft: Raft, role: LeaderRole): void {
     end(raft, transfer, 'timed_out');
     return;
   }
-  if (transfer.isTold || role.progress.get(transfer.to)?.match !== lastIndex(raft.log)) return;
+  if (transfer.isTimeoutNowSent || role.progress.get(transfer.to)?.match !== lastLogIndex(raft.log)) return;
   // An operator's request can wait until the clients of all open writes have their answer. A silent disk cannot.
-  if (transfer.id !== undefined && raft.commit < lastIndex(raft.log)) return;
-  role.transfer = { ...transfer, isTold: true };
+  if (transfer.id !== undefined && raft.commit < lastLogIndex(raft.log)) return;
+  role.transfer = { ...transfer, isTimeoutNowSent: true };
   role.reads.isLeaseForfeited = true;
-  send(raft, transfer.to, { kind: 'timeout_now' });
+  sendRaftMessage(raft, transfer.to, { kind: 'timeout_now' });
 }
