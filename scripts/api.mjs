@@ -87,7 +87,7 @@ function snapshotOf(folder, { name, specifier }) {
     .exec(read(join(folder, `${name}.api.md`)))[1]
     .replace(/^import .* from 'engine:';\n/gm, '')
     .replaceAll("'entry:'", `'${manifest.name}'`)
-    .replace(/^.*?(\w+): (Engine\w+)\['(\w+)'\].*$/gm, (_, released, owner, member) =>
+    .replace(/^.*?(\w+)(?:: |\(.*<)(Engine\w+)\['(\w+)'\].*$/gm, (_, released, owner, member) =>
       memberOf(folder, owner, member).replace(member, released),
     )
     // Only the keys of the table of errors are public. Its sentences may change.

@@ -10,8 +10,8 @@
 
 import { assert } from '../src/errors/errors.ts';
 import type { DiskWriteCallback } from '../src/log/group/driver.ts';
-import type { CommitStoreBatch } from '../src/log/group/driver-log.ts';
-import type { RaftLogEntry } from '../src/log/group/raft/entry.ts';
+import type { CommitStoreBatch } from '../src/log/group/log-storage.ts';
+import type { RaftLogEntry } from '../src/log/group/raft/log-entry.ts';
 import type { StoreEntry as StoredPair, StoreKeyRange, StoreOperation } from '../src/store/store.ts';
 import { type AppliedState, decodeCommand, traceDocument } from './commands.ts';
 import { absent } from './history.ts';

@@ -7,12 +7,12 @@
  */
 
 import type { RaftJoinStep } from '../src/log/group/joining.ts';
-import { asLogIndex, asRaftTerm, offsetLogIndex } from '../src/log/group/raft/entry.ts';
 import type { RaftDurableState, RaftEffect, RaftEvent, RaftLogWrite } from '../src/log/group/raft/events.ts';
-import { logEntriesBetween } from '../src/log/group/raft/log.ts';
+import { logEntriesBetween } from '../src/log/group/raft/in-memory-log.ts';
+import { asLogIndex, asRaftTerm, offsetLogIndex } from '../src/log/group/raft/log-entry.ts';
 import type { RaftMessage } from '../src/log/group/raft/messages.ts';
 import type { RaftState } from '../src/log/group/raft/state.ts';
-import type { NodeId, ReplicationCore } from '../src/replication/strategy.ts';
+import type { NodeId, ReplicationCore } from '../src/replication/replication-core.ts';
 import { decideTransaction, type idsLockedByTransaction } from '../src/replication/transaction.ts';
 import { majorityMatch } from './replica.ts';
 

@@ -1,10 +1,10 @@
 /** The simulated nodes with their network, disks and clocks, and the facts that only an outside observer can know. */
 
-import { addressChangeToAnnounce } from '../src/log/group/moved-member.ts';
+import { addressChangeToAnnounce } from '../src/log/group/address-change.ts';
 import { buildNodeId, diskIdHexDigits, nodeNameOf } from '../src/log/group/node-id.ts';
-import type { RaftLogEntry, RaftMember, RaftMembership, RaftTerm } from '../src/log/group/raft/entry.ts';
+import type { RaftLogEntry, RaftMember, RaftMembership, RaftTerm } from '../src/log/group/raft/log-entry.ts';
 import type { RaftMessage } from '../src/log/group/raft/messages.ts';
-import type { NodeId } from '../src/replication/strategy.ts';
+import type { NodeId } from '../src/replication/replication-core.ts';
 import { renderDocuments } from './application.ts';
 import type { Canary } from './canaries.ts';
 import type { FinalState } from './checkers/convergence.ts';

@@ -1,6 +1,6 @@
 /** The commands in the simulated replicas' logs, as bytes, and the messages that replicas exchange besides Raft's. */
 
-import type { RaftLogEntry, RaftSnapshotMetadata } from '../src/log/group/raft/entry.ts';
+import type { RaftLogEntry, RaftSnapshotMetadata } from '../src/log/group/raft/log-entry.ts';
 import type { RaftMessage } from '../src/log/group/raft/messages.ts';
 
 export type SimulatedLogCommand =

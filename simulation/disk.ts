@@ -16,8 +16,8 @@
  */
 
 import { failure, type TercetError } from '../src/errors/errors.ts';
-import { fullValueOfPut } from '../src/store/long-values.ts';
-import { SortedKeyValueMap } from '../src/store/sorted-entries.ts';
+import { fullValueOfPut } from '../src/store/large-values.ts';
+import { SortedKeyValueMap } from '../src/store/sorted-key-value-map.ts';
 import type { StoreEntry, StoreKeyRange, StoreOperation } from '../src/store/store.ts';
 import type { SeededRandom } from './random.ts';
 import { microsecondsOf, type SimulatedWorld } from './world.ts';

@@ -8,9 +8,9 @@
  * read that option when they start.
  */
 
-import { NodeAddressBook } from '../src/cluster/addresses.ts';
+import { NodeAddressBook } from '../src/cluster/address-book.ts';
 import { nodeNameOf } from '../src/log/group/node-id.ts';
-import type { RaftMembership } from '../src/log/group/raft/entry.ts';
+import type { RaftMembership } from '../src/log/group/raft/log-entry.ts';
 import { choosePeerUrlToDial } from '../src/peers/dialled-address.ts';
 import type { Canary } from './canaries.ts';
 

@@ -8,8 +8,8 @@
  * membership needs no living members.
  */
 
-import type { LogIndex, RaftMembership } from '../src/log/group/raft/entry.ts';
-import { asLogIndex, maxLogIndex } from '../src/log/group/raft/entry.ts';
+import type { LogIndex, RaftMembership } from '../src/log/group/raft/log-entry.ts';
+import { asLogIndex, maxLogIndex } from '../src/log/group/raft/log-entry.ts';
 import { type LoggedMembership, votingMembersOf } from '../src/log/group/raft/membership.ts';
 import type { RaftState } from '../src/log/group/raft/state.ts';
 import { majoritySizeOf } from '../src/replication/quorum.ts';

@@ -6,12 +6,12 @@
  */
 
 import { assert } from '../src/errors/errors.ts';
-import { asRaftTerm } from '../src/log/group/raft/entry.ts';
+import { asRaftTerm } from '../src/log/group/raft/log-entry.ts';
 import type { MembershipChange } from '../src/log/group/raft/membership.ts';
 import type { Canary } from './canaries.ts';
 import type { LeadershipEvent, SimulatedCluster } from './cluster.ts';
-import { DiskCopyFaults } from './copies.ts';
 import { calmDisk } from './disk.ts';
+import { DiskCopyFaults } from './disk-copy-faults.ts';
 import { FigureEight } from './figure-eight.ts';
 import { badLink, calmLink } from './network.ts';
 import { byLog, type SimulatedOperator } from './operator.ts';

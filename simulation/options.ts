@@ -2,11 +2,11 @@
 
 import { availableParallelism } from 'node:os';
 import { parseArgs } from 'node:util';
+import { bootstrapBugs } from './bootstrap/canaries.ts';
+import { bootstrapProfile } from './bootstrap/run.ts';
 import { plantedBugs } from './canaries.ts';
 import { deviceBugs } from './device/canaries.ts';
 import { deviceProfile } from './device/run.ts';
-import { bootstrapBugs } from './filling/canaries.ts';
-import { bootstrapProfile } from './filling/run.ts';
 import { lawBugs } from './laws/canaries.ts';
 import { lawProfiles } from './laws/run.ts';
 import { leaderlessBugs } from './leaderless/canaries.ts';

@@ -10,16 +10,19 @@
  */
 
 import { assert } from '../src/errors/errors.ts';
-import { CommitIndexCoalescer } from '../src/log/group/commit-news.ts';
+import { CommitIndexCoalescer } from '../src/log/group/commit-index-coalescer.ts';
 import { type DiskWriteCallback, ReplicationCoreDriver } from '../src/log/group/driver.ts';
+import { decideNextJoinStep, type JoiningNodesView, type RaftJoinStep } from '../src/log/group/joining.ts';
 import {
   type CommitStoreBatch,
   type DecodedRaftLog,
   RaftLogWriter,
   type RaftStorageWrite,
-} from '../src/log/group/driver-log.ts';
-import { decideNextJoinStep, type JoiningNodesView, type RaftJoinStep } from '../src/log/group/joining.ts';
+} from '../src/log/group/log-storage.ts';
 import type { AckPolicyWithTimeout } from '../src/log/group/raft/ack-policy.ts';
+import type { RaftDurableState, RaftEffect, RaftEvent, RaftNotice, RaftRequest } from '../src/log/group/raft/events.ts';
+import { lastLogPosition } from '../src/log/group/raft/in-memory-log.ts';
+import { currentMembershipOf } from '../src/log/group/raft/log-changes.ts';
 import {
   asLogIndex,
   asRaftTerm,
@@ -27,10 +30,7 @@ import {
   type LogPosition,
   type RaftLogEntry,
   type RaftMembership,
-} from '../src/log/group/raft/entry.ts';
-import type { RaftDurableState, RaftEffect, RaftEvent, RaftNotice, RaftRequest } from '../src/log/group/raft/events.ts';
-import { lastLogPosition } from '../src/log/group/raft/log.ts';
-import { currentMembershipOf } from '../src/log/group/raft/log-changes.ts';
+} from '../src/log/group/raft/log-entry.ts';
 import { votingMembersOf } from '../src/log/group/raft/membership.ts';
 import type { RaftMessage } from '../src/log/group/raft/messages.ts';
 import {
@@ -42,14 +42,14 @@ import {
 import type { LeaderRole, RaftOptions, RaftState } from '../src/log/group/raft/state.ts';
 import { idleHeartbeatTicksOf } from '../src/log/group/raft/state.ts';
 import { highestValueAtQuorum, majoritySizeOf } from '../src/replication/quorum.ts';
-import type { NodeId, ReplicationCore } from '../src/replication/strategy.ts';
+import type { NodeId, ReplicationCore } from '../src/replication/replication-core.ts';
 import type { Clock, RandomSource } from '../src/runtime/ports.ts';
 import { SimulatedStateMachine } from './application.ts';
 import { type Canary, noCanary } from './canaries.ts';
 import type { AppliedState, NodeMessage } from './commands.ts';
 import type { SimulatedTransaction } from './history.ts';
 import { type KnownMembership, knownMembership } from './known-memberships.ts';
-import { LogReadHandler } from './read-desk.ts';
+import { LogReadHandler } from './read-handler.ts';
 import type {
   ReadAnswer,
   ReadRequest,
@@ -58,10 +58,10 @@ import type {
   WriteAnswer,
   WriteRequest,
 } from './requests.ts';
-import { TransactionHandler } from './transaction-desk.ts';
-import { StateTransferHandler } from './transfer-desk.ts';
+import { TransactionHandler } from './transaction-handler.ts';
+import { StateTransferHandler } from './transfer-handler.ts';
 import type { SimulatedWorld } from './world.ts';
-import { LogWriteHandler, type LogWriteHandlerPorts } from './write-desk.ts';
+import { LogWriteHandler, type LogWriteHandlerPorts } from './write-handler.ts';
 
 export interface ReplicaSettings {
   readonly raft: RaftOptions;

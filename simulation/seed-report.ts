@@ -1,10 +1,10 @@
 /** Runs one seed, and describes the result in text and numbers that can be sent between processes. */
 
 import { execFileSync } from 'node:child_process';
+import { bootstrapBugs, productionDecisions } from './bootstrap/canaries.ts';
+import { bootstrapProfile, runBootstrap } from './bootstrap/run.ts';
 import { noCanary, plantedBugs } from './canaries.ts';
 import { deviceProfile, runDevices } from './device/run.ts';
-import { bootstrapBugs, productionDecisions } from './filling/canaries.ts';
-import { bootstrapProfile, runBootstrap } from './filling/run.ts';
 import { lawProfiles, runLaws } from './laws/run.ts';
 import { leaderlessBugs, noLeaderlessCanary } from './leaderless/canaries.ts';
 import { leaderlessProfileNamed } from './leaderless/profiles.ts';

@@ -6,6 +6,7 @@
  */
 
 import type { DiskWriteCallback } from '../src/log/group/driver.ts';
+import type { JoiningNodesView, RaftJoinStep } from '../src/log/group/joining.ts';
 import {
   type CommitStoreBatch,
   decodeRaftLog,
@@ -14,9 +15,9 @@ import {
   raftLogKeyRange,
   recoveredLogEntryKey,
   termOfStoredLogEntry,
-} from '../src/log/group/driver-log.ts';
-import type { JoiningNodesView, RaftJoinStep } from '../src/log/group/joining.ts';
+} from '../src/log/group/log-storage.ts';
 import { buildNodeId, diskIdHexDigits } from '../src/log/group/node-id.ts';
+import type { RaftRequest } from '../src/log/group/raft/events.ts';
 import {
   asLogIndex,
   asRaftTerm,
@@ -24,10 +25,9 @@ import {
   type RaftLogEntry,
   type RaftMemberKind,
   type RaftMembership,
-} from '../src/log/group/raft/entry.ts';
-import type { RaftRequest } from '../src/log/group/raft/events.ts';
+} from '../src/log/group/raft/log-entry.ts';
 import { initialRaftDurableState } from '../src/log/group/raft/raft.ts';
-import type { NodeId } from '../src/replication/strategy.ts';
+import type { NodeId } from '../src/replication/replication-core.ts';
 import type { Clock } from '../src/runtime/ports.ts';
 import type { StoreEntry as StoredEntry, StoreOperation } from '../src/store/store.ts';
 import { applicationRange, appliedIndexIn, appliedIndexKey, readApplied } from './application.ts';

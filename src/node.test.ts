@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import { afterEach, beforeEach, expect, test, vi } from 'vitest';
 import { freePorts } from '../test/ports.ts';
 import { DataDirectoryError, OptionsError, openNode } from './node.ts';
-import { formatLogLineForTerminal } from './runtime/pino-log.ts';
+import { formatLogLineForTerminal } from './runtime/pino-logger.ts';
 
 let dataDirectory: string;
 beforeEach(() => {

@@ -8,52 +8,52 @@
  *   await node.close();
  *
  * Each part is made from the parts above it. They start in the order in which they are added, and close backwards
- * (runtime/parts.ts).
+ * (runtime/lifecycle.ts).
  */
 
 import { join } from 'node:path';
-import { DynamicSettings } from './access/written-settings.ts';
+import { DynamicSettings } from './access/dynamic-settings.ts';
 import { Cluster } from './cluster/cluster.ts';
-import { PeerCopyProgressTracker } from './cluster/copy-progress.ts';
-import { NodeRemovalDriver } from './cluster/departures.ts';
-import { openClusterLog } from './cluster/open-cluster.ts';
-import { StrategySwitchManager } from './cluster/switching/switches.ts';
-import { NodeBootstrapper } from './cluster/wholeness/filling.ts';
-import { addReadinessGuardsToWrites } from './cluster/wholeness/guarded-writes.ts';
-import { openReadinessStageTracker } from './cluster/wholeness/stage.ts';
-import { LiveDocumentRegistry } from './collaborate/pages.ts';
+import { PeerCopyProgressTracker } from './cluster/copy-progress-tracker.ts';
+import { NodeRemovalDriver } from './cluster/node-removal-driver.ts';
+import { openClusterLog } from './cluster/open-cluster-log.ts';
+import { addReadinessGuardsToWrites } from './cluster/readiness/guarded-writes.ts';
+import { NodeBootstrapper } from './cluster/readiness/node-bootstrapper.ts';
+import { openReadinessStageTracker } from './cluster/readiness/stage-tracker.ts';
+import { StrategySwitchManager } from './cluster/switching/switch-manager.ts';
+import { LiveDocumentRegistry } from './collaborate/live-document-registry.ts';
 import type { OpenOptions } from './config/config.ts';
 import { type NodeSettings, resolveNodeOptions } from './config/config.ts';
 import { DocumentRepairTask } from './database/repair/document-repair.ts';
-import { DesignFunctionDispatcher } from './functions/node-functions.ts';
+import { DesignFunctionDispatcher } from './functions/design-function-dispatcher.ts';
 import { isWildcardHost, listenOnHttpPort } from './http/listening.ts';
 import { type InProcessFetch, InProcessHttpClient } from './http/server/in-process.ts';
 import { listIndexDefinitionsInUse } from './http/views/design-views.ts';
-import { IndexManager } from './indexes/indexes.ts';
-import { openLeaderlessStrategy } from './leaderless/open-replicas.ts';
-import { ReplicaOwnerReconciler } from './leaderless/owners/owners-upkeep.ts';
-import { LeaderlessStrategy } from './leaderless/replicas.ts';
-import { RaftGroupRouter } from './log/group/node-groups.ts';
+import { IndexManager } from './indexes/index-manager.ts';
+import { LeaderlessStrategy } from './leaderless/leaderless-strategy.ts';
+import { openLeaderlessStrategy } from './leaderless/open-leaderless.ts';
+import { ReplicaOwnerReconciler } from './leaderless/owners/owner-reconciler.ts';
+import { RaftGroupRouter } from './log/group/group-router.ts';
 import { buildNodeId, diskIdOf } from './log/group/node-id.ts';
 import { ReplicatedLog } from './log/replicated-log.ts';
-import { ReplacedReplicaMerger } from './multi-leader/regions/moving-in.ts';
-import { RegionManager } from './multi-leader/regions/region.ts';
+import { RegionManager } from './multi-leader/regions/region-manager.ts';
+import { ReplacedReplicaMerger } from './multi-leader/regions/replaced-replica-merger.ts';
 import { RoamingClientSync } from './multi-leader/roaming-clients.ts';
-import { MultiLeaderStrategy } from './multi-leader/stream/multi-leader.ts';
-import { LeavingNodeWriteGate } from './replication/removal.ts';
-import { createLeaderRoutedDatabases } from './replicator/ends.ts';
-import { createNodeReplicator } from './replicator/replications.ts';
-import { ReplicatorDatabaseMigration } from './replicator/stored-replications.ts';
-import { TlsCertificates } from './runtime/certificates.ts';
+import { MultiLeaderStrategy } from './multi-leader/stream/multi-leader-strategy.ts';
+import { LeavingNodeWriteGate } from './replication/node-removal.ts';
+import { createLeaderRoutedDatabases } from './replicator/create-endpoints.ts';
+import { createNodeReplicator } from './replicator/node-replicator.ts';
+import { ReplicatorDatabaseMigration } from './replicator/replicator-database-migration.ts';
 import { sha256Digest128 } from './runtime/digest.ts';
-import { NodeLifecycle } from './runtime/parts.ts';
+import { NodeLifecycle } from './runtime/lifecycle.ts';
+import { TlsCertificates } from './runtime/tls-certificates.ts';
 import { checkNodeJsVersion } from './runtime/version.ts';
 import type { ReplicationStrategies } from './services/strategy.ts';
-import { SessionConsistencyManager } from './sessions/sessions.ts';
-import type { DatabaseSharing } from './sharing/sharing.ts';
+import { SessionConsistencyManager } from './sessions/session-consistency.ts';
+import type { DatabaseSharing } from './sharing/database-sharing.ts';
 import { SingleLeaderStrategy } from './single-leader/single-leader.ts';
-import { readDiskSpace } from './store/disk-room.ts';
-import { WriteTracer } from './traces/traces.ts';
+import { readDiskSpace } from './store/disk-space.ts';
+import { WriteTracer } from './traces/write-tracer.ts';
 import {
   authorizeForwardedWrite,
   createJwtVerifier,
@@ -69,13 +69,13 @@ import {
 } from './wiring/disk.ts';
 import type { Databases } from './wiring/embedded.ts';
 import { createEmbeddedDatabasesApi } from './wiring/embedded-guards.ts';
+import { createHttpPortListener, type HostMachine, hostMachineOf } from './wiring/host-machine.ts';
 import { createNodeHttpApp } from './wiring/http.ts';
-import { createMultiLeaderLinks } from './wiring/links.ts';
-import { createHttpPortListener, type HostMachine, hostMachineOf } from './wiring/machine.ts';
-import { openPeerNetwork, warnOfUnencryptedPeers } from './wiring/network.ts';
+import { createMultiLeaderLinks } from './wiring/multi-leader-links.ts';
+import { openPeerNetwork, warnOfUnencryptedPeers } from './wiring/peer-network.ts';
+import { openReadinessGuards } from './wiring/readiness-guards.ts';
 import { createDatabaseSharing } from './wiring/sharing.ts';
 import { addStrategySwitchCopier } from './wiring/switch-copying.ts';
-import { openReadinessGuards } from './wiring/wholeness.ts';
 
 // biome-ignore lint/performance/noBarrelFile: this is the entry of the package, which must name what callers need.
 export {

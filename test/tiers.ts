@@ -54,7 +54,7 @@ export const tierByPlace: Readonly<Record<string, Tier>> = {
   'test/device/roaming.': 'rest',
   'test/device/sharing.': 'rest',
   'test/device/tokens.': 'rest',
-  'test/device/troubles.': 'rest',
+  'test/device/sync-failures.': 'rest',
   'test/device/sync.': 'rest',
   // Long seeded runs. Shorter ones of the same parts are daily.
   'test/scenarios/indexes.': 'rest',
@@ -93,7 +93,7 @@ export const longVariants: Readonly<Record<string, readonly [value: string, ...p
   ],
   TERCET_CUT_MS: ['30000', 'test/end-to-end/regions.'],
   TERCET_IMAGE: ['yes', 'test/docker.'],
-  TERCET_FAULTS: ['all', 'test/end-to-end/switching-faults.', 'test/end-to-end/verdicts.'],
+  TERCET_FAULTS: ['all', 'test/end-to-end/switching-faults.', 'test/end-to-end/health-summary.'],
   TERCET_LAB_SEEDS: ['60', 'simulation/laboratory/', 'console/laboratory/experiment/'],
   TERCET_LARGE: ['yes', 'test/end-to-end/limits.', 'test/console/laboratory.', 'test/device/browser.'],
   TERCET_MERGE_SEEDS: ['1000', 'src/document/merge/merge-law.', 'test/apps/series-law.'],

@@ -1,6 +1,6 @@
 /**
  * Leaderless databases: three nodes that answer after W=2 or R=2 of N=3, beside the same nodes with a leader and other
- * clusters; what comparing two replicas takes; how long the hints of a node that was away take. What the hash tree costs is in hash-tree.ts.
+ * clusters; what comparing two replicas takes; how long the hints of a node that was away take. What the hash tree costs is in merkle-tree.ts.
  */
 
 import { mkdtemp, rm } from 'node:fs/promises';

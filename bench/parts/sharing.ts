@@ -2,7 +2,7 @@
 
 import { setTimeout as pause } from 'node:timers/promises';
 import { memoryStorage, openDevice } from '../../src/device/device.ts';
-import { creatorNameHashOf } from '../../src/sharing/names.ts';
+import { creatorNameHashOf } from '../../src/sharing/shared-database-names.ts';
 import { testProvider } from '../../src/testing.ts';
 import { until } from '../clusters/cluster.ts';
 import { newMembers, programOf } from '../clusters/tercet.ts';

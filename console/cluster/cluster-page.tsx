@@ -1,8 +1,8 @@
 /** The first page: figures, the nodes by region, the epochs, and the events. */
 
 import { useState } from 'preact/hooks';
+import { type ObservedClusterState, totalDatabaseCount } from '../../src/overview/core/observed-cluster-state.ts';
 import type { ClusterOverviewNode } from '../../src/overview/core/overview.ts';
-import { type ObservedClusterState, totalDatabaseCount } from '../../src/overview/core/situation.ts';
 import { majoritySizeOf } from '../../src/replication/quorum.ts';
 import { shownCount } from '../parts/figures.ts';
 import { linkTo } from '../shell/place.ts';

@@ -5,8 +5,8 @@
 
 import { batch, computed, signal } from '@preact/signals';
 import type { ClusterEvent } from '../../src/overview/core/events.ts';
+import { observedClusterStateOf } from '../../src/overview/core/observed-cluster-state.ts';
 import type { ClusterOverview } from '../../src/overview/core/overview.ts';
-import { observedClusterStateOf } from '../../src/overview/core/situation.ts';
 import { learnNodes } from '../api/nodes.ts';
 import { ask, hasStatus } from '../api/requests.ts';
 import { person, untilSignedIn } from '../api/session.ts';

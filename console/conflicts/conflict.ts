@@ -1,7 +1,7 @@
 /** Reads the sides of a conflict, and settles it. */
 
-import { stringifyLosslessJson } from '../../src/document/json/json-text.ts';
-import { diffDocumentFields, type FieldDifference } from '../../src/document/merge/differences.ts';
+import { stringifyLosslessJson } from '../../src/document/json/lossless-json.ts';
+import { diffDocumentFields, type FieldDifference } from '../../src/document/merge/field-differences.ts';
 import { documentPath, pathOf } from '../api/paths.ts';
 import { ask, request } from '../api/requests.ts';
 import type { Authored } from '../documents/revision-name.tsx';

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { diffDocumentFields } from '../../src/document/merge/differences.ts';
+import { diffDocumentFields } from '../../src/document/merge/field-differences.ts';
 import { applyChanges, isClash } from './proposal.ts';
 
 test.each([

@@ -1,8 +1,8 @@
 /** A merge for a person to begin with. Unlike the nodes' rule, it does not give up at a clash. */
 
-import { stringifyLosslessJson } from '../../src/document/json/json-text.ts';
 import type { JsonObject } from '../../src/document/json/json-values.ts';
-import type { FieldDifference, FieldValueOrMissing } from '../../src/document/merge/differences.ts';
+import { stringifyLosslessJson } from '../../src/document/json/lossless-json.ts';
+import type { FieldDifference, FieldValueOrMissing } from '../../src/document/merge/field-differences.ts';
 
 /** Nodes send members in one order, so equal values have equal texts. */
 function changesOf({ before, values }: FieldDifference): readonly FieldValueOrMissing[] {

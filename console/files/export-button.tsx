@@ -1,8 +1,8 @@
 /** Downloads documents as a file, by the code of `tercet export`. */
 
 import { useEffect, useRef, useState } from 'preact/hooks';
-import { stringifyLosslessJson } from '../../src/document/json/json-text.ts';
 import type { JsonObject } from '../../src/document/json/json-values.ts';
+import { stringifyLosslessJson } from '../../src/document/json/lossless-json.ts';
 import type { ExportFormat } from '../../src/files/export-documents.ts';
 import { fieldsInList, listCompletions } from '../documents/completions.ts';
 import { Field } from '../parts/field.tsx';

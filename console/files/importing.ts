@@ -1,8 +1,8 @@
 /** Previews a file and imports it, by the code of `tercet import`. */
 
-import { iterateByteStream } from '../../src/files/chunks.ts';
+import { iterateByteStream } from '../../src/files/byte-streams.ts';
+import { type OpenedImportFile, openImportFile } from '../../src/files/import-file.ts';
 import { importRows } from '../../src/files/import-rows.ts';
-import { type OpenedImportFile, openImportFile } from '../../src/files/read-file.ts';
 import { type ImportDocumentRow, ImportExportError, type ImportRowDiagnostic } from '../../src/files/rows.ts';
 import { type Import, type ImportRun, importOf, isRunning } from './imports.ts';
 import { postTo } from './posting.ts';

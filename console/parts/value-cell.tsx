@@ -1,5 +1,5 @@
 import { ExactNumber } from '../../src/document/json/exact-number.ts';
-import { stringifyLosslessJson } from '../../src/document/json/json-text.ts';
+import { stringifyLosslessJson } from '../../src/document/json/lossless-json.ts';
 
 const cellCharactersMax = 120;
 

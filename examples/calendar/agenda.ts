@@ -14,7 +14,7 @@ import {
   occurrencesWithin,
   touches,
 } from './events/occurrences.ts';
-import { type SeriesSegment, segmentsOf } from './events/stretches.ts';
+import { type SeriesSegment, segmentsOf } from './events/segments.ts';
 import { addDays, type Days, dayOf, deviceZone, localTime, minuteMs } from './events/times.ts';
 
 export interface Item extends Occurrence {

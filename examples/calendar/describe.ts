@@ -5,7 +5,7 @@ import type { Shown } from '../shared/shown.ts';
 import type { CalendarEvent, Entry } from './events/event.ts';
 import { isLunar } from './events/lunar.ts';
 import { type Frequency, lastDayOf, type Parts, partsOf, weekdays } from './events/rules.ts';
-import { detailsAt, firstKeyOf, ruleAt, usualAt } from './events/stretches.ts';
+import { detailsAt, firstKeyOf, ruleAt, usualAt } from './events/segments.ts';
 import {
   addDays,
   addMinutes,

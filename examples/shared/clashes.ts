@@ -8,7 +8,7 @@
 
 import type { Conflict, DeviceDatabase } from 'tercet/device';
 import type { Edited } from './collection.ts';
-import { changesOf, isObject } from './members.ts';
+import { changesOf, isObject } from './field-changes.ts';
 import { editsIn } from './person.ts';
 
 export interface Clash<T> extends Conflict<Edited<T>> {

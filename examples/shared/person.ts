@@ -2,7 +2,7 @@
 
 import { signal } from '@preact/signals';
 import { user } from './device.ts';
-import { type Change, changesOf } from './members.ts';
+import { type Change, changesOf } from './field-changes.ts';
 
 /** The latest edit of each device: device → who and when. Devices change different members, so these merge by themselves. */
 export type Edits = Readonly<Record<string, Edit>>;

@@ -1,10 +1,10 @@
 /** Planted bugs of devices; see ../canaries.ts. Each replaces one function of src/device/core, or the nodes' judgement of visits. */
 
-import type { DeviceDocumentEntry } from '../../src/device/core/entry.ts';
-import { applyPushAcknowledgement, buildPushOffer, freezeDraftRevisions } from '../../src/device/core/offers.ts';
-import { stepSyncSchedule } from '../../src/device/core/pace.ts';
-import { replicaChangeFromPull } from '../../src/device/core/pulled.ts';
-import { decideDeviceSync } from '../../src/replication/visits.ts';
+import type { DeviceDocumentEntry } from '../../src/device/core/document-entry.ts';
+import { replicaChangeFromPull } from '../../src/device/core/pulled-batch.ts';
+import { applyPushAcknowledgement, buildPushOffer, freezeDraftRevisions } from '../../src/device/core/push-offers.ts';
+import { stepSyncSchedule } from '../../src/device/core/sync-schedule.ts';
+import { decideDeviceSync } from '../../src/replication/device-visits.ts';
 
 export const productionCore = {
   replicaChangeFromPull,

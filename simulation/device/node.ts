@@ -1,21 +1,26 @@
 /** A node as phones see it. It joins, copies and settles as a simulated region does, and answers like `_sync`. */
 
 import type { ReplicationStrategyName } from '../../src/config/strategies.ts';
-import { mergeFeedPositions, PeerFeedPositionTracker } from '../../src/database/feed/other-feeds.ts';
+import { mergeFeedPositions, PeerFeedPositionTracker } from '../../src/database/feed/peer-feed-positions.ts';
 import { decodeUtf8, encodeUtf8 } from '../../src/device/core/edits.ts';
-import type { PushOffer } from '../../src/device/core/offers.ts';
-import type { PulledBatch } from '../../src/device/core/pulled.ts';
+import type { PulledBatch } from '../../src/device/core/pulled-batch.ts';
+import type { PushOffer } from '../../src/device/core/push-offers.ts';
 import type { Revision } from '../../src/document/graph/revision.ts';
 import { buildSyncedDocument, removedSyncedDocument, type SyncedDocument } from '../../src/document/synced-document.ts';
+import type {
+  DeviceReplicaVisit,
+  DeviceVisitHistory,
+  SessionDataLocation,
+} from '../../src/replication/device-visits.ts';
 import {
   appendFeedChapter,
   type FeedChapter,
   feedChapterAt,
   isPositionInFeed,
-} from '../../src/replication/chapters.ts';
-import { type FeedPosition, resumeSequenceOf } from '../../src/replication/position.ts';
-import type { DeviceReplicaVisit, DeviceVisitHistory, SessionDataLocation } from '../../src/replication/visits.ts';
+} from '../../src/replication/feed-chapters.ts';
+import { type FeedPosition, resumeSequenceOf } from '../../src/replication/feed-position.ts';
 import { noRegionsCanary } from '../regions/canaries.ts';
+import { conflictsIn, resolvingRevisions } from '../regions/conflict-resolution.ts';
 import {
   changesSince,
   emptyContent,
@@ -25,7 +30,6 @@ import {
   type SimulatedReplicaContent,
   type ToldRevision,
 } from '../regions/content.ts';
-import { conflictsIn, resolvingRevisions } from '../regions/settling.ts';
 import type { DeviceCore } from './canaries.ts';
 
 /** Both are small, so that phones often get a part of the changes, and a history with a gap. */

@@ -1,8 +1,8 @@
 /** A person who only ever adds words, each of them once. So every word must be there in the end. */
 
+import { findDescendantLeaf, liveLeafVersionsOf } from '../../src/device/core/document-entry.ts';
+import { applyDraftSave } from '../../src/device/core/draft-saves.ts';
 import { applyDeviceEdit, canonicalBodyOf } from '../../src/device/core/edits.ts';
-import { findDescendantLeaf, liveLeafVersionsOf } from '../../src/device/core/entry.ts';
-import { applyDraftSave } from '../../src/device/core/saves.ts';
 import type { SyncedRevision } from '../../src/document/synced-document.ts';
 import type { SeededRandom } from '../random.ts';
 import type { SyncingPhone } from './phone.ts';

@@ -1,13 +1,13 @@
 /** A phone: the cores of src/device, with a simulated line and storage in place of the drivers that need a browser. */
 
 import { portableDigest128 } from '../../src/client/sha256.ts';
-import { type DeviceWriteContext, hasUnsentRevisions } from '../../src/device/core/entry.ts';
-import { createFieldMerger } from '../../src/device/core/merger.ts';
-import { applyPushRefusal } from '../../src/device/core/offers.ts';
-import { initialSyncSchedule, type SyncScheduleEvent, syncFailureOf } from '../../src/device/core/pace.ts';
+import { type DeviceWriteContext, hasUnsentRevisions } from '../../src/device/core/document-entry.ts';
+import { createFieldMerger } from '../../src/device/core/field-merger.ts';
 import { type DeviceReplicaChange, type DeviceStoragePage, PagedReplicaState } from '../../src/device/core/pages.ts';
-import { syncMetadataAfterPush } from '../../src/device/core/pulled.ts';
-import { PushReceipts } from '../../src/device/core/receipts.ts';
+import { syncMetadataAfterPush } from '../../src/device/core/pulled-batch.ts';
+import { applyPushRefusal } from '../../src/device/core/push-offers.ts';
+import { PushReceipts } from '../../src/device/core/push-receipts.ts';
+import { initialSyncSchedule, type SyncScheduleEvent, syncFailureOf } from '../../src/device/core/sync-schedule.ts';
 import type { SeededRandom } from '../random.ts';
 import { microsecondsOf, type SimulatedWorld } from '../world.ts';
 import type { DeviceCore } from './canaries.ts';

@@ -5,7 +5,7 @@
  */
 
 import { replicationStrategyNames } from '../../src/config/strategies.ts';
-import { hasUnsentRevisions, liveLeafVersionsOf } from '../../src/device/core/entry.ts';
+import { hasUnsentRevisions, liveLeafVersionsOf } from '../../src/device/core/document-entry.ts';
 import { findRevisionNode } from '../../src/document/graph/revision-graph.ts';
 import { liveLeafRevisionsOf, parseRevisionHistory } from '../../src/document/synced-document.ts';
 import { findFailure } from '../failure.ts';

@@ -1,11 +1,15 @@
 /** Planted bugs of the rules; see ../canaries.ts. Each replaces one function of production. */
 
-import { editAgeMsOf } from '../../src/device/core/ages.ts';
+import { editAgeMsOf } from '../../src/device/core/edit-age.ts';
 import { decodeUtf8, encodeUtf8 } from '../../src/device/core/edits.ts';
 import { commonAncestor } from '../../src/document/graph/ancestors.ts';
+import { parseStampAuthor } from '../../src/document/hlc-stamp.ts';
+import {
+  type ConflictResolution,
+  createMergeRevision,
+  type ResolvableLeaf,
+} from '../../src/document/merge/conflict-resolution.ts';
 import { type LeafMergeInput, mergeConflictingLeaves } from '../../src/document/merge/merge-leaves.ts';
-import { type ConflictResolution, createMergeRevision, type ResolvableLeaf } from '../../src/document/merge/resolve.ts';
-import { parseStampAuthor } from '../../src/document/stamp.ts';
 import { readMembers, writeMembers } from './bodies.ts';
 
 export const productionRules = {

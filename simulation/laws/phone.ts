@@ -1,16 +1,16 @@
 /** A device's replica of the one document, on the cores of src/device. The profile `devices` has its storage and its pace. */
 
-import { applyPulledDocument } from '../../src/device/core/arrivals.ts';
-import { applyDeviceEdit, parentRevisionsForEdit } from '../../src/device/core/edits.ts';
+import { resolveDeviceConflict } from '../../src/device/core/conflict-resolution.ts';
 import {
   type DeviceDocumentEntry,
   type DeviceWriteContext,
   hasUnsentRevisions,
   liveLeafVersionsOf,
-} from '../../src/device/core/entry.ts';
-import { createFieldMerger, type FieldMerger } from '../../src/device/core/merger.ts';
-import { resolveDeviceConflict } from '../../src/device/core/merges.ts';
-import { applyPushAcknowledgement, buildPushOffer } from '../../src/device/core/offers.ts';
+} from '../../src/device/core/document-entry.ts';
+import { applyDeviceEdit, parentRevisionsForEdit } from '../../src/device/core/edits.ts';
+import { createFieldMerger, type FieldMerger } from '../../src/device/core/field-merger.ts';
+import { applyPulledDocument } from '../../src/device/core/pulled-documents.ts';
+import { applyPushAcknowledgement, buildPushOffer } from '../../src/device/core/push-offers.ts';
 import type { Revision } from '../../src/document/graph/revision.ts';
 import { digest128 } from '../digest.ts';
 import type { SimulatedNetwork } from '../network.ts';

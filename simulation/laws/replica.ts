@@ -1,26 +1,31 @@
 /**
- * A node's replica of the one document, or that of PouchDB. It takes the steps of src/database/writing/apply.ts and of
+ * A node's replica of the one document, or that of PouchDB. It takes the steps of src/database/writing/apply-writes.ts and of
  * src/database/conflicts, and leaves every decision to the code of src/document.
  */
 
 import type { ReplicationStrategyName } from '../../src/config/strategies.ts';
 import { decodeUtf8, encodeUtf8 } from '../../src/device/core/edits.ts';
-import type { PushOfferRevision } from '../../src/device/core/offers.ts';
+import type { PushOfferRevision } from '../../src/device/core/push-offers.ts';
 import { flagBodiesCompacted } from '../../src/document/graph/graph-trimming.ts';
 import type { Revision } from '../../src/document/graph/revision.ts';
 import { emptyRevisionGraph, isLeafRevision } from '../../src/document/graph/revision-graph.ts';
 import { derivedTombstoneIdOf, looksLikeDerivedTombstone } from '../../src/document/graph/tree-projection.ts';
-import { FieldWriteIdAllocator } from '../../src/document/merge/edit-marks.ts';
+import {
+  formatStampAuthor,
+  hlcStampOfDeviceEdit,
+  nextHlcTime,
+  type StampAuthor,
+} from '../../src/document/hlc-stamp.ts';
+import type { ConflictResolution, ResolvableLeaf } from '../../src/document/merge/conflict-resolution.ts';
+import { FieldWriteIdAllocator } from '../../src/document/merge/edit-field-versions.ts';
+import { encodeFieldVersions } from '../../src/document/merge/field-versions.ts';
 import { mergeByLastWriteWins, resolveByLastWriteWins } from '../../src/document/merge/last-write-wins.ts';
-import { encodeFieldVersions } from '../../src/document/merge/marks.ts';
-import type { ConflictResolution, ResolvableLeaf } from '../../src/document/merge/resolve.ts';
 import {
   type DocumentHistory,
   fieldVersionsAfterCompaction,
   fieldVersionsForLocalEdit,
   traceFieldVersions,
-} from '../../src/document/merge/traced-marks.ts';
-import { formatStampAuthor, hlcStampOfDeviceEdit, nextHlcTime, type StampAuthor } from '../../src/document/stamp.ts';
+} from '../../src/document/merge/traced-field-versions.ts';
 import { buildSyncedDocument, type SyncedDocument } from '../../src/document/synced-document.ts';
 import { digest128 as digest } from '../digest.ts';
 import {

@@ -11,25 +11,24 @@ import { revisionPathOf } from '../../src/document/graph/revision-path.ts';
 import { mergeByLastWriteWins } from '../../src/document/merge/last-write-wins.ts';
 import { mergeConflictingLeaves } from '../../src/document/merge/merge-leaves.ts';
 import { failureDetectorDefaults } from '../../src/leaderless/core/failure-detector.ts';
-import { hashDocumentId } from '../../src/leaderless/core/hash-buckets.ts';
 import type { LeaderlessSettings } from '../../src/leaderless/core/leaderless-settings.ts';
-import { findOwnerReplacementBlocker } from '../../src/leaderless/core/replacing.ts';
-import { PeerLivenessMonitor } from '../../src/leaderless/owners/liveness.ts';
+import { hashDocumentId } from '../../src/leaderless/core/merkle-buckets.ts';
+import { findOwnerReplacementBlocker } from '../../src/leaderless/core/owner-replacement.ts';
+import { PeerLivenessMonitor } from '../../src/leaderless/owners/liveness-monitor.ts';
 import { ReplicaSetRegistry } from '../../src/leaderless/owners/replica-sets.ts';
 import type { Clock } from '../../src/runtime/ports.ts';
-import type { ReplicaOwnerReplacement } from '../../src/services/services.ts';
+import type { ReplicaOwnerReplacement } from '../../src/services/node-services.ts';
 import type { StoreEntry } from '../../src/store/store.ts';
 import type { SimulatedClock } from '../clock.ts';
 import { digest128 } from '../digest.ts';
 import type { SimulatedDisk } from '../disk.ts';
 import type { SimulatedWorld } from '../world.ts';
-import { PeerRequestHandler } from './answer-desk.ts';
+import { SimulatedAntiEntropy, wholeSince } from './anti-entropy.ts';
 import { SimulatedPeerCalls } from './calls.ts';
 import type { LeaderlessCanary } from './canaries.ts';
-import { SimulatedAntiEntropy, wholeSince } from './entropy-desk.ts';
 import type { ClusterGroupModel } from './group.ts';
 import { GroupView } from './group-view.ts';
-import { SimulatedHintedHandoff } from './hint-desk.ts';
+import { SimulatedHintedHandoff } from './hinted-handoff.ts';
 import type {
   PeerMessage,
   PeerReply,
@@ -40,10 +39,11 @@ import type {
   WriteRequest,
 } from './messages.ts';
 import type { LeaderlessOracle } from './oracle.ts';
+import { PeerRequestHandler } from './peer-request-handler.ts';
 import { type LeaderlessProcess, replicaSetOf, type SimulatedDatabase } from './process.ts';
-import { QuorumReadHandler } from './read-desk.ts';
+import { QuorumReadHandler } from './quorum-read-handler.ts';
+import { QuorumWriteHandler } from './quorum-write-handler.ts';
 import { ReplicaStore } from './replica-store.ts';
-import { QuorumWriteHandler } from './write-desk.ts';
 
 const heartbeatMs = 100;
 const readinessTimeoutMs = 1_000;

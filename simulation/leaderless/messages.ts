@@ -1,12 +1,12 @@
 /** The messages between simulated replicas of a leaderless database, and the requests of clients. */
 
 import type { Revision } from '../../src/document/graph/revision.ts';
-import type { HlcStamp } from '../../src/document/stamp.ts';
+import type { HlcStamp } from '../../src/document/hlc-stamp.ts';
 import type { MerkleTreeRequest, MerkleTreeResponse } from '../../src/leaderless/core/anti-entropy.ts';
 import type { DocumentRevisionIds } from '../../src/leaderless/core/bucket-entries.ts';
 import type { DeletedDocumentGrave } from '../../src/leaderless/core/graves.ts';
-import type { RevisionWithPath } from '../../src/leaderless/core/held-revisions.ts';
 import type { LeaderlessSettings } from '../../src/leaderless/core/leaderless-settings.ts';
+import type { RevisionWithPath } from '../../src/leaderless/core/replica-leaves.ts';
 import type { ReplicaDocumentLeaves } from '../../src/leaderless/messages/revision-codec.ts';
 import type { GroupEntry } from './group.ts';
 

@@ -1,7 +1,7 @@
 /** The data that the parts of one life of a simulated replica share. */
 
 import type { LeaderlessSettings } from '../../src/leaderless/core/leaderless-settings.ts';
-import type { PeerLivenessMonitor } from '../../src/leaderless/owners/liveness.ts';
+import type { PeerLivenessMonitor } from '../../src/leaderless/owners/liveness-monitor.ts';
 import type {
   LeaderlessDatabaseHandle,
   ReplicaSet,

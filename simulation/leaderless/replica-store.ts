@@ -20,7 +20,7 @@ import {
   revisionsMissingFromGraph,
 } from '../../src/document/graph/revision-path.ts';
 import { looksLikeDerivedTombstone, revisionTreeLeavesOf } from '../../src/document/graph/tree-projection.ts';
-import { earliestHlcTime } from '../../src/document/stamp.ts';
+import { earliestHlcTime } from '../../src/document/hlc-stamp.ts';
 import type { DocumentRevisionIds, MerkleBucketEntry } from '../../src/leaderless/core/bucket-entries.ts';
 import {
   createDocumentGrave,
@@ -37,8 +37,8 @@ import {
   MerkleSumArray,
   merkleBucketOf,
   merkleTreeFanOut,
-} from '../../src/leaderless/core/hash-buckets.ts';
-import type { TombstoneFeedEntry } from '../../src/leaderless/core/tombstones.ts';
+} from '../../src/leaderless/core/merkle-buckets.ts';
+import type { TombstoneFeedEntry } from '../../src/leaderless/core/tombstone-horizon.ts';
 import type { StoreOperation } from '../../src/store/store.ts';
 import { digest128 } from '../digest.ts';
 import type { CommitOutcome, SimulatedDisk } from '../disk.ts';

@@ -3,16 +3,16 @@
  */
 
 import { createDocumentGrave, graphFromTombstones } from '../../src/leaderless/core/graves.ts';
-import { hashDocumentId } from '../../src/leaderless/core/hash-buckets.ts';
-import type { BatchedPeerReply } from '../../src/leaderless/messages/call-batches.ts';
-import type { RevisionDeliveryOutcome, SendRevisionsToReplica } from '../../src/leaderless/messages/delivery.ts';
+import { hashDocumentId } from '../../src/leaderless/core/merkle-buckets.ts';
+import type { BatchedPeerReply } from '../../src/leaderless/messages/peer-call-batcher.ts';
 import type { ReplicaDocumentResponse } from '../../src/leaderless/messages/revision-codec.ts';
+import type { RevisionDeliveryOutcome, SendRevisionsToReplica } from '../../src/leaderless/messages/revision-sender.ts';
 import type { QuorumReadPorts } from '../../src/leaderless/quorums/read-round.ts';
 import type { QuorumWritePorts } from '../../src/leaderless/quorums/write-round.ts';
 import { digest128 } from '../digest.ts';
-import type { PeerRequestHandler } from './answer-desk.ts';
-import type { SimulatedHintedHandoff } from './hint-desk.ts';
+import type { SimulatedHintedHandoff } from './hinted-handoff.ts';
 import type { PeerReply, PeerRequest, ToldRevision } from './messages.ts';
+import type { PeerRequestHandler } from './peer-request-handler.ts';
 import type { LeaderlessProcess, SimulatedDatabase } from './process.ts';
 
 /** The longest wait of a real node, whatever the settings of a database. */

@@ -8,8 +8,8 @@
  */
 
 import type { Revision } from '../../src/document/graph/revision.ts';
-import { hashLeafRevisions } from '../../src/leaderless/core/hash-buckets.ts';
-import type { RevisionWithPath } from '../../src/leaderless/core/held-revisions.ts';
+import { hashLeafRevisions } from '../../src/leaderless/core/merkle-buckets.ts';
+import { runWithoutPausing } from '../../src/leaderless/core/pausable-work.ts';
 import {
   addQuorumReadReply,
   decideQuorumRead,
@@ -17,7 +17,7 @@ import {
   type QuorumReadStep,
   startQuorumRead,
 } from '../../src/leaderless/core/read-coordinator.ts';
-import { runWithoutPausing } from '../../src/leaderless/core/steps.ts';
+import type { RevisionWithPath } from '../../src/leaderless/core/replica-leaves.ts';
 import {
   addQuorumWriteReply,
   decideQuorumWrite,

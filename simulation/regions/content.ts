@@ -32,7 +32,7 @@ import {
   type HlcTime,
   laterHlcTime,
   mergeHlcStamps,
-} from '../../src/document/stamp.ts';
+} from '../../src/document/hlc-stamp.ts';
 import type { ReplicationCheckpoint } from '../../src/replicator/core/checkpoint.ts';
 import { digest128 } from '../digest.ts';
 

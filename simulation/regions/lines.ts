@@ -2,7 +2,7 @@
 
 import { calmLink, type LinkCondition, SimulatedNetwork } from '../network.ts';
 import type { SimulatedWorld } from '../world.ts';
-import type { RegionRequest, RegionResponse, SendRegionRequest } from './questions.ts';
+import type { RegionRequest, RegionResponse, SendRegionRequest } from './requests.ts';
 
 type Envelope =
   | { readonly kind: 'question'; readonly call: number; readonly request: RegionRequest }

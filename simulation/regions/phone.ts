@@ -18,8 +18,8 @@ import {
   type ToldRevision,
 } from './content.ts';
 import { replicatorOptions } from './pace.ts';
-import { answerFrom, type SendRegionRequest } from './questions.ts';
 import { SimulatedReplication } from './replication.ts';
+import { answerFrom, type SendRegionRequest } from './requests.ts';
 
 export class ReplicatingPhone {
   readonly name: string;

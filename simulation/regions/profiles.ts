@@ -2,7 +2,7 @@
 
 import type { ReplicationTopology } from '../../src/config/config.ts';
 import type { FaultProfile } from '../profiles.ts';
-import type { ResolverSetting } from './settling.ts';
+import type { ResolverSetting } from './conflict-resolution.ts';
 
 export interface RegionsProfile {
   /** The faults inside each region. */

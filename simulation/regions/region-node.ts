@@ -7,13 +7,14 @@
  * The log is that of ../replica.ts, with one document for the whole content. Its value is the number of the last command.
  */
 
-import { type HlcStamp, nextHlcTime } from '../../src/document/stamp.ts';
+import { type HlcStamp, nextHlcTime } from '../../src/document/hlc-stamp.ts';
 import { nodeNameOf } from '../../src/log/group/node-id.ts';
 import type { AckPolicyWithTimeout } from '../../src/log/group/raft/ack-policy.ts';
-import type { NodeId } from '../../src/replication/strategy.ts';
+import type { NodeId } from '../../src/replication/replication-core.ts';
 import { absent } from '../history.ts';
 import type { NodeProcess, SimulatedNode } from '../simulated-node.ts';
 import type { RegionsCanary } from './canaries.ts';
+import { conflictsIn, knownSides, type ResolverSetting, resolvingRevisions } from './conflict-resolution.ts';
 import {
   applyCommand,
   editedRevision,
@@ -29,8 +30,7 @@ import {
   type RegionResponse,
   type RegionWriteRequest,
   type SendRegionRequest,
-} from './questions.ts';
-import { conflictsIn, knownSides, type ResolverSetting, resolvingRevisions } from './settling.ts';
+} from './requests.ts';
 import type { RegionsTruth } from './truth.ts';
 
 export interface RegionNodeOptions {

@@ -16,16 +16,16 @@ import { settingsFrom } from '../run.ts';
 import type { NodeProcess } from '../simulated-node.ts';
 import { microsecondsOf, type SimulatedWorld } from '../world.ts';
 import type { RegionsCanary } from './canaries.ts';
+import type { ResolverSetting } from './conflict-resolution.ts';
 import type { SimulatedReplicaContent } from './content.ts';
 import { findGroup } from './finding.ts';
 import { RegionCommandLedger } from './ledger.ts';
 import { RegionsNetwork } from './lines.ts';
 import { replicatorOptions } from './pace.ts';
 import { ReplicatingPhone } from './phone.ts';
-import type { SendRegionRequest } from './questions.ts';
 import { RegionNode } from './region-node.ts';
 import { SimulatedReplication } from './replication.ts';
-import type { ResolverSetting } from './settling.ts';
+import type { SendRegionRequest } from './requests.ts';
 import { RegionsTruth } from './truth.ts';
 
 export interface SimulatedRegion {

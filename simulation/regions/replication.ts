@@ -1,4 +1,4 @@
-/** Drives a replication between two ends, as src/replicator/job.ts does: the core of production decides each step. */
+/** Drives a replication between two ends, as src/replicator/replication-job.ts does: the core of production decides each step. */
 
 import type { ReplicationCheckpoint } from '../../src/replicator/core/checkpoint.ts';
 import { createReplicatorState, stepReplicator } from '../../src/replicator/core/replicator.ts';
@@ -12,7 +12,7 @@ import type { Clock } from '../../src/runtime/ports.ts';
 import type { SeededRandom } from '../random.ts';
 import type { RegionsCanary } from './canaries.ts';
 import type { NamedRevisions, ReplicationEndpointNames, ToldRevision } from './content.ts';
-import type { RegionRequest, RegionResponse, SendRegionRequest } from './questions.ts';
+import type { RegionRequest, RegionResponse, SendRegionRequest } from './requests.ts';
 
 export interface SimulatedReplicationOptions {
   readonly link: ReplicationEndpointNames;

@@ -17,8 +17,8 @@ import {
   checkWrites,
   type RegionsEvidence,
 } from './checkers.ts';
-import { RegionPartitions } from './cuts.ts';
 import type { RegionsRecord } from './history.ts';
+import { RegionPartitions } from './partitions.ts';
 import type { RegionsProfile } from './profiles.ts';
 import { SimulatedRegions } from './regions.ts';
 import { RegionsWorkload } from './workload.ts';

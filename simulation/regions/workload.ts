@@ -9,9 +9,9 @@ import { microsecondsOf, type SimulatedWorld } from '../world.ts';
 import type { SimulatedEdit, ToldRevision } from './content.ts';
 import type { RegionsRecord } from './history.ts';
 import type { ReplicatingPhone } from './phone.ts';
-import type { RegionRequest, RegionResponse } from './questions.ts';
 import type { RegionNode } from './region-node.ts';
 import { clientsOf, type SimulatedRegion, type SimulatedRegions } from './regions.ts';
+import type { RegionRequest, RegionResponse } from './requests.ts';
 
 export interface RegionsWorkloadOptions {
   readonly world: SimulatedWorld;

@@ -3,7 +3,7 @@
  * learns of created and deleted databases at its own pace.
  */
 
-import { ChangedDatabaseList } from '../../src/multi-leader/core/changed-databases.ts';
+import { ChangedDatabaseList } from '../../src/multi-leader/core/changed-database-list.ts';
 import type {
   ChangeBatchRequest,
   ChangeFeedBatch,

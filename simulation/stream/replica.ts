@@ -5,8 +5,8 @@ import type {
   LeaderStreamCheckpoint,
   SourceFeedCursor,
 } from '../../src/multi-leader/core/stream-model.ts';
-import { appendFeedChapter, type FeedChapter, feedChapterAt } from '../../src/replication/chapters.ts';
-import { type FeedPosition, formatFeedPosition, resumeSequenceOf } from '../../src/replication/position.ts';
+import { appendFeedChapter, type FeedChapter, feedChapterAt } from '../../src/replication/feed-chapters.ts';
+import { type FeedPosition, formatFeedPosition, resumeSequenceOf } from '../../src/replication/feed-position.ts';
 
 export interface StreamRevision {
   /** The identity of the database to which a client wrote the revision. */

@@ -6,7 +6,7 @@ import {
   type StrategySwitchEffectResults,
   type StrategySwitchSteps,
   switchStatusTimeoutMs,
-} from '../../src/cluster/switching/core/leading.ts';
+} from '../../src/cluster/switching/core/switch-leader.ts';
 import {
   chooseSwitchBaseReplica,
   findStrategySwitchBlockers,
@@ -14,11 +14,11 @@ import {
   type StrategySwitchNodeStatus,
   type StrategySwitchStatusByNode,
   type StrategySwitchTopology,
-} from '../../src/cluster/switching/core/standing.ts';
-import type { PreSwitchFeed } from '../../src/replication/former-feeds.ts';
+} from '../../src/cluster/switching/core/switch-status.ts';
+import type { PreSwitchFeed } from '../../src/replication/pre-switch-feeds.ts';
 import type { StrategyPlacement } from '../../src/replication/switch-state.ts';
-import type { SimulatedSwitchResponse } from './copies.ts';
 import type { SwitchingProcess } from './node.ts';
+import type { SimulatedSwitchResponse } from './participant.ts';
 
 type Result = StrategySwitchEffectResults<StrategyPlacement>[keyof StrategySwitchEffectResults<StrategyPlacement>];
 type Asking = Omit<Extract<StrategySwitchEffect<StrategyPlacement>, { readonly kind: 'ask' }>, 'kind'>;

@@ -3,7 +3,7 @@
  * whose value is the number of the last command. Numbers grow along a log, so they serve as indexes.
  */
 
-import type { PreSwitchFeed } from '../../src/replication/former-feeds.ts';
+import type { PreSwitchFeed } from '../../src/replication/pre-switch-feeds.ts';
 import {
   applySwitchCommand,
   type StrategyPlacement,

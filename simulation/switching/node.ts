@@ -1,20 +1,20 @@
 /**
  * A node with one database, whose strategy changes. The log is the production one, and so is every decision of the switch. The
- * strategies are small models with the same promises: writes.ts. copies.ts answers the leader, and leader.ts drives the core.
+ * strategies are small models with the same promises: writes.ts. participant.ts answers the leader, and leader.ts drives the core.
  */
 
 import { isLogReplicated, isPullReplicated } from '../../src/config/strategies.ts';
 import type { AckPolicyWithTimeout } from '../../src/log/group/raft/ack-policy.ts';
-import type { FeedPosition } from '../../src/replication/position.ts';
-import { planReplicaAfterSwitch } from '../../src/replication/succession.ts';
+import type { FeedPosition } from '../../src/replication/feed-position.ts';
+import { planReplicaAfterSwitch } from '../../src/replication/post-switch-replica.ts';
 import { isReplicaHolder } from '../../src/replication/switch-state.ts';
 import { absent } from '../history.ts';
 import type { NodeProcess, SimulatedNode } from '../simulated-node.ts';
 import type { SimulatedWorld } from '../world.ts';
 import type { SwitchingBug } from './canaries.ts';
-import { SimulatedSwitchParticipant } from './copies.ts';
 import { SimulatedSwitchLeader } from './leader.ts';
 import type { SwitchingCatalog, SwitchingLedger, SwitchingLedgerEntry, SwitchingLogCommand } from './ledger.ts';
+import { SimulatedSwitchParticipant } from './participant.ts';
 import { SwitchingReplica, type SwitchingRevision } from './replica.ts';
 import { SwitchingWritePath } from './writes.ts';
 

@@ -5,8 +5,8 @@
  * and drops the others. src/http/devices/sync-position.ts has these rules.
  */
 
-import { translatePreSwitchPosition } from '../../src/replication/former-feeds.ts';
-import type { FeedPosition } from '../../src/replication/position.ts';
+import type { FeedPosition } from '../../src/replication/feed-position.ts';
+import { translatePreSwitchPosition } from '../../src/replication/pre-switch-feeds.ts';
 import type { SwitchingProcess } from './node.ts';
 import { type SwitchingEdit, SwitchingReplica, type SwitchingRevision } from './replica.ts';
 

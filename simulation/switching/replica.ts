@@ -7,15 +7,15 @@
  * revision then arrives, and brings the whole document back into the feed as rows 4 and 5.
  */
 
-import type { ReplicaPositionAndCounts } from '../../src/cluster/switching/core/standing.ts';
+import type { ReplicaPositionAndCounts } from '../../src/cluster/switching/core/switch-status.ts';
+import { type FeedPosition, resumeSequenceOf } from '../../src/replication/feed-position.ts';
 import {
   addSequenceMapping,
   downsampleSequenceMappings,
   type PreSwitchFeed,
   type SwitchSequenceMapping,
   translatePreSwitchPosition,
-} from '../../src/replication/former-feeds.ts';
-import { type FeedPosition, resumeSequenceOf } from '../../src/replication/position.ts';
+} from '../../src/replication/pre-switch-feeds.ts';
 
 /** A client's write. No two have the same id. */
 export interface SwitchingEdit {
@@ -134,7 +134,7 @@ export class SwitchingReplica {
     return next;
   }
 
-  /** The landmarks of this feed in that of the base, as src/cluster/switching/landmarks.ts sets them. */
+  /** The landmarks of this feed in that of the base, as src/cluster/switching/sequence-mapper.ts sets them. */
   landmarksIn(base: SwitchingReplica): readonly SwitchSequenceMapping[] {
     const landmarks: SwitchSequenceMapping[] = [];
     for (const [at, row] of base.feed.entries()) {

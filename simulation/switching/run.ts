@@ -4,10 +4,10 @@
  * under way must end, and two more must succeed within their pause, although a follower stops in the first of them.
  */
 
-import { writePauseMsForRoundTrip } from '../../src/cluster/switching/core/leading.ts';
+import { writePauseMsForRoundTrip } from '../../src/cluster/switching/core/switch-leader.ts';
 import { replicationStrategyNames } from '../../src/config/strategies.ts';
 import { raftDefaults } from '../../src/log/group/raft/state.ts';
-import type { FeedPosition } from '../../src/replication/position.ts';
+import type { FeedPosition } from '../../src/replication/feed-position.ts';
 import { isReplicaHolder, type StrategyPlacement } from '../../src/replication/switch-state.ts';
 import { noCanary } from '../canaries.ts';
 import { SimulatedCluster } from '../cluster.ts';

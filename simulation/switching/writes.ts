@@ -8,9 +8,9 @@
  * An owner forgets a deletion as soon as it has pushed it to all other owners.
  */
 
-import { switchWritePauseMsMax } from '../../src/cluster/switching/core/leading.ts';
+import { switchWritePauseMsMax } from '../../src/cluster/switching/core/switch-leader.ts';
 import { isLogReplicated, isPullReplicated } from '../../src/config/strategies.ts';
-import { computeTombstoneHorizon } from '../../src/leaderless/core/tombstones.ts';
+import { computeTombstoneHorizon } from '../../src/leaderless/core/tombstone-horizon.ts';
 import { nodeNameOf } from '../../src/log/group/node-id.ts';
 import { isReplicaHolder } from '../../src/replication/switch-state.ts';
 import type { SwitchingCatalog, SwitchingWriteRequest } from './ledger.ts';

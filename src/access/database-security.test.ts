@@ -1,6 +1,6 @@
 import { describe, expect, test } from 'vitest';
 import type { SecurityObject } from '../database/model.ts';
-import type { Principal } from '../services/services.ts';
+import type { Principal } from '../services/node-services.ts';
 import { requireDatabaseAdmin, requireDatabaseMember, requireServerAdmin } from './database-security.ts';
 
 const nobody = { names: [], roles: [] };

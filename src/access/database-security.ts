@@ -12,7 +12,7 @@
 
 import type { SecurityGroup, SecurityObject } from '../database/model.ts';
 import { type ErrorSubcode, failure, type TercetError } from '../errors/errors.ts';
-import type { Principal } from '../services/services.ts';
+import type { Principal } from '../services/node-services.ts';
 import {
   type DatabaseRight,
   databaseRights,

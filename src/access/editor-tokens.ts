@@ -12,9 +12,9 @@
 import { createHmac, timingSafeEqual } from 'node:crypto';
 import { failure } from '../errors/errors.ts';
 import type { Clock } from '../runtime/ports.ts';
-import type { EditorTokenService } from '../services/collaboration.ts';
-import { type LoginAccount, principalOfAccount } from './account.ts';
-import { createJwtPrincipal } from './token-claims.ts';
+import type { EditorTokenService } from '../services/live-editing.ts';
+import { createJwtPrincipal } from './jwt-claims.ts';
+import { type LoginAccount, principalOfAccount } from './login-account.ts';
 
 /** Longer than the minute by which the clocks of nodes may differ. */
 const lifeSeconds = 120;

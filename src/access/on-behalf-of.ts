@@ -3,7 +3,7 @@
  * beside a peer's proof, which covers it. Without such a proof the node ignores it.
  */
 
-import type { Principal } from '../services/services.ts';
+import type { Principal } from '../services/node-services.ts';
 
 export const onBehalfOfHeader = 'tercet-on-behalf-of';
 

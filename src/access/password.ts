@@ -13,7 +13,7 @@ import { createHash, pbkdf2, type pbkdf2Sync, randomBytes, scrypt, timingSafeEqu
 import { promisify } from 'node:util';
 import { pbkdf2IterationsMax } from '../config/config.ts';
 import { assert } from '../errors/errors.ts';
-import type { ClientJsonDocument } from '../services/services.ts';
+import type { ClientJsonDocument } from '../services/node-services.ts';
 
 interface Derived {
   readonly salt: string;

@@ -6,9 +6,9 @@
 import type { Database } from '../database/database.ts';
 import type { Databases } from '../database/databases.ts';
 import { BackgroundTask, type RetryBackoff } from '../runtime/background-task.ts';
-import type { Logger } from '../runtime/log.ts';
+import type { Logger } from '../runtime/logger.ts';
 import type { Clock } from '../runtime/ports.ts';
-import type { ClusterServices } from '../services/services.ts';
+import type { ClusterServices } from '../services/node-services.ts';
 import { userDocumentIdPrefix } from './user-documents.ts';
 
 const changesPerPage = 500;

@@ -1,5 +1,5 @@
 import { describe, expect, test } from 'vitest';
-import type { ClientJsonDocument, Principal } from '../services/services.ts';
+import type { ClientJsonDocument, Principal } from '../services/node-services.ts';
 import { hashPassword, passwordHashFields, passwordHashToFields } from './password.ts';
 import { createUserDocumentHooks } from './user-documents.ts';
 

@@ -13,7 +13,7 @@
 
 import type { SecurityObject } from '../database/model.ts';
 import { failure, TercetError } from '../errors/errors.ts';
-import type { ClientJsonDocument, ConfigSections, DocumentAccessHooks, Principal } from '../services/services.ts';
+import type { ClientJsonDocument, ConfigSections, DocumentAccessHooks, Principal } from '../services/node-services.ts';
 import { isPublicDatabase } from './database-security.ts';
 import {
   type PasswordHash,

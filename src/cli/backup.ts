@@ -2,12 +2,12 @@
 
 import { existsSync } from 'node:fs';
 import type { Writable } from 'node:stream';
-import type { BackupSummary } from '../backup/create/parts.ts';
+import type { BackupSummary } from '../backup/create/backup-collector.ts';
 import { backupWriteError, reportBackupCompleted, writeBackup } from '../backup/create/write-backup.ts';
 import { formatCount } from '../reporting/counts.ts';
+import { nodeConnectionFlags } from './input/connection-flags.ts';
 import { type CliFlagTable, formatCommandHelp } from './input/flags.ts';
-import { nodeConnectionFlags } from './input/node-flags.ts';
-import { writeFileAtomically } from './output/whole-file.ts';
+import { writeFileAtomically } from './output/atomic-file.ts';
 import { type CliCommandContext, incompleteBackupExitCode, runCliCommandAgainstNode } from './run-command.ts';
 
 const backupFlags = {

@@ -2,7 +2,7 @@
 
 import { realpathSync } from 'node:fs';
 import { OptionsError } from '../config/config.ts';
-import { DevCluster, type DevClusterOptions } from '../dev/cluster.ts';
+import { DevCluster, type DevClusterOptions } from '../dev/dev-cluster.ts';
 import { formatDevClusterGuide } from '../dev/guide.ts';
 import { type CliProgressReporter, createCliProgressReporter } from '../reporting/progress.ts';
 import { type CliFlagTable, formatCommandHelp, parseCommandLine } from './input/flags.ts';

@@ -3,18 +3,18 @@
 import type { Writable } from 'node:stream';
 import { pipeline } from 'node:stream/promises';
 import { createGzip } from 'node:zlib';
-import { createDatabasePostSender } from '../admin/database-calls.ts';
+import { createDatabasePostSender } from '../admin/database-requests.ts';
 import { OptionsError } from '../config/config.ts';
-import { JsonParseError } from '../document/json/json-reader.ts';
-import { parseLosslessJson } from '../document/json/json-text.ts';
 import { isJsonObject, type JsonObject } from '../document/json/json-values.ts';
+import { parseLosslessJson } from '../document/json/lossless-json.ts';
+import { JsonParseError } from '../document/json/lossless-json-parser.ts';
 import { type ExportFormat, type ExportOptions, exportDocuments } from '../files/export-documents.ts';
 import { formatCountWithNoun } from '../reporting/counts.ts';
 import { systemErrorCodeOf } from '../store/data-directory.ts';
+import { checkedDatabaseUrlPath, nodeConnectionFlags } from './input/connection-flags.ts';
 import { formatImportExportError, parseCommaListFlag, parseEnumFlag } from './input/file-flags.ts';
 import { type CliFlagTable, type CliFlagValues, formatCommandHelp } from './input/flags.ts';
-import { checkedDatabaseUrlPath, nodeConnectionFlags } from './input/node-flags.ts';
-import { writeFileAtomically } from './output/whole-file.ts';
+import { writeFileAtomically } from './output/atomic-file.ts';
 import { type CliCommandContext, runCliCommandAgainstNode } from './run-command.ts';
 
 const exportFlags = {

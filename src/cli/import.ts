@@ -1,18 +1,18 @@
 /** `tercet import DB FILE`: puts the rows of a JSON or CSV file into a database. */
 
-import { createDatabaseIfMissing, createDatabasePostSender } from '../admin/database-calls.ts';
+import { createDatabaseIfMissing, createDatabasePostSender } from '../admin/database-requests.ts';
 import { OptionsError } from '../config/config.ts';
-import { stringifyLosslessJson } from '../document/json/json-text.ts';
+import { stringifyLosslessJson } from '../document/json/lossless-json.ts';
+import { type OpenedImportFile, openImportFile } from '../files/import-file.ts';
 import { type ImportCounts, importRows } from '../files/import-rows.ts';
-import { type OpenedImportFile, openImportFile } from '../files/read-file.ts';
 import type { ImportFileOptions, ImportRow, ImportRowDiagnostic } from '../files/rows.ts';
 import { formatCount, formatCountWithNoun } from '../reporting/counts.ts';
 import type { CliProgressReporter } from '../reporting/progress.ts';
+import { checkedDatabaseUrlPath, nodeConnectionFlags } from './input/connection-flags.ts';
 import { appendFlagAdvice, formatImportExportError, parseCommaListFlag, parseEnumFlag } from './input/file-flags.ts';
 import { type CliFlagTable, type CliFlagValues, formatCommandHelp } from './input/flags.ts';
-import { type ImportInputFile, openImportInputFile } from './input/import-source.ts';
-import { checkedDatabaseUrlPath, nodeConnectionFlags } from './input/node-flags.ts';
-import { nodeJsImportPlatform } from './input/node-platform.ts';
+import { type ImportInputFile, openImportInputFile } from './input/import-input-file.ts';
+import { nodeJsImportPlatform } from './input/import-platform.ts';
 import { type CliCommandContext, runCliCommandAgainstNode } from './run-command.ts';
 
 const importFlags = {

@@ -11,11 +11,11 @@ import {
   requestAddClusterNode,
   requestLearnerPromotion,
   requestNodeRemoval,
-} from '../admin/members.ts';
+} from '../admin/cluster-members.ts';
 import { OptionsError } from '../config/config.ts';
-import { formatTextTable } from '../reporting/columns.ts';
+import { formatTextTable } from '../reporting/text-table.ts';
+import { nodeConnectionFlags } from './input/connection-flags.ts';
 import { type CliFlagTable, type CliFlagValues, formatCommandHelp, unknownNameError } from './input/flags.ts';
-import { nodeConnectionFlags } from './input/node-flags.ts';
 import { type CliCommandContext, runCliCommandAgainstNode } from './run-command.ts';
 
 const description = `Shows and changes the members of the group that carries the single-leader databases, while writes go on. Any node takes

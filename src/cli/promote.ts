@@ -1,8 +1,8 @@
 /** `tercet promote NODE`: appoints a leader, or says what that would change. */
 
-import { formatTextTable } from '../reporting/columns.ts';
+import { formatTextTable } from '../reporting/text-table.ts';
+import { nodeConnectionFlags } from './input/connection-flags.ts';
 import { type CliFlagTable, formatCommandHelp } from './input/flags.ts';
-import { nodeConnectionFlags } from './input/node-flags.ts';
 import { type CliCommandContext, runCliCommandAgainstNode } from './run-command.ts';
 
 const promoteFlags = {

@@ -1,7 +1,7 @@
 /** `tercet restore FILE`: puts a backup into a running cluster, the same one or another. */
 
-import { RunningNodeError } from '../admin/running-node.ts';
-import { withRereadableBackupFile } from '../backup/format/file.ts';
+import { RunningNodeError } from '../admin/running-node-client.ts';
+import { withRereadableBackupFile } from '../backup/format/backup-file.ts';
 import { abandonRestores } from '../backup/restore/abandon.ts';
 import type { RestoreOptions } from '../backup/restore/options.ts';
 import { restoreBackup } from '../backup/restore/restore-backup.ts';
@@ -10,9 +10,9 @@ import { OptionsError } from '../config/config.ts';
 import { isSystemDatabase, validateDatabaseName } from '../database/databases.ts';
 import { TercetError } from '../errors/errors.ts';
 import type { CliProgressReporter } from '../reporting/progress.ts';
+import { nodeConnectionFlags } from './input/connection-flags.ts';
 import { type CliFlagTable, type CliFlagValues, formatCommandHelp } from './input/flags.ts';
-import { nodeConnectionFlags } from './input/node-flags.ts';
-import { RestoreResultPrinter } from './output/restore-report.ts';
+import { RestoreResultPrinter } from './output/restore-result-printer.ts';
 import { formatRestoreRightsReport } from './output/rights-text.ts';
 import { type CliCommandContext, incompleteBackupExitCode, runCliCommandAgainstNode } from './run-command.ts';
 

@@ -1,9 +1,9 @@
 /** The frame of every command that talks to a running node: its help, its flags, and one line when the node fails. */
 
-import { type RunningNodeClient, RunningNodeError } from '../admin/running-node.ts';
+import { type RunningNodeClient, RunningNodeError } from '../admin/running-node-client.ts';
 import { type CliProgressReporter, createCliProgressReporter } from '../reporting/progress.ts';
+import { createNodeClientFromFlags } from './input/connection-flags.ts';
 import { type CliFlagTable, type CliFlagValues, parseCommandLine } from './input/flags.ts';
-import { createNodeClientFromFlags } from './input/node-flags.ts';
 
 /** The exit code for a backup that lacks data. 1 is a failure, and 2 a wrong command line. */
 export const incompleteBackupExitCode = 3;

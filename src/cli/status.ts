@@ -1,14 +1,14 @@
 /** `tercet status`: shows the leader and how far the other nodes are, from the nodes' own answers. */
 
-import { fetchClusterOverview } from '../admin/overview.ts';
+import { fetchClusterOverview } from '../admin/cluster-overview.ts';
+import { englishHealthMessages } from '../overview/core/health-messages.ts';
+import { summarizeClusterHealth } from '../overview/core/health-summary.ts';
 import type { ClusterOverview } from '../overview/core/overview.ts';
-import { englishHealthMessages } from '../overview/core/sentences.ts';
-import { hasReplicaShortfallFault, replicaShortfallsInOverview } from '../overview/core/shortfalls.ts';
-import { isClusterHealthy, type PolledNodeStatus } from '../overview/core/status-answers.ts';
-import { summarizeClusterHealth } from '../overview/core/verdict.ts';
-import { formatShortTime } from '../overview/short-moment.ts';
+import { hasReplicaShortfallFault, replicaShortfallsInOverview } from '../overview/core/replica-shortfalls.ts';
+import { isClusterHealthy, type PolledNodeStatus } from '../overview/core/status-responses.ts';
+import { formatShortTime } from '../overview/short-time.ts';
+import { nodeConnectionFlags } from './input/connection-flags.ts';
 import { type CliFlagTable, formatCommandHelp } from './input/flags.ts';
-import { nodeConnectionFlags } from './input/node-flags.ts';
 import { formatClusterStatus, statusListedDatabasesMax } from './output/status-text.ts';
 import { type CliCommandContext, runCliCommandAgainstNode } from './run-command.ts';
 

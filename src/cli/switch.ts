@@ -1,11 +1,11 @@
 /** `tercet switch DATABASE STRATEGY`: gives a live database another strategy, or says what that would do. */
 
-import { createStrategySwitchClient, type StrategySwitchClient } from '../admin/switching.ts';
-import type { SwitchProgress } from '../client/switch-shapes.ts';
+import { createStrategySwitchClient, type StrategySwitchClient } from '../admin/strategy-switch-client.ts';
+import type { SwitchProgress } from '../client/switch-types.ts';
 import { OptionsError } from '../config/config.ts';
 import { replicationStrategyNames } from '../config/strategies.ts';
+import { checkedDatabaseUrlPath, nodeConnectionFlags } from './input/connection-flags.ts';
 import { type CliFlagTable, formatCommandHelp, unknownNameError } from './input/flags.ts';
-import { checkedDatabaseUrlPath, nodeConnectionFlags } from './input/node-flags.ts';
 import { formatStrategySwitchPlan, formatSwitchProgress } from './output/switch-text.ts';
 import { type CliCommandContext, runCliCommandAgainstNode } from './run-command.ts';
 

@@ -1,7 +1,7 @@
 /** The errors of the client. Each says whether a write may have happened. */
 
 import type { ErrorSubcode } from '../errors/errors.ts';
-import type { BulkOutcome, SchemaIssue, Stored } from './shapes.ts';
+import type { BulkOutcome, SchemaIssue, Stored } from './client-types.ts';
 
 export type FailedWriteOutcome = 'did_not_happen' | 'unknown';
 

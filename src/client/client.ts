@@ -4,34 +4,34 @@
  */
 
 import { type AccountTransport, changePassword, createAccount, deleteAccount } from './accounts.ts';
-import { ClientCallExecutor, type ClientRequest } from './calls.ts';
+import { ClientCallExecutor, type ClientRequest } from './client-call-executor.ts';
 import { hasHttpStatus, RequestError } from './client-errors.ts';
-import { databaseCreationBody } from './creation.ts';
+import type { Call, ClientOptions, SchemaOptions, Settings } from './client-types.ts';
+import { DatabaseChangeWatcher } from './database-change-watcher.ts';
 import { type ClientComponents, DatabaseClient } from './database-client.ts';
-import { JsonHttpClient } from './http-requests.ts';
+import { databaseCreationBody } from './database-creation-body.ts';
+import { DocumentWriteQueue } from './document-write-queue.ts';
+import { JsonHttpClient } from './json-http-client.ts';
 import { checkCallOptions, checkOptionNames, extractUrlCredentials } from './options.ts';
-import type { Call, ClientOptions, SchemaOptions, Settings } from './shapes.ts';
-import { createJsonRequester, followSharedDatabases } from './shared-feed.ts';
-import { newSharedDatabaseName } from './shared-names.ts';
-import { fetchOwnUserName, ignoreHttpStatus, redeemInvitation } from './sharing.ts';
-import type { SharedDatabase } from './sharing-shapes.ts';
-import type { SwitchOptions, SwitchPlan } from './switch-shapes.ts';
-import { waitForStrategySwitch } from './switching.ts';
-import { DocumentWriteQueue } from './turns.ts';
-import { DatabaseChangeWatcher } from './watching.ts';
+import { newSharedDatabaseName } from './shared-database-names.ts';
+import { createJsonRequester, followSharedDatabases } from './shared-databases-feed.ts';
+import { fetchOwnUserName, ignoreHttpStatus, redeemInvitation } from './sharing-requests.ts';
+import type { SharedDatabase } from './sharing-types.ts';
+import type { SwitchOptions, SwitchPlan } from './switch-types.ts';
+import { waitForStrategySwitch } from './wait-for-switch.ts';
 import { basicAuthorization, isInBrowser } from './wire.ts';
 
 // biome-ignore lint/performance/noBarrelFile: this is an entry of the package, which must name what callers need.
 export { ExactNumber } from '../document/json/exact-number.ts';
 export { ConflictError, NoAnswerError, RequestError, SchemaError, TercetError } from './client-errors.ts';
+export type * from './client-types.ts';
 export { QuorumError } from './quorum-error.ts';
 export { connectReplicas } from './replicas.ts';
-export type * from './shapes.ts';
-export type * from './sharing-shapes.ts';
-export type * from './switch-shapes.ts';
+export type * from './sharing-types.ts';
+export type * from './switch-types.ts';
 export type { TokenSource } from './tokens.ts';
 
-import { ClientCallBatcher } from './together.ts';
+import { ClientCallBatcher } from './client-call-batcher.ts';
 
 export { DatabaseClient };
 

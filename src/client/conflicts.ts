@@ -1,10 +1,10 @@
 /** The open conflicts of a database, each with the documents of its sides. */
 
 import { undefinedIfNotFound } from './client-errors.ts';
-import type { DatabaseCallTarget } from './lists.ts';
+import type { Call, Conflict, Doc, Side } from './client-types.ts';
+import type { DatabaseCallTarget } from './document-lists.ts';
 import { checkCallOptions } from './options.ts';
-import { documentUrlPath } from './paths.ts';
-import type { Call, Conflict, Doc, Side } from './shapes.ts';
+import { documentUrlPath } from './url-paths.ts';
 
 interface Explanation extends Pick<Conflict<unknown>, 'differences'> {
   readonly in_conflict: boolean;

@@ -1,17 +1,9 @@
 /** The calls that concern one database. */
 
-import { type ClientCallExecutor, type ClientRequest, requiredStrategyByOption } from './calls.ts';
+import { prepareAttachmentUpload, readAttachmentDownload } from './attachment-transfers.ts';
+import type { ClientCallBatcher } from './client-call-batcher.ts';
+import { type ClientCallExecutor, type ClientRequest, requiredStrategyByOption } from './client-call-executor.ts';
 import { ConflictError, failedBulkOutcome, invalidCallError, undefinedIfNotFound } from './client-errors.ts';
-import { listRemoteConflicts } from './conflicts.ts';
-import { followRemoteChanges, followRemoteQuery } from './feeds.ts';
-import { type DatabaseCallTarget, findRemoteDocuments, listRemoteDocuments } from './lists.ts';
-import { checkCallOptions, writeOptionNames } from './options.ts';
-import { attachmentUrlPath, documentUrlPath } from './paths.ts';
-import { QuorumError } from './quorum-error.ts';
-import { generateAscendingId } from './random-names.ts';
-import { idAndRevisionOf } from './revisions.ts';
-import { checkBySchema } from './schema.ts';
-import type { DocumentMatchingQuery, TypeCheckedQuery, WithCheckedSelector } from './selectors.ts';
 import type {
   Access,
   BulkOutcome,
@@ -35,22 +27,30 @@ import type {
   Transfer,
   WriteOptions,
   Written,
-} from './shapes.ts';
-import { createJsonRequester } from './shared-feed.ts';
+} from './client-types.ts';
+import { listRemoteConflicts } from './conflicts.ts';
+import type { DatabaseChangeWatcher } from './database-change-watcher.ts';
+import { type DatabaseCallTarget, findRemoteDocuments, listRemoteDocuments } from './document-lists.ts';
+import type { DocumentWriteQueue } from './document-write-queue.ts';
+import { followRemoteChanges, followRemoteQuery } from './feeds.ts';
+import { idAndRevisionOf } from './id-and-revision.ts';
+import { checkCallOptions, writeOptionNames } from './options.ts';
+import { QuorumError } from './quorum-error.ts';
+import { generateAscendingId } from './random-ids.ts';
+import { checkBySchema } from './schema.ts';
+import type { DocumentMatchingQuery, TypeCheckedQuery, WithCheckedSelector } from './selector-types.ts';
+import { createJsonRequester } from './shared-databases-feed.ts';
 import {
   fetchDatabaseMembers,
   fetchOwnUserName,
   requestInvitation,
   requestInvitationRemoval,
   requestRightChange,
-} from './sharing.ts';
-import type { InviteOptions, NewInvitation, People, Right } from './sharing-shapes.ts';
-import type { ClientCallBatcher } from './together.ts';
+} from './sharing-requests.ts';
+import type { InviteOptions, NewInvitation, People, Right } from './sharing-types.ts';
 import { runTransaction } from './transaction.ts';
-import { prepareAttachmentUpload, readAttachmentDownload } from './transfers.ts';
-import type { DocumentWriteQueue } from './turns.ts';
+import { attachmentUrlPath, documentUrlPath } from './url-paths.ts';
 import { awaitWithDeadline, backOffAfterConflict } from './waiting.ts';
-import type { DatabaseChangeWatcher } from './watching.ts';
 
 /** The parts that all databases of one client share. */
 export interface ClientComponents {

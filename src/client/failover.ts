@@ -15,7 +15,7 @@ import {
   NoAnswerError,
   RequestError,
 } from './client-errors.ts';
-import type { Call } from './shapes.ts';
+import type { Call } from './client-types.ts';
 import { abortableSleep, awaitWithDeadline, backOffMs } from './waiting.ts';
 import { errorFromResponse } from './wire.ts';
 

@@ -4,13 +4,18 @@
  */
 
 import { invalidCallError, isNodeFailure, undefinedIfNotFound } from './client-errors.ts';
-import { type DatabaseCallTarget, findRemoteDocuments, isDesignDocumentId, streamResponseRows } from './lists.ts';
+import type { Call, Change, ChangesOptions, Doc, Query, Written } from './client-types.ts';
+import type { DatabaseChangeWatch, DatabaseChangeWatcher } from './database-change-watcher.ts';
+import {
+  type DatabaseCallTarget,
+  findRemoteDocuments,
+  isDesignDocumentId,
+  streamResponseRows,
+} from './document-lists.ts';
 import { checkCallOptions, feedOptionNames } from './options.ts';
-import { documentUrlPath } from './paths.ts';
-import type { Call, Change, ChangesOptions, Doc, Query, Written } from './shapes.ts';
 import type { RequestLogin } from './tokens.ts';
+import { documentUrlPath } from './url-paths.ts';
 import { abortableSleep, backOffMs } from './waiting.ts';
-import type { DatabaseChangeWatch, DatabaseChangeWatcher } from './watching.ts';
 
 const batchLengthMax = 262_144;
 const batchRowsMax = 500;

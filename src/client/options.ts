@@ -5,7 +5,7 @@
  */
 
 import { invalidCallError } from './client-errors.ts';
-import type { ClientOptions } from './shapes.ts';
+import type { ClientOptions } from './client-types.ts';
 
 export const writeOptionNames = 'idempotencyKey ack w';
 export const listOptionNames = 'startKey endKey inclusiveEnd descending skip limit designs';

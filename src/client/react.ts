@@ -2,7 +2,7 @@
 
 import { useEffect, useState } from 'react';
 import type { Database, Doc, Query, SharedDatabase, TercetClient } from './client.ts';
-import type { DocumentMatchingQuery, TypeCheckedQuery } from './selectors.ts';
+import type { DocumentMatchingQuery, TypeCheckedQuery } from './selector-types.ts';
 
 export interface Live<Body> {
   /** Undefined until the first result of this query is there, and after an error. */

@@ -7,6 +7,7 @@
  *     n3  v6 ─┘
  */
 
+import { runWithoutPausing } from '../leaderless/core/pausable-work.ts';
 import {
   addQuorumReadReply,
   closeQuorumRead,
@@ -21,11 +22,10 @@ import {
   type ReplicaReadRequest,
   startQuorumRead,
 } from '../leaderless/core/read-coordinator.ts';
-import { runWithoutPausing } from '../leaderless/core/steps.ts';
 import { hasHttpStatus } from './client-errors.ts';
+import type { ClientReplicaSet } from './client-replica-set.ts';
 import { QuorumError } from './quorum-error.ts';
-import type { ReplicaLeafDocument } from './replica-calls.ts';
-import type { ClientReplicaSet } from './replica-group.ts';
+import type { ReplicaLeafDocument } from './replica-http-client.ts';
 import { portableDigest128 } from './sha256.ts';
 
 export interface QuorumReadLeaves {

@@ -25,9 +25,14 @@ import {
   startQuorumWrite,
 } from '../leaderless/core/write-coordinator.ts';
 import { isDefinitelyNotWritten, RequestError } from './client-errors.ts';
+import type { ClientReplicaSet } from './client-replica-set.ts';
 import { QuorumError } from './quorum-error.ts';
-import type { DocumentInput, DocumentWithHistory, ReplicaEditResponse, ReplicaHttpClient } from './replica-calls.ts';
-import type { ClientReplicaSet } from './replica-group.ts';
+import type {
+  DocumentInput,
+  DocumentWithHistory,
+  ReplicaEditResponse,
+  ReplicaHttpClient,
+} from './replica-http-client.ts';
 
 export interface ClientQuorumWriteResult {
   readonly id: string;

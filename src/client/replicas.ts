@@ -16,19 +16,19 @@
 import { exactNumbersToDoubles } from '../document/json/exact-number.ts';
 import type { LeaderlessSettings } from '../leaderless/core/leaderless-settings.ts';
 import { majoritySizeOf } from '../replication/quorum.ts';
-import { JsonHttpClient } from './http-requests.ts';
+import { ClientReplicaSet, type ReplicaFault } from './client-replica-set.ts';
+import type { ClientOptions, Stored, Written } from './client-types.ts';
+import { idAndRevisionOf } from './id-and-revision.ts';
+import { JsonHttpClient } from './json-http-client.ts';
 import { checkOptionNames, extractUrlCredentials } from './options.ts';
 import {
   type DocumentInput,
   type DocumentWithHistory,
   ReplicaHttpClient,
   type ReplicaLeafDocument,
-} from './replica-calls.ts';
-import { ClientReplicaSet, type ReplicaFault } from './replica-group.ts';
+} from './replica-http-client.ts';
 import { readFromReplicas } from './replica-read.ts';
 import { type ClientQuorumWriteResult, writeToReplicas } from './replica-write.ts';
-import { idAndRevisionOf } from './revisions.ts';
-import type { ClientOptions, Stored, Written } from './shapes.ts';
 import { timerMsMax } from './waiting.ts';
 
 export interface ClientQuorumSettings {

@@ -1,7 +1,7 @@
 /** Checks documents by a schema of Zod, Valibot, ArkType or any other library that follows Standard Schema. */
 
 import { SchemaError } from './client-errors.ts';
-import type { Schema, SchemaResult } from './shapes.ts';
+import type { Schema, SchemaResult } from './client-types.ts';
 
 /**
  * Judges a document as readers will get it, without the members of the database. The schema's output is not used: it may lack members

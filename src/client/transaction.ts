@@ -7,12 +7,12 @@
  */
 
 import { ConflictError, invalidCallError, undefinedIfNotFound } from './client-errors.ts';
-import type { DatabaseCallTarget } from './lists.ts';
-import { documentUrlPath } from './paths.ts';
-import { generateAscendingId } from './random-names.ts';
-import { idAndRevisionOf } from './revisions.ts';
-import type { Doc, Transaction, WriteOptions, Written } from './shapes.ts';
-import type { DocumentWriteQueue } from './turns.ts';
+import type { Doc, Transaction, WriteOptions, Written } from './client-types.ts';
+import type { DatabaseCallTarget } from './document-lists.ts';
+import type { DocumentWriteQueue } from './document-write-queue.ts';
+import { idAndRevisionOf } from './id-and-revision.ts';
+import { generateAscendingId } from './random-ids.ts';
+import { documentUrlPath } from './url-paths.ts';
 import { awaitWithDeadline, backOffAfterConflict, type RemainingDeadline } from './waiting.ts';
 
 interface TransactionRun<Body, Result> extends DatabaseCallTarget, Pick<WriteOptions, 'ack' | 'idempotencyKey'> {

@@ -1,7 +1,7 @@
 /** Pauses and deadlines. */
 
 import { NoAnswerError } from './client-errors.ts';
-import type { Call } from './shapes.ts';
+import type { Call } from './client-types.ts';
 
 /** A timer that is set to more than this fires at once, in browsers and in Node. */
 export const timerMsMax = 2 ** 31 - 1;

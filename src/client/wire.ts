@@ -1,5 +1,5 @@
 /**
- * Addresses, credentials and refusals in HTTP, for the client and the device. They stand apart from http-requests.ts, because esbuild
+ * Addresses, credentials and refusals in HTTP, for the client and the device. They stand apart from json-http-client.ts, because esbuild
  * would put all imports of that file into the first chunk of a device.
  */
 

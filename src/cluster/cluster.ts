@@ -16,11 +16,11 @@ import type {
   ReplicationStrategyChoice,
 } from '../database/model.ts';
 import type { DatabaseSettings } from '../database/settings.ts';
-import type { DatabaseWritePath } from '../database/writing/writes.ts';
+import type { DatabaseWritePath } from '../database/writing/write-path.ts';
 import { databaseNotFoundError, failure, toUnknownOutcomeError } from '../errors/errors.ts';
+import type { VoterSeniority } from '../leaderless/core/desired-replica-count.ts';
 import type { LeaderlessSettings } from '../leaderless/core/leaderless-settings.ts';
-import type { VoterSeniority } from '../leaderless/core/wanted-owners.ts';
-import type { RaftCommand, StrategySwitchRaftCommand } from '../log/catalog/commands.ts';
+import type { RaftCommand, StrategySwitchRaftCommand } from '../log/catalog/raft-commands.ts';
 import {
   assignInitialReplicaOwners,
   buildReplacementReplicaOwner,
@@ -30,14 +30,14 @@ import {
   reassignReplicaOwners,
   requireSameReplicaCount,
 } from '../log/catalog/replication-choice.ts';
-import type { RaftGroup } from '../log/group/group.ts';
-import { handleLeadershipTransfer } from '../log/handing-over.ts';
-import { RaftLeaderTracker } from '../log/leadership.ts';
+import type { RaftGroup } from '../log/group/raft-group.ts';
+import { RaftLeaderTracker } from '../log/leader-tracker.ts';
+import { toPublicClusterStatus } from '../log/public-status.ts';
 import type { ReplicatedLogHandle } from '../log/replicated-log.ts';
-import { toPublicClusterStatus } from '../log/shown-status.ts';
-import { catalogAckSettings, type RaftCommandProposer } from '../log/writes/command-log.ts';
+import { handleLeadershipTransfer } from '../log/transfer-request.ts';
+import { catalogAckSettings, type RaftCommandProposer } from '../log/writes/command-proposer.ts';
+import { DocumentIdLocks } from '../log/writes/document-id-locks.ts';
 import { requireSatisfiableAckSettings } from '../log/writes/enough-followers.ts';
-import { DocumentIdLocks } from '../log/writes/id-locks.ts';
 import type { PeerTransport } from '../peers/peer-transport.ts';
 import type { Clock, RandomSource } from '../runtime/ports.ts';
 import type {
@@ -45,11 +45,11 @@ import type {
   ClusterServices,
   RaftGroupStatus,
   ReplicaOwnerReplacement,
-} from '../services/services.ts';
-import type { NodeAddressBook } from './addresses.ts';
-import { DatabaseCountLimiter } from './database-limit.ts';
-import { ClusterMembershipAdmin } from './node-administration.ts';
-import { type LeaderPromotionOptions, promoteSelfToLeader } from './promotion.ts';
+} from '../services/node-services.ts';
+import type { NodeAddressBook } from './address-book.ts';
+import { DatabaseCountLimiter } from './database-count-limiter.ts';
+import { type LeaderPromotionOptions, promoteSelfToLeader } from './leader-promotion.ts';
+import { ClusterMembershipAdmin } from './membership-admin.ts';
 
 const APPLY_MS_MAX = 10_000;
 const droppedMeanwhile =

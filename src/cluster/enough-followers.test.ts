@@ -2,7 +2,7 @@ import { describe, expect, it } from 'vitest';
 import { documentEdit } from '../../test/support/memory-database.ts';
 import { ScriptedRaftLog } from '../../test/support/scripted-log.ts';
 import type { AckSettings } from '../database/model.ts';
-import type { RequestedAck } from '../database/writing/writes.ts';
+import type { RequestedAck } from '../database/writing/write-path.ts';
 
 const byTwo: AckSettings = { policy: 'semi-sync', followers: 2, onTimeout: 'fail', timeoutMs: 1_000 };
 const choice = (ack: AckSettings) => ({ strategy: 'single-leader', ack }) as const;

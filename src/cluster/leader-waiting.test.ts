@@ -1,7 +1,7 @@
 import { setImmediate as nextTick } from 'node:timers/promises';
 import { afterEach, expect, it } from 'vitest';
 import { closeClusterNodes, startClusterNode } from '../../test/support/single-leader-nodes.ts';
-import { requestsAwaitingLeaderMax } from '../log/leadership.ts';
+import { requestsAwaitingLeaderMax } from '../log/leader-tracker.ts';
 
 afterEach(closeClusterNodes);
 

@@ -11,7 +11,7 @@ import {
 import { transferSnapshot } from '../../test/support/state-transfer.ts';
 import type { ReplicationStrategyChoice } from '../database/model.ts';
 import type { LeaderlessSettings } from '../leaderless/core/leaderless-settings.ts';
-import { decodeRaftCommand, encodeRaftCommand, type RaftCommand } from '../log/catalog/commands.ts';
+import { decodeRaftCommand, encodeRaftCommand, type RaftCommand } from '../log/catalog/raft-commands.ts';
 
 const settings: LeaderlessSettings = {
   preset: 'dynamo',

@@ -8,9 +8,9 @@
 
 import { isLogReplicated } from '../config/strategies.ts';
 import type { Databases } from '../database/databases.ts';
-import type { RaftGroup } from '../log/group/group.ts';
+import type { RaftGroup } from '../log/group/raft-group.ts';
 import { BackgroundTask, type NextTaskRun } from '../runtime/background-task.ts';
-import type { Logger } from '../runtime/log.ts';
+import type { Logger } from '../runtime/logger.ts';
 import type { Clock } from '../runtime/ports.ts';
 import type { Cluster } from './cluster.ts';
 

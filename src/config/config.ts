@@ -321,7 +321,7 @@ export interface NodeSettings {
   readonly needsOldPassword: boolean;
   readonly hashIterations: number | undefined;
   readonly signUpByOption: boolean | undefined;
-  /** As given. access/provider-options.ts checks them. */
+  /** As given. access/identity-providers.ts checks them. */
   readonly providers: Readonly<Record<string, ProviderOptions>>;
   /** The values of `couch_peruser` that options fix. */
   readonly perUser: ReadonlyMap<string, string>;

@@ -4,12 +4,12 @@ import type { DigestFunction } from '../document/graph/revision.ts';
 import type { Clock, RandomSource } from '../runtime/ports.ts';
 import type { DatabaseKeyBuilder } from '../store/keys.ts';
 import type { KeyValueStore, StoreKeyRange } from '../store/store.ts';
-import type { StorageQuotaRules } from './admission/size-limit.ts';
-import type { ValidationFunctionRunner, WriteValidatorContext } from './admission/validation.ts';
+import type { StorageQuotaRules } from './admission/storage-quota.ts';
+import type { ValidationFunctionRunner, WriteValidatorContext } from './admission/write-validator.ts';
 import type { Database } from './database.ts';
-import type { LeaderlessReplicaOptions } from './leaderless/leaderless.ts';
-import type { CompactionHolds } from './storage/record-holds.ts';
-import type { DatabaseWritePath } from './writing/writes.ts';
+import type { LeaderlessReplicaOptions } from './leaderless/leaderless-replica.ts';
+import type { CompactionHolds } from './storage/compaction-holds.ts';
+import type { DatabaseWritePath } from './writing/write-path.ts';
 
 export interface DatabaseContext {
   readonly name: string;

@@ -7,13 +7,19 @@ import { limits } from '../config/config.ts';
 import type { Revision } from '../document/graph/revision.ts';
 import type { SyncedDocument } from '../document/synced-document.ts';
 import { databaseNotFoundError, failure, type TercetError } from '../errors/errors.ts';
-import { formatFeedPosition } from '../replication/position.ts';
+import { formatFeedPosition } from '../replication/feed-position.ts';
 import type { Tenant } from '../runtime/time-slices.ts';
-import { readUnlessDamaged } from '../store/changed-on-disk.ts';
+import { readUnlessDamaged } from '../store/damaged-values.ts';
 import { databaseKeyKinds } from '../store/keys.ts';
 import type { StoreCommitOptions, StoreOperation } from '../store/store.ts';
 import { WriteAdmissionControl } from './admission/write-admission.ts';
 import { BackgroundConflictResolver } from './conflicts/background-resolver.ts';
+import {
+  type ConflictExplanation,
+  explainConflict,
+  explainConflictForClient,
+  type FormattedConflictExplanation,
+} from './conflicts/conflict-explanation.ts';
 import {
   type ConflictListPage,
   type ConflictListQuery,
@@ -21,17 +27,10 @@ import {
   listConflicts,
 } from './conflicts/conflict-list.ts';
 import { ConflictPolicySelector } from './conflicts/conflict-policy.ts';
-import {
-  type ConflictExplanation,
-  explainConflict,
-  explainConflictForClient,
-  type FormattedConflictExplanation,
-} from './conflicts/explained-conflict.ts';
 import type { DatabaseContext } from './context.ts';
 import { ReplicaChangesFeed } from './feed/replica-feed.ts';
-import { isDatabaseSwitchedError, StrategySwitchWriteGate } from './gate.ts';
-import type { MerkleTree } from './leaderless/hash-tree.ts';
-import { LeaderlessReplicaState } from './leaderless/leaderless.ts';
+import { LeaderlessReplicaState } from './leaderless/leaderless-replica.ts';
+import type { MerkleTree } from './leaderless/merkle-tree.ts';
 import {
   type LocalDocument,
   type LocalDocumentsQuery,
@@ -59,7 +58,6 @@ import type {
 } from './model.ts';
 import { hintStoreOfNewDocuments } from './new-documents.ts';
 import { readAllDocsRowsByIds, readAllDocuments } from './reading/all-documents.ts';
-import { type DocumentRevisionHistory, readRevisionHistory } from './reading/history.ts';
 import type { DocumentReadContext, OpenRevisionsOptions, RevsDiffOptions } from './reading/reads.ts';
 import {
   computeRevsDiff,
@@ -68,21 +66,28 @@ import {
   iterateOpenRevisions,
   readDocument,
 } from './reading/reads.ts';
+import { type DocumentRevisionHistory, readRevisionHistory } from './reading/revision-history.ts';
 import { type DatabaseSnapshot, takeDatabaseSnapshot } from './reading/snapshot.ts';
 import { readDocumentForDeviceSync } from './reading/synced-reads.ts';
-import { ReplicaRepairer } from './repair/mending.ts';
+import { ReplicaRepairer } from './repair/replica-repairer.ts';
 import type { ConflictResolverSetting, DatabaseSettings } from './settings.ts';
 import { conflictResolverOfSettings, decodeDatabaseSettings, settingsForConflictResolver } from './settings.ts';
 import { AttachmentBlobStore, type BlobContent } from './storage/blobs.ts';
 import { DatabaseCompactor, isCompactionDue } from './storage/compaction.ts';
 import { type PurgeRecord, readPurgeRecords } from './storage/purge-records.ts';
-import { bytesWrittenByOperations } from './storage/weight.ts';
-import type { WriteApplySettings } from './writing/apply.ts';
-import { type BatchStorageContext, LocalStoreWritePath } from './writing/local-writes.ts';
+import { bytesWrittenByOperations } from './storage/storage-usage.ts';
+import { isDatabaseSwitchedError, StrategySwitchWriteGate } from './write-gate.ts';
+import type { WriteApplySettings } from './writing/apply-writes.ts';
+import { DatabaseBatchWriter } from './writing/batch-writer.ts';
+import { type BatchStorageContext, LocalStoreWritePath } from './writing/local-store-write-path.ts';
 import type { MultiDocumentTransaction } from './writing/transaction.ts';
-import { type DatabaseCounters, type FinishedWriteBatch, WriteBatch, type WriteBatchContext } from './writing/turn.ts';
-import { DatabaseBatchWriter } from './writing/writer.ts';
-import type { DatabaseWriteOptions, DatabaseWritePath } from './writing/writes.ts';
+import {
+  type DatabaseCounters,
+  type FinishedWriteBatch,
+  WriteBatch,
+  type WriteBatchContext,
+} from './writing/write-batch.ts';
+import type { DatabaseWriteOptions, DatabaseWritePath } from './writing/write-path.ts';
 
 export class Database {
   readonly name: string;
@@ -486,7 +491,7 @@ export class Database {
     return conflictResolverOfSettings(this.#applySettings);
   }
 
-  /** Whether a rule merges the conflicts, so that revisions have marks; see storage/stored-marks.ts. */
+  /** Whether a rule merges the conflicts, so that revisions have marks; see storage/stored-field-versions.ts. */
   get keepsFieldVersions(): boolean {
     return this.#policySelector.needsFieldVersions || this.#counters.hasMarks === true;
   }

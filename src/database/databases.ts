@@ -4,8 +4,9 @@ import { limits } from '../config/config.ts';
 import { isLogReplicated } from '../config/strategies.ts';
 import type { DigestFunction } from '../document/graph/revision.ts';
 import { databaseNotFoundError, failure, type TercetError } from '../errors/errors.ts';
+import { forEachConcurrently } from '../runtime/bounded-concurrency.ts';
 import type { Clock, RandomSource } from '../runtime/ports.ts';
-import { forEachConcurrently } from '../runtime/side-by-side.ts';
+import { CommitNotifyingStore } from '../store/commit-notifying-store.ts';
 import {
   catalogEntryKey,
   catalogKeyRange,
@@ -18,15 +19,14 @@ import {
   parseDroppedDatabaseKey,
 } from '../store/keys.ts';
 import type { KeyValueStore, StoreOperation } from '../store/store.ts';
-import { CommitNotifyingStore } from '../store/watched-store.ts';
-import type { StorageQuotaRules } from './admission/size-limit.ts';
-import type { TemplateValidationFunction, ValidationFunctionRunner } from './admission/validation.ts';
+import type { StorageQuotaRules } from './admission/storage-quota.ts';
+import type { TemplateValidationFunction, ValidationFunctionRunner } from './admission/write-validator.ts';
 import type { Database } from './database.ts';
 import type { DatabaseReplicationConfig } from './model.ts';
 import { openDatabase } from './open-database.ts';
 import { stashDynamicSettings, unstashDynamicSettings } from './settings-document.ts';
-import { CompactionHolds } from './storage/record-holds.ts';
-import type { DatabaseWritePath } from './writing/writes.ts';
+import { CompactionHolds } from './storage/compaction-holds.ts';
+import type { DatabaseWritePath } from './writing/write-path.ts';
 
 export interface DatabasesContext {
   readonly store: KeyValueStore;

@@ -4,14 +4,14 @@
  */
 
 import { failure } from '../errors/errors.ts';
-import { readUnlessDamaged } from '../store/changed-on-disk.ts';
+import { readUnlessDamaged } from '../store/damaged-values.ts';
 import type { DatabaseKeyBuilder } from '../store/keys.ts';
 import { databaseKeyKinds, documentIdOfKey } from '../store/keys.ts';
 import type { KeyValueStore } from '../store/store.ts';
 import type { AllDocumentsQuery } from './model.ts';
 import { documentIdKeyRange } from './reading/all-documents.ts';
-import type { WriteBatch } from './writing/turn.ts';
-import type { LocalDocumentUpdate } from './writing/writes.ts';
+import type { WriteBatch } from './writing/write-batch.ts';
+import type { LocalDocumentUpdate } from './writing/write-path.ts';
 
 export interface LocalDocument {
   readonly id: string;

@@ -3,13 +3,13 @@
 import type { ReplicationStrategyName } from '../config/strategies.ts';
 import type { AttachmentStub, RevisionPath } from '../document/document.ts';
 import type { Revision } from '../document/graph/revision.ts';
-import type { HlcStamp } from '../document/stamp.ts';
+import type { HlcStamp } from '../document/hlc-stamp.ts';
 import type { TercetError } from '../errors/errors.ts';
 import type { LeaderlessSettings } from '../leaderless/core/leaderless-settings.ts';
 import type { StrategySwitchState, SwitchCutoverCommand } from '../replication/switch-state.ts';
 import type { Tenant } from '../runtime/time-slices.ts';
 import type { ConflictResolverSetting } from './settings.ts';
-import type { CrdtStatePreparer } from './text/text-states.ts';
+import type { CrdtStatePreparer } from './text/crdt-state-preparer.ts';
 
 /** One stored revision of a document. */
 export interface DocumentRevision {
@@ -102,7 +102,7 @@ export interface WriteAuthor {
   readonly isAdmin: boolean;
 }
 
-/** A write that functions of design documents may refuse; see validation.ts. */
+/** A write that functions of design documents may refuse; see write-validator.ts. */
 export interface ValidatableWrite {
   /** Undefined when the node itself brings the write: it was judged where it was first written. */
   readonly author?: WriteAuthor | undefined;
@@ -166,7 +166,7 @@ export interface ReplicatedRevision extends ValidatableWrite {
   readonly parents?: readonly Revision[] | undefined;
   /** The time and the author of the revision, if known. When two stamps of one revision meet, the lower one is kept. */
   readonly stamp?: HlcStamp | undefined;
-  /** See storage/stored-marks.ts. */
+  /** See storage/stored-field-versions.ts. */
   readonly marks?: string | undefined;
   /**
    * Present when a client brings the revision, because its clock may be wrong. Without a stamp, the revision then counts
@@ -344,7 +344,7 @@ export interface PreSwitchDatabase
   extends DatabaseCreationLogIndex,
     ClusterDatabaseIdentity,
     Pick<SwitchCutoverCommand, 'at' | 'gathered'> {
-  /** See instance.ts. */
+  /** See instance-start-time.ts. */
   readonly instance: string;
 }
 

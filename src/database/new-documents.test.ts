@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import { ClassicLevel } from 'classic-level';
 import { expect, onTestFinished, test, vi } from 'vitest';
 import { documentEdit, openTestDatabase } from '../../test/support/memory-database.ts';
-import { openLevelDbStore } from '../store/level-store.ts';
+import { openLevelDbStore } from '../store/leveldb-store.ts';
 
 const ids = (from: number, count: number) => Array.from({ length: count }, (_, at) => from + at);
 

@@ -2,7 +2,7 @@
 
 import { databaseKeyKinds } from '../store/keys.ts';
 import type { DatabaseContext } from './context.ts';
-import type { DatabaseCounters } from './writing/turn.ts';
+import type { DatabaseCounters } from './writing/write-batch.ts';
 
 /** A store that expects new ids saves so much for each of them that a scan of this many documents is paid for. */
 const scannedPerNewDocument = 16;

@@ -4,18 +4,18 @@
  */
 
 import { failure } from '../errors/errors.ts';
-import { isDamagedDataError } from '../store/changed-on-disk.ts';
+import { isDamagedDataError } from '../store/damaged-values.ts';
 import { databaseKeyKinds } from '../store/keys.ts';
-import { readValidationDesignDocs } from './admission/validation.ts';
+import { readValidationDesignDocs } from './admission/write-validator.ts';
 import type { DatabaseContext } from './context.ts';
 import { Database } from './database.ts';
-import { readChangeCountBuckets } from './feed/changes.ts';
-import { openMerkleTree } from './leaderless/hash-tree.ts';
-import { countersAfterStrategySwitch } from './leaderless/leaderless-turn.ts';
+import { readChangeCountBuckets } from './feed/changes-feed.ts';
+import { countersAfterStrategySwitch } from './leaderless/leaderless-write-batch.ts';
+import { openMerkleTree } from './leaderless/merkle-tree.ts';
 import { rebuildDatabaseCounters } from './repair/lost-counters.ts';
 import { decodeDatabaseSettings, defaultDatabaseSettings } from './settings.ts';
 import { isRequestedCompactionPending } from './storage/compaction.ts';
-import { type DatabaseCounters, emptyDatabaseCounters } from './writing/turn.ts';
+import { type DatabaseCounters, emptyDatabaseCounters } from './writing/write-batch.ts';
 
 /** When the disk has lost one of these parts, a database that a log writes refuses use until it has been fetched again. */
 export async function openDatabase(context: DatabaseContext): Promise<Database> {

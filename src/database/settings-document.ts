@@ -1,10 +1,10 @@
 /**
- * The local document of `_users` with the settings that admins write over HTTP (access/written-settings.ts). It outlasts its
+ * The local document of `_users` with the settings that admins write over HTTP (access/dynamic-settings.ts). It outlasts its
  * database: otherwise deleting `_users` would remove admins, and bring back a password that was replaced. The batch that deletes
  * `_users` moves the document to a key of the node, and the batch that creates `_users` moves it back.
  */
 
-import { readUnlessDamaged } from '../store/changed-on-disk.ts';
+import { readUnlessDamaged } from '../store/damaged-values.ts';
 import { DatabaseKeyBuilder, databaseKeyKinds, dynamicSettingsKey } from '../store/keys.ts';
 import type { KeyValueStore, StoreOperation } from '../store/store.ts';
 import { decodeLocalDocument, type LocalDocument } from './local-documents.ts';

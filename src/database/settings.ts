@@ -1,8 +1,8 @@
 /** Per-database settings, kept as one small JSON record. */
 
 import { limits } from '../config/config.ts';
-import { parseLosslessJson, stringifyLosslessJson } from '../document/json/json-text.ts';
-import type { ConflictResolverName } from '../document/merge/resolve.ts';
+import { parseLosslessJson, stringifyLosslessJson } from '../document/json/lossless-json.ts';
+import type { ConflictResolverName } from '../document/merge/conflict-resolution.ts';
 import type { SecurityObject } from './model.ts';
 
 export interface DatabaseSettings {

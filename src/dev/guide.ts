@@ -2,7 +2,7 @@
  * The text that `tercet dev` prints once its nodes are equal: a table, and commands to paste that really work. Pure.
  */
 
-import { formatTextTable } from '../reporting/columns.ts';
+import { formatTextTable } from '../reporting/text-table.ts';
 
 export interface DevNodeInfo {
   readonly name: string;

@@ -1,10 +1,10 @@
 /** `tercet/device`: a replica in the browser, with the API of the client. It takes writes offline and sends them later. */
 
 import { checkOptionNames, extractUrlCredentials } from '../client/options.ts';
-import { bytesToHex } from '../client/random-names.ts';
+import { bytesToHex } from '../client/random-ids.ts';
 import { encodeUtf8 } from './core/edits.ts';
 import { BrowserDevice } from './open-device.ts';
-import type { Addresses, Device, DeviceOptions } from './ports/shapes.ts';
+import type { Addresses, Device, DeviceOptions } from './ports/device-types.ts';
 import { memoryStorage } from './storage/memory-storage.ts';
 
 // biome-ignore lint/performance/noBarrelFile: this is an entry of the package, which must name what callers need.
@@ -15,10 +15,10 @@ export {
   SchemaError,
   TercetError,
 } from '../client/client-errors.ts';
-export type * from '../client/shapes.ts';
-export type * from '../client/sharing-shapes.ts';
+export type * from '../client/client-types.ts';
+export type * from '../client/sharing-types.ts';
 export type { TokenSource } from '../client/tokens.ts';
-export type * from './ports/shapes.ts';
+export type * from './ports/device-types.ts';
 export { type DeviceStorage, StorageFullError, StorageLostError } from './ports/storage.ts';
 export { memoryStorage };
 

@@ -1,13 +1,13 @@
 /** The code of a device that a page loads when a call needs it, or else once a node has answered. No write waits for it. */
 
-import { retryRefusedVersion } from './core/refusals.ts';
-import { importForeignRevisions } from './database/adopting.ts';
+import { retryRefusedVersion } from './core/retry-refused.ts';
 import { followDeviceChanges } from './database/changes.ts';
+import { compileDeviceQuery } from './database/compiled-query.ts';
 import { followDeviceConflicts } from './database/conflicts.ts';
-import { compileDeviceQuery } from './database/matching.ts';
-import type { LazyDeviceCode } from './database/open-database.ts';
+import { importForeignRevisions } from './database/foreign-revisions.ts';
+import type { LazyDeviceCode } from './database/open-device-database.ts';
 import { DeviceDatabaseSharing } from './database/sharing.ts';
-import { recoverFromLostAttachments } from './sync/lost-contents.ts';
+import { recoverFromLostAttachments } from './sync/lost-attachments.ts';
 
 // Without this line esbuild cuts the first download into the files that this one uses and the rest. The halves compress 1.5 KB worse.
 // biome-ignore lint/performance/noBarrelFile: see above.

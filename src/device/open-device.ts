@@ -2,30 +2,30 @@
 
 import type { AccountTransport } from '../client/accounts.ts';
 import { invalidCallError } from '../client/client-errors.ts';
+import type { Call } from '../client/client-types.ts';
 import { checkOptionNames } from '../client/options.ts';
-import { randomHex } from '../client/random-names.ts';
-import type { Call } from '../client/shapes.ts';
-import { newSharedDatabaseName, parseSharedDatabaseName } from '../client/shared-names.ts';
-import type { SharedDatabase } from '../client/sharing-shapes.ts';
+import { randomHex } from '../client/random-ids.ts';
+import { newSharedDatabaseName, parseSharedDatabaseName } from '../client/shared-database-names.ts';
+import type { SharedDatabase } from '../client/sharing-types.ts';
 import { basicAuthorization } from '../client/wire.ts';
 import { createDeviceDatabase } from './database/device-database.ts';
-import { databaseNameForUser } from './database/new-databases.ts';
 import {
   type DeviceComponents,
   OpenDeviceDatabase,
   openedDatabaseKeyPrefix,
   signedOutError,
-} from './database/open-database.ts';
+} from './database/open-device-database.ts';
+import { databaseNameForUser } from './database/pending-databases.ts';
 import type { DeviceDatabaseSharing } from './database/sharing.ts';
 import { onWindowEvents } from './ports/browser.ts';
-import { ChangeEmitter } from './ports/listeners.ts';
-import type { Addresses, DatabaseOptions, Device, DeviceDatabase, DeviceOptions } from './ports/shapes.ts';
+import { ChangeEmitter } from './ports/change-emitter.ts';
+import type { Addresses, DatabaseOptions, Device, DeviceDatabase, DeviceOptions } from './ports/device-types.ts';
 import { createBrowserStorage } from './storage/browser-storage.ts';
-import { listDatabaseAsPending } from './storage/listing.ts';
-import { clearDeviceReplica, readSignedInUser, storeSignedInUser } from './storage/owners.ts';
-import { DeviceReplica } from './storage/replica.ts';
-import { DeviceHttpClient, type DeviceRequestOptions } from './sync/nodes.ts';
-import { BrowserTabCoordinator } from './sync/tabs.ts';
+import { DeviceReplica } from './storage/device-replica.ts';
+import { listDatabaseAsPending } from './storage/shared-listing.ts';
+import { clearDeviceReplica, readSignedInUser, storeSignedInUser } from './storage/signed-in-user.ts';
+import { DeviceHttpClient, type DeviceRequestOptions } from './sync/device-http-client.ts';
+import { BrowserTabCoordinator } from './sync/tab-coordinator.ts';
 
 const userKey = 'user';
 /** Only a node can take the cookie away, so a sign-out without a network has to be finished later. */

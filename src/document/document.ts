@@ -11,10 +11,10 @@
 import { failure } from '../errors/errors.ts';
 import { parseAttachments } from './attachment-input.ts';
 import { formatRevisionId, parseRevision, type Revision } from './graph/revision.ts';
-import { restoreIndexFieldOrder } from './index-definition.ts';
+import { type HlcStamp, parseHlcStamp } from './hlc-stamp.ts';
+import { restoreIndexFieldOrder } from './index-field-order.ts';
 import { canonicalJson, canonicalJsonOfFields } from './json/canonical-json.ts';
 import { isJsonObject, type JsonObject, keysInSourceOrder, utf8Length } from './json/json-values.ts';
-import { type HlcStamp, parseHlcStamp } from './stamp.ts';
 
 /** The description of one attachment in a stored revision. The content is stored once for each database, under `blob`. */
 export interface AttachmentStub {

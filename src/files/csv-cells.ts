@@ -4,8 +4,8 @@
  */
 
 import { ExactNumber, fitsDoubleExactly } from '../document/json/exact-number.ts';
-import { stringifyLosslessJson } from '../document/json/json-text.ts';
 import { isJsonObject, type JsonObject } from '../document/json/json-values.ts';
+import { stringifyLosslessJson } from '../document/json/lossless-json.ts';
 import { parseJsonImportRow } from './json-items.ts';
 
 export type DecimalSeparator = '.' | ',';

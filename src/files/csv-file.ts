@@ -6,9 +6,9 @@ import {
   formatFieldPath,
   valueAtFieldPath,
 } from '../document/json/field-paths.ts';
-import { stringifyLosslessJson } from '../document/json/json-text.ts';
 import type { JsonObject } from '../document/json/json-values.ts';
-import { peekAsyncIterator } from './chunks.ts';
+import { stringifyLosslessJson } from '../document/json/lossless-json.ts';
+import { peekAsyncIterator } from './byte-streams.ts';
 import {
   type CsvColumnType,
   createTrailingZeroDetector,

@@ -4,7 +4,7 @@
  */
 
 import { CsvError, parse } from 'csv-parse/browser/esm/sync';
-import { countLineFeeds } from './chunks.ts';
+import { countLineFeeds } from './byte-streams.ts';
 import { ImportExportError, type ImportRowDiagnostic, rejectedImportRow } from './rows.ts';
 
 export interface CsvRecord {

@@ -7,8 +7,8 @@ import {
   projectDocumentFields,
   valueAtFieldPath,
 } from '../document/json/field-paths.ts';
-import { stringifyLosslessJson } from '../document/json/json-text.ts';
 import type { JsonObject } from '../document/json/json-values.ts';
+import { stringifyLosslessJson } from '../document/json/lossless-json.ts';
 import { flattenedFieldPaths, formatCsvCell } from './csv-cells.ts';
 import { ImportExportError, quoteForMessage } from './rows.ts';
 import { type PostJsonToDatabase, streamResponseItems, streamStoredDocuments } from './stored-documents.ts';

@@ -3,7 +3,7 @@
  * Windows' CP949 apart. Other encodings look too much alike, so the person has to name them.
  */
 
-import { detectUtf16ByBom } from '../document/text/text-encoding.ts';
+import { detectUtf16ByBom } from '../document/charsets.ts';
 import {
   type ByteStream,
   concatByteChunks,
@@ -11,7 +11,7 @@ import {
   iterateByteStream,
   peekAsyncIterator,
   untilTotalLength,
-} from './chunks.ts';
+} from './byte-streams.ts';
 import { ImportExportError, quoteForMessage } from './rows.ts';
 
 /** Gives U+FFFD for bytes that the encoding does not have. A call without bytes ends the text. */

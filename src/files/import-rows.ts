@@ -12,9 +12,9 @@
 import { attachmentContentTypeDefault } from '../document/attachment-input.ts';
 import { canonicalJson } from '../document/json/canonical-json.ts';
 import { valueAtFieldPath } from '../document/json/field-paths.ts';
-import { stringifyLosslessJson } from '../document/json/json-text.ts';
 import { isJsonObject, type JsonObject } from '../document/json/json-values.ts';
-import { sendBisectingOnRefusal } from './halving.ts';
+import { stringifyLosslessJson } from '../document/json/lossless-json.ts';
+import { sendBisectingOnRefusal } from './batch-bisection.ts';
 import {
   type ImportDocumentRow,
   ImportExportError,

@@ -5,10 +5,10 @@
  */
 
 import { Tokenizer, TokenizerError, TokenType } from '@streamparser/json';
-import { JsonParseError } from '../document/json/json-reader.ts';
-import { parseLosslessJson } from '../document/json/json-text.ts';
-import { formatLineAndColumn } from '../document/text/text-encoding.ts';
-import { concatByteChunks } from './chunks.ts';
+import { formatLineAndColumn } from '../document/charsets.ts';
+import { parseLosslessJson } from '../document/json/lossless-json.ts';
+import { JsonParseError } from '../document/json/lossless-json-parser.ts';
+import { concatByteChunks } from './byte-streams.ts';
 import {
   ImportExportError,
   type ImportRowDiagnostic,

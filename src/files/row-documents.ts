@@ -9,8 +9,8 @@ import { bodyFieldNamesOf, ignoredUnderscoreFields } from '../document/document.
 import type { DigestFunction } from '../document/graph/revision.ts';
 import { canonicalJson } from '../document/json/canonical-json.ts';
 import { valueAtFieldPath } from '../document/json/field-paths.ts';
-import { stringifyLosslessJson } from '../document/json/json-text.ts';
 import { isJsonObject, type JsonObject } from '../document/json/json-values.ts';
+import { stringifyLosslessJson } from '../document/json/lossless-json.ts';
 import { fromMongoExtendedJson } from './extended-json.ts';
 import {
   type ImportDocumentRow,

@@ -1,7 +1,7 @@
 /** Reads documents from a database as a stream, with their numbers as they are stored. */
 
 import { isJsonObject, type JsonObject } from '../document/json/json-values.ts';
-import { iterateByteStream } from './chunks.ts';
+import { iterateByteStream } from './byte-streams.ts';
 import { streamJsonItems } from './json-items.ts';
 import { ImportExportError, importRowBytesMax, quoteForMessage } from './rows.ts';
 

@@ -1,6 +1,6 @@
 /** The names of functions in messages for users. */
 
-import type { DesignFunctionPath } from './questions.ts';
+import type { DesignFunctionPath } from './thread-messages.ts';
 
 /** For example `the map function in the 'by_year' view`. */
 export function describeDesignFunction([kind, name, part]: DesignFunctionPath): string {

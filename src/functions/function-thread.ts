@@ -2,11 +2,11 @@
 
 import { workerData } from 'node:worker_threads';
 import type { WorkerThreadData } from '../runtime/thread.ts';
-import { serveThreadRequests } from '../runtime/thread-port.ts';
-import { loadQuickJsEngine } from './engine.ts';
-import { DesignFunctionRunner } from './function-work.ts';
-import type { DesignFunctionRequest } from './questions.ts';
+import { serveThreadRequests } from '../runtime/thread-server.ts';
+import { DesignFunctionRunner } from './design-function-runner.ts';
+import { loadQuickJsEngine } from './quickjs-engine.ts';
 import type { SandboxLimits } from './sandbox.ts';
+import type { DesignFunctionRequest } from './thread-messages.ts';
 
 const { data: limits } = workerData as WorkerThreadData<SandboxLimits>;
 const runner = loadQuickJsEngine(limits.engineBytesMax).then((engine) => new DesignFunctionRunner(engine, limits));

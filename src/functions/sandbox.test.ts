@@ -1,5 +1,5 @@
 import { afterEach, describe, expect, it, vi } from 'vitest';
-import { loadQuickJsEngine } from './engine.ts';
+import { loadQuickJsEngine } from './quickjs-engine.ts';
 import { defaultSandboxLimits, JavaScriptSandbox, SandboxFault } from './sandbox.ts';
 
 const engine = await loadQuickJsEngine(defaultSandboxLimits.engineBytesMax);

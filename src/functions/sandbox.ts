@@ -1,6 +1,6 @@
 /**
  * Runs users' functions in a separate engine (QuickJS as WebAssembly), with limits on time, memory and stack. The engine
- * reaches nothing of the node but locales.ts.
+ * reaches nothing of the node but sandbox-intl.ts.
  *
  *     const sandbox = new Sandbox(engine, { limits: defaultSandboxLimits, library: design });
  *     const map = sandbox.compile('function (doc) { emit(doc.year, 1); }');
@@ -18,10 +18,10 @@ import {
 } from 'quickjs-emscripten-core';
 import { sandboxLimitFromMessage } from '../errors/error-messages.ts';
 import { runInterruptibly } from '../runtime/safepoints.ts';
-import type { QuickJsEngine } from './engine.ts';
 import { sandboxHarnessSource } from './harness.ts';
-import { handleSandboxIntlCall } from './locales.ts';
-import { sandboxPolyfillsFor } from './supplements.ts';
+import { sandboxPolyfillsFor } from './polyfills.ts';
+import type { QuickJsEngine } from './quickjs-engine.ts';
+import { handleSandboxIntlCall } from './sandbox-intl.ts';
 
 export interface SandboxLimits {
   readonly timeMsMax: number;

@@ -8,7 +8,7 @@ import type { JsonObject } from '../document/json/json-values.ts';
 import { TercetError } from '../errors/errors.ts';
 import { compileSelector } from '../query/selector.ts';
 import { formatCompilationError } from './function-names.ts';
-import type { DesignFunctionFailure } from './questions.ts';
+import type { DesignFunctionFailure } from './thread-messages.ts';
 
 /** Takes the arguments of a validation as a JSON array. Undefined accepts the write. */
 export type SelectorWriteValidator = (text: string) => DesignFunctionFailure | undefined;

@@ -10,27 +10,27 @@
 import type { IncomingMessage, ServerResponse } from 'node:http';
 import { getHeapStatistics } from 'node:v8';
 import { failure, type TercetError } from '../errors/errors.ts';
-import type { NodeServices } from '../services/services.ts';
+import type { NodeServices } from '../services/node-services.ts';
+import { AccessRevocationMonitor } from './exchange/access-revocation.ts';
 import { createAscendingIdGenerator } from './exchange/ascending-ids.ts';
-import { createSlowBodyWatchdog } from './exchange/body.ts';
 import { ClientConnection } from './exchange/client-connection.ts';
-import { FairConnectionLimiter, tooManyConnectionsError } from './exchange/connection-shares.ts';
-import { ConnectionDrainer } from './exchange/connections.ts';
-import { countLimitRefusal, createHttpCounters } from './exchange/counters.ts';
-import { DatabaseUpdatesFeed } from './exchange/database-updates.ts';
+import { ConnectionDrainer } from './exchange/connection-drainer.ts';
+import { FairConnectionLimiter, tooManyConnectionsError } from './exchange/connection-limiter.ts';
+import { DatabaseUpdatesFeed } from './exchange/database-updates-feed.ts';
 import { HttpExchange, type HttpExchangeOptions, type HttpServerState } from './exchange/exchange.ts';
 import { createRequestForwarder } from './exchange/forwarder.ts';
-import { AccessRevocationMonitor } from './exchange/grants.ts';
+import { countLimitRefusal, createHttpCounters } from './exchange/http-counters.ts';
+import { createSlowBodyWatchdog } from './exchange/request-body.ts';
 import { respondToThrownError } from './exchange/respond.ts';
-import { ResponseMemoryLimiter } from './memory/answer-memory.ts';
 import { RequestBodyMemoryLimiter } from './memory/body-memory.ts';
 import type { ClientSocket } from './memory/client-socket.ts';
-import { CompressionLimiter } from './memory/compressors.ts';
+import { CompressionLimiter } from './memory/compression-limiter.ts';
+import { ResponseMemoryLimiter } from './memory/response-memory.ts';
 import { rejectCrossOriginWrite } from './request/browser-guard.ts';
 import { dispatchRequest } from './request/router.ts';
 import { httpRoutes } from './routes.ts';
 import { destroySocketWithError } from './server/client-errors.ts';
-import { rejectOversizedHeaders } from './server/head-size.ts';
+import { rejectOversizedHeaders } from './server/header-size.ts';
 import { HttpServer } from './server/http-server.ts';
 
 /** Share of the memory for answers that pieces may fill. The rest is for freed pieces that V8 has not collected yet. */

@@ -7,6 +7,7 @@ import { handleDeleteAttachment, handleGetAttachment, handlePutAttachment } from
 import { handleConfirmBackup, handleGetBackup } from './endpoints/backup.ts';
 import { handleBulkGet } from './endpoints/bulk-reading.ts';
 import { handleBulkDocs } from './endpoints/bulk-writing.ts';
+import { handleChangeNotifications } from './endpoints/change-notifications.ts';
 import { handleChangesFeed } from './endpoints/changes.ts';
 import { handleClusterDeleteRequest, handleClusterPostRequest, handleGetClusterStatus } from './endpoints/cluster.ts';
 import { handleIssueEditorToken, handleLiveEditing } from './endpoints/collaborate.ts';
@@ -30,7 +31,6 @@ import {
 import { handleFetchGraves } from './endpoints/graves.ts';
 import { handleWritePermissionCheck } from './endpoints/may-write.ts';
 import { handlePrometheusMetrics } from './endpoints/metrics.ts';
-import { handleChangeNotifications } from './endpoints/news.ts';
 import { handleChangeNodeConfig, handleGetNodeInfo } from './endpoints/node-info.ts';
 import { handleLivenessProbe, handleReadinessProbe } from './endpoints/probes.ts';
 import { handleListQuarantine, handleQuarantineDecisions } from './endpoints/quarantine.ts';
@@ -41,7 +41,7 @@ import {
   handleReplicationScheduler,
 } from './endpoints/replications.ts';
 import { handleRestoreChunkUpload, handleRestoreDocuments } from './endpoints/restore.ts';
-import { handleMissingRevs, handleRevsDiff } from './endpoints/revisions.ts';
+import { handleMissingRevs, handleRevsDiff } from './endpoints/revs-diff.ts';
 import {
   handleGetClusterSetup,
   handleGetMembership,

@@ -1,13 +1,13 @@
 /**
- * Sends the requests of indexes.ts and index-builds.ts to the index thread, which the databases share fairly. The thread may end
+ * Sends the requests of index-manager.ts and index-builder.ts to the index thread, which the databases share fairly. The thread may end
  * at any time, so callers repeat their work through `withRetries`.
  */
 
 import type { Database } from '../database/database.ts';
 import { failure, isErrorCode } from '../errors/errors.ts';
 import type { SandboxLimits } from '../functions/sandbox.ts';
+import { FairThreadQueue } from '../runtime/fair-thread-queue.ts';
 import { isThreadEndedByRequest, ThreadEnded, WorkerThread } from '../runtime/thread.ts';
-import { FairThreadQueue } from '../runtime/thread-queue.ts';
 import type { ReduceFunctionSource } from '../services/indexes.ts';
 import {
   type IndexedReplicaIdentity,
@@ -15,7 +15,7 @@ import {
   type IndexThreadError,
   type IndexThreadRequest,
   isCustomReduceFunction,
-} from './questions.ts';
+} from './thread-messages.ts';
 
 /**
  * A function stops itself at its limit. If it does not, the thread is ended after this extra time, which also allows for a slow

@@ -5,7 +5,7 @@
  *     group/             members, elections, the entries on disk
  *     writes/            edits become entries on the leader; followers forward theirs
  *     state-transfer/    a member that the entries do not reach fetches the databases
- *     damage-repair.ts   a member whose disk damaged databases fetches them, too
+ *     damaged-replica-refetcher.ts   a member whose disk damaged databases fetches them, too
  *
  * The object lives as long as the node, and may be opened more than once: a node can leave its region's group and enter another.
  */
@@ -15,19 +15,19 @@ import { failure } from '../errors/errors.ts';
 import type { PeerInbox } from '../peers/inbox.ts';
 import { peerMessages } from '../peers/messages.ts';
 import type { PeerTransport } from '../peers/peer-transport.ts';
-import type { RaftGroupDatabases } from './catalog/group-content.ts';
-import { DamagedReplicaRefetcher, type DamagedReplicaRefetcherContext } from './damage-repair.ts';
-import { openRaftGroup, type RaftGroup, type RaftGroupOptions } from './group/group.ts';
-import { clusterRaftGroupNumber, regionRaftGroupNumber } from './group/kinds.ts';
-import type { RaftGroupRouter } from './group/node-groups.ts';
+import type { RaftGroupDatabases } from './catalog/group-databases.ts';
+import { DamagedReplicaRefetcher, type DamagedReplicaRefetcherContext } from './damaged-replica-refetcher.ts';
+import { clusterRaftGroupNumber, regionRaftGroupNumber } from './group/group-numbers.ts';
+import type { RaftGroupRouter } from './group/group-router.ts';
+import { openRaftGroup, type RaftGroup, type RaftGroupOptions } from './group/raft-group.ts';
 import { formatRemovedNodeMessage } from './group/removal.ts';
 import { raftGroupDefaults } from './group/settings.ts';
-import type { RaftLeaderTrackerContext } from './leadership.ts';
-import { clusterSnapshotMessage, regionSnapshotMessage } from './state-transfer/codec.ts';
-import { SnapshotServer, snapshotServerDefaults } from './state-transfer/source.ts';
-import { SnapshotFetcher, type SnapshotFetcherContext } from './state-transfer/target.ts';
-import { RaftCommandProposer } from './writes/command-log.ts';
-import { DocumentEditForwarder, type DocumentEditForwarderContext } from './writes/forwarded-edits.ts';
+import type { RaftLeaderTrackerContext } from './leader-tracker.ts';
+import { clusterSnapshotMessage, regionSnapshotMessage } from './state-transfer/snapshot-codec.ts';
+import { SnapshotFetcher, type SnapshotFetcherContext } from './state-transfer/snapshot-fetcher.ts';
+import { SnapshotServer, snapshotServerDefaults } from './state-transfer/snapshot-server.ts';
+import { RaftCommandProposer } from './writes/command-proposer.ts';
+import { DocumentEditForwarder, type DocumentEditForwarderContext } from './writes/edit-forwarder.ts';
 
 const logs = {
   cluster: {

@@ -4,7 +4,7 @@
  * Each replica of a multi-leader or leaderless database counts its changes and keeps its local documents by itself.
  * Three things let such a client still see one database:
  *
- * - **Places** in other nodes' feeds go with every sequence; see database/feed/other-feeds.ts.
+ * - **Places** in other nodes' feeds go with every sequence; see database/feed/peer-feed-positions.ts.
  * - **Checkpoints.** A client records in `_local` documents how far it has replicated. The node that writes one sends it
  *   to the others. Before a node reads one, it asks the others for a later version.
  * - **Revisions.** A client may have read of a revision in one node's feed and ask another node for it. If that node
@@ -21,11 +21,11 @@ import type { PeerInbox } from '../peers/inbox.ts';
 import { type DecodedValueOf, json } from '../peers/json-shapes.ts';
 import type { PeerTransport } from '../peers/peer-transport.ts';
 import { declarePeerRequest, tryRequestPeer } from '../peers/typed-requests.ts';
-import type { RevisionsByDocumentId } from '../replicator/endpoint.ts';
 import { revisionsMissingInReplica } from '../replicator/local-endpoint.ts';
-import type { RoamingClientService } from '../services/services.ts';
+import type { RevisionsByDocumentId } from '../replicator/replication-endpoint.ts';
+import type { RoamingClientService } from '../services/node-services.ts';
 import type { ReplicationStrategies } from '../services/strategy.ts';
-import type { ReplicationPeer } from './links/linked-peer.ts';
+import type { ReplicationPeer } from './links/replication-peer.ts';
 
 type Message = DecodedValueOf<typeof messageShape>;
 type Version = NonNullable<Message['version']>;

@@ -20,15 +20,15 @@ export interface PeerMessageSpec {
 
 export const peerMessages = {
   /** A message between the Raft cores of the cluster's group: votes, entries, heartbeats. */
-  raftMessage: { kind: 16, form: 'notice', body: 'binary', by: 'log/group/node-groups.ts' },
+  raftMessage: { kind: 16, form: 'notice', body: 'binary', by: 'log/group/group-router.ts' },
   /** A question beside Raft: a greeting, a wish to join, a change of members or of the leader. */
-  raftGroupRpc: { kind: 17, form: 'request', body: 'json', by: 'log/group/node-groups.ts' },
+  raftGroupRpc: { kind: 17, form: 'request', body: 'json', by: 'log/group/group-router.ts' },
   /** The leader tells through which index all members have the log. */
-  groupTruncate: { kind: 18, form: 'notice', body: 'binary', by: 'log/group/node-groups.ts' },
+  groupTruncate: { kind: 18, form: 'notice', body: 'binary', by: 'log/group/group-router.ts' },
   /** A notice of kind 16 or 18 for the region's group. */
-  numberedGroupNotice: { kind: 19, form: 'notice', body: 'binary', by: 'log/group/node-groups.ts' },
+  numberedGroupNotice: { kind: 19, form: 'notice', body: 'binary', by: 'log/group/group-router.ts' },
   /** A request of kind 17 for the region's group. */
-  numberedGroupCall: { kind: 19, form: 'request', body: 'json', by: 'log/group/node-groups.ts' },
+  numberedGroupCall: { kind: 19, form: 'request', body: 'json', by: 'log/group/group-router.ts' },
 
   /** A node that the cluster's log does not reach fetches the catalog and the single-leader databases. */
   clusterSnapshot: { kind: 33, form: 'request', body: 'mixed', by: 'log/replicated-log.ts' },
@@ -37,78 +37,78 @@ export const peerMessages = {
   /** A deposed leader brings the writes that it alone had to the present one. */
   deposedLeaderWrites: { kind: 36, form: 'request', body: 'mixed', by: 'single-leader/single-leader.ts' },
   /** A node asks the leader for the database of a user whose request waits for it. */
-  userDatabase: { kind: 37, form: 'request', body: 'binary', by: 'per-user/user-databases.ts' },
+  userDatabase: { kind: 37, form: 'request', body: 'binary', by: 'per-user/per-user-databases.ts' },
   /** The same for the person of an identity provider, whom `_users` does not know. */
-  personDatabase: { kind: 38, form: 'request', body: 'binary', by: 'per-user/user-databases.ts' },
+  personDatabase: { kind: 38, form: 'request', body: 'binary', by: 'per-user/per-user-databases.ts' },
   /** Nodes find out whether they have all data of a node that leaves. */
-  feedProgress: { kind: 40, form: 'request', body: 'json', by: 'cluster/departures.ts' },
+  feedProgress: { kind: 40, form: 'request', body: 'json', by: 'cluster/node-removal-driver.ts' },
   /** A node that is being filled asks whether another one is whole, and which regions it knows. */
-  readiness: { kind: 44, form: 'request', body: 'json', by: 'cluster/wholeness/fill-sources.ts' },
+  readiness: { kind: 44, form: 'request', body: 'json', by: 'cluster/readiness/bootstrap-source-poller.ts' },
   /** The leader is about to drop a multi-leader or leaderless database. */
-  dropAnnouncement: { kind: 45, form: 'request', body: 'binary', by: 'cluster/wholeness/drops.ts' },
+  dropAnnouncement: { kind: 45, form: 'request', body: 'binary', by: 'cluster/readiness/drop-guard.ts' },
   /** A node whose disk takes no note of a write asks whether the database still exists at the end of the cluster's log. */
-  dropCheck: { kind: 46, form: 'request', body: 'binary', by: 'cluster/wholeness/drops.ts' },
+  dropCheck: { kind: 46, form: 'request', body: 'binary', by: 'cluster/readiness/drop-guard.ts' },
 
   /** Revisions that a leaderless replica joins into its documents. */
-  replicaInsert: { kind: 48, form: 'request', body: 'binary', by: 'leaderless/messages/peer-desk.ts' },
+  replicaInsert: { kind: 48, form: 'request', body: 'binary', by: 'leaderless/messages/replica-request-router.ts' },
   /** A question for digests of documents. */
-  replicaDigests: { kind: 49, form: 'request', body: 'binary', by: 'leaderless/messages/peer-desk.ts' },
+  replicaDigests: { kind: 49, form: 'request', body: 'binary', by: 'leaderless/messages/replica-request-router.ts' },
   /** A question for all leaves of documents. */
-  replicaDocuments: { kind: 50, form: 'request', body: 'binary', by: 'leaderless/messages/peer-desk.ts' },
+  replicaDocuments: { kind: 50, form: 'request', body: 'binary', by: 'leaderless/messages/replica-request-router.ts' },
   /** A rare question to a replica, as JSON: graves, purges, whether it is whole. */
-  replicaControl: { kind: 51, form: 'request', body: 'json', by: 'leaderless/messages/peer-desk.ts' },
+  replicaControl: { kind: 51, form: 'request', body: 'json', by: 'leaderless/messages/replica-request-router.ts' },
   /** A chunk of an attachment's content. */
-  replicaContent: { kind: 52, form: 'request', body: 'binary', by: 'leaderless/messages/peer-desk.ts' },
+  replicaContent: { kind: 52, form: 'request', body: 'binary', by: 'leaderless/messages/replica-request-router.ts' },
   /** A sign of life, for the failure detector. */
-  replicaHeartbeat: { kind: 53, form: 'notice', body: 'binary', by: 'leaderless/open-replicas.ts' },
+  replicaHeartbeat: { kind: 53, form: 'notice', body: 'binary', by: 'leaderless/open-leaderless.ts' },
   /** A question of a round of anti-entropy. */
-  replicaCompare: { kind: 54, form: 'request', body: 'binary', by: 'leaderless/messages/peer-desk.ts' },
+  replicaCompare: { kind: 54, form: 'request', body: 'binary', by: 'leaderless/messages/replica-request-router.ts' },
   /** A question for all leaves of documents, which only a replica answers that has everything that it once acknowledged. */
-  replicaRead: { kind: 55, form: 'request', body: 'binary', by: 'leaderless/messages/peer-desk.ts' },
+  replicaRead: { kind: 55, form: 'request', body: 'binary', by: 'leaderless/messages/replica-request-router.ts' },
   /** A question for a part of a document that does not fit into one frame. */
-  replicaPart: { kind: 56, form: 'request', body: 'binary', by: 'leaderless/messages/peer-desk.ts' },
+  replicaPart: { kind: 56, form: 'request', body: 'binary', by: 'leaderless/messages/replica-request-router.ts' },
   /** A question whether the hash trees of many databases have these roots. */
-  replicaRoots: { kind: 57, form: 'request', body: 'binary', by: 'leaderless/messages/peer-desk.ts' },
+  replicaRoots: { kind: 57, form: 'request', body: 'binary', by: 'leaderless/messages/replica-request-router.ts' },
 
   /** The checkpoint of a client whose requests reach different nodes. */
   checkpoint: { kind: 64, form: 'request', body: 'json', by: 'multi-leader/roaming-clients.ts' },
   /** A question for the region of a node, with its members and its leader. */
-  regionStatus: { kind: 65, form: 'request', body: 'json', by: 'multi-leader/regions/standings.ts' },
+  regionStatus: { kind: 65, form: 'request', body: 'json', by: 'multi-leader/regions/region-status-poller.ts' },
   /** A node that its region's log does not reach fetches the multi-leader databases. */
   regionSnapshot: { kind: 66, form: 'request', body: 'mixed', by: 'log/replicated-log.ts' },
   /** A follower brings edits of multi-leader databases to the leader of its region. */
   regionEdits: { kind: 67, form: 'request', body: 'binary', by: 'log/replicated-log.ts' },
   /** A question for the lasting replications that a node runs, or to try the ends of one that it would run. */
-  replications: { kind: 70, form: 'request', body: 'json', by: 'replicator/replications.ts' },
+  replications: { kind: 70, form: 'request', body: 'json', by: 'replicator/node-replicator.ts' },
 
   /** Keystrokes and cursors in a document that people edit live at several nodes. */
-  liveEditing: { kind: 72, form: 'request', body: 'binary', by: 'collaborate/pages.ts' },
+  liveEditing: { kind: 72, form: 'request', body: 'binary', by: 'collaborate/live-document-registry.ts' },
 
   /** A leader asks another one which multi-leader databases have changed. The answer waits until some have. */
-  streamUpdates: { kind: 80, form: 'request', body: 'mixed', by: 'multi-leader/stream/source.ts' },
+  streamUpdates: { kind: 80, form: 'request', body: 'mixed', by: 'multi-leader/stream/stream-server.ts' },
   /** A question for the next changes of one of these databases. */
-  streamBatch: { kind: 81, form: 'request', body: 'mixed', by: 'multi-leader/stream/source.ts' },
+  streamBatch: { kind: 81, form: 'request', body: 'mixed', by: 'multi-leader/stream/stream-server.ts' },
   /** A question for revisions that did not come along with their changes. */
-  streamRevisions: { kind: 82, form: 'request', body: 'mixed', by: 'multi-leader/stream/source.ts' },
+  streamRevisions: { kind: 82, form: 'request', body: 'mixed', by: 'multi-leader/stream/stream-server.ts' },
   /** A question for a piece of an attachment's content. */
-  streamContent: { kind: 83, form: 'request', body: 'mixed', by: 'multi-leader/stream/source.ts' },
+  streamContent: { kind: 83, form: 'request', body: 'mixed', by: 'multi-leader/stream/stream-server.ts' },
 
   /** A question whether a replica has the data that the session of a client has seen. */
-  sessionPositions: { kind: 90, form: 'request', body: 'json', by: 'sessions/questions.ts' },
+  sessionPositions: { kind: 90, form: 'request', body: 'json', by: 'sessions/session-peer-requests.ts' },
   /** A question for the leaves of documents, before a write that may be a repetition is refused. */
-  leafRevisionsRequest: { kind: 91, form: 'request', body: 'json', by: 'sessions/questions.ts' },
+  sessionLeafRevisions: { kind: 91, form: 'request', body: 'json', by: 'sessions/session-peer-requests.ts' },
 
   /** A question for the status and the health of a node, for the overview. */
-  report: { kind: 110, form: 'request', body: 'json', by: 'overview/reports.ts' },
+  report: { kind: 110, form: 'request', body: 'json', by: 'overview/overview-collector.ts' },
   /** A node asks another one to record the steps of a document, and later for that record. */
-  trace: { kind: 111, form: 'request', body: 'json', by: 'traces/traces.ts' },
+  trace: { kind: 111, form: 'request', body: 'json', by: 'traces/write-tracer.ts' },
 
   /** A question for the next records of a replica whose database changes its strategy. */
   replicaStream: { kind: 120, form: 'request', body: 'mixed', by: 'wiring/switch-copying.ts' },
   /** The leader of a switch asks a node to take a step, and how it stands. */
-  strategySwitchStep: { kind: 124, form: 'request', body: 'json', by: 'cluster/switching/participant.ts' },
+  strategySwitchStep: { kind: 124, form: 'request', body: 'json', by: 'cluster/switching/switch-participant.ts' },
   /** A question for the ids and leaves in the feed of a switch's base. */
-  switchBaseFeedPage: { kind: 125, form: 'request', body: 'json', by: 'cluster/switching/participant.ts' },
+  switchBaseFeedPage: { kind: 125, form: 'request', body: 'json', by: 'cluster/switching/switch-participant.ts' },
   /** The leader of a region asks a member which of these switched databases it lacks, too. */
   regionLacks: { kind: 126, form: 'request', body: 'json', by: 'multi-leader/regions/missed-switches.ts' },
 } as const satisfies Record<string, PeerMessageSpec>;

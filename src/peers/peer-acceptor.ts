@@ -9,8 +9,9 @@
 import type { IncomingMessage } from 'node:http';
 import type { Socket } from 'node:net';
 import { TercetError } from '../errors/errors.ts';
-import type { Logger } from '../runtime/log.ts';
+import type { Logger } from '../runtime/logger.ts';
 import type { Clock } from '../runtime/ports.ts';
+import { monitorPeerHeartbeat } from './heartbeat/heartbeat-monitor.ts';
 import {
   applicationFrameKindMax,
   failedRequestFrameKind,
@@ -35,7 +36,6 @@ import type { PeerTransportLimits } from './peer-limits.ts';
 import type { PeerLinkStateAfterDial } from './peer-link.ts';
 import { PeerStream } from './peer-stream.ts';
 import { heartbeatOnlyPeerProtocol, oldestPeerProtocol } from './peer-versions.ts';
-import { monitorPeerHeartbeat } from './pulse/watch.ts';
 
 /** Thrown by a handler that did not begin the request. The peer then knows that the request had no effect. */
 export class PeerRefusal extends Error {

@@ -4,9 +4,9 @@ import { type IncomingMessage, request as requestHttp } from 'node:http';
 import { request as requestHttps } from 'node:https';
 import type { Socket } from 'node:net';
 import type { Duplex } from 'node:stream';
-import { defaultTlsConnectOptions, type TlsConnectOptionsSource } from '../runtime/certificates.ts';
-import { sharedDnsLookup } from '../runtime/name-lookups.ts';
+import { sharedDnsLookup } from '../runtime/dns-lookups.ts';
 import type { Clock } from '../runtime/ports.ts';
+import { defaultTlsConnectOptions, type TlsConnectOptionsSource } from '../runtime/tls-certificates.ts';
 import { explainTlsError } from '../runtime/tls-errors.ts';
 import {
   explainPeerAuthFailure,

@@ -11,9 +11,9 @@
  *             not_delivered                unknown
  */
 
-import type { TlsConnectOptionsSource } from '../runtime/certificates.ts';
-import type { Logger } from '../runtime/log.ts';
+import type { Logger } from '../runtime/logger.ts';
 import type { Clock, RandomSource } from '../runtime/ports.ts';
+import type { TlsConnectOptionsSource } from '../runtime/tls-certificates.ts';
 import { choosePeerUrlToDial } from './dialled-address.ts';
 import { dialPeer, type PeerDialOutcome } from './peer-dial.ts';
 import {

@@ -19,9 +19,9 @@
  */
 
 import type { Socket } from 'node:net';
-import { scheduleAlignedTimer } from '../runtime/beat.ts';
+import { scheduleAlignedTimer } from '../runtime/aligned-timer.ts';
 import type { Clock } from '../runtime/ports.ts';
-import { runAtEndOfTick } from '../runtime/turn-end.ts';
+import { runAtEndOfTick } from '../runtime/tick-end.ts';
 import {
   concatMessageBuffers,
   fragmentFrameKind,

@@ -22,9 +22,10 @@
 import type { IncomingMessage } from 'node:http';
 import type { Socket } from 'node:net';
 import type { Duplex } from 'node:stream';
-import type { TlsConnectOptionsSource } from '../runtime/certificates.ts';
-import type { Logger } from '../runtime/log.ts';
+import type { Logger } from '../runtime/logger.ts';
 import type { Clock, RandomSource } from '../runtime/ports.ts';
+import type { TlsConnectOptionsSource } from '../runtime/tls-certificates.ts';
+import { HeartbeatSender, type HeartbeatTarget } from './heartbeat/heartbeat-sender.ts';
 import { PeerAcceptor, type PeerMessageHandler, type PeerRequestHandler } from './peer-acceptor.ts';
 import type { PeerMessageBytes } from './peer-frames.ts';
 import { handshakeRequestTarget, type PeerAuthenticator, peerAuthHeaderName } from './peer-handshake.ts';
@@ -32,7 +33,6 @@ import { defaultPeerTransportLimits, type PeerTransportLimits } from './peer-lim
 import { type PeerAddress, PeerLink, type PeerLinkState, PeerRequestError, type PeerSendOutcome } from './peer-link.ts';
 import type { FrameDeliveryOrder } from './peer-stream.ts';
 import { heartbeatOnlyPeerProtocol } from './peer-versions.ts';
-import { HeartbeatSender, type HeartbeatTarget } from './pulse/pulse.ts';
 
 export interface PeerTransportOptions {
   /** This node's name. */

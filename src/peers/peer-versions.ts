@@ -19,7 +19,7 @@ export const currentPeerProtocol = 'tercet-peer/3';
 export const oldestPeerProtocol = 'tercet-peer/2';
 /** The best one first. */
 export const supportedPeerProtocols: readonly string[] = [currentPeerProtocol, oldestPeerProtocol];
-/** In place of a version: the connection carries no frames, only a pulse (pulse/pulse.ts). */
+/** In place of a version: the connection carries no frames, only a pulse (heartbeat/heartbeat-sender.ts). */
 export const heartbeatOnlyPeerProtocol = 'tercet-peer/pulse';
 /** A node that has no version in common with this one, and speaks this one, is the older of the two. */
 export const retiredPeerProtocol = 'tercet-peer/1';

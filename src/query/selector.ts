@@ -115,7 +115,7 @@ export interface CompiledSelector {
 }
 
 /**
- * Takes as long as the selector demands. The main thread uses selectors/shared-selector.ts.
+ * Takes as long as the selector demands. The main thread uses selectors/time-limited-selector.ts.
  * @throws TercetError as {@link estimateSelectorCost}; `invalid_operator`, `bad_arg`
  */
 export function compileSelector(selector: unknown): DocumentMatcher {

@@ -6,7 +6,7 @@ import { describe, expect, it } from 'vitest';
 import { loadCollationTable } from '../indexes/thread/collation.ts';
 import { compareCollatedStrictly } from './collation.ts';
 import { SortKeyEncoder, sortKeyGroupPrefixEnd, sortKeyValueEnd } from './sort-key.ts';
-import { TextCollationEncoder } from './text-order.ts';
+import { TextCollationEncoder } from './text-collation.ts';
 
 const keys = new SortKeyEncoder(new TextCollationEncoder(loadCollationTable()));
 const compare = (a: unknown, b: unknown) => Math.sign(Buffer.compare(keys.encode(a), keys.encode(b)));

@@ -9,7 +9,7 @@
  * A view with `"collation": "raw"` has Erlang's order: numbers, false, null, true, objects, arrays, and texts by their bytes.
  */
 
-import { collationKeyBytesMax, type TextCollationEncoder } from './text-order.ts';
+import { collationKeyBytesMax, type TextCollationEncoder } from './text-collation.ts';
 
 const end = 0;
 const kinds = { null: 2, false: 3, true: 4, number: 5, text: 6, array: 7, object: 8 } as const;

@@ -12,11 +12,11 @@
  *    request that was long on its way, changes nothing.
  * 2. The commit of a `succeed` that counts is the point of no return. Until then the old replicas are whole and in use.
  *
- * cluster/switching/core/leading.ts decides when the commands are logged, and succession.ts what a node does at `succeed`.
+ * cluster/switching/core/switch-leader.ts decides when the commands are logged, and post-switch-replica.ts what a node does at `succeed`.
  */
 
 import type { ReplicationStrategyName } from '../config/strategies.ts';
-import type { FeedPosition } from './position.ts';
+import type { FeedPosition } from './feed-position.ts';
 
 /** The part of a database's replication that a switch depends on. */
 export interface StrategyPlacement {

@@ -5,7 +5,7 @@
  *     writes  lamp 5-b, order-7 1-c           the leader has lamp 5-x, no order-7     conflict
  *                                             the leader has lamp 9-y, order-7 1-c    repeated
  *
- * The leader (log/writes/logged-writes.ts) and the simulator keep the rules on which the decision rests:
+ * The leader (log/writes/raft-log-write-path.ts) and the simulator keep the rules on which the decision rests:
  *
  * 1. All ids of a transaction are locked from the decision until its entry is applied.
  * 2. All writes are one entry, so one write that was made proves that all were made.

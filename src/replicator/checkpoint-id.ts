@@ -8,8 +8,8 @@ import { limits } from '../config/config.ts';
 import type { DigestFunction } from '../document/graph/revision.ts';
 import { canonicalJson } from '../document/json/canonical-json.ts';
 import { isJsonObject } from '../document/json/json-values.ts';
-import { parseChangesFilterName } from '../services/functions.ts';
-import type { ReplicationEndpoint } from './endpoint.ts';
+import { parseChangesFilterName } from '../services/design-functions.ts';
+import type { ReplicationEndpoint } from './replication-endpoint.ts';
 import { type ReplicationEndpointSpec, type ReplicationRequest, replicationIdOf } from './replication-request.ts';
 
 export interface ReplicationCheckpointIds {

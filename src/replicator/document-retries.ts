@@ -8,7 +8,12 @@
  */
 
 import type { Clock } from '../runtime/ports.ts';
-import type { ReplicationEndpoint, RevisionInTransit, RevisionsByDocumentId, SkippedRevision } from './endpoint.ts';
+import type {
+  ReplicationEndpoint,
+  RevisionInTransit,
+  RevisionsByDocumentId,
+  SkippedRevision,
+} from './replication-endpoint.ts';
 
 const triesMax = 4;
 

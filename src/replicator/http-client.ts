@@ -10,13 +10,13 @@ import { Agent as HttpAgent, request as httpRequest } from 'node:http';
 import { Agent as HttpsAgent, request as httpsRequest } from 'node:https';
 import { Readable } from 'node:stream';
 import { pipeline } from 'node:stream/promises';
-import { parseLosslessJson } from '../document/json/json-text.ts';
 import { isJsonObject } from '../document/json/json-values.ts';
-import { defaultTlsConnectOptions, type TlsConnectOptionsSource } from '../runtime/certificates.ts';
-import { sharedDnsLookup } from '../runtime/name-lookups.ts';
+import { parseLosslessJson } from '../document/json/lossless-json.ts';
+import { sharedDnsLookup } from '../runtime/dns-lookups.ts';
+import { defaultTlsConnectOptions, type TlsConnectOptionsSource } from '../runtime/tls-certificates.ts';
 import { explainTlsError } from '../runtime/tls-errors.ts';
-import { AttachmentReadError, malformedResponseError, ReplicationEndpointError } from './endpoint.ts';
 import { httpRedirectStatuses, joinUrlPath, redirectedDatabaseUrl } from './redirects.ts';
+import { AttachmentReadError, malformedResponseError, ReplicationEndpointError } from './replication-endpoint.ts';
 
 /** The address of a remote database, and the credentials for it. */
 export interface RemoteDatabaseAddress {

@@ -9,6 +9,14 @@ import { canonicalJson } from '../document/json/canonical-json.ts';
 import { isJsonObject } from '../document/json/json-values.ts';
 import { parseReplicationCheckpoint, type ReplicationCheckpoint } from './core/checkpoint.ts';
 import {
+  type RemoteDatabaseAddress,
+  type RemoteJsonResponse,
+  ReplicatorHttpClient,
+  type ReplicatorHttpClientOptions,
+} from './http-client.ts';
+import { HttpRevisionFetcher } from './http-revision-fetcher.ts';
+import { HttpRevisionPusher } from './http-revision-pusher.ts';
+import {
   checkpointChangedError,
   type FetchedRevisionsChunk,
   malformedResponseError,
@@ -23,15 +31,7 @@ import {
   type SourceChangesPage,
   type SourceChangesRequest,
   type TargetWriteReport,
-} from './endpoint.ts';
-import {
-  type RemoteDatabaseAddress,
-  type RemoteJsonResponse,
-  ReplicatorHttpClient,
-  type ReplicatorHttpClientOptions,
-} from './http-client.ts';
-import { HttpRevisionFetcher } from './http-fetch.ts';
-import { HttpRevisionPusher } from './http-push.ts';
+} from './replication-endpoint.ts';
 
 /** Changes feeds send heartbeats three times within `idleMs`. */
 export interface HttpReplicationEndpointOptions extends ReplicatorHttpClientOptions {

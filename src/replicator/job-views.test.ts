@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { buildPullReplicationRequest } from '../multi-leader/links/linked-peer.ts';
+import { buildPullReplicationRequest } from '../multi-leader/links/replication-peer.ts';
 import { computeReplicationMetrics, type StreamedDatabaseStatus } from './job-views.ts';
 
 /** A link that has read everything but `pending` changes; undefined: its peer cannot be asked. */

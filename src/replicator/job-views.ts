@@ -4,7 +4,7 @@
  */
 
 import type { DatabaseCopyProgress } from '../replication/stream-progress.ts';
-import type { ReplicationLinkMetrics, ReplicationMetrics } from '../services/services.ts';
+import type { ReplicationLinkMetrics, ReplicationMetrics } from '../services/node-services.ts';
 import { replicationRunOf } from './core/replicator-attempt.ts';
 import type { ReplicatorState } from './core/replicator-model.ts';
 import type { ReplicationEndpointSpec } from './replication-request.ts';

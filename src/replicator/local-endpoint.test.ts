@@ -9,8 +9,8 @@ import { sha256Digest128 } from '../runtime/digest.ts';
 import type { Clock } from '../runtime/ports.ts';
 import { systemClock } from '../runtime/system-clock.ts';
 import { createMemoryStore, type MemoryStore } from '../store/memory-store.ts';
-import type { AttachmentInTransit, RevisionInTransit } from './endpoint.ts';
 import { LocalReplicationEndpoint } from './local-endpoint.ts';
+import type { AttachmentInTransit, RevisionInTransit } from './replication-endpoint.ts';
 
 const [a, b, c] = ['a', 'b', 'c'].map((letter) => letter.repeat(32)) as [string, string, string];
 const { signal } = new AbortController();

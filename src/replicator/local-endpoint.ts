@@ -4,7 +4,7 @@ import { setImmediate as nextTick } from 'node:timers/promises';
 import { limits } from '../config/config.ts';
 import type { Database } from '../database/database.ts';
 import type { Databases } from '../database/databases.ts';
-import { buildFilterFunctionRequest } from '../database/feed/function-request.ts';
+import { buildFilterFunctionRequest } from '../database/feed/filter-request.ts';
 import type {
   AttachmentEdit,
   ChangesFilter,
@@ -15,12 +15,12 @@ import type {
 import type { RevsDiffOptions } from '../database/reading/reads.ts';
 import { type RevisionPath, renderDocument } from '../document/document.ts';
 import { generationOf, type Revision, revisionDigestOf } from '../document/graph/revision.ts';
-import { parseLosslessJson } from '../document/json/json-text.ts';
+import { parseLosslessJson } from '../document/json/lossless-json.ts';
 import { TercetError } from '../errors/errors.ts';
-import { BoundedTaskGroup } from '../runtime/side-by-side.ts';
-import { TimeLimitedSelector } from '../selectors/shared-selector.ts';
-import { type DesignFunctionService, parseChangesFilterName } from '../services/functions.ts';
-import { isDamagedDataError, readUnlessDamaged } from '../store/changed-on-disk.ts';
+import { BoundedTaskGroup } from '../runtime/bounded-concurrency.ts';
+import { TimeLimitedSelector } from '../selectors/time-limited-selector.ts';
+import { type DesignFunctionService, parseChangesFilterName } from '../services/design-functions.ts';
+import { isDamagedDataError, readUnlessDamaged } from '../store/damaged-values.ts';
 import { parseReplicationCheckpoint, type ReplicationCheckpoint } from './core/checkpoint.ts';
 import {
   type AttachmentInTransit,
@@ -39,8 +39,8 @@ import {
   type SourceChangesPage,
   type SourceChangesRequest,
   type TargetWriteReport,
-} from './endpoint.ts';
-import { WriteResultCollector } from './write-tally.ts';
+} from './replication-endpoint.ts';
+import { WriteResultCollector } from './write-result-collector.ts';
 
 /** After this many documents, other work of the node gets a turn. */
 const chunkDocuments = 100;

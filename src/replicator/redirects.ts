@@ -1,6 +1,6 @@
 /** Decides where a replication goes on when a remote database answers with a redirect. */
 
-import { ReplicationEndpointError } from './endpoint.ts';
+import { ReplicationEndpointError } from './replication-endpoint.ts';
 
 export const httpRedirectStatuses: ReadonlySet<number | undefined> = new Set([301, 302, 307, 308]);
 

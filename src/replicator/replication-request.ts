@@ -7,7 +7,7 @@ import { canonicalJson } from '../document/json/canonical-json.ts';
 import { isJsonObject } from '../document/json/json-values.ts';
 import { failure, TercetError } from '../errors/errors.ts';
 import { computeReplicationId } from './core/checkpoint.ts';
-import type { ReplicationFilterOptions } from './endpoint.ts';
+import type { ReplicationFilterOptions } from './replication-endpoint.ts';
 
 export type ReplicationEndpointSpec =
   | {

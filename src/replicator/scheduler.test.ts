@@ -7,7 +7,7 @@ import { sha256Digest128 } from '../runtime/digest.ts';
 import type { Clock } from '../runtime/ports.ts';
 import { systemClock } from '../runtime/system-clock.ts';
 import { systemRandom } from '../runtime/system-random.ts';
-import type { LeaderRoutedDatabases } from './ends.ts';
+import type { LeaderRoutedDatabases } from './create-endpoints.ts';
 import { type ReplicationRequest, replicationDefaults } from './replication-request.ts';
 import { ReplicationScheduler } from './scheduler.ts';
 

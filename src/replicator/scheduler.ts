@@ -7,9 +7,9 @@
 
 import type { Clock, RandomSource } from '../runtime/ports.ts';
 import { computeCheckpointIds } from './checkpoint-id.ts';
-import type { ClassifiedReplicationError, SkippedRevision } from './endpoint.ts';
-import { createReplicationEndpoints, type ReplicationEndpointsContext } from './ends.ts';
-import { ReplicationJob, type ReplicationJobResult } from './job.ts';
+import { createReplicationEndpoints, type ReplicationEndpointsContext } from './create-endpoints.ts';
+import type { ClassifiedReplicationError, SkippedRevision } from './replication-endpoint.ts';
+import { ReplicationJob, type ReplicationJobResult } from './replication-job.ts';
 import { type ReplicationRequest, replicationIdOf } from './replication-request.ts';
 
 /** The origin of a replication. */

@@ -6,7 +6,7 @@
  * shards. It may be greater than another one's while one shard is behind, so such sequences are never compared.
  */
 
-import { feedPositionsInToken, parseSinceToken } from '../replication/position.ts';
+import { feedPositionsInToken, parseSinceToken } from '../replication/feed-position.ts';
 
 const plainNumber = /^\d{1,15}$/;
 

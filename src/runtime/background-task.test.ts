@@ -4,7 +4,7 @@ import { expect, test } from 'vitest';
 import { TestClock } from '../../test/support/test-clock.ts';
 import { BackgroundTask, type NextTaskRun, type RetryBackoff } from './background-task.ts';
 
-/** Times are multiples of ten, so no beat comes so soon that beat.ts leaves it out. */
+/** Times are multiples of ten, so no beat comes so soon that aligned-timer.ts leaves it out. */
 const time = fc.integer({ min: 1, max: 8 }).map((tens) => 10 * tens);
 const later = fc.oneof(
   time.map((afterMs) => ({ afterMs })),

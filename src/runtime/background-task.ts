@@ -10,11 +10,11 @@
  * 6. After `close()` no run begins and no timer is left. The signal tells the present run, and `close()` waits for its end.
  */
 
-import { scheduleAlignedTimer } from './beat.ts';
+import { scheduleAlignedTimer } from './aligned-timer.ts';
 import type { Clock } from './ports.ts';
-import { TimerGroup } from './timers.ts';
+import { TimerGroup } from './timer-group.ts';
 
-/** `beatMs`: at the next multiple of this period, together with the node's other work (beat.ts). */
+/** `beatMs`: at the next multiple of this period, together with the node's other work (aligned-timer.ts). */
 export type NextTaskRun = 'at_once' | { readonly afterMs: number } | { readonly beatMs: number };
 
 export interface RetryBackoff {

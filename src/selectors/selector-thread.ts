@@ -3,13 +3,13 @@
 import { limits } from '../config/config.ts';
 import { TercetError } from '../errors/errors.ts';
 import { isJsonWithinSize } from '../query/selector.ts';
-import { serveThreadRequests } from '../runtime/thread-port.ts';
+import { serveThreadRequests } from '../runtime/thread-server.ts';
 import {
   runSelectorTask,
   SelectorEvaluator,
   type SelectorThreadRequest,
   type SelectorThreadResponse,
-} from './selector-work.ts';
+} from './selector-evaluator.ts';
 
 const cachedMax = 16;
 /** Ordered by last use, the most recent last. */

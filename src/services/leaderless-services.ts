@@ -1,9 +1,9 @@
 /** Leaderless databases, as HTTP uses them; src/leaderless implements them. */
 
-import type { DocumentReader } from '../database/reading/joined-reads.ts';
-import type { RequestedQuorum } from '../database/writing/writes.ts';
+import type { DocumentReader } from '../database/reading/overlay-reads.ts';
+import type { RequestedQuorum } from '../database/writing/write-path.ts';
 import type { LeaderlessSettings } from '../leaderless/core/leaderless-settings.ts';
-import type { ActiveTask, ReplicaOwnerReplacement } from './services.ts';
+import type { ActiveTask, ReplicaOwnerReplacement } from './node-services.ts';
 
 /** The nodes of a leaderless database, and how it reads and writes. */
 export interface LeaderlessPlacement {

@@ -2,8 +2,8 @@
 
 import type { Database } from '../database/database.ts';
 import type { DocumentEdit } from '../database/model.ts';
-import type { SessionPosition } from '../replication/session-marks.ts';
-import type { SessionDataLocation } from '../replication/visits.ts';
+import type { SessionDataLocation } from '../replication/device-visits.ts';
+import type { SessionPosition } from '../replication/session-positions.ts';
 
 export interface SessionConsistencyService {
   /** A number that is greater than every earlier one. */

@@ -2,7 +2,7 @@
 
 import type { Database } from '../database/database.ts';
 import type { SecurityObject } from '../database/model.ts';
-import type { DocumentAccessHooks, Principal } from './services.ts';
+import type { DocumentAccessHooks, Principal } from './node-services.ts';
 
 /** In ascending order: each right includes those before it. */
 export const databaseRights = ['none', 'read', 'write', 'manage', 'admin'] as const;

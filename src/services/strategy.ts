@@ -6,8 +6,8 @@
 import type { ReplicationStrategyName } from '../config/strategies.ts';
 import type { Database } from '../database/database.ts';
 import type { WritePathFactory } from '../database/databases.ts';
-import type { RepairCopyFetcher } from '../database/repair/mending.ts';
-import type { DatabaseWritePath } from '../database/writing/writes.ts';
+import type { RepairCopyFetcher } from '../database/repair/replica-repairer.ts';
+import type { DatabaseWritePath } from '../database/writing/write-path.ts';
 
 export interface ReplicationStrategy {
   /**

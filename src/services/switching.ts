@@ -1,7 +1,7 @@
 /** Switching the strategy of a live database, as HTTP and the parts of a switch see it. */
 
 import type { ActiveStrategySwitch } from '../database/model.ts';
-import type { FeedPosition } from '../replication/position.ts';
+import type { FeedPosition } from '../replication/feed-position.ts';
 
 export interface StrategySwitchServices {
   /** The names of the databases that are being switched. */

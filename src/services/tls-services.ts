@@ -1,6 +1,6 @@
 /** The certificates of a node, as the HTTP server and requests to other nodes use them. */
 
-import type { ServerCertificate, TlsConnectOptionsSource } from '../runtime/certificates.ts';
+import type { ServerCertificate, TlsConnectOptionsSource } from '../runtime/tls-certificates.ts';
 
 export interface TlsServices {
   /** Undefined when this node speaks HTTP. */

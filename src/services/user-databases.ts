@@ -1,7 +1,7 @@
 /** The private database of each user; src/per-user keeps them. */
 
 import type { PerUserConfigSection } from '../config/per-user-settings.ts';
-import type { Principal } from './services.ts';
+import type { Principal } from './node-services.ts';
 
 export interface PerUserDatabaseServices {
   /** The values of `couch_peruser` that options of this node fix. */

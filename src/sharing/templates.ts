@@ -9,8 +9,8 @@ import { isJsonObject } from '../document/json/json-values.ts';
 import { failure } from '../errors/errors.ts';
 import { formatUnknownNameMessage } from '../errors/nearest-name.ts';
 import { sha256Digest128 } from '../runtime/digest.ts';
-import type { ClientJsonDocument, DocumentAccessHooks } from '../services/services.ts';
-import { isDatabaseTemplateName, perUserTemplateName } from './names.ts';
+import type { ClientJsonDocument, DocumentAccessHooks } from '../services/node-services.ts';
+import { isDatabaseTemplateName, perUserTemplateName } from './shared-database-names.ts';
 
 export const databaseTemplateDefaults = { bytesMax: 50_000_000, databasesMax: 20 };
 

@@ -4,20 +4,20 @@
  */
 
 import type { Cluster } from '../cluster/cluster.ts';
-import type { OpenClusterLogOptions } from '../cluster/open-cluster.ts';
+import type { OpenClusterLogOptions } from '../cluster/open-cluster-log.ts';
 import { leaderWaitTimeoutMs } from '../config/config.ts';
 import { isLogReplicated } from '../config/strategies.ts';
 import { isSystemDatabase, type WritePathFactory } from '../database/databases.ts';
 import type { DocumentEdit } from '../database/model.ts';
-import { emptyRepairCopyFetcher, type RepairCopyFetcher } from '../database/repair/mending.ts';
-import type { DatabaseWriteOptions, DatabaseWritePath } from '../database/writing/writes.ts';
+import { emptyRepairCopyFetcher, type RepairCopyFetcher } from '../database/repair/replica-repairer.ts';
+import type { DatabaseWriteOptions, DatabaseWritePath } from '../database/writing/write-path.ts';
 import { failure, TercetError } from '../errors/errors.ts';
 import type { ReplicatedLogContext, ReplicatedLogHandle } from '../log/replicated-log.ts';
-import { RaftLogWritePath } from '../log/writes/logged-writes.ts';
+import { RaftLogWritePath } from '../log/writes/raft-log-write-path.ts';
 import { requestPeer } from '../peers/typed-requests.ts';
 import type { ReplicationStrategy } from '../services/strategy.ts';
-import { recoverDeposedLeaderWrites } from './recovery/bringing-back.ts';
-import { RecoveredWriteReceiver } from './recovery/recovered-arrivals.ts';
+import { RecoveredWriteReceiver } from './recovery/recovered-write-receiver.ts';
+import { recoverDeposedLeaderWrites } from './recovery/recovered-write-sender.ts';
 import {
   type DeposedLeaderWrite,
   type DeposedLeaderWriteResponse,
@@ -51,7 +51,7 @@ export class SingleLeaderStrategy implements ReplicationStrategy {
     return new RaftLogWritePath({ database, reference, ack, log: cluster.log, forward, local, acksAfterApply });
   };
 
-  /** A node alone has no copies. Otherwise the leader sends the whole database again: see log/damage-repair.ts. */
+  /** A node alone has no copies. Otherwise the leader sends the whole database again: see log/damaged-replica-refetcher.ts. */
   get copies(): RepairCopyFetcher | undefined {
     return this.#context.cluster.status().members.length === 1 ? emptyRepairCopyFetcher : undefined;
   }

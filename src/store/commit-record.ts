@@ -1,13 +1,13 @@
 /**
  * The commit record. Every batch puts it under the empty key. It holds the number of the commit, by which
- * level-inspection.ts tells whether LevelDB's log is complete. While a store of format 1 is being upgraded, it also
+ * leveldb-inspection.ts tells whether LevelDB's log is complete. While a store of format 1 is being upgraded, it also
  * holds the first key whose value has no seal yet.
  *
  *   number (8) · the first key without a seal · seal (4)      no key between the two: all values have seals
  *   number (8)                                                format 1: no value has one
  */
 
-import { appendChecksum, verifyAndStripChecksum } from './seals.ts';
+import { appendChecksum, verifyAndStripChecksum } from './value-checksums.ts';
 
 /** The empty key. Callers cannot use it, because their keys have at least one byte. */
 export const commitRecordKey = new Uint8Array(0);

@@ -5,7 +5,7 @@ import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { afterEach, beforeEach, expect, test } from 'vitest';
 import { openDataDirectory } from './data-directory.ts';
-import { openLevelDbStore } from './level-store.ts';
+import { openLevelDbStore } from './leveldb-store.ts';
 
 const options = { createdBy: '1.2.3' } as const;
 
@@ -64,7 +64,7 @@ test('a directory in use is said to be, by this process and by another, while it
 
 async function openingElsewhere(): Promise<string> {
   const script = `
-    import { openLevelDbStore } from ${JSON.stringify(join(import.meta.dirname, 'level-store.ts'))};
+    import { openLevelDbStore } from ${JSON.stringify(join(import.meta.dirname, 'leveldb-store.ts'))};
     openLevelDbStore(${JSON.stringify(directory)}, { createdBy: '1.2.3' }).catch((error) => console.log(error.kind));`;
   const args = ['--import', 'tsx', '--input-type=module', '--eval', script];
   return (await promisify(execFile)(process.execPath, args)).stdout;

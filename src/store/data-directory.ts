@@ -2,7 +2,7 @@
  * The data directory of a node: its identity, the version that wrote it, and clear errors when it cannot be opened.
  *
  *   DIR/FORMAT   {"format":2,"created_by":"0.1.0","identity":"…uuid…"}, durable before any data. Also `"state":"new"` until the
- *                store was opened once, and `"state":"upgrading"` as long as values of format 1 are left (partly-sealed.ts)
+ *                store was opened once, and `"state":"upgrading"` as long as values of format 1 are left (checksum-backfill.ts)
  *   DIR/level/   the ordered store
  *
  * When it cannot be opened, a `DataDirectoryError` names the kind of problem and tells the operator what to do.

@@ -5,7 +5,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, test } from 'vitest';
 import { openDataDirectory } from './data-directory.ts';
-import { openLevelDbStore } from './level-store.ts';
+import { openLevelDbStore } from './leveldb-store.ts';
 
 const options = { createdBy: '0.0.0' } as const;
 const entry = { key: Uint8Array.of(1), value: Uint8Array.of(2) };

@@ -14,7 +14,7 @@
 
 import type { Clock } from '../runtime/ports.ts';
 import { systemClock } from '../runtime/system-clock.ts';
-import { putValueLength } from './long-values.ts';
+import { putValueLength } from './large-values.ts';
 import type { StoreCommitOptions, StoreOperation } from './store.ts';
 
 interface PendingCommit {

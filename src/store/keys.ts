@@ -7,20 +7,20 @@
  *   X number                   keys to delete: those of a dropped database, or of one whose creation did not finish
  *   F group                    a group's founders, and whether this node waits to be taken in: see log/group/founding.ts
  *   G group                    how far a group's log is applied (JSON); of the cluster's group neither names the group
- *   L                          logs that the group went on without: see log/catalog/former-log.ts (JSON)
- *   R group …                  a group's log: see log/group/driver-log.ts
+ *   L                          logs that the group went on without: see log/catalog/diverged-log.ts (JSON)
+ *   R group …                  a group's log: see log/group/log-storage.ts
  *   E                          the region whose group this node belongs to: see multi-leader/regions/region-record.ts (JSON)
- *   S                          the stage of a node that is being filled: see cluster/wholeness/stage.ts
+ *   S                          the stage of a node that is being filled: see cluster/readiness/stage-tracker.ts
  *   U identity                 a database has writes that a drop must keep: see replication/unconfirmed-writes.ts
  *   W                          written settings, while `_users` is deleted: see database/settings-document.ts
- *   Y prepared                 a copy that a switch of strategy may use: see log/catalog/reached-copies.ts (JSON)
+ *   Y prepared                 a copy that a switch of strategy may use: see log/catalog/caught-up-copies.ts (JSON)
  *   H owner* number            what a replica that did not answer has to be told: see leaderless/hints/hint-store.ts
  *   D number kind …            everything of one database, so that dropping it is one range:
  *     c                          counters, written with every batch
  *     s                          settings: security, limits (JSON)
  *     h id                       head: revision graph, winner's body            (order of _all_docs)
  *     b id* revision             bodies of stored revisions other than the winner
- *     r id* revision             marks of a revision, where a rule merges: see database/storage/stored-marks.ts
+ *     r id* revision             marks of a revision, where a rule merges: see database/storage/stored-field-versions.ts
  *     q sequence                 by-sequence index: one entry per document, at its latest change
  *     k bucket                   how many entries the index has in a stretch of sequences (for `pending`)
  *     l id                       local document
@@ -32,12 +32,12 @@
  *     u                          chapters that a log has named: see database/feed/log-chapters.ts (JSON)
  *     o sequence                 a document in conflict, at its latest change: see database/conflicts/conflict-list.ts
  *     x sequence                 a document with one live side beside a deletion: see there, too
- *     v                          documents that left the feed without a change: see database/feed/vanished.ts (JSON)
- *     y                          the feeds before a switch of strategy: see database/feed/feed-past.ts (JSON)
- *     n                          the replica has to be fetched whole: see log/catalog/succession.ts
- *     m                          all copies were once lost: see leaderless/core/rejoining.ts
+ *     v                          documents that left the feed without a change: see database/feed/removed-documents.ts (JSON)
+ *     y                          the feeds before a switch of strategy: see database/feed/pre-switch-history.ts (JSON)
+ *     n                          the replica has to be fetched whole: see log/catalog/switch-cutover.ts
+ *     m                          all copies were once lost: see leaderless/core/bootstrap.ts
  *     of leaderless databases only:
- *     t part                     sums of 256 buckets of the hash tree: see database/leaderless/hash-tree.ts
+ *     t part                     sums of 256 buckets of the hash tree: see database/leaderless/merkle-tree.ts
  *     j number                   sums that one batch changed since, and the ids it brought
  *     d number                   the same without ids, of earlier builds
  *     i hash-bucket …            which documents are in 32 buckets: see database/leaderless/bucket-ids.ts

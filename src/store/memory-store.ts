@@ -13,12 +13,12 @@
 
 import { assert, TercetError } from '../errors/errors.ts';
 import type { Clock } from '../runtime/ports.ts';
-import { damagedValueError } from './changed-on-disk.ts';
-import { DiskStallMonitor } from './disk-watch.ts';
+import { damagedValueError } from './damaged-values.ts';
+import { DiskStallMonitor } from './disk-stall-monitor.ts';
 import { GroupCommit } from './group-commit.ts';
 import { storeKeyToString } from './keys.ts';
-import { fullValueOfPut, type StorePutOperation } from './long-values.ts';
-import { SortedKeyValueMap } from './sorted-entries.ts';
+import { fullValueOfPut, type StorePutOperation } from './large-values.ts';
+import { SortedKeyValueMap } from './sorted-key-value-map.ts';
 import type {
   KeyValueStore,
   StoreCommitOptions,

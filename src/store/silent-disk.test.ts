@@ -6,7 +6,7 @@ import { join } from 'node:path';
 import { setImmediate } from 'node:timers/promises';
 import { ClassicLevel } from 'classic-level';
 import { afterEach, expect, test, vi } from 'vitest';
-import { openLevelDbStore } from './level-store.ts';
+import { openLevelDbStore } from './leveldb-store.ts';
 import type { KeyValueStore } from './store.ts';
 
 const directories: string[] = [];

@@ -38,7 +38,7 @@ export interface StoreEntry {
 }
 
 export type StoreOperation =
-  /** The stored value is `value` and then `tail`: see long-values.ts. */
+  /** The stored value is `value` and then `tail`: see large-values.ts. */
   | {
       readonly kind: 'put';
       readonly key: Uint8Array;

@@ -1,31 +1,31 @@
 /** Connects admins, users and sessions to the databases and the cluster that keep them. */
 
 import { createHmac } from 'node:crypto';
-import { createAccessControl } from '../access/access.ts';
+import { createAccessControl } from '../access/access-control.ts';
 import { isDatabaseAdmin, isDatabaseMember, requireDatabaseMember } from '../access/database-security.ts';
+import type { DynamicSettings } from '../access/dynamic-settings.ts';
+import { parseIdentityProviders } from '../access/identity-providers.ts';
+import type { JwksCacheContext } from '../access/jwks-cache.ts';
+import { JwtVerifier } from '../access/jwt-verifier.ts';
 import { parseOnBehalfOfHeader } from '../access/on-behalf-of.ts';
-import type { JwksCacheContext } from '../access/provider-keys.ts';
-import { parseIdentityProviders } from '../access/provider-options.ts';
-import { JwtVerifier } from '../access/provider-tokens.ts';
-import type { DynamicSettings } from '../access/written-settings.ts';
 import type { Cluster } from '../cluster/cluster.ts';
-import type { NodeIdentity } from '../cluster/identity.ts';
-import type { ReadinessStageTracker } from '../cluster/wholeness/stage.ts';
+import type { NodeIdentity } from '../cluster/node-identity.ts';
+import type { ReadinessStageTracker } from '../cluster/readiness/stage-tracker.ts';
 import type { NodeSettings } from '../config/config.ts';
 import type { Databases } from '../database/databases.ts';
 import type { DocumentRevision } from '../database/model.ts';
 import { adminsOnlySecurity } from '../database/settings.ts';
 import { failure } from '../errors/errors.ts';
-import type { DocumentEditForwarderContext } from '../log/writes/forwarded-edits.ts';
+import type { DocumentEditForwarderContext } from '../log/writes/edit-forwarder.ts';
 import { isDatabaseNamedAfterUser } from '../per-user/ownership.ts';
-import { PerUserDatabases, type PerUserDatabasesContext } from '../per-user/user-databases.ts';
-import type { TlsConnectOptionsSource } from '../runtime/certificates.ts';
-import type { Logger } from '../runtime/log.ts';
+import { PerUserDatabases, type PerUserDatabasesContext } from '../per-user/per-user-databases.ts';
+import { createFetchWithCustomCa } from '../runtime/custom-ca-fetch.ts';
+import type { Logger } from '../runtime/logger.ts';
 import type { Clock } from '../runtime/ports.ts';
-import { createFetchWithCustomCa } from '../runtime/trusting-fetch.ts';
-import type { AccessControl } from '../services/services.ts';
-import { splitSharedDatabaseName } from '../sharing/names.ts';
-import type { DatabaseSharing } from '../sharing/sharing.ts';
+import type { TlsConnectOptionsSource } from '../runtime/tls-certificates.ts';
+import type { AccessControl } from '../services/node-services.ts';
+import type { DatabaseSharing } from '../sharing/database-sharing.ts';
+import { splitSharedDatabaseName } from '../sharing/shared-database-names.ts';
 import { parseReplicationForCluster } from './sharing.ts';
 
 interface AccessContext {

@@ -2,18 +2,18 @@
 
 import { formatOnBehalfOfHeader, onBehalfOfHeader } from '../access/on-behalf-of.ts';
 import type { ClusterContext } from '../cluster/cluster.ts';
-import type { OpenClusterLogOptions } from '../cluster/open-cluster.ts';
+import type { OpenClusterLogOptions } from '../cluster/open-cluster-log.ts';
 import {
   fetchCommittedMembership,
   fetchLeaderKnownToPeer,
   type PeerHttpRequestContext,
-} from '../cluster/peer-questions.ts';
+} from '../cluster/peer-http-requests.ts';
 import type { NodeSettings } from '../config/config.ts';
 import type { Databases } from '../database/databases.ts';
 import type { DocumentEdit } from '../database/model.ts';
 import { computeReplicaPlacement } from '../leaderless/core/placement.ts';
 import { sha256Digest128 } from '../runtime/digest.ts';
-import { clusterStatusRequest, type PeerNetwork } from './network.ts';
+import { clusterStatusRequest, type PeerNetwork } from './peer-network.ts';
 
 export function buildClusterOptions(
   settings: NodeSettings,

@@ -1,24 +1,24 @@
 import { enforceAdminMarkerFile } from '../access/admin-marker.ts';
-import type { NodeAddressBook } from '../cluster/addresses.ts';
+import type { NodeAddressBook } from '../cluster/address-book.ts';
 import {
   createInMemoryNodeIdentity,
   type NodeIdentity,
   openNodeIdentity,
   saveDataDirectoryLocation,
   saveNewClusterIdentity,
-} from '../cluster/identity.ts';
-import { fetchClusterUuid } from '../cluster/peer-questions.ts';
+} from '../cluster/node-identity.ts';
+import { fetchClusterUuid } from '../cluster/peer-http-requests.ts';
 import type { NodeSettings } from '../config/config.ts';
 import { Databases } from '../database/databases.ts';
 import { TercetError } from '../errors/errors.ts';
-import type { DesignFunctionDispatcher } from '../functions/node-functions.ts';
-import type { TlsConnectOptionsSource } from '../runtime/certificates.ts';
+import type { DesignFunctionDispatcher } from '../functions/design-function-dispatcher.ts';
 import { sha256Digest128 } from '../runtime/digest.ts';
-import type { Logger } from '../runtime/log.ts';
+import type { Logger } from '../runtime/logger.ts';
 import type { Clock, RandomSource } from '../runtime/ports.ts';
+import type { TlsConnectOptionsSource } from '../runtime/tls-certificates.ts';
 import type { WriteRoutesByStrategy } from '../services/strategy.ts';
-import type { NodeKeyValueStore } from './machine.ts';
-import { forceNewCluster } from './separating.ts';
+import { forceNewCluster } from './force-new-cluster.ts';
+import type { NodeKeyValueStore } from './host-machine.ts';
 
 interface DiskContext {
   readonly self: string;

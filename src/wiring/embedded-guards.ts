@@ -1,17 +1,17 @@
 /** Stands between an embedding program and the engine, which trusts its callers. The types are in embedded.ts. */
 
-import type { NodeReadinessGate } from '../cluster/wholeness/wholeness.ts';
+import type { NodeReadinessGate } from '../cluster/readiness/readiness-gate.ts';
 import { jsonDepthHardMax } from '../config/config.ts';
 import type { Database } from '../database/database.ts';
 import type { Databases } from '../database/databases.ts';
 import type { DocumentEdit } from '../database/model.ts';
+import { CharsetDecodingError } from '../document/charsets.ts';
 import { bodyFieldNamesOf } from '../document/document.ts';
 import { canonicalJson } from '../document/json/canonical-json.ts';
-import { JsonParseError } from '../document/json/json-reader.ts';
-import { parseLosslessJson } from '../document/json/json-text.ts';
 import { isJsonObject } from '../document/json/json-values.ts';
+import { parseLosslessJson } from '../document/json/lossless-json.ts';
+import { JsonParseError } from '../document/json/lossless-json-parser.ts';
 import { exceedsJsonDepth } from '../document/json/nesting.ts';
-import { CharsetDecodingError } from '../document/text/text-encoding.ts';
 import { failure } from '../errors/errors.ts';
 import type { Databases as EmbeddedDatabases } from './embedded.ts';
 

@@ -1,19 +1,19 @@
 /** Gives HTTP the parts of a node, and the facts that it tells about the node. */
 
 import { join } from 'node:path';
-import type { DynamicSettings } from '../access/written-settings.ts';
+import type { DynamicSettings } from '../access/dynamic-settings.ts';
 import type { NodeSettings } from '../config/config.ts';
 import { createHttpApp, type HttpApp } from '../http/app.ts';
 import { corsSettingsForOrigins } from '../http/exchange/cors.ts';
-import { readStoredCorsSettings } from '../http/exchange/written-cors.ts';
-import type { TlsCertificates } from '../runtime/certificates.ts';
-import type { Logger } from '../runtime/log.ts';
+import { readStoredCorsSettings } from '../http/exchange/stored-cors-settings.ts';
+import type { Logger } from '../runtime/logger.ts';
 import type { Clock, RandomSource } from '../runtime/ports.ts';
+import type { TlsCertificates } from '../runtime/tls-certificates.ts';
 import { packageDirectory, packageVersion } from '../runtime/version.ts';
-import { readDiskSpace } from '../store/disk-room.ts';
+import { readDiskSpace } from '../store/disk-space.ts';
 import type { KeyValueStore } from '../store/store.ts';
-import type { PeerNetwork } from './network.ts';
-import { createClusterMonitoring, type MonitoredNodeServices } from './watching.ts';
+import { createClusterMonitoring, type MonitoredNodeServices } from './monitoring.ts';
+import type { PeerNetwork } from './peer-network.ts';
 
 interface AppContext extends PeerNetwork {
   readonly certificates: TlsCertificates;

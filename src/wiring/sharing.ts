@@ -2,14 +2,14 @@
 
 import type { Cluster } from '../cluster/cluster.ts';
 import type { NodeSettings } from '../config/config.ts';
-import { parameterSourceOfJson } from '../http/input/parameters.ts';
+import { parameterSourceOfJson } from '../http/input/parameter-source.ts';
 import {
   parseConflictResolver,
   parseReplicationSettings,
   rejectUnknownSettings,
 } from '../http/input/replication-parameters.ts';
-import type { ClientJsonDocument } from '../services/services.ts';
-import { DatabaseSharing, type DatabaseSharingContext } from '../sharing/sharing.ts';
+import type { ClientJsonDocument } from '../services/node-services.ts';
+import { DatabaseSharing, type DatabaseSharingContext } from '../sharing/database-sharing.ts';
 
 interface Context extends Pick<DatabaseSharingContext, 'clock' | 'databases' | 'isOfUser' | 'log'> {
   readonly cluster: Cluster;

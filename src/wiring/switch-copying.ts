@@ -1,13 +1,13 @@
 /** Lets a node gather and copy a database whose strategy is being switched, and lets its peers copy from it. */
 
-import { StrategySwitchCopier, type StrategySwitchCopierContext } from '../cluster/switching/copying.ts';
-import type { IndexManager } from '../indexes/indexes.ts';
-import { replicaStreamMessage } from '../log/state-transfer/live-codec.ts';
-import { ReplicaStreamServer } from '../log/state-transfer/live-source.ts';
-import { snapshotServerDefaults } from '../log/state-transfer/source.ts';
-import { SwitchRevisionGatherer } from '../multi-leader/gathering/gathering.ts';
+import { StrategySwitchCopier, type StrategySwitchCopierContext } from '../cluster/switching/switch-copier.ts';
+import type { IndexManager } from '../indexes/index-manager.ts';
+import { replicaStreamMessage } from '../log/state-transfer/replica-stream-codec.ts';
+import { ReplicaStreamServer } from '../log/state-transfer/replica-stream-server.ts';
+import { snapshotServerDefaults } from '../log/state-transfer/snapshot-server.ts';
+import { SwitchRevisionGatherer } from '../multi-leader/gathering/switch-revision-gatherer.ts';
 import type { PeerInbox } from '../peers/inbox.ts';
-import type { NodeLifecycle } from '../runtime/parts.ts';
+import type { NodeLifecycle } from '../runtime/lifecycle.ts';
 
 interface Context extends Omit<StrategySwitchCopierContext, 'beginGathering' | 'indexCopy'> {
   readonly inbox: PeerInbox;

@@ -16,8 +16,8 @@ import type { CalendarEvent } from '../../examples/calendar/events/event.ts';
 import { occurrencesWithin } from '../../examples/calendar/events/occurrences.ts';
 import { daysOf } from '../../examples/calendar/events/rules.ts';
 import { daysBetween } from '../../examples/calendar/events/schedules.ts';
+import { segmentsOf } from '../../examples/calendar/events/segments.ts';
 import { type Changes, change, remove, type Scope, scopesOf } from '../../examples/calendar/events/series.ts';
-import { segmentsOf } from '../../examples/calendar/events/stretches.ts';
 import { addDays, addMinutes, dayOf, movedTo } from '../../examples/calendar/events/times.ts';
 import { MergingTestReplica } from '../support/merging-replicas.ts';
 

@@ -2,7 +2,7 @@
 
 import type { Page } from 'playwright-core';
 import { beforeAll, expect, test } from 'vitest';
-import { setUpExampleAppSharing } from '../../src/dev/samples.ts';
+import { setUpExampleAppSharing } from '../../src/dev/sample-databases.ts';
 import { finish, inNewYork, listed } from './calendar-page.ts';
 import { inspect } from './inspect.ts';
 import { koreanPhone, openStage, setOffline, signUp } from './stage.ts';

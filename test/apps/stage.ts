@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import type { Browser, BrowserContext, BrowserContextOptions, Page } from 'playwright-core';
 import { afterAll, afterEach, beforeAll, expect } from 'vitest';
 import { connect } from '../../src/client/client.ts';
-import { serveExampleApps } from '../../src/dev/apps.ts';
+import { serveExampleApps } from '../../src/dev/example-apps.ts';
 import { openTestCluster, type TestCluster } from '../../src/testing.ts';
 import { root } from '../end-to-end/build.ts';
 import { launchChromium } from '../end-to-end/chromium.ts';

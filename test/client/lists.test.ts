@@ -2,7 +2,7 @@
 
 import { expect, it } from 'vitest';
 import { connect } from '../../src/client/client.ts';
-import type { ListOptions } from '../../src/client/shapes.ts';
+import type { ListOptions } from '../../src/client/client-types.ts';
 
 interface Faults {
   /** The first answer ends behind so many rows. */

@@ -3,9 +3,9 @@
 import { execFile } from 'node:child_process';
 import { afterAll, beforeAll, expect, it } from 'vitest';
 import { clusterStatusToJson } from '../../src/http/endpoints/cluster.ts';
-import type { ClusterStatusResponse } from '../../src/overview/core/status-answers.ts';
-import { ClusterEventLog } from '../../src/overview/event-log.ts';
-import { ClusterOverviewCollector } from '../../src/overview/reports.ts';
+import { ClusterEventLog } from '../../src/overview/cluster-event-log.ts';
+import type { ClusterStatusResponse } from '../../src/overview/core/status-responses.ts';
+import { ClusterOverviewCollector } from '../../src/overview/overview-collector.ts';
 import { PeerInbox } from '../../src/peers/inbox.ts';
 import { noopPeerTransport } from '../../src/peers/peer-transport.ts';
 import { systemClock as clock } from '../../src/runtime/system-clock.ts';

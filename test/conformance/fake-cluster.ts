@@ -4,7 +4,7 @@ import { onBehalfOfHeader } from '../../src/access/on-behalf-of.ts';
 import { peerProofHeader, signPeerRequest } from '../../src/access/peer-proof.ts';
 import type { Databases, WritePathFactory } from '../../src/database/databases.ts';
 import type { AckSettings } from '../../src/database/model.ts';
-import type { DatabaseWriteOptions, RequestedAck, WriteAckReceipt } from '../../src/database/writing/writes.ts';
+import type { DatabaseWriteOptions, RequestedAck, WriteAckReceipt } from '../../src/database/writing/write-path.ts';
 import { failure, type TercetError } from '../../src/errors/errors.ts';
 import { buildDatabaseReplicationConfig } from '../../src/log/catalog/replication-choice.ts';
 import { systemClock } from '../../src/runtime/system-clock.ts';
@@ -13,7 +13,7 @@ import type {
   GroupLogPosition,
   LeaderLocation,
   RaftGroupStatus,
-} from '../../src/services/services.ts';
+} from '../../src/services/node-services.ts';
 import { startTestApp, type TestApp, type TestAppOptions } from './http-app.ts';
 
 const secret = 'the secret of the test cluster';

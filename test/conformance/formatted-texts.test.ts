@@ -14,7 +14,7 @@ import {
   decodeStoredYjsState,
   yjsDocIncludes,
   yjsDocToBodyFields,
-} from '../../src/document/text/live-text.ts';
+} from '../../src/document/text/shared-text.ts';
 import type { LiveEditor } from '../end-to-end/live-editors.ts';
 import { closeAll, open, openTwo, type World } from './live-world.ts';
 

@@ -3,8 +3,8 @@
 import { createHash } from 'node:crypto';
 import { join } from 'node:path';
 import { expect, type TestContext, test } from 'vitest';
-import { replaceClusterNode } from '../../src/admin/members.ts';
-import { createRunningNodeClient } from '../../src/admin/running-node.ts';
+import { replaceClusterNode } from '../../src/admin/cluster-members.ts';
+import { createRunningNodeClient } from '../../src/admin/running-node-client.ts';
 import { runBackupCommand } from '../../src/cli/backup.ts';
 import { runRestoreCommand } from '../../src/cli/restore.ts';
 import { basicAuthorization } from '../../src/client/wire.ts';

@@ -6,19 +6,20 @@ import type { Server } from 'node:http';
 import { createConnection } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { createAccessControl } from '../../src/access/access.ts';
-import { DynamicSettings } from '../../src/access/written-settings.ts';
+import { createAccessControl } from '../../src/access/access-control.ts';
+import { DynamicSettings } from '../../src/access/dynamic-settings.ts';
 import { limits } from '../../src/config/config.ts';
 import { type Databases, openDatabases, type WritePathFactory } from '../../src/database/databases.ts';
-import { DesignFunctionDispatcher } from '../../src/functions/node-functions.ts';
+import { DesignFunctionDispatcher } from '../../src/functions/design-function-dispatcher.ts';
 import { createHttpApp } from '../../src/http/app.ts';
-import { readStoredCorsSettings } from '../../src/http/exchange/written-cors.ts';
-import { IndexManager } from '../../src/indexes/indexes.ts';
+import { readStoredCorsSettings } from '../../src/http/exchange/stored-cors-settings.ts';
+import { IndexManager } from '../../src/indexes/index-manager.ts';
 import { sha256Digest128 } from '../../src/runtime/digest.ts';
 import type { Clock } from '../../src/runtime/ports.ts';
 import { systemClock } from '../../src/runtime/system-clock.ts';
 import { systemRandom } from '../../src/runtime/system-random.ts';
-import type { LiveEditingService } from '../../src/services/collaboration.ts';
+import type { LiveEditingService } from '../../src/services/live-editing.ts';
+import type { ClusterMonitoringService } from '../../src/services/monitoring.ts';
 import type {
   ClusterServices,
   CorsSettings,
@@ -26,8 +27,7 @@ import type {
   NodeServices,
   ReplicatorService,
   RoamingClientService,
-} from '../../src/services/services.ts';
-import type { ClusterMonitoringService } from '../../src/services/watching.ts';
+} from '../../src/services/node-services.ts';
 import { createMemoryStore } from '../../src/store/memory-store.ts';
 import type { KeyValueStore, StoreHealth } from '../../src/store/store.ts';
 

@@ -3,7 +3,7 @@
 import { afterEach, expect, test } from 'vitest';
 import { failure } from '../../src/errors/errors.ts';
 import { defaultCorsSettings } from '../../src/http/exchange/cors.ts';
-import type { CorsSettings } from '../../src/services/services.ts';
+import type { CorsSettings } from '../../src/services/node-services.ts';
 import { startTestApp, type TestApp } from './http-app.ts';
 
 let app: TestApp | undefined;

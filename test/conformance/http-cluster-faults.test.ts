@@ -5,7 +5,7 @@ import { performance } from 'node:perf_hooks';
 import { setImmediate } from 'node:timers/promises';
 import { afterAll, afterEach, beforeAll, expect, it, vi } from 'vitest';
 import { leaderWaitTimeoutMs } from '../../src/config/config.ts';
-import type { LeaderLocation } from '../../src/services/services.ts';
+import type { LeaderLocation } from '../../src/services/node-services.ts';
 import { closedUrl } from '../ports.ts';
 import { type FakeNode, startFakeNode } from './fake-cluster.ts';
 

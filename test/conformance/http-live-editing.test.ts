@@ -1,9 +1,9 @@
 import { afterEach, describe, expect, it, vi } from 'vitest';
 import type { WebSocket } from 'ws';
 import { Doc } from 'yjs';
-import { encodeYjsUpdateMessage } from '../../src/collaborate/messages.ts';
-import type { LiveDocumentRegistryContext } from '../../src/collaborate/pages.ts';
-import { yjsDocToBodyFields } from '../../src/document/text/live-text.ts';
+import { encodeYjsUpdateMessage } from '../../src/collaborate/editor-messages.ts';
+import type { LiveDocumentRegistryContext } from '../../src/collaborate/live-document-registry.ts';
+import { yjsDocToBodyFields } from '../../src/document/text/shared-text.ts';
 import { failure } from '../../src/errors/errors.ts';
 import { systemClock } from '../../src/runtime/system-clock.ts';
 import { craftUpdate, times } from '../end-to-end/crafted-edits.ts';

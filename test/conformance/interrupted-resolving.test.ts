@@ -2,7 +2,7 @@
 
 import { afterEach, expect, it, vi } from 'vitest';
 import { Databases, type WritePathFactory } from '../../src/database/databases.ts';
-import { RaftLogWritePath } from '../../src/log/writes/logged-writes.ts';
+import { RaftLogWritePath } from '../../src/log/writes/raft-log-write-path.ts';
 import { sha256Digest128 } from '../../src/runtime/digest.ts';
 import { systemRandom } from '../../src/runtime/system-random.ts';
 import { DatabaseKeyBuilder } from '../../src/store/keys.ts';

@@ -1,7 +1,10 @@
 /** A node with live editing and the database `liveDocuments`, and editors for it. */
 
 import { expect } from 'vitest';
-import { LiveDocumentRegistry, type LiveDocumentRegistryContext } from '../../src/collaborate/pages.ts';
+import {
+  LiveDocumentRegistry,
+  type LiveDocumentRegistryContext,
+} from '../../src/collaborate/live-document-registry.ts';
 import type { Databases } from '../../src/database/databases.ts';
 import { PeerInbox } from '../../src/peers/inbox.ts';
 import { PeerRequestError } from '../../src/peers/peer-link.ts';

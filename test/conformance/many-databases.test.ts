@@ -9,7 +9,7 @@ import { Databases } from '../../src/database/databases.ts';
 import { openNode, type TercetNode } from '../../src/node.ts';
 import { peerMessages } from '../../src/peers/messages.ts';
 import { PeerLink } from '../../src/peers/peer-link.ts';
-import { forEachConcurrently } from '../../src/runtime/side-by-side.ts';
+import { forEachConcurrently } from '../../src/runtime/bounded-concurrency.ts';
 import { freePorts } from '../ports.ts';
 
 const waitOptions = { timeout: 40_000, interval: 20 };

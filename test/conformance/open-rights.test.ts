@@ -6,7 +6,7 @@ import { type IncomingMessage, request } from 'node:http';
 import { afterAll, afterEach, beforeAll, describe, expect, test, vi } from 'vitest';
 import { WebSocket } from 'ws';
 import { Doc, encodeStateAsUpdate } from 'yjs';
-import { AccessRevocationMonitor } from '../../src/http/exchange/grants.ts';
+import { AccessRevocationMonitor } from '../../src/http/exchange/access-revocation.ts';
 import { openNode, type TercetNode } from '../../src/node.ts';
 import { systemClock } from '../../src/runtime/system-clock.ts';
 import { freePorts } from '../ports.ts';

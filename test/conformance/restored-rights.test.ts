@@ -11,7 +11,7 @@ import { replicationStrategyNames } from '../../src/config/strategies.ts';
 import { adminsOnlySecurity } from '../../src/database/settings.ts';
 import { memoryStorage, openDevice } from '../../src/device/device.ts';
 import type { TercetNode } from '../../src/node.ts';
-import { replicaShortfallsInOverview } from '../../src/overview/core/shortfalls.ts';
+import { replicaShortfallsInOverview } from '../../src/overview/core/replica-shortfalls.ts';
 import { idsIn } from '../device/lone-node.ts';
 import { runOn, wayTo } from './backup-commands.ts';
 import { openWorld } from './replication-world.ts';

@@ -3,8 +3,8 @@
 import { workerData } from 'node:worker_threads';
 import { enableThreadSafepoints, runInterruptibly } from '../../src/runtime/safepoints.ts';
 import type { WorkerThreadData } from '../../src/runtime/thread.ts';
-import { serveThreadRequests } from '../../src/runtime/thread-port.ts';
-import { openIndexLevelDb } from '../../src/store/plain-level.ts';
+import { serveThreadRequests } from '../../src/runtime/thread-server.ts';
+import { openIndexLevelDb } from '../../src/store/index-leveldb.ts';
 
 export type Work = 'nothing' | 'reads' | 'reads between functions' | 'an endless function';
 

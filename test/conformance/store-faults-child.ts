@@ -8,7 +8,7 @@
 
 import { setTimeout as sleep } from 'node:timers/promises';
 import { TercetError } from '../../src/errors/errors.ts';
-import { openLevelDbStore } from '../../src/store/level-store.ts';
+import { openLevelDbStore } from '../../src/store/leveldb-store.ts';
 import { batchOf } from './store-faults-batches.ts';
 
 const [directory] = process.argv.slice(2);

@@ -4,7 +4,7 @@ import { rm, truncate, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, test } from 'vitest';
 import { TercetError } from '../../src/errors/errors.ts';
-import { openLevelDbStore } from '../../src/store/level-store.ts';
+import { openLevelDbStore } from '../../src/store/leveldb-store.ts';
 import type { KeyValueStore } from '../../src/store/store.ts';
 import { waitUntil } from '../waiting.ts';
 import { batchOf, presenceOf } from './store-faults-batches.ts';

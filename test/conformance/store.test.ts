@@ -1,7 +1,7 @@
 import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { type LevelDbStore, openLevelDbStore } from '../../src/store/level-store.ts';
+import { type LevelDbStore, openLevelDbStore } from '../../src/store/leveldb-store.ts';
 import { createMemoryStore, type MemoryStore } from '../../src/store/memory-store.ts';
 import type { KeyValueStore } from '../../src/store/store.ts';
 import { describeStore } from './store-conformance.ts';

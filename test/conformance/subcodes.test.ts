@@ -1,10 +1,10 @@
 /** Refusals that callers tell apart. Released callers search the sentences, so these stay. Today's callers read the subcode. */
 
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
-import { replaceClusterNode } from '../../src/admin/members.ts';
-import { createRunningNodeClient } from '../../src/admin/running-node.ts';
+import { replaceClusterNode } from '../../src/admin/cluster-members.ts';
+import { createRunningNodeClient } from '../../src/admin/running-node-client.ts';
 import { connect } from '../../src/client/client.ts';
-import { ClusterMembershipAdmin, type ClusterMembershipAdminContext } from '../../src/cluster/node-administration.ts';
+import { ClusterMembershipAdmin, type ClusterMembershipAdminContext } from '../../src/cluster/membership-admin.ts';
 import { createCliProgressReporter } from '../../src/reporting/progress.ts';
 import { openTestCluster, testProvider } from '../../src/testing.ts';
 import { serve } from '../client/faulty-line.ts';

@@ -8,7 +8,7 @@ import { once } from 'node:events';
 import { Agent, type ClientRequest, request } from 'node:http';
 import { afterAll, beforeAll, expect, test, vi } from 'vitest';
 import { AttachmentBlobStore } from '../../src/database/storage/blobs.ts';
-import { SessionConsistencyManager } from '../../src/sessions/sessions.ts';
+import { SessionConsistencyManager } from '../../src/sessions/session-consistency.ts';
 import { call, ok, openWorld } from './replication-world.ts';
 import { openCluster, switchTo } from './switching-world.ts';
 

@@ -20,15 +20,15 @@ import {
 import { addRevisionPath, derivedTombstonePathOf, revisionPathOf } from '../../src/document/graph/revision-path.ts';
 import { derivedTombstoneIdOf, revisionTreeLeavesOf } from '../../src/document/graph/tree-projection.ts';
 import type { JsonObject } from '../../src/document/json/json-values.ts';
-import { descendsFromTextMerge, digestWithTextMergeFlag } from '../../src/document/text/first-merges.ts';
 import {
   createEmptyYjsDoc,
   decodeStoredYjsState,
   mergeYjsDocInto,
   plainTextOfYjsDoc,
   yjsDocToBodyFields,
-} from '../../src/document/text/live-text.ts';
-import { textMergeRule } from '../../src/document/text/text-rule.ts';
+} from '../../src/document/text/shared-text.ts';
+import { descendsFromTextMerge, digestWithTextMergeFlag } from '../../src/document/text/text-merge-flag.ts';
+import { textMergeRule } from '../../src/document/text/text-merge-rule.ts';
 import { sha256Digest128 as digest } from '../../src/runtime/digest.ts';
 
 /**

@@ -4,7 +4,7 @@ import { existsSync } from 'node:fs';
 import { readFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vitest';
-import { readBackupFileLines } from '../../src/backup/format/file.ts';
+import { readBackupFileLines } from '../../src/backup/format/backup-file.ts';
 import { runBackupCommand } from '../../src/cli/backup.ts';
 import { runRestoreCommand } from '../../src/cli/restore.ts';
 import { replicationStrategyNames } from '../../src/config/strategies.ts';

@@ -1,6 +1,6 @@
-import { nodeJsImportPlatform } from '../../src/cli/input/node-platform.ts';
-import { stringifyLosslessJson } from '../../src/document/json/json-text.ts';
-import { openImportFile } from '../../src/files/read-file.ts';
+import { nodeJsImportPlatform } from '../../src/cli/input/import-platform.ts';
+import { stringifyLosslessJson } from '../../src/document/json/lossless-json.ts';
+import { openImportFile } from '../../src/files/import-file.ts';
 import { ImportExportError, type ImportFileOptions } from '../../src/files/rows.ts';
 
 /** The bytes in chunks of these lengths, over and over. */

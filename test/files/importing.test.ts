@@ -1,13 +1,13 @@
 import fc from 'fast-check';
 import { afterAll, beforeAll, expect, it } from 'vitest';
-import { createDatabasePostSender } from '../../src/admin/database-calls.ts';
-import type { RunningNodeClient } from '../../src/admin/running-node.ts';
-import { createNodeClientFromFlags } from '../../src/cli/input/node-flags.ts';
+import { createDatabasePostSender } from '../../src/admin/database-requests.ts';
+import type { RunningNodeClient } from '../../src/admin/running-node-client.ts';
+import { createNodeClientFromFlags } from '../../src/cli/input/connection-flags.ts';
 import { ExactNumber } from '../../src/document/json/exact-number.ts';
-import { stringifyLosslessJson } from '../../src/document/json/json-text.ts';
+import { stringifyLosslessJson } from '../../src/document/json/lossless-json.ts';
 import { type ExportOptions, exportDocuments } from '../../src/files/export-documents.ts';
+import { openImportFile } from '../../src/files/import-file.ts';
 import { type ImportOptions, importRows } from '../../src/files/import-rows.ts';
-import { openImportFile } from '../../src/files/read-file.ts';
 import type { ImportFileOptions } from '../../src/files/rows.ts';
 import type { PostJsonToDatabase } from '../../src/files/stored-documents.ts';
 import { openTestCluster, type TestCluster } from '../../src/testing.ts';

@@ -3,7 +3,7 @@ import fc from 'fast-check';
 import iconv from 'iconv-lite';
 import { describe, expect, it } from 'vitest';
 import { formatCsvCell, unescapeCsvCell } from '../../src/files/csv-cells.ts';
-import { openImportFile } from '../../src/files/read-file.ts';
+import { openImportFile } from '../../src/files/import-file.ts';
 import { createContentHashIdGenerator, createDuplicateIdDetector } from '../../src/files/row-documents.ts';
 import type { ImportFileOptions } from '../../src/files/rows.ts';
 import { sha256Digest128 } from '../../src/runtime/digest.ts';

@@ -11,7 +11,7 @@ import { type Databases, openDatabases } from '../../src/database/databases.ts';
 import type { AckSettings, DatabaseReplicationConfig } from '../../src/database/model.ts';
 import type { Revision } from '../../src/document/graph/revision.ts';
 import { buildLeaderlessSettings } from '../../src/leaderless/core/presets.ts';
-import { asLogIndex, asRaftTerm } from '../../src/log/group/raft/entry.ts';
+import { asLogIndex, asRaftTerm } from '../../src/log/group/raft/log-entry.ts';
 import { sha256Digest128 } from '../../src/runtime/digest.ts';
 import { systemClock } from '../../src/runtime/system-clock.ts';
 import { systemRandom } from '../../src/runtime/system-random.ts';

@@ -17,7 +17,7 @@ import type { Database } from '../../src/database/database.ts';
 import type { Databases } from '../../src/database/databases.ts';
 import type { IndexFeedPosition } from '../../src/database/feed/index-feed.ts';
 import { renderDocument } from '../../src/document/document.ts';
-import { IndexManager } from '../../src/indexes/indexes.ts';
+import { IndexManager } from '../../src/indexes/index-manager.ts';
 import { compareCollatedStrictly } from '../../src/query/collation.ts';
 import { systemClock } from '../../src/runtime/system-clock.ts';
 import type { IndexDefinition } from '../../src/services/indexes.ts';

@@ -11,8 +11,8 @@
  * Heartbeats are left out, as are answers to them: they would drown the story.
  */
 
-import { asRaftTerm } from '../../src/log/group/raft/entry.ts';
 import type { RaftEffect, RaftEvent } from '../../src/log/group/raft/events.ts';
+import { asRaftTerm } from '../../src/log/group/raft/log-entry.ts';
 import type { MembershipChange } from '../../src/log/group/raft/membership.ts';
 import type { TestRaftCore, TestRaftCoreGroup } from '../support/raft-cores.ts';
 import {

@@ -1,7 +1,7 @@
 /** Says in one line what a Raft core did; its own words, so that a change of names in the code changes no story. */
 
-import type { LogPosition, RaftLogEntry } from '../../src/log/group/raft/entry.ts';
 import type { RaftEffect, RaftLogWrite, RaftNotice } from '../../src/log/group/raft/events.ts';
+import type { LogPosition, RaftLogEntry } from '../../src/log/group/raft/log-entry.ts';
 import type { RaftMessage } from '../../src/log/group/raft/messages.ts';
 import type { TestRaftCore } from '../support/raft-cores.ts';
 

@@ -2,7 +2,7 @@
 
 import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
-import { levelDbTuning, openLevelDb } from '../../src/store/level-open.ts';
+import { levelDbTuning, openLevelDb } from '../../src/store/leveldb-open.ts';
 import { makeDirectory } from '../../src/store/make-directory.ts';
 import type { StoreEntry } from '../../src/store/store.ts';
 

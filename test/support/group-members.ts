@@ -2,18 +2,18 @@
 
 import { randomUUID } from 'node:crypto';
 import { failure } from '../../src/errors/errors.ts';
+import type { AckPolicyWithTimeout } from '../../src/log/group/raft/ack-policy.ts';
+import { raftDefaults } from '../../src/log/group/raft/state.ts';
 import {
   type CommittedLogEntry,
   openRaftGroup,
   type RaftGroup,
   type RaftGroupOptions,
-} from '../../src/log/group/group.ts';
-import type { AckPolicyWithTimeout } from '../../src/log/group/raft/ack-policy.ts';
-import { raftDefaults } from '../../src/log/group/raft/state.ts';
+} from '../../src/log/group/raft-group.ts';
 import type { RaftGroupSettings } from '../../src/log/group/settings.ts';
 import type { RaftStateMachine } from '../../src/log/group/state-machine.ts';
 import { PeerRefusal } from '../../src/peers/peer-acceptor.ts';
-import type { Logger } from '../../src/runtime/log.ts';
+import type { Logger } from '../../src/runtime/logger.ts';
 import { systemClock } from '../../src/runtime/system-clock.ts';
 import { systemRandom } from '../../src/runtime/system-random.ts';
 import { createMemoryStore, type MemoryStore } from '../../src/store/memory-store.ts';

@@ -2,11 +2,11 @@
 
 import type { Database } from '../../src/database/database.ts';
 import { type Databases, openDatabases } from '../../src/database/databases.ts';
-import { defaultHintedHandoffLimits } from '../../src/leaderless/core/hints.ts';
+import { defaultHintedHandoffLimits } from '../../src/leaderless/core/hint-scheduler.ts';
 import type { LeaderlessSettings } from '../../src/leaderless/core/leaderless-settings.ts';
 import { buildLeaderlessSettings } from '../../src/leaderless/core/presets.ts';
-import { type OpenLeaderlessOptions, openLeaderlessStrategy } from '../../src/leaderless/open-replicas.ts';
-import { LeaderlessStrategy } from '../../src/leaderless/replicas.ts';
+import { LeaderlessStrategy } from '../../src/leaderless/leaderless-strategy.ts';
+import { type OpenLeaderlessOptions, openLeaderlessStrategy } from '../../src/leaderless/open-leaderless.ts';
 import { PeerInbox } from '../../src/peers/inbox.ts';
 import type { PeerTransportLimits } from '../../src/peers/peer-limits.ts';
 import { sha256Digest128 } from '../../src/runtime/digest.ts';

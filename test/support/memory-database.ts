@@ -1,6 +1,6 @@
 /** A database in a memory store for tests, and short functions for writing to it. */
 
-import type { ValidationFunctionRunner } from '../../src/database/admission/validation.ts';
+import type { ValidationFunctionRunner } from '../../src/database/admission/write-validator.ts';
 import type { Database } from '../../src/database/database.ts';
 import { Databases, type WritePathFactory } from '../../src/database/databases.ts';
 import type {

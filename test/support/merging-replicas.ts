@@ -16,19 +16,19 @@ import {
 } from '../../src/document/graph/tree-projection.ts';
 import { canonicalJson } from '../../src/document/json/canonical-json.ts';
 import type { JsonObject } from '../../src/document/json/json-values.ts';
-import { FieldWriteIdAllocator } from '../../src/document/merge/edit-marks.ts';
+import { FieldWriteIdAllocator } from '../../src/document/merge/edit-field-versions.ts';
 import {
   mergeableFieldsOf,
   mergedFieldsToDocument,
   type RevisionBodyAndAttachments,
-} from '../../src/document/merge/marks.ts';
+} from '../../src/document/merge/field-versions.ts';
 import { mergeConflictingLeaves } from '../../src/document/merge/merge-leaves.ts';
 import {
   type DocumentHistory,
   fieldVersionsAfterCompaction,
   fieldVersionsForLocalEdit,
   fieldVersionsForReplicated,
-} from '../../src/document/merge/traced-marks.ts';
+} from '../../src/document/merge/traced-field-versions.ts';
 import { sha256Digest128 as digest } from '../../src/runtime/digest.ts';
 
 /** `_attachments` names the content of each attachment. */

@@ -6,21 +6,21 @@
 import { assert } from '../../src/errors/errors.ts';
 import type { AckPolicyWithTimeout } from '../../src/log/group/raft/ack-policy.ts';
 import type {
-  LogIndex,
-  LogPosition,
-  RaftLogEntry,
-  RaftMember,
-  RaftMemberKind,
-  RaftSnapshotMetadata,
-} from '../../src/log/group/raft/entry.ts';
-import { asLogIndex, asRaftTerm } from '../../src/log/group/raft/entry.ts';
-import type {
   RaftDurableState,
   RaftEffect,
   RaftEvent,
   RaftLogWrite,
   RaftNotice,
 } from '../../src/log/group/raft/events.ts';
+import type {
+  LogIndex,
+  LogPosition,
+  RaftLogEntry,
+  RaftMember,
+  RaftMemberKind,
+  RaftSnapshotMetadata,
+} from '../../src/log/group/raft/log-entry.ts';
+import { asLogIndex, asRaftTerm } from '../../src/log/group/raft/log-entry.ts';
 import type { RaftMessage } from '../../src/log/group/raft/messages.ts';
 import {
   checkRaftInvariants,
@@ -31,7 +31,7 @@ import {
 } from '../../src/log/group/raft/raft.ts';
 import type { RaftOptions, RaftState } from '../../src/log/group/raft/state.ts';
 import { raftDefaults } from '../../src/log/group/raft/state.ts';
-import type { NodeId } from '../../src/replication/strategy.ts';
+import type { NodeId } from '../../src/replication/replication-core.ts';
 
 /** Ids as a test writes them. */
 export function nodeId(name: string): NodeId {

@@ -3,14 +3,14 @@
  * has a cluster's log of its own, and all of these begin alike.
  */
 
-import { NodeAddressBook } from '../../src/cluster/addresses.ts';
+import { NodeAddressBook } from '../../src/cluster/address-book.ts';
 import type { Databases } from '../../src/database/databases.ts';
-import { CatalogStateMachine } from '../../src/log/catalog/catalog.ts';
-import { encodeRaftCommand, type RaftCommand } from '../../src/log/catalog/commands.ts';
-import { openRaftGroup } from '../../src/log/group/group.ts';
-import { RaftGroupRouter } from '../../src/log/group/node-groups.ts';
-import type { RegionStatus } from '../../src/multi-leader/core/regions.ts';
-import { RegionManager } from '../../src/multi-leader/regions/region.ts';
+import { CatalogStateMachine } from '../../src/log/catalog/catalog-state-machine.ts';
+import { encodeRaftCommand, type RaftCommand } from '../../src/log/catalog/raft-commands.ts';
+import { RaftGroupRouter } from '../../src/log/group/group-router.ts';
+import { openRaftGroup } from '../../src/log/group/raft-group.ts';
+import type { RegionStatus } from '../../src/multi-leader/core/region-formation.ts';
+import { RegionManager } from '../../src/multi-leader/regions/region-manager.ts';
 import { PeerInbox } from '../../src/peers/inbox.ts';
 import { peerMessages } from '../../src/peers/messages.ts';
 import { PeerRefusal } from '../../src/peers/peer-acceptor.ts';

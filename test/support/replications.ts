@@ -7,10 +7,10 @@ import {
   createNodeReplicator,
   type NodeReplicator,
   type NodeReplicatorOptions,
-} from '../../src/replicator/replications.ts';
+} from '../../src/replicator/node-replicator.ts';
 import { sha256Digest128 } from '../../src/runtime/digest.ts';
 import { systemRandom } from '../../src/runtime/system-random.ts';
-import type { RaftGroupStatus } from '../../src/services/services.ts';
+import type { RaftGroupStatus } from '../../src/services/node-services.ts';
 import { noDesignFunctions } from './no-functions.ts';
 
 export function openTestReplications(

@@ -4,26 +4,26 @@
  */
 
 import { randomUUID } from 'node:crypto';
-import { NodeAddressBook } from '../../src/cluster/addresses.ts';
+import { NodeAddressBook } from '../../src/cluster/address-book.ts';
 import { Cluster } from '../../src/cluster/cluster.ts';
 import type { Databases } from '../../src/database/databases.ts';
 import { failure } from '../../src/errors/errors.ts';
-import { CatalogStateMachine, type CatalogStateMachineContext } from '../../src/log/catalog/catalog.ts';
+import { CatalogStateMachine, type CatalogStateMachineContext } from '../../src/log/catalog/catalog-state-machine.ts';
+import type { AckPolicyWithTimeout } from '../../src/log/group/raft/ack-policy.ts';
+import { asLogIndex, asRaftTerm } from '../../src/log/group/raft/log-entry.ts';
 import type {
   CommittedLogEntry,
   RaftGroup,
   RaftMemberStatus,
   RaftNodeStatus,
   RaftProposalResult,
-} from '../../src/log/group/group.ts';
-import type { AckPolicyWithTimeout } from '../../src/log/group/raft/ack-policy.ts';
-import { asLogIndex, asRaftTerm } from '../../src/log/group/raft/entry.ts';
+} from '../../src/log/group/raft-group.ts';
 import type { RaftStatusSummary } from '../../src/log/group/status.ts';
 import type { ReplicatedLogHandle } from '../../src/log/replicated-log.ts';
-import { RaftCommandProposer } from '../../src/log/writes/command-log.ts';
+import { RaftCommandProposer } from '../../src/log/writes/command-proposer.ts';
 import { PeerInbox } from '../../src/peers/inbox.ts';
 import { noopPeerTransport } from '../../src/peers/peer-transport.ts';
-import type { NodeId } from '../../src/replication/strategy.ts';
+import type { NodeId } from '../../src/replication/replication-core.ts';
 import { systemClock } from '../../src/runtime/system-clock.ts';
 import { systemRandom } from '../../src/runtime/system-random.ts';
 import { SingleLeaderStrategy } from '../../src/single-leader/single-leader.ts';

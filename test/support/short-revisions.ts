@@ -1,8 +1,8 @@
 /** Short revisions for tests: `leafWithPath('2-b', '1-a')` is a leaf 2-b made from 1-a. */
 
 import { generationOf, type Revision, revisionDigestOf } from '../../src/document/graph/revision.ts';
-import { hashLeafRevisions } from '../../src/leaderless/core/hash-buckets.ts';
-import type { RevisionWithPath } from '../../src/leaderless/core/held-revisions.ts';
+import { hashLeafRevisions } from '../../src/leaderless/core/merkle-buckets.ts';
+import type { RevisionWithPath } from '../../src/leaderless/core/replica-leaves.ts';
 import { sha256Digest128 } from '../../src/runtime/digest.ts';
 
 /** The path starts with the newest revision. */

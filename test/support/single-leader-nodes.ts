@@ -2,7 +2,7 @@
 
 import { randomUUID } from 'node:crypto';
 import { expect } from 'vitest';
-import { NodeAddressBook } from '../../src/cluster/addresses.ts';
+import { NodeAddressBook } from '../../src/cluster/address-book.ts';
 import type { Cluster } from '../../src/cluster/cluster.ts';
 import type { Databases } from '../../src/database/databases.ts';
 import { failure } from '../../src/errors/errors.ts';
@@ -13,7 +13,7 @@ import { systemClock } from '../../src/runtime/system-clock.ts';
 import { systemRandom } from '../../src/runtime/system-random.ts';
 import { catalogKeyRange } from '../../src/store/keys.ts';
 import { createMemoryStore, type MemoryStore } from '../../src/store/memory-store.ts';
-import { openMinimalCluster } from '../../src/wiring/bare-cluster.ts';
+import { openMinimalCluster } from '../../src/wiring/minimal-cluster.ts';
 import { createTestDatabases } from './memory-database.ts';
 import { closePeerNodes, linkPeerNodes, type PeerTestNode, retryUntilPassing, startPeerNode } from './peer-nodes.ts';
 

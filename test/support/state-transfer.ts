@@ -1,20 +1,25 @@
 /** Transfers a state between two replicas in one process, over memory stores and without a group. */
 
 import type { Databases } from '../../src/database/databases.ts';
-import type { RaftGroup, SnapshotFetchRequest } from '../../src/log/group/group.ts';
-import { asLogIndex, asRaftTerm, type LeaderEpoch, type RaftSnapshotMetadata } from '../../src/log/group/raft/entry.ts';
-import { planClusterSnapshotInstall } from '../../src/log/state-transfer/arrangement.ts';
+import {
+  asLogIndex,
+  asRaftTerm,
+  type LeaderEpoch,
+  type RaftSnapshotMetadata,
+} from '../../src/log/group/raft/log-entry.ts';
+import type { RaftGroup, SnapshotFetchRequest } from '../../src/log/group/raft-group.ts';
 import {
   clusterSnapshotMessage,
   type SnapshotManifest,
   type SnapshotTransferRequest,
-} from '../../src/log/state-transfer/codec.ts';
+} from '../../src/log/state-transfer/snapshot-codec.ts';
+import { SnapshotFetcher } from '../../src/log/state-transfer/snapshot-fetcher.ts';
+import { planClusterSnapshotInstall } from '../../src/log/state-transfer/snapshot-install-plan.ts';
 import {
   SnapshotServer,
   type SnapshotServerSettings,
   snapshotServerDefaults,
-} from '../../src/log/state-transfer/source.ts';
-import { SnapshotFetcher } from '../../src/log/state-transfer/target.ts';
+} from '../../src/log/state-transfer/snapshot-server.ts';
 import { concatMessageBuffers } from '../../src/peers/peer-frames.ts';
 import { noopPeerTransport } from '../../src/peers/peer-transport.ts';
 import { sha256Digest128 } from '../../src/runtime/digest.ts';

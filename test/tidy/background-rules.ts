@@ -3,7 +3,7 @@ import { example, type Rule } from './rule.ts';
 /** The files that may set a timer for the common beat, each with its reason. */
 const beating: Readonly<Record<string, string>> = {
   'src/runtime/background-task.ts': 'it is the task',
-  'src/leaderless/owners/liveness.ts': 'the simulator runs it, and waits for no promise between two timers',
+  'src/leaderless/owners/liveness-monitor.ts': 'the simulator runs it, and waits for no promise between two timers',
   'src/peers/peer-stream.ts': 'the heartbeat of a socket neither waits nor fails',
 };
 
@@ -13,7 +13,7 @@ export const oneKindOfTask: Rule = {
   broken: [example('src/log/repair.ts', "import { scheduleAlignedTimer } from '../runtime/beat.ts';")],
   allowed: [
     example('src/runtime/background-task.ts', "import { scheduleAlignedTimer } from './beat.ts';"),
-    example('src/runtime/beat.test.ts', "import { scheduleAlignedTimer } from './beat.ts';"),
+    example('src/runtime/aligned-timer.test.ts', "import { scheduleAlignedTimer } from './beat.ts';"),
   ],
   find: (file) => {
     if (file.isTest || file.path in beating) return [];

@@ -15,7 +15,7 @@ const exceptions: readonly Exception[] = [
     why: 'The clock of the system is made here, and is the default where nobody gives another one.',
     uses: {
       'src/runtime/system-clock.ts': ['Date.now', 'performance', 'setTimeout', 'systemClock'],
-      'src/wiring/machine.ts': ['systemClock'],
+      'src/wiring/host-machine.ts': ['systemClock'],
       'src/store/group-commit.ts': ['systemClock'],
     },
   },
@@ -23,33 +23,33 @@ const exceptions: readonly Exception[] = [
     why: 'Slices of work measure the processor, which goes on while a clock is held.',
     uses: {
       'src/runtime/time-slices.ts': ['performance'],
-      'src/collaborate/open-text.ts': ['performance'],
+      'src/collaborate/time-sliced-yjs-doc.ts': ['performance'],
       'src/database/conflicts/background-resolver.ts': ['performance'],
-      'src/indexes/thread/batch-indexing.ts': ['performance'],
-      'src/indexes/thread/index-work.ts': ['performance'],
-      'src/indexes/thread/query-pages.ts': ['performance'],
-      'src/indexes/thread/row-index.ts': ['performance'],
+      'src/indexes/thread/index-batch-job.ts': ['performance'],
+      'src/indexes/thread/index-request-handler.ts': ['performance'],
+      'src/indexes/thread/query-pager.ts': ['performance'],
+      'src/indexes/thread/row-store.ts': ['performance'],
     },
   },
   {
     why: 'A thread works in real time. A clock that jumps must not end its job, and a held one must not let it run for ever.',
     uses: {
       'src/runtime/thread.ts': ['setTimeout'],
-      'src/runtime/thread-queue.ts': ['performance', 'setTimeout'],
-      'src/functions/function-work.ts': ['performance'],
+      'src/runtime/fair-thread-queue.ts': ['performance', 'setTimeout'],
+      'src/functions/design-function-runner.ts': ['performance'],
       'src/functions/sandbox.ts': ['performance'],
     },
   },
   {
     why: 'The pulse thread speaks for a node whose main thread, and so its clock, is busy.',
-    uses: { 'src/peers/pulse/pulse-thread.ts': ['performance', 'setInterval', 'timeout'] },
+    uses: { 'src/peers/heartbeat/heartbeat-thread.ts': ['performance', 'setInterval', 'timeout'] },
   },
   {
     why: 'A real disk answers in real time.',
     uses: {
-      'src/store/disk-watch.ts': ['setInterval'],
-      'src/store/level-scans.ts': ['performance', 'setInterval'],
-      'src/store/level-store.ts': ['performance', 'setTimeout'],
+      'src/store/disk-stall-monitor.ts': ['setInterval'],
+      'src/store/leveldb-scans.ts': ['performance', 'setInterval'],
+      'src/store/leveldb-store.ts': ['performance', 'setTimeout'],
     },
   },
   {
@@ -63,7 +63,7 @@ const exceptions: readonly Exception[] = [
     why: 'All nodes of a process share the merge threads and the name lookups.',
     uses: {
       'src/database/conflicts/merge-queue.ts': ['setTimeout'],
-      'src/runtime/name-lookups.ts': ['systemClock'],
+      'src/runtime/dns-lookups.ts': ['systemClock'],
     },
   },
   {
@@ -76,7 +76,7 @@ const exceptions: readonly Exception[] = [
 ];
 
 /** Code in src/ that no node runs. */
-const outsideOfNodes = /^src\/((admin|backup|cli|client|dev|device|files)\/|testing\.ts|overview\/short-moment\.ts)/;
+const outsideOfNodes = /^src\/((admin|backup|cli|client|dev|device|files)\/|testing\.ts|overview\/short-time\.ts)/;
 
 const names: ReadonlySet<string> = new Set(['setTimeout', 'setInterval', 'performance', 'systemClock']);
 const members = /^(Date\.now|AbortSignal\.timeout|process\.(hrtime|uptime)|scheduler\.wait|Atomics\.wait)$/;
@@ -134,8 +134,8 @@ export const oneClock: Rule = {
     example('src/http/feeds/feed.ts', 'request(url, { timeout: idleMs });'),
     example('src/cluster/cluster.ts', 'const deadline = performance.now() + waitMs;'),
     example('src/cluster/cluster.ts', 'const signal = AbortSignal.timeout(waitMs);'),
-    example('src/access/access.ts', 'const isOver = untilMs < Date.now();'),
-    example('src/access/access.ts', 'const madeAt = new Date();'),
+    example('src/access/access-control.ts', 'const isOver = untilMs < Date.now();'),
+    example('src/access/access-control.ts', 'const madeAt = new Date();'),
     example('src/runtime/time-slices.ts', 'setTimeout(runSlice, 1);'),
   ],
   allowed: [

@@ -33,7 +33,7 @@ export const importDirection: Rule = {
     example('src/document/winner.ts', "import { commit } from '../store/store.ts';"),
     example('src/store/keys.ts', "import type { Database } from '../database/database.ts';"),
     example('src/database/apply.ts', "export { app } from '../http/app.ts';"),
-    example('src/leaderless/core/hints.ts', "import { vote } from '../../group/raft/raft.ts';"),
+    example('src/leaderless/core/hint-scheduler.ts', "import { vote } from '../../group/raft/raft.ts';"),
     example('src/multi-leader/core/ends.ts', "type Place = import('../../leaderless/core/placement.ts').Place;"),
     example('src/http/app.ts', "const { openNode } = await import('../node.ts');"),
     example('src/config/config.ts', "import { serve } from '../cli/serve.ts';"),
@@ -43,7 +43,7 @@ export const importDirection: Rule = {
   ],
   allowed: [
     example('src/http/endpoints/database.ts', "import { Database } from '../../database/database.ts';"),
-    example('src/leaderless/core/hints.ts', "import type { NodeId } from '../../replication/strategy.ts';"),
+    example('src/leaderless/core/hint-scheduler.ts', "import type { NodeId } from '../../replication/strategy.ts';"),
     example('src/document/winner.ts', "import { failure } from '../errors/errors.ts';"),
     example('src/node.ts', "import { app } from './http/app.ts';"),
     example('src/store/keys.test.ts', "import { Database } from '../database/database.ts';"),
@@ -97,7 +97,7 @@ export const packagesStayHome: Rule = {
   name: 'a package behind a port is imported by its adapter only',
   why: 'the choice of a store must stay a choice of one file',
   broken: [example('src/database/apply.ts', "import { ClassicLevel } from 'classic-level';")],
-  allowed: [example('src/store/level-store.ts', "import { ClassicLevel } from 'classic-level';")],
+  allowed: [example('src/store/leveldb-store.ts', "import { ClassicLevel } from 'classic-level';")],
   find: (file) =>
     file.imports
       .filter(({ specifier }) => Object.hasOwn(packageHomes, specifier))

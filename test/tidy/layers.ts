@@ -24,8 +24,8 @@ export const mayImport: Readonly<Record<string, readonly string[]>> = {
   access: ['document', 'runtime', 'store', 'database', 'services'],
   client: ['document', 'replication', 'leaderless/core'],
   files: ['document', 'client'],
-  'peers/pulse': ['runtime'],
-  peers: ['runtime', 'peers/pulse'],
+  'peers/heartbeat': ['runtime'],
+  peers: ['runtime', 'peers/heartbeat'],
   'log/group/raft': ['replication'],
   'log/group': ['replication', 'runtime', 'store', 'peers', 'log/group/raft'],
   'log/catalog': [
@@ -200,7 +200,7 @@ export const mayImport: Readonly<Record<string, readonly string[]>> = {
   ],
   'multi-leader/links': ['database', 'multi-leader/stream', 'replicator'],
   'multi-leader': ['database', 'services', 'peers', 'replicator', 'multi-leader/links'],
-  'cluster/wholeness': ['replication', 'runtime', 'store', 'database', 'services', 'peers', 'log/group', 'cluster'],
+  'cluster/readiness': ['replication', 'runtime', 'store', 'database', 'services', 'peers', 'log/group', 'cluster'],
   'cluster/switching': [
     'replication',
     'runtime',
@@ -229,7 +229,7 @@ export const mayImport: Readonly<Record<string, readonly string[]>> = {
     'log',
     'cluster',
     'multi-leader/core',
-    'cluster/wholeness',
+    'cluster/readiness',
     'replicator',
     'multi-leader/links',
   ],
@@ -332,7 +332,7 @@ export const packageHomes: Readonly<Record<string, string>> = { 'classic-level':
 /** Layers whose subfolders only sort their files by job, and may use each other. A subfolder with a row in `mayImport` is a layer. */
 const grouped: readonly string[] = ['database', 'document', 'leaderless'];
 
-/** `src/store/keys.ts` → `store`, `src/log/group/raft/log.ts` → `log/group/raft`; undefined for a file at the top of src/ or outside it. */
+/** `src/store/keys.ts` → `store`, `src/log/group/raft/in-memory-log.ts` → `log/group/raft`; undefined for a file at the top of src/ or outside it. */
 export function layerOf(path: string): string | undefined {
   const folder = /^src\/(.+)\/[^/]+$/.exec(path)?.[1];
   if (folder === undefined || folder in mayImport) return folder;

@@ -8,14 +8,20 @@ export const checkedMessages: Rule = {
   why: 'a cast lets a wrong field travel on, and fail far from its cause: declare the message with src/peers/typed-requests.ts',
   broken: [
     example(
-      'src/cluster/departures.ts',
+      'src/cluster/node-removal-driver.ts',
       "import type { Inbox } from '../peers/inbox.ts'; JSON.parse(text) as Question;",
     ),
-    example('src/log/group/codec.ts', "import { ByteReader } from '../../peers/message-bytes.ts'; use(JSON.parse);"),
+    example(
+      'src/log/group/envelope-codec.ts',
+      "import { ByteReader } from '../../peers/message-bytes.ts'; use(JSON.parse);",
+    ),
   ],
   allowed: [
-    example('src/cluster/departures.ts', "import type { Inbox } from '../peers/inbox.ts'; shape.decode(bytes);"),
-    example('src/cluster/identity.ts', "import type { Store } from '../store/store.ts'; JSON.parse(stored);"),
+    example(
+      'src/cluster/node-removal-driver.ts',
+      "import type { Inbox } from '../peers/inbox.ts'; shape.decode(bytes);",
+    ),
+    example('src/cluster/node-identity.ts', "import type { Store } from '../store/store.ts'; JSON.parse(stored);"),
     example('src/peers/json-shapes.ts', "import { MalformedMessageError } from './peer-frames.ts'; JSON.parse(text);"),
   ],
   find: (file) => {

@@ -82,7 +82,7 @@ it('names a cut line between the base and a node that copies, and goes on when i
     const shown = async () => (await world.ask('admin', leader, 'GET /notes/_replication')).json;
 
     await time.wait(15_000);
-    // The leader rolls the switch back after five minutes of such words; see leading.test.ts.
+    // The leader rolls the switch back after five minutes of such words; see switch-leader.test.ts.
     expect((await shown()).switch.hindrances).toMatchObject([
       { text: expect.stringMatching(`^${base.name} cannot gather from ${copier.name}`) },
       { text: `${copier.name} cannot read the base's feed.` },

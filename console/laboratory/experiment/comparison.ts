@@ -3,7 +3,7 @@
 import { digest128 } from '../../../simulation/digest.ts';
 import type { LabRun } from '../../../simulation/laboratory/run.ts';
 import type { MerkleTreeRequest } from '../../../src/leaderless/core/anti-entropy.ts';
-import { hashDocumentId, merkleBucketOf, merkleTreeFanOut } from '../../../src/leaderless/core/hash-buckets.ts';
+import { hashDocumentId, merkleBucketOf, merkleTreeFanOut } from '../../../src/leaderless/core/merkle-buckets.ts';
 
 export const levels = 4;
 const stalled = 500_000;

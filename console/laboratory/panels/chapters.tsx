@@ -9,7 +9,7 @@ import type { Experiment } from '../experiment/experiment.ts';
 import { say } from '../experiment/names.ts';
 import { isStacked } from '../stage/media.ts';
 import { Deeds } from './deeds.tsx';
-import { QuizPrompt, QuizResults } from './question.tsx';
+import { QuizPrompt, QuizResults } from './quiz.tsx';
 
 const words = dictionary({
   en: {

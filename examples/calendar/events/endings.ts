@@ -3,7 +3,7 @@
  * without one keeps its occurrence behind the end. The fingerprints are names of members, so those of two devices merge.
  */
 
-import { hashOf } from '../../shared/members.ts';
+import { hashOf } from '../../shared/field-changes.ts';
 import type { CalendarEvent, Exceptions } from './event.ts';
 
 type Ended = NonNullable<CalendarEvent['ended']>;

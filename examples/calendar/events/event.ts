@@ -37,7 +37,7 @@ export interface CalendarEvent extends Details {
   /** A rule of RFC 5545 that chooses days: `FREQ=WEEKLY;BYDAY=MO,TH;UNTIL=20270630`. */
   readonly repeat?: string;
   readonly exceptions?: Exceptions;
-  /** By the key of the first occurrence that changes. stretches.ts explains the keys. */
+  /** By the key of the first occurrence that changes. segments.ts explains the keys. */
   readonly following?: Readonly<Record<string, Onward>>;
   /** A person has ended the series, and has seen the changes with these fingerprints (endings.ts). */
   readonly ended?: Readonly<Record<string, true>>;

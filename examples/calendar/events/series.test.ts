@@ -3,8 +3,8 @@ import { imported } from '../ics/test-files.ts';
 import { writeIcs } from '../ics/write.ts';
 import type { CalendarEvent } from './event.ts';
 import { occurrencesWithin } from './occurrences.ts';
+import { plainEventsOf, ruleAt, segmentsOf } from './segments.ts';
 import { type Changes, change, remove, type Scope, scopesOf } from './series.ts';
-import { plainEventsOf, ruleAt, segmentsOf } from './stretches.ts';
 import type { Days } from './times.ts';
 
 const choir: CalendarEvent = {

@@ -1,6 +1,6 @@
 /**
  * Turns the change of an occurrence into changed members of its document. A change writes only the things that the person changed,
- * so it merges with other changes (stretches.ts).
+ * so it merges with other changes (segments.ts).
  *
  *     this        the occurrence gets an exception
  *     following   the series gets an entry in `following`, and later entries lose their values of the same things
@@ -14,7 +14,7 @@ import { type CalendarEvent, type Details, differences, type Onward } from './ev
 import { isRuleDay, isSeries } from './occurrences.ts';
 import { daysOf, endingOn, lastDayOf, partsOf, weekdays, withParts } from './rules.ts';
 import { areAlike, dayFor, daysBetween, isMovable, movedRule } from './schedules.ts';
-import { detailsAt, firstKeyOf, lastKeyFor, ruleAt, segmentsOf, spanAt, usualAt } from './stretches.ts';
+import { detailsAt, firstKeyOf, lastKeyFor, ruleAt, segmentsOf, spanAt, usualAt } from './segments.ts';
 import { addDays, dayOf, movedTo, weekdayOf } from './times.ts';
 
 export type Scope = 'this' | 'following' | 'all';

@@ -14,8 +14,8 @@ import { common, isStored, places, removeEvent, saveEvent } from '../database.ts
 import { type Colour, differences } from '../events/event.ts';
 import { isSeries } from '../events/occurrences.ts';
 import { ruleFrom } from '../events/rules.ts';
+import { detailsAt, firstKeyOf, usualAt } from '../events/segments.ts';
 import { type Changes, ruleOf, type Scope, scopesOf } from '../events/series.ts';
-import { detailsAt, firstKeyOf, usualAt } from '../events/stretches.ts';
 import { convert, dayOf, deviceZone, endsOf } from '../events/times.ts';
 import { words } from '../words.ts';
 import { Choice, Input } from './fields.tsx';

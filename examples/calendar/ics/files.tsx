@@ -7,7 +7,7 @@ import { dictionary } from '../../shared/language.ts';
 import { PlaceChoice } from '../../shared/places/sharing.tsx';
 import { today } from '../agenda.ts';
 import { type Calendar, chosen, isEvent, places, type StoredEvent } from '../database.ts';
-import { plainEventsOf } from '../events/stretches.ts';
+import { plainEventsOf } from '../events/segments.ts';
 import { Unreadable } from './text.ts';
 
 const words = dictionary({

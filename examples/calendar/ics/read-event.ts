@@ -5,7 +5,7 @@ import { type CalendarEvent, colours, type Details, type Exceptions } from '../e
 import { isRuleDay, isSeries } from '../events/occurrences.ts';
 import { addDays, addMinutes, convert, dayOf, endsOf, isAllDay, minutesBetween, movedTo } from '../events/times.ts';
 import { type Component, parameterOf } from './component.ts';
-import { type IcsTime, parseIcsTime, readIcsTimes, timeIn, wholeDayOf } from './moments.ts';
+import { type IcsTime, parseIcsTime, readIcsTimes, timeIn, wholeDayOf } from './ics-times.ts';
 import { ruleOf } from './read-rule.ts';
 import { type Doubt, Unreadable } from './text.ts';
 import type { ZoneFinder } from './zones.ts';

@@ -5,7 +5,7 @@ import { isLunar, lunarDateOf } from '../events/lunar.ts';
 import { daysOf, endingOn, type Parts, partsOf, withParts } from '../events/rules.ts';
 import { addDays, dayOf, endsOf, isAllDay } from '../events/times.ts';
 import type { Component } from './component.ts';
-import { parseIcsTime, timeIn, wholeDayOf } from './moments.ts';
+import { parseIcsTime, timeIn, wholeDayOf } from './ics-times.ts';
 import { Unreadable } from './text.ts';
 
 const number = '[1-9]\\d*';

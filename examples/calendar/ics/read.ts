@@ -3,7 +3,7 @@
 import type { CalendarEvent, Details } from '../events/event.ts';
 import { deviceZone } from '../events/times.ts';
 import { type Component, componentOf } from './component.ts';
-import { type IcsTime, readIcsTimes } from './moments.ts';
+import { type IcsTime, readIcsTimes } from './ics-times.ts';
 import { atHome, detailsOf, readEvent, type Source } from './read-event.ts';
 import { blocksOf, type Doubt, textOf, Unreadable } from './text.ts';
 import { byName, zonesOf } from './zones.ts';

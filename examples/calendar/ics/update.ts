@@ -6,7 +6,7 @@
 import { type CalendarEvent, type Details, differences } from '../events/event.ts';
 import { detailsOn, isRuleDay } from '../events/occurrences.ts';
 import { dayOf, endsOf, movedTo } from '../events/times.ts';
-import { parseIcsTime } from './moments.ts';
+import { parseIcsTime } from './ics-times.ts';
 import { type Change, cancelledEvent, entriesIn, type Message } from './read.ts';
 import { keyOf } from './read-event.ts';
 import { type Cause, type Doubt, Unreadable } from './text.ts';

@@ -3,11 +3,11 @@
 import type { Writable } from 'node:stream';
 import { pipeline } from 'node:stream/promises';
 import { createGzip } from 'node:zlib';
-import { type RunningNodeClient, RunningNodeError } from '../../admin/running-node.ts';
+import { type RunningNodeClient, RunningNodeError } from '../../admin/running-node-client.ts';
 import { OptionsError } from '../../config/config.ts';
 import type { CliProgressReporter } from '../../reporting/progress.ts';
 import { systemErrorCodeOf } from '../../store/data-directory.ts';
-import { BackupCollector, type BackupSummary, backupRequestTimeoutMs } from './parts.ts';
+import { BackupCollector, type BackupSummary, backupRequestTimeoutMs } from './backup-collector.ts';
 
 interface BackupOptions {
   /** Undefined: all databases. */

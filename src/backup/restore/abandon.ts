@@ -1,11 +1,11 @@
 /** Gives up restores that were interrupted, and leaves their databases as far as they got. `tercet restore` calls it. */
 
-import { fetchDatabaseSecurity } from '../../admin/database-calls.ts';
-import type { RunningNodeClient } from '../../admin/running-node.ts';
+import { fetchDatabaseSecurity } from '../../admin/database-requests.ts';
+import type { RunningNodeClient } from '../../admin/running-node-client.ts';
 import { isLockedByRestore } from '../../database/unfinished-restores.ts';
-import { forEachConcurrently } from '../../runtime/side-by-side.ts';
+import { forEachConcurrently } from '../../runtime/bounded-concurrency.ts';
 import { RestoreJournal } from './journal.ts';
-import { reopenAfterAbandonedRestore } from './rights.ts';
+import { reopenAfterAbandonedRestore } from './rights-restorer.ts';
 
 const databasesAtOnce = 32;
 

@@ -10,8 +10,8 @@
  *     1-z, written anew           2-b after 1-a       conflict    both are kept, and one of them is shown
  */
 
-import { requestJsonWithRetry } from '../../admin/database-calls.ts';
-import type { RunningNodeClient } from '../../admin/running-node.ts';
+import { requestJsonWithRetry } from '../../admin/database-requests.ts';
+import type { RunningNodeClient } from '../../admin/running-node-client.ts';
 
 export type DocumentRestoreOutcome =
   | 'restored'

@@ -1,16 +1,16 @@
 /** Keeps the notes by which a cluster knows that a restore has not ended; see database/unfinished-restores.ts. */
 
 import { isDeepStrictEqual } from 'node:util';
-import { fetchDatabaseSecurity, ignoreNotFound, requestJsonWithRetry } from '../../admin/database-calls.ts';
-import type { RunningNodeClient } from '../../admin/running-node.ts';
-import { documentUrlPath } from '../../client/paths.ts';
+import { fetchDatabaseSecurity, ignoreNotFound, requestJsonWithRetry } from '../../admin/database-requests.ts';
+import type { RunningNodeClient } from '../../admin/running-node-client.ts';
+import { documentUrlPath } from '../../client/url-paths.ts';
 import { templatesDatabaseName } from '../../database/databases.ts';
 import type { SecurityObject } from '../../database/model.ts';
 import { restoreJournalIdPrefix, restoreJournalIdRange } from '../../database/unfinished-restores.ts';
 import { formatCount } from '../../reporting/counts.ts';
 import type { CliProgressReporter } from '../../reporting/progress.ts';
-import { forEachConcurrently } from '../../runtime/side-by-side.ts';
-import { restoreReplacementsDocumentId } from '../../sharing/replacements.ts';
+import { forEachConcurrently } from '../../runtime/bounded-concurrency.ts';
+import { restoreReplacementsDocumentId } from '../../sharing/restore-replacements.ts';
 
 const writesAtOnce = 32;
 const replacementsPath = `/${templatesDatabaseName}/${restoreReplacementsDocumentId}`;
@@ -71,7 +71,7 @@ export class RestoreJournal {
     return this.#send('DELETE', database);
   }
 
-  /** Lists a shared database as being replaced, with its rights; undefined ends that. See sharing/replacements.ts. */
+  /** Lists a shared database as being replaced, with its rights; undefined ends that. See sharing/restore-replacements.ts. */
   async recordReplacement(database: string, security: SecurityObject | undefined): Promise<void> {
     if ((await this.#changedReplacements(database, security)) === undefined) return;
     // One local document lists all databases, and its last write wins. So each change reads what the one before has written.

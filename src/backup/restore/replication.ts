@@ -1,12 +1,12 @@
 /** Creates a database of a restore with the replication settings of the backup, as far as this cluster takes them. */
 
 import { isDeepStrictEqual } from 'node:util';
-import { encodeDatabaseUrlPath, requestJsonWithRetry } from '../../admin/database-calls.ts';
-import { ignoreErrorStatuses, type RunningNodeClient, RunningNodeError } from '../../admin/running-node.ts';
-import { quorumsAfterAddingOwner } from '../../leaderless/core/changing-owners.ts';
+import { encodeDatabaseUrlPath, requestJsonWithRetry } from '../../admin/database-requests.ts';
+import { ignoreErrorStatuses, type RunningNodeClient, RunningNodeError } from '../../admin/running-node-client.ts';
 import type { LeaderlessSettings } from '../../leaderless/core/leaderless-settings.ts';
 import { defaultReplicationFactor } from '../../leaderless/core/presets.ts';
-import type { ClusterStatusResponse } from '../../overview/core/status-answers.ts';
+import { quorumsAfterAddingOwner } from '../../leaderless/core/quorum-resizing.ts';
+import type { ClusterStatusResponse } from '../../overview/core/status-responses.ts';
 import type { BackupDatabaseHeader, BackupReplicationSettings } from '../format/lines.ts';
 
 const timeoutMs = 10_000;

@@ -3,18 +3,18 @@
  * databases are unfinished, and then restores them in an order in which none depends on a later one.
  */
 
-import type { RunningNodeClient } from '../../admin/running-node.ts';
+import type { RunningNodeClient } from '../../admin/running-node-client.ts';
 import { templatesDatabaseName } from '../../database/databases.ts';
-import { BoundedTaskGroup } from '../../runtime/side-by-side.ts';
-import { perUserTemplateName } from '../../sharing/names.ts';
-import { readBackupFileLines } from '../format/file.ts';
-import { BackupGapTracker } from '../format/gaps.ts';
+import { BoundedTaskGroup } from '../../runtime/bounded-concurrency.ts';
+import { perUserTemplateName } from '../../sharing/shared-database-names.ts';
+import { readBackupFileLines } from '../format/backup-file.ts';
+import { BackupGapTracker } from '../format/gap-tracker.ts';
 import { type BackupDatabaseHeader, type BackupLine, parseBackupLine } from '../format/lines.ts';
-import { checkRestorePreconditions } from './check.ts';
-import { type DatabaseRestoreResult, DatabaseRestorer } from './database.ts';
+import { type DatabaseRestoreResult, DatabaseRestorer } from './database-restorer.ts';
 import { RestoreJournal } from './journal.ts';
 import type { RestoreOptions } from './options.ts';
-import { RestoreRequestSender } from './requests.ts';
+import { checkRestorePreconditions } from './preconditions.ts';
+import { RestoreRequestSender } from './request-sender.ts';
 
 /** Databases up to this size are read into memory and restored side by side, so that they share the waits for disks and peers. */
 const smallBytesMax = 262_144;

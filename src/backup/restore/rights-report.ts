@@ -2,11 +2,11 @@
 
 import { listGrantedRights } from '../../access/database-security.ts';
 import { userDocumentIdPrefix } from '../../access/user-documents.ts';
-import { fetchDatabaseSecurity } from '../../admin/database-calls.ts';
-import type { RunningNodeClient } from '../../admin/running-node.ts';
+import { fetchDatabaseSecurity } from '../../admin/database-requests.ts';
+import type { RunningNodeClient } from '../../admin/running-node-client.ts';
 import type { SecurityObject } from '../../database/model.ts';
 import type { DocumentRestoreOutcome } from './documents.ts';
-import type { RestoredRightsOutcome } from './rights.ts';
+import type { RestoredRightsOutcome } from './rights-restorer.ts';
 
 /** A database of the backup that is not in the cluster, with those of its people whose accounts have come back. */
 interface MissingDatabase {

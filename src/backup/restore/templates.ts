@@ -3,13 +3,13 @@
  * The check of a restore refuses such a case, and a copy that leaves its template gets a resolver that merges nothing.
  */
 
-import { encodeDatabaseUrlPath, ignoreNotFound, requestJsonWithRetry } from '../../admin/database-calls.ts';
-import type { RunningNodeClient } from '../../admin/running-node.ts';
+import { encodeDatabaseUrlPath, ignoreNotFound, requestJsonWithRetry } from '../../admin/database-requests.ts';
+import type { RunningNodeClient } from '../../admin/running-node-client.ts';
 import { OptionsError } from '../../config/config.ts';
 import { perUserSettingDefinitions } from '../../config/per-user-settings.ts';
 import { templatesDatabaseName } from '../../database/databases.ts';
 import { isDatabaseNamedAfterUser, ownerOfPerUserDatabase, perUserDatabaseNameOf } from '../../per-user/ownership.ts';
-import { perUserTemplateName, splitSharedDatabaseName } from '../../sharing/names.ts';
+import { perUserTemplateName, splitSharedDatabaseName } from '../../sharing/shared-database-names.ts';
 import type { BackupDatabaseHeader, BackupReplicationSettings } from '../format/lines.ts';
 
 /** The template that holds under this name, in the cluster of the original. */

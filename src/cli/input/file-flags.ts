@@ -1,6 +1,6 @@
 /** What `tercet import` and `tercet export` share: flags with words or lists as values, and the flags that messages point at. */
 
-import { RunningNodeError } from '../../admin/running-node.ts';
+import { RunningNodeError } from '../../admin/running-node-client.ts';
 import { ImportExportError, type ImportExportOptionName } from '../../files/rows.ts';
 import { type CliFlagValues, unknownNameError } from './flags.ts';
 

@@ -13,10 +13,10 @@ import {
   logLevels,
   OptionsError,
 } from '../../config/config.ts';
+import { CharsetDecodingError } from '../../document/charsets.ts';
 import { exactNumbersToDoubles } from '../../document/json/exact-number.ts';
-import { parseLosslessJson } from '../../document/json/json-text.ts';
 import { isJsonObject } from '../../document/json/json-values.ts';
-import { CharsetDecodingError } from '../../document/text/text-encoding.ts';
+import { parseLosslessJson } from '../../document/json/lossless-json.ts';
 import { findMostSimilarName } from '../../errors/nearest-name.ts';
 import { type CliFlagTable, parseCommandLine, unknownNameError } from './flags.ts';
 

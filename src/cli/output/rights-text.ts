@@ -1,8 +1,8 @@
 /** Tells the operator who has access after `tercet restore`, and whose rights are not those of the backup. */
 
 import { isPublicDatabase, listGrantedRights } from '../../access/database-security.ts';
-import type { RestoredRightsOutcome } from '../../backup/restore/rights.ts';
 import type { RestoreRightsReport } from '../../backup/restore/rights-report.ts';
+import type { RestoredRightsOutcome } from '../../backup/restore/rights-restorer.ts';
 import type { SecurityObject } from '../../database/model.ts';
 import { formatCount } from '../../reporting/counts.ts';
 import { listOpenInvitations } from '../../sharing/rights.ts';

@@ -3,7 +3,7 @@ import {
   type ClusterStatusResponse,
   isClusterHealthy,
   type PolledNodeStatus,
-} from '../../overview/core/status-answers.ts';
+} from '../../overview/core/status-responses.ts';
 import { formatClusterStatus } from './status-text.ts';
 
 const nodes = [

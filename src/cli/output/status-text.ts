@@ -7,8 +7,8 @@ import {
   type PolledNodeStatus,
   type ReplicationLinkJson,
   type SilentPeerJson,
-} from '../../overview/core/status-answers.ts';
-import { alignTableColumns } from '../../reporting/columns.ts';
+} from '../../overview/core/status-responses.ts';
+import { alignTableColumns } from '../../reporting/text-table.ts';
 
 interface TextOptions {
   /** Whether the text has escape sequences for a terminal. */

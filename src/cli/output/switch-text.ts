@@ -1,9 +1,9 @@
 /** The texts of `tercet switch`: the progress of a switch, and the plan of a dry run. */
 
-import type { SwitchPlan, SwitchProgress } from '../../client/switch-shapes.ts';
+import type { SwitchPlan, SwitchProgress } from '../../client/switch-types.ts';
 import { formatDiskSize } from '../../errors/format-size.ts';
-import { formatTextTable } from '../../reporting/columns.ts';
 import { formatCount } from '../../reporting/counts.ts';
+import { formatTextTable } from '../../reporting/text-table.ts';
 
 export function formatSwitchProgress({
   changes_to_go: toGo,

@@ -1,11 +1,11 @@
-/** The messages between nodes during a switch of strategy. participant.ts sends and answers them. */
+/** The messages between nodes during a switch of strategy. switch-participant.ts sends and answers them. */
 
 import { type DecodedValueOf, json } from '../../peers/json-shapes.ts';
 import { declarePeerRequest } from '../../peers/typed-requests.ts';
-import type { PreSwitchFeed } from '../../replication/former-feeds.ts';
-import { feedPositionJsonFields } from '../position-fields.ts';
-import { switchStatusTimeoutMs } from './core/leading.ts';
-import type { StrategySwitchNodeStatus } from './core/standing.ts';
+import type { PreSwitchFeed } from '../../replication/pre-switch-feeds.ts';
+import { feedPositionJsonFields } from '../feed-position-fields.ts';
+import { switchStatusTimeoutMs } from './core/switch-leader.ts';
+import type { StrategySwitchNodeStatus } from './core/switch-status.ts';
 
 export interface StrategySwitchStepResponse extends StrategySwitchNodeStatus {
   readonly documents: number;

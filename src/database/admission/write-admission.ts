@@ -1,5 +1,5 @@
 /**
- * Leads the writes of a database through its checks, and hands those that pass to the strategy (writing/writes.ts). The database calls
+ * Leads the writes of a database through its checks, and hands those that pass to the strategy (writing/write-path.ts). The database calls
  * it behind its gate. A text gets its CRDT state first, then validation functions judge the write, and then it has to fit into the size.
  */
 
@@ -8,14 +8,14 @@ import { failure, type TercetError } from '../../errors/errors.ts';
 import type { DatabaseContext } from '../context.ts';
 import type { Database } from '../database.ts';
 import type { DesignDocumentText, DocumentEdit, EditOutcome, ReplicatedRevision, WriteAuthor } from '../model.ts';
-import { attachCrdtPreparerToEdits, CrdtStatePreparer } from '../text/text-states.ts';
+import { attachCrdtPreparerToEdits, CrdtStatePreparer } from '../text/crdt-state-preparer.ts';
 import type { MultiDocumentTransaction } from '../writing/transaction.ts';
-import type { WriteBatch } from '../writing/turn.ts';
-import { isValidationPending } from '../writing/unjudged.ts';
-import type { DatabaseWriteOptions, DatabaseWritePath, LocalDocumentUpdate } from '../writing/writes.ts';
-import { validationInputForEdit, validationInputForReplicated } from './proposals.ts';
-import { StorageQuota, type StorageQuotaReservation } from './size-limit.ts';
-import { WriteValidator } from './validation.ts';
+import { isValidationPending } from '../writing/validation-pending.ts';
+import type { WriteBatch } from '../writing/write-batch.ts';
+import type { DatabaseWriteOptions, DatabaseWritePath, LocalDocumentUpdate } from '../writing/write-path.ts';
+import { StorageQuota, type StorageQuotaReservation } from './storage-quota.ts';
+import { validationInputForEdit, validationInputForReplicated } from './validation-input.ts';
+import { WriteValidator } from './write-validator.ts';
 
 export class WriteAdmissionControl {
   readonly validator: WriteValidator;

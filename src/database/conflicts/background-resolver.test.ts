@@ -9,7 +9,7 @@ import {
   replicatedRevision,
 } from '../../../test/support/memory-database.ts';
 import type { Revision } from '../../document/graph/revision.ts';
-import { textMergeRule } from '../../document/text/text-rule.ts';
+import { textMergeRule } from '../../document/text/text-merge-rule.ts';
 import { createMemoryStore } from '../../store/memory-store.ts';
 import type { Database } from '../database.ts';
 import type { ReplicatedRevision } from '../model.ts';

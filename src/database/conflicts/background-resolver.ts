@@ -1,29 +1,34 @@
 /**
  * Resolves the conflicts of one replica in the background, under every strategy: those that no write has resolved, and all stored ones
  * when another policy comes into force (conflict-policy.ts). The database tells it of each commit. A strategy supplies only the way
- * in which a resolving revision is written, and whether this node may write (`rework` and `decidesHere` in writing/writes.ts).
+ * in which a resolving revision is written, and whether this node may write (`rework` and `decidesHere` in writing/write-path.ts).
  *
- * Every replica does this without asking the others. document/merge/resolve.ts explains why all reach the same result, and why that
+ * Every replica does this without asking the others. document/merge/conflict-resolution.ts explains why all reach the same result, and why that
  * ends. A conflict that the rule cannot resolve stays until the document changes. A document that changes during its resolution is
  * dropped here, because the write that changed it resolves it or brings it here again.
  */
 
 import type { Revision } from '../../document/graph/revision.ts';
+import type {
+  ConflictResolution,
+  ConflictResolverName,
+  ResolvableLeaf,
+} from '../../document/merge/conflict-resolution.ts';
 import { mergeByLastWriteWins, resolveByLastWriteWins } from '../../document/merge/last-write-wins.ts';
-import type { ConflictResolution, ConflictResolverName, ResolvableLeaf } from '../../document/merge/resolve.ts';
-import type { DocumentHistory } from '../../document/merge/traced-marks.ts';
+import type { DocumentHistory } from '../../document/merge/traced-field-versions.ts';
 import { liveLeafRevisionsOf } from '../../document/synced-document.ts';
 import { TercetError } from '../../errors/errors.ts';
 import { BackgroundTask, type NextTaskRun } from '../../runtime/background-task.ts';
 import { runInTimeSlices, type Tenant, yieldIfTimeSliceOver } from '../../runtime/time-slices.ts';
-import { isDamagedDataError } from '../../store/changed-on-disk.ts';
+import { isDamagedDataError } from '../../store/damaged-values.ts';
 import { databaseKeyKinds, successorKey, trailingNumberOfKey } from '../../store/keys.ts';
 import type { DatabaseContext } from '../context.ts';
 import type { Database } from '../database.ts';
 import { type DocumentHead, decodeChangesFeedRecord } from '../storage/records.ts';
 import { readRevisionBodyInBatch } from '../writing/edited-revision.ts';
-import type { FinishedWriteBatch, WriteBatch } from '../writing/turn.ts';
-import type { DatabaseWritePath } from '../writing/writes.ts';
+import type { FinishedWriteBatch, WriteBatch } from '../writing/write-batch.ts';
+import type { DatabaseWritePath } from '../writing/write-path.ts';
+import { documentHistoryInBatch } from './batch-field-versions.ts';
 import type { ConflictPolicySelector, ConflictResolutionPolicy } from './conflict-policy.ts';
 import { readAllConflictSides, readConflictSideSubsets, withLazyLeafContent } from './conflict-sides.ts';
 import {
@@ -39,8 +44,7 @@ import {
   type ConflictMergeRequest,
   mergeConflictSides,
 } from './merge-sides.ts';
-import { isStaleMergeWorthStoring, storeConflictResolution } from './resolving-revisions.ts';
-import { documentHistoryInBatch } from './turn-marks.ts';
+import { isStaleMergeWorthStoring, storeConflictResolution } from './store-resolution.ts';
 
 /** Revisions that belong together may need several batches. A revision that joins all sides should see all of them. */
 const arrivalMs = 200;

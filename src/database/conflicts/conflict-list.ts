@@ -16,7 +16,7 @@ import type { Revision } from '../../document/graph/revision.ts';
 import { isInConflict, type RevisionNode } from '../../document/graph/revision-graph.ts';
 import { looksLikeDerivedTombstone } from '../../document/graph/tree-projection.ts';
 import { failure, type TercetError } from '../../errors/errors.ts';
-import { formatFeedPosition, parseSinceToken } from '../../replication/position.ts';
+import { formatFeedPosition, parseSinceToken } from '../../replication/feed-position.ts';
 import { yieldIfTimeSliceOver } from '../../runtime/time-slices.ts';
 import { type DatabaseKeyBuilder, databaseKeyKinds, trailingNumberOfKey } from '../../store/keys.ts';
 import type { KeyValueStore } from '../../store/store.ts';

@@ -1,11 +1,11 @@
 /**
  * Decides whether, where and by which rule a replica resolves conflicts, under every strategy. The database asks here for each batch
- * of writes, and both places that resolve follow the answer: the write that makes the conflict (siblings.ts), and the work in the
+ * of writes, and both places that resolve follow the answer: the write that makes the conflict (in-batch-resolution.ts), and the work in the
  * background (background-resolver.ts). Their budgets then decide whether a merge is made in place or in a thread.
  */
 
 import type { ReplicationStrategyName } from '../../config/strategies.ts';
-import type { ConflictResolverName } from '../../document/merge/resolve.ts';
+import type { ConflictResolverName } from '../../document/merge/conflict-resolution.ts';
 import type { DatabaseContext } from '../context.ts';
 import type { Database } from '../database.ts';
 
@@ -61,7 +61,7 @@ export class ConflictPolicySelector {
     return this.#policies.find(({ rule }) => rule === named);
   }
 
-  /** Whether the rule compares the version vectors of fields, so that revisions need them; see storage/stored-marks.ts. */
+  /** Whether the rule compares the version vectors of fields, so that revisions need them; see storage/stored-field-versions.ts. */
   get needsFieldVersions(): boolean {
     const rule = this.chosen?.rule;
     return rule === 'merge' || rule === 'text';

@@ -1,16 +1,16 @@
 /**
  * Chooses the leaves of a document that a rule resolves together, and reads them. Replicas that have the same leaves choose the same
- * ones, and so make the same revision. siblings.ts and background-resolver.ts call this.
+ * ones, and so make the same revision. in-batch-resolution.ts and background-resolver.ts call this.
  */
 
 import { generationOf, type Revision, revisionGenerationMax } from '../../document/graph/revision.ts';
 import type { RevisionNode } from '../../document/graph/revision-graph.ts';
-import type { ConflictResolverName, ResolvableLeaf } from '../../document/merge/resolve.ts';
-import { parseStampAuthor } from '../../document/stamp.ts';
+import { parseStampAuthor } from '../../document/hlc-stamp.ts';
+import type { ConflictResolverName, ResolvableLeaf } from '../../document/merge/conflict-resolution.ts';
 import { candidateSideSetsToMerge } from '../../document/text/text-ancestry.ts';
 import { assert } from '../../errors/errors.ts';
 import type { DocumentHead, RevisionBodyRecord } from '../storage/records.ts';
-import type { WriteBatch } from '../writing/turn.ts';
+import type { WriteBatch } from '../writing/write-batch.ts';
 import { isExplicitDeletion } from './conflict-list.ts';
 import { mergeBudgetError } from './merge-queue.ts';
 import { mergeContentBytesMax } from './merge-sides.ts';

@@ -10,7 +10,7 @@ import {
   openTestDatabases,
 } from '../../../test/support/memory-database.ts';
 import { deriveRevisionId, generationOf, revisionDigestOf } from '../../document/graph/revision.ts';
-import { hlcStampOfDeviceEdit } from '../../document/stamp.ts';
+import { hlcStampOfDeviceEdit } from '../../document/hlc-stamp.ts';
 import { sha256Digest128 } from '../../runtime/digest.ts';
 import { systemClock } from '../../runtime/system-clock.ts';
 import type { Database } from '../database.ts';

@@ -1,7 +1,7 @@
 /** Work on the contents of documents that can take long. Each job takes and gives plain data, so it runs alike in any thread. */
 
-import { splitYjsUpdates } from '../../document/text/edit-steps.ts';
-import { attachCrdtState } from '../../document/text/live-text.ts';
+import { attachCrdtState } from '../../document/text/shared-text.ts';
+import { splitYjsUpdates } from '../../document/text/split-updates.ts';
 import { sha256Digest128 } from '../../runtime/digest.ts';
 import {
   bodyIncludesLiveEdits,
@@ -9,10 +9,10 @@ import {
   computeEditsFromStorage,
   computeHistoryVersionEdits,
   computeReconnectRepairEdits,
-} from '../text/page-text.ts';
+} from '../text/live-document-jobs.ts';
 import { renderTextHistory } from '../text/text-history.ts';
+import { formatConflictDifferences } from './conflict-differences.ts';
 import { mergeConflictSides } from './merge-sides.ts';
-import { formatConflictDifferences } from './shown-differences.ts';
 
 /** An edit of a text, and the body that it replaces. */
 export interface TextEditJobInput {

@@ -6,7 +6,7 @@ import {
   runValidationInThread,
 } from '../../../test/support/memory-database.ts';
 import { limits } from '../../config/config.ts';
-import { attachCrdtState } from '../../document/text/live-text.ts';
+import { attachCrdtState } from '../../document/text/shared-text.ts';
 import { sha256Digest128 } from '../../runtime/digest.ts';
 import { systemClock } from '../../runtime/system-clock.ts';
 import { systemRandom } from '../../runtime/system-random.ts';

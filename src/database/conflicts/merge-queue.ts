@@ -8,8 +8,8 @@
 
 import { limits } from '../../config/config.ts';
 import { failure, TercetError } from '../../errors/errors.ts';
+import { FairThreadQueue } from '../../runtime/fair-thread-queue.ts';
 import { ThreadEnded, WorkerThread } from '../../runtime/thread.ts';
-import { FairThreadQueue } from '../../runtime/thread-queue.ts';
 import { type Tenant, yieldIfTimeSliceOver } from '../../runtime/time-slices.ts';
 import {
   executeMergeJob,

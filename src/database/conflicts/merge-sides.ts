@@ -5,11 +5,11 @@
 
 import { decodeRevisionGraph, encodeRevisionGraph } from '../../document/graph/graph-codec.ts';
 import type { Revision } from '../../document/graph/revision.ts';
-import type { RevisionBodyAndAttachments } from '../../document/merge/marks.ts';
+import type { ConflictResolution, ResolvableLeaf } from '../../document/merge/conflict-resolution.ts';
+import type { RevisionBodyAndAttachments } from '../../document/merge/field-versions.ts';
 import { planLeafMerge } from '../../document/merge/merge-leaves.ts';
-import type { ConflictResolution, ResolvableLeaf } from '../../document/merge/resolve.ts';
-import { type DocumentHistory, pathToVersionedAncestor } from '../../document/merge/traced-marks.ts';
-import { mergeRuleByName } from '../../document/text/text-rule.ts';
+import { type DocumentHistory, pathToVersionedAncestor } from '../../document/merge/traced-field-versions.ts';
+import { mergeRuleByName } from '../../document/text/text-merge-rule.ts';
 import { sha256Digest128 } from '../../runtime/digest.ts';
 
 /** The sides and their ancestors are in memory together. */

@@ -1,5 +1,5 @@
 /**
- * The chapters of one replica's feed (replication/chapters.ts). Each run of the node begins a new one, in the batch with
+ * The chapters of one replica's feed (replication/feed-chapters.ts). Each run of the node begins a new one, in the batch with
  * its first change.
  *
  * The tokens of a database that is written by a log name other chapters (log-chapters.ts), because its replicas count alike and begin
@@ -7,9 +7,9 @@
  * So any replica can tell that it gave a place only after a device had been there.
  */
 
-import { appendFeedChapter, type FeedChapter, feedChapterAt } from '../../replication/chapters.ts';
-import type { DeviceReplicaVisit } from '../../replication/visits.ts';
-import { readUnlessDamaged } from '../../store/changed-on-disk.ts';
+import type { DeviceReplicaVisit } from '../../replication/device-visits.ts';
+import { appendFeedChapter, type FeedChapter, feedChapterAt } from '../../replication/feed-chapters.ts';
+import { readUnlessDamaged } from '../../store/damaged-values.ts';
 import { databaseKeyKinds } from '../../store/keys.ts';
 import type { StoreOperation } from '../../store/store.ts';
 import type { DatabaseContext } from '../context.ts';

@@ -10,7 +10,7 @@
  * 2. The feed names only places that the database has counted, so the next feed can continue from there.
  */
 
-import { type FeedChapter, feedChapterAt, isPositionInFeed } from '../../replication/chapters.ts';
+import { type FeedChapter, feedChapterAt, isPositionInFeed } from '../../replication/feed-chapters.ts';
 import { databaseKeyKinds, trailingNumberOfKey } from '../../store/keys.ts';
 import type { DocumentRevision } from '../model.ts';
 import {
@@ -20,15 +20,15 @@ import {
   readRevisionListedInFeed,
 } from '../reading/reads.ts';
 import { type ChangesFeedRecord, decodeChangesFeedRecord } from '../storage/records.ts';
-import { purgedDocumentIdsSince, readRemovedDocumentsRecord } from './vanished.ts';
+import { purgedDocumentIdsSince, readRemovedDocumentsRecord } from './removed-documents.ts';
 
 /** The progress of an index through a database's changes. */
 export interface IndexFeedPosition {
   /** The place in the changes feed. */
   readonly place: number;
-  /** The chapter of the feed to which the place belongs: see replication/chapters.ts. */
+  /** The chapter of the feed to which the place belongs: see replication/feed-chapters.ts. */
   readonly chapter?: string | undefined;
-  /** The number of purged documents that the index has taken into account: see vanished.ts. */
+  /** The number of purged documents that the index has taken into account: see removed-documents.ts. */
   readonly purged: number;
 }
 

@@ -7,8 +7,8 @@ import {
   ScriptedRaftLog,
 } from '../../../test/support/scripted-log.ts';
 import { transferSnapshot } from '../../../test/support/state-transfer.ts';
-import { decodeRaftCommand, encodeRaftCommand } from '../../log/catalog/commands.ts';
-import type { CommittedLogEntry } from '../../log/group/group.ts';
+import { decodeRaftCommand, encodeRaftCommand } from '../../log/catalog/raft-commands.ts';
+import type { CommittedLogEntry } from '../../log/group/raft-group.ts';
 import type { AckSettings } from '../model.ts';
 
 const ack: AckSettings = { policy: 'semi-sync', followers: 'majority', onTimeout: 'block', timeoutMs: 1_000 };

@@ -1,7 +1,7 @@
 /**
- * The chapters of a feed that a log writes (replication/chapters.ts). All replicas of such a feed give the same tokens, so the chapters
+ * The chapters of a feed that a log writes (replication/feed-chapters.ts). All replicas of such a feed give the same tokens, so the chapters
  * come by the log: each term of a leader has a random name, and a replica begins a chapter at the first entry with a new name
- * (log/writes/chapter-names.ts).
+ * (log/writes/chapter-tagger.ts).
  *
  * Releases before 0.5.0 pass over these names, and give tokens without them. So a replica refuses a place only if it knows better:
  *
@@ -10,9 +10,14 @@
  *    first write, and so leaves no list that lacks the later chapters.
  */
 
-import { appendFeedChapter, type FeedChapter, feedChapterAt, isPositionInFeed } from '../../replication/chapters.ts';
-import type { FeedPosition } from '../../replication/position.ts';
-import { readUnlessDamaged } from '../../store/changed-on-disk.ts';
+import {
+  appendFeedChapter,
+  type FeedChapter,
+  feedChapterAt,
+  isPositionInFeed,
+} from '../../replication/feed-chapters.ts';
+import type { FeedPosition } from '../../replication/feed-position.ts';
+import { readUnlessDamaged } from '../../store/damaged-values.ts';
 import { databaseKeyKinds } from '../../store/keys.ts';
 import type { StoreOperation } from '../../store/store.ts';
 import type { DatabaseContext } from '../context.ts';

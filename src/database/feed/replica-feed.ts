@@ -4,22 +4,27 @@
  * it is durable.
  */
 
-import { type FeedChapter, feedChapterAt, isPositionInFeed } from '../../replication/chapters.ts';
-import { findPreSwitchFeed, type PreSwitchFeed, translatePreSwitchPosition } from '../../replication/former-feeds.ts';
+import type { DeviceReplicaVisit } from '../../replication/device-visits.ts';
+import { type FeedChapter, feedChapterAt, isPositionInFeed } from '../../replication/feed-chapters.ts';
 import {
   type FeedPosition,
   feedPositionsInToken,
   formatFeedPosition,
   parseSinceToken,
   resumeSequenceOf,
-} from '../../replication/position.ts';
-import type { SessionFeedPosition } from '../../replication/session-marks.ts';
-import type { DeviceReplicaVisit } from '../../replication/visits.ts';
+} from '../../replication/feed-position.ts';
+import {
+  findPreSwitchFeed,
+  type PreSwitchFeed,
+  translatePreSwitchPosition,
+} from '../../replication/pre-switch-feeds.ts';
+import type { SessionFeedPosition } from '../../replication/session-positions.ts';
 import type { StoreCommitOptions, StoreOperation } from '../../store/store.ts';
 import type { DatabaseContext } from '../context.ts';
 import type { Database } from '../database.ts';
 import type { ChangesBatch, ChangesQuery } from '../model.ts';
-import type { FinishedWriteBatch } from '../writing/turn.ts';
+import type { FinishedWriteBatch } from '../writing/write-batch.ts';
+import { mayDocumentChangeBeVisible, maySequenceBeVisible } from './change-visibility.ts';
 import {
   type ChangesFeedContext,
   CommitNotifier,
@@ -27,9 +32,8 @@ import {
   type InFlightCommit,
   readChangesFeed,
   resolveChangesFeedStart,
-} from './changes.ts';
+} from './changes-feed.ts';
 import { ReplicaFeedChapters } from './feed-chapters.ts';
-import { type PreSwitchFeedHistory, readPreSwitchFeedHistory } from './feed-past.ts';
 import {
   hasIndexReachedPosition,
   type IndexFeedPosition,
@@ -38,9 +42,9 @@ import {
   openIndexUpdateFeed,
 } from './index-feed.ts';
 import { LeaderTermFeedChapters } from './log-chapters.ts';
-import { PeerFeedPositionTracker } from './other-feeds.ts';
-import { mayDocumentChangeBeVisible, maySequenceBeVisible } from './shown-changes.ts';
-import { readRemovedDocumentsRecord } from './vanished.ts';
+import { PeerFeedPositionTracker } from './peer-feed-positions.ts';
+import { type PreSwitchFeedHistory, readPreSwitchFeedHistory } from './pre-switch-history.ts';
+import { readRemovedDocumentsRecord } from './removed-documents.ts';
 
 export class ReplicaChangesFeed {
   /** The pending index: the number of changes in each span of sequences. */

@@ -1,7 +1,7 @@
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { openLeaderlessDatabase, replicatedRevision, writeDocument } from '../../../test/support/memory-database.ts';
-import { hashDocumentId, merkleBucketOf } from '../../leaderless/core/hash-buckets.ts';
+import { hashDocumentId, merkleBucketOf } from '../../leaderless/core/merkle-buckets.ts';
 import { sha256Digest128 } from '../../runtime/digest.ts';
 import { createMemoryStore, type MemoryStore } from '../../store/memory-store.ts';
 import type { StoreOperation } from '../../store/store.ts';

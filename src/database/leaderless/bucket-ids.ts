@@ -1,7 +1,7 @@
 /**
  * Lists the documents in each bucket of the hash tree, so that a comparison does not have to read the whole database.
  *
- * An id arrives in the delta of the batch that brought its document (hash-tree.ts). Once {@link pendingBucketedIdsMax} ids wait in
+ * An id arrives in the delta of the batch that brought its document (merkle-tree.ts). Once {@link pendingBucketedIdsMax} ids wait in
  * deltas, a batch gathers them into records of 32 buckets each, and the deltas start empty again:
  *
  *     delta 7   … a, b     delta 8   … c          waiting; in memory in the same encoding
@@ -11,7 +11,7 @@
  * until a compaction, so callers must check whether the document exists.
  */
 
-import { merkleBucketCount } from '../../leaderless/core/hash-buckets.ts';
+import { merkleBucketCount } from '../../leaderless/core/merkle-buckets.ts';
 import type { DatabaseKeyBuilder } from '../../store/keys.ts';
 import { databaseKeyKinds, parseLegacyBucketIdKey } from '../../store/keys.ts';
 import type { KeyValueStore, StoreEntry, StoreOperation } from '../../store/store.ts';
@@ -162,7 +162,7 @@ export async function* scanBucketIdRecords({ keys, store }: BucketIdsContext): A
 }
 
 /** Replaces the records of a stretch by one without repetitions, if that removes ids of deleted documents. */
-export function pruneBucketIdRecords(
+export function compactBucketIdRecords(
   { ids, keys: found }: SpanRecords,
   keys: DatabaseKeyBuilder,
   exists: (id: string) => boolean,

@@ -15,7 +15,7 @@ import { systemClock } from '../../runtime/system-clock.ts';
 import { createMemoryStore } from '../../store/memory-store.ts';
 import type { Database } from '../database.ts';
 import type { ReplicatedRevision } from '../model.ts';
-import type { LeaderlessReplicaState } from './leaderless.ts';
+import type { LeaderlessReplicaState } from './leaderless-replica.ts';
 
 const a = 'a'.repeat(32);
 const b = 'b'.repeat(32);

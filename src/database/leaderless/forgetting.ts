@@ -12,13 +12,13 @@ import {
   type RevisionNode,
 } from '../../document/graph/revision-graph.ts';
 import { revisionPathOf } from '../../document/graph/revision-path.ts';
-import { earliestHlcTime } from '../../document/stamp.ts';
+import { earliestHlcTime } from '../../document/hlc-stamp.ts';
 import { assert } from '../../errors/errors.ts';
 import { mergeGraveGraphs, reconcileWithRemoteGrave, trimGraphForGrave } from '../../leaderless/core/graves.ts';
 import type { DocumentHead, RevisionBodyRecord } from '../storage/records.ts';
-import { deleteRemovedRevisionBodies, storeWinnerInHead } from '../writing/placing.ts';
-import type { WriteBatch } from '../writing/turn.ts';
-import type { LeaderlessWriteBatch } from './leaderless-turn.ts';
+import { deleteRemovedRevisionBodies, storeWinnerInHead } from '../writing/store-revision.ts';
+import type { WriteBatch } from '../writing/write-batch.ts';
+import type { LeaderlessWriteBatch } from './leaderless-write-batch.ts';
 
 /** The content of a forgotten tombstone. Its time is not stored; it counts as the earliest one. */
 const FORGOTTEN: RevisionBodyRecord = {

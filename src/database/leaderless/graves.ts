@@ -10,7 +10,7 @@ import { decodeRevisionGraph, encodeRevisionGraph } from '../../document/graph/g
 import type { DigestFunction, Revision } from '../../document/graph/revision.ts';
 import type { RevisionGraph } from '../../document/graph/revision-graph.ts';
 import { graphFromTombstones } from '../../leaderless/core/graves.ts';
-import { hashDocumentId } from '../../leaderless/core/hash-buckets.ts';
+import { hashDocumentId } from '../../leaderless/core/merkle-buckets.ts';
 import type { DatabaseKeyBuilder } from '../../store/keys.ts';
 import type { KeyValueStore, StoreOperation } from '../../store/store.ts';
 

@@ -10,7 +10,7 @@
 
 import type { AttachmentStub, RevisionPath } from '../../document/document.ts';
 import type { Revision } from '../../document/graph/revision.ts';
-import type { HlcStamp } from '../../document/stamp.ts';
+import type { HlcStamp } from '../../document/hlc-stamp.ts';
 import type { DatabaseKeyBuilder } from '../../store/keys.ts';
 import { databaseKeyKinds, parseRevisionKey, successorKey } from '../../store/keys.ts';
 import type { KeyValueStore, StoreOperation } from '../../store/store.ts';

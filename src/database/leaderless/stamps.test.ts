@@ -8,7 +8,7 @@ import {
   writeDocument,
 } from '../../../test/support/memory-database.ts';
 import type { Revision } from '../../document/graph/revision.ts';
-import { compareHlcStamps, type HlcStamp } from '../../document/stamp.ts';
+import { compareHlcStamps, type HlcStamp } from '../../document/hlc-stamp.ts';
 import { systemClock } from '../../runtime/system-clock.ts';
 import { createMemoryStore } from '../../store/memory-store.ts';
 import type { Database } from '../database.ts';

@@ -13,14 +13,14 @@ import {
   hashDocumentId,
   MerkleSumArray,
   merkleBucketOf,
-} from '../../leaderless/core/hash-buckets.ts';
+} from '../../leaderless/core/merkle-buckets.ts';
 import { toLoggedRevisions } from '../../log/writes/logged-revision.ts';
 import { sha256Digest128 } from '../../runtime/digest.ts';
 import { databaseKeyKinds } from '../../store/keys.ts';
 import type { Database } from '../database.ts';
 import type { Databases } from '../databases.ts';
 import type { DatabaseReplicationConfig } from '../model.ts';
-import { applyReplicatedRevision } from '../writing/apply.ts';
+import { applyReplicatedRevision } from '../writing/apply-writes.ts';
 
 const multiLeader: DatabaseReplicationConfig = { strategy: 'multi-leader', reference: 2, identity: 'ba5' };
 

@@ -2,11 +2,11 @@
 
 import type { Revision } from '../../document/graph/revision.ts';
 import { looksLikeDerivedTombstone } from '../../document/graph/tree-projection.ts';
-import { parseStampAuthor } from '../../document/stamp.ts';
+import { parseStampAuthor } from '../../document/hlc-stamp.ts';
 import { databaseKeyKinds, trailingNumberOfKey } from '../../store/keys.ts';
 import type { KeyValueStore } from '../../store/store.ts';
+import { readFullLeafRevisions } from '../reading/full-revisions.ts';
 import type { DocumentReadContext } from '../reading/reads.ts';
-import { readFullLeafRevisions } from '../reading/whole-documents.ts';
 import { decodeChangesFeedRecord } from '../storage/records.ts';
 
 export interface TombstonedDocument {

@@ -1,7 +1,7 @@
 /** `_all_docs`: documents in the byte order of their ids, from one snapshot, in chunks. */
 
 import type { Revision } from '../../document/graph/revision.ts';
-import { damagedValueError, isDamagedDataError } from '../../store/changed-on-disk.ts';
+import { damagedValueError, isDamagedDataError } from '../../store/damaged-values.ts';
 import type { DatabaseKeyBuilder } from '../../store/keys.ts';
 import { databaseKeyKinds, documentIdOfKey, successorKey } from '../../store/keys.ts';
 import type { StoreEntry, StoreKeyRange } from '../../store/store.ts';

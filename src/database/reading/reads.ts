@@ -21,7 +21,7 @@ import {
   parentOfDerivedTombstone,
   revisionTreeLeavesOf,
 } from '../../document/graph/tree-projection.ts';
-import { readUnlessDamaged } from '../../store/changed-on-disk.ts';
+import { readUnlessDamaged } from '../../store/damaged-values.ts';
 import type { DatabaseKeyBuilder } from '../../store/keys.ts';
 import { databaseKeyKinds } from '../../store/keys.ts';
 import type { KeyValueStore } from '../../store/store.ts';
@@ -41,7 +41,7 @@ import {
   decodeRevisionCount,
   decodeWinnerBody,
 } from '../storage/records.ts';
-import { readFieldVersionsRecord } from '../storage/stored-marks.ts';
+import { readFieldVersionsRecord } from '../storage/stored-field-versions.ts';
 
 const EMPTY_BODY = new TextEncoder().encode('{}');
 const keptHeadBytesMax = 65_536;

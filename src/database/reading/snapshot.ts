@@ -9,7 +9,7 @@
 import { formatRevisionId, type Revision } from '../../document/graph/revision.ts';
 import { revisionTreeLeavesOf } from '../../document/graph/tree-projection.ts';
 import type { TercetError } from '../../errors/errors.ts';
-import { damagedValueError, isDamagedDataError } from '../../store/changed-on-disk.ts';
+import { damagedValueError, isDamagedDataError } from '../../store/damaged-values.ts';
 import { databaseKeyKinds, documentIdOfKey } from '../../store/keys.ts';
 import { type LocalDocument, scanLocalDocuments } from '../local-documents.ts';
 import type { DocumentRevision } from '../model.ts';

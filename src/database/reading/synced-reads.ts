@@ -1,7 +1,7 @@
 /** Reads a document in the form for devices. */
 
 import type { Revision } from '../../document/graph/revision.ts';
-import { parseStampAuthor } from '../../document/stamp.ts';
+import { parseStampAuthor } from '../../document/hlc-stamp.ts';
 import { buildSyncedDocument, removedSyncedDocument, type SyncedDocument } from '../../document/synced-document.ts';
 import type { DocumentReadContext } from './reads.ts';
 import { branchCutoffGenerationOf, fieldVersionsOfRevision, readDocumentHead, readRevisionBody } from './reads.ts';

@@ -4,7 +4,7 @@ import { expect, test } from 'vitest';
 import { replicatedRevision } from '../../../test/support/memory-database.ts';
 import type { Revision } from '../../document/graph/revision.ts';
 import { decideDocumentRepair } from './document-repair.ts';
-import type { DamagedDocument, PeerDocumentCopies } from './mending.ts';
+import type { DamagedDocument, PeerDocumentCopies } from './replica-repairer.ts';
 
 const [a, b, c] = ['aa', 'bb', 'cc'].map((text) => text.repeat(16)) as [string, string, string];
 

@@ -1,6 +1,6 @@
 /**
  * Restores documents that this node's disk damaged, one by one, from the other replicas. Single-leader databases are
- * restored as a whole; see log/damage-repair.ts.
+ * restored as a whole; see log/damaged-replica-refetcher.ts.
  *
  *     a document of which the head or a leaf is lost ─► copies from all nodes that answer ─► one of four ends:
  *
@@ -12,9 +12,9 @@
 
 import { TercetError } from '../../errors/errors.ts';
 import { BackgroundTask } from '../../runtime/background-task.ts';
-import type { Logger } from '../../runtime/log.ts';
+import type { Logger } from '../../runtime/logger.ts';
 import type { Clock } from '../../runtime/ports.ts';
-import { awaitUnlessAborted } from '../../runtime/within.ts';
+import { awaitUnlessAborted } from '../../runtime/timeouts.ts';
 import { databaseNumberOfKey } from '../../store/keys.ts';
 import type { KeyValueStore } from '../../store/store.ts';
 import type { Database } from '../database.ts';
@@ -25,7 +25,7 @@ import {
   type PeerDocumentCopies,
   type RepairCopyFetcher,
   revisionIdsWithAncestors,
-} from './mending.ts';
+} from './replica-repairer.ts';
 
 export interface DocumentRepairOptions {
   readonly databases: Databases;

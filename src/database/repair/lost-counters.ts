@@ -1,9 +1,9 @@
 /**
  * Makes new counters for a database of which the disk lost them. Numbers of documents are corrected right after opening
- * (mending.ts). This file restores those that must never be used twice: sequences and numbers of records.
+ * (replica-repairer.ts). This file restores those that must never be used twice: sequences and numbers of records.
  */
 
-import { earliestHlcTime } from '../../document/stamp.ts';
+import { earliestHlcTime } from '../../document/hlc-stamp.ts';
 import {
   type DatabaseKeyBuilder,
   databaseKeyKinds,
@@ -11,8 +11,8 @@ import {
   trailingNumberOfKey,
 } from '../../store/keys.ts';
 import type { KeyValueStore, StoreKeyRange } from '../../store/store.ts';
-import type { LeaderlessCounters } from '../leaderless/leaderless-turn.ts';
-import { type DatabaseCounters, emptyDatabaseCounters } from '../writing/turn.ts';
+import type { LeaderlessCounters } from '../leaderless/leaderless-write-batch.ts';
+import { type DatabaseCounters, emptyDatabaseCounters } from '../writing/write-batch.ts';
 
 /**
  * The number of sequences behind the last change that may have been used. Purges use some and leave no change. A reader

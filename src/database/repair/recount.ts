@@ -17,7 +17,7 @@ import {
   MerkleSumArray,
   merkleBucketCount,
   merkleBucketOf,
-} from '../../leaderless/core/hash-buckets.ts';
+} from '../../leaderless/core/merkle-buckets.ts';
 import type { DatabaseKeyBuilder } from '../../store/keys.ts';
 import {
   databaseKeyKindOf,
@@ -35,7 +35,7 @@ import {
   decodeSoleLeafRevision,
   decodeWinnerBody,
 } from '../storage/records.ts';
-import { type DatabaseCounters, sequencesPerCountBucket } from '../writing/turn.ts';
+import { type DatabaseCounters, sequencesPerCountBucket } from '../writing/write-batch.ts';
 
 /** The recorded numbers, as of the moment at which the scan began. */
 export interface RecountBaseline {

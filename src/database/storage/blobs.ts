@@ -13,7 +13,7 @@ import type { Hash } from 'node:crypto';
 import { createHash } from 'node:crypto';
 import { databaseNotFoundError, failure, type TercetError } from '../../errors/errors.ts';
 import type { Clock, RandomSource } from '../../runtime/ports.ts';
-import { readUnlessDamaged } from '../../store/changed-on-disk.ts';
+import { readUnlessDamaged } from '../../store/damaged-values.ts';
 import type { DatabaseKeyBuilder } from '../../store/keys.ts';
 import { blobDigestOfKey, chunkSetIdOfKey, databaseKeyKinds } from '../../store/keys.ts';
 import type { KeyValueStore, StoreOperation } from '../../store/store.ts';

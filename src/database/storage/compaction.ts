@@ -14,19 +14,19 @@
  */
 
 import type { Revision } from '../../document/graph/revision.ts';
-import { readUnlessDamaged } from '../../store/changed-on-disk.ts';
+import { readUnlessDamaged } from '../../store/damaged-values.ts';
 import { databaseKeyKindOf, databaseKeyKinds, documentIdOfKey, parseRevisionKey } from '../../store/keys.ts';
 import type { StoreEntry } from '../../store/store.ts';
-import { compactionKeepsFieldVersions } from '../conflicts/turn-marks.ts';
+import { compactionKeepsFieldVersions } from '../conflicts/batch-field-versions.ts';
 import type { DatabaseContext } from '../context.ts';
-import { pruneBucketIdRecords, scanBucketIdRecords } from '../leaderless/bucket-ids.ts';
+import { compactBucketIdRecords, scanBucketIdRecords } from '../leaderless/bucket-ids.ts';
 import { decodeQuarantinedRevision } from '../leaderless/quarantine.ts';
 import type { DatabaseScanContext } from '../reading/reads.ts';
 import type { DatabaseSettings } from '../settings.ts';
-import { compactDocument, type WriteApplySettings } from '../writing/apply.ts';
-import type { DatabaseCounters, WriteBatch } from '../writing/turn.ts';
-import { processInWriteBatches, takeUntilBatchFull } from '../writing/turn-cost.ts';
-import type { DatabaseBatchWriter } from '../writing/writer.ts';
+import { compactDocument, type WriteApplySettings } from '../writing/apply-writes.ts';
+import type { DatabaseBatchWriter } from '../writing/batch-writer.ts';
+import type { DatabaseCounters, WriteBatch } from '../writing/write-batch.ts';
+import { processInWriteBatches, takeUntilBatchFull } from '../writing/write-batch-cost.ts';
 import type { AttachmentBlobStore } from './blobs.ts';
 import { decodeRevisionBody, decodeRevisionCount, decodeWinnerBody, type RevisionBodyRecord } from './records.ts';
 
@@ -60,7 +60,7 @@ interface CompactionContext extends DatabaseContext {
   readonly stopped: () => boolean;
 }
 
-/** Runs the compactions of one replica: one at a time, and none while somebody holds its records (record-holds.ts). */
+/** Runs the compactions of one replica: one at a time, and none while somebody holds its records (compaction-holds.ts). */
 export class DatabaseCompactor {
   running: Promise<void> | undefined;
   readonly #context: CompactionContext;
@@ -178,7 +178,7 @@ async function forgetStrayIds(context: CompactionContext): Promise<void> {
   for await (const span of scanBucketIdRecords(context)) {
     if (context.stopped()) return;
     await writer.submit((batch) => {
-      for (const operation of pruneBucketIdRecords(span, keys, exists)) batch.add(operation);
+      for (const operation of compactBucketIdRecords(span, keys, exists)) batch.add(operation);
     });
   }
 }

@@ -4,7 +4,7 @@ import type { Revision } from '../../document/graph/revision.ts';
 import type { DatabaseKeyBuilder } from '../../store/keys.ts';
 import { databaseKeyKinds } from '../../store/keys.ts';
 import type { DatabaseScanContext } from '../reading/reads.ts';
-import type { WriteBatch } from '../writing/turn.ts';
+import type { WriteBatch } from '../writing/write-batch.ts';
 
 export interface PurgeRecord {
   readonly id: string;

@@ -12,12 +12,12 @@
 
 import type { AttachmentStub } from '../../document/document.ts';
 import { countEncodedRevisions } from '../../document/graph/graph-codec.ts';
-import { LargeRevisionGraphCache } from '../../document/graph/large-graphs.ts';
+import { LargeRevisionGraphCache } from '../../document/graph/large-graph-cache.ts';
 import type { Revision } from '../../document/graph/revision.ts';
 import type { RevisionGraph } from '../../document/graph/revision-graph.ts';
-import type { HlcStamp } from '../../document/stamp.ts';
+import type { HlcStamp } from '../../document/hlc-stamp.ts';
 import { readUint48BE, writeUint48BE } from '../../store/keys.ts';
-import { isLargeStoreValue } from '../../store/long-values.ts';
+import { isLargeStoreValue } from '../../store/large-values.ts';
 import type { StoreOperation } from '../../store/store.ts';
 
 const FORMAT = 1;

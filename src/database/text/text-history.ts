@@ -1,10 +1,10 @@
 /** The history of a document's text, as `GET /{db}/_collaborate/{id}` shows it. */
 
-import { parseLosslessJson } from '../../document/json/json-text.ts';
 import type { JsonObject } from '../../document/json/json-values.ts';
-import { diffTextVersions, listTextVersions, textAtVersion, type Version } from '../../document/text/live-history.ts';
-import { yjsDocOfBody } from '../../document/text/live-text.ts';
-import { listConcurrentLineEdits } from '../../document/text/text-clashes.ts';
+import { parseLosslessJson } from '../../document/json/lossless-json.ts';
+import { listConcurrentLineEdits } from '../../document/text/concurrent-line-edits.ts';
+import { yjsDocOfBody } from '../../document/text/shared-text.ts';
+import { diffTextVersions, listTextVersions, textAtVersion, type Version } from '../../document/text/text-versions.ts';
 import { sha256Digest128 } from '../../runtime/digest.ts';
 
 export interface TextHistoryRequest {

@@ -9,11 +9,11 @@ import {
 import { generationOf, type Revision, revisionDigestOf } from '../../document/graph/revision.ts';
 import { derivedTombstoneIdOf } from '../../document/graph/tree-projection.ts';
 import { parseRevisionHistory } from '../../document/synced-document.ts';
-import { readLocalDocumentPart } from '../../leaderless/messages/holding.ts';
+import { readLocalDocumentPart } from '../../leaderless/messages/local-replica-reads.ts';
 import { sha256Digest128 } from '../../runtime/digest.ts';
 import type { Database } from '../database.ts';
 import type { ReplicatedRevision } from '../model.ts';
-import { toFullRevision } from '../reading/whole-documents.ts';
+import { toFullRevision } from '../reading/full-revisions.ts';
 import type { ConflictResolverSetting } from '../settings.ts';
 
 const limit = 50;

@@ -20,9 +20,9 @@ import { findRevisionNode } from '../../document/graph/revision-graph.ts';
 import { failure, TercetError } from '../../errors/errors.ts';
 import type { AttachmentEdit, DocumentEdit, EditOutcome, KeptAttachment } from '../model.ts';
 import type { DocumentHead, RevisionBodyRecord } from '../storage/records.ts';
-import { editMayNeedCrdtState, tryAttachCrdtStateInline } from '../text/text-states.ts';
-import type { WriteBatch } from './turn.ts';
-import { validationPendingError } from './unjudged.ts';
+import { editMayNeedCrdtState, tryAttachCrdtStateInline } from '../text/crdt-state-preparer.ts';
+import { validationPendingError } from './validation-pending.ts';
+import type { WriteBatch } from './write-batch.ts';
 
 /** A creation may have replaced a tombstone. At most this many tombstones with a child are tried as its base. */
 const RESURRECTIONS_MAX = 16;

@@ -25,9 +25,9 @@ import {
 } from '../../document/graph/revision-graph.ts';
 import { assert } from '../../errors/errors.ts';
 import type { EditOutcome, ReplicatedRevision } from '../model.ts';
-import { applyReplicatedRevision, type WriteApplySettings } from './apply.ts';
+import { applyReplicatedRevision, type WriteApplySettings } from './apply-writes.ts';
 import { lateRevisionTombstoneId, readRevisionBodyInBatch } from './edited-revision.ts';
-import type { WriteBatch } from './turn.ts';
+import type { WriteBatch } from './write-batch.ts';
 
 /** With this header a node tells that the revisions of its request are late. */
 export const lateRevisionsHeader = 'tercet-late';

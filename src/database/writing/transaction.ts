@@ -6,10 +6,10 @@ import { failure, type TercetError } from '../../errors/errors.ts';
 import { decideTransaction, type RetriedWriteStatus } from '../../replication/transaction.ts';
 import type { DocumentEdit } from '../model.ts';
 import type { DocumentHead } from '../storage/records.ts';
-import { applyDocumentEdits, type WriteApplySettings } from './apply.ts';
+import { applyDocumentEdits, type WriteApplySettings } from './apply-writes.ts';
 import { buildRevisionFromEdit, findIdempotentEditOutcome } from './edited-revision.ts';
-import type { WriteBatch } from './turn.ts';
-import { isValidationPending } from './unjudged.ts';
+import { isValidationPending } from './validation-pending.ts';
+import type { WriteBatch } from './write-batch.ts';
 
 export interface MultiDocumentTransaction {
   /** The winners that the client has seen. Undefined: the document was absent or deleted. */

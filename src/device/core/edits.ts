@@ -16,8 +16,8 @@ import {
 } from '../../document/graph/revision-graph.ts';
 import { canonicalJson } from '../../document/json/canonical-json.ts';
 import type { JsonObject } from '../../document/json/json-values.ts';
-import type { ResolvableLeaf } from '../../document/merge/resolve.ts';
-import type { DocumentHistory } from '../../document/merge/traced-marks.ts';
+import type { ResolvableLeaf } from '../../document/merge/conflict-resolution.ts';
+import type { DocumentHistory } from '../../document/merge/traced-field-versions.ts';
 import { parseRevisionHistory, type SyncedRevision } from '../../document/synced-document.ts';
 import {
   type DeviceDocumentEntry,
@@ -25,7 +25,7 @@ import {
   type DeviceWriteContext,
   findDocumentVersion,
   replaceRevisionGraph,
-} from './entry.ts';
+} from './document-entry.ts';
 
 export interface DeviceEdit {
   readonly parents: readonly Revision[];

@@ -8,7 +8,7 @@
  */
 
 import { removedSyncedDocument, type SyncResponseHeader } from '../../document/synced-document.ts';
-import { type DeviceDocumentEntry, hasOnlyCopyOfEdit } from './entry.ts';
+import { type DeviceDocumentEntry, hasOnlyCopyOfEdit } from './document-entry.ts';
 
 /** Every page has these, so entries and the position that they lead to are stored together. */
 export interface DeviceSyncMetadata extends Partial<Pick<SyncResponseHeader, 'instance' | 'isTimed' | 'rule'>> {
@@ -17,7 +17,7 @@ export interface DeviceSyncMetadata extends Partial<Pick<SyncResponseHeader, 'in
   readonly isFilled?: boolean;
   /** In a first sync: the sequence at its beginning. */
   readonly refillsFrom?: number | undefined;
-  /** Counts the occasions on which the node may have lost revisions; see comparing.ts. */
+  /** Counts the occasions on which the node may have lost revisions; see lost-revisions.ts. */
   readonly comparison?: number | undefined;
   /** The sequence before the first edit that a node has taken since the last whole pull. `position` does not cover those. */
   readonly takenFrom?: number | undefined;

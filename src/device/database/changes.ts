@@ -1,12 +1,12 @@
 /** The changes feed of a replica. */
 
+import type { Change, ChangesOptions } from '../../client/client-types.ts';
 import { checkCallOptions, feedOptionNames } from '../../client/options.ts';
-import type { Change, ChangesOptions } from '../../client/shapes.ts';
 import { parseRevisionHistory } from '../../document/synced-document.ts';
-import { liveLeafVersionsOf } from '../core/entry.ts';
-import { compileDeviceSelector } from './matching.ts';
-import type { OpenDeviceDatabase } from './open-database.ts';
-import { watchChangedDocumentIds } from './watching.ts';
+import { liveLeafVersionsOf } from '../core/document-entry.ts';
+import { watchChangedDocumentIds } from './changed-document-ids.ts';
+import { compileDeviceSelector } from './compiled-query.ts';
+import type { OpenDeviceDatabase } from './open-device-database.ts';
 
 /** Sequences and checkpoints are those of this device. */
 export async function* followDeviceChanges<Body>(

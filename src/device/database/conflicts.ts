@@ -1,12 +1,12 @@
 /** The conflicts that no rule has settled, in the form that the client gives them. */
 
-import type { Call, Conflict } from '../../client/shapes.ts';
+import type { Call, Conflict } from '../../client/client-types.ts';
 import { formatFieldPath } from '../../document/json/field-paths.ts';
-import { diffDocumentFields, type FieldValueOrMissing } from '../../document/merge/differences.ts';
+import { diffDocumentFields, type FieldValueOrMissing } from '../../document/merge/field-differences.ts';
 import { conflictAncestorOf, parseRevisionHistory, type SyncedRevision } from '../../document/synced-document.ts';
-import { type DeviceDocumentEntry, findDocumentVersion, liveLeafVersionsOf } from '../core/entry.ts';
-import type { OpenDeviceDatabase } from './open-database.ts';
-import { watchChangedDocumentIds } from './watching.ts';
+import { type DeviceDocumentEntry, findDocumentVersion, liveLeafVersionsOf } from '../core/document-entry.ts';
+import { watchChangedDocumentIds } from './changed-document-ids.ts';
+import type { OpenDeviceDatabase } from './open-device-database.ts';
 
 /** The latest conflict first. */
 export async function* followDeviceConflicts<Body>(

@@ -1,20 +1,20 @@
 /** The calls that only a device has. shapes.ts describes them. */
 
 import { hasHttpStatus, invalidCallError, isTransientError } from '../../client/client-errors.ts';
+import type { Call } from '../../client/client-types.ts';
 import { checkCallOptions, checkOptionNames } from '../../client/options.ts';
-import type { Call } from '../../client/shapes.ts';
 import { abortableSleep } from '../../client/waiting.ts';
 import { parseRevision, type Revision } from '../../document/graph/revision.ts';
 import { parseRevisionHistory } from '../../document/synced-document.ts';
-import { findDescendantLeaf, findDocumentVersion, hasUnsentRevisions } from '../core/entry.ts';
-import { discardUnsentRevisions, dismissRefusedVersion } from '../core/offers.ts';
+import { findDescendantLeaf, findDocumentVersion, hasUnsentRevisions } from '../core/document-entry.ts';
+import { discardUnsentRevisions, dismissRefusedVersion } from '../core/push-offers.ts';
 import { browserGlobals } from '../ports/browser.ts';
-import type { DeviceDatabase, Permission, SyncStatus } from '../ports/shapes.ts';
-import type { DeviceSyncLink } from '../sync/link.ts';
+import type { DeviceDatabase, Permission, SyncStatus } from '../ports/device-types.ts';
+import type { DeviceSyncLink } from '../sync/sync-link.ts';
 import { createDeviceDocumentCalls, deviceDeadlineMsDefault } from './document-calls.ts';
 import { DocumentDraft } from './draft.ts';
-import { checkDeviceDocumentId, checkRefusedEditArgument, serializeCheckedBody } from './input.ts';
-import { type OpenDeviceDatabase, signedOutError } from './open-database.ts';
+import { checkDeviceDocumentId, checkRefusedEditArgument, serializeCheckedBody } from './input-checks.ts';
+import { type OpenDeviceDatabase, signedOutError } from './open-device-database.ts';
 import type { DatabaseSharingCalls } from './sharing.ts';
 
 /** A person waits for this answer before typing. */

@@ -2,21 +2,21 @@
 
 import type { Database } from '../../client/client.ts';
 import { ConflictError, failedBulkOutcome, invalidCallError } from '../../client/client-errors.ts';
-import { attachmentUrlPath } from '../../client/paths.ts';
-import { randomHex } from '../../client/random-names.ts';
-import { idAndRevisionOf } from '../../client/revisions.ts';
-import type { ChangesOptions, New, Query, WriteOptions, Written } from '../../client/shapes.ts';
-import { DocumentWriteQueue } from '../../client/turns.ts';
+import type { ChangesOptions, New, Query, WriteOptions, Written } from '../../client/client-types.ts';
+import { DocumentWriteQueue } from '../../client/document-write-queue.ts';
+import { idAndRevisionOf } from '../../client/id-and-revision.ts';
+import { randomHex } from '../../client/random-ids.ts';
+import { attachmentUrlPath } from '../../client/url-paths.ts';
+import { findDocumentVersion, liveLeafVersionsOf } from '../core/document-entry.ts';
 import { applyDeviceEdit, parentRevisionsForEdit } from '../core/edits.ts';
-import { findDocumentVersion, liveLeafVersionsOf } from '../core/entry.ts';
-import { loadAttachmentContent } from '../sync/contents.ts';
+import { loadAttachmentContent } from '../sync/attachment-contents.ts';
 import {
   checkDeviceCallOptions,
   checkDeviceDocumentId,
   unsupportedOnDeviceError,
   updateConflictError,
-} from './input.ts';
-import type { DeviceWriteRunner, OpenDeviceDatabase } from './open-database.ts';
+} from './input-checks.ts';
+import type { DeviceWriteRunner, OpenDeviceDatabase } from './open-device-database.ts';
 import { findDeviceDocuments, followDeviceQuery, listDeviceDocuments } from './queries.ts';
 import type { DatabaseSharingCalls } from './sharing.ts';
 import { type IncomingDocumentWrite, parseDocumentWrite, writeDeviceDocuments } from './writes.ts';

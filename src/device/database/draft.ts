@@ -3,19 +3,19 @@
  * `value` follows the replica only while nothing is unsaved, so no typed letter is ever replaced.
  */
 
-import { randomHex } from '../../client/random-names.ts';
-import type { Id } from '../../client/shapes.ts';
+import type { Id } from '../../client/client-types.ts';
+import { randomHex } from '../../client/random-ids.ts';
 import { onAbort } from '../../client/waiting.ts';
 import type { Revision } from '../../document/graph/revision.ts';
-import { findDescendantLeaf } from '../core/entry.ts';
-import type { DraftSave } from '../core/saves.ts';
+import { findDescendantLeaf } from '../core/document-entry.ts';
+import type { DraftSave } from '../core/draft-saves.ts';
 import { onWindowEvents } from '../ports/browser.ts';
-import { ChangeEmitter } from '../ports/listeners.ts';
-import type { Draft } from '../ports/shapes.ts';
-import type { DeviceReplica } from '../storage/replica.ts';
-import { serializeCheckedBody } from './input.ts';
-import { journalDraftSaves, readJournaledDraftSaves } from './noted-saves.ts';
-import type { OpenDeviceDatabase } from './open-database.ts';
+import { ChangeEmitter } from '../ports/change-emitter.ts';
+import type { Draft } from '../ports/device-types.ts';
+import type { DeviceReplica } from '../storage/device-replica.ts';
+import { journalDraftSaves, readJournaledDraftSaves } from './draft-save-journal.ts';
+import { serializeCheckedBody } from './input-checks.ts';
+import type { OpenDeviceDatabase } from './open-device-database.ts';
 
 const saveMs = 400;
 

@@ -1,13 +1,13 @@
 /** Lists and queries over the entries in memory. */
 
+import type { Call, Doc, Found, ListOptions, Query } from '../../client/client-types.ts';
 import { checkCallOptions, checkOptionNames, listOptionNames } from '../../client/options.ts';
-import type { Call, Doc, Found, ListOptions, Query } from '../../client/shapes.ts';
 import { abortableSleep } from '../../client/waiting.ts';
 import { compareCodeUnits } from '../../query/code-units.ts';
-import { liveLeafVersionsOf } from '../core/entry.ts';
-import type { CompiledDeviceQuery, QuerySortKey } from './matching.ts';
-import type { OpenDeviceDatabase } from './open-database.ts';
-import { watchChangedDocumentIds } from './watching.ts';
+import { liveLeafVersionsOf } from '../core/document-entry.ts';
+import { watchChangedDocumentIds } from './changed-document-ids.ts';
+import type { CompiledDeviceQuery, QuerySortKey } from './compiled-query.ts';
+import type { OpenDeviceDatabase } from './open-device-database.ts';
 
 interface Row<Body> {
   readonly key: QuerySortKey;

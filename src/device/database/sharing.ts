@@ -1,9 +1,8 @@
-/** The calls of shared databases on a device, for whoever is signed in. ports/shapes.ts describes them. */
+/** The calls of shared databases on a device, for whoever is signed in. ports/device-types.ts describes them. */
 
+import type { Call } from '../../client/client-types.ts';
 import { checkCallOptions } from '../../client/options.ts';
-import { databaseUrlPath } from '../../client/paths.ts';
-import type { Call } from '../../client/shapes.ts';
-import { anonymousCreatorHash, parseSharedDatabaseName } from '../../client/shared-names.ts';
+import { anonymousCreatorHash, parseSharedDatabaseName } from '../../client/shared-database-names.ts';
 import {
   fetchDatabaseMembers,
   ignoreHttpStatus,
@@ -12,15 +11,16 @@ import {
   requestInvitationRemoval,
   requestRightChange,
   requireSignedInUser,
-} from '../../client/sharing.ts';
-import type { SharedDatabase } from '../../client/sharing-shapes.ts';
+} from '../../client/sharing-requests.ts';
+import type { SharedDatabase } from '../../client/sharing-types.ts';
+import { databaseUrlPath } from '../../client/url-paths.ts';
 import { onAbort } from '../../client/waiting.ts';
-import { ChangeEmitter } from '../ports/listeners.ts';
-import type { DeviceDatabase, Watched } from '../ports/shapes.ts';
-import { moveDocumentToDatabase } from './moving.ts';
-import { createDatabaseIfPending } from './new-databases.ts';
-import type { DeviceComponents, OpenDeviceDatabase } from './open-database.ts';
-import { SharedDatabaseListSync } from './shared-list.ts';
+import { ChangeEmitter } from '../ports/change-emitter.ts';
+import type { DeviceDatabase, Watched } from '../ports/device-types.ts';
+import { moveDocumentToDatabase } from './move-document.ts';
+import type { DeviceComponents, OpenDeviceDatabase } from './open-device-database.ts';
+import { createDatabaseIfPending } from './pending-databases.ts';
+import { SharedDatabaseListSync } from './shared-database-list-sync.ts';
 
 export type DatabaseSharingCalls = Pick<
   DeviceDatabase<object>,

@@ -1,15 +1,15 @@
 /** Turns the documents that a program writes into changes of the replica. */
 
 import { RequestError } from '../../client/client-errors.ts';
-import { attachmentUrlPath } from '../../client/paths.ts';
-import { generateAscendingId } from '../../client/random-names.ts';
-import type { New, Written } from '../../client/shapes.ts';
+import type { New, Written } from '../../client/client-types.ts';
+import { generateAscendingId } from '../../client/random-ids.ts';
+import { attachmentUrlPath } from '../../client/url-paths.ts';
 import type { AttachmentStub } from '../../document/document.ts';
 import type { Revision } from '../../document/graph/revision.ts';
+import { type DeviceDocumentEntry, findDocumentVersion, liveLeafVersionsOf } from '../core/document-entry.ts';
 import { applyDeviceEdit, parentRevisionsForEdit } from '../core/edits.ts';
-import { type DeviceDocumentEntry, findDocumentVersion, liveLeafVersionsOf } from '../core/entry.ts';
-import type { DeviceReplica } from '../storage/replica.ts';
-import { checkDeviceDocumentId, serializeCheckedBody, updateConflictError } from './input.ts';
+import type { DeviceReplica } from '../storage/device-replica.ts';
+import { checkDeviceDocumentId, serializeCheckedBody, updateConflictError } from './input-checks.ts';
 
 export interface IncomingDocumentWrite {
   readonly id: string;

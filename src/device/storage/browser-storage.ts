@@ -3,7 +3,7 @@
 import type { DeviceStoragePage } from '../core/pages.ts';
 import { browserGlobals, type IndexedDbObjectStore } from '../ports/browser.ts';
 import { type DeviceStorage, StorageFullError, StorageLostError, type StoredAttachmentFile } from '../ports/storage.ts';
-import { createIndexedDbRunner } from './transactions.ts';
+import { createIndexedDbRunner } from './indexed-db-transactions.ts';
 
 /** An array is a higher key than every number and every text. */
 const afterAll: readonly never[] = [];

@@ -1,12 +1,12 @@
 /** Brings one answer of `_sync` into the replica. */
 
 import { hasHttpStatus } from '../../client/client-errors.ts';
-import { databaseCreationBody } from '../../client/creation.ts';
+import { databaseCreationBody } from '../../client/database-creation-body.ts';
 import { readResponseLines } from '../../client/failover.ts';
 import type { SyncCheckpointLine, SyncedDocument, SyncResponseHeader } from '../../document/synced-document.ts';
-import { hasUnsentRevisions } from '../core/entry.ts';
-import { replicaChangeFromPull } from '../core/pulled.ts';
-import type { DeviceSyncLink } from './link.ts';
+import { hasUnsentRevisions } from '../core/document-entry.ts';
+import { replicaChangeFromPull } from '../core/pulled-batch.ts';
+import type { DeviceSyncLink } from './sync-link.ts';
 
 export interface PullProgress {
   /** No pull has come to its end since the tab was opened, the line broke, or another node answered. */

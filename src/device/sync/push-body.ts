@@ -1,10 +1,10 @@
 /** Writes the body of a device's `_bulk_docs`: its revisions, and in `device` what a node needs to know of them. */
 
 import { undefinedIfNotFound } from '../../client/client-errors.ts';
-import { editAgeMsOf } from '../core/ages.ts';
-import type { PushOffer, PushOfferRevision } from '../core/offers.ts';
-import { loadAttachmentContent } from './contents.ts';
-import type { DeviceSyncLink } from './link.ts';
+import { editAgeMsOf } from '../core/edit-age.ts';
+import type { PushOffer, PushOfferRevision } from '../core/push-offers.ts';
+import { loadAttachmentContent } from './attachment-contents.ts';
+import type { DeviceSyncLink } from './sync-link.ts';
 
 /** A multiple of three, so that the pieces join to one base64 text. */
 const pieceBytes = 3 * 16_384;

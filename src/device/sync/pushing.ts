@@ -1,7 +1,13 @@
-/** Sends unsent edits by `_bulk_docs`, and stores what the node says of them. core/outbox.ts chooses them. */
+/** Sends unsent edits by `_bulk_docs`, and stores what the node says of them. core/push-outbox.ts chooses them. */
 
 import { hasHttpStatus, isTransientError, RequestError } from '../../client/client-errors.ts';
-import { type DeviceDocumentEntry, type DeviceWriteContext, neverAcknowledgedRevisions } from '../core/entry.ts';
+import {
+  type DeviceDocumentEntry,
+  type DeviceWriteContext,
+  neverAcknowledgedRevisions,
+} from '../core/document-entry.ts';
+import type { DeviceReplicaChange, PagedReplicaState } from '../core/pages.ts';
+import { syncMetadataAfterPush } from '../core/pulled-batch.ts';
 import {
   applyPushAcknowledgement,
   applyPushRefusal,
@@ -9,14 +15,12 @@ import {
   freezeDraftRevisions,
   type PushOffer,
   type PushRefusal,
-} from '../core/offers.ts';
-import { PushOutbox, unsentRevisionsKey } from '../core/outbox.ts';
-import type { DeviceReplicaChange, PagedReplicaState } from '../core/pages.ts';
-import { syncMetadataAfterPush } from '../core/pulled.ts';
-import { PushReceipts } from '../core/receipts.ts';
+} from '../core/push-offers.ts';
+import { PushOutbox, unsentRevisionsKey } from '../core/push-outbox.ts';
+import { PushReceipts } from '../core/push-receipts.ts';
 import { StorageFullError } from '../ports/storage.ts';
-import type { DeviceSyncLink } from './link.ts';
 import { buildPushRequestBody } from './push-body.ts';
+import type { DeviceSyncLink } from './sync-link.ts';
 
 type Failed = PushRefusal & { readonly id: string };
 type Decide = (pages: PagedReplicaState, context: DeviceWriteContext) => DeviceReplicaChange;

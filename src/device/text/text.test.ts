@@ -1,8 +1,8 @@
 import fc from 'fast-check';
 import { expect, it } from 'vitest';
-import type { Conflict } from '../../client/shapes.ts';
-import { addTextHistoryVersion } from '../../document/text/live-history.ts';
-import { cloneYjsDoc, createEmptyYjsDoc, yjsDocToBodyFields } from '../../document/text/live-text.ts';
+import type { Conflict } from '../../client/client-types.ts';
+import { cloneYjsDoc, createEmptyYjsDoc, yjsDocToBodyFields } from '../../document/text/shared-text.ts';
+import { addTextHistoryVersion } from '../../document/text/text-versions.ts';
 import { mergeTexts, SharedText, type TextMembers } from './text.ts';
 
 function open(name: string, value?: TextMembers) {

@@ -10,17 +10,11 @@
  */
 
 import { applyUpdate, type Doc, encodeStateAsUpdate, encodeStateVector, snapshot } from 'yjs';
+import type { Conflict } from '../../client/client-types.ts';
 import { portableDigest128 } from '../../client/sha256.ts';
-import type { Conflict } from '../../client/shapes.ts';
 import type { JsonObject } from '../../document/json/json-values.ts';
-import { normalizeLineEndings, reconcileEditorText } from '../../document/text/followed-text.ts';
-import {
-  type Change,
-  diffTextVersions,
-  listTextVersions,
-  textAtVersion,
-  type Version,
-} from '../../document/text/live-history.ts';
+import { type ConcurrentLineEdit, listConcurrentLineEdits } from '../../document/text/concurrent-line-edits.ts';
+import { normalizeLineEndings, reconcileEditorText } from '../../document/text/editor-text.ts';
 import {
   applyDiffToYjsText,
   cloneYjsDoc,
@@ -33,13 +27,19 @@ import {
   yjsDocIncludes,
   yjsDocOfBody,
   yjsDocToBodyFields,
-} from '../../document/text/live-text.ts';
-import { isTextFieldMergeable, mergeTextFields } from '../../document/text/merged-text.ts';
-import { type ConcurrentLineEdit, listConcurrentLineEdits } from '../../document/text/text-clashes.ts';
+} from '../../document/text/shared-text.ts';
+import { isTextFieldMergeable, mergeTextFields } from '../../document/text/text-merge.ts';
 import { yjsTextKey } from '../../document/text/text-pieces.ts';
-import { recordInferredEdit, textSourceRevisionsOf } from '../../document/text/text-sources.ts';
-import { unionYjsSnapshots } from '../../document/text/text-states.ts';
-import { TextAuthorshipRecorder, TextRestoreOrigin } from './signing.ts';
+import { recordInferredEdit, textSourceRevisionsOf } from '../../document/text/text-provenance.ts';
+import {
+  type Change,
+  diffTextVersions,
+  listTextVersions,
+  textAtVersion,
+  type Version,
+} from '../../document/text/text-versions.ts';
+import { unionYjsSnapshots } from '../../document/text/yjs-snapshots.ts';
+import { TextAuthorshipRecorder, TextRestoreOrigin } from './authorship-recorder.ts';
 
 export type { Change, Version };
 

@@ -1,6 +1,6 @@
 import fc from 'fast-check';
 import { expect, it } from 'vitest';
-import { parseLosslessJson, stringifyLosslessJson } from './json-text.ts';
+import { parseLosslessJson, stringifyLosslessJson } from './lossless-json.ts';
 import { parseStoredJson } from './stored-json.ts';
 
 it("reads what the nodes' reader does", () => {

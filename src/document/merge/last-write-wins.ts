@@ -14,13 +14,18 @@
  *
  * So the outcome is a maximum, and it is the same in whatever order and grouping replicas meet the edits.
  *
- * A deletion takes part like an edit, unless it only ends one side of a conflict: see `deletes` in stamp.ts.
+ * A deletion takes part like an edit, unless it only ends one side of a conflict: see `deletes` in hlc-stamp.ts.
  */
 
 import type { DigestFunction } from '../graph/revision.ts';
 import { compareLeaves } from '../graph/winner.ts';
-import { compareHlcStamps, parseStampAuthor } from '../stamp.ts';
-import { type ConflictResolution, createMergeRevision, type LeafMergeResult, type ResolvableLeaf } from './resolve.ts';
+import { compareHlcStamps, parseStampAuthor } from '../hlc-stamp.ts';
+import {
+  type ConflictResolution,
+  createMergeRevision,
+  type LeafMergeResult,
+  type ResolvableLeaf,
+} from './conflict-resolution.ts';
 
 /**
  * Reads contents only of the latest leaf, of leaves with equal stamps, and of sides that stay in conflict.
@@ -41,7 +46,7 @@ export function mergeByLastWriteWins(leaves: readonly ResolvableLeaf[], digest: 
 
 /**
  * Like {@link mergeByLastWriteWins}, but makes no merge that would only repeat its best side. Otherwise nodes that receive each other's
- * merges could go on merging for ever; see resolve.ts.
+ * merges could go on merging for ever; see conflict-resolution.ts.
  */
 export function resolveByLastWriteWins(leaves: readonly ResolvableLeaf[], digest: DigestFunction): ConflictResolution {
   const resolution = mergeByLastWriteWins(leaves, digest);

@@ -18,11 +18,18 @@
 import { type DigestFunction, generationOf, revisionGenerationMax } from '../graph/revision.ts';
 import { derivedTombstoneIdOf } from '../graph/tree-projection.ts';
 import { compareLeaves } from '../graph/winner.ts';
+import { compareHlcStamps } from '../hlc-stamp.ts';
 import { canonicalStoredJson } from '../json/canonical-json.ts';
 import type { JsonObject } from '../json/json-values.ts';
-import { compareHlcStamps } from '../stamp.ts';
-import { descendsFromTextMerge, digestWithTextMergeFlag } from '../text/first-merges.ts';
-import { findUnseenFieldWrites, mergeDocumentsByField } from './joined-members.ts';
+import { descendsFromTextMerge, digestWithTextMergeFlag } from '../text/text-merge-flag.ts';
+import {
+  type ConflictResolution,
+  createMergeRevision,
+  type FieldMergeRule,
+  type MergeRevision,
+  type ResolvableLeaf,
+} from './conflict-resolution.ts';
+import { findUnseenFieldWrites, mergeDocumentsByField } from './field-merge.ts';
 import {
   emptyVersionVector,
   encodeFieldVersions,
@@ -30,15 +37,8 @@ import {
   type FieldVersionVector,
   mergedFieldsToDocument,
   parseRevisionBody,
-} from './marks.ts';
-import {
-  type ConflictResolution,
-  createMergeRevision,
-  type FieldMergeRule,
-  type MergeRevision,
-  type ResolvableLeaf,
-} from './resolve.ts';
-import { planTextFieldMerge } from './text-members.ts';
+} from './field-versions.ts';
+import { planTextFieldMerge } from './text-field-merge.ts';
 import {
   asFieldVersionOrigin,
   type DocumentHistory,
@@ -46,7 +46,7 @@ import {
   readStoredFieldVersions,
   traceCommonFieldVersions,
   traceFieldVersions,
-} from './traced-marks.ts';
+} from './traced-field-versions.ts';
 
 /** Each edit of a document in conflict makes a revision of each other side. Sides beyond these stay as they are. */
 const updatedSidesMax = 8;
@@ -168,7 +168,7 @@ interface Goal {
   readonly next: Next;
   /** The writes that it takes from leaves which do not become its parents. */
   readonly borrowed: FieldVersionVector | undefined;
-  /** It is the first merge of a text on its branch (text/first-merges.ts). */
+  /** It is the first merge of a text on its branch (text/text-merge-flag.ts). */
   readonly isFlagged: boolean;
   readonly isBehind: boolean;
   /** Sides that get marks of a new origin get them together, or the next merge could not compare them. */

@@ -3,9 +3,9 @@
  *
  *     A, B1 → M1     A, B2 → M2     B2 follows B1, so M1 and M2 share the merge of A and B1
  *
- * Replication hides that an earlier revision was a merge, and only the state tells (text-sources.ts). A client that drops the state
+ * Replication hides that an earlier revision was a merge, and only the state tells (text-provenance.ts). A client that drops the state
  * may have pulled a merge with a word of the other side, and deleted that word. So the node has to have every revision of such a side.
- * The exception is a plain text on a branch without a merge (first-merges.ts), or PouchDB alone could not edit twice offline.
+ * The exception is a plain text on a branch without a merge (text-merge-flag.ts), or PouchDB alone could not edit twice offline.
  */
 
 import { type Doc, emptySnapshot, snapshot } from 'yjs';
@@ -13,15 +13,15 @@ import { generationOf, type Revision } from '../graph/revision.ts';
 import { findRevisionNode, hasKnownAncestry, type RevisionGraph } from '../graph/revision-graph.ts';
 import { looksLikeDerivedTombstone } from '../graph/tree-projection.ts';
 import type { JsonObject } from '../json/json-values.ts';
-import { descendsFromTextMerge } from './first-merges.ts';
-import { wasEditedLive } from './live-history.ts';
-import { decodeStoredYjsState, plainTextOfBody, yjsDocIncludes } from './live-text.ts';
-import type { TextMergeAncestry } from './merged-text.ts';
+import { mayHaveLegacyInferredEdit } from './legacy-inferred-edits.ts';
+import { decodeStoredYjsState, plainTextOfBody, yjsDocIncludes } from './shared-text.ts';
+import type { TextMergeAncestry } from './text-merge.ts';
+import { descendsFromTextMerge } from './text-merge-flag.ts';
 import { listYjsTextPieces } from './text-pieces.ts';
-import { inferredEditKeysOf, textSourceRevisionsOf } from './text-sources.ts';
-import { unionYjsSnapshots } from './text-states.ts';
-import { mayHaveLegacyInferredEdit } from './unnamed-guesses.ts';
+import { inferredEditKeysOf, textSourceRevisionsOf } from './text-provenance.ts';
+import { wasEditedLive } from './text-versions.ts';
 import { threeWayMergeByWords } from './word-merge.ts';
+import { unionYjsSnapshots } from './yjs-snapshots.ts';
 
 /** The number of merges of merges that are followed back. */
 const depthMax = 8;

@@ -17,7 +17,7 @@ import {
   isDeleted,
   type Snapshot,
 } from 'yjs';
-import type { TextDiffHunk } from './text-differences.ts';
+import type { TextDiffHunk } from './text-diff.ts';
 
 /** The name of the shared text in its document of Yjs. */
 export const yjsTextKey = 'text';

@@ -15,7 +15,7 @@ import {
   splitTextIntoLines,
   splitTextIntoWords,
   type TextDiffHunk,
-} from './text-differences.ts';
+} from './text-diff.ts';
 
 /** A line is recognised by the words among so many characters at its start. */
 const comparedLengthMax = 10_000;

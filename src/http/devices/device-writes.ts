@@ -16,13 +16,13 @@ import {
   revisionDigestOf,
 } from '../../document/graph/revision.ts';
 import { derivedTombstoneIdOf } from '../../document/graph/tree-projection.ts';
-import { fieldVersionsLengthMax } from '../../document/merge/marks.ts';
-import { formatStampAuthor } from '../../document/stamp.ts';
+import { formatStampAuthor } from '../../document/hlc-stamp.ts';
+import { fieldVersionsLengthMax } from '../../document/merge/field-versions.ts';
 import { failure } from '../../errors/errors.ts';
 import { sha256Digest128 } from '../../runtime/digest.ts';
-import type { ClientJsonDocument } from '../../services/services.ts';
+import type { ClientJsonDocument } from '../../services/node-services.ts';
 import type { HttpExchange } from '../exchange/exchange.ts';
-import { ownJsonField, requireJsonObject } from '../input/json-guard.ts';
+import { ownJsonField, requireJsonObject } from '../input/request-json.ts';
 import { requireDeviceUserSignedIn } from '../request/device-user.ts';
 
 type Merge = Pick<RevisionDigestInput, 'attachmentDigests' | 'parents'>;

@@ -3,7 +3,7 @@
  *
  *     basis expiry since~v5f1c….42.1767225600000_a1b2c3d4~s1767225609000 from
  *
- * The trail of visits (replication/visits.ts) stands behind `since`, where nodes of 0.3.0 pass over it.
+ * The trail of visits (replication/device-visits.ts) stands behind `since`, where nodes of 0.3.0 pass over it.
  */
 
 import { isLogReplicated } from '../../config/strategies.ts';
@@ -16,7 +16,7 @@ import {
   decideDeviceSync,
   deviceVisitsMax,
   sessionPositionOfVisit,
-} from '../../replication/visits.ts';
+} from '../../replication/device-visits.ts';
 import { sha256Digest128 } from '../../runtime/digest.ts';
 import type { HttpExchange } from '../exchange/exchange.ts';
 import { databaseInstanceStartTime } from '../request/database-instance.ts';

@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest';
 import { noDesignFunctions } from '../../../test/support/no-functions.ts';
 import { parseDocument } from '../../document/document.ts';
-import type { NodeServices } from '../../services/services.ts';
+import type { NodeServices } from '../../services/node-services.ts';
 import { validateDesignDocument } from './design-document.ts';
 
 async function write(body: object, id = '_design/d'): Promise<void> {

@@ -5,10 +5,10 @@
 
 import { failure } from '../../errors/errors.ts';
 import { findBuiltInReducer } from '../../query/built-in-reduces.ts';
-import { TimeLimitedSelector } from '../../selectors/shared-selector.ts';
-import type { ClientJsonDocument } from '../../services/services.ts';
+import { TimeLimitedSelector } from '../../selectors/time-limited-selector.ts';
+import type { ClientJsonDocument } from '../../services/node-services.ts';
 import type { HttpExchange } from '../exchange/exchange.ts';
-import { ownJsonField, requireJsonObject } from '../input/json-guard.ts';
+import { ownJsonField, requireJsonObject } from '../input/request-json.ts';
 import type { IncomingDocument } from './document-input.ts';
 
 type JsonType = 'array' | 'boolean' | 'object' | 'string';

@@ -1,7 +1,7 @@
 /** Reads documents from requests: parses them, runs the database's hooks, and stores their attachments as blobs. */
 
 import { limits } from '../../config/config.ts';
-import { checkRevisionAndAttachmentCounts } from '../../database/admission/growth.ts';
+import { checkRevisionAndAttachmentCounts } from '../../database/admission/document-limits.ts';
 import type { Database } from '../../database/database.ts';
 import type {
   AttachmentEdit,
@@ -20,25 +20,25 @@ import {
 import { generationOf, parseRevision, type Revision, revisionDigestOf } from '../../document/graph/revision.ts';
 import { isJsonObject } from '../../document/json/json-values.ts';
 import { failure, TercetError } from '../../errors/errors.ts';
-import { BoundedTaskGroup } from '../../runtime/side-by-side.ts';
+import { BoundedTaskGroup } from '../../runtime/bounded-concurrency.ts';
 import { yieldIfTimeSliceOver } from '../../runtime/time-slices.ts';
-import type { ClientJsonDocument } from '../../services/services.ts';
+import type { ClientJsonDocument } from '../../services/node-services.ts';
+import { parseEntityTag } from '../exchange/entity-tag.ts';
+import type { HttpExchange } from '../exchange/exchange.ts';
 import {
   documentBodyDepthMax,
   gunzipAttachment,
   gunzipMemoryBytes,
   parseJsonBody,
   singleChunkStream,
-} from '../exchange/body.ts';
-import { parseEntityTag } from '../exchange/entity-tag.ts';
-import type { HttpExchange } from '../exchange/exchange.ts';
-import { checkUserRecordSize, reserveStorageQuota } from '../exchange/user-room.ts';
-import { requireJsonObject } from '../input/json-guard.ts';
-import { queryFlagDefaultTrue } from '../input/query.ts';
-import { authorizeDocumentWrite, documentAccessHooksOf } from '../request/gate.ts';
+} from '../exchange/request-body.ts';
+import { checkUserRecordSize, reserveStorageQuota } from '../exchange/storage-quota.ts';
+import { queryFlagDefaultTrue } from '../input/query-parameters.ts';
+import { requireJsonObject } from '../input/request-json.ts';
+import { authorizeDocumentWrite, documentAccessHooksOf } from '../request/access-control.ts';
 import { idempotencyKeyOf } from '../request/idempotency.ts';
-import { limitSystemDocumentSize } from './definitions.ts';
-import { type CanonicalBodyOrError, canonicalizeLargeDocument } from './long-documents.ts';
+import { type CanonicalBodyOrError, canonicalizeLargeDocument } from './large-documents.ts';
+import { limitSystemDocumentSize } from './system-document-size.ts';
 
 /** A parsed document with its final id. */
 export interface IncomingDocument {
@@ -55,7 +55,7 @@ export const concurrentAttachmentBytesMax = 8_000_000;
 const emptyBody = Buffer.from('{}');
 
 /**
- * @param canonicalBody of a long document (long-documents.ts)
+ * @param canonicalBody of a long document (large-documents.ts)
  * @throws TercetError `bad_request`, `doc_validation`, `illegal_docid`, `document_too_large`
  */
 export function parseIncomingDocument(

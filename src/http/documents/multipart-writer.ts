@@ -8,7 +8,7 @@ import type { Database } from '../../database/database.ts';
 import type { DocumentRevision, OpenRevisionOutcome } from '../../database/model.ts';
 import { renderDocument } from '../../document/document.ts';
 import type { HttpExchange } from '../exchange/exchange.ts';
-import type { StreamedResponse } from '../exchange/streamed-answer.ts';
+import type { StreamedResponse } from '../exchange/streamed-response.ts';
 import {
   applyAfterReadHook,
   attachmentsToSend,
@@ -17,7 +17,7 @@ import {
   omitUnrequestedHistory,
   readAttachmentChunks,
   streamDocumentWithStubs,
-} from './document-answer.ts';
+} from './document-response.ts';
 
 /**
  * The parts of one multipart body. CouchDB's replicator is strict: nothing may follow the last boundary, and file names are

@@ -3,13 +3,13 @@
 import type { Database } from '../../database/database.ts';
 import { keysInSourceOrder } from '../../document/json/json-values.ts';
 import { failure, TercetError } from '../../errors/errors.ts';
-import type { ClientJsonDocument } from '../../services/services.ts';
-import { withDocumentsFromBody } from '../exchange/arriving-documents.ts';
-import { requireJsonContentType } from '../exchange/body.ts';
+import type { ClientJsonDocument } from '../../services/node-services.ts';
+import { withDocumentsFromBody } from '../exchange/attachment-spooler.ts';
 import type { HttpExchange } from '../exchange/exchange.ts';
+import { requireJsonContentType } from '../exchange/request-body.ts';
 import { ErrorWithHint } from '../exchange/respond.ts';
-import type { DocumentBodyShape } from '../input/content-scanner.ts';
-import { ownJsonField, requireJsonObject } from '../input/json-guard.ts';
+import type { DocumentBodyShape } from '../input/attachment-scanner.ts';
+import { ownJsonField, requireJsonObject } from '../input/request-json.ts';
 
 const hint = '"tercet import DB FILE" reads a JSON array, JSON lines, CSV, and the dumps of MongoDB and CouchDB.';
 

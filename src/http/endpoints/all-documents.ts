@@ -3,13 +3,13 @@
 import type { Database } from '../../database/database.ts';
 import type { AllDocumentsQuery, AllDocumentsRow } from '../../database/model.ts';
 import { yieldIfTimeSliceOver } from '../../runtime/time-slices.ts';
-import { attachmentStubsOnly, type DocumentResponseOptions, streamDocument } from '../documents/document-answer.ts';
+import { attachmentStubsOnly, type DocumentResponseOptions, streamDocument } from '../documents/document-response.ts';
 import type { HttpExchange } from '../exchange/exchange.ts';
-import { readMultiQueryParameters, readQueryParameters } from '../exchange/requested-queries.ts';
-import { type StreamedResponse, startStreamedResponse } from '../exchange/streamed-answer.ts';
+import { readMultiQueryParameters, readQueryParameters } from '../exchange/read-query-parameters.ts';
+import { type StreamedResponse, startStreamedResponse } from '../exchange/streamed-response.ts';
+import { type AllDocsQuery, parseAllDocsQuery } from '../input/all-docs-query.ts';
 import { clampIdRange, type DocumentIdRange } from '../input/id-range.ts';
-import { type AllDocsQuery, parseAllDocsQuery } from '../input/list-query.ts';
-import type { QueryParameters } from '../input/query.ts';
+import type { QueryParameters } from '../input/query-parameters.ts';
 import { renderLocalDocument } from './local-documents.ts';
 
 const designIds = { startKey: '_design/', endKey: '_design0' } as const;

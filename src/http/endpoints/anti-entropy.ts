@@ -8,8 +8,8 @@ import type {
   ReplicaBootstrapProgress,
   ReplicaReadiness,
 } from '../../services/leaderless-services.ts';
-import { readOptionalJsonBody } from '../exchange/body.ts';
 import type { HttpExchange } from '../exchange/exchange.ts';
+import { readOptionalJsonBody } from '../exchange/request-body.ts';
 import { sendJsonResponse } from '../exchange/respond.ts';
 
 export async function handleRunAntiEntropy(exchange: HttpExchange, database: Database): Promise<void> {

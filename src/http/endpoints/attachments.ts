@@ -7,7 +7,6 @@ import { checkAttachmentName, checkContentType, isValidContentType } from '../..
 import { type AttachmentStub, checkDocumentId } from '../../document/document.ts';
 import { failure } from '../../errors/errors.ts';
 import { Md5AndLengthStream } from '../../runtime/gzip-content.ts';
-import { readAttachmentChunks, requireDocumentReadAccess } from '../documents/document-answer.ts';
 import {
   admitDocumentWrite,
   buildDocumentEdit,
@@ -17,13 +16,14 @@ import {
   synthesizeIncomingDocument,
   writtenRevisionOrThrow,
 } from '../documents/document-input.ts';
-import { waitForBaseRevision, writeEditsIdempotently } from '../documents/repeated-writes.ts';
-import { gunzipAttachment, isBodyGzipped, streamRawBody } from '../exchange/body.ts';
+import { readAttachmentChunks, requireDocumentReadAccess } from '../documents/document-response.ts';
+import { waitForBaseRevision, writeEditsIdempotently } from '../documents/idempotent-writes.ts';
 import type { HttpExchange } from '../exchange/exchange.ts';
+import { gunzipAttachment, isBodyGzipped, streamRawBody } from '../exchange/request-body.ts';
 import { sendErrorResponse, sendIfNotModified, sendJsonResponse, writeResponseHead } from '../exchange/respond.ts';
-import { StreamedResponse } from '../exchange/streamed-answer.ts';
-import { parseRangeHeader } from '../input/ranges.ts';
-import { authorizeDocumentWrite } from '../request/gate.ts';
+import { StreamedResponse } from '../exchange/streamed-response.ts';
+import { parseRangeHeader } from '../input/byte-range.ts';
+import { authorizeDocumentWrite } from '../request/access-control.ts';
 import { idempotencyKeyOf } from '../request/idempotency.ts';
 import type { DocumentOrAttachmentPath } from '../request/router.ts';
 import { documentLocationHeader } from './document-writing.ts';

@@ -30,12 +30,12 @@ import {
 import { renderDocument } from '../../document/document.ts';
 import { databaseNotFoundError, failure, TercetError } from '../../errors/errors.ts';
 import type { ReplicationStrategy } from '../../services/strategy.ts';
-import { isDamagedDataError } from '../../store/changed-on-disk.ts';
-import { readJsonObjectBody } from '../exchange/body.ts';
+import { isDamagedDataError } from '../../store/damaged-values.ts';
 import type { HttpExchange } from '../exchange/exchange.ts';
+import { readJsonObjectBody } from '../exchange/request-body.ts';
 import { sendJsonResponse } from '../exchange/respond.ts';
-import { type StreamedResponse, startStreamedResponse } from '../exchange/streamed-answer.ts';
-import { ownJsonField } from '../input/json-guard.ts';
+import { type StreamedResponse, startStreamedResponse } from '../exchange/streamed-response.ts';
+import { ownJsonField } from '../input/request-json.ts';
 import { databaseReplicationToJson } from './database.ts';
 import { tryClusterReadBarrier } from './sharing.ts';
 

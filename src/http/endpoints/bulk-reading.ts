@@ -8,13 +8,13 @@ import { generationOf, parseRevision } from '../../document/graph/revision.ts';
 import { looksLikeDerivedTombstone } from '../../document/graph/tree-projection.ts';
 import { failure, TercetError } from '../../errors/errors.ts';
 import { yieldIfTimeSliceOver } from '../../runtime/time-slices.ts';
-import { isDamagedDataError } from '../../store/changed-on-disk.ts';
+import { isDamagedDataError } from '../../store/damaged-values.ts';
 import {
   type DocumentResponseOptions,
   documentLookupRefusal,
   documentReadRefusal,
   streamDocument,
-} from '../documents/document-answer.ts';
+} from '../documents/document-response.ts';
 import {
   MultipartWriter,
   multipartContentType,
@@ -23,12 +23,12 @@ import {
   writeMultipartRevision,
 } from '../documents/multipart-writer.ts';
 import { acceptsMediaType } from '../exchange/accepted-types.ts';
-import { readJsonObjectBody, tooManyDocumentsError } from '../exchange/body.ts';
 import type { HttpExchange } from '../exchange/exchange.ts';
+import { readJsonObjectBody, tooManyDocumentsError } from '../exchange/request-body.ts';
 import { toErrorJson } from '../exchange/respond.ts';
-import { type StreamedResponse, startStreamedResponse } from '../exchange/streamed-answer.ts';
-import { checkParameterSize, ownJsonField, requireJsonObject } from '../input/json-guard.ts';
-import { booleanQueryParameter } from '../input/query.ts';
+import { type StreamedResponse, startStreamedResponse } from '../exchange/streamed-response.ts';
+import { booleanQueryParameter } from '../input/query-parameters.ts';
+import { checkParameterSize, ownJsonField, requireJsonObject } from '../input/request-json.ts';
 import { fetchMissingRevisions } from '../request/roaming.ts';
 import { parseDocumentResponseOptions } from './document-reading.ts';
 

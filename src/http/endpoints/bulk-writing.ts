@@ -5,9 +5,9 @@ import type { Database } from '../../database/database.ts';
 import type { AttachmentEdit, DocumentEdit, EditOutcome, ReplicatedRevision } from '../../database/model.ts';
 import { isJsonObject } from '../../document/json/json-values.ts';
 import { failure, TercetError, toUnknownOutcomeError } from '../../errors/errors.ts';
-import { BoundedTaskGroup } from '../../runtime/side-by-side.ts';
+import { BoundedTaskGroup } from '../../runtime/bounded-concurrency.ts';
 import { yieldIfTimeSliceOver } from '../../runtime/time-slices.ts';
-import type { ClientJsonDocument } from '../../services/services.ts';
+import type { ClientJsonDocument } from '../../services/node-services.ts';
 import { type DevicePushMetadata, insertDeviceRevisions, parseDevicePushMetadata } from '../devices/device-writes.ts';
 import { validateDesignDocument } from '../documents/design-document.ts';
 import {
@@ -24,17 +24,17 @@ import {
   refuseStaleEditEarly,
   storeAttachments,
 } from '../documents/document-input.ts';
-import { type CanonicalBodyOrError, canonicalizeLargeDocument } from '../documents/long-documents.ts';
+import { writeEditsIdempotently } from '../documents/idempotent-writes.ts';
+import { type CanonicalBodyOrError, canonicalizeLargeDocument } from '../documents/large-documents.ts';
 import { readPostedDocuments } from '../documents/posted-documents.ts';
-import { writeEditsIdempotently } from '../documents/repeated-writes.ts';
-import { tooManyDocumentsError } from '../exchange/body.ts';
-import { countLimitRefusal } from '../exchange/counters.ts';
 import type { HttpExchange } from '../exchange/exchange.ts';
+import { countLimitRefusal } from '../exchange/http-counters.ts';
+import { tooManyDocumentsError } from '../exchange/request-body.ts';
 import { toErrorJson } from '../exchange/respond.ts';
-import { streamJsonList } from '../exchange/streamed-answer.ts';
-import { checkParameterSize, ownJsonField, requireJsonObject } from '../input/json-guard.ts';
-import { booleanQueryParameter } from '../input/query.ts';
-import { authorizeReplicatedWrite, isReadOnlyUser } from '../request/gate.ts';
+import { streamJsonList } from '../exchange/streamed-response.ts';
+import { booleanQueryParameter } from '../input/query-parameters.ts';
+import { checkParameterSize, ownJsonField, requireJsonObject } from '../input/request-json.ts';
+import { authorizeReplicatedWrite, isReadOnlyUser } from '../request/access-control.ts';
 import { idempotencyKeyOf } from '../request/idempotency.ts';
 import {
   authorizeAndWriteLocalDocument,

@@ -1,29 +1,29 @@
 /** `/{db}/_changes` in all its forms; feed.ts has the frame around the rows. */
 
 import type { Database } from '../../database/database.ts';
-import { isDatabaseSwitchedError } from '../../database/gate.ts';
 import type { ChangeRow, ChangesFilter, ChangesQuery } from '../../database/model.ts';
+import { isDatabaseSwitchedError } from '../../database/write-gate.ts';
 import { failure } from '../../errors/errors.ts';
 import { yieldIfTimeSliceOver } from '../../runtime/time-slices.ts';
-import type { ClientJsonDocument } from '../../services/services.ts';
+import type { ClientJsonDocument } from '../../services/node-services.ts';
 import {
   attachmentStubsOnly,
   type DocumentResponseOptions,
   renderDocumentForReader,
   streamDocument,
-} from '../documents/document-answer.ts';
-import { hasRequestBody, readJsonObjectBody } from '../exchange/body.ts';
+} from '../documents/document-response.ts';
 import type { HttpExchange } from '../exchange/exchange.ts';
+import { hasRequestBody, readJsonObjectBody } from '../exchange/request-body.ts';
 import { buildChangesFilter, type ChangesFilterAndProjection } from '../feeds/changes-filter.ts';
 import { type ChangesFeedResponse, startFeedResponse } from '../feeds/feed.ts';
-import { sizeCheckedBodyParameters } from '../input/json-guard.ts';
 import {
   booleanQueryParameter,
   integerQueryParameter,
   mergeQueryParameters,
   type QueryParameters,
   queryParametersOfBody,
-} from '../input/query.ts';
+} from '../input/query-parameters.ts';
+import { sizeCheckedBodyParameters } from '../input/request-json.ts';
 
 interface RowView {
   readonly includeDocuments: boolean;

@@ -7,13 +7,13 @@ import type {
   ClusterMember,
   ClusterServices,
   NodeServices,
-} from '../../services/services.ts';
-import { bufferRawBody, hasRequestBody } from '../exchange/body.ts';
+} from '../../services/node-services.ts';
 import type { HttpExchange } from '../exchange/exchange.ts';
+import { bufferRawBody, hasRequestBody } from '../exchange/request-body.ts';
 import { sendJsonResponse } from '../exchange/respond.ts';
-import { ownJsonField, parseRequestJson, requireJsonObject } from '../input/json-guard.ts';
-import { booleanQueryParameter } from '../input/query.ts';
-import { forwardUnlessLeader } from '../request/at-leader.ts';
+import { booleanQueryParameter } from '../input/query-parameters.ts';
+import { ownJsonField, parseRequestJson, requireJsonObject } from '../input/request-json.ts';
+import { forwardUnlessLeader } from '../request/leader-forwarding.ts';
 
 const requestBytesMax = 4_096;
 const requestDepthMax = 4;

@@ -1,21 +1,27 @@
 /** `/_cluster`: the group of single-leader databases, and its leader. */
 
 import { failure, TercetError } from '../../errors/errors.ts';
-import type { ClientJsonDocument, ClusterServices, NodeServices, RaftGroupStatus } from '../../services/services.ts';
-import { bufferRawBody, hasRequestBody } from '../exchange/body.ts';
-import { describeDiskFault, diskFaultCodeOf, diskLostWritesMessage } from '../exchange/disk-trouble.ts';
+import type {
+  ClientJsonDocument,
+  ClusterServices,
+  NodeServices,
+  RaftGroupStatus,
+} from '../../services/node-services.ts';
+import { describeDiskFault, diskFaultCodeOf, diskLostWritesMessage } from '../exchange/disk-faults.ts';
 import { forwardedByNodeHeader, type HttpExchange } from '../exchange/exchange.ts';
+import { bufferRawBody, hasRequestBody } from '../exchange/request-body.ts';
 import { sendJsonResponse } from '../exchange/respond.ts';
 import {
   explainLostQuorum,
   listUnreachableAsJson,
   peerUnreachableDurations,
   regionUnreachableDurations,
-} from '../exchange/silence.ts';
+} from '../exchange/unreachable-peers.ts';
 import { ackSettingsToJson } from '../input/ack-parameters.ts';
-import { ownJsonField, parseRequestJson, requireJsonObject } from '../input/json-guard.ts';
-import { booleanQueryParameter, integerQueryParameter } from '../input/query.ts';
-import { forwardUnlessLeader } from '../request/at-leader.ts';
+import { booleanQueryParameter, integerQueryParameter } from '../input/query-parameters.ts';
+import { ownJsonField, parseRequestJson, requireJsonObject } from '../input/request-json.ts';
+import { forwardUnlessLeader } from '../request/leader-forwarding.ts';
+import { handleClusterEventStream, handleClusterOverview, handleGetWriteTrace } from './cluster-monitoring.ts';
 import {
   clusterMemberToJson,
   handleAddOrPromoteNode,
@@ -24,7 +30,6 @@ import {
   nodeUrlOf,
   roundMsOrNull,
 } from './cluster-nodes.ts';
-import { handleClusterEventStream, handleClusterOverview, handleGetWriteTrace } from './cluster-watching.ts';
 
 const requestBytesMax = 4_096;
 const requestDepthMax = 4;

@@ -15,11 +15,11 @@ import { scheduleMergeJob, textMergeWeightPerByte } from '../../database/conflic
 import type { Database } from '../../database/database.ts';
 import { checkDocumentId } from '../../document/document.ts';
 import { failure } from '../../errors/errors.ts';
-import { countLimitRefusal } from '../exchange/counters.ts';
 import type { HttpExchange, HttpExchangeOptions } from '../exchange/exchange.ts';
+import { countLimitRefusal } from '../exchange/http-counters.ts';
 import { sendBytesResponse, sendJsonResponse } from '../exchange/respond.ts';
-import { integerQueryParameter } from '../input/query.ts';
-import { documentAccessHooksOf } from '../request/gate.ts';
+import { integerQueryParameter } from '../input/query-parameters.ts';
+import { documentAccessHooksOf } from '../request/access-control.ts';
 
 export async function handleLiveEditing(exchange: HttpExchange, database: Database): Promise<void> {
   const { takeOver } = exchange;

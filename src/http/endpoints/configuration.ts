@@ -7,12 +7,12 @@
 import { OptionsError } from '../../config/config.ts';
 import { perUserSettingDefinitions } from '../../config/per-user-settings.ts';
 import { failure, type TercetError } from '../../errors/errors.ts';
-import { readJsonBody } from '../exchange/body.ts';
 import { defaultCorsSettings } from '../exchange/cors.ts';
 import type { HttpExchange } from '../exchange/exchange.ts';
+import { readJsonBody } from '../exchange/request-body.ts';
 import { sendJsonResponse } from '../exchange/respond.ts';
-import { corsSettingValidators, isBooleanString } from '../exchange/written-cors.ts';
-import { forwardUnlessLeader } from '../request/at-leader.ts';
+import { corsSettingValidators, isBooleanString } from '../exchange/stored-cors-settings.ts';
+import { forwardUnlessLeader } from '../request/leader-forwarding.ts';
 
 type Sections = Readonly<Record<string, Readonly<Record<string, string>>>>;
 

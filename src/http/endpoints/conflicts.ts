@@ -10,16 +10,16 @@
  */
 
 import { limits } from '../../config/config.ts';
+import type { ConflictSummary } from '../../database/conflicts/conflict-explanation.ts';
 import type { ConflictListRow } from '../../database/conflicts/conflict-list.ts';
-import type { ConflictSummary } from '../../database/conflicts/explained-conflict.ts';
 import type { Database } from '../../database/database.ts';
 import type { AttachmentEdit } from '../../database/model.ts';
 import { checkDocumentId } from '../../document/document.ts';
 import { compareRevisions, generationOf, type Revision } from '../../document/graph/revision.ts';
-import { parseLosslessJson, stringifyLosslessJson } from '../../document/json/json-text.ts';
-import { type HlcStamp, parseStampAuthor } from '../../document/stamp.ts';
+import { type HlcStamp, parseStampAuthor } from '../../document/hlc-stamp.ts';
+import { parseLosslessJson, stringifyLosslessJson } from '../../document/json/lossless-json.ts';
 import { failure } from '../../errors/errors.ts';
-import type { ClientJsonDocument } from '../../services/services.ts';
+import type { ClientJsonDocument } from '../../services/node-services.ts';
 import { validateDesignDocument } from '../documents/design-document.ts';
 import {
   admitDocumentWrite,
@@ -33,13 +33,13 @@ import {
   storeAttachments,
   writtenRevisionOrThrow,
 } from '../documents/document-input.ts';
-import { writeEditsIdempotently } from '../documents/repeated-writes.ts';
-import { documentBodyDepthMax, readJsonObjectBody } from '../exchange/body.ts';
+import { writeEditsIdempotently } from '../documents/idempotent-writes.ts';
 import type { HttpExchange } from '../exchange/exchange.ts';
+import { documentBodyDepthMax, readJsonObjectBody } from '../exchange/request-body.ts';
 import { sendBytesResponse, sendJsonResponse } from '../exchange/respond.ts';
-import { ownJsonField, requireJsonObject } from '../input/json-guard.ts';
-import { integerQueryParameter } from '../input/query.ts';
-import { requireDatabaseAccessLevel } from '../request/gate.ts';
+import { integerQueryParameter } from '../input/query-parameters.ts';
+import { ownJsonField, requireJsonObject } from '../input/request-json.ts';
+import { requireDatabaseAccessLevel } from '../request/access-control.ts';
 import { fetchMissingRevisions } from '../request/roaming.ts';
 
 const rowsDefault = 100;

@@ -7,13 +7,12 @@ import { templatesDatabaseName } from '../../database/databases.ts';
 import type { ReplicationStrategyChoice } from '../../database/model.ts';
 import { defaultReplicationStrategy } from '../../database/replication-default.ts';
 import { databaseNotFoundError, failure, TercetError } from '../../errors/errors.ts';
-import type { ClientJsonDocument, ReplicaOwnerReplacement } from '../../services/services.ts';
-import { bufferRawBody, hasRequestBody } from '../exchange/body.ts';
+import type { ClientJsonDocument, ReplicaOwnerReplacement } from '../../services/node-services.ts';
 import type { HttpExchange } from '../exchange/exchange.ts';
+import { bufferRawBody, hasRequestBody } from '../exchange/request-body.ts';
 import { sendJsonResponse } from '../exchange/respond.ts';
-import { ownJsonField, parseRequestJson, requireJsonObject } from '../input/json-guard.ts';
-import { parameterSourceOfJson, parameterSourceOfQuery } from '../input/parameters.ts';
-import type { QueryParameters } from '../input/query.ts';
+import { parameterSourceOfJson, parameterSourceOfQuery } from '../input/parameter-source.ts';
+import type { QueryParameters } from '../input/query-parameters.ts';
 import {
   hasStrategySettings,
   parseConflictResolver,
@@ -23,8 +22,9 @@ import {
   replicationWithResolverToJson,
   resolverAfterStrategySwitch,
 } from '../input/replication-parameters.ts';
-import { forwardUnlessLeader } from '../request/at-leader.ts';
+import { ownJsonField, parseRequestJson, requireJsonObject } from '../input/request-json.ts';
 import { databaseInstanceStartTime } from '../request/database-instance.ts';
+import { forwardUnlessLeader } from '../request/leader-forwarding.ts';
 import { replicaStatusToJson } from './anti-entropy.ts';
 import { handleBeginStrategySwitch, strategySwitchStatusToJson } from './switching.ts';
 

@@ -2,14 +2,14 @@
 
 import { isLogReplicated } from '../../config/strategies.ts';
 import { failure } from '../../errors/errors.ts';
-import { readJsonObjectBody } from '../exchange/body.ts';
 import type { HttpExchange } from '../exchange/exchange.ts';
+import { readJsonObjectBody } from '../exchange/request-body.ts';
 import { sendJsonResponse } from '../exchange/respond.ts';
-import { startStreamedResponse } from '../exchange/streamed-answer.ts';
+import { startStreamedResponse } from '../exchange/streamed-response.ts';
 import { startFeedResponse } from '../feeds/feed.ts';
 import { parseDocumentIdRange } from '../input/id-range.ts';
-import { ownJsonField } from '../input/json-guard.ts';
-import { integerQueryParameter, type QueryParameters } from '../input/query.ts';
+import { integerQueryParameter, type QueryParameters } from '../input/query-parameters.ts';
+import { ownJsonField } from '../input/request-json.ts';
 import { awaitReadConsistency } from '../request/single-leader.ts';
 import { databaseInfoToJson } from './database.ts';
 

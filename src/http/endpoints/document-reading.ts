@@ -2,8 +2,9 @@
 
 import type { Database } from '../../database/database.ts';
 import type { DocumentReadOptions, DocumentRevision, OpenRevisionOutcome } from '../../database/model.ts';
-import type { DocumentReader } from '../../database/reading/joined-reads.ts';
+import type { DocumentReader } from '../../database/reading/overlay-reads.ts';
 import { failure } from '../../errors/errors.ts';
+import { parseRevisionParameter } from '../documents/document-input.ts';
 import {
   attachmentsToSend,
   type DocumentResponseOptions,
@@ -12,8 +13,7 @@ import {
   renderDocumentForReader,
   streamDocument,
   streamDocumentWithStubs,
-} from '../documents/document-answer.ts';
-import { parseRevisionParameter } from '../documents/document-input.ts';
+} from '../documents/document-response.ts';
 import {
   MultipartWriter,
   multipartContentType,
@@ -24,13 +24,13 @@ import {
 import { acceptsMediaType } from '../exchange/accepted-types.ts';
 import type { HttpExchange } from '../exchange/exchange.ts';
 import { sendBytesResponse, sendIfNotModified, sendJsonResponse } from '../exchange/respond.ts';
-import { StreamedResponse, startStreamedResponse } from '../exchange/streamed-answer.ts';
-import { booleanQueryParameter, jsonQueryParameter, type QueryParameters } from '../input/query.ts';
+import { StreamedResponse, startStreamedResponse } from '../exchange/streamed-response.ts';
+import { booleanQueryParameter, jsonQueryParameter, type QueryParameters } from '../input/query-parameters.ts';
 import { fetchMissingRevisions } from '../request/roaming.ts';
 import type { DocumentOrAttachmentPath } from '../request/router.ts';
 import { handleExplainConflict } from './conflicts.ts';
-import { handleGetRevisionGraph } from './history.ts';
 import { handleGetLocalDocument } from './local-documents.ts';
+import { handleGetRevisionGraph } from './revision-history.ts';
 
 const noOptions: DocumentReadOptions = {};
 const documentType = 'application/json';

@@ -5,11 +5,10 @@ import type { Database } from '../../database/database.ts';
 import type { EditOutcome } from '../../database/model.ts';
 import { checkDocumentId, type ParsedDocument } from '../../document/document.ts';
 import type { Revision } from '../../document/graph/revision.ts';
-import type { HlcStamp } from '../../document/stamp.ts';
+import type { HlcStamp } from '../../document/hlc-stamp.ts';
 import { failure } from '../../errors/errors.ts';
-import type { ClientJsonDocument } from '../../services/services.ts';
+import type { ClientJsonDocument } from '../../services/node-services.ts';
 import { validateDesignDocument } from '../documents/design-document.ts';
-import { readDocumentOrThrow, requireDocumentReadAccess } from '../documents/document-answer.ts';
 import {
   admitDocumentWrite,
   buildDocumentEdit,
@@ -30,15 +29,16 @@ import {
   toSkippableDocumentError,
   writtenRevisionOrThrow,
 } from '../documents/document-input.ts';
-import { type CanonicalBodyOrError, canonicalizeLargeDocument } from '../documents/long-documents.ts';
+import { readDocumentOrThrow, requireDocumentReadAccess } from '../documents/document-response.ts';
+import { writeEditsIdempotently } from '../documents/idempotent-writes.ts';
+import { type CanonicalBodyOrError, canonicalizeLargeDocument } from '../documents/large-documents.ts';
 import { readPostedDocuments } from '../documents/posted-documents.ts';
-import { writeEditsIdempotently } from '../documents/repeated-writes.ts';
-import { withDocumentsFromBody } from '../exchange/arriving-documents.ts';
+import { withDocumentsFromBody } from '../exchange/attachment-spooler.ts';
 import { decodeHeaderValue, type HttpExchange } from '../exchange/exchange.ts';
 import { sendJsonResponse } from '../exchange/respond.ts';
-import { requireJsonObject } from '../input/json-guard.ts';
-import { decodeFormUrlEncoding, parseQueryString } from '../input/query.ts';
-import { authorizeReplicatedWrite } from '../request/gate.ts';
+import { decodeFormUrlEncoding, parseQueryString } from '../input/query-parameters.ts';
+import { requireJsonObject } from '../input/request-json.ts';
+import { authorizeReplicatedWrite } from '../request/access-control.ts';
 import { idempotencyKeyOf } from '../request/idempotency.ts';
 import type { DocumentOrAttachmentPath } from '../request/router.ts';
 import {
@@ -47,7 +47,7 @@ import {
   handlePutLocalDocument,
   parseLocalDocumentWrite,
 } from './local-documents.ts';
-import { readMultipartDocument } from './related-body.ts';
+import { readMultipartDocument } from './multipart-document.ts';
 
 /** Node's HTTP clients, and so a node that forwards, drop an answer whose head has more than 16 KiB. */
 const locationLengthMax = 15_000;

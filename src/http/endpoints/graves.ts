@@ -8,10 +8,10 @@ import { limits } from '../../config/config.ts';
 import type { Database } from '../../database/database.ts';
 import { checkDocumentId } from '../../document/document.ts';
 import { failure } from '../../errors/errors.ts';
-import { readJsonObjectBody } from '../exchange/body.ts';
 import type { HttpExchange } from '../exchange/exchange.ts';
+import { readJsonObjectBody } from '../exchange/request-body.ts';
 import { sendJsonResponse } from '../exchange/respond.ts';
-import { ownJsonField } from '../input/json-guard.ts';
+import { ownJsonField } from '../input/request-json.ts';
 
 /**
  * Answers `{"ok": false}` if no replica that answers has a grave, or if quarantine has no room for this replica's revisions.

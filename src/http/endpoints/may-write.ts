@@ -3,13 +3,13 @@
 import { readOnlyAccessError } from '../../access/database-security.ts';
 import type { Database } from '../../database/database.ts';
 import { buildDocumentEdit, parseIncomingDocument } from '../documents/document-input.ts';
-import { canonicalizeLargeDocument } from '../documents/long-documents.ts';
-import { readJsonObjectBody } from '../exchange/body.ts';
+import { canonicalizeLargeDocument } from '../documents/large-documents.ts';
 import type { HttpExchange } from '../exchange/exchange.ts';
+import { readJsonObjectBody } from '../exchange/request-body.ts';
 import { sendJsonResponse } from '../exchange/respond.ts';
-import { ownJsonField } from '../input/json-guard.ts';
+import { ownJsonField } from '../input/request-json.ts';
+import { authorizeDocumentWrite, isReadOnlyUser } from '../request/access-control.ts';
 import { requireDeviceUserSignedIn } from '../request/device-user.ts';
-import { authorizeDocumentWrite, isReadOnlyUser } from '../request/gate.ts';
 
 export async function handleWritePermissionCheck(exchange: HttpExchange, database: Database): Promise<void> {
   const body = await readJsonObjectBody(exchange);

@@ -3,8 +3,8 @@
 import { memoryUsage } from 'node:process';
 import type { Databases } from '../../database/databases.ts';
 import type { AckSettings } from '../../database/model.ts';
-import type { LiveEditingMetrics } from '../../services/collaboration.ts';
 import type { LeaderlessMetrics } from '../../services/leaderless-services.ts';
+import type { LiveEditingMetrics } from '../../services/live-editing.ts';
 import type {
   ClusterMember,
   ClusterServices,
@@ -13,11 +13,15 @@ import type {
   RaftGroupStatus,
   ReplicationLinkMetrics,
   ReplicationMetrics,
-} from '../../services/services.ts';
-import { latencyBucketBounds } from '../exchange/counters.ts';
+} from '../../services/node-services.ts';
 import type { HttpExchange } from '../exchange/exchange.ts';
+import { latencyBucketBounds } from '../exchange/http-counters.ts';
 import { sendBytesResponse } from '../exchange/respond.ts';
-import { peerUnreachableDurations, regionUnreachableDurations, type UnreachableDuration } from '../exchange/silence.ts';
+import {
+  peerUnreachableDurations,
+  regionUnreachableDurations,
+  type UnreachableDuration,
+} from '../exchange/unreachable-peers.ts';
 
 /** Each labelled database adds time series, so their number is limited. */
 const labelledDatabasesMax = 100;

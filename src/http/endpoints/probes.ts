@@ -1,12 +1,12 @@
 /** Probes for orchestrators: `/livez`, `/readyz`. */
 
 import { isLogReplicated } from '../../config/strategies.ts';
-import type { RaftGroupStatus } from '../../services/services.ts';
-import { describeDiskFault, diskLostWritesMessage } from '../exchange/disk-trouble.ts';
+import type { RaftGroupStatus } from '../../services/node-services.ts';
+import { describeDiskFault, diskLostWritesMessage } from '../exchange/disk-faults.ts';
 import type { HttpExchange } from '../exchange/exchange.ts';
 import { sendJsonResponse } from '../exchange/respond.ts';
-import { explainLostQuorum, listUnreachableAsJson, regionUnreachableDurations } from '../exchange/silence.ts';
-import { explainPeerHandshakeFailure } from '../request/at-leader.ts';
+import { explainLostQuorum, listUnreachableAsJson, regionUnreachableDurations } from '../exchange/unreachable-peers.ts';
+import { explainPeerHandshakeFailure } from '../request/leader-forwarding.ts';
 
 const bootstrapRowsMax = 100;
 

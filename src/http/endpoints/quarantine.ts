@@ -9,18 +9,18 @@
  */
 
 import type { Database } from '../../database/database.ts';
-import type { LeaderlessReplicaState, QuarantinedRevisionKey } from '../../database/leaderless/leaderless.ts';
+import type { LeaderlessReplicaState, QuarantinedRevisionKey } from '../../database/leaderless/leaderless-replica.ts';
 import type { QuarantinedRevision } from '../../database/leaderless/quarantine.ts';
 import type { EditOutcome } from '../../database/model.ts';
 import { renderDocument } from '../../document/document.ts';
 import { failure } from '../../errors/errors.ts';
-import type { ClientJsonDocument } from '../../services/services.ts';
+import type { ClientJsonDocument } from '../../services/node-services.ts';
 import { parseRevisionParameter } from '../documents/document-input.ts';
-import { readJsonObjectBody } from '../exchange/body.ts';
 import type { HttpExchange } from '../exchange/exchange.ts';
+import { readJsonObjectBody } from '../exchange/request-body.ts';
 import { sendBytesResponse, sendJsonResponse, toErrorJson } from '../exchange/respond.ts';
-import { ownJsonField, requireJsonObject } from '../input/json-guard.ts';
-import { integerQueryParameter, jsonQueryParameter } from '../input/query.ts';
+import { integerQueryParameter, jsonQueryParameter } from '../input/query-parameters.ts';
+import { ownJsonField, requireJsonObject } from '../input/request-json.ts';
 
 const rowsDefault = 100;
 /** Most rows of an answer, and most revisions in one request. */

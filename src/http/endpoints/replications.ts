@@ -2,10 +2,10 @@
 
 import { failure } from '../../errors/errors.ts';
 import type { IndexerTask } from '../../services/indexes.ts';
-import { readJsonObjectBody } from '../exchange/body.ts';
 import type { HttpExchange } from '../exchange/exchange.ts';
+import { readJsonObjectBody } from '../exchange/request-body.ts';
 import { sendJsonResponse } from '../exchange/respond.ts';
-import { booleanQueryParameter, integerQueryParameter } from '../input/query.ts';
+import { booleanQueryParameter, integerQueryParameter } from '../input/query-parameters.ts';
 import { activeStrategySwitchTasks } from './switching.ts';
 
 const listLengthDefault = 25;

@@ -20,12 +20,12 @@
 import { limits } from '../../config/config.ts';
 import type { Database } from '../../database/database.ts';
 import type { BlobReference, DocumentEdit, EditOutcome, ReplicatedRevision } from '../../database/model.ts';
-import { isDesignDocId } from '../../database/writing/turn.ts';
-import { parseHlcStamp } from '../../document/stamp.ts';
+import { isDesignDocId } from '../../database/writing/write-batch.ts';
+import { parseHlcStamp } from '../../document/hlc-stamp.ts';
 import { failure, TercetError, toUnknownOutcomeError } from '../../errors/errors.ts';
-import { BoundedTaskGroup } from '../../runtime/side-by-side.ts';
+import { BoundedTaskGroup } from '../../runtime/bounded-concurrency.ts';
 import { yieldIfTimeSliceOver } from '../../runtime/time-slices.ts';
-import type { ClientJsonDocument } from '../../services/services.ts';
+import type { ClientJsonDocument } from '../../services/node-services.ts';
 import {
   admitDocumentWrite,
   buildDocumentEdit,
@@ -39,8 +39,9 @@ import {
   storeAttachmentBlob,
   storeAttachments,
 } from '../documents/document-input.ts';
-import { canonicalizeLargeDocument } from '../documents/long-documents.ts';
-import { withDocumentsFromBody } from '../exchange/arriving-documents.ts';
+import { canonicalizeLargeDocument } from '../documents/large-documents.ts';
+import { withDocumentsFromBody } from '../exchange/attachment-spooler.ts';
+import type { HttpExchange } from '../exchange/exchange.ts';
 import {
   collectBodyChunks,
   documentBodyDepthMax,
@@ -48,13 +49,12 @@ import {
   requireJsonContentType,
   streamRequestBody,
   tooManyDocumentsError,
-} from '../exchange/body.ts';
-import type { HttpExchange } from '../exchange/exchange.ts';
+} from '../exchange/request-body.ts';
 import { sendJsonResponse, toErrorJson } from '../exchange/respond.ts';
-import { ownJsonField, requireJsonObject } from '../input/json-guard.ts';
-import { documentAccessHooksOf } from '../request/gate.ts';
+import { ownJsonField, requireJsonObject } from '../input/request-json.ts';
+import { documentAccessHooksOf } from '../request/access-control.ts';
 import { authorizeAndWriteLocalDocument, parseLocalDocumentWrite } from './local-documents.ts';
-import { readMultipartDocument } from './related-body.ts';
+import { readMultipartDocument } from './multipart-document.ts';
 
 type Write = DocumentEdit | ReplicatedRevision;
 

@@ -1,12 +1,12 @@
 /** `/`, `/_up`, `/_uuids`, `/_membership`, `/_cluster_setup`. */
 
 import { failure } from '../../errors/errors.ts';
-import { bufferRawBody, readJsonObjectBody } from '../exchange/body.ts';
 import type { HttpExchange } from '../exchange/exchange.ts';
+import { bufferRawBody, readJsonObjectBody } from '../exchange/request-body.ts';
 import { sendJsonResponse, writeResponseHead } from '../exchange/respond.ts';
-import { ownJsonField } from '../input/json-guard.ts';
-import { integerQueryParameter } from '../input/query.ts';
-import { forwardUnlessLeader } from '../request/at-leader.ts';
+import { integerQueryParameter } from '../input/query-parameters.ts';
+import { ownJsonField } from '../input/request-json.ts';
+import { forwardUnlessLeader } from '../request/leader-forwarding.ts';
 import { redirectToConsole, shouldRedirectToConsole } from './console.ts';
 
 /**

@@ -1,15 +1,15 @@
 /** `/_session`: signs a user in, shows the present user, signs out. */
 
-import { effectiveRolesOf } from '../../database/admission/validation.ts';
+import { effectiveRolesOf } from '../../database/admission/write-validator.ts';
 import { failure } from '../../errors/errors.ts';
-import type { Principal } from '../../services/services.ts';
-import { readRequestBody } from '../exchange/body.ts';
+import type { Principal } from '../../services/node-services.ts';
 import type { HttpExchange } from '../exchange/exchange.ts';
+import { readRequestBody } from '../exchange/request-body.ts';
 import { sendJsonResponse } from '../exchange/respond.ts';
-import { ownJsonField, parseRequestJson, requireJsonObject } from '../input/json-guard.ts';
-import { parseQueryString } from '../input/query.ts';
+import { parseQueryString } from '../input/query-parameters.ts';
+import { ownJsonField, parseRequestJson, requireJsonObject } from '../input/request-json.ts';
+import { setCookieHeaderFor } from '../request/access-control.ts';
 import { proxyPathPrefixOf, warnOfCrossSiteCookie } from '../request/browser-guard.ts';
-import { setCookieHeaderFor } from '../request/gate.ts';
 
 const signInBytesMax = 8_192;
 const signInDepthMax = 4;

@@ -13,9 +13,9 @@ import {
   refuseLoneSurrogates,
   writtenRevisionOrThrow,
 } from '../documents/document-input.ts';
-import { readRequestBody, requireJsonContentType } from '../exchange/body.ts';
 import type { HttpExchange } from '../exchange/exchange.ts';
-import { ownJsonField, parseRequestJson, requireJsonObject } from '../input/json-guard.ts';
+import { readRequestBody, requireJsonContentType } from '../exchange/request-body.ts';
+import { ownJsonField, parseRequestJson, requireJsonObject } from '../input/request-json.ts';
 import { sendDocumentWriteResponse } from './document-writing.ts';
 
 export async function handleSignUp(exchange: HttpExchange, users: Database): Promise<void> {

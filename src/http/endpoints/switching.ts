@@ -4,13 +4,13 @@ import type { Database } from '../../database/database.ts';
 import type { EndedStrategySwitch, ReplicationStrategyChoice } from '../../database/model.ts';
 import type { ConflictResolverSetting } from '../../database/settings.ts';
 import { failure } from '../../errors/errors.ts';
-import type { ActiveTask, NodeServices } from '../../services/services.ts';
+import type { ActiveTask, NodeServices } from '../../services/node-services.ts';
 import type { StrategySwitchRequest, StrategySwitchServices, StrategySwitchSurvey } from '../../services/switching.ts';
 import type { HttpExchange } from '../exchange/exchange.ts';
 import { sendJsonResponse } from '../exchange/respond.ts';
 import { replicationSettingsToJson, replicationWithResolverToJson } from '../input/replication-parameters.ts';
-import { requireDatabaseAccessLevel } from '../request/gate.ts';
-import { describeGuaranteeChanges, type StrategyGuarantees } from './switch-promises.ts';
+import { requireDatabaseAccessLevel } from '../request/access-control.ts';
+import { describeGuaranteeChanges, type StrategyGuarantees } from './switch-guarantees.ts';
 
 export async function handleBeginStrategySwitch(
   exchange: HttpExchange,

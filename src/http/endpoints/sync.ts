@@ -17,18 +17,18 @@ import {
 } from '../../document/synced-document.ts';
 import { failure } from '../../errors/errors.ts';
 import type { Tenant } from '../../runtime/time-slices.ts';
-import { TimeLimitedSelector } from '../../selectors/shared-selector.ts';
+import { TimeLimitedSelector } from '../../selectors/time-limited-selector.ts';
+import { createRemovedDocumentLookup } from '../devices/removed-documents.ts';
 import {
   type DeviceSyncPosition,
   decideDeviceSyncStart,
   formatSyncPosition,
   initialSyncPosition,
 } from '../devices/sync-position.ts';
-import { createRemovedDocumentLookup } from '../devices/traces.ts';
-import { readJsonObjectBody } from '../exchange/body.ts';
 import type { HttpExchange } from '../exchange/exchange.ts';
-import { StreamedResponse } from '../exchange/streamed-answer.ts';
-import { checkParameterSize, ownJsonField, sizeCheckedBodyParameters } from '../input/json-guard.ts';
+import { readJsonObjectBody } from '../exchange/request-body.ts';
+import { StreamedResponse } from '../exchange/streamed-response.ts';
+import { checkParameterSize, ownJsonField, sizeCheckedBodyParameters } from '../input/request-json.ts';
 import { databaseInstanceStartTime } from '../request/database-instance.ts';
 import { requireDeviceUserSignedIn } from '../request/device-user.ts';
 

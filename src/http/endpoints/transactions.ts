@@ -10,7 +10,7 @@ import { checkDocumentId } from '../../document/document.ts';
 import { keysInSourceOrder } from '../../document/json/json-values.ts';
 import { failure } from '../../errors/errors.ts';
 import { yieldIfTimeSliceOver } from '../../runtime/time-slices.ts';
-import type { ClientJsonDocument } from '../../services/services.ts';
+import type { ClientJsonDocument } from '../../services/node-services.ts';
 import {
   admitDocumentWrite,
   buildDocumentEdit,
@@ -20,13 +20,13 @@ import {
   refuseLoneSurrogates,
   storeAttachments,
 } from '../documents/document-input.ts';
-import { canonicalizeLargeDocument } from '../documents/long-documents.ts';
+import { canonicalizeLargeDocument } from '../documents/large-documents.ts';
 import { refuseTooManyRevisions } from '../documents/touched-revisions.ts';
-import { withDocumentsFromBody } from '../exchange/arriving-documents.ts';
-import { requireJsonContentType } from '../exchange/body.ts';
+import { withDocumentsFromBody } from '../exchange/attachment-spooler.ts';
 import type { HttpExchange } from '../exchange/exchange.ts';
+import { requireJsonContentType } from '../exchange/request-body.ts';
 import { sendJsonResponse } from '../exchange/respond.ts';
-import { checkParameterSize, ownJsonField, requireJsonObject } from '../input/json-guard.ts';
+import { checkParameterSize, ownJsonField, requireJsonObject } from '../input/request-json.ts';
 import { idempotencyKeyOf } from '../request/idempotency.ts';
 
 export async function handleTransaction(exchange: HttpExchange, database: Database): Promise<void> {

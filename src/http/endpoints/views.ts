@@ -18,12 +18,12 @@ import type {
   ReducedViewRow,
   ReduceFunctionSource,
 } from '../../services/indexes.ts';
-import { attachmentStubsOnly, type DocumentResponseOptions, streamDocument } from '../documents/document-answer.ts';
+import { attachmentStubsOnly, type DocumentResponseOptions, streamDocument } from '../documents/document-response.ts';
 import type { HttpExchange } from '../exchange/exchange.ts';
-import { readMultiQueryParameters, readQueryParameters } from '../exchange/requested-queries.ts';
+import { readMultiQueryParameters, readQueryParameters } from '../exchange/read-query-parameters.ts';
 import { sendJsonResponse } from '../exchange/respond.ts';
-import { type StreamedResponse, startStreamedResponse } from '../exchange/streamed-answer.ts';
-import type { QueryParameters } from '../input/query.ts';
+import { type StreamedResponse, startStreamedResponse } from '../exchange/streamed-response.ts';
+import type { QueryParameters } from '../input/query-parameters.ts';
 import { parseViewQuery, type ViewQuery } from '../input/view-query.ts';
 import { loadDesignDocumentViews, type MapReduceView } from '../views/design-views.ts';
 

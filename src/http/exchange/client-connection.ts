@@ -16,7 +16,7 @@ import { Duplex } from 'node:stream';
 import { assert } from '../../errors/errors.ts';
 import { isEventLoopOverdue, queueForNextTimeSlice, type Tenant } from '../../runtime/time-slices.ts';
 import type { ClientSocket, RequestResponsePair } from '../memory/client-socket.ts';
-import { endsWithBlankLine, findEndOfChunkedBody, findEndOfHttpHead, isLineBreakByte } from './request-ends.ts';
+import { endsWithBlankLine, findEndOfChunkedBody, findEndOfHttpHead, isLineBreakByte } from './request-boundaries.ts';
 
 const noBytes: Buffer = Buffer.alloc(0);
 /** The socket is read until so many bytes wait, so that the node hears when the client leaves. */

@@ -1,7 +1,7 @@
 /** Cross-origin requests, as configured: preflights and the headers of ordinary answers. */
 
 import { isLoopbackHost } from '../../config/config.ts';
-import type { CorsSettings } from '../../services/services.ts';
+import type { CorsSettings } from '../../services/node-services.ts';
 import type { HttpExchange } from './exchange.ts';
 
 const exposedHeaders =

@@ -4,25 +4,25 @@ import { isUtf8 } from 'node:buffer';
 import type { IncomingMessage, ServerResponse } from 'node:http';
 import { peerProofHeader } from '../../access/peer-proof.ts';
 import type { Database } from '../../database/database.ts';
-import type { DocumentReader } from '../../database/reading/joined-reads.ts';
-import type { DatabaseWriteOptions } from '../../database/writing/writes.ts';
+import type { DocumentReader } from '../../database/reading/overlay-reads.ts';
+import type { DatabaseWriteOptions } from '../../database/writing/write-path.ts';
 import { failure, type TercetError } from '../../errors/errors.ts';
-import type { SessionPosition } from '../../replication/session-marks.ts';
+import type { SessionPosition } from '../../replication/session-positions.ts';
 import type { Tenant } from '../../runtime/time-slices.ts';
-import type { LeadershipServices, NodeServices, Principal } from '../../services/services.ts';
-import { parseRequestUrl } from '../input/path.ts';
-import { parseQueryString, type QueryParameters } from '../input/query.ts';
-import type { ResponseMemoryLimiter } from '../memory/answer-memory.ts';
+import type { LeadershipServices, NodeServices, Principal } from '../../services/node-services.ts';
+import { parseQueryString, type QueryParameters } from '../input/query-parameters.ts';
+import { parseRequestUrl } from '../input/request-url.ts';
 import type { RequestBodyMemoryLimiter } from '../memory/body-memory.ts';
-import type { CompressionLimiter } from '../memory/compressors.ts';
-import type { AttachmentSpooler } from './arriving-documents.ts';
+import type { CompressionLimiter } from '../memory/compression-limiter.ts';
+import type { ResponseMemoryLimiter } from '../memory/response-memory.ts';
+import type { AccessRevocationMonitor, InFlightAccessGrant } from './access-revocation.ts';
+import type { AttachmentSpooler } from './attachment-spooler.ts';
 import { clientConnectionOf, type ReleasedSocket } from './client-connection.ts';
-import type { FairConnectionLimiter } from './connection-shares.ts';
-import type { ConnectionDrainer } from './connections.ts';
-import type { HttpCounters } from './counters.ts';
-import type { DatabaseUpdatesFeed } from './database-updates.ts';
+import type { ConnectionDrainer } from './connection-drainer.ts';
+import type { FairConnectionLimiter } from './connection-limiter.ts';
+import type { DatabaseUpdatesFeed } from './database-updates-feed.ts';
 import type { RequestForwarder } from './forwarder.ts';
-import type { AccessRevocationMonitor, InFlightAccessGrant } from './grants.ts';
+import type { HttpCounters } from './http-counters.ts';
 
 /** The parts that all exchanges of one server share. */
 export interface HttpServerState {
@@ -78,7 +78,7 @@ export interface RequestHandlingOptions {
   readonly position?: () => string;
   /** The marks of the data that the request has read or written. Undefined: the feed of this replica has all of it. */
   readonly sessionPositions?: ((database: Database) => readonly SessionPosition[] | undefined) | undefined;
-  /** The request can be sent again: if its handler cannot do it here, the leader does. See at-leader.ts. */
+  /** The request can be sent again: if its handler cannot do it here, the leader does. See leader-forwarding.ts. */
   readonly isRepeatable?: boolean | undefined;
   /** Who leads the database, if the request needs its leader. */
   readonly leadership?: LeadershipServices | undefined;
@@ -92,7 +92,7 @@ export type RequestRoutingResult = RequestHandlingOptions | 'answered';
 /** The kind of access that a request needs to a database. */
 export type ReadWriteIntent = 'read' | 'write' | 'neither';
 
-/** Watches bodies while they arrive; see body.ts. */
+/** Watches bodies while they arrive; see request-body.ts. */
 export interface SlowBodyWatchdog {
   watch(arrival: BodyUploadProgress): void;
   forget(arrival: BodyUploadProgress): void;

@@ -25,21 +25,21 @@
 import { type ClientRequest, Agent as HttpAgent, request as httpRequest, type IncomingMessage } from 'node:http';
 import { Agent as HttpsAgent, request as httpsRequest } from 'node:https';
 import { formatOnBehalfOfHeader, onBehalfOfHeader } from '../../access/on-behalf-of.ts';
-import { databaseSwitchedError } from '../../database/gate.ts';
+import { databaseSwitchedError } from '../../database/write-gate.ts';
 import { failure, TercetError } from '../../errors/errors.ts';
-import { defaultTlsConnectOptions, type TlsConnectOptionsSource } from '../../runtime/certificates.ts';
-import { sharedDnsLookup } from '../../runtime/name-lookups.ts';
+import { sharedDnsLookup } from '../../runtime/dns-lookups.ts';
 import type { Clock } from '../../runtime/ports.ts';
-import { TimerGroup } from '../../runtime/timers.ts';
-import type { LeadershipServices } from '../../services/services.ts';
-import { formatUrlPath } from '../input/path.ts';
-import { hasRequestBody, hasUnbufferedBody } from './body.ts';
+import { TimerGroup } from '../../runtime/timer-group.ts';
+import { defaultTlsConnectOptions, type TlsConnectOptionsSource } from '../../runtime/tls-certificates.ts';
+import type { LeadershipServices } from '../../services/node-services.ts';
+import { formatUrlPath } from '../input/request-url.ts';
 import {
   clientDisconnectedError,
   forwardedByNodeHeader,
   type HttpExchange,
   routedDatabaseReferenceHeader,
 } from './exchange.ts';
+import { hasRequestBody, hasUnbufferedBody } from './request-body.ts';
 import { leaderAddressHeader, writeResponseHead } from './respond.ts';
 
 /** How long a replaced leader may take to report the outcome of a request itself. */

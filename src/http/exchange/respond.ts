@@ -1,12 +1,12 @@
-/** Sends answers: whole ones in a single write, errors in CouchDB's shape. streamed-answer.ts sends longer ones. */
+/** Sends answers: whole ones in a single write, errors in CouchDB's shape. streamed-response.ts sends longer ones. */
 
 import { gzip } from 'node:zlib';
 import { type FailedWriteOutcome, failure, TercetError } from '../../errors/errors.ts';
-import { hasRequestBody, lingerThenCloseSocket } from './body.ts';
 import { corsResponseHeaders } from './cors.ts';
-import { countLimitRefusal, countResponseStatus, recordRequestLatency } from './counters.ts';
 import { matchesEntityTag } from './entity-tag.ts';
 import { clientDisconnectedError, type HttpExchange } from './exchange.ts';
+import { countLimitRefusal, countResponseStatus, recordRequestLatency } from './http-counters.ts';
+import { hasRequestBody, lingerThenCloseSocket } from './request-body.ts';
 
 /** A smaller answer fits into a few packets, and compressing it costs more than it saves. */
 const gzipBytesMin = 4_096;

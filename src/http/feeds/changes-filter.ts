@@ -2,24 +2,24 @@
 
 import { limits } from '../../config/config.ts';
 import type { Database } from '../../database/database.ts';
-import { buildFilterFunctionRequest } from '../../database/feed/function-request.ts';
+import { buildFilterFunctionRequest } from '../../database/feed/filter-request.ts';
 import type { ChangesFilter } from '../../database/model.ts';
 import { renderDocument } from '../../document/document.ts';
 import { parseFieldPath } from '../../document/json/field-paths.ts';
 import { failure } from '../../errors/errors.ts';
 import { runInTimeSlices } from '../../runtime/time-slices.ts';
-import type { ProjectedFieldPaths } from '../../selectors/selector-work.ts';
-import { TimeLimitedSelector } from '../../selectors/shared-selector.ts';
-import { type ChangesFilterName, parseChangesFilterName } from '../../services/functions.ts';
-import type { ClientJsonDocument } from '../../services/services.ts';
+import type { ProjectedFieldPaths } from '../../selectors/selector-evaluator.ts';
+import { TimeLimitedSelector } from '../../selectors/time-limited-selector.ts';
+import { type ChangesFilterName, parseChangesFilterName } from '../../services/design-functions.ts';
+import type { ClientJsonDocument } from '../../services/node-services.ts';
 import type { HttpExchange } from '../exchange/exchange.ts';
-import { checkParameterSize, ownJsonField, requireJsonObject } from '../input/json-guard.ts';
 import {
   jsonQueryParameter,
   mergeQueryParameters,
   type QueryParameters,
   queryParametersOfBody,
-} from '../input/query.ts';
+} from '../input/query-parameters.ts';
+import { checkParameterSize, ownJsonField, requireJsonObject } from '../input/request-json.ts';
 
 const secretHeaders = /^(?:authorization|cookie|x-auth-couchdb-token|tercet-.*)$/;
 

@@ -9,13 +9,13 @@
  * `timeout` limits how long a feed waits for something to happen. Rows that exist are sent however long it takes to find them.
  */
 
-import { callAfterTokenExpiry } from '../../access/token-end.ts';
+import { callAfterTokenExpiry } from '../../access/token-expiry.ts';
 import { limits } from '../../config/config.ts';
 import { failure } from '../../errors/errors.ts';
 import { queueForNextTimeSlice } from '../../runtime/time-slices.ts';
 import { clientDisconnectedError, type HttpExchange } from '../exchange/exchange.ts';
-import { type StreamedResponse, startStreamedResponse } from '../exchange/streamed-answer.ts';
-import { integerQueryParameter, type QueryParameters } from '../input/query.ts';
+import { type StreamedResponse, startStreamedResponse } from '../exchange/streamed-response.ts';
+import { integerQueryParameter, type QueryParameters } from '../input/query-parameters.ts';
 
 /** More frequent heartbeats have no use. */
 const heartbeatMsMin = 10;

@@ -5,9 +5,14 @@
 
 import type { AckSettings } from '../../database/model.ts';
 import { defaultAckSettings } from '../../database/replication-default.ts';
-import type { RequestedAck } from '../../database/writing/writes.ts';
-import { type ParameterSource, parameterSourceOfQuery, readEnumParameter, readIntegerParameter } from './parameters.ts';
-import type { QueryParameters } from './query.ts';
+import type { RequestedAck } from '../../database/writing/write-path.ts';
+import {
+  type ParameterSource,
+  parameterSourceOfQuery,
+  readEnumParameter,
+  readIntegerParameter,
+} from './parameter-source.ts';
+import type { QueryParameters } from './query-parameters.ts';
 
 const policies: readonly AckSettings['policy'][] = ['async', 'semi-sync', 'sync'];
 const timeoutActions: readonly AckSettings['onTimeout'][] = ['block', 'degrade', 'fail'];

@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest';
 import { clampIdRange, parseDocumentIdRange } from './id-range.ts';
-import { parseQueryString } from './query.ts';
+import { parseQueryString } from './query-parameters.ts';
 
 const range = (query: string) => parseDocumentIdRange(parseQueryString(query));
 const up = { kind: 'range', descending: false, inclusiveEnd: true };

@@ -9,7 +9,7 @@ import {
   type QueryParameters,
   queryFlagDefaultTrue,
   rangeBoundParameterNames,
-} from './query.ts';
+} from './query-parameters.ts';
 
 export type DocumentIdRange =
   | { readonly kind: 'nothing' }

@@ -3,15 +3,20 @@
  * single values can be set beside it.
  */
 
+import { inferDesiredReplicaCount } from '../../leaderless/core/desired-replica-count.ts';
 import type { LeaderlessPreset, LeaderlessSettings } from '../../leaderless/core/leaderless-settings.ts';
 import {
   defaultLeaderlessTimeouts,
   defaultReplicationFactor,
   leaderlessPresets,
 } from '../../leaderless/core/presets.ts';
-import { inferDesiredReplicaCount } from '../../leaderless/core/wanted-owners.ts';
 import { majoritySizeOf } from '../../replication/quorum.ts';
-import { type ParameterSource, readBooleanParameter, readEnumParameter, readIntegerParameter } from './parameters.ts';
+import {
+  type ParameterSource,
+  readBooleanParameter,
+  readEnumParameter,
+  readIntegerParameter,
+} from './parameter-source.ts';
 
 const presetDefault: LeaderlessPreset = 'dynamo';
 const presetNames = Object.keys(leaderlessPresets) as readonly LeaderlessPreset[];

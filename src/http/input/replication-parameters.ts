@@ -4,15 +4,15 @@ import { isPullReplicated, type ReplicationStrategyName, replicationStrategyName
 import type { ReplicationStrategyChoice } from '../../database/model.ts';
 import type { ConflictResolverSetting } from '../../database/settings.ts';
 import { failure } from '../../errors/errors.ts';
-import type { ClientJsonDocument } from '../../services/services.ts';
+import type { ClientJsonDocument } from '../../services/node-services.ts';
 import { ackParameterNames, ackSettingsToJson, parseAckSettings } from './ack-parameters.ts';
 import {
   leaderlessParameterNames,
   leaderlessSettingsToJson,
   parseLeaderlessSettings,
 } from './leaderless-parameters.ts';
-import { type ParameterSource, readEnumParameter } from './parameters.ts';
-import type { QueryParameters } from './query.ts';
+import { type ParameterSource, readEnumParameter } from './parameter-source.ts';
+import type { QueryParameters } from './query-parameters.ts';
 
 const settingNames: Readonly<Record<ReplicationStrategyName, readonly string[]>> = {
   'multi-leader': ['resolver'],

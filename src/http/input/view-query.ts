@@ -12,7 +12,7 @@ import {
   type QueryParameters,
   queryFlagDefaultTrue,
   rangeBoundParameterNames,
-} from './query.ts';
+} from './query-parameters.ts';
 
 export interface ViewQuery {
   /** One range for each key of the request, or a single range. */

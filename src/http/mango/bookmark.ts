@@ -4,7 +4,7 @@
  */
 
 import { failure } from '../../errors/errors.ts';
-import { formatValueForError } from './request-members.ts';
+import { formatValueForError } from './request-fields.ts';
 
 export interface PaginationBookmark {
   /** The id of the last document on the page. */

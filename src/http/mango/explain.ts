@@ -3,10 +3,10 @@
 import type { Database } from '../../database/database.ts';
 import { TercetError } from '../../errors/errors.ts';
 import { matchesIndexName, type QueryPlan } from '../../query/mango/planner.ts';
-import type { QueryExplainAnalysis } from '../../selectors/selector-work.ts';
+import type { QueryExplainAnalysis } from '../../selectors/selector-evaluator.ts';
 import type { HttpExchange } from '../exchange/exchange.ts';
 import { sendJsonResponse } from '../exchange/respond.ts';
-import { chooseQueryPlan, formatCreateIndexRequest } from './chosen-plan.ts';
+import { chooseQueryPlan, formatCreateIndexRequest } from './choose-plan.ts';
 import { type MangoFindRequest, readMangoFindRequest } from './find-request.ts';
 import {
   allDocsIndexJson,

@@ -5,11 +5,11 @@ import { parseFieldPath } from '../../document/json/field-paths.ts';
 import { isJsonObject, type JsonObject } from '../../document/json/json-values.ts';
 import { failure } from '../../errors/errors.ts';
 import type { MangoIndexName } from '../../query/mango/planner.ts';
-import type { QueryPlanOptions } from '../../selectors/selector-work.ts';
-import { TimeLimitedSelector } from '../../selectors/shared-selector.ts';
-import { readJsonObjectBody } from '../exchange/body.ts';
+import type { QueryPlanOptions } from '../../selectors/selector-evaluator.ts';
+import { TimeLimitedSelector } from '../../selectors/time-limited-selector.ts';
 import type { HttpExchange } from '../exchange/exchange.ts';
-import { ownJsonField, sizeCheckedBodyParameters } from '../input/json-guard.ts';
+import { readJsonObjectBody } from '../exchange/request-body.ts';
+import { ownJsonField, sizeCheckedBodyParameters } from '../input/request-json.ts';
 import { decodePaginationBookmark, type PaginationBookmark } from './bookmark.ts';
 import {
   formatValueForError,
@@ -18,7 +18,7 @@ import {
   readIntegerField,
   readRequiredField,
   refuseUnknownFields,
-} from './request-members.ts';
+} from './request-fields.ts';
 
 const limitDefault = 25;
 const knownFields = [

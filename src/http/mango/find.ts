@@ -3,15 +3,15 @@
 import type { Database } from '../../database/database.ts';
 import { parseFieldPath } from '../../document/json/field-paths.ts';
 import type { QueryPlan } from '../../query/mango/planner.ts';
-import { renderDocumentForReader } from '../documents/document-answer.ts';
+import { renderDocumentForReader } from '../documents/document-response.ts';
 import type { HttpExchange } from '../exchange/exchange.ts';
 import type { FlatHeaderList } from '../exchange/respond.ts';
-import { type StreamedResponse, startStreamedResponse } from '../exchange/streamed-answer.ts';
+import { type StreamedResponse, startStreamedResponse } from '../exchange/streamed-response.ts';
 import { encodePaginationBookmark, type PaginationBookmark } from './bookmark.ts';
-import { chooseQueryPlan, formatIndexName, formatMissingIndexRequests, planUsesNamedIndex } from './chosen-plan.ts';
+import { chooseQueryPlan, formatIndexName, formatMissingIndexRequests, planUsesNamedIndex } from './choose-plan.ts';
 import { type MangoFindRequest, readMangoFindRequest } from './find-request.ts';
-import { type MangoExecutionStats, type MangoQueryExecution, scanQueryCandidates } from './found-documents.ts';
 import { loadMangoIndexesWithinLimit } from './index-documents.ts';
+import { type MangoExecutionStats, type MangoQueryExecution, scanQueryCandidates } from './scan-candidates.ts';
 
 /** Above this number of documents read for each result, CouchDB adds a warning. */
 const readForEachMax = 10;

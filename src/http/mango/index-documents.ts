@@ -10,17 +10,17 @@
 
 import { limits } from '../../config/config.ts';
 import type { Database } from '../../database/database.ts';
-import { indexFieldOrderOf } from '../../document/index-definition.ts';
+import { indexFieldOrderOf } from '../../document/index-field-order.ts';
 import { parseFieldPath } from '../../document/json/field-paths.ts';
 import { isJsonObject, type JsonObject } from '../../document/json/json-values.ts';
 import { failure, TercetError } from '../../errors/errors.ts';
 import type { MangoIndex } from '../../query/mango/planner.ts';
 import { yieldIfTimeSliceOver } from '../../runtime/time-slices.ts';
-import { TimeLimitedSelector } from '../../selectors/shared-selector.ts';
+import { TimeLimitedSelector } from '../../selectors/time-limited-selector.ts';
 import type { DesignDocumentIndexes, IndexDefinition } from '../../services/indexes.ts';
 import type { HttpExchange } from '../exchange/exchange.ts';
-import { ownJsonField, requireJsonObject } from '../input/json-guard.ts';
-import { type MangoSortSpec, parseMangoSortSpec } from './request-members.ts';
+import { ownJsonField, requireJsonObject } from '../input/request-json.ts';
+import { type MangoSortSpec, parseMangoSortSpec } from './request-fields.ts';
 
 export const mangoDesignLanguage = 'query';
 

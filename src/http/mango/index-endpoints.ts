@@ -7,13 +7,12 @@ import type { EditOutcome } from '../../database/model.ts';
 import { checkDocumentId } from '../../document/document.ts';
 import { canonicalJson } from '../../document/json/canonical-json.ts';
 import { parseFieldPath } from '../../document/json/field-paths.ts';
-import { parseLosslessJson } from '../../document/json/json-text.ts';
 import { isJsonObject, type JsonObject, keysInSourceOrder } from '../../document/json/json-values.ts';
+import { parseLosslessJson } from '../../document/json/lossless-json.ts';
 import { failure, TercetError } from '../../errors/errors.ts';
 import { normalizeSelector } from '../../query/mango/normal-selector.ts';
 import { yieldIfTimeSliceOver } from '../../runtime/time-slices.ts';
-import { TimeLimitedSelector } from '../../selectors/shared-selector.ts';
-import { limitSystemDocumentSize } from '../documents/definitions.ts';
+import { TimeLimitedSelector } from '../../selectors/time-limited-selector.ts';
 import { validateDesignDocument } from '../documents/design-document.ts';
 import {
   admitDocumentWrite,
@@ -21,12 +20,13 @@ import {
   parseIncomingDocument,
   writtenRevisionOrThrow,
 } from '../documents/document-input.ts';
-import { readJsonObjectBody } from '../exchange/body.ts';
+import { limitSystemDocumentSize } from '../documents/system-document-size.ts';
 import type { HttpExchange } from '../exchange/exchange.ts';
+import { readJsonObjectBody } from '../exchange/request-body.ts';
 import { sendJsonResponse, toErrorJson } from '../exchange/respond.ts';
-import { streamJsonList } from '../exchange/streamed-answer.ts';
-import { checkParameterSize, ownJsonField, requireJsonObject } from '../input/json-guard.ts';
-import { integerQueryParameter } from '../input/query.ts';
+import { streamJsonList } from '../exchange/streamed-response.ts';
+import { integerQueryParameter } from '../input/query-parameters.ts';
+import { checkParameterSize, ownJsonField, requireJsonObject } from '../input/request-json.ts';
 import { toDesignDocumentId } from './find-request.ts';
 import {
   allDocsIndexJson,
@@ -45,7 +45,7 @@ import {
   readRequiredField,
   readStringField,
   refuseUnknownFields,
-} from './request-members.ts';
+} from './request-fields.ts';
 
 /** Attempts of a write that conflicts with other writes to the same design document. */
 const attemptsMax = 5;

@@ -5,7 +5,7 @@
  */
 
 import type { Database } from '../../database/database.ts';
-import { couchInstanceStartTimeOf, identityForInstanceStartTime } from '../../database/instance.ts';
+import { couchInstanceStartTimeOf, identityForInstanceStartTime } from '../../database/instance-start-time.ts';
 import { sha256Digest128 } from '../../runtime/digest.ts';
 import type { HttpExchange } from '../exchange/exchange.ts';
 

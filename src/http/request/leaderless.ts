@@ -13,11 +13,11 @@
  */
 
 import type { Database } from '../../database/database.ts';
-import type { QuorumWriteReceipt, RequestedQuorum } from '../../database/writing/writes.ts';
+import type { QuorumWriteReceipt, RequestedQuorum } from '../../database/writing/write-path.ts';
 import { failure, type TercetError } from '../../errors/errors.ts';
-import type { SessionPosition } from '../../replication/session-marks.ts';
+import type { SessionPosition } from '../../replication/session-positions.ts';
 import type { LeaderlessPlacement, LeaderlessServices, QuorumReadResult } from '../../services/leaderless-services.ts';
-import type { ClusterServices } from '../../services/services.ts';
+import type { ClusterServices } from '../../services/node-services.ts';
 import {
   defaultRequestHandling,
   forwardedByNodeHeader,
@@ -27,9 +27,9 @@ import {
   type RequestRoutingResult,
   writeAckHeaders,
 } from '../exchange/exchange.ts';
-import { parameterSourceOfQuery, readEnumParameter, readIntegerParameter } from '../input/parameters.ts';
-import { bufferBodyIfSmall } from './at-leader.ts';
-import { withSessionConsistency } from './session.ts';
+import { parameterSourceOfQuery, readEnumParameter, readIntegerParameter } from '../input/parameter-source.ts';
+import { bufferBodyIfSmall } from './leader-forwarding.ts';
+import { withSessionConsistency } from './session-consistency.ts';
 
 /** Endpoints that give the same answer on all nodes, or that concern one node only. */
 const anyNodeEndpoints: ReadonlySet<string> = new Set([

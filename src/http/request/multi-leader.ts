@@ -1,7 +1,7 @@
 /** Prepares a request to a multi-leader database: a write needs another node that will copy it. */
 
 import { failure } from '../../errors/errors.ts';
-import type { ClusterServices } from '../../services/services.ts';
+import type { ClusterServices } from '../../services/node-services.ts';
 import {
   defaultRequestHandling,
   type HttpExchange,

@@ -4,14 +4,14 @@
  * has happened and its body is still there.
  *
  * It begins anew on the node that its client asked. So a node that gets a request which was forwarded under a former strategy
- * sends it back (settling.ts): its own answer could show revisions and a feed that the client's node does not have.
+ * sends it back (strategy-routing.ts): its own answer could show revisions and a feed that the client's node does not have.
  */
 
 import { leaderWaitTimeoutMs } from '../../config/config.ts';
 import { TercetError } from '../../errors/errors.ts';
-import { awaitWithTimeout } from '../../runtime/within.ts';
-import { hasUnbufferedBody } from '../exchange/body.ts';
+import { awaitWithTimeout } from '../../runtime/timeouts.ts';
 import { defaultRequestHandling, type HttpExchange } from '../exchange/exchange.ts';
+import { hasUnbufferedBody } from '../exchange/request-body.ts';
 import { awaitStrategySwitchOutcome } from './switching.ts';
 
 type Outcome = void | Promise<void>;

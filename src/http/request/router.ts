@@ -7,14 +7,11 @@ import type { Database } from '../../database/database.ts';
 import { isSystemDatabase } from '../../database/databases.ts';
 import { failure } from '../../errors/errors.ts';
 import { yieldIfTimeSliceOver } from '../../runtime/time-slices.ts';
-import type { ClusterServices, Principal } from '../../services/services.ts';
-import { tooManyConnectionsError } from '../exchange/connection-shares.ts';
+import type { ClusterServices, Principal } from '../../services/node-services.ts';
+import { tooManyConnectionsError } from '../exchange/connection-limiter.ts';
 import { corsPreflightHeaders } from '../exchange/cors.ts';
 import type { HttpExchange, RequestRoutingResult } from '../exchange/exchange.ts';
 import { sendEmptyResponse, sendErrorResponse } from '../exchange/respond.ts';
-import { handleOrForwardToLeader } from './at-leader.ts';
-import { catchUpBeforeDenyingAccess } from './current-refusal.ts';
-import { requireDeviceUserSignedIn } from './device-user.ts';
 import {
   authenticateRequest,
   authorizeDatabaseRequest,
@@ -24,10 +21,13 @@ import {
   requireServerAccessLevel,
   type ServerAccessLevel,
   setRequestPrincipal,
-} from './gate.ts';
-import { abortRequestIfAccessRevoked } from './open-rights.ts';
+} from './access-control.ts';
+import { catchUpBeforeDenyingAccess } from './catch-up-rights.ts';
+import { requireDeviceUserSignedIn } from './device-user.ts';
+import { handleOrForwardToLeader } from './leader-forwarding.ts';
 import { retryIfReplicaReplaced } from './replaced-replica.ts';
-import { readWriteIntentOf, routeByStrategy } from './settling.ts';
+import { abortRequestIfAccessRevoked } from './revoke-open-requests.ts';
+import { readWriteIntentOf, routeByStrategy } from './strategy-routing.ts';
 import { handleDuringStrategySwitch } from './switching.ts';
 import { beginWriteTrace, traceRequestHeader } from './tracing.ts';
 

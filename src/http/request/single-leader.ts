@@ -11,10 +11,10 @@
 import { formatOnBehalfOfHeader } from '../../access/on-behalf-of.ts';
 import { leaderWaitTimeoutMs } from '../../config/config.ts';
 import { lateRevisionsHeader } from '../../database/writing/late-revision.ts';
-import type { WriteAckReceipt } from '../../database/writing/writes.ts';
+import type { WriteAckReceipt } from '../../database/writing/write-path.ts';
 import { type ErrorSubcode, failure, TercetError } from '../../errors/errors.ts';
-import { laterLogPosition } from '../../replication/position.ts';
-import type { GroupLogPosition, LeadershipServices } from '../../services/services.ts';
+import { laterLogPosition } from '../../replication/feed-position.ts';
+import type { GroupLogPosition, LeadershipServices } from '../../services/node-services.ts';
 import {
   defaultRequestHandling,
   forwardedByNodeHeader,
@@ -24,11 +24,11 @@ import {
   type RequestRoutingResult,
   writeAckHeaders,
 } from '../exchange/exchange.ts';
-import { explainLostQuorum } from '../exchange/silence.ts';
+import { explainLostQuorum } from '../exchange/unreachable-peers.ts';
 import { parseRequestedAck } from '../input/ack-parameters.ts';
-import { booleanQueryParameter, integerQueryParameter } from '../input/query.ts';
-import { awaitReadBarrier, bufferBodyIfSmall, forwardUnlessLeader, localCauseOfNoLeader } from './at-leader.ts';
-import { parseSessionHeader, sessionNotReachedMessage } from './session.ts';
+import { booleanQueryParameter, integerQueryParameter } from '../input/query-parameters.ts';
+import { awaitReadBarrier, bufferBodyIfSmall, forwardUnlessLeader, localCauseOfNoLeader } from './leader-forwarding.ts';
+import { parseSessionHeader, sessionNotReachedMessage } from './session-consistency.ts';
 
 /** @throws TercetError at once, even though other errors reject the promise */
 export function routeSingleLeaderRequest(

@@ -1,6 +1,6 @@
 import { expect, it, vi } from 'vitest';
 import { openTestDatabases } from '../../../test/support/memory-database.ts';
-import { databaseSwitchedError } from '../../database/gate.ts';
+import { databaseSwitchedError } from '../../database/write-gate.ts';
 import { failure } from '../../errors/errors.ts';
 import { handleDuringStrategySwitch } from './switching.ts';
 

@@ -8,13 +8,13 @@
  */
 
 import type { Database } from '../../database/database.ts';
-import { isDatabaseSwitchedError } from '../../database/gate.ts';
+import { isDatabaseSwitchedError } from '../../database/write-gate.ts';
 import { failure, TercetError } from '../../errors/errors.ts';
-import type { ClusterServices } from '../../services/services.ts';
-import { hasLargeRequestBody } from '../exchange/body.ts';
+import type { ClusterServices } from '../../services/node-services.ts';
 import type { HttpExchange } from '../exchange/exchange.ts';
-import { awaitReadBarrier } from './at-leader.ts';
-import { readWriteIntentOf } from './settling.ts';
+import { hasLargeRequestBody } from '../exchange/request-body.ts';
+import { awaitReadBarrier } from './leader-forwarding.ts';
+import { readWriteIntentOf } from './strategy-routing.ts';
 
 /** @param attempt settles the request and answers it */
 export async function handleDuringStrategySwitch(

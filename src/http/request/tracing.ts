@@ -3,7 +3,7 @@
 import { requireServerAdmin } from '../../access/database-security.ts';
 import { failure } from '../../errors/errors.ts';
 import { forwardedByNodeHeader, type HttpExchange } from '../exchange/exchange.ts';
-import { readWriteIntentOf } from './settling.ts';
+import { readWriteIntentOf } from './strategy-routing.ts';
 
 export const traceRequestHeader = 'tercet-trace';
 

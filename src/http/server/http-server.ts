@@ -9,7 +9,7 @@ import { createServer, type IncomingMessage, type Server, type ServerResponse } 
 import { type AddressInfo, type Server as Listener, Socket } from 'node:net';
 import { failure } from '../../errors/errors.ts';
 import { isEventLoopOverdue, prioritizeNewConnections, queueForNextTimeSlice } from '../../runtime/time-slices.ts';
-import type { PeerConnectionHandler } from '../../services/services.ts';
+import type { PeerConnectionHandler } from '../../services/node-services.ts';
 import {
   ClientConnection,
   type ClientConnectionHooks,
@@ -17,11 +17,11 @@ import {
   type ReleasedSocket,
   type SocketTransport,
 } from '../exchange/client-connection.ts';
-import { countHttpRequest, countLimitRefusal } from '../exchange/counters.ts';
 import type { HttpExchangeOptions, HttpServerState } from '../exchange/exchange.ts';
+import { countHttpRequest, countLimitRefusal } from '../exchange/http-counters.ts';
 import type { ClientSocket } from '../memory/client-socket.ts';
 import { endSocketWithError, invalidHttpError, respondToHttpParseError } from './client-errors.ts';
-import { forwardingHeadersBytesMax } from './head-size.ts';
+import { forwardingHeadersBytesMax } from './header-size.ts';
 import { httpKeepAliveMs, IdleConnectionTimeouts } from './idle-timeouts.ts';
 import { createTcpListener } from './listener.ts';
 import { requestedProtocolUpgrade } from './upgrades.ts';
@@ -56,7 +56,7 @@ export class HttpServer {
     };
     this.parser = createServer({
       maxHeaderSize: headerBytesMax + forwardingHeadersBytesMax,
-      // idle-timeouts.ts watches heads. body.ts watches bodies, because it can tell a slow sender from a large attachment.
+      // idle-timeouts.ts watches heads. request-body.ts watches bodies, because it can tell a slow sender from a large attachment.
       headersTimeout: 0,
       requestTimeout: 0,
       keepAliveTimeout: httpKeepAliveMs,

@@ -5,7 +5,7 @@
 
 import type { IncomingMessage } from 'node:http';
 import { isPeerUpgradeHeader } from '../../peers/peer-handshake.ts';
-import { hasRequestBody } from '../exchange/body.ts';
+import { hasRequestBody } from '../exchange/request-body.ts';
 
 const editorPath = /^\/[^/?]+\/_collaborate\//;
 

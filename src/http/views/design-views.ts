@@ -6,7 +6,7 @@ import { isJsonObject, type JsonObject } from '../../document/json/json-values.t
 import { failure } from '../../errors/errors.ts';
 import { yieldIfTimeSliceOver } from '../../runtime/time-slices.ts';
 import type { DesignDocumentIndexes, IndexDefinition, ReduceFunctionSource } from '../../services/indexes.ts';
-import { ownJsonField } from '../input/json-guard.ts';
+import { ownJsonField } from '../input/request-json.ts';
 import { mangoDesignLanguage, mangoIndexDefinitionOf, parseMangoIndexFromView } from '../mango/index-documents.ts';
 
 export interface MapReduceView {

@@ -4,7 +4,7 @@ import { existsSync, readFileSync } from 'node:fs';
 import { createRequire } from 'node:module';
 import { dirname, join } from 'node:path';
 import { gunzipSync } from 'node:zlib';
-import type { UnicodeCollationTable } from '../../query/text-order.ts';
+import type { UnicodeCollationTable } from '../../query/text-collation.ts';
 
 const manifest = createRequire(import.meta.url).resolve('tercet/package.json');
 

@@ -1,15 +1,15 @@
 /**
- * The list of a node's indexes. It gives index-work.ts the number of an index, and removes the indexes that nobody uses.
+ * The list of a node's indexes. It gives index-request-handler.ts the number of an index, and removes the indexes that nobody uses.
  *
  *     store: 0 0 0 0 │ database, incarnation, digest of the definition   → number of the index
  *            number  │ its rows: row-keys.ts
  */
 
-import { sandboxPolyfillsFor } from '../../functions/supplements.ts';
+import { sandboxPolyfillsFor } from '../../functions/polyfills.ts';
 import { sha256Digest128 } from '../../runtime/digest.ts';
 import type { IndexDefinition, ReduceFunctionSource } from '../../services/indexes.ts';
-import type { IndexLevelDb } from '../../store/plain-level.ts';
-import type { IndexedReplicaIdentity, IndexRequestOfKind } from '../questions.ts';
+import type { IndexLevelDb } from '../../store/index-leveldb.ts';
+import type { IndexedReplicaIdentity, IndexRequestOfKind } from '../thread-messages.ts';
 import { encodeUint32, indexKeyRange } from './row-keys.ts';
 
 const lastNumberKey = Buffer.of(0, 0, 0, 0);

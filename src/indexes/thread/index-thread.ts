@@ -4,10 +4,10 @@ import { workerData } from 'node:worker_threads';
 import { TercetError } from '../../errors/errors.ts';
 import { enableThreadSafepoints } from '../../runtime/safepoints.ts';
 import type { WorkerThreadData } from '../../runtime/thread.ts';
-import { serveThreadRequests } from '../../runtime/thread-port.ts';
-import { classifyLevelDbError, deleteIndexLevelDb } from '../../store/plain-level.ts';
-import { IndexNotOpenError, type IndexThreadError, type IndexThreadRequest } from '../questions.ts';
-import { IndexRequestHandler, type IndexThreadOptions } from './index-work.ts';
+import { serveThreadRequests } from '../../runtime/thread-server.ts';
+import { classifyLevelDbError, deleteIndexLevelDb } from '../../store/index-leveldb.ts';
+import { IndexNotOpenError, type IndexThreadError, type IndexThreadRequest } from '../thread-messages.ts';
+import { IndexRequestHandler, type IndexThreadOptions } from './index-request-handler.ts';
 
 const { data: options, state } = workerData as WorkerThreadData<IndexThreadOptions>;
 enableThreadSafepoints(state);

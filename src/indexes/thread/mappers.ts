@@ -1,11 +1,11 @@
-/** Turns documents into rows for batch-indexing.ts: by the map function of a view, or by the fields of a Mango index. */
+/** Turns documents into rows for index-batch-job.ts: by the map function of a view, or by the fields of a Mango index. */
 
 import { parseFieldPath, valueAtFieldPath } from '../../document/json/field-paths.ts';
 import { SandboxFault } from '../../functions/sandbox.ts';
 import { compileSelector } from '../../query/selector.ts';
 import { runInterruptibly } from '../../runtime/safepoints.ts';
 import type { IndexDefinition } from '../../services/indexes.ts';
-import type { EmittedViewRow } from './row-index.ts';
+import type { EmittedViewRow } from './row-store.ts';
 import type { CompiledSandboxFunction } from './user-reducer.ts';
 
 const rowsPerDocumentMax = 10_000;

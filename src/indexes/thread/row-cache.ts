@@ -2,10 +2,10 @@
  * The rows of stretches that queries have read lately, for all indexes of a node. A read from LevelDB goes to another thread and
  * back, which costs more than the rest of a short query.
  *
- * The key is the stretch itself. A change of its rows replaces that object (row-index.ts), so an entry is never out of date.
+ * The key is the stretch itself. A change of its rows replaces that object (row-store.ts), so an entry is never out of date.
  */
 
-import { findPartitionPoint } from './row-summaries.ts';
+import { findPartitionPoint } from './row-spans.ts';
 
 /** About the memory of a row beside the characters of its key and text. */
 const rowOverheadBytes = 64;

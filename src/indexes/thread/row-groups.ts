@@ -1,8 +1,8 @@
-/** Reduces the rows of a range to groups, for row-index.ts. A stretch that lies within one group gives its stored reduction. */
+/** Reduces the rows of a range to groups, for row-store.ts. A stretch that lies within one group gives its stored reduction. */
 
 import type { ReduceInputRow, ViewReducer } from '../../query/built-in-reduces.ts';
 import { type IndexKeyLayout, type IndexRowKeyRange, intersectKeyRanges, keyRangeContains } from './row-keys.ts';
-import { type IndexRowSpanList, parseIndexRow, type StoredIndexRows } from './row-summaries.ts';
+import { type IndexRowSpanList, parseIndexRow, type StoredIndexRows } from './row-spans.ts';
 
 export interface ReduceGroupingOptions {
   readonly descending: boolean;

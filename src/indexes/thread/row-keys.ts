@@ -1,5 +1,5 @@
 /**
- * The keys under which one index is stored, and ranges of them. row-index.ts reads and writes the entries.
+ * The keys under which one index is stored, and ranges of them. row-store.ts reads and writes the entries.
  *
  *     index 7 │ h                 header: the place in the changes feed that the index has reached
  *             │ d id              keys of the rows that a document has

@@ -3,7 +3,7 @@
 import { failure } from '../../errors/errors.ts';
 import { type JavaScriptSandbox, SandboxFault } from '../../functions/sandbox.ts';
 import type { ViewReducer } from '../../query/built-in-reduces.ts';
-import type { ReportIndexProgress } from '../questions.ts';
+import type { ReportIndexProgress } from '../thread-messages.ts';
 
 /** A longer reduction must be at most half as long as its input. Otherwise queries would carry whole documents. */
 const reductionLengthMin = 4_906;

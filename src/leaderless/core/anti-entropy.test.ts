@@ -26,7 +26,7 @@ import {
   MerkleSumArray,
   merkleBucketCount,
   merkleBucketOf,
-} from './hash-buckets.ts';
+} from './merkle-buckets.ts';
 
 /** A replica reduced to its revision graphs and their sums. */
 class Replica {

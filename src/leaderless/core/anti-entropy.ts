@@ -1,6 +1,6 @@
 /**
  * One round of anti-entropy with another replica, as the side that asks: compare, descend where there is a difference,
- * exchange what differs (Dynamo, §4.7). The tree is that of leaderless/core/hash-buckets.ts.
+ * exchange what differs (Dynamo, §4.7). The tree is that of leaderless/core/merkle-buckets.ts.
  *
  *     we                                       the other
  *     root 4a…                        ──►      equal                         the end, mostly: one message each way
@@ -20,7 +20,7 @@
  * Invariants:
  * 1. One effect is under way at a time, and every one but `end` is answered by one event.
  * 2. After a successful round the other replica has everything that was here when the round began, and this replica has
- *    everything that was there: each difference was fetched and sent. The horizon of tombstones.ts depends on it.
+ *    everything that was there: each difference was fetched and sent. The horizon of tombstone-horizon.ts depends on it.
  * 3. The options bound each question and each exchange.
  *
  * Left out: reading the tree and its buckets, bodies, the wire, and the times of rounds. Their pace is in token-bucket.ts.
@@ -37,7 +37,7 @@ import {
   type MerkleBucketEntry,
 } from './bucket-entries.ts';
 import type { DeletedDocumentGrave } from './graves.ts';
-import { merkleTreeFanOut } from './hash-buckets.ts';
+import { merkleTreeFanOut } from './merkle-buckets.ts';
 
 export type MerkleTreeRequest =
   | { readonly kind: 'root'; readonly root: string }

@@ -9,7 +9,7 @@ import {
   type MerkleBucketEntry,
 } from './bucket-entries.ts';
 import { createDocumentGrave } from './graves.ts';
-import { hashDocumentId } from './hash-buckets.ts';
+import { hashDocumentId } from './merkle-buckets.ts';
 
 function document(id: string, ...leaves: readonly string[]): MerkleBucketEntry {
   return { kind: 'document', id, leaves: leaves as readonly Revision[] };

@@ -13,7 +13,7 @@
 
 import type { DigestFunction, Revision } from '../../document/graph/revision.ts';
 import type { DeletedDocumentGrave } from './graves.ts';
-import { documentMerkleHash, hashDocumentId } from './hash-buckets.ts';
+import { documentMerkleHash, hashDocumentId } from './merkle-buckets.ts';
 
 /** The entries that add to a bucket's sum: documents, with their leaves as CouchDB's clients see them, and graves. */
 export type MerkleBucketEntry =

@@ -1,7 +1,13 @@
 import { expect, it } from 'vitest';
 import { sha256Digest128 } from '../../runtime/digest.ts';
 import { MerkleBucketSums } from './bucket-sums.ts';
-import { hashDocumentId, MerkleSumArray, merkleBucketCount, merkleBucketOf, merkleTreeFanOut } from './hash-buckets.ts';
+import {
+  hashDocumentId,
+  MerkleSumArray,
+  merkleBucketCount,
+  merkleBucketOf,
+  merkleTreeFanOut,
+} from './merkle-buckets.ts';
 
 it.each([0, 1, 5, 4_000, 6_000])('has at every level the sum of the %i contributions below', (count) => {
   const tree = new MerkleBucketSums();

@@ -1,5 +1,5 @@
 /**
- * The sums of all buckets of one hash tree (hash-buckets.ts), in memory that grows with the documents.
+ * The sums of all buckets of one hash tree (merkle-buckets.ts), in memory that grows with the documents.
  *
  * A sum for every bucket takes 1 MB, and a node may have a hundred thousand small databases. So a small tree lists only the
  * buckets that were ever used, in ascending order:
@@ -10,7 +10,7 @@
  * The levels above are not kept. A comparison adds up the buckets below the nodes that it asks for.
  */
 
-import { MerkleSumArray, merkleBucketCount, merkleTreeFanOut } from './hash-buckets.ts';
+import { MerkleSumArray, merkleBucketCount, merkleTreeFanOut } from './merkle-buckets.ts';
 
 /** A tree with more buckets in use has a sum for every bucket, because inserting into a longer list would slow writes down. */
 const listedMax = 4_096;

@@ -1,7 +1,7 @@
 /**
  * Graves: the memory of forgotten documents. A replica forgets a document that was deleted everywhere, and keeps a grave: a
  * digest of its id, and its revision graph without contents. The grave's tombstones keep the document's place in the hash tree
- * (hash-buckets.ts), so replicas that forget at different times stay equal there. The grave also judges revisions that arrive
+ * (merkle-buckets.ts), so replicas that forget at different times stay equal there. The grave also judges revisions that arrive
  * later:
  *
  *     grave: 4-d from 3-c from 2-b

@@ -15,7 +15,7 @@ export interface LeaderlessSettings {
   readonly n: number;
   /**
    * How many nodes hold it once the cluster has enough voters. Absent in settings that a release before 0.5.0 wrote;
-   * wanted-owners.ts has the rule for those.
+   * desired-replica-count.ts has the rule for those.
    */
   readonly nWanted?: number;
   /** How many replicas a read asks, and a write waits for, stand-ins included where `quorum` is sloppy. */

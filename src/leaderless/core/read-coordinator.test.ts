@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest';
 import { digestOfTestLeaves, fullReadReply, leafWithPath } from '../../../test/support/short-revisions.ts';
 import { sha256Digest128 } from '../../runtime/digest.ts';
-import type { RevisionWithPath } from './held-revisions.ts';
+import { runWithoutPausing } from './pausable-work.ts';
 import {
   addQuorumReadReply as addingReply,
   closeQuorumRead,
@@ -14,7 +14,7 @@ import {
   type ReplicaReadReply,
   startQuorumRead,
 } from './read-coordinator.ts';
-import { runWithoutPausing } from './steps.ts';
+import type { RevisionWithPath } from './replica-leaves.ts';
 
 type State = QuorumReadState<RevisionWithPath>;
 const addReadReply = (state: State, reply: ReplicaReadReply<RevisionWithPath>) =>

@@ -28,9 +28,9 @@
 import type { DigestFunction, Revision } from '../../document/graph/revision.ts';
 import { looksLikeDerivedTombstone } from '../../document/graph/tree-projection.ts';
 import { dropResurrectedLeaves } from './graves.ts';
-import { findLeavesMissingOnReplica, type RevisionWithPath, unionReplicaLeaves } from './held-revisions.ts';
 import type { LeaderlessSettings, QuorumKind } from './leaderless-settings.ts';
-import type { PausableWork } from './steps.ts';
+import type { PausableWork } from './pausable-work.ts';
+import { findLeavesMissingOnReplica, type RevisionWithPath, unionReplicaLeaves } from './replica-leaves.ts';
 
 export interface QuorumReadPlan {
   /** All N owners in the order in which to ask them: this node's replica first, then the fastest. */

@@ -19,7 +19,7 @@
  * 5. Only a write that is stored somewhere gets hints: a write that failed must not appear later.
  *
  * Left out: revisions and bodies, deadlines (the driver calls `onReplicaWriteLate` and `closeQuorumWrite`), and the storage of hints
- * (hints.ts).
+ * (hint-scheduler.ts).
  */
 
 import type { QuorumKind } from './leaderless-settings.ts';

@@ -3,7 +3,7 @@ import { failure } from '../../errors/errors.ts';
 import type { Clock } from '../../runtime/ports.ts';
 import { systemClock } from '../../runtime/system-clock.ts';
 import { createMemoryStore, type MemoryStore } from '../../store/memory-store.ts';
-import { defaultHintedHandoffLimits, HintDeliveryScheduler } from '../core/hints.ts';
+import { defaultHintedHandoffLimits, HintDeliveryScheduler } from '../core/hint-scheduler.ts';
 import { type HandoffHint, type HintStore, openHintStore, type StoredHandoffHint } from './hint-store.ts';
 
 const hint = (owner: string, id: string, identity = 'f00'): HandoffHint => {

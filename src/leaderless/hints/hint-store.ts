@@ -11,7 +11,7 @@
  * Hints are bounded in bytes and age. Dropping one loses no write that enough replicas hold: anti-entropy brings it to the
  * owner later. When there is no room for a hint, `add` refuses it, and the caller must not count it as a copy.
  *
- * Left out: the limit in bytes, the times of deliveries and the back-off. The core (leaderless/core/hints.ts) decides those.
+ * Left out: the limit in bytes, the times of deliveries and the back-off. The core (leaderless/core/hint-scheduler.ts) decides those.
  */
 
 import { TercetError } from '../../errors/errors.ts';
@@ -24,7 +24,7 @@ import {
   storeKeyToString,
 } from '../../store/keys.ts';
 import type { KeyValueStore, StoreEntry, StoreOperation } from '../../store/store.ts';
-import { type HintBacklog, type HintDeliveryScheduler, type HintSize, isHintExpired } from '../core/hints.ts';
+import { type HintBacklog, type HintDeliveryScheduler, type HintSize, isHintExpired } from '../core/hint-scheduler.ts';
 
 /** Most hints in one batch of removals. */
 const REMOVED_PER_BATCH = 1_000;

@@ -1,10 +1,12 @@
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
-import type { FullRevision } from '../../database/reading/whole-documents.ts';
+import type { FullRevision } from '../../database/reading/full-revisions.ts';
 import { formatRevisionId, type Revision } from '../../document/graph/revision.ts';
 import { buildRevisionGraph } from '../../document/graph/revision-graph.ts';
 import { MalformedMessageError } from '../../peers/peer-frames.ts';
 import { createDocumentGrave } from '../core/graves.ts';
+import { graveFromJson, graveToJson } from './control-messages.ts';
+import { decodeMerkleTreeResponse, encodeMerkleTreeResponse } from './merkle-tree-codec.ts';
 import {
   decodeDigestReadResponses,
   decodeQualifiedDocumentIds,
@@ -13,9 +15,7 @@ import {
   encodeQualifiedDocumentIds,
   encodeReplicaInsertResults,
   type ReplicaInsertResult,
-} from './answer-codec.ts';
-import { decodeMerkleTreeResponse, encodeMerkleTreeResponse } from './comparison-codec.ts';
-import { graveFromJson, graveToJson } from './questions.ts';
+} from './response-codec.ts';
 import {
   decodeDocumentResponses,
   decodeReplicaInserts,

@@ -3,7 +3,7 @@ import { closeLeaderlessNodes, startLeaderlessNode } from '../../../test/support
 import { replicatedRevision } from '../../../test/support/memory-database.ts';
 import { retryUntilPassing } from '../../../test/support/peer-nodes.ts';
 import type { Database } from '../../database/database.ts';
-import type { QuorumWriteReceipt } from '../../database/writing/writes.ts';
+import type { QuorumWriteReceipt } from '../../database/writing/write-path.ts';
 import type { LeaderlessSettings } from '../core/leaderless-settings.ts';
 import { buildLeaderlessSettings } from '../core/presets.ts';
 import { fetchDocumentInParts } from './document-parts.ts';

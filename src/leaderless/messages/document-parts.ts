@@ -13,11 +13,11 @@
  *             revision each, as revision-codec.ts writes them
  */
 
-import type { FullRevision } from '../../database/reading/whole-documents.ts';
+import type { FullRevision } from '../../database/reading/full-revisions.ts';
 import type { Revision } from '../../document/graph/revision.ts';
 import { ByteReader, ByteWriter } from '../../peers/message-bytes.ts';
 import { MalformedMessageError } from '../../peers/peer-frames.ts';
-import type { QualifiedDocumentId } from './answer-codec.ts';
+import type { QualifiedDocumentId } from './response-codec.ts';
 import { decodeDocumentResponses, encodeDocumentResponses, type ReplicaDocumentLeaves } from './revision-codec.ts';
 
 export interface DocumentPartRequest extends QualifiedDocumentId {

@@ -5,8 +5,8 @@
 
 import { TercetError } from '../../errors/errors.ts';
 import type { Clock } from '../../runtime/ports.ts';
-import { awaitWithTimeout } from '../../runtime/within.ts';
-import type { ClusterServices } from '../../services/services.ts';
+import { awaitWithTimeout } from '../../runtime/timeouts.ts';
+import type { ClusterServices } from '../../services/node-services.ts';
 
 /** Questions about other databases may share the frame, and have to wait, too. */
 const waitMsMax = 2_000;

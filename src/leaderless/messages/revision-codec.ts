@@ -2,7 +2,7 @@
  * Revisions between replicas, as bytes. One frame carries many of them, of several databases.
  *
  *   insert    u16 databases: utf8 identity each │ revisions: u16 database │ u8 has an owner [utf8 owner] │ revision
- *   revision  see cluster/revision-bytes.ts
+ *   revision  see cluster/revision-codec.ts
  *
  * A path is sent only as far back as a receiver probably needs it. A receiver that knows no revision of it asks for the whole
  * path: otherwise the new revision would stand beside its own ancestor. `owner` names the node for which a stand-in keeps the
@@ -14,8 +14,8 @@ import {
   encodeWireRevision,
   prepareRevisionForEncoding,
   type RevisionReadyToEncode,
-} from '../../cluster/revision-bytes.ts';
-import type { FullRevision } from '../../database/reading/whole-documents.ts';
+} from '../../cluster/revision-codec.ts';
+import type { FullRevision } from '../../database/reading/full-revisions.ts';
 import type { Revision } from '../../document/graph/revision.ts';
 import { ByteReader, ByteWriter } from '../../peers/message-bytes.ts';
 import { MalformedMessageError } from '../../peers/peer-frames.ts';
@@ -36,7 +36,7 @@ export interface ReceivedReplicaInsert extends ReplicaInsertItem {
 /** Number of ids that are sent at first of a longer path. */
 const shortPathLength = 8;
 
-/** @param isOldest see cluster/revision-bytes.ts */
+/** @param isOldest see cluster/revision-codec.ts */
 export function encodeReplicaInserts(items: readonly ReplicaInsertItem[], isOldest = false): Uint8Array {
   const identities = [...new Set(items.map(({ identity }) => identity))];
   const indexes = new Map(identities.map((identity, index) => [identity, index]));

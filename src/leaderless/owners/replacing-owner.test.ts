@@ -9,7 +9,7 @@ import {
 import { documentEdit, readBodyValue } from '../../../test/support/memory-database.ts';
 import { retryUntilPassing } from '../../../test/support/peer-nodes.ts';
 import type { DatabaseReplicationConfig } from '../../database/model.ts';
-import type { QuorumWriteReceipt } from '../../database/writing/writes.ts';
+import type { QuorumWriteReceipt } from '../../database/writing/write-path.ts';
 import { buildLeaderlessSettings } from '../core/presets.ts';
 
 afterEach(closeLeaderlessNodes);

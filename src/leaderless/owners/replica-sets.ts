@@ -2,7 +2,7 @@
 
 import type { Database } from '../../database/database.ts';
 import type { Databases } from '../../database/databases.ts';
-import type { LeaderlessReplicaState } from '../../database/leaderless/leaderless.ts';
+import type { LeaderlessReplicaState } from '../../database/leaderless/leaderless-replica.ts';
 import type { DatabaseReplicationConfig, LeaderlessReplicaOwner } from '../../database/model.ts';
 import type { DigestFunction } from '../../document/graph/revision.ts';
 import type { LeaderlessSettings } from '../core/leaderless-settings.ts';

@@ -3,11 +3,11 @@
 import { TercetError } from '../../errors/errors.ts';
 import { PeerRequestError } from '../../peers/peer-link.ts';
 import type { LeaderlessReplicaStatus, ReplicaBootstrapProgress } from '../../services/leaderless-services.ts';
-import type { ActiveTask } from '../../services/services.ts';
-import type { ActiveAntiEntropyRound } from '../anti-entropy/anti-entropy.ts';
-import { type ReplicaBootstrapper, requestReplicaReadiness } from '../anti-entropy/rejoining.ts';
-import type { ReplicaReadinessReport } from '../messages/questions.ts';
-import type { LeaderlessComponents } from '../replicas.ts';
+import type { ActiveTask } from '../../services/node-services.ts';
+import type { ActiveAntiEntropyRound } from '../anti-entropy/anti-entropy-scheduler.ts';
+import { type ReplicaBootstrapper, requestReplicaReadiness } from '../anti-entropy/replica-bootstrapper.ts';
+import type { LeaderlessComponents } from '../leaderless-strategy.ts';
+import type { ReplicaReadinessReport } from '../messages/control-messages.ts';
 import type { ReplicaSet } from './replica-sets.ts';
 
 const readinessTimeoutMs = 1_000;

@@ -6,9 +6,9 @@ import type { Database } from '../../database/database.ts';
 import type { Revision } from '../../document/graph/revision.ts';
 import { sha256Digest128 } from '../../runtime/digest.ts';
 import { systemClock } from '../../runtime/system-clock.ts';
+import { runWithoutPausing } from '../core/pausable-work.ts';
 import { buildLeaderlessSettings } from '../core/presets.ts';
-import { runWithoutPausing } from '../core/steps.ts';
-import { localDocumentDigest, readLocalReplicaDocument } from '../messages/holding.ts';
+import { localDocumentDigest, readLocalReplicaDocument } from '../messages/local-replica-reads.ts';
 import { runQuorumRead } from './quorum-reads.ts';
 import type { QuorumReadPorts } from './read-round.ts';
 

@@ -1,17 +1,17 @@
 /** Reads of leaderless databases: the union of what R of N replicas know of a document. */
 
-import { leaderlessReadContextOf } from '../../database/leaderless/leaderless.ts';
+import { leaderlessReadContextOf } from '../../database/leaderless/leaderless-replica.ts';
+import { type FullRevision, readTreeLeafRevisionIds } from '../../database/reading/full-revisions.ts';
 import {
   createOverlayDocumentReader,
   createReaderOverLeaves,
   type DocumentReader,
-} from '../../database/reading/joined-reads.ts';
-import { type FullRevision, readTreeLeafRevisionIds } from '../../database/reading/whole-documents.ts';
+} from '../../database/reading/overlay-reads.ts';
 import { revisionsMissingFromGraph } from '../../document/graph/revision-path.ts';
 import { failure } from '../../errors/errors.ts';
 import { runInTimeSlices } from '../../runtime/time-slices.ts';
-import { buildGraphFromLeaves } from '../core/held-revisions.ts';
-import type { PausableWork } from '../core/steps.ts';
+import type { PausableWork } from '../core/pausable-work.ts';
+import { buildGraphFromLeaves } from '../core/replica-leaves.ts';
 import type { ReplicaSet } from '../owners/replica-sets.ts';
 import {
   type QuorumReadDecision,

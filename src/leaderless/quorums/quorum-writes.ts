@@ -9,7 +9,7 @@
  * The turn of this node's database with its fsync, and the round trip to the others, run at the same time.
  */
 
-import { takeDocumentsUntilBatchFull } from '../../database/conflicts/siblings.ts';
+import { takeDocumentsUntilBatchFull } from '../../database/conflicts/in-batch-resolution.ts';
 import type { Database } from '../../database/database.ts';
 import type {
   BlobReference,
@@ -18,18 +18,22 @@ import type {
   PurgeOutcome,
   ReplicatedRevision,
 } from '../../database/model.ts';
-import { type FullRevision, readFullRevisionsInBatch } from '../../database/reading/whole-documents.ts';
+import { type FullRevision, readFullRevisionsInBatch } from '../../database/reading/full-revisions.ts';
 import type { DatabaseSettings } from '../../database/settings.ts';
 import type { BlobContent } from '../../database/storage/blobs.ts';
-import { applyDocumentEdits, applyReplicatedRevisions, type WriteApplySettings } from '../../database/writing/apply.ts';
-import { isDesignDocId, type WriteBatch } from '../../database/writing/turn.ts';
+import {
+  applyDocumentEdits,
+  applyReplicatedRevisions,
+  type WriteApplySettings,
+} from '../../database/writing/apply-writes.ts';
+import { isDesignDocId, type WriteBatch } from '../../database/writing/write-batch.ts';
 import type {
   DatabaseWriteOptions,
   DatabaseWritePath,
   LocalDocumentUpdate,
   QuorumWriteReceipt,
-} from '../../database/writing/writes.ts';
-import { clampStampToNow } from '../../document/stamp.ts';
+} from '../../database/writing/write-path.ts';
+import { clampStampToNow } from '../../document/hlc-stamp.ts';
 import { databaseNotFoundError, failure, TercetError } from '../../errors/errors.ts';
 import type { LeaderlessSettings } from '../core/leaderless-settings.ts';
 import { applyQuorumOverrides } from '../core/presets.ts';

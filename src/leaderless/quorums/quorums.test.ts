@@ -11,7 +11,7 @@ import {
   writtenRevisionOf,
 } from '../../../test/support/memory-database.ts';
 import { retryUntilPassing } from '../../../test/support/peer-nodes.ts';
-import type { QuorumWriteReceipt } from '../../database/writing/writes.ts';
+import type { QuorumWriteReceipt } from '../../database/writing/write-path.ts';
 import { buildLeaderlessSettings } from '../core/presets.ts';
 
 afterEach(closeLeaderlessNodes);

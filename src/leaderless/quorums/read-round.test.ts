@@ -1,10 +1,10 @@
 import { expect, it } from 'vitest';
 import { sha256Digest128 } from '../../runtime/digest.ts';
 import { systemClock } from '../../runtime/system-clock.ts';
-import type { RevisionWithPath } from '../core/held-revisions.ts';
 import { buildLeaderlessSettings } from '../core/presets.ts';
-import type { DigestReadResponse } from '../messages/answer-codec.ts';
-import type { BatchedPeerReply } from '../messages/call-batches.ts';
+import type { RevisionWithPath } from '../core/replica-leaves.ts';
+import type { BatchedPeerReply } from '../messages/peer-call-batcher.ts';
+import type { DigestReadResponse } from '../messages/response-codec.ts';
 import type { LeaderlessDatabaseHandle, ReplicaSet } from '../owners/replica-sets.ts';
 import { type QuorumReadPorts, QuorumReadRound } from './read-round.ts';
 

@@ -9,12 +9,12 @@
  */
 
 import type { Database } from '../../database/database.ts';
-import type { FullRevision } from '../../database/reading/whole-documents.ts';
+import type { FullRevision } from '../../database/reading/full-revisions.ts';
 import type { DigestFunction, Revision } from '../../document/graph/revision.ts';
 import type { Clock } from '../../runtime/ports.ts';
-import { hashLeafRevisions } from '../core/hash-buckets.ts';
-import type { RevisionWithPath } from '../core/held-revisions.ts';
 import type { LeaderlessSettings } from '../core/leaderless-settings.ts';
+import { hashLeafRevisions } from '../core/merkle-buckets.ts';
+import { type PausableWork, runWithoutPausing } from '../core/pausable-work.ts';
 import {
   addQuorumReadReply,
   closeQuorumRead,
@@ -30,13 +30,13 @@ import {
   type ReplicaReadRequest,
   startQuorumRead,
 } from '../core/read-coordinator.ts';
-import { type PausableWork, runWithoutPausing } from '../core/steps.ts';
-import type { DigestReadResponse, QualifiedDocumentId } from '../messages/answer-codec.ts';
-import type { BatchedPeerReply } from '../messages/call-batches.ts';
-import type { SendRevisionsToReplica } from '../messages/delivery.ts';
-import type { RevisionApplyOutcome } from '../messages/joining.ts';
+import type { RevisionWithPath } from '../core/replica-leaves.ts';
+import type { BatchedPeerReply } from '../messages/peer-call-batcher.ts';
+import type { RevisionApplyOutcome } from '../messages/remote-revision-applier.ts';
+import type { DigestReadResponse, QualifiedDocumentId } from '../messages/response-codec.ts';
 import type { ReplicaDocumentLeaves, ReplicaDocumentResponse } from '../messages/revision-codec.ts';
-import type { PeerLivenessMonitor } from '../owners/liveness.ts';
+import type { SendRevisionsToReplica } from '../messages/revision-sender.ts';
+import type { PeerLivenessMonitor } from '../owners/liveness-monitor.ts';
 import type { LeaderlessDatabaseHandle, ReplicaSet } from '../owners/replica-sets.ts';
 
 /** Questions to other replicas. Each calls `done` once, never before it returns. */

@@ -2,12 +2,12 @@
 
 import type { DigestFunction } from '../../document/graph/revision.ts';
 import type { Clock } from '../../runtime/ports.ts';
-import type { HintedHandoff } from '../hints/handoff.ts';
-import type { ReplicaRevisionSender } from '../messages/delivery.ts';
-import { localDocumentDigest, readLocalReplicaDocument } from '../messages/holding.ts';
-import type { RemoteRevisionApplier } from '../messages/joining.ts';
-import type { ReplicaRpcClient } from '../messages/replica-caller.ts';
-import type { PeerLivenessMonitor } from '../owners/liveness.ts';
+import type { HintedHandoff } from '../hints/hinted-handoff.ts';
+import { localDocumentDigest, readLocalReplicaDocument } from '../messages/local-replica-reads.ts';
+import type { RemoteRevisionApplier } from '../messages/remote-revision-applier.ts';
+import type { ReplicaRpcClient } from '../messages/replica-rpc-client.ts';
+import type { ReplicaRevisionSender } from '../messages/revision-sender.ts';
+import type { PeerLivenessMonitor } from '../owners/liveness-monitor.ts';
 import type { ReplicaSetRegistry } from '../owners/replica-sets.ts';
 import type { QuorumReadPorts } from './read-round.ts';
 import type { QuorumWritePorts } from './write-round.ts';

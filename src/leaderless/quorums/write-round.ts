@@ -10,7 +10,7 @@
  */
 
 import type { Database } from '../../database/database.ts';
-import type { FullRevision } from '../../database/reading/whole-documents.ts';
+import type { FullRevision } from '../../database/reading/full-revisions.ts';
 import type { Clock } from '../../runtime/ports.ts';
 import type { LeaderlessSettings } from '../core/leaderless-settings.ts';
 import {
@@ -27,8 +27,8 @@ import {
   type ReplicaWriteRequest,
   startQuorumWrite,
 } from '../core/write-coordinator.ts';
-import type { SendRevisionsToReplica } from '../messages/delivery.ts';
-import type { PeerLivenessMonitor } from '../owners/liveness.ts';
+import type { SendRevisionsToReplica } from '../messages/revision-sender.ts';
+import type { PeerLivenessMonitor } from '../owners/liveness-monitor.ts';
 import type { LeaderlessDatabaseHandle, ReplicaSet } from '../owners/replica-sets.ts';
 
 /** The services of the node that a round needs. */

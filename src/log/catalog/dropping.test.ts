@@ -7,8 +7,8 @@ import { applyEntriesInBatches, openScriptedFollower, ScriptedRaftLog } from '..
 import { transferSnapshot } from '../../../test/support/state-transfer.ts';
 import { failure } from '../../errors/errors.ts';
 import { createMemoryStore } from '../../store/memory-store.ts';
-import type { CommittedLogEntry } from '../group/group.ts';
-import { encodeRaftCommand, type RaftCommand } from './commands.ts';
+import type { CommittedLogEntry } from '../group/raft-group.ts';
+import { encodeRaftCommand, type RaftCommand } from './raft-commands.ts';
 
 const ack = { policy: 'semi-sync', followers: 'majority', onTimeout: 'fail', timeoutMs: 1_000 } as const;
 

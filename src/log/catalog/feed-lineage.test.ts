@@ -8,7 +8,7 @@ import {
 } from '../../../test/support/scripted-log.ts';
 import { transferSnapshot } from '../../../test/support/state-transfer.ts';
 import type { AckSettings } from '../../database/model.ts';
-import { asLogIndex, asRaftTerm, type LogPosition } from '../group/raft/entry.ts';
+import { asLogIndex, asRaftTerm, type LogPosition } from '../group/raft/log-entry.ts';
 
 const ack: AckSettings = { policy: 'semi-sync', followers: 'majority', onTimeout: 'block', timeoutMs: 1_000 };
 const lineage = asRaftTerm(1_766_000_000_000);

@@ -15,8 +15,8 @@ import { isLogReplicated } from '../../config/strategies.ts';
 import type { Databases } from '../../database/databases.ts';
 import type { ReplicationStrategyChoice } from '../../database/model.ts';
 import type { KeyValueStore } from '../../store/store.ts';
-import type { LogPosition } from '../group/raft/entry.ts';
-import type { DatabaseRef } from './commands.ts';
+import type { LogPosition } from '../group/raft/log-entry.ts';
+import type { DatabaseRef } from './raft-commands.ts';
 import { clusterWideDatabaseIdentityOf } from './replication-choice.ts';
 
 interface DatabaseIdentity {

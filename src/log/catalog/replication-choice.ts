@@ -4,7 +4,7 @@
  *     log: create "cart", identity 7f3a…, leaderless     n1: incarnation of its own, from identity and disk
  *                                                        n2: another one
  *
- * An incarnation names one sequence of changes (see replication/position.ts). The replicas of a single-leader database apply one
+ * An incarnation names one sequence of changes (see replication/feed-position.ts). The replicas of a single-leader database apply one
  * log and count alike, so they share the incarnation in the log. The replicas of other databases count each on its own. A token
  * of one of them must be foreign to the others, and to the same node with another disk: otherwise a client that changes nodes
  * would skip changes. All nodes know such a database by its identity.
@@ -19,10 +19,10 @@ import type {
 } from '../../database/model.ts';
 import { failure } from '../../errors/errors.ts';
 import type { LeaderlessSettings } from '../../leaderless/core/leaderless-settings.ts';
-import type { ReplicaOwnerReplacement } from '../../services/services.ts';
-import type { RaftMemberStatus } from '../group/group.ts';
+import type { ReplicaOwnerReplacement } from '../../services/node-services.ts';
 import { diskIdOf } from '../group/node-id.ts';
-import type { DatabaseRef } from './commands.ts';
+import type { RaftMemberStatus } from '../group/raft-group.ts';
+import type { DatabaseRef } from './raft-commands.ts';
 
 /** The settings on which all nodes agree, without those that each node derives. */
 export function toReplicationStrategyChoice(replication: DatabaseReplicationConfig): ReplicationStrategyChoice {

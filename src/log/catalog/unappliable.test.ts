@@ -4,14 +4,14 @@ import { afterEach, describe, expect, it } from 'vitest';
 import { openScriptedFollower } from '../../../test/support/scripted-log.ts';
 import { closeClusterNodes, startClusterNode, waitForLeaderAmong } from '../../../test/support/single-leader-nodes.ts';
 import { openDatabase } from '../../database/open-database.ts';
-import { CompactionHolds } from '../../database/storage/record-holds.ts';
+import { CompactionHolds } from '../../database/storage/compaction-holds.ts';
 import { sha256Digest128 } from '../../runtime/digest.ts';
 import { systemClock } from '../../runtime/system-clock.ts';
 import { systemRandom } from '../../runtime/system-random.ts';
 import { DatabaseKeyBuilder, databaseKeyRange } from '../../store/keys.ts';
 import { createMemoryStore } from '../../store/memory-store.ts';
 import { UnappliableLogEntryError } from '../group/state-machine.ts';
-import { encodeRaftCommand, type RaftCommand } from './commands.ts';
+import { encodeRaftCommand, type RaftCommand } from './raft-commands.ts';
 
 const ack = { policy: 'semi-sync', followers: 'majority', onTimeout: 'fail', timeoutMs: 1_000 } as const;
 const revision = `1-${'a'.repeat(32)}` as never;

@@ -1,14 +1,14 @@
 /** Changes that an operator wants in a group: another leader, more or fewer members. Any node may be asked for them. */
 
-import type { NodeId } from '../../replication/strategy.ts';
-import { sleepOnClock } from '../../runtime/pause.ts';
-import type { RaftGroupRpcEndpoint } from './caller.ts';
-import type { RaftHelloResponse } from './calls.ts';
+import type { NodeId } from '../../replication/replication-core.ts';
+import { sleepOnClock } from '../../runtime/sleep.ts';
 import { termForForcedLeadership } from './forced-term.ts';
-import type { RaftReplicaSupervisor } from './home.ts';
-import { asLogIndex, asRaftTerm, type LogPosition, type RaftMemberKind } from './raft/entry.ts';
 import type { LeaderPromotionOutcome, LeadershipTransferOutcome, MembershipChangeOutcome } from './raft/events.ts';
+import { asLogIndex, asRaftTerm, type LogPosition, type RaftMemberKind } from './raft/log-entry.ts';
 import type { VoteGrantingChange } from './raft/membership.ts';
+import type { RaftReplicaSupervisor } from './replica-supervisor.ts';
+import type { RaftGroupRpcEndpoint } from './rpc-endpoint.ts';
+import type { RaftHelloResponse } from './rpc-messages.ts';
 import type { RaftGroupSettings } from './settings.ts';
 
 /** A node that is to become a member. */

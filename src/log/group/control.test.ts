@@ -14,11 +14,11 @@ import {
 import { retryUntilPassing } from '../../../test/support/peer-nodes.ts';
 import { TercetError } from '../../errors/errors.ts';
 import { concatMessageBuffers, MalformedMessageError } from '../../peers/peer-frames.ts';
-import type { NodeId } from '../../replication/strategy.ts';
-import { encodeRaftEnvelope } from './codec.ts';
-import type { RaftProposalResult } from './group.ts';
+import type { NodeId } from '../../replication/replication-core.ts';
+import { encodeRaftEnvelope } from './envelope-codec.ts';
 import { buildNodeId } from './node-id.ts';
-import { asRaftTerm } from './raft/entry.ts';
+import { asRaftTerm } from './raft/log-entry.ts';
+import type { RaftProposalResult } from './raft-group.ts';
 import type { RaftStateMachine } from './state-machine.ts';
 
 afterEach(closeRaftMembers);

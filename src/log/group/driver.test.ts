@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest';
-import type { NodeId, ReplicationCoreEffect, ReplicationCoreEvent } from '../../replication/strategy.ts';
+import type { NodeId, ReplicationCoreEffect, ReplicationCoreEvent } from '../../replication/replication-core.ts';
 import { type DiskWriteCallback, ReplicationCoreDriver } from './driver.ts';
 
 type Ask = { readonly kind: 'ask'; readonly what: string };

@@ -7,12 +7,12 @@
  *                             notice    at once, to the node around it: the reply
  *
  * It decides nothing about the protocol, and reaches the world through ports only, so the simulator runs this file as it is.
- * src/replication/strategy.ts lists the duties of a driver; the numbers below are those of that list.
+ * src/replication/replication-core.ts lists the duties of a driver; the numbers below are those of that list.
  *
  * The driver uses no JavaScript promises. Each port calls back in a later event than the call, so things happen in exactly the
  * order in which the ports call.
  *
- * Left out: the meaning of a write, an entry or a notice. driver-log.ts makes the bytes for the disk.
+ * Left out: the meaning of a write, an entry or a notice. log-storage.ts makes the bytes for the disk.
  */
 
 import { assert } from '../../errors/errors.ts';
@@ -21,7 +21,7 @@ import type {
   ReplicationCore,
   ReplicationCoreEffect,
   ReplicationCoreEvent,
-} from '../../replication/strategy.ts';
+} from '../../replication/replication-core.ts';
 import type { Clock, RandomSource } from '../../runtime/ports.ts';
 
 /** `error` is undefined when everything became durable. */

@@ -8,7 +8,7 @@
  * strides, and the node's place among the members that both sides know decides within a stride.
  */
 
-import { asRaftTerm, type RaftTerm } from './raft/entry.ts';
+import { asRaftTerm, type RaftTerm } from './raft/log-entry.ts';
 
 /** More elections than any group holds: one every millisecond for a year. A whole number of strides. */
 const electionsMax = 366 * 86_400_000;

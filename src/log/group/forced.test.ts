@@ -11,7 +11,7 @@ import {
   waitForRaftLeader,
 } from '../../../test/support/group-members.ts';
 import { retryUntilPassing } from '../../../test/support/peer-nodes.ts';
-import { promoteSelfToLeader } from '../../cluster/promotion.ts';
+import { promoteSelfToLeader } from '../../cluster/leader-promotion.ts';
 
 afterEach(async () => {
   vi.restoreAllMocks();

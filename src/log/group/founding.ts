@@ -15,10 +15,10 @@
  *   F group    the store's record: { founders, isJoining, was, disk }
  */
 
-import type { NodeId } from '../../replication/strategy.ts';
+import type { NodeId } from '../../replication/replication-core.ts';
 import { appliedLogPositionKey, raftGroupRecordKey } from '../../store/keys.ts';
 import type { KeyValueStore, StoreEntry as StoredPair, StoreOperation } from '../../store/store.ts';
-import type { RaftHelloResponse } from './calls.ts';
+import { planDamagedLogRepair } from './log-damage.ts';
 import {
   decodeRaftLog,
   RaftLogWriter,
@@ -26,14 +26,14 @@ import {
   raftLogKeyRange,
   type SnapshotStoreWrite,
   type StoredLogBounds,
-} from './driver-log.ts';
-import { planDamagedLogRepair } from './driver-log-damage.ts';
+} from './log-storage.ts';
 import { nodeNameOf } from './node-id.ts';
-import type { LogPosition, RaftMember, RaftMemberKind, RaftMembership } from './raft/entry.ts';
-import { asLogIndex, asRaftTerm } from './raft/entry.ts';
 import type { RaftLogWrite } from './raft/events.ts';
+import type { LogPosition, RaftMember, RaftMemberKind, RaftMembership } from './raft/log-entry.ts';
+import { asLogIndex, asRaftTerm } from './raft/log-entry.ts';
 import { initialRaftDurableState } from './raft/raft.ts';
 import type { InitializedRaftLog } from './replica.ts';
+import type { RaftHelloResponse } from './rpc-messages.ts';
 
 /** The index that stands for a state from before the log. The log begins behind it, so every other member fetches the state. */
 export const preLogSnapshotIndex = asLogIndex(1);

@@ -2,7 +2,7 @@
 
 import { json } from '../../peers/json-shapes.ts';
 import { isNodeId, isPeerUrl } from './node-id.ts';
-import type { LogIndex, RaftMember, RaftMembership, RaftSnapshotMetadata, RaftTerm } from './raft/entry.ts';
+import type { LogIndex, RaftMember, RaftMembership, RaftSnapshotMetadata, RaftTerm } from './raft/log-entry.ts';
 
 const isCount = (value: unknown) => typeof value === 'number' && Number.isSafeInteger(value) && value >= 0;
 const index = json.satisfying((value): value is LogIndex => isCount(value), 'an index');

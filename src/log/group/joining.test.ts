@@ -13,12 +13,12 @@ import {
   type TestRaftCoreGroup,
   tickGroup,
 } from '../../../test/support/raft-cores.ts';
-import type { RaftJoinRequest } from './calls.ts';
 import { decideNextJoinStep, type JoiningNodesView, type RaftJoinStep } from './joining.ts';
 import { nodeNameOf } from './node-id.ts';
-import { asRaftTerm } from './raft/entry.ts';
 import { currentMembershipOf } from './raft/log-changes.ts';
+import { asRaftTerm } from './raft/log-entry.ts';
 import { votingMembersOf } from './raft/membership.ts';
+import type { RaftJoinRequest } from './rpc-messages.ts';
 
 const disk = (name: string, number = 1) => nodeId(`${name}#${String(number).padStart(8, '0')}`);
 const [n1, n2, n3, n4] = [disk('n1'), disk('n2'), disk('n3'), disk('n4')];

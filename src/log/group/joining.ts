@@ -20,12 +20,11 @@
  */
 
 import { majoritySizeOf } from '../../replication/quorum.ts';
-import type { NodeId } from '../../replication/strategy.ts';
-import type { RaftJoinRequest } from './calls.ts';
+import type { NodeId } from '../../replication/replication-core.ts';
 import { nodeNameOf } from './node-id.ts';
-import type { RaftMember, RaftMemberKind, RaftMembership } from './raft/entry.ts';
 import type { MembershipChangeOutcome } from './raft/events.ts';
 import { currentMembershipOf, isMembershipCommitted } from './raft/log-changes.ts';
+import type { RaftMember, RaftMemberKind, RaftMembership } from './raft/log-entry.ts';
 import { findRaftMember, type MembershipChange, type VoteGrantingChange, votingMembersOf } from './raft/membership.ts';
 import {
   isActiveFollower,
@@ -34,6 +33,7 @@ import {
   mayRevokeSecondVoter,
 } from './raft/reconfigure.ts';
 import type { LeaderRole, RaftState } from './raft/state.ts';
+import type { RaftJoinRequest } from './rpc-messages.ts';
 
 export type RaftJoinStep =
   | MembershipChange

@@ -15,7 +15,7 @@ import {
 } from '../../../test/support/group-members.ts';
 import { retryUntilPassing } from '../../../test/support/peer-nodes.ts';
 import { readStoredRaftGroup } from './founding.ts';
-import { clusterRaftGroupNumber } from './kinds.ts';
+import { clusterRaftGroupNumber } from './group-numbers.ts';
 
 afterEach(closeRaftMembers);
 

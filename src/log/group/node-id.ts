@@ -7,7 +7,7 @@
  */
 
 import { assert } from '../../errors/errors.ts';
-import type { NodeId } from '../../replication/strategy.ts';
+import type { NodeId } from '../../replication/replication-core.ts';
 
 /** Hex digits of the disk's uuid that are part of an id. */
 export const diskIdHexDigits = 8;

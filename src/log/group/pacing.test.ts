@@ -2,10 +2,10 @@
 
 import { describe, expect, it, vi } from 'vitest';
 import { TestClock } from '../../../test/support/test-clock.ts';
-import type { NodeId } from '../../replication/strategy.ts';
+import type { NodeId } from '../../replication/replication-core.ts';
 import { systemRandom } from '../../runtime/system-random.ts';
-import { LogApplyPacer } from './apply-pace.ts';
-import { CommitIndexCoalescer } from './commit-news.ts';
+import { LogApplyPacer } from './apply-pacer.ts';
+import { CommitIndexCoalescer } from './commit-index-coalescer.ts';
 import { ReplicationCoreDriver } from './driver.ts';
 import type { RaftMessage } from './raft/messages.ts';
 

@@ -11,8 +11,8 @@ import {
   waitForRaftLeader,
 } from '../../../test/support/group-members.ts';
 import { retryUntilPassing } from '../../../test/support/peer-nodes.ts';
-import type { NodeId } from '../../replication/strategy.ts';
-import { asLogIndex, asRaftTerm } from './raft/entry.ts';
+import type { NodeId } from '../../replication/replication-core.ts';
+import { asLogIndex, asRaftTerm } from './raft/log-entry.ts';
 import type { LoggedMembership } from './raft/membership.ts';
 import {
   committedMembershipOf,

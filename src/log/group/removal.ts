@@ -17,11 +17,11 @@
  * The answers also name members that were added while this node was away. It would refuse such a leader as a stranger otherwise.
  *
  * Left out: nodes that wait to be taken in, and nodes that know that a forced membership left them behind. Both ask to be taken
- * in by themselves (upkeep.ts).
+ * in by themselves (maintenance.ts).
  */
 
 import { type DecodedValueOf, json } from '../../peers/json-shapes.ts';
-import type { NodeId } from '../../replication/strategy.ts';
+import type { NodeId } from '../../replication/replication-core.ts';
 import { nodeIdShape } from './group-shapes.ts';
 import { nodeNameOf } from './node-id.ts';
 import type { LoggedMembership } from './raft/membership.ts';

@@ -1,11 +1,17 @@
 import { expect, it } from 'vitest';
-import type { NodeId } from '../../replication/strategy.ts';
+import type { NodeId } from '../../replication/replication-core.ts';
 import { systemClock } from '../../runtime/system-clock.ts';
 import { systemRandom } from '../../runtime/system-random.ts';
 import { createMemoryStore } from '../../store/memory-store.ts';
-import { decodeRaftLog } from './driver-log.ts';
-import { clusterRaftGroupNumber } from './kinds.ts';
-import { asLogIndex, asRaftTerm, type RaftLogEntry, type RaftMember, type RaftSnapshotMetadata } from './raft/entry.ts';
+import { clusterRaftGroupNumber } from './group-numbers.ts';
+import { decodeRaftLog } from './log-storage.ts';
+import {
+  asLogIndex,
+  asRaftTerm,
+  type RaftLogEntry,
+  type RaftMember,
+  type RaftSnapshotMetadata,
+} from './raft/log-entry.ts';
 import { raftDefaults } from './raft/state.ts';
 import { type InitializedRaftLog, RaftReplica } from './replica.ts';
 

@@ -4,29 +4,29 @@
  *     requests, messages ──► driver ──► core
  *                               ├── persist ──► driver-log ──► store
  *                               ├── apply   ──► state machine
- *                               └── notice  ──► the owner of this life (home.ts)
+ *                               └── notice  ──► the owner of this life (replica-supervisor.ts)
  *
  * A life ends when it is stopped, when the disk refuses something (`failed`), or when the core breaks an invariant of
  * its own (`broken`). After a refusal nobody knows what the disk holds, so the next life reads it again.
  */
 
 import { assert } from '../../errors/errors.ts';
-import type { NodeId } from '../../replication/strategy.ts';
+import type { NodeId } from '../../replication/replication-core.ts';
 import type { Clock, RandomSource } from '../../runtime/ports.ts';
 import type { KeyValueStore, StoreHealth, StoreOperation } from '../../store/store.ts';
-import { LogApplyPacer } from './apply-pace.ts';
-import { CommitIndexCoalescer } from './commit-news.ts';
+import { LogApplyPacer } from './apply-pacer.ts';
+import { CommitIndexCoalescer } from './commit-index-coalescer.ts';
 import { type DiskWriteCallback, ReplicationCoreDriver } from './driver.ts';
-import { type DecodedRaftLog, RaftLogWriter, type RaftStorageWrite } from './driver-log.ts';
-import type { CommittedLogEntry } from './group.ts';
-import type { LogPosition, RaftLogEntry, RaftSnapshotMetadata } from './raft/entry.ts';
-import { asLogIndex, asRaftTerm } from './raft/entry.ts';
+import { type DecodedRaftLog, RaftLogWriter, type RaftStorageWrite } from './log-storage.ts';
 import type { RaftNotice, RaftRequest, SnapshotScope } from './raft/events.ts';
-import { lastLogIndex } from './raft/log.ts';
+import { lastLogIndex } from './raft/in-memory-log.ts';
 import { forcedMembershipPosition } from './raft/log-changes.ts';
+import type { LogPosition, RaftLogEntry, RaftSnapshotMetadata } from './raft/log-entry.ts';
+import { asLogIndex, asRaftTerm } from './raft/log-entry.ts';
 import type { RaftMessage } from './raft/messages.ts';
 import { createRaftState, mayInstallSnapshot, wrapRaftForDriver } from './raft/raft.ts';
 import { idleHeartbeatTicksOf, type RaftOptions, type RaftState } from './raft/state.ts';
+import type { CommittedLogEntry } from './raft-group.ts';
 import type { RaftStateMachine } from './state-machine.ts';
 
 /** The log of a group that this node belongs to, as it was read from the disk. */

@@ -1,7 +1,7 @@
 /** The time limits of a group, and how much of its log it keeps. */
 
 import { leaderWaitTimeoutMs } from '../../config/config.ts';
-import { diskStallMsMax } from '../../store/disk-watch.ts';
+import { diskStallMsMax } from '../../store/disk-stall-monitor.ts';
 import { type RaftOptions, raftDefaults } from './raft/state.ts';
 
 /** Milliseconds in a tick of the core. The time for acknowledgements is counted in ticks. */

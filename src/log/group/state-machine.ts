@@ -1,5 +1,5 @@
-import type { CommittedLogEntry } from './group.ts';
-import type { LogPosition } from './raft/entry.ts';
+import type { LogPosition } from './raft/log-entry.ts';
+import type { CommittedLogEntry } from './raft-group.ts';
 
 /**
  * An entry cannot be applied here, although the leader checked it before it was logged: this replica differs from the others.

@@ -1,13 +1,13 @@
 /** The present status of a group: facts of the core, with names and milliseconds. */
 
-import type { NodeId } from '../../replication/strategy.ts';
-import type { RaftMemberStatus, RaftNodeStatus } from './group.ts';
+import type { NodeId } from '../../replication/replication-core.ts';
 import { nodeNameOf } from './node-id.ts';
-import { asLogIndex, asRaftTerm, type LogPosition, type RaftMember } from './raft/entry.ts';
-import { lastLogIndex, lastLogPosition } from './raft/log.ts';
+import { knownLeaderOf } from './raft/announcements.ts';
+import { lastLogIndex, lastLogPosition } from './raft/in-memory-log.ts';
 import { currentMembershipOf, isReplicaFencedOut } from './raft/log-changes.ts';
+import { asLogIndex, asRaftTerm, type LogPosition, type RaftMember } from './raft/log-entry.ts';
 import type { RaftState } from './raft/state.ts';
-import { knownLeaderOf } from './raft/told.ts';
+import type { RaftMemberStatus, RaftNodeStatus } from './raft-group.ts';
 import type { MemberRemovalNotice } from './removal.ts';
 
 export interface RaftStatusSummary {

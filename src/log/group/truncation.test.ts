@@ -1,6 +1,6 @@
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
-import { asLogIndex, asRaftTerm, type RaftLogEntry } from './raft/entry.ts';
+import { asLogIndex, asRaftTerm, type RaftLogEntry } from './raft/log-entry.ts';
 import type { RaftState } from './raft/state.ts';
 import { findLogTruncationIndex, LogSizeMeter } from './truncation.ts';
 

@@ -5,14 +5,14 @@
  *     members have    n1 900   n2 880   n3 (away) 120   → through 120, less what is kept
  *
  * Only the leader knows how far each member is, so it tells the others. The log is kept for a member that is away, up to a limit.
- * A member that comes back later than that, or with a new disk, fetches a state (log/state-transfer/target.ts). The log is in
+ * A member that comes back later than that, or with a new disk, fetches a state (log/state-transfer/snapshot-fetcher.ts). The log is in
  * memory and entries are of any size. So each limit is given in entries and in bytes, and the smaller one counts.
  */
 
 import { ByteReader, ByteWriter } from '../../peers/message-bytes.ts';
 import { MalformedMessageError } from '../../peers/peer-frames.ts';
-import type { RaftLogEntry } from './raft/entry.ts';
-import type { InMemoryRaftLog } from './raft/log.ts';
+import type { InMemoryRaftLog } from './raft/in-memory-log.ts';
+import type { RaftLogEntry } from './raft/log-entry.ts';
 import type { RaftState } from './raft/state.ts';
 
 const indexBytes = 6;

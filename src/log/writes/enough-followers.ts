@@ -8,9 +8,9 @@
  */
 
 import type { AckSettings, ReplicationStrategyChoice } from '../../database/model.ts';
-import type { RequestedAck } from '../../database/writing/writes.ts';
+import type { RequestedAck } from '../../database/writing/write-path.ts';
 import { failure } from '../../errors/errors.ts';
-import type { RaftMemberStatus } from '../group/group.ts';
+import type { RaftMemberStatus } from '../group/raft-group.ts';
 
 type Members = readonly Pick<RaftMemberStatus, 'kind'>[];
 

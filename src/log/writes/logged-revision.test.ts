@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest';
 import { openTestDatabases, replicatedRevision } from '../../../test/support/memory-database.ts';
-import { applyReplicatedRevision } from '../../database/writing/apply.ts';
+import { applyReplicatedRevision } from '../../database/writing/apply-writes.ts';
 import { type Revision, revisionDigestOf } from '../../document/graph/revision.ts';
 import { derivedTombstoneIdOf } from '../../document/graph/tree-projection.ts';
 import { sha256Digest128 } from '../../runtime/digest.ts';

@@ -1,13 +1,13 @@
 import type { DocumentEdit } from '../../database/model.ts';
 import { readRevisionBodyInBatch } from '../../database/writing/edited-revision.ts';
-import type { WriteBatch } from '../../database/writing/turn.ts';
+import type { WriteBatch } from '../../database/writing/write-batch.ts';
 import type { RevisionPath } from '../../document/document.ts';
 import { type DigestFunction, generationOf, type Revision, revisionDigestOf } from '../../document/graph/revision.ts';
 import { findRevisionNode } from '../../document/graph/revision-graph.ts';
 import { revisionPathOf } from '../../document/graph/revision-path.ts';
 import { derivedTombstoneIdOf, looksLikeDerivedTombstone } from '../../document/graph/tree-projection.ts';
 import { assert } from '../../errors/errors.ts';
-import type { LoggedRevision } from '../catalog/commands.ts';
+import type { LoggedRevision } from '../catalog/raft-commands.ts';
 
 /**
  * A revision that the turn has just made, in the form that the log needs.

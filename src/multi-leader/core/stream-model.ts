@@ -3,10 +3,10 @@
  * identity of one. `Rows` is the driver's form of changes, which the core passes on unread.
  */
 
-import type { FeedPosition } from '../../replication/position.ts';
+import type { FeedPosition } from '../../replication/feed-position.ts';
 import type { ReplicatedRevisionCounts } from '../../replication/stream-progress.ts';
 
-/** The stretch of a source's list of changed databases that a reader has been told; see changed-databases.ts. */
+/** The stretch of a source's list of changed databases that a reader has been told; see changed-database-list.ts. */
 export interface ChangedDatabasesCursor {
   readonly run: string;
   readonly after: number;

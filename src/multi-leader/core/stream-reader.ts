@@ -16,12 +16,12 @@
  * 3. Databases take turns, and each holds only a few batches. The next question for news waits for none of them.
  * 4. A database without changes causes no effect after its first news.
  *
- * Left out: the places of one database (stream-copy.ts), the source's end (changed-databases.ts), and revisions (../stream/).
+ * Left out: the places of one database (database-copy-state.ts), the source's end (changed-database-list.ts), and revisions (../stream/).
  */
 
 import { assert } from '../../errors/errors.ts';
 import type { DatabaseCopyProgress, ReplicatedRevisionCounts } from '../../replication/stream-progress.ts';
-import { type BufferedChangeBatch, DatabaseCopyState, zeroRevisionCounts } from './stream-copy.ts';
+import { type BufferedChangeBatch, DatabaseCopyState, zeroRevisionCounts } from './database-copy-state.ts';
 import type {
   ChangeBatchKind,
   ChangedDatabasesCursor,

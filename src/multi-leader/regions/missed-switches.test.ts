@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest';
 import { openTestDatabases } from '../../../test/support/memory-database.ts';
-import { putNeedsBootstrapMarker } from '../../log/catalog/succession.ts';
-import type { RaftNodeStatus } from '../../log/group/group.ts';
+import { putNeedsBootstrapMarker } from '../../log/catalog/switch-cutover.ts';
+import type { RaftNodeStatus } from '../../log/group/raft-group.ts';
 import type { ReplicatedLogContext } from '../../log/replicated-log.ts';
 import { PeerInbox } from '../../peers/inbox.ts';
 import { PeerRequestError } from '../../peers/peer-link.ts';

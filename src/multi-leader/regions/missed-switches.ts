@@ -9,10 +9,10 @@
  */
 
 import type { Databases } from '../../database/databases.ts';
-import type { AppliedLogIndexTracker } from '../../log/catalog/applied-log.ts';
+import type { AppliedLogIndexTracker } from '../../log/catalog/applied-index-tracker.ts';
 import { clusterWideDatabaseIdentityOf } from '../../log/catalog/replication-choice.ts';
-import { deleteNeedsBootstrapMarker } from '../../log/catalog/succession.ts';
-import type { RaftGroup } from '../../log/group/group.ts';
+import { deleteNeedsBootstrapMarker } from '../../log/catalog/switch-cutover.ts';
+import type { RaftGroup } from '../../log/group/raft-group.ts';
 import type { ReplicatedLogContext } from '../../log/replicated-log.ts';
 import { json } from '../../peers/json-shapes.ts';
 import { declarePeerRequest, tryRequestPeer } from '../../peers/typed-requests.ts';

@@ -5,15 +5,15 @@ import {
   openScriptedFollower,
   type ScriptedLogReplica,
 } from '../../../test/support/scripted-log.ts';
-import { applySettingsChange } from '../../database/writing/local-writes.ts';
-import { AppliedLogIndexTracker } from '../../log/catalog/applied-log.ts';
-import { encodeRaftCommand } from '../../log/catalog/commands.ts';
-import type { CommittedLogEntry } from '../../log/group/group.ts';
-import type { ReceivedSnapshot, ReceivedSnapshotDatabase } from '../../log/state-transfer/arrangement.ts';
+import { applySettingsChange } from '../../database/writing/local-store-write-path.ts';
+import { AppliedLogIndexTracker } from '../../log/catalog/applied-index-tracker.ts';
+import { encodeRaftCommand } from '../../log/catalog/raft-commands.ts';
+import type { CommittedLogEntry } from '../../log/group/raft-group.ts';
+import type { ReceivedSnapshot, ReceivedSnapshotDatabase } from '../../log/state-transfer/snapshot-install-plan.ts';
 import { DatabaseKeyBuilder, databaseKeyKinds } from '../../store/keys.ts';
 import { createMemoryStore, type MemoryStore } from '../../store/memory-store.ts';
-import { RegionStateMachine } from './region-content.ts';
 import { planRegionSnapshotInstall } from './region-replicas.ts';
+import { RegionStateMachine } from './region-state-machine.ts';
 
 async function openNotes(store: MemoryStore): Promise<ScriptedLogReplica> {
   const replica = await openScriptedFollower(store);

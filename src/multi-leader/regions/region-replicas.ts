@@ -12,23 +12,23 @@ import { isPullReplicated } from '../../config/strategies.ts';
 import type { Databases, ReplacementDatabase } from '../../database/databases.ts';
 import type { DatabaseReplicationConfig } from '../../database/model.ts';
 import { TercetError } from '../../errors/errors.ts';
-import { AppliedLogIndexTracker } from '../../log/catalog/applied-log.ts';
-import type { CatalogStateMachine } from '../../log/catalog/catalog.ts';
-import { type DatabaseRef, decodeRaftCommand } from '../../log/catalog/commands.ts';
+import { AppliedLogIndexTracker } from '../../log/catalog/applied-index-tracker.ts';
+import type { CatalogStateMachine } from '../../log/catalog/catalog-state-machine.ts';
+import { CommittedWriteApplier, isDatabaseContentCommand } from '../../log/catalog/committed-write-applier.ts';
 import { deriveReplicaIncarnation } from '../../log/catalog/incarnation.ts';
-import { CommittedWriteApplier, isDatabaseContentCommand } from '../../log/catalog/log-turns.ts';
-import { nodeLocalDatabaseNameOf } from '../../log/catalog/set-aside.ts';
-import { clearLastAppliedEntryOperations } from '../../log/catalog/succession.ts';
-import { decodeStoredLogEntry, raftLogKeyRange } from '../../log/group/driver-log.ts';
+import { nodeLocalDatabaseNameOf } from '../../log/catalog/node-local-databases.ts';
+import { type DatabaseRef, decodeRaftCommand } from '../../log/catalog/raft-commands.ts';
+import { clearLastAppliedEntryOperations } from '../../log/catalog/switch-cutover.ts';
 import { preLogSnapshotIndex } from '../../log/group/founding.ts';
-import { regionRaftGroupNumber } from '../../log/group/kinds.ts';
-import { asRaftTerm, type RaftLogEntry } from '../../log/group/raft/entry.ts';
+import { regionRaftGroupNumber } from '../../log/group/group-numbers.ts';
+import { decodeStoredLogEntry, raftLogKeyRange } from '../../log/group/log-storage.ts';
+import { asRaftTerm, type RaftLogEntry } from '../../log/group/raft/log-entry.ts';
 import { toStateMachineEntries } from '../../log/group/replica.ts';
 import type {
   ReceivedSnapshot,
   ReceivedSnapshotDatabase,
   SnapshotInstallPlan,
-} from '../../log/state-transfer/arrangement.ts';
+} from '../../log/state-transfer/snapshot-install-plan.ts';
 import type { RandomSource } from '../../runtime/ports.ts';
 import {
   appliedLogPositionKey,
@@ -38,8 +38,8 @@ import {
   regionRecordKey,
 } from '../../store/keys.ts';
 import type { KeyValueStore, StoreOperation } from '../../store/store.ts';
-import { RegionStateMachine } from './region-content.ts';
 import { putRegionRecordOperation, type RegionMembershipRecord } from './region-record.ts';
+import { RegionStateMachine } from './region-state-machine.ts';
 
 export interface RegionReplicasContext {
   readonly store: KeyValueStore;

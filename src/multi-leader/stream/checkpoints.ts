@@ -5,8 +5,8 @@
 
 import type { Database } from '../../database/database.ts';
 import { TercetError } from '../../errors/errors.ts';
-import { feedChapterAt } from '../../replication/chapters.ts';
-import { feedPositionsInToken, formatFeedPosition, parseSinceToken } from '../../replication/position.ts';
+import { feedChapterAt } from '../../replication/feed-chapters.ts';
+import { feedPositionsInToken, formatFeedPosition, parseSinceToken } from '../../replication/feed-position.ts';
 import { parseReplicationCheckpoint } from '../../replicator/core/checkpoint.ts';
 import type { LeaderStreamCheckpoint } from '../core/stream-model.ts';
 

@@ -3,17 +3,17 @@
  *
  *   answer   u32 length │ JSON │ parts: u32 length │ bytes
  *   rows     leaves: u8 0 │ utf8 id │ utf8 revision      the leaf is only named
- *                    u8 1 │ revision                     the leaf comes whole; see cluster/revision-bytes.ts
+ *                    u8 1 │ revision                     the leaf comes whole; see cluster/revision-codec.ts
  */
 
-import { feedPositionJsonFields } from '../../cluster/position-fields.ts';
+import { feedPositionJsonFields } from '../../cluster/feed-position-fields.ts';
 import {
   decodeWireRevision,
   encodeWireRevision,
   prepareRevisionForEncoding,
   type RevisionReadyToEncode,
-} from '../../cluster/revision-bytes.ts';
-import type { FullRevision } from '../../database/reading/whole-documents.ts';
+} from '../../cluster/revision-codec.ts';
+import type { FullRevision } from '../../database/reading/full-revisions.ts';
 import { type DecodedValueOf, type JsonShape, json, type MessageCodec } from '../../peers/json-shapes.ts';
 import { ByteReader, ByteWriter } from '../../peers/message-bytes.ts';
 import { declarePeerRequest } from '../../peers/typed-requests.ts';
@@ -120,7 +120,7 @@ export class ChangeRowsEncoder {
   #bytesInParts = 0;
   #bytesMaxOfLeaves = 0;
 
-  /** @param isOldest see cluster/revision-bytes.ts */
+  /** @param isOldest see cluster/revision-codec.ts */
   constructor(isOldest = false) {
     this.#isOldest = isOldest;
   }

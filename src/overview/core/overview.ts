@@ -2,7 +2,7 @@
 
 import type { ReplicationStrategyName } from '../../config/strategies.ts';
 import type { ClusterEvent } from './events.ts';
-import type { ClusterStatusResponse } from './status-answers.ts';
+import type { ClusterStatusResponse } from './status-responses.ts';
 
 export interface ClusterOverview {
   /** The node that was asked. */

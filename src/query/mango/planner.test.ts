@@ -9,7 +9,7 @@ import { compareCodeUnits } from '../code-units.ts';
 import { compareCollatedStrictly } from '../collation.ts';
 import { compileSelector } from '../selector.ts';
 import { SortKeyEncoder } from '../sort-key.ts';
-import { TextCollationEncoder } from '../text-order.ts';
+import { TextCollationEncoder } from '../text-collation.ts';
 import type { FieldValueIntervals } from './intervals.ts';
 import type { IndexKeyRange } from './key-ranges.ts';
 import { normalizeSelector } from './normal-selector.ts';

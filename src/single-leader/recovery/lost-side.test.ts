@@ -17,8 +17,8 @@ import {
 } from '../../../test/support/single-leader-nodes.ts';
 import { transferSnapshot } from '../../../test/support/state-transfer.ts';
 import type { AckSettings } from '../../database/model.ts';
-import { asLogIndex, asRaftTerm, type LeaderEpoch } from '../../log/group/raft/entry.ts';
-import type { NodeId } from '../../replication/strategy.ts';
+import { asLogIndex, asRaftTerm, type LeaderEpoch } from '../../log/group/raft/log-entry.ts';
+import type { NodeId } from '../../replication/replication-core.ts';
 
 const ack: AckSettings = {
   policy: 'semi-sync',

@@ -3,11 +3,11 @@
  *
  *   u48 epoch │ identity │ a command as in the log: a write, or a part of an attachment
  *
- * An index names different databases in different logs (see former-log.ts). So the index in the command is not used: the identity
+ * An index names different databases in different logs (see diverged-log.ts). So the index in the command is not used: the identity
  * names the database. Answers are rare and small, so they are JSON.
  */
 
-import { decodeRaftCommand, encodeRaftCommand, type RaftCommand } from '../../log/catalog/commands.ts';
+import { decodeRaftCommand, encodeRaftCommand, type RaftCommand } from '../../log/catalog/raft-commands.ts';
 import { type DecodedValueOf, json } from '../../peers/json-shapes.ts';
 import { ByteReader, ByteWriter } from '../../peers/message-bytes.ts';
 import { PeerRefusal } from '../../peers/peer-acceptor.ts';

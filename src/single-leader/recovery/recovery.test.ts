@@ -12,17 +12,17 @@ import { applyEntriesInBatches, openScriptedFollower, ScriptedRaftLog } from '..
 import { closeClusterNodes, startClusterNode, waitForLeaderAmong } from '../../../test/support/single-leader-nodes.ts';
 import type { Database } from '../../database/database.ts';
 import type { AckSettings } from '../../database/model.ts';
+import { putDivergedLogOperations } from '../../log/catalog/diverged-log.ts';
 import {
   decodeRaftCommand,
   encodeRaftCommand,
   type LoggedRevision,
   type RaftCommand,
-} from '../../log/catalog/commands.ts';
-import { putDivergedLogOperations } from '../../log/catalog/former-log.ts';
-import type { CommittedLogEntry } from '../../log/group/group.ts';
-import { asLogIndex, asRaftTerm } from '../../log/group/raft/entry.ts';
-import { recoverDeposedLeaderWrites as bring } from './bringing-back.ts';
-import { RecoveredWriteReceiver } from './recovered-arrivals.ts';
+} from '../../log/catalog/raft-commands.ts';
+import { asLogIndex, asRaftTerm } from '../../log/group/raft/log-entry.ts';
+import type { CommittedLogEntry } from '../../log/group/raft-group.ts';
+import { RecoveredWriteReceiver } from './recovered-write-receiver.ts';
+import { recoverDeposedLeaderWrites as bring } from './recovered-write-sender.ts';
 import { selectRevisionsToRecover } from './recovery.ts';
 import {
   type DeposedLeaderWrite,

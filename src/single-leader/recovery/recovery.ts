@@ -7,8 +7,8 @@
  * the current revision stays, and the late one becomes a closed branch (database/writing/late-revision.ts).
  *
  *     entries of an epoch ─► writes that clients may count on ─► batches, each of one database   this file
- *     a batch ─► the leader, with the contents it lacks; some writes stay on this node           bringing-back.ts
- *     the leader ─► its log, and a note of the revisions                                         recovered-arrivals.ts
+ *     a batch ─► the leader, with the contents it lacks; some writes stay on this node           recovered-write-sender.ts
+ *     the leader ─► its log, and a note of the revisions                                         recovered-write-receiver.ts
  *
  * Many writes are answered only once they are committed. These do not come back: their clients know that the outcome is open. A
  * forced membership may give up committed writes, so after one everything older comes back. Transactions are the exception:
@@ -21,8 +21,8 @@ import {
   decodeRaftCommand,
   type LoggedRevision,
   type RaftCommand,
-} from '../../log/catalog/commands.ts';
-import type { CommittedLogEntry } from '../../log/group/group.ts';
+} from '../../log/catalog/raft-commands.ts';
+import type { CommittedLogEntry } from '../../log/group/raft-group.ts';
 
 /** Revisions of one database, each of another document. */
 export interface RecoverableRevisionBatch {

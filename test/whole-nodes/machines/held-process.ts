@@ -9,7 +9,7 @@ import timers from 'node:timers/promises';
 import threads, { type Worker } from 'node:worker_threads';
 import zlib from 'node:zlib';
 import type { SeededRandom } from '../../../simulation/random.ts';
-import { sleepOnClock } from '../../../src/runtime/pause.ts';
+import { sleepOnClock } from '../../../src/runtime/sleep.ts';
 import type { HeldTime } from './held-time.ts';
 
 /** Gives each owner the members that follow it. @returns a function that takes that back */

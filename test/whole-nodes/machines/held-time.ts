@@ -5,8 +5,8 @@
 
 import { setTimeout as realTimeout } from 'node:timers';
 import { EventQueue } from '../../../simulation/event-queue.ts';
-import { sleepOnClock } from '../../../src/runtime/pause.ts';
 import type { Clock } from '../../../src/runtime/ports.ts';
+import { sleepOnClock } from '../../../src/runtime/sleep.ts';
 import { drainMicrotasks } from '../../../src/runtime/time-slices.ts';
 
 const startedAt = Date.UTC(2030, 0, 1);

@@ -2,10 +2,10 @@
 
 import type { SeededRandom } from '../../../simulation/random.ts';
 import { type NodeOptions, openNode, type TercetNode } from '../../../src/node.ts';
-import type { Logger } from '../../../src/runtime/log.ts';
+import type { Logger } from '../../../src/runtime/logger.ts';
 import { createMemoryStore, type MemoryStore } from '../../../src/store/memory-store.ts';
 import type { StoreEntry } from '../../../src/store/store.ts';
-import { withHostMachine } from '../../../src/wiring/machine.ts';
+import { withHostMachine } from '../../../src/wiring/host-machine.ts';
 import { clocksDifferMsMax } from '../model/documents.ts';
 import type { HeldTime } from './held-time.ts';
 import type { Network } from './network.ts';

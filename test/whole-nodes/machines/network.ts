@@ -7,7 +7,7 @@ import { Agent } from 'node:http';
 import { Duplex } from 'node:stream';
 import type { SeededRandom } from '../../../simulation/random.ts';
 import type { Clock } from '../../../src/runtime/ports.ts';
-import type { HostMachine } from '../../../src/wiring/machine.ts';
+import type { HostMachine } from '../../../src/wiring/host-machine.ts';
 
 type Packet = Buffer | 'open' | 'end' | 'reset';
 

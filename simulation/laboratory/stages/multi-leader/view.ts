@@ -1,7 +1,7 @@
 /** Translates the contents and questions of regions. Each line of a value is one member of the body, so lines merge separately. */
 
 import type { HeldDocument, SimulatedReplicaContent } from '../../../regions/content.ts';
-import type { RegionRequest, RegionResponse } from '../../../regions/questions.ts';
+import type { RegionRequest, RegionResponse } from '../../../regions/requests.ts';
 import type { LabMessage, ShownDocument, ShownRevision } from '../../happening.ts';
 import { shownGraph } from '../shown-graph.ts';
 import type { multiLeaderWords } from './words.ts';

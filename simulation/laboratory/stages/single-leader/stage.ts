@@ -3,7 +3,7 @@
 import type { JoiningNodesView } from '../../../../src/log/group/joining.ts';
 import { nodeNameOf } from '../../../../src/log/group/node-id.ts';
 import type { AckPolicy } from '../../../../src/log/group/raft/ack-policy.ts';
-import type { NodeId } from '../../../../src/replication/strategy.ts';
+import type { NodeId } from '../../../../src/replication/replication-core.ts';
 import type { SimulatedCluster } from '../../../cluster.ts';
 import { absent } from '../../../history.ts';
 import type { SimulatedNode } from '../../../simulated-node.ts';

@@ -1,6 +1,6 @@
 /** Translates the states and messages of a group. A term is called an epoch here. */
 
-import type { RaftLogEntry } from '../../../../src/log/group/raft/entry.ts';
+import type { RaftLogEntry } from '../../../../src/log/group/raft/log-entry.ts';
 import type { RaftMessage } from '../../../../src/log/group/raft/messages.ts';
 import { decodeCommand, type NodeEnvelope } from '../../../commands.ts';
 import { absent } from '../../../history.ts';

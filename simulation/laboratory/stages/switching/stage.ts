@@ -2,9 +2,9 @@
 
 import type { SimulatedCluster } from '../../../cluster.ts';
 import type { SimulatedNode } from '../../../simulated-node.ts';
-import type { FetchedFeedRows } from '../../../switching/copies.ts';
 import { SwitchingLedger, type SwitchingWriteRequest } from '../../../switching/ledger.ts';
 import { type SwitchingRunContext as Around, type SwitchingMessage, SwitchingNode } from '../../../switching/node.ts';
+import type { FetchedFeedRows } from '../../../switching/participant.ts';
 import type { SwitchingReplica, SwitchingRevision } from '../../../switching/replica.ts';
 import type { SwitchingWriteResult } from '../../../switching/writes.ts';
 import { microsecondsOf } from '../../../world.ts';

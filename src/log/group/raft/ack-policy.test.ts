@@ -3,8 +3,8 @@ import { describe, expect, it } from 'vitest';
 import { nodeId } from '../../../../test/support/raft-cores.ts';
 import type { AckPolicy, LogDurabilityState, MemberDurableIndex } from './ack-policy.ts';
 import { buildProposalAckReceipt, highestAcknowledgeableIndex } from './ack-policy.ts';
-import type { RaftMemberKind } from './entry.ts';
-import { asLogIndex, asRaftTerm } from './entry.ts';
+import type { RaftMemberKind } from './log-entry.ts';
+import { asLogIndex, asRaftTerm } from './log-entry.ts';
 
 function member(id: string, durableThrough: number, kind: RaftMemberKind = 'voter'): MemberDurableIndex {
   return { id: nodeId(id), kind, isLeader: id === 'n1', durableThrough: asLogIndex(durableThrough) };

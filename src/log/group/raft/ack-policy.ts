@@ -14,9 +14,9 @@
  */
 
 import { highestValueAtQuorum } from '../../../replication/quorum.ts';
-import type { NodeId } from '../../../replication/strategy.ts';
-import type { LogIndex, LogPosition, RaftMemberKind } from './entry.ts';
-import { asLogIndex, minLogIndex } from './entry.ts';
+import type { NodeId } from '../../../replication/replication-core.ts';
+import type { LogIndex, LogPosition, RaftMemberKind } from './log-entry.ts';
+import { asLogIndex, minLogIndex } from './log-entry.ts';
 
 export type AckPolicy =
   | { readonly kind: 'async' }

@@ -13,12 +13,12 @@
  */
 
 import { tallyVotes } from '../../../replication/quorum.ts';
-import type { NodeId } from '../../../replication/strategy.ts';
-import { asRaftTerm } from './entry.ts';
+import type { NodeId } from '../../../replication/replication-core.ts';
 import type { LeaderPromotionOutcome, RaftRequest } from './events.ts';
+import { isCandidateLogUpToDate, lastLogPosition } from './in-memory-log.ts';
 import { becomeLeader } from './leader.ts';
-import { isCandidateLogUpToDate, lastLogPosition } from './log.ts';
 import { appendEntryInCurrentTerm, currentMembershipOf } from './log-changes.ts';
+import { asRaftTerm } from './log-entry.ts';
 import { buildForcedMembership, votingMembersOf } from './membership.ts';
 import type { CandidacyReason, PreVoteRequest, PreVoteResponse, VoteRequest, VoteResponse } from './messages.ts';
 import { emitRaftNotice, sendRaftMessage, sendTermProbe, sendWhenDurable } from './outbox.ts';

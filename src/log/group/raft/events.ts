@@ -1,6 +1,6 @@
 /** The requests to a Raft core, the writes that it wants, and its notices; see raft.ts for the story. */
 
-import type { NodeId, ReplicationCoreEffect, ReplicationCoreEvent } from '../../../replication/strategy.ts';
+import type { NodeId, ReplicationCoreEffect, ReplicationCoreEvent } from '../../../replication/replication-core.ts';
 import type { AckPolicyWithTimeout, ProposalAckOutcome, ProposalAckReceipt } from './ack-policy.ts';
 import type {
   LeaderEpoch,
@@ -11,7 +11,7 @@ import type {
   RaftMembership,
   RaftSnapshotMetadata,
   RaftTerm,
-} from './entry.ts';
+} from './log-entry.ts';
 import type { MembershipChange } from './membership.ts';
 import type { RaftMessage } from './messages.ts';
 

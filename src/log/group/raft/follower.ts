@@ -14,12 +14,10 @@
  */
 
 import { assert } from '../../../errors/errors.ts';
-import type { NodeId } from '../../../replication/strategy.ts';
-import type { LogIndex, LogPosition, RaftLogEntry, RaftMembership, RaftSnapshotMetadata } from './entry.ts';
-import { asLogIndex, minLogIndex, offsetLogIndex } from './entry.ts';
-import { lastCommonLeaderEpoch } from './epochs.ts';
+import type { NodeId } from '../../../replication/replication-core.ts';
 import type { SnapshotScope } from './events.ts';
-import { lastLogIndex, lastPossibleLogMatch, logContainsPosition } from './log.ts';
+import { lastLogIndex, lastPossibleLogMatch, logContainsPosition } from './in-memory-log.ts';
+import { lastCommonLeaderEpoch } from './leader-epochs.ts';
 import {
   appendToRaftLog,
   currentMembershipOf,
@@ -27,6 +25,8 @@ import {
   resetLogToSnapshot,
   truncateConflictingEntries,
 } from './log-changes.ts';
+import type { LogIndex, LogPosition, RaftLogEntry, RaftMembership, RaftSnapshotMetadata } from './log-entry.ts';
+import { asLogIndex, minLogIndex, offsetLogIndex } from './log-entry.ts';
 import { findRaftMember, isMembershipUnfenced } from './membership.ts';
 import type { AppendEntriesRequest, RaftHeartbeatRequest, SnapshotOfferMessage } from './messages.ts';
 import { emitRaftNotice, sendRaftMessage, sendWhenDurable } from './outbox.ts';

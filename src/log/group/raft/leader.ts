@@ -13,16 +13,17 @@
 
 import { assert } from '../../../errors/errors.ts';
 import { highestValueAtQuorum, majoritySizeOf } from '../../../replication/quorum.ts';
-import { acknowledgeProposals } from './acknowledging.ts';
-import type { LogIndex } from './entry.ts';
-import { asLogIndex, offsetLogIndex } from './entry.ts';
 import type { ProposalRejectionReason, RaftProposal } from './events.ts';
-import { lastLogIndex, logEntriesBetween, termAtLogIndex } from './log.ts';
+import { lastLogIndex, logEntriesBetween, termAtLogIndex } from './in-memory-log.ts';
+import { advanceLeadershipTransfer, transferLeadershipOnDiskStall } from './leadership-transfer.ts';
 import { appendEntryInCurrentTerm, currentMembershipOf } from './log-changes.ts';
+import type { LogIndex } from './log-entry.ts';
+import { asLogIndex, offsetLogIndex } from './log-entry.ts';
 import { findRaftMember, votingMembersOf } from './membership.ts';
 import { emitRaftNotice } from './outbox.ts';
+import { acknowledgeProposals } from './pending-acks.ts';
 import type { FollowerProgress } from './progress.ts';
-import { createLeaderReadIndexState, readsNeedHeartbeatRound, releaseConfirmedReads } from './reads.ts';
+import { createLeaderReadIndexState, readsNeedHeartbeatRound, releaseConfirmedReads } from './read-index.ts';
 import { completeMembershipChange, isMembershipAwaitingFsync } from './reconfigure.ts';
 import {
   sendAppendEntriesToFollowers,
@@ -32,7 +33,6 @@ import {
 } from './replicate.ts';
 import { advanceCommitIndex, becomeFollower, changeRaftRole, isDiskUnresponsive } from './roles.ts';
 import type { LeaderRole, RaftState } from './state.ts';
-import { advanceLeadershipTransfer, transferLeadershipOnDiskStall } from './transfer.ts';
 
 export function becomeLeader(raft: RaftState): void {
   const role: LeaderRole = {

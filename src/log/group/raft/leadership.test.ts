@@ -23,8 +23,8 @@ import {
   runUntilIdle,
   tickGroup,
 } from '../../../../test/support/raft-cores.ts';
-import type { RaftLogEntry, RaftMembership } from './entry.ts';
-import { asLogIndex, asRaftTerm } from './entry.ts';
+import type { RaftLogEntry, RaftMembership } from './log-entry.ts';
+import { asLogIndex, asRaftTerm } from './log-entry.ts';
 import type { AppendEntriesRequest } from './messages.ts';
 
 const three = ['n1', 'n2', 'n3'];

@@ -23,8 +23,8 @@ import {
   runUntilIdle,
   tickGroup,
 } from '../../../../test/support/raft-cores.ts';
-import type { RaftLogEntry, RaftMembership } from './entry.ts';
-import { asLogIndex, asRaftTerm } from './entry.ts';
+import type { RaftLogEntry, RaftMembership } from './log-entry.ts';
+import { asLogIndex, asRaftTerm } from './log-entry.ts';
 
 const timeoutTicks = 120;
 const n1 = nodeId('n1');

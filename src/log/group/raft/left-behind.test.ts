@@ -18,8 +18,8 @@ import {
   type TestRaftCoreGroup,
   tickGroup,
 } from '../../../../test/support/raft-cores.ts';
-import { asRaftTerm, type RaftMembership } from './entry.ts';
 import { currentMembershipOf, isReplicaFencedOut } from './log-changes.ts';
+import { asRaftTerm, type RaftMembership } from './log-entry.ts';
 import { applyMembershipChange, buildForcedMembership } from './membership.ts';
 
 const three = ['n1', 'n2', 'n3'];

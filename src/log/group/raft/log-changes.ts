@@ -4,16 +4,6 @@
  */
 
 import { assert } from '../../../errors/errors.ts';
-import type {
-  LogIndex,
-  LogPosition,
-  RaftEntryBody,
-  RaftLogEntry,
-  RaftMembership,
-  RaftSnapshotMetadata,
-} from './entry.ts';
-import { offsetLogIndex } from './entry.ts';
-import { leaderEpochsInEntries, leaderEpochsThroughIndex } from './epochs.ts';
 import {
   appendToInMemoryLog,
   lastLogIndex,
@@ -22,7 +12,17 @@ import {
   termAtLogIndex,
   truncateLogPrefix,
   truncateLogSuffix,
-} from './log.ts';
+} from './in-memory-log.ts';
+import { leaderEpochsInEntries, leaderEpochsThroughIndex } from './leader-epochs.ts';
+import type {
+  LogIndex,
+  LogPosition,
+  RaftEntryBody,
+  RaftLogEntry,
+  RaftMembership,
+  RaftSnapshotMetadata,
+} from './log-entry.ts';
+import { offsetLogIndex } from './log-entry.ts';
 import { isMembershipUnfenced, type LoggedMembership } from './membership.ts';
 import { truncateInflightLogWrites } from './outbox.ts';
 import { noticesForTruncatedEntries } from './recovered-writes.ts';

@@ -25,8 +25,8 @@ import {
   testLogEntry,
   tickGroup,
 } from '../../../../test/support/raft-cores.ts';
-import { asLogIndex, asRaftTerm } from './entry.ts';
 import { currentMembershipOf } from './log-changes.ts';
+import { asLogIndex, asRaftTerm } from './log-entry.ts';
 import type { MembershipChange } from './membership.ts';
 import { applyMembershipChange } from './membership.ts';
 

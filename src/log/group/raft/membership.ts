@@ -15,8 +15,8 @@
  * Left out: joint consensus (thesis §4.3). Replacing a member takes two changes.
  */
 
-import type { NodeId } from '../../../replication/strategy.ts';
-import type { LogIndex, RaftMember, RaftMemberKind, RaftMembership, RaftTerm } from './entry.ts';
+import type { NodeId } from '../../../replication/replication-core.ts';
+import type { LogIndex, RaftMember, RaftMemberKind, RaftMembership, RaftTerm } from './log-entry.ts';
 
 interface Paired {
   /** A learner that becomes a voter in the same change, so that a group grows from one elector to three. */

@@ -3,12 +3,12 @@
  * either, its questions are answered by `fenced`, and its other messages are ignored.
  */
 
-import type { LogIndex, LogPosition, RaftLogEntry, RaftSnapshotMetadata, RaftTerm } from './entry.ts';
+import type { LogIndex, LogPosition, RaftLogEntry, RaftSnapshotMetadata, RaftTerm } from './log-entry.ts';
 
 interface MessageHeader {
   /** The sender's current term. */
   readonly term: RaftTerm;
-  /** The sender's lineage; see Membership in entry.ts. */
+  /** The sender's lineage; see Membership in log-entry.ts. */
   readonly lineage: RaftTerm;
 }
 

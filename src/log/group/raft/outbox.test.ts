@@ -18,7 +18,7 @@ import {
   testLogEntry,
   tickGroup,
 } from '../../../../test/support/raft-cores.ts';
-import { asLogIndex, asRaftTerm } from './entry.ts';
+import { asLogIndex, asRaftTerm } from './log-entry.ts';
 
 const three = ['n1', 'n2', 'n3'];
 const lineage = asRaftTerm(0);

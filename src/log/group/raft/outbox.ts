@@ -13,10 +13,10 @@
  */
 
 import { assert } from '../../../errors/errors.ts';
-import type { NodeId } from '../../../replication/strategy.ts';
-import type { LogIndex, RaftLogEntry, RaftSnapshotMetadata } from './entry.ts';
+import type { NodeId } from '../../../replication/replication-core.ts';
 import type { RaftEffect, RaftLogWrite, RaftNotice } from './events.ts';
-import { lastLogIndex } from './log.ts';
+import { lastLogIndex } from './in-memory-log.ts';
+import type { LogIndex, RaftLogEntry, RaftSnapshotMetadata } from './log-entry.ts';
 import type { RaftMessage } from './messages.ts';
 import type { RaftState } from './state.ts';
 

@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest';
-import { asLogIndex } from './entry.ts';
+import { asLogIndex } from './log-entry.ts';
 import {
   createFollowerProgress,
   isAppendEntriesStalled,

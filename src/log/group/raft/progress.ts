@@ -14,8 +14,8 @@
  */
 
 import { assert } from '../../../errors/errors.ts';
-import type { LogIndex } from './entry.ts';
-import { asLogIndex, maxLogIndex, offsetLogIndex } from './entry.ts';
+import type { LogIndex } from './log-entry.ts';
+import { asLogIndex, maxLogIndex, offsetLogIndex } from './log-entry.ts';
 import type { RaftOptions } from './state.ts';
 
 /** An append that was not answered yet. */

@@ -19,8 +19,8 @@ import {
   testLogEntry,
   tickGroup,
 } from '../../../../test/support/raft-cores.ts';
-import type { RaftTerm } from './entry.ts';
-import { asLogIndex, asRaftTerm } from './entry.ts';
+import type { RaftTerm } from './log-entry.ts';
+import { asLogIndex, asRaftTerm } from './log-entry.ts';
 import type { AppendEntriesRequest, VoteRequest } from './messages.ts';
 
 const three = ['n1', 'n2', 'n3'];

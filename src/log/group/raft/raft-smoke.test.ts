@@ -20,12 +20,12 @@ import {
   tickGroup,
 } from '../../../../test/support/raft-cores.ts';
 import { assert } from '../../../errors/errors.ts';
-import type { NodeId } from '../../../replication/strategy.ts';
-import type { LogIndex, LogPosition, RaftLogEntry } from './entry.ts';
-import { asLogIndex } from './entry.ts';
+import type { NodeId } from '../../../replication/replication-core.ts';
 import type { RaftEffect } from './events.ts';
-import { lastLogIndex, logEntryAtIndex, termAtLogIndex } from './log.ts';
+import { lastLogIndex, logEntryAtIndex, termAtLogIndex } from './in-memory-log.ts';
 import { currentMembershipOf } from './log-changes.ts';
+import type { LogIndex, LogPosition, RaftLogEntry } from './log-entry.ts';
+import { asLogIndex } from './log-entry.ts';
 
 /** Facts that were seen once and must hold for ever. */
 interface Witnessed {

@@ -28,8 +28,8 @@
  */
 
 import { assert } from '../../../errors/errors.ts';
-import type { ClockTickEvent, NodeId, ReplicationCore } from '../../../replication/strategy.ts';
-import { completeFormerLeaderAcks } from './acknowledging.ts';
+import type { ClockTickEvent, NodeId, ReplicationCore } from '../../../replication/replication-core.ts';
+import { announceRaftStateChanges, initialAnnouncedRaftState } from './announcements.ts';
 import {
   evaluateElectionVotes,
   evaluatePreVotes,
@@ -38,22 +38,24 @@ import {
   startRequestedElection,
   tickElectionTimer,
 } from './candidate.ts';
-import type { LogIndex, RaftMembership, RaftSnapshotMetadata } from './entry.ts';
-import { asLogIndex, asRaftTerm, maxLogIndex, minLogIndex } from './entry.ts';
-import { checkEpochInvariants, leaderEpochsInEntries } from './epochs.ts';
 import type { RaftDurableState, RaftEffect, RaftEvent, SnapshotScope } from './events.ts';
 import { isSnapshotStillUsable, restoreRaftFromSnapshot } from './follower.ts';
+import { checkRaftLogInvariants, createInMemoryRaftLog, lastLogIndex, logEntryAtIndex } from './in-memory-log.ts';
 import { advanceRaftLeader, appendProposals, rejectProposal, tickLeader } from './leader.ts';
-import { checkRaftLogInvariants, createInMemoryRaftLog, lastLogIndex, logEntryAtIndex } from './log.ts';
+import { checkEpochInvariants, leaderEpochsInEntries } from './leader-epochs.ts';
+import { requestLeadershipTransfer } from './leadership-transfer.ts';
 import {
   membershipsInEntries,
   membershipsOfSnapshot,
   snapshotMetadataAtIndex,
   truncateAppliedLogPrefix,
 } from './log-changes.ts';
+import type { LogIndex, RaftMembership, RaftSnapshotMetadata } from './log-entry.ts';
+import { asLogIndex, asRaftTerm, maxLogIndex, minLogIndex } from './log-entry.ts';
 import { checkOutboxInvariants, createRaftOutbox, recordLogWritePersisted, takeRaftStepEffects } from './outbox.ts';
+import { completeFormerLeaderAcks } from './pending-acks.ts';
 import { checkFollowerProgressInvariants } from './progress.ts';
-import { startReadIndexOnFollower, startReadIndexOnLeader, tickFollowerReads } from './reads.ts';
+import { startReadIndexOnFollower, startReadIndexOnLeader, tickFollowerReads } from './read-index.ts';
 import { receiveRaftMessage } from './receive.ts';
 import { proposeMembershipChange } from './reconfigure.ts';
 import {
@@ -64,8 +66,6 @@ import {
   resetElectionTimer,
 } from './roles.ts';
 import type { LeaderRole, RaftOptions, RaftState } from './state.ts';
-import { announceRaftStateChanges, initialAnnouncedRaftState } from './told.ts';
-import { requestLeadershipTransfer } from './transfer.ts';
 
 export interface CreateRaftStateOptions {
   readonly self: NodeId;

@@ -1,6 +1,6 @@
 /** Decides which messages a replica listens to, and which part of the core gets them. */
 
-import type { NodeId } from '../../../replication/strategy.ts';
+import type { NodeId } from '../../../replication/replication-core.ts';
 import {
   isForcingLeadership,
   receivePreVoteRequest,
@@ -10,8 +10,8 @@ import {
   receiveVoteResponse,
   refusesVoteForLiveLeader,
 } from './candidate.ts';
-import type { RaftTerm } from './entry.ts';
 import { receiveAppendEntries, receiveLeaderHeartbeat, receiveSnapshotOffer } from './follower.ts';
+import type { RaftTerm } from './log-entry.ts';
 import type {
   AppendEntriesAccepted,
   AppendEntriesRejected,
@@ -20,7 +20,7 @@ import type {
   ReadIndexRequest,
 } from './messages.ts';
 import { dropHeldRaftMessages, sendRaftMessage } from './outbox.ts';
-import { receiveReadIndexResponse, startReadIndexOnLeader } from './reads.ts';
+import { receiveReadIndexResponse, startReadIndexOnLeader } from './read-index.ts';
 import {
   receiveAppendEntriesAccepted,
   receiveAppendEntriesRejected,

@@ -1,11 +1,11 @@
 /** Changes the members of a leader's group, one at a time; membership.ts says why. */
 
 import { majoritySizeOf } from '../../../replication/quorum.ts';
-import type { NodeId } from '../../../replication/strategy.ts';
-import type { RaftMembership } from './entry.ts';
+import type { NodeId } from '../../../replication/replication-core.ts';
 import type { MembershipChangeOutcome } from './events.ts';
-import { lastLogIndex } from './log.ts';
+import { lastLogIndex } from './in-memory-log.ts';
 import { appendEntryInCurrentTerm, currentMembershipOf, isMembershipCommitted } from './log-changes.ts';
+import type { RaftMembership } from './log-entry.ts';
 import type { MembershipChange } from './membership.ts';
 import { applyMembershipChange, coPromotedLearnerOf, isMembershipUnfenced, votingMembersOf } from './membership.ts';
 import { emitRaftNotice } from './outbox.ts';

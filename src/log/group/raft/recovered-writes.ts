@@ -12,9 +12,9 @@
  * It does no harm to hand over too much: a revision that the leader has already changes nothing.
  */
 
-import type { LeaderEpoch, RaftLogEntry } from './entry.ts';
-import { leaderEpochAtIndex } from './epochs.ts';
 import type { RaftNotice } from './events.ts';
+import { leaderEpochAtIndex } from './leader-epochs.ts';
+import type { LeaderEpoch, RaftLogEntry } from './log-entry.ts';
 
 /** Notices that hand over the data among `entries`, one for each epoch. */
 export function noticesForTruncatedEntries(

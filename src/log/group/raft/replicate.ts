@@ -1,10 +1,10 @@
 /** The messages of a leader to the other members, and what it learns from their answers. Flow control is in progress.ts. */
 
-import type { NodeId } from '../../../replication/strategy.ts';
-import type { LogIndex, RaftLogEntry, RaftMemberKind } from './entry.ts';
-import { minLogIndex, offsetLogIndex } from './entry.ts';
-import { lastLogIndex, lastPossibleLogMatch, logEntryAtIndex, termAtLogIndex } from './log.ts';
+import type { NodeId } from '../../../replication/replication-core.ts';
+import { lastLogIndex, lastPossibleLogMatch, logEntryAtIndex, termAtLogIndex } from './in-memory-log.ts';
 import { currentMembershipOf, snapshotMetadataAtIndex } from './log-changes.ts';
+import type { LogIndex, RaftLogEntry, RaftMemberKind } from './log-entry.ts';
+import { minLogIndex, offsetLogIndex } from './log-entry.ts';
 import { findRaftMember } from './membership.ts';
 import type { AppendEntriesAccepted, AppendEntriesRejected, RaftHeartbeatResponse } from './messages.ts';
 import { emitRaftNotice, sendRaftMessage, sendTermProbe } from './outbox.ts';

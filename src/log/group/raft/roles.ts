@@ -1,15 +1,15 @@
 /** The parts that all roles share: terms, timers, leaving a role, and committing. */
 
 import { assert } from '../../../errors/errors.ts';
-import type { NodeId } from '../../../replication/strategy.ts';
-import { keepPendingAcksOnStepDown } from './acknowledging.ts';
-import type { LogIndex, RaftTerm } from './entry.ts';
-import { maxLogIndex, minLogIndex, offsetLogIndex } from './entry.ts';
-import { lastLogIndex, logEntriesBetween } from './log.ts';
+import type { NodeId } from '../../../replication/replication-core.ts';
+import { lastLogIndex, logEntriesBetween } from './in-memory-log.ts';
 import { currentMembershipOf, membershipAtIndex } from './log-changes.ts';
+import type { LogIndex, RaftTerm } from './log-entry.ts';
+import { maxLogIndex, minLogIndex, offsetLogIndex } from './log-entry.ts';
 import { findRaftMember, isMembershipUnfenced } from './membership.ts';
 import { dropHeldRaftMessages, emitRaftNotice } from './outbox.ts';
-import { createFollowerReadIndexState, refusePendingFollowerReads, refusePendingLeaderReads } from './reads.ts';
+import { keepPendingAcksOnStepDown } from './pending-acks.ts';
+import { createFollowerReadIndexState, refusePendingFollowerReads, refusePendingLeaderReads } from './read-index.ts';
 import type { FollowerRole, RaftRoleState, RaftState } from './state.ts';
 
 export function createFollowerRole(leader: NodeId | undefined): FollowerRole {
@@ -89,7 +89,7 @@ function electionRankOf({ goneLeader, memberships, self }: RaftState): number {
 /**
  * Does not count ticks during which this replica was stopped as silence of the others: it has yet to read their messages. If
  * another leader was elected meanwhile, a former leader learns so from these messages. It can do nothing before that, because
- * each promise needs a majority; a lease ends by the clock all the same (reads.ts).
+ * each promise needs a majority; a lease ends by the clock all the same (read-index.ts).
  *
  * After the time of an election, others have certainly gone on without a leader that was stopped, so it steps down at once. A
  * follower gets the time of two heartbeats to read its leader's messages.

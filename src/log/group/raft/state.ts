@@ -1,15 +1,15 @@
 /** The state of a Raft core, and its options. Only the files of this folder change it, only within a step. */
 
-import type { NodeId } from '../../../replication/strategy.ts';
+import type { NodeId } from '../../../replication/replication-core.ts';
 import type { AckPolicyWithTimeout, LogDurabilityState } from './ack-policy.ts';
-import type { LeaderEpoch, LogIndex, LogPosition, RaftTerm } from './entry.ts';
 import type { RaftEffect, RaftRoleName, SnapshotScope } from './events.ts';
-import type { InMemoryRaftLog } from './log.ts';
+import type { InMemoryRaftLog } from './in-memory-log.ts';
+import type { LeaderEpoch, LogIndex, LogPosition, RaftTerm } from './log-entry.ts';
 import type { LoggedMembership } from './membership.ts';
 import type { CandidacyReason } from './messages.ts';
 import type { RaftOutbox } from './outbox.ts';
 import type { FollowerProgress } from './progress.ts';
-import type { FollowerReadIndexState, LeaderReadIndexState } from './reads.ts';
+import type { FollowerReadIndexState, LeaderReadIndexState } from './read-index.ts';
 
 export interface RaftOptions {
   /**

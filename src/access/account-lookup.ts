@@ -1,0 +1,54 @@
+/** Finds accounts by name: server admins, and the users of the `_users` database as it is now. */
+
+import type { DocumentRevision } from '../database/model.ts';
+import { BoundedMap } from '../runtime/bounded-map.ts';
+import type { ClientJsonDocument } from '../services/node-services.ts';
+import { type LoginAccount, sessionCookieTagOfHash } from './login-account.ts';
+import { passwordHashFromFields } from './password.ts';
+import type { ServerAdmins } from './server-admins.ts';
+import { metricsRole, userDocumentIdPrefix } from './user-documents.ts';
+
+export interface AccountLookupContext {
+  readonly admins: Pick<ServerAdmins, 'find'>;
+  /** The winning revision of a document of `_users`. @throws TercetError when users cannot be read */
+  readonly readUser: (id: string) => DocumentRevision | undefined;
+  readonly cookieSecret: Uint8Array;
+}
+
+const cachedMax = 10_000;
+
+/** `find` throws a TercetError for every name but those of admins, when users cannot be read. */
+export function createAccountLookup({ admins, cookieSecret, readUser }: AccountLookupContext) {
+  // Reading a document's bytes as JSON for every request would cost more than the rest of authentication.
+  const users = new BoundedMap<string, LoginAccount>(cachedMax);
+  return {
+    find(name: string): LoginAccount | undefined {
+      const admin = admins.find(name);
+      if (admin !== undefined) return admin;
+      const stored = readUser(`${userDocumentIdPrefix}${name}`);
+      const cached = users.get(name);
+      if (cached !== undefined && cached.state === stored?.revision) return cached;
+      const account = stored && userAccount(name, stored, cookieSecret);
+      if (account === undefined) users.delete(name);
+      else users.set(name, account);
+      return account;
+    },
+  };
+}
+
+function userAccount(name: string, stored: DocumentRevision, cookieSecret: Uint8Array): LoginAccount | undefined {
+  const document = JSON.parse(Buffer.from(stored.body).toString()) as ClientJsonDocument;
+  const hash = passwordHashFromFields(document);
+  if (hash === undefined || document.name !== name) return undefined;
+  const roles = Array.isArray(document.roles) ? document.roles : [];
+  const sessionTag = sessionCookieTagOfHash(cookieSecret, hash);
+  return { name, roles: roles.filter(isGrantable), isAdmin: false, hash, state: stored.revision, sessionTag };
+}
+
+/**
+ * A replicated user document may name the role `_admin`. It has no effect: only the node's options and settings make
+ * admins.
+ */
+function isGrantable(role: unknown): role is string {
+  return typeof role === 'string' && (!role.startsWith('_') || role === metricsRole);
+}

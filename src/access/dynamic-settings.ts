@@ -1,0 +1,131 @@
+/**
+ * Settings that admins write over HTTP, as CouchDB's clients do: admins and their passwords, and the origins of web
+ * pages that may use the node.
+ *
+ * They are one local document of `_users`. The group's log takes it to every node, it outlasts a deletion of `_users`,
+ * and no replication copies it to another cluster.
+ */
+
+import type { Database } from '../database/database.ts';
+import { dynamicSettingsDocumentId, readStashedDynamicSettings } from '../database/settings-document.ts';
+import { failure, TercetError } from '../errors/errors.ts';
+import type { Clock } from '../runtime/ports.ts';
+import type { ClusterConfigService, ConfigSections } from '../services/node-services.ts';
+import type { KeyValueStore } from '../store/store.ts';
+
+export interface DynamicSettingsContext {
+  /** The database `_users`; undefined when this node has none. */
+  readonly users: () => Database | undefined;
+  /** Has the settings while `_users` is deleted. */
+  readonly store?: KeyValueStore;
+  readonly clock: Clock;
+}
+
+interface CachedSettings {
+  readonly revision: string | undefined;
+  readonly sections: ConfigSections;
+}
+
+/**
+ * Every request asks for settings, so they are read at most this often. A change made at another node counts after
+ * this time.
+ */
+const rereadMs = 100;
+/** Enough for this many writes at the same moment; Fauxton sends five. */
+const attemptsMax = 50;
+
+export class DynamicSettings implements ClusterConfigService {
+  readonly #context: DynamicSettingsContext;
+  #cached: CachedSettings | undefined;
+  #readAt = Number.NEGATIVE_INFINITY;
+
+  constructor(context: DynamicSettingsContext) {
+    this.#context = context;
+  }
+
+  sections(): ConfigSections {
+    const now = this.#context.clock.monotonic();
+    if (this.#cached === undefined || now - this.#readAt >= rereadMs) {
+      this.#readAt = now;
+      this.#cached = this.#read(this.#cached);
+    }
+    return this.#cached.sections;
+  }
+
+  /**
+   * Every answer needs the settings, even the answer that reports a failing disk. So the last known settings count
+   * when reading fails.
+   */
+  #read(cached: CachedSettings | undefined): CachedSettings {
+    try {
+      const { store } = this.#context;
+      const users = this.#context.users();
+      const stored =
+        users === undefined ? store && readStashedDynamicSettings(store) : users.readLocal(dynamicSettingsDocumentId);
+      if (cached !== undefined && cached.revision === stored?.revision) return cached;
+      return { revision: stored?.revision, sections: parseSections(stored?.body) };
+    } catch (error) {
+      if (cached === undefined || !(error instanceof TercetError)) throw error;
+      return cached;
+    }
+  }
+
+  /** Makes the next request read the settings again, without waiting for `rereadMs`. */
+  refresh(): void {
+    this.#readAt = Number.NEGATIVE_INFINITY;
+  }
+
+  async write(
+    values: readonly {
+      readonly section: string;
+      readonly name: string;
+      readonly value: string | undefined;
+    }[],
+  ): Promise<void> {
+    const users = this.#context.users();
+    if (users === undefined) {
+      throw failure(
+        'service_unavailable',
+        'The database _users, which holds the settings, is not there yet: try again.',
+      );
+    }
+    for (let attempt = 1; ; attempt += 1) {
+      const stored = users.readLocal(dynamicSettingsDocumentId);
+      const sections = new Map(parseSections(stored?.body));
+      for (const { section, name, value } of values) {
+        const changed = new Map(sections.get(section));
+        if (value === undefined) changed.delete(name);
+        else changed.set(name, value);
+        sections.set(section, changed);
+      }
+      try {
+        await users.writeLocal(dynamicSettingsDocumentId, stored?.revision, formatSections(sections));
+        this.refresh();
+        return;
+      } catch (error) {
+        const isOvertaken = error instanceof TercetError && error.code === 'conflict';
+        if (!isOvertaken || attempt === attemptsMax) throw error;
+      }
+    }
+  }
+}
+
+function parseSections(body: Uint8Array | undefined): ConfigSections {
+  const value: unknown = body === undefined ? {} : JSON.parse(Buffer.from(body).toString());
+  return new Map(
+    entriesOf(value).map(([section, values]) => {
+      const texts = entriesOf(values).filter((entry): entry is [string, string] => typeof entry[1] === 'string');
+      return [section, new Map(texts)];
+    }),
+  );
+}
+
+/** An admin can write this document like any other, so it may hold anything. */
+function entriesOf(value: unknown): [string, unknown][] {
+  return typeof value === 'object' && value !== null ? Object.entries(value) : [];
+}
+
+function formatSections(sections: ConfigSections): Uint8Array {
+  const plain = [...sections].map(([section, values]) => [section, Object.fromEntries(values)] as const);
+  return Buffer.from(JSON.stringify(Object.fromEntries(plain)));
+}

@@ -1,0 +1,55 @@
+/** An admin or a user who can sign in. */
+
+import { createHmac } from 'node:crypto';
+import { failure } from '../errors/errors.ts';
+import type { Principal } from '../services/node-services.ts';
+import type { PasswordHash } from './password.ts';
+
+export interface LoginAccount {
+  readonly name: string;
+  readonly roles: readonly string[];
+  readonly isAdmin: boolean;
+  readonly hash: PasswordHash;
+  /** A text that changes whenever anything about the account does. */
+  readonly state: string;
+  /**
+   * The part of a session cookie that belongs to the password: it changes with the password, and is the same on every
+   * node.
+   */
+  readonly sessionTag: string;
+}
+
+const principals = { basic: new WeakMap<LoginAccount, Principal>(), cookie: new WeakMap<LoginAccount, Principal>() };
+/** Kept apart from the principals, which functions of design documents and other nodes get to see. */
+const origins = new WeakMap<Principal, { readonly account: LoginAccount; readonly by: 'basic' | 'cookie' }>();
+
+/** Returns the same object as long as the account does not change. */
+export function principalOfAccount(account: LoginAccount, by: 'basic' | 'cookie'): Principal {
+  const known = principals[by].get(account);
+  if (known !== undefined) return known;
+  const { name, roles, isAdmin } = account;
+  const principal = { name, roles, isAdmin, isPeer: false, by };
+  principals[by].set(account, principal);
+  origins.set(principal, { account, by });
+  return principal;
+}
+
+/** See `Access.present`. */
+export function refreshPrincipal(principal: Principal, find: (name: string) => LoginAccount | undefined): Principal {
+  const origin = origins.get(principal);
+  if (origin === undefined) return principal;
+  const account = find(origin.account.name);
+  if (account?.sessionTag !== origin.account.sessionTag)
+    throw failure('unauthorized', 'The account is gone, or has a new password.');
+  return account.state === origin.account.state ? principal : principalOfAccount(account, origin.by);
+}
+
+/** Derives the session tag from a text that contains the password or its hash. */
+export function sessionCookieTagOf(secret: Uint8Array, text: string): string {
+  return createHmac('sha256', secret).update(text).digest('base64url').slice(0, 22);
+}
+
+/** Derives the session tag of an account whose password is known only as a hash. */
+export function sessionCookieTagOfHash(secret: Uint8Array, { salt, derivedKey }: PasswordHash): string {
+  return sessionCookieTagOf(secret, `user ${salt} ${derivedKey.toString('hex')}`);
+}

@@ -1,0 +1,13 @@
+/** Ends feeds and editors after the token with which they began, so that a provider can block a person who stays connected. */
+
+import type { Clock } from '../runtime/ports.ts';
+import type { Principal } from '../services/node-services.ts';
+
+/** Some tokens last only a minute, and their connections should not be renewed that often. */
+const graceMs = 5 * 60_000;
+
+/** Calls back when a connection of this person has to end. Returns a function that cancels, or nothing without a token. */
+export function callAfterTokenExpiry(clock: Clock, { untilMs }: Principal, end: () => void): (() => void) | undefined {
+  if (untilMs === undefined) return undefined;
+  return clock.after(Math.max(0, untilMs + graceMs - clock.now()), end);
+}

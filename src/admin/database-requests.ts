@@ -1,0 +1,41 @@
+/** The short requests with which restores, imports and `tercet dev` read and set up a database. Each is repeated after a 503. */
+
+import type { SecurityObject } from '../database/model.ts';
+import type { PostJsonToDatabase } from '../files/stored-documents.ts';
+import { ignoreErrorStatuses, type RunningNodeClient, retryWhileUnavailable } from './running-node-client.ts';
+
+export const adminRequestTimeoutMs = 120_000;
+
+export function encodeDatabaseUrlPath(database: string): string {
+  return `/${encodeURIComponent(database)}`;
+}
+
+export function requestJsonWithRetry<Result>(
+  node: RunningNodeClient,
+  method: 'GET' | 'PUT' | 'POST' | 'DELETE',
+  path: string,
+  body?: unknown,
+) {
+  const options = { timeoutMs: adminRequestTimeoutMs, ...(body !== undefined && { content: JSON.stringify(body) }) };
+  return retryWhileUnavailable(() => node.json<Result>(method, path, options));
+}
+
+export function ignoreNotFound<Result>(response: Promise<Result>): Promise<Result | undefined> {
+  return ignoreErrorStatuses([404], response);
+}
+
+/** Undefined: there is no such database. */
+export function fetchDatabaseSecurity(node: RunningNodeClient, database: string): Promise<SecurityObject | undefined> {
+  return ignoreNotFound(requestJsonWithRetry(node, 'GET', `${encodeDatabaseUrlPath(database)}/_security`));
+}
+
+/** It asks first, because a member may write into a database and may not make one. @returns whether it has made the database */
+export async function createDatabaseIfMissing(node: RunningNodeClient, path: string, query = ''): Promise<boolean> {
+  if ((await ignoreNotFound(requestJsonWithRetry(node, 'GET', path))) !== undefined) return false;
+  return (await ignoreErrorStatuses([412], requestJsonWithRetry(node, 'PUT', path + query))) !== undefined;
+}
+
+export function createDatabasePostSender(node: RunningNodeClient, database: string): PostJsonToDatabase {
+  const headers = { 'content-type': 'application/json' };
+  return (path, content) => retryWhileUnavailable(() => node.send('POST', database + path, { content, headers }));
+}

@@ -1,0 +1,115 @@
+/**
+ * The HTTP connection of a command to a running node. A failure becomes a sentence for the operator. The commands, backups,
+ * restores and the sample data of `tercet dev` send their requests through it.
+ */
+
+import { setTimeout as pause } from 'node:timers/promises';
+import { RequestError } from '../client/client-errors.ts';
+import { type HttpRequestOptions, JsonHttpClient } from '../client/json-http-client.ts';
+import { explainTlsError } from '../runtime/tls-errors.ts';
+
+const unavailableRetryMsMax = 60_000;
+const retryMs = 500;
+
+export interface RunningNodeClient {
+  readonly url: string;
+  /** Another node, with the same credentials. */
+  at(url: string): RunningNodeClient;
+  /** @throws RunningNodeError */
+  json<Result>(method: 'GET' | 'PUT' | 'POST' | 'DELETE', path: string, options: CallOptions): Promise<Result>;
+  /** The answer with its body unread, for large answers. @throws RunningNodeError */
+  send(method: string, path: string, options?: HttpRequestOptions): Promise<Response>;
+}
+
+interface CallOptions {
+  readonly timeoutMs: number;
+  readonly body?: object;
+  /** In place of `body`: JSON as text, or a Blob with its own type. */
+  readonly content?: string | Blob;
+}
+
+/** A sentence for the operator: the node cannot be reached, or it refuses. */
+export class RunningNodeError extends Error {
+  override readonly name = 'RunningNodeError';
+  /** The error that the node answered, in the words of its API; undefined when it did not answer. */
+  readonly answer: Pick<RequestError, 'status' | 'error' | 'reason' | 'subcode'> | undefined;
+
+  constructor(message: string, answer?: RunningNodeError['answer']) {
+    super(message);
+    this.answer = answer;
+  }
+
+  get status(): number | undefined {
+    return this.answer?.status;
+  }
+}
+
+/** Repeats a request after a pause, for as long as `shouldRetry` accepts its failure. */
+export async function retryNodeRequestWhile<Result>(
+  attempt: () => Promise<Result>,
+  shouldRetry: (error: RunningNodeError) => boolean,
+): Promise<Result> {
+  for (; ; await pause(retryMs)) {
+    try {
+      return await attempt();
+    } catch (error) {
+      if (!(error instanceof RunningNodeError) || !shouldRetry(error)) throw error;
+    }
+  }
+}
+
+/** Repeats a request while leaders change or a node starts again. */
+export function retryWhileUnavailable<Result>(attempt: () => Promise<Result>): Promise<Result> {
+  const deadline = performance.now() + unavailableRetryMsMax;
+  return retryNodeRequestWhile(attempt, ({ status }) => status === 503 && performance.now() < deadline);
+}
+
+/** Gives undefined when the node refuses the request with one of these statuses. */
+export function ignoreErrorStatuses<Result>(statuses: readonly number[], response: Promise<Result>) {
+  return response.catch((error: unknown) => {
+    if (error instanceof RunningNodeError && statuses.includes(error.status ?? 0)) return undefined;
+    throw error;
+  });
+}
+
+/** The credentials and the `fetch` for requests to any node. */
+interface ConnectionOptions {
+  readonly credentials?: { readonly name: string; readonly password: string };
+  readonly fetch?: typeof fetch;
+}
+
+export function createRunningNodeClient(url: string, connection: ConnectionOptions = {}): RunningNodeClient {
+  const requests = new JsonHttpClient(url, connection);
+  const explain = (error: unknown): never => {
+    throw toRunningNodeError(error, url);
+  };
+  return {
+    url,
+    at: (other) => createRunningNodeClient(other, connection),
+    send: (method, path, options) => requests.send(method, path, options).catch(explain),
+    json: <Result>(method: string, path: string, { timeoutMs, ...sent }: CallOptions) => {
+      const signal = AbortSignal.timeout(timeoutMs);
+      const type = sent.content instanceof Blob ? sent.content.type : 'application/json';
+      return requests.json<Result>(method, path, { signal, headers: { 'content-type': type }, ...sent }).catch(explain);
+    },
+  };
+}
+
+function toRunningNodeError(error: unknown, url: string): unknown {
+  if (error instanceof RequestError) return new RunningNodeError(formatRefusal(error, url), error);
+  if (!(error instanceof Error)) return error;
+  if (error instanceof SyntaxError)
+    return new RunningNodeError(`${url} answers without JSON, so it is no node: name one with --url.`);
+  const isTimeout = error.name === 'TimeoutError';
+  if (!isTimeout && !(error instanceof TypeError)) return error;
+  const untrusted = explainTlsError(error.cause);
+  if (untrusted !== undefined) return new RunningNodeError(`No TLS with ${url}: ${untrusted}.`);
+  const cause = isTimeout ? 'it does not answer' : ((error.cause as Error | undefined)?.message ?? error.message);
+  return new RunningNodeError(`Cannot reach a node at ${url} (${cause}): name another one with --url.`);
+}
+
+function formatRefusal({ status, reason }: RequestError, url: string): string {
+  return status === 401 || status === 403
+    ? `${url} refuses (${reason}): name an admin with --user NAME:PASSWORD or TERCET_ADMIN.`
+    : `${url} answers ${status}: ${reason}`;
+}

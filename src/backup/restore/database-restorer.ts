@@ -1,0 +1,244 @@
+/** Restores one database of a backup: makes it if it is missing, then fills it in batches of bounded size. */
+
+import { encodeDatabaseUrlPath, ignoreNotFound, requestJsonWithRetry } from '../../admin/database-requests.ts';
+import type { RunningNodeClient } from '../../admin/running-node-client.ts';
+import { defaultDatabaseSettings } from '../../database/settings.ts';
+import type { Revision } from '../../document/graph/revision.ts';
+import { looksLikeDerivedTombstone } from '../../document/graph/tree-projection.ts';
+import { formatCount } from '../../reporting/counts.ts';
+import type { BackupDatabaseHeader, BackupLine } from '../format/lines.ts';
+import { RestoreAttachmentSpool } from './attachment-spool.ts';
+import {
+  type BackupLeafMetadata,
+  type BackupLeafRevision,
+  backupLeafAsEdit,
+  type DocumentRestoreOutcome,
+  type PredictedRestoreOutcome,
+  parseBackupLeafRevision,
+  predictRestoreOutcomes,
+  type RestoreOutcomeCounts,
+} from './documents.ts';
+import type { RestoreJournal } from './journal.ts';
+import type { RestoreOptions } from './options.ts';
+import { createDatabaseForRestore, describeReplicationChanges, growReplicaCountsForRestore } from './replication.ts';
+import { type RestorePayloadDocument, type RestoreRefusalReason, RestoreRequestSender } from './request-sender.ts';
+import { DatabaseRightsRestorer, fetchSecurityIfDatabaseUsed } from './rights-restorer.ts';
+import { restoredCopyLosesTemplate, withNonMergingResolver } from './templates.ts';
+
+const batchBytesMax = 4_000_000;
+const batchDocumentsMax = 1_000;
+const listedRefusalsMax = 5;
+
+export interface DatabaseRestoreResult {
+  readonly name: string;
+  readonly outcomeCounts: RestoreOutcomeCounts;
+  readonly notes: readonly string[];
+}
+
+interface DatabaseRestoreOptions extends RestoreOptions {
+  readonly name: string;
+  readonly settings: BackupDatabaseHeader;
+  readonly journal: RestoreJournal;
+}
+
+type PendingDocument = BackupLeafRevision & RestorePayloadDocument;
+
+const noDetails: BackupLeafMetadata = { attachments: [] };
+
+export class DatabaseRestorer {
+  readonly #node: RunningNodeClient;
+  readonly #options: DatabaseRestoreOptions;
+  readonly #path: string;
+  readonly #requests: RestoreRequestSender;
+  readonly #outcomeCounts: RestoreOutcomeCounts = new Map();
+  readonly #notes: string[];
+  readonly #isNew: boolean;
+  readonly #rights: DatabaseRightsRestorer;
+  #previousId: string | undefined;
+  #details = noDetails;
+  /** The last leaf, whose attachment contents may still be coming. */
+  #last: { readonly document: BackupLeafRevision; readonly contents: RestoreAttachmentSpool } | undefined;
+  #batch: PendingDocument[] = [];
+  #batchBytes = 0;
+  #documents = 0;
+
+  private constructor(
+    node: RunningNodeClient,
+    options: DatabaseRestoreOptions,
+    { isNew, notes, rights }: PreparedDatabase,
+  ) {
+    this.#node = node;
+    this.#options = options;
+    this.#path = encodeDatabaseUrlPath(options.name);
+    this.#requests = new RestoreRequestSender(node, this.#path);
+    this.#notes = notes;
+    this.#isNew = isNew;
+    this.#rights = rights;
+  }
+
+  static async begin(node: RunningNodeClient, options: DatabaseRestoreOptions): Promise<DatabaseRestorer> {
+    return new DatabaseRestorer(node, options, await prepareDatabase(node, options));
+  }
+
+  async addLine({ kind, text }: BackupLine): Promise<void> {
+    if (kind === 'data')
+      return this.#last?.contents.add(Buffer.from((JSON.parse(text) as { readonly data: string }).data, 'base64'));
+    await this.#finishLast();
+    if (kind === 'attachments') this.#details = JSON.parse(text) as BackupLeafMetadata;
+    else if (kind === 'doc') {
+      const document = parseBackupLeafRevision(text.slice('{"doc":'.length, -1), this.#details, this.#previousId);
+      this.#details = noDetails;
+      this.#previousId = document.id;
+      if (this.#options.ids?.has(document.id) === false) return;
+      // The leaves of a document stay together, because a rule for conflicts would merge a part of them.
+      const isFull = this.#batch.length >= batchDocumentsMax || this.#batchBytes >= batchBytesMax;
+      if (isFull && (document.isWinner || this.#batchBytes >= 2 * batchBytesMax)) await this.#send();
+      this.#last = { document, contents: new RestoreAttachmentSpool() };
+    } else if (kind === 'local' && this.#options.ids === undefined) {
+      await this.#writeLocal(text.slice('{"local":'.length, -1));
+    }
+  }
+
+  async end(): Promise<DatabaseRestoreResult> {
+    await this.#finishLast();
+    await this.#send();
+    await this.#rights.letUsersIn();
+    const { ids, name, journal } = this.#options;
+    if (ids === undefined) await journal.end(name);
+    return { name, outcomeCounts: this.#outcomeCounts, notes: this.#notes };
+  }
+
+  async #finishLast(): Promise<void> {
+    if (this.#last === undefined) return;
+    const { contents: spool, document } = this.#last;
+    this.#last = undefined;
+    try {
+      // The backup could not read the rest, and a line of it says so.
+      if (spool.length < document.attachments.reduce((sum, { length }) => sum + length, 0)) return;
+      const contents = await spool.toBufferOrBlob();
+      if (contents instanceof Blob) {
+        await this.#send();
+        await this.#restore([{ ...document, contents }]);
+      } else {
+        this.#batch.push({ ...document, contents });
+        this.#batchBytes += document.text.length + contents.length;
+      }
+    } finally {
+      await spool.discard();
+    }
+  }
+
+  async #send(): Promise<void> {
+    const batch = this.#batch;
+    this.#batch = [];
+    this.#batchBytes = 0;
+    await this.#restore(batch);
+  }
+
+  async #restore(batch: readonly PendingDocument[]): Promise<void> {
+    const before = this.#isNew ? undefined : await this.#predictOutcomes(batch);
+    const refusals = await this.#requests.write(batch, 'revisions');
+    // A rule for conflicts may have settled a conflict as soon as the revision was joined.
+    const isContested = this.#options.revives && before?.some(({ outcome }) => outcome === 'conflict') === true;
+    const after = isContested ? await this.#predictOutcomes(batch) : before;
+    const edits: (PendingDocument & PredictedRestoreOutcome)[] = [];
+    for (const [at, document] of batch.entries()) {
+      const first = before?.[at];
+      const wanted = first && refusals[at] === undefined ? this.#wantedEdit(document, first, after![at]!) : undefined;
+      // The tombstone of a merged branch is no leaf that the operator knows of.
+      if (refusals[at] === undefined && looksLikeDerivedTombstone(document.revision as Revision)) continue;
+      if (wanted === undefined) this.#countOutcome(document.id, first?.outcome ?? 'restored', refusals[at]);
+      else edits.push({ ...document, ...wanted, text: backupLeafAsEdit(document, wanted.present), origin: undefined });
+    }
+    for (const [at, refusal] of (await this.#requests.write(edits, 'edits')).entries())
+      this.#countOutcome(edits[at]!.id, edits[at]!.outcome, refusal);
+  }
+
+  #predictOutcomes(documents: readonly BackupLeafRevision[]): Promise<readonly PredictedRestoreOutcome[]> {
+    return this.#requests.sendInHalves(documents, {
+      send: (some) => predictRestoreOutcomes(this.#node, this.#path, some),
+      onRowRefused: (_, error) => Promise.reject(error),
+    });
+  }
+
+  /** Undefined unless the content is written as a new revision, after the one that the database shows. */
+  #wantedEdit(
+    { isWinner }: BackupLeafRevision,
+    before: PredictedRestoreOutcome,
+    after: PredictedRestoreOutcome,
+  ): PredictedRestoreOutcome | undefined {
+    const { overwrites, revives } = this.#options;
+    if (revives && after.outcome === 'deleted') return { ...after, outcome: 'revived' };
+    if (!overwrites || !isWinner || (before.outcome !== 'newer' && before.outcome !== 'conflict')) return undefined;
+    return { outcome: 'overwritten', present: (after.outcome === 'newer' ? after : before).present };
+  }
+
+  /** Counts a leaf. Conflicts and deleted leaves count too. */
+  #countOutcome(id: string, predicted: DocumentRestoreOutcome, refusal: RestoreRefusalReason): void {
+    const outcome: DocumentRestoreOutcome = refusal !== undefined ? 'refused' : predicted;
+    this.#outcomeCounts.set(outcome, (this.#outcomeCounts.get(outcome) ?? 0) + 1);
+    if (refusal !== undefined && (this.#outcomeCounts.get('refused') ?? 0) <= listedRefusalsMax)
+      this.#notes.push(`${id}: ${refusal}`);
+    this.#documents += 1;
+    const { name, progress, rightsReport, settings } = this.#options;
+    if (name === '_users') rightsReport.recordAccount(id, outcome);
+    if (this.#documents % batchDocumentsMax === 0)
+      progress.show(`${name}: ${formatCount(this.#documents)} of ${formatCount(settings.documents ?? 0)}`);
+  }
+
+  /** Writes a local document unless the database has one with this id. */
+  async #writeLocal(text: string): Promise<void> {
+    await this.#send();
+    const { _id } = JSON.parse(text) as { readonly _id: string };
+    const path = `${this.#path}/_local/${encodeURIComponent(_id.slice('_local/'.length))}`;
+    if (!this.#isNew && (await ignoreNotFound(requestJsonWithRetry(this.#node, 'GET', path))) !== undefined) return;
+    const [refusal] = await this.#requests.write([{ text, attachments: [], contents: Buffer.alloc(0) }], 'revisions');
+    if (refusal !== undefined) this.#countOutcome(_id, 'refused', refusal);
+  }
+}
+
+interface PreparedDatabase {
+  readonly isNew: boolean;
+  /** For the operator. */
+  readonly notes: string[];
+  readonly rights: DatabaseRightsRestorer;
+}
+
+/** Makes the database with its settings, unless it exists. */
+async function prepareDatabase(node: RunningNodeClient, options: DatabaseRestoreOptions): Promise<PreparedDatabase> {
+  const { ids, name, progress, replaces, rightsReport, settings } = options;
+  const path = encodeDatabaseUrlPath(name);
+  const { revs_limit, purged_infos_limit } = settings;
+  const isOutside = restoredCopyLosesTemplate(settings, name);
+  const grown = await growReplicaCountsForRestore(node, settings);
+  const replication = isOutside ? withNonMergingResolver(grown) : grown;
+  const put = (at: string, value: unknown) => requestJsonWithRetry(node, 'PUT', `${path}${at}`, value);
+  const notes: string[] = [];
+  // The next run could not tell this, once the database is deleted.
+  const changed = replaces ? await describeReplicationChanges(node, path, replication) : undefined;
+  if (changed !== undefined)
+    progress.print(`${name} gets the settings of the backup: ${changed}. "tercet switch" changes them.`);
+  const rights = new DatabaseRightsRestorer(node, options);
+  await rights.prepare(replaces);
+  const { isNew, lacks } = await createDatabaseForRestore(node, name, replication);
+  if (isNew && lacks !== undefined) notes.push(lacks);
+  if (isNew && isOutside)
+    notes.push(
+      `The rule and the quota of the template of ${settings.database} do not apply to it, so it merges no conflicts.`,
+    );
+  if (isNew && lacks === undefined && Number(replication.n) > Number(settings.replication?.n))
+    notes.push(`It has n=${replication.n} in this cluster, and had n=${settings.replication?.n} in the backup.`);
+  // An admin's app may have created a replaced database again, before this command did.
+  const inUse = isNew || replaces ? undefined : await fetchSecurityIfDatabaseUsed(node, name);
+  if (inUse === undefined) {
+    const unusual = [
+      { at: '/_revs_limit', value: revs_limit, usual: defaultDatabaseSettings.revisionsLimit },
+      { at: '/_purged_infos_limit', value: purged_infos_limit, usual: defaultDatabaseSettings.purgedInfosLimit },
+    ].filter(({ usual, value }) => value !== undefined && value !== usual);
+    for (const { at, value } of unusual) await put(at, value);
+  }
+  // The rights come last, so the next restore finishes the work of one that ends in between.
+  await rights.applyRights(inUse);
+  if (ids === undefined || inUse === undefined) rightsReport.databases.push(rights.outcome);
+  return { isNew, notes, rights };
+}

@@ -1,0 +1,98 @@
+/** Refuses a restore before it writes anything: for a damaged file, or for a wish that the backup or the cluster cannot fulfil. */
+
+import { requestJsonWithRetry } from '../../admin/database-requests.ts';
+import type { RunningNodeClient } from '../../admin/running-node-client.ts';
+import { OptionsError } from '../../config/config.ts';
+import { templatesDatabaseName } from '../../database/databases.ts';
+import { findMostSimilarName } from '../../errors/nearest-name.ts';
+import type { ClusterOverview } from '../../overview/core/overview.ts';
+import { formatCount } from '../../reporting/counts.ts';
+import { perUserTemplateName } from '../../sharing/shared-database-names.ts';
+import { readBackupFileLines } from '../format/backup-file.ts';
+import type { BackupGapTracker } from '../format/gap-tracker.ts';
+import { type BackupDatabaseHeader, type BackupLine, parseBackupLine } from '../format/lines.ts';
+import type { RestoreOptions } from './options.ts';
+import { requireNonMergingRestoreTarget, requireUserTemplateRestored } from './templates.ts';
+
+const listedNamesMax = 20;
+
+/** Reads the whole file. @returns the databases to restore @throws OptionsError */
+export async function checkRestorePreconditions(
+  path: string,
+  node: RunningNodeClient,
+  { as, database, ids, progress, replaces, rightsReport, withReplications }: RestoreOptions,
+  gaps: BackupGapTracker,
+): Promise<string[]> {
+  const names: string[] = [];
+  const unseen = new Set(ids);
+  let documents = 0;
+  let chosen: BackupDatabaseHeader | undefined;
+  let hasUserFunction = false;
+  let lastLiveId: string | undefined;
+  let conflictId: string | undefined;
+  for await (const line of readBackupFileLines(path)) {
+    gaps.addLine(line);
+    if (line.kind === 'database') {
+      const settings = parseBackupLine<BackupDatabaseHeader>(line);
+      const { database: name, security } = settings;
+      if (name === database) chosen = settings;
+      names.push(name);
+      if (security !== undefined) rightsReport.recordBackupSecurity(name, security);
+    }
+    if (line.kind !== 'doc') continue;
+    if (names.at(-1) === templatesDatabaseName) {
+      const doc = leafIn(line);
+      hasUserFunction ||= doc._id === `_design/${perUserTemplateName}` && doc.validate_doc_update !== undefined;
+    }
+    if ((unseen.size > 0 || as !== undefined) && names.at(-1) === database) {
+      const { _deleted, _id } = leafIn(line);
+      if (_deleted !== true && ids?.has(_id) !== false) {
+        unseen.delete(_id);
+        // The leaves of a document follow each other.
+        if (_id === lastLiveId) conflictId ??= _id;
+        lastLiveId = _id;
+      }
+    }
+    documents += 1;
+    if (documents % 10_000 === 0) progress.show(`Checking the backup: ${formatCount(documents)} documents`);
+  }
+  if (database === undefined) return names.filter((name) => name !== '_replicator' || withReplications);
+  const [missing] = gaps.lacks(database);
+  if (missing !== undefined && (!names.includes(database) || unseen.size > 0 || replaces))
+    throw new OptionsError(`The backup lacks ${missing}`);
+  if (chosen === undefined) throw noSuchDatabase(database, names);
+  if (replaces) await requireUpgraded(node);
+  if (hasUserFunction) await requireUserTemplateRestored(node, chosen, as ?? database);
+  if (conflictId !== undefined && !replaces)
+    await requireNonMergingRestoreTarget(node, chosen, as ?? database, conflictId);
+  if (unseen.size === 0) return names.filter((name) => name === database);
+  const quoted = [...unseen].map((id) => JSON.stringify(id)).join(', ');
+  throw new OptionsError(
+    `The backup has no document ${quoted} in ${database}: it was deleted by then, or did not exist.`,
+  );
+}
+
+/** A node before 0.5.0 would let devices clear their copies, and would take no documents after the deletion. @throws OptionsError */
+async function requireUpgraded(node: RunningNodeClient): Promise<void> {
+  const { nodes } = await requestJsonWithRetry<ClusterOverview>(node, 'GET', '/_cluster/overview');
+  const older = nodes.filter(({ cluster }) => /^0\.[0-4]\./.test(cluster?.version ?? '')).map(({ name }) => name);
+  if (older.length > 0) throw new OptionsError(`--replace needs 0.5.0 on all nodes: upgrade ${older.join(', ')}.`);
+}
+
+function noSuchDatabase(wanted: string, names: readonly string[]): OptionsError {
+  const missing = `The backup has no database ${wanted}`;
+  if (names.length <= listedNamesMax) return new OptionsError(`${missing}; there are ${names.join(', ')}.`);
+  const near = findMostSimilarName(wanted, names);
+  const end = near === undefined ? '.' : `: did you mean ${near}?`;
+  return new OptionsError(`${missing} among its ${formatCount(names.length)}${end}`);
+}
+
+interface Leaf {
+  readonly _id: string;
+  readonly _deleted?: true;
+  readonly validate_doc_update?: unknown;
+}
+
+function leafIn(line: BackupLine): Leaf {
+  return parseBackupLine<{ readonly doc: Leaf }>(line).doc;
+}

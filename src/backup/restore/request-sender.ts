@@ -1,0 +1,200 @@
+/**
+ * Sends the documents of a backup to `/{db}/_restore`, in requests that are short enough to arrive. A proxy refuses a longer
+ * request with 413, or cuts its connection. The documents then go in halves, and a single long one goes in pieces.
+ */
+
+import { randomUUID } from 'node:crypto';
+import { adminRequestTimeoutMs } from '../../admin/database-requests.ts';
+import { type RunningNodeClient, RunningNodeError, retryWhileUnavailable } from '../../admin/running-node-client.ts';
+import { type BatchBisectionOptions, sendBisectingOnRefusal } from '../../files/batch-bisection.ts';
+import type { BackupAttachmentMetadata } from './documents.ts';
+
+const pieceBytesMax = 4_194_304;
+/** When not even so few bytes arrive, the size is not the cause. */
+const pieceBytesMin = 1_024;
+
+export interface RestorePayloadDocument {
+  /** The document as JSON, without its attachments. */
+  readonly text: string;
+  readonly origin?: object | undefined;
+  readonly attachments: readonly BackupAttachmentMetadata[];
+  /** The contents of the attachments, one after the other. A Blob is too long to go into JSON. */
+  readonly contents: Buffer | Blob;
+}
+
+/** Why a document was refused; undefined when it is stored. */
+export type RestoreRefusalReason = string | undefined;
+
+interface RefusedRow {
+  readonly place: number;
+  readonly error: string;
+  readonly reason: string;
+}
+
+export class RestoreRequestSender {
+  readonly #node: RunningNodeClient;
+  readonly #path: string;
+  #pieceBytes = pieceBytesMax;
+
+  /** @param path that of the database */
+  constructor(node: RunningNodeClient, path: string) {
+    this.#node = node;
+    this.#path = path;
+  }
+
+  /** Gives one outcome for each document. A document with a Blob has to come alone. */
+  write(
+    documents: readonly RestorePayloadDocument[],
+    kind: 'revisions' | 'edits',
+  ): Promise<readonly RestoreRefusalReason[]> {
+    return this.sendInHalves(documents, {
+      send: (some) =>
+        this.#post(some, some[0]!.contents instanceof Blob ? multipart(some[0]!, kind) : inline(some, kind)),
+      onRowRefused: (document) =>
+        this.#sendInPieces(document, kind).catch(async (error: unknown) => {
+          if (!(await this.#isCausedByContent(error))) throw error;
+          return [`It does not arrive, not even in pieces: ${(error as Error).message}`];
+        }),
+    });
+  }
+
+  /** Sends a request that changes nothing. @throws RunningNodeError when the node is gone, or of an older release */
+  async probe(): Promise<void> {
+    await this.#post([], inline([], 'revisions'));
+  }
+
+  sendInHalves<Row, Result>(
+    rows: readonly Row[],
+    handlers: Omit<BatchBisectionOptions<Row, Result>, 'isCausedByRows'>,
+  ): Promise<readonly Result[]> {
+    return sendBisectingOnRefusal(rows, { ...handlers, isCausedByRows: (error) => this.#isCausedByContent(error) });
+  }
+
+  /** A request without an answer was too long if an empty one gets an answer. @throws RunningNodeError when the node is gone */
+  async #isCausedByContent(error: unknown): Promise<boolean> {
+    if (!(error instanceof RunningNodeError)) return false;
+    if (error.status !== undefined) return error.status === 400 || error.status === 413;
+    await this.probe();
+    return true;
+  }
+
+  async #sendInPieces(
+    document: RestorePayloadDocument,
+    kind: 'revisions' | 'edits',
+  ): Promise<readonly RestoreRefusalReason[]> {
+    const contents: [string, readonly string[]][] = [];
+    for (const [at, content] of contentsOf(document).entries())
+      contents.push([document.attachments[at]!.name, await this.#putPieces(content)]);
+    const request = requestText([document], kind, follows, Object.fromEntries(contents));
+    const pieces = await this.#putPieces(new Blob([request]));
+    return this.#post([document], asJson(JSON.stringify({ pieces })));
+  }
+
+  async #putPieces(content: Blob): Promise<readonly string[]> {
+    const pieces: string[] = [];
+    for (let at = 0; at < content.size; ) {
+      const piece = content.slice(at, at + this.#pieceBytes, 'application/octet-stream');
+      try {
+        pieces.push((await this.#call<{ readonly piece: string }>('PUT', piece)).piece);
+        at += piece.size;
+      } catch (error) {
+        if (piece.size <= pieceBytesMin || !(await this.#isCausedByContent(error))) throw error;
+        this.#pieceBytes = Math.max(pieceBytesMin, piece.size >> 1);
+      }
+    }
+    return pieces;
+  }
+
+  async #post(documents: readonly RestorePayloadDocument[], content: Blob): Promise<readonly RestoreRefusalReason[]> {
+    const rows = await this.#call<readonly RefusedRow[]>('POST', content);
+    const refusals = new Map(rows.map(({ error, place, reason }) => [place, `${error}: ${reason}`]));
+    return documents.map((_, place) => refusals.get(place));
+  }
+
+  /** Repeating is safe, because joining revisions twice changes nothing. */
+  async #call<Result>(method: 'PUT' | 'POST', content: Blob): Promise<Result> {
+    // A slow line needs a millisecond for a hundred bytes.
+    const timeoutMs = adminRequestTimeoutMs + Math.ceil(content.size / 100);
+    try {
+      return await retryWhileUnavailable(() =>
+        this.#node.json<Result>(method, `${this.#path}/_restore`, { content, timeoutMs }),
+      );
+    } catch (error) {
+      throw error instanceof RunningNodeError && error.status === 405 ? olderReleaseError(error) : error;
+    }
+  }
+}
+
+/** Such a node would let its rules refuse documents, and would drop their authors and times. */
+function olderReleaseError({ answer }: RunningNodeError): RunningNodeError {
+  return new RunningNodeError(
+    'The node that takes these documents runs a release before 0.5.0, which cannot restore them whole. Upgrade all nodes, or use "tercet restore" of that release.',
+    answer,
+  );
+}
+
+/** How an attachment names its content. @param start the place of the content among those of its document */
+type AttachmentContentFields = (
+  document: RestorePayloadDocument,
+  attachment: BackupAttachmentMetadata,
+  start: number,
+) => object;
+
+const follows: AttachmentContentFields = (_, { length }) => ({ length, follows: true });
+
+function inline(documents: readonly RestorePayloadDocument[], kind: 'revisions' | 'edits'): Blob {
+  const data: AttachmentContentFields = ({ contents }, { length }, start) => ({
+    data: (contents as Buffer).toString('base64', start, start + length),
+  });
+  return asJson(requestText(documents, kind, data));
+}
+
+function multipart(document: RestorePayloadDocument, kind: 'revisions' | 'edits'): Blob {
+  const boundary = randomUUID();
+  return new Blob(
+    [
+      `--${boundary}\r\nContent-Type: application/json\r\n\r\n${requestText([document], kind, follows)}`,
+      ...contentsOf(document).flatMap((content) => [`\r\n--${boundary}\r\n\r\n`, content]),
+      `\r\n--${boundary}--`,
+    ],
+    { type: `multipart/related; boundary="${boundary}"` },
+  );
+}
+
+function asJson(text: string): Blob {
+  return new Blob([text], { type: 'application/json' });
+}
+
+function contentsOf({ attachments, contents }: RestorePayloadDocument): readonly Blob[] {
+  const all = new Blob([contents]);
+  let end = 0;
+  return attachments.map(({ length }) => {
+    end += length;
+    return all.slice(end - length, end);
+  });
+}
+
+function requestText(
+  documents: readonly RestorePayloadDocument[],
+  kind: 'revisions' | 'edits',
+  contentFields: AttachmentContentFields,
+  contents?: object,
+): string {
+  const others = { new_edits: kind === 'edits', origins: documents.map(({ origin }) => origin), contents };
+  const docs = documents.map((document) => documentText(document, contentFields));
+  return `{"docs":[${docs.join(',')}],${JSON.stringify(others).slice(1)}`;
+}
+
+/** Builds JSON text, because a JavaScript object would put names like `10` first. */
+function documentText(document: RestorePayloadDocument, contentFields: AttachmentContentFields): string {
+  const { attachments, text } = document;
+  if (attachments.length === 0) return text;
+  let end = 0;
+  const fields = attachments.map((attachment) => {
+    const { content_type, length, name, revpos } = attachment;
+    end += length;
+    const value = { content_type, revpos, ...contentFields(document, attachment, end - length) };
+    return `${JSON.stringify(name)}:${JSON.stringify(value)}`;
+  });
+  return `{"_attachments":{${fields.join(',')}},${text.slice(1)}`;
+}

@@ -1,0 +1,217 @@
+/**
+ * The questions that a coordinating client asks one replica, over CouchDB's HTTP API. With `coordinator=client` the
+ * replica does not coordinate as well: it answers for itself alone, and does not pass writes on.
+ */
+
+import type { RevisionPath } from '../document/document.ts';
+import { parseRevision, type Revision } from '../document/graph/revision.ts';
+import type { RevisionWithPath } from '../leaderless/core/replica-leaves.ts';
+import { isDefinitelyNotWritten, RequestError } from './client-errors.ts';
+import type { JsonHttpClient } from './json-http-client.ts';
+import { databaseUrlPath, documentUrlPath } from './url-paths.ts';
+
+/** A document to write. */
+export interface DocumentInput {
+  readonly _id: string;
+  readonly _rev?: string;
+  readonly _deleted?: boolean;
+}
+
+/** One revision with its history, in the form that CouchDB's replicators use. */
+export interface DocumentWithHistory {
+  readonly _id: string;
+  readonly _rev: string;
+  readonly _deleted?: boolean;
+  readonly _revisions: RevisionPath;
+  /** The time at which the revision was made, as a replica reported it. */
+  readonly _stamp?: object;
+  readonly _attachments?: object;
+}
+
+/** A leaf, and the replica that reported it. */
+export interface ReplicaLeafDocument extends RevisionWithPath {
+  readonly document: DocumentWithHistory;
+  readonly from: string;
+}
+
+/**
+ * All leaves of a document, tombstones included. For a document that the replica has forgotten: its tombstones in
+ * `grave`.
+ */
+export interface ReplicaLeavesResponse {
+  readonly held: readonly ReplicaLeafDocument[];
+  readonly grave: readonly Revision[];
+}
+
+/** A row of the answer to `open_revs=all`, in the form for coordinating clients. */
+interface LeafRow {
+  readonly ok?: DocumentWithHistory;
+  readonly grave?: readonly string[];
+}
+
+interface Written {
+  readonly rev: Revision;
+  readonly stamp?: object;
+}
+
+/** A row of `_bulk_docs`; it has an error when the document was refused. */
+interface FailedRow {
+  readonly error?: string;
+  readonly reason?: string;
+}
+
+/**
+ * The outcome of an edit on one replica.
+ *
+ * - `made`: the replica has stored it, as this revision.
+ * - `superseded`: the edit names a base that is no longer a leaf there, or the document exists and the edit names
+ *   none.
+ * - `lacks_base`: the replica does not know the base.
+ * - `refused`: the edit definitely did not happen there.
+ * - `unknown`: the edit may have happened there.
+ */
+export type ReplicaEditResponse =
+  | {
+      readonly kind: 'made';
+      readonly by: string;
+      readonly revision: Revision;
+      readonly stamp: object | undefined;
+    }
+  | {
+      readonly kind: 'superseded' | 'lacks_base' | 'refused' | 'unknown';
+      readonly by: string;
+      readonly error: unknown;
+    };
+
+export interface ReplicaHttpClientOptions {
+  readonly name: string;
+  readonly requests: JsonHttpClient;
+  readonly database: string;
+  /** A request that takes longer counts as failed. */
+  readonly timeoutMs: number;
+}
+
+const clientCoordinates = { coordinator: 'client' } as const;
+
+export class ReplicaHttpClient {
+  readonly name: string;
+  readonly #requests: JsonHttpClient;
+  readonly #path: string;
+  readonly #timeoutMs: number;
+
+  constructor({ name, requests, database, timeoutMs }: ReplicaHttpClientOptions) {
+    this.name = name;
+    this.#requests = requests;
+    this.#path = databaseUrlPath(database);
+    this.#timeoutMs = timeoutMs;
+  }
+
+  /** Makes a revision of the edit. Every replica that has the edit's base makes the same revision of it. */
+  async edit(document: DocumentInput): Promise<ReplicaEditResponse> {
+    const by = this.name;
+    try {
+      const { rev, stamp } = await this.#json<Written>('PUT', document._id, {}, document);
+      return { kind: 'made', by, revision: rev, stamp };
+    } catch (error) {
+      if (!isConflict(error)) return { kind: isDefinitelyNotWritten(error) ? 'refused' : 'unknown', by, error };
+      return { kind: await this.#whyConflict(document), by, error };
+    }
+  }
+
+  /** Joins a revision that another replica made. */
+  async insert(document: DocumentWithHistory): Promise<void> {
+    await this.#json('PUT', document._id, { new_edits: false }, document);
+  }
+
+  /**
+   * Joins several revisions at once, in that order, so that no reader sees some without the others. If they are too
+   * long for one request, they are sent one by one.
+   */
+  async insertTogether(documents: readonly DocumentWithHistory[]): Promise<void> {
+    if (documents.length === 1) return this.insert(documents[0]!);
+    const body = { new_edits: false, docs: documents };
+    const request = this.#send<readonly FailedRow[]>('POST', `${this.#path}/_bulk_docs`, {
+      query: clientCoordinates,
+      body,
+    });
+    const failed = await request.catch((error: unknown) => {
+      if (error instanceof RequestError && error.status === 413) return undefined;
+      throw error;
+    });
+    if (failed === undefined) for (const document of documents) await this.insert(document);
+    const first = failed?.find(({ error }) => error !== undefined);
+    if (first?.error === 'forbidden') throw new RequestError(403, first.error, first.reason ?? '', 'unknown');
+    if (first !== undefined) throw new Error(`${this.name} refused a revision: ${first.error}: ${first.reason}`);
+  }
+
+  /** One revision with its history and the contents of its attachments. */
+  async revision(id: string, revision: string): Promise<DocumentWithHistory> {
+    return this.#json('GET', id, { rev: revision, revs: true, attachments: true });
+  }
+
+  /** The leaves that the replica has of a document; none when it does not know the document. */
+  async holding(id: string): Promise<ReplicaLeavesResponse> {
+    try {
+      const query = { open_revs: 'all', revs: true };
+      const rows = await this.#json<readonly LeafRow[]>('GET', id, query);
+      return {
+        held: rows.flatMap(({ ok }) => (ok === undefined ? [] : [toLeafDocument(ok, this.name)])),
+        grave: rows.flatMap(({ grave = [] }) => grave.flatMap((text) => parseRevision(text) ?? [])),
+      };
+    } catch (error) {
+      // Another 404 means that the database is missing, which says nothing about the document.
+      if (error instanceof RequestError && error.subcode === 'missing') return { held: [], grave: [] };
+      throw error;
+    }
+  }
+
+  /**
+   * Makes the replica ask the others which documents they have forgotten, and forget this one too.
+   * @throws Error when no other replica reported that it has forgotten the document
+   */
+  async hearGraves(id: string): Promise<void> {
+    const { ok } = await this.#send<{ ok: boolean }>('POST', `${this.#path}/_graves`, {
+      query: clientCoordinates,
+      body: { id },
+    });
+    if (!ok) throw new Error(`${this.name} found no replica that has forgotten ${JSON.stringify(id)}.`);
+  }
+
+  async #whyConflict({ _id, _rev }: DocumentInput): Promise<'superseded' | 'lacks_base'> {
+    if (_rev === undefined) return 'superseded';
+    const difference = await this.#send<Record<string, unknown>>('POST', `${this.#path}/_revs_diff`, {
+      query: clientCoordinates,
+      body: { [_id]: [_rev] },
+    }).catch(() => ({})); // When this fails, nothing says that the base is missing, so the edit counts as superseded.
+    return _id in difference ? 'lacks_base' : 'superseded';
+  }
+
+  #json<Answer>(
+    method: string,
+    id: string,
+    query: Readonly<Record<string, string | boolean>>,
+    body?: object,
+  ): Promise<Answer> {
+    return this.#send(method, `${this.#path}/${documentUrlPath(id)}`, {
+      query: { ...query, ...clientCoordinates },
+      ...(body !== undefined && { body }),
+    });
+  }
+
+  #send<Answer>(
+    method: string,
+    path: string,
+    options: Parameters<JsonHttpClient['json']>[2] & object,
+  ): Promise<Answer> {
+    return this.#requests.json(method, path, { ...options, signal: AbortSignal.timeout(this.#timeoutMs) });
+  }
+}
+
+function toLeafDocument(document: DocumentWithHistory, from: string): ReplicaLeafDocument {
+  const revision = parseRevision(document._rev) as Revision;
+  return { revision, deleted: document._deleted === true, path: document._revisions, document, from };
+}
+
+function isConflict(error: unknown): boolean {
+  return error instanceof RequestError && error.status === 409;
+}

@@ -1,0 +1,30 @@
+/** The name of a shared database is `{template}-{maker}-{id}`. It proves its maker, so a device can choose it without a node. */
+
+import { invalidCallError } from './client-errors.ts';
+import { generateAscendingId } from './random-ids.ts';
+import { portableDigest128 } from './sha256.ts';
+
+/** The maker in a name that a device has chosen while nobody was signed in. No person has the empty name. */
+export const anonymousCreatorHash = creatorHashOf('');
+
+const sharedName = /^([a-z][a-z\d_-]{0,31})-([\da-f]{32})-[a-z\d_-]{1,64}$/;
+
+/** @throws RequestError 400 */
+export function newSharedDatabaseName(template: string, user: string | undefined, id = generateAscendingId()): string {
+  const name = `${template}-${creatorHashOf(user)}-${id}`;
+  if (typeof id !== 'string' || parseSharedDatabaseName(name)?.template !== template)
+    throw invalidCallError('A template has up to 32 and an id up to 64 of a-z, 0-9, _ and -.', 'illegal_database_name');
+  return name;
+}
+
+export function creatorHashOf(user = ''): string {
+  return portableDigest128(new TextEncoder().encode(user));
+}
+
+/** Undefined for a name of another form. */
+export function parseSharedDatabaseName(
+  name: string,
+): { readonly template: string; readonly creator: string } | undefined {
+  const [, template, maker] = sharedName.exec(name) ?? [];
+  return template ? { template, creator: maker! } : undefined;
+}

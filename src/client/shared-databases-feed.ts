@@ -1,0 +1,52 @@
+/** The shared databases of a client's person, now and after each change. */
+
+import type { ClientCallExecutor } from './client-call-executor.ts';
+import type { Call } from './client-types.ts';
+import type { DatabaseChangeWatcher } from './database-change-watcher.ts';
+import { retryOnNodeFailure } from './feeds.ts';
+import { checkCallOptions } from './options.ts';
+import type { JsonRequester, SharedDatabasesResponse } from './sharing-requests.ts';
+import type { SharedDatabase } from './sharing-types.ts';
+
+/** No news says that a list has become current. */
+const unconfirmedMs = 2_000;
+
+export function createJsonRequester(calls: ClientCallExecutor): JsonRequester {
+  return (method, path, { deadlineMs, signal }, body) =>
+    calls.json({
+      deadlineMs,
+      signal,
+      method,
+      path,
+      body,
+      write: method === 'GET' ? undefined : 'idempotent',
+    });
+}
+
+export async function* followSharedDatabases(
+  calls: ClientCallExecutor,
+  watcher: DatabaseChangeWatcher,
+  template: string | undefined,
+  call: Call,
+): AsyncIterable<readonly SharedDatabase[]> {
+  checkCallOptions(call);
+  const { deadlineMs, signal } = call;
+  let lastText: string | undefined;
+  const watch = watcher.watch('_shared', signal);
+  try {
+    for (;;) {
+      const list = await retryOnNodeFailure(call, () =>
+        watch.read((login) => calls.json<SharedDatabasesResponse>({ path: '/_shared', deadlineMs, login, signal })),
+      );
+      const databases = list.databases.filter((each) => (template ?? each.template) === each.template);
+      const text = JSON.stringify(databases);
+      if (text !== lastText) yield databases;
+      lastText = text;
+      await watch.waitForChange(list.current && watch.canNotify() ? Infinity : unconfirmedMs);
+    }
+  } catch (error) {
+    if (!signal?.aborted) throw error;
+  } finally {
+    watch.stop();
+  }
+}

@@ -1,0 +1,38 @@
+/** Follows the switch of a database's strategy to its end, for the client and for `tercet switch`. */
+
+import type { SwitchOptions, SwitchProgress } from './switch-types.ts';
+import { abortableSleep } from './waiting.ts';
+
+/** The answer of `GET /{db}/_replication`. */
+export interface SwitchStatusResponse {
+  readonly strategy: string;
+  readonly switch?: SwitchProgress;
+  readonly last_switch?: { readonly id: string; readonly reason: string | null };
+}
+
+export type StrategySwitchOutcome =
+  | { readonly kind: 'succeeded' }
+  | { readonly kind: 'taken_back' | 'unknown'; readonly reason: string };
+
+const pollMs = 250;
+/** A node that lags may not know a switch yet. One that keeps saying nothing of it has seen a later switch end. */
+const unknownAnswersMax = 120;
+
+export async function waitForStrategySwitch(
+  id: string,
+  fetchStatus: () => Promise<SwitchStatusResponse>,
+  { onProgress, signal }: SwitchOptions,
+): Promise<StrategySwitchOutcome> {
+  for (let unknownAnswers = 0; ; await abortableSleep(pollMs, signal)) {
+    const { last_switch: last, strategy, switch: present } = await fetchStatus();
+    if (last?.id === id)
+      return last.reason === null ? { kind: 'succeeded' } : { kind: 'taken_back', reason: last.reason };
+    unknownAnswers = present?.id === id ? 0 : unknownAnswers + 1;
+    if (present?.id === id) onProgress?.(present);
+    if (unknownAnswers > unknownAnswersMax)
+      return {
+        kind: 'unknown',
+        reason: `The node knows nothing of the switch. The database is ${strategy}.`,
+      };
+  }
+}

@@ -1,0 +1,244 @@
+/**
+ * Tells how far this node has copied the multi-leader databases of others, and how far its own ones go. Backups, nodes that are
+ * being filled, readiness and the removal of a node rely on it.
+ *
+ * The nodes of a region have equal replicas, and their leader answers for all of them how far the region has copied others.
+ */
+
+import { isPullReplicated } from '../config/strategies.ts';
+import type { Databases } from '../database/databases.ts';
+import { json } from '../peers/json-shapes.ts';
+import { declarePeerRequest, type PeerRequester, tryRequestPeer } from '../peers/typed-requests.ts';
+import { parseSinceToken } from '../replication/feed-position.ts';
+import {
+  type CopyProgressRequest,
+  caughtUpLagChangesMax,
+  copyProgressPollMs,
+  copyProgressTimeoutMs,
+  type DatabaseFeedProgress,
+  type FeedProgressRequest,
+  type FeedProgressResponse,
+  type SkippedDocumentsNotice,
+} from '../replication/feed-progress.ts';
+import type { Clock } from '../runtime/ports.ts';
+import { sleepOnClock } from '../runtime/sleep.ts';
+import type { ClusterMember, CopyProgressService, LaggingDatabase } from '../services/node-services.ts';
+
+/** A backup waits this long for changes that other nodes took before it began. */
+const catchUpMsMax = 30_000;
+
+const [attempt, optionalTrue] = [json.string.optional(), json.oneOf(true).optional()];
+const extent = json.objectOf<DatabaseFeedProgress>({
+  database: json.string,
+  place: json.number,
+  error: json.string.optional(),
+  passedOver: json.object({ text: json.string, isMissing: json.boolean }).optional(),
+  isOwn: optionalTrue,
+  isNeeded: optionalTrue,
+});
+
+/** replication/feed-progress.ts explains the requests, and node-removal-driver.ts answers them. */
+export const feedProgressMessage = declarePeerRequest('feedProgress', {
+  request: json.union('op', {
+    extent: { region: json.string.optional(), leaves: optionalTrue, attempt },
+    copied: { from: json.string, isAsked: optionalTrue },
+    applied: {},
+    close: { attempt },
+    open: { attempt },
+  }),
+  response: json.object({ extents: json.array(extent) }),
+  timeoutMs: copyProgressTimeoutMs,
+});
+
+/** The region of a node: the id of its group, the names of its voters, and which of them leads. */
+export interface RegionOfNode {
+  readonly group: string;
+  readonly voters: readonly string[];
+  /** The other voters that answer, and have the disk with which they became voters. */
+  readonly answering: readonly string[];
+  readonly leader: string | undefined;
+}
+
+export interface CopyProgressTrackerContext {
+  readonly self: string;
+  readonly clock: Clock;
+  readonly databases: Pick<Databases, 'get' | 'nameOf' | 'names' | 'replication'>;
+  readonly members: () => readonly Pick<ClusterMember, 'name' | 'kind'>[];
+  /** The index through which this node has applied the cluster's log. */
+  readonly applied: () => number;
+  /** The region whose log carries the content of multi-leader databases here; undefined: this node writes them by itself. */
+  readonly region: () => RegionOfNode | undefined;
+  readonly transport: PeerRequester;
+  /** How far this node has copied the databases of a peer. */
+  readonly copiedFrom: (peer: string) => readonly {
+    readonly database: string;
+    readonly through: string | undefined;
+    readonly pending: number | undefined;
+    readonly error: string | undefined;
+  }[];
+  /** Makes this node copy from a peer for some time, if it has that peer's changes on another way. */
+  readonly wantLink: (peer: string) => void;
+  /** Undefined: the copy of a peer's database lacks no document that it passed over. The caller asks again until that is known. */
+  readonly recheckSkipped: (peer: string, database: string) => SkippedDocumentsNotice | undefined;
+}
+
+export class PeerCopyProgressTracker implements CopyProgressService {
+  readonly #context: CopyProgressTrackerContext;
+
+  constructor(context: CopyProgressTrackerContext) {
+    this.#context = context;
+  }
+
+  /** Waits until this node has the changes that others had at the call. Returns the nodes whose changes may be missing. */
+  async catchUp(): Promise<readonly string[]> {
+    const { clock, region, self } = this.#context;
+    const others = this.replicaNodesExcept(self);
+    const deadline = clock.monotonic() + catchUpMsMax;
+    const wanted = await Promise.all(
+      others.map((name) => this.requestExtents(name, { op: 'extent', region: region()?.group })),
+    );
+    for (;;) {
+      const states = await Promise.all(others.map((name, at) => this.#stateOf(name, wanted[at])));
+      if (!states.includes('behind') || clock.monotonic() >= deadline)
+        return others.filter((_, at) => states[at] !== 'copied');
+      await sleepOnClock(clock, copyProgressPollMs);
+    }
+  }
+
+  /** `stuck`: it does not help to wait for a node that does not answer, or for a database that no link copies. */
+  async #stateOf(peer: string, peerExtents: FeedProgressResponse): Promise<'behind' | 'copied' | 'stuck'> {
+    const here = await this.#copiedHere(peer);
+    const missing = peerExtents?.filter(({ database, place }) => (here.get(database)?.place ?? 0) < place);
+    if (missing?.length === 0) return 'copied';
+    return missing?.some(({ database, isOwn }) => isOwn !== true || here.has(database)) ? 'behind' : 'stuck';
+  }
+
+  /** How far each database of a peer goes, and how far this node has copied it. Undefined: the peer does not answer. */
+  async progressFrom(
+    peer: string,
+  ): Promise<ReadonlyMap<string, DatabaseFeedProgress & { readonly copied: number }> | undefined> {
+    const peerExtents = await this.requestExtents(peer, { op: 'extent' });
+    if (peerExtents === undefined) return undefined;
+    const here = await this.#copiedHere(peer);
+    return new Map(
+      peerExtents.map(({ database, place }) => {
+        const { error, place: copied = 0 } = here.get(database) ?? {};
+        return [database, { database, place, copied, error }];
+      }),
+    );
+  }
+
+  /** Whether all members with documents apply the log as far as this node has. A follower is always a moment behind, so it gets time. */
+  async haveAllMembersApplied(): Promise<boolean> {
+    const { applied, clock, self } = this.#context;
+    const [index, deadline] = [applied(), clock.monotonic() + copyProgressTimeoutMs];
+    const hasApplied = async (name: string) => {
+      for (;;) {
+        const [progress] = (await this.requestExtents(name, { op: 'applied' })) ?? [];
+        if (progress === undefined) return false;
+        if (progress.place >= index) return true;
+        if (clock.monotonic() >= deadline) return false;
+        await sleepOnClock(clock, copyProgressPollMs);
+      }
+    };
+    return (await Promise.all(this.replicaNodesExcept(self).map(hasApplied))).every(Boolean);
+  }
+
+  laggingDatabases(): readonly LaggingDatabase[] {
+    return this.replicaNodesExcept(this.#context.self).flatMap((from) => this.#laggingBehind(from));
+  }
+
+  /** The other members with documents, whether they answer or not. */
+  replicaNodesExcept(node: string): readonly string[] {
+    return this.#context.members().flatMap(({ kind, name }) => (kind === 'witness' || name === node ? [] : [name]));
+  }
+
+  /** The databases that peers copy. `_replicator` is not copied, because its replications would run on several nodes. */
+  extents({ withRegion }: { readonly withRegion: boolean }): readonly DatabaseFeedProgress[] {
+    const { databases, region } = this.#context;
+    const withAll = withRegion || region() === undefined;
+    const copied = databases.names().filter((name) => {
+      const replication = databases.replication(name);
+      return name !== '_replicator' && isPullReplicated(replication) && (withAll || replication.region === undefined);
+    });
+    return copied.map((database) => ({
+      database,
+      place: sequenceNumberOf(databases.get(database).currentSequence()),
+      ...(this.#isOwn(database) && { isOwn: true }),
+    }));
+  }
+
+  async handleRequest(request: CopyProgressRequest): Promise<readonly DatabaseFeedProgress[]> {
+    const { applied, region } = this.#context;
+    switch (request.op) {
+      case 'extent':
+        return this.extents({ withRegion: region()?.group !== request.region });
+      case 'applied':
+        return [{ database: '', place: applied() }];
+      case 'copied':
+        return (
+          (request.isAsked ? undefined : this.#requestFromRegionLeader(request.from)) ??
+          this.#copiedFromWithSkipped(request.from)
+        );
+    }
+  }
+
+  async requestExtents(peer: string, request: FeedProgressRequest, timeoutMs?: number): Promise<FeedProgressResponse> {
+    const response = await tryRequestPeer(this.#context.transport, peer, feedProgressMessage, request, timeoutMs);
+    return response?.extents;
+  }
+
+  async #copiedHere(peer: string): Promise<ReadonlyMap<string, DatabaseFeedProgress>> {
+    const copied = await (this.#requestFromRegionLeader(peer) ?? this.#copiedFrom(peer));
+    return new Map(copied.map((extent) => [extent.database, extent]));
+  }
+
+  /** Undefined: no other node leads the region, and so copies for this one. */
+  #requestFromRegionLeader(from: string): Promise<readonly DatabaseFeedProgress[]> | undefined {
+    const leader = this.#context.region()?.leader;
+    if (leader === undefined || leader === this.#context.self) return undefined;
+    return this.requestExtents(leader, { op: 'copied', from, isAsked: true }).then((extents) => extents ?? []);
+  }
+
+  #copiedFrom(peer: string): readonly DatabaseFeedProgress[] {
+    const { copiedFrom, wantLink } = this.#context;
+    wantLink(peer);
+    return copiedFrom(peer).map(({ database, error, through = '0' }) => ({
+      database,
+      error,
+      place: sequenceNumberOf(through),
+    }));
+  }
+
+  /** Does the same as {@link #copiedFrom}, and also says whether documents are missing that the copy passed over. */
+  #copiedFromWithSkipped(peer: string): readonly DatabaseFeedProgress[] {
+    const lagging = new Set(this.#laggingBehind(peer).map(({ database }) => database));
+    return this.#copiedFrom(peer).map((extent): DatabaseFeedProgress => {
+      const { database } = extent;
+      if (extent.place === 0 || lagging.has(database)) return extent;
+      const found = this.#context.recheckSkipped(peer, database);
+      return found === undefined ? extent : { database, place: 0, error: found.text, passedOver: found };
+    });
+  }
+
+  #laggingBehind(from: string): readonly LaggingDatabase[] {
+    return this.#context
+      .copiedFrom(from)
+      .flatMap(({ database, pending = 0 }) =>
+        pending > caughtUpLagChangesMax ? [{ database, from, changesPending: pending }] : [],
+      );
+  }
+
+  /** False for a replica whose documents are on their way into a database of the cluster. */
+  #isOwn(database: string): boolean {
+    const { databases } = this.#context;
+    const replication = databases.replication(database);
+    const target = 'movesInto' in replication ? replication.movesIntoIdentity : undefined;
+    return replication.reference === undefined && (target === undefined || databases.nameOf(target) === undefined);
+  }
+}
+
+function sequenceNumberOf(sequence: string): number {
+  const token = parseSinceToken(sequence);
+  return token.kind === 'position' ? token.position.place : 0;
+}

@@ -1,0 +1,97 @@
+/** Opens the cluster's log with its content: the catalog of all databases, and the documents of single-leader ones. */
+
+import type { LeaderChoiceMode } from '../config/config.ts';
+import { CatalogStateMachine, type CatalogStateMachineContext } from '../log/catalog/catalog-state-machine.ts';
+import { waitForReplicaRepairToStart } from '../log/damaged-replica-refetcher.ts';
+import type { RaftOptions } from '../log/group/raft/state.ts';
+import type { RaftGroup, RaftGroupOptions } from '../log/group/raft-group.ts';
+import type { CommittedMembership } from '../log/group/removal.ts';
+import { raftGroupDefaults } from '../log/group/settings.ts';
+import type { ReplicatedLog, ReplicatedLogContext } from '../log/replicated-log.ts';
+import { planClusterSnapshotInstall } from '../log/state-transfer/snapshot-install-plan.ts';
+import type { NodeAddressBook } from './address-book.ts';
+import type { Cluster } from './cluster.ts';
+import { syncPeerLinksWithMembers } from './member-links.ts';
+import { type SystemDatabaseCreatorContext, startSystemDatabaseCreator } from './system-databases.ts';
+
+export interface OpenClusterLogOptions extends ReplicatedLogContext {
+  readonly diskUuid: string;
+  readonly peers: readonly string[];
+  /** Whether the node may found a group. Otherwise it waits until its peers take it into theirs. */
+  readonly mayFound: boolean;
+  readonly addresses: NodeAddressBook;
+  readonly leaderChoice: LeaderChoiceMode;
+  /** Whether the leader answers linearizable reads by a lease. */
+  readonly readLease: boolean;
+  /** See {@link RaftGroupOptions.fetchMembership}. Asks the node at that URL. */
+  readonly askMembership: (url: string) => Promise<CommittedMembership | undefined>;
+  /** See {@link CatalogStateMachineContext.region}. */
+  readonly region?: () => string | undefined;
+  readonly keepsDropped?: CatalogStateMachineContext['keepsDropped'];
+  readonly isUpgraded?: SystemDatabaseCreatorContext['isUpgraded'];
+  /** Makes the function that brings back the writes of a deposed leader. */
+  readonly openRecovery: (catalog: CatalogStateMachine) => RaftGroupOptions['onRecovered'];
+}
+
+export interface OpenedClusterLog {
+  readonly catalog: CatalogStateMachine;
+  readonly group: RaftGroup;
+  close(): Promise<void>;
+}
+
+/** The databases have to be open already. The caller closes the log, after the result. */
+export async function openClusterLog(
+  cluster: Cluster,
+  replicated: ReplicatedLog,
+  options: OpenClusterLogOptions,
+): Promise<OpenedClusterLog> {
+  const { addresses, clock, databases, diskUuid, log, mayFound, peers, region, store } = options;
+  const catalog = new CatalogStateMachine({
+    store,
+    self: options.self,
+    region,
+    databases,
+    diskUuid,
+    keepsDropped: options.keepsDropped,
+    onKept: (name, newName) =>
+      log.warn(
+        { name, newName },
+        'a deleted database may have later writes: this node keeps its copy under a new name',
+      ),
+    repair: () => waitForReplicaRepairToStart(clock),
+    onMovedAside: (name, newName) =>
+      log.warn({ name, newName }, 'a database of this node alone gave its name to one of the cluster'),
+  });
+  const held = { self: options.self, store, databases, catalog, log, group: () => replicated.group };
+  const group = await replicated.open({
+    diskUuid,
+    peers,
+    mayFound,
+    contacts: () => addresses.peers().map(({ name }) => name),
+    onNewerMembers: (names) => addresses.expectMembers(names),
+    urlOf: (name) => addresses.urlOf(name),
+    fetchMembership: async (peer) => {
+      const url = addresses.urlOfPeer(peer);
+      return url === undefined ? undefined : options.askMembership(url);
+    },
+    stateMachine: catalog,
+    planInstall: (arrival) => planClusterSnapshotInstall(held, arrival),
+    onRecovered: options.openRecovery(catalog),
+    settings: { raft: raftOptions(options), ...options.settings },
+  });
+  const stopFollowing = syncPeerLinksWithMembers(group, options);
+  const systemDatabases = await startSystemDatabaseCreator({ ...options, cluster, group });
+  const close = () => {
+    stopFollowing();
+    return systemDatabases.close();
+  };
+  return { catalog, group, close };
+}
+
+/** Far less than the ticks after which a node elects, because clocks drift and each side may begin to count within a tick. */
+const leaseTicksMax = 8;
+
+function raftOptions({ leaderChoice, readLease }: OpenClusterLogOptions): RaftOptions {
+  const { raft } = raftGroupDefaults;
+  return { ...raft, leaderChoice, leaseTicks: readLease ? leaseTicksMax : 0 };
+}

@@ -1,0 +1,149 @@
+/** Asks the other members how far a node that had an empty disk has copied their multi-leader databases, and whether they are whole. */
+
+import { isPullReplicated } from '../../config/strategies.ts';
+import type { Databases } from '../../database/databases.ts';
+import type { PeerInbox } from '../../peers/inbox.ts';
+import { type DecodedValueOf, json } from '../../peers/json-shapes.ts';
+import { declarePeerRequest, type PeerRequester, tryRequestPeer } from '../../peers/typed-requests.ts';
+import {
+  awaitedBootstrapSource,
+  type BootstrapSource,
+  isBootstrapStage,
+  type RegionJoinState,
+} from '../../replication/readiness.ts';
+import type { ClusterMember, LeadershipServices } from '../../services/node-services.ts';
+import type { PeerCopyProgressTracker } from '../copy-progress-tracker.ts';
+import type { ReadinessStageTracker } from './stage-tracker.ts';
+
+const readinessMessage = declarePeerRequest('readiness', {
+  request: json.object({}),
+  /** `regions`: the region that each node has named last, also one that is silent now; null: it has named none. */
+  response: json.object({ isWhole: json.boolean, regions: json.record(json.string.nullable()) }),
+  timeoutMs: 2_000,
+});
+
+type ReadinessResponse = DecodedValueOf<typeof readinessMessage.response>;
+
+interface PeerRegionStatus {
+  readonly region: string | undefined;
+  readonly members: readonly string[];
+}
+
+export interface BootstrapSourcePollerContext {
+  readonly self: string;
+  readonly stage: ReadinessStageTracker;
+  readonly databases: Pick<Databases, 'names' | 'replication'>;
+  readonly copyProgress: Pick<PeerCopyProgressTracker, 'progressFrom'>;
+  readonly inbox: Pick<PeerInbox, 'handleRequest'>;
+  readonly transport: PeerRequester;
+  readonly members: () => readonly Pick<ClusterMember, 'name' | 'kind'>[];
+  readonly region: {
+    readonly place: RegionJoinState;
+    readonly leadership: Pick<LeadershipServices, 'readBarrier'>;
+    knowsPlace(): boolean;
+    regionOf(node: string): string | undefined;
+    /** The last answer of each other node; undefined: it has not answered yet. */
+    others(): ReadonlyMap<string, PeerRegionStatus | undefined>;
+  };
+}
+
+interface SourceProgress extends Pick<BootstrapSource, 'progress'> {
+  /** Continues "this node waits for". */
+  readonly awaited: string;
+}
+
+/** The cluster's multi-leader databases. No node copies `_replicator`, whatever its strategy. */
+export function multiLeaderDatabaseNames(databases: BootstrapSourcePollerContext['databases']): readonly string[] {
+  return databases.names().filter((name) => {
+    const replication = databases.replication(name);
+    return isPullReplicated(replication) && replication.reference !== undefined && name !== '_replicator';
+  });
+}
+
+export class BootstrapSourcePoller {
+  readonly #context: BootstrapSourcePollerContext;
+  /** The places that each member named first. A copy might never reach the latest ones while clients write. */
+  readonly #goals = new Map<string, { readonly isWhole: boolean; readonly places: ReadonlyMap<string, number> }>();
+
+  constructor(context: BootstrapSourcePollerContext) {
+    this.#context = context;
+    context.inbox.handleRequest(readinessMessage, () => this.#ownResponse());
+  }
+
+  /** Undefined while this node does not know the members. */
+  async survey(): Promise<
+    { readonly sources: readonly BootstrapSource[]; readonly awaited: string | undefined } | undefined
+  > {
+    const { members, self, transport } = this.#context;
+    if (members().length === 0) return undefined;
+    const others = members().filter(({ kind, name }) => name !== self && kind !== 'witness');
+    const names = [...new Set(others.map(({ name }) => name))];
+    // The places are read after these answers, so that the places of a whole member stand for everything.
+    const responses = await Promise.all(names.map((name) => tryRequestPeer(transport, name, readinessMessage, {})));
+    const sources = await Promise.all(
+      names.map(async (name, at) => {
+        const response = responses[at];
+        const mayHaveGroup = this.#mayHaveGroup(name, response, responses);
+        const progress: SourceProgress =
+          mayHaveGroup && response !== undefined
+            ? { progress: 'behind', awaited: 'the data of its region' }
+            : await this.#progress(name, response);
+        return { name, mayHaveGroup, isWhole: response?.isWhole === true, ...progress };
+      }),
+    );
+    return { sources, awaited: awaitedBootstrapSource(sources)?.awaited };
+  }
+
+  async #progress(name: string, response: ReadinessResponse | undefined): Promise<SourceProgress> {
+    const { copyProgress, databases } = this.#context;
+    const peerProgress = response && (await copyProgress.progressFrom(name));
+    if (response === undefined || peerProgress === undefined) {
+      const advice = `if it is gone for good, take it out with "tercet node remove ${name}"`;
+      return { progress: 'silent', awaited: `${name}, which does not answer: ${advice}` };
+    }
+    const wanted = multiLeaderDatabaseNames(databases);
+    if (this.#goals.get(name)?.isWhole !== response.isWhole) {
+      const unknown = wanted.find((database) => !peerProgress.has(database));
+      if (unknown !== undefined) return { progress: 'failing', awaited: `${name}, which lacks ${unknown}` };
+      const places = new Map([...peerProgress].map(([database, { place }]) => [database, place]));
+      this.#goals.set(name, { isWhole: response.isWhole, places });
+    }
+    for (const database of wanted) {
+      const { copied = 0, error, place = 0 } = peerProgress.get(database) ?? {};
+      // The place falls when the member has got another replica.
+      const missing = Math.min(place, this.#goals.get(name)?.places.get(database) ?? 0) - copied;
+      if (missing <= 0) continue;
+      const awaited = `${missing} changes of ${database} from ${name}`;
+      return error === undefined
+        ? { progress: 'behind', awaited }
+        : { progress: 'failing', awaited: `${awaited} (${error})` };
+    }
+    return { progress: 'copied', awaited: name };
+  }
+
+  #mayHaveGroup(
+    name: string,
+    response: ReadinessResponse | undefined,
+    all: readonly (ReadinessResponse | undefined)[],
+  ): boolean {
+    const { region, self } = this.#context;
+    const own = region.regionOf(self);
+    if (own === undefined) return false;
+    if (response !== undefined) {
+      const status = region.others().get(name);
+      return status === undefined || (status.region === own && status.members.length > 0);
+    }
+    const reportedRegions = [this.#ownResponse(), ...all].flatMap((each) =>
+      each !== undefined && Object.hasOwn(each.regions, name) ? [each.regions[name]] : [],
+    );
+    return reportedRegions.length === 0 || reportedRegions.includes(own);
+  }
+
+  #ownResponse(): ReadinessResponse {
+    const { region, stage } = this.#context;
+    const regions = [...region.others()].flatMap(([name, status]) =>
+      status === undefined ? [] : [[name, status.region ?? null]],
+    );
+    return { isWhole: !isBootstrapStage(stage.current), regions: Object.fromEntries(regions) };
+  }
+}

@@ -1,0 +1,230 @@
+/** Keeps acknowledged writes from drops that were committed before them. replication/unconfirmed-writes.ts decides. */
+
+import type { Databases } from '../../database/databases.ts';
+import { databaseNotFoundError, failure, TercetError, toUnknownOutcomeError } from '../../errors/errors.ts';
+import type { PeerInbox } from '../../peers/inbox.ts';
+import { peerMessages } from '../../peers/messages.ts';
+import { PeerRefusal, toPeerRefusal } from '../../peers/peer-acceptor.ts';
+import { PeerRequestError } from '../../peers/peer-link.ts';
+import type { PeerTransport } from '../../peers/peer-transport.ts';
+import { UnconfirmedWriteTracker } from '../../replication/unconfirmed-writes.ts';
+import type { Clock } from '../../runtime/ports.ts';
+import { sleepOnClock } from '../../runtime/sleep.ts';
+import { awaitWithTimeout } from '../../runtime/timeouts.ts';
+import { TimerGroup } from '../../runtime/timer-group.ts';
+import { parseUnconfirmedWritesKey, unconfirmedWritesKey, unconfirmedWritesKeyRange } from '../../store/keys.ts';
+import type { KeyValueStore, StoreOperation } from '../../store/store.ts';
+
+/** How long the leader waits for nodes that do not answer its announcement. */
+const responseTimeoutMs = 2_000;
+/** How long an announcement holds writes back. A request may wait longer, so it is not refused if the drop fails. */
+const announcedMs = 4_000;
+/** A database keeps its note while writes follow each other more closely than this. */
+const quietMs = 250;
+const closingMsMax = 500;
+const pollMs = 10;
+/** A write that is stored waits so long for its note, before the node asks its peers. */
+const markerWaitMsMax = 100;
+/** A note shares the fsync of the write that needs it. */
+const withNextWrite = { delayMsMax: 5 };
+
+export interface DatabaseDropGuardContext {
+  readonly store: KeyValueStore;
+  readonly databases: Pick<Databases, 'follow' | 'nameOf' | 'onUpdate' | 'replication'>;
+  readonly inbox: Pick<PeerInbox, 'handleRequest'>;
+  readonly transport: Pick<PeerTransport, 'request'>;
+  readonly clock: Clock;
+  readonly peers: () => readonly string[];
+  /** The read barrier of the cluster's log. */
+  readonly readBarrier: () => Promise<unknown>;
+  /** Whether this node takes writes although it knows no leader of the cluster. */
+  readonly isCutOff: () => boolean;
+  readonly onDefect: (error: unknown) => void;
+}
+
+export async function openDatabaseDropGuard(context: DatabaseDropGuardContext): Promise<DatabaseDropGuard> {
+  const stored: string[] = [];
+  for await (const entries of context.store.scan(unconfirmedWritesKeyRange, { keysOnly: true }))
+    stored.push(...entries.map(({ key }) => parseUnconfirmedWritesKey(key)));
+  return new DatabaseDropGuard(context, new UnconfirmedWriteTracker(stored));
+}
+
+export class DatabaseDropGuard {
+  readonly #context: DatabaseDropGuardContext;
+  readonly #writes: UnconfirmedWriteTracker;
+  /** Notes on their way to the disk. */
+  readonly #storing = new Map<string, Promise<void>>();
+  readonly #timers = new TimerGroup();
+  #isConfirming = false;
+  #isClosed = false;
+
+  /** Use {@link openDatabaseDropGuard}. */
+  constructor(context: DatabaseDropGuardContext, writes: UnconfirmedWriteTracker) {
+    this.#context = context;
+    this.#writes = writes;
+    context.inbox.handleRequest(peerMessages.dropAnnouncement, async (_, bytes) => {
+      await this.#onAnnouncement(Buffer.from(bytes).toString());
+      return new Uint8Array();
+    });
+    context.inbox.handleRequest(peerMessages.dropCheck, async (_, bytes) => {
+      const identity = Buffer.from(bytes).toString();
+      await context.readBarrier().catch((cause: unknown) => {
+        throw toPeerRefusal(cause);
+      });
+      if (!this.#isHere(identity) || this.isDropPending(identity))
+        throw new PeerRefusal('the database is not here, or is being dropped');
+      return new Uint8Array();
+    });
+  }
+
+  start(): void {
+    const { databases, isCutOff } = this.#context;
+    databases.follow(() => this.#writes.forgetDropped((identity) => this.#isHere(identity)));
+    // Nodes that are cut off together keep each other's writes, so that these do not depend on one disk.
+    databases.onUpdate(({ name }) => {
+      const replication = databases.replication(name);
+      if ('identity' in replication && !this.#isClosed && isCutOff()) this.expectWrite(replication.identity);
+    });
+    this.#confirmLater();
+  }
+
+  /** Confirms the last writes. Otherwise the node would keep a database that is deleted while it is away. */
+  async close(): Promise<void> {
+    if (this.#writes.hasMarkers && !this.#context.isCutOff())
+      await awaitWithTimeout(this.#context.clock, closingMsMax, this.#confirm(this.#writes.beginRound()));
+    this.#isClosed = true;
+    this.#timers.cancelAll();
+  }
+
+  /** Whether the database is about to be dropped. */
+  isDropPending(identity: string): boolean {
+    return this.#writes.isClosed(identity);
+  }
+
+  /** Begins to store the note that a write will need. */
+  expectWrite(identity: string): void {
+    if (this.#writes.write(identity) === 'note') this.#storeMarker(identity);
+  }
+
+  /**
+   * Resolves when a write that is stored may be acknowledged; undefined: at once.
+   * @throws TercetError `not_found` when the database was dropped, `write_outcome_unknown`
+   */
+  acknowledge(identity: string): Promise<void> | undefined {
+    const decision = this.#isHere(identity) ? this.#writes.write(identity) : 'refuse';
+    if (decision === 'refuse') throw databaseNotFoundError();
+    if (decision === 'wait' && this.#isClosed) throw failure('write_outcome_unknown', 'The node is closing.');
+    if (decision === 'note') this.#storeMarker(identity);
+    if (decision === 'wait') return sleepOnClock(this.#context.clock, pollMs).then(() => this.acknowledge(identity));
+    const storing = this.#storing.get(identity);
+    return storing && this.#awaitMarkerOrPeer(identity, storing);
+  }
+
+  /**
+   * A quorum may have stored a write although the disk of this node is silent or full. The write then needs no note if a peer finds
+   * the database after a read barrier, because every drop comes after the write.
+   */
+  async #awaitMarkerOrPeer(identity: string, storing: Promise<void>): Promise<void> {
+    const { clock, peers, transport } = this.#context;
+    const markerStored = storing.then(() => 'noted' as const);
+    const requestFrom = (peer: string) =>
+      transport.request(peer, peerMessages.dropCheck.kind, Buffer.from(identity), { timeoutMs: responseTimeoutMs });
+    // The error of the disk is reported below, if no peer helps.
+    const early = await awaitWithTimeout(
+      clock,
+      markerWaitMsMax,
+      markerStored.catch(() => undefined),
+    );
+    const outcome =
+      early ??
+      (await Promise.any([markerStored, ...peers().map(requestFrom)]).catch(({ errors }: AggregateError) =>
+        Promise.reject(toUnknownOutcomeError(errors[0])),
+      ));
+    if (outcome === 'noted') await this.acknowledge(identity);
+  }
+
+  /** Runs on the leader, before it logs the drop. */
+  async announce(identity: string): Promise<void> {
+    const { clock, peers, transport } = this.#context;
+    const notify = (peer: string) =>
+      transport
+        .request(peer, peerMessages.dropAnnouncement.kind, Buffer.from(identity), { timeoutMs: responseTimeoutMs })
+        .catch((error: unknown) => {
+          // A node that has not heard the announcement decides by its notes.
+          if (!(error instanceof PeerRequestError)) throw error;
+        });
+    await awaitWithTimeout(
+      clock,
+      responseTimeoutMs,
+      Promise.all([this.#onAnnouncement(identity), ...peers().map(notify)]),
+    );
+  }
+
+  /** Ends the acknowledgements of a database that the log has dropped, and tells whether its replica has to stay. */
+  mustKeep(identity: string): boolean {
+    return this.#writes.drop(identity) === 'keep';
+  }
+
+  async #onAnnouncement(identity: string): Promise<void> {
+    this.#writes.announce(identity);
+    this.#after(announcedMs, () => this.#writes.expire(identity));
+    if (this.#writes.hasMarker(identity)) await this.#confirm(this.#writes.beginRound());
+  }
+
+  #storeMarker(identity: string): void {
+    const { peers, store } = this.#context;
+    // The only node of a cluster hears every announcement.
+    if (peers().length === 0) {
+      this.#writes.withdraw(identity);
+      return;
+    }
+    this.#confirmLater();
+    const key = unconfirmedWritesKey(identity);
+    const storing = store.commit([{ kind: 'put', key, value: Uint8Array.of(1) }], withNextWrite);
+    this.#storing.set(identity, storing);
+    const end = (isDurable: boolean) => {
+      if (this.#storing.get(identity) !== storing) return;
+      this.#storing.delete(identity);
+      if (!isDurable) this.#writes.withdraw(identity);
+    };
+    // A write that needs the note gets its error in `acknowledge`.
+    storing.then(
+      () => end(true),
+      () => end(false),
+    );
+  }
+
+  #confirmLater(): void {
+    if (this.#isConfirming || !this.#writes.hasMarkers) return;
+    this.#isConfirming = true;
+    const round = this.#writes.beginRound();
+    this.#after(quietMs, async () => {
+      if (this.#writes.quietSince(round).length > 0) await this.#confirm(round).catch(this.#context.onDefect);
+      this.#isConfirming = false;
+      this.#confirmLater();
+    });
+  }
+
+  async #confirm(round: number): Promise<void> {
+    const { readBarrier, store } = this.#context;
+    try {
+      await readBarrier();
+      if (this.#isClosed) return;
+      const gone = this.#writes
+        .confirm(round)
+        .map((identity): StoreOperation => ({ kind: 'delete', key: unconfirmedWritesKey(identity) }));
+      if (gone.length > 0) await store.commit(gone, withNextWrite);
+    } catch (cause) {
+      // Without a leader, or with a disk that refuses, the notes stay. A note too many deletes nothing.
+      if (!(cause instanceof TercetError)) throw cause;
+    }
+  }
+
+  #isHere(identity: string): boolean {
+    return this.#context.databases.nameOf(identity) !== undefined;
+  }
+
+  #after(delayMs: number, work: () => void): void {
+    if (!this.#isClosed) this.#timers.after(this.#context.clock, delayMs, work);
+  }
+}

@@ -1,0 +1,112 @@
+/** Leads a node through its stages until it is whole. It gathers the facts, and replication/readiness.ts decides. */
+
+import { TercetError } from '../../errors/errors.ts';
+import { isBootstrapStage, nextReadinessStage } from '../../replication/readiness.ts';
+import { BackgroundTask, type NextTaskRun } from '../../runtime/background-task.ts';
+import type { Logger } from '../../runtime/logger.ts';
+import type { Clock } from '../../runtime/ports.ts';
+import type { ClusterServices } from '../../services/node-services.ts';
+import {
+  BootstrapSourcePoller,
+  type BootstrapSourcePollerContext,
+  multiLeaderDatabaseNames,
+} from './bootstrap-source-poller.ts';
+
+const stepMs = 250;
+const backoff = { firstMs: stepMs, maxMs: 60_000 };
+
+export interface NodeBootstrapperContext extends BootstrapSourcePollerContext {
+  readonly cluster: Pick<ClusterServices, 'hasDocuments' | 'readBarrier' | 'status'>;
+  readonly peers: () => readonly string[];
+  readonly clock: Clock;
+  readonly log: Logger;
+  readonly onDefect: (error: unknown) => void;
+}
+
+export class NodeBootstrapper {
+  readonly #context: NodeBootstrapperContext;
+  readonly #sources: BootstrapSourcePoller;
+  readonly #catalogTask: BackgroundTask;
+  readonly #stageTask: BackgroundTask;
+  #startedAt = 0;
+  #isCatalogCurrent = false;
+
+  constructor(context: NodeBootstrapperContext) {
+    this.#context = context;
+    this.#sources = new BootstrapSourcePoller(context);
+    const { clock, onDefect: onFailure } = context;
+    this.#catalogTask = new BackgroundTask({ clock, run: () => this.#reachCatalog(), onFailure, backoff });
+    this.#stageTask = new BackgroundTask({ clock, run: () => this.#advance(), onFailure, backoff });
+  }
+
+  async start(): Promise<void> {
+    const { clock, stage } = this.#context;
+    this.#startedAt = clock.monotonic();
+    // A node without peers is whole before its first request.
+    if (stage.current === 'returning') await this.#step();
+    this.#catalogTask.wake();
+    this.#stageTask.wake();
+  }
+
+  /** Does not wait for a step, which may itself wait for a leader. */
+  close(): void {
+    void this.#catalogTask.close();
+    void this.#stageTask.close();
+  }
+
+  get #isOver(): boolean {
+    return this.#stageTask.isClosed || this.#context.stage.current === 'whole';
+  }
+
+  async #reachCatalog(): Promise<NextTaskRun | undefined> {
+    const { cluster } = this.#context;
+    // A witness passes the barrier without any database. It is filled if it ever becomes another kind of member.
+    const hasPassed = !this.#isOver && cluster.hasDocuments() && (await tryAwaitOperation(cluster.readBarrier()));
+    if (this.#isOver) return undefined;
+    this.#isCatalogCurrent = hasPassed && cluster.hasDocuments();
+    if (!this.#isCatalogCurrent) return { afterMs: stepMs };
+    this.#stageTask.wake();
+    return undefined;
+  }
+
+  async #advance(): Promise<NextTaskRun | undefined> {
+    const { stage } = this.#context;
+    if (this.#isOver) return undefined;
+    const before = stage.current;
+    await tryAwaitOperation(this.#step());
+    return stage.current === before ? { afterMs: stepMs } : 'at_once';
+  }
+
+  async #step(): Promise<void> {
+    const { clock, cluster, databases, log, peers, region, stage } = this.#context;
+    const before = stage.current;
+    const isInside = region.place === 'inside';
+    const isRegionCurrent =
+      before === 'copying' && isInside && (await tryAwaitOperation(region.leadership.readBarrier()));
+    const survey = before === 'copying' && !isInside ? await this.#sources.survey() : undefined;
+    if (this.#stageTask.isClosed) return;
+    stage.awaited = survey?.awaited;
+    const next = nextReadinessStage(before, {
+      sinceStartMs: clock.monotonic() - this.#startedAt,
+      isCatalogCurrent: this.#isCatalogCurrent || peers().length === 0,
+      knowsLeader: cluster.status().leader !== undefined,
+      knowsPlace: region.knowsPlace(),
+      hasPulledDatabases: this.#isCatalogCurrent && multiLeaderDatabaseNames(databases).length > 0,
+      isRegionCurrent,
+      sources: survey?.sources,
+    });
+    await stage.enter(next);
+    if (isBootstrapStage(before) && next === 'whole') log.info({}, 'this node has the databases of its cluster');
+  }
+}
+
+/** False after an operating error, such as a missing leader or a full disk. `/readyz` names both, and the caller tries again. */
+export async function tryAwaitOperation(work: Promise<unknown>): Promise<boolean> {
+  try {
+    await work;
+    return true;
+  } catch (cause) {
+    if (!(cause instanceof TercetError)) throw cause;
+    return false;
+  }
+}

@@ -1,0 +1,50 @@
+/** How far this node is on its way to having all data. The disk remembers the stage while the node is being filled. */
+
+import { clusterRaftGroupNumber } from '../../log/group/group-numbers.ts';
+import { initialReadinessStage, isBootstrapStage, type NodeReadinessStage } from '../../replication/readiness.ts';
+import { appliedLogPositionKey, bootstrapStageKey } from '../../store/keys.ts';
+import type { KeyValueStore } from '../../store/store.ts';
+
+/** Call this before the cluster's log applies entries. Otherwise a crash would leave a disk that looks whole. */
+export async function openReadinessStageTracker(
+  store: KeyValueStore,
+  { hasPeers }: { readonly hasPeers: boolean },
+): Promise<ReadinessStageTracker> {
+  const bytes = store.get(bootstrapStageKey);
+  const stored = bytes && (Buffer.from(bytes).toString() as NodeReadinessStage);
+  const hasAppliedLog = store.get(appliedLogPositionKey(clusterRaftGroupNumber)) !== undefined;
+  const stage = new ReadinessStageTracker(store, stored ?? 'whole');
+  await stage.enter(initialReadinessStage({ stored, hasAppliedLog, hasPeers }));
+  return stage;
+}
+
+export class ReadinessStageTracker {
+  /** The data for which a node waits while it is copying, for people. */
+  awaited: string | undefined;
+  readonly #store: KeyValueStore;
+  readonly #listeners: (() => void)[] = [];
+  #current: NodeReadinessStage;
+
+  /** Use {@link openReadinessStageTracker}. */
+  constructor(store: KeyValueStore, stage: NodeReadinessStage) {
+    this.#store = store;
+    this.#current = stage;
+  }
+
+  get current(): NodeReadinessStage {
+    return this.#current;
+  }
+
+  onChange(listener: () => void): void {
+    this.#listeners.push(listener);
+  }
+
+  async enter(stage: NodeReadinessStage): Promise<void> {
+    if (stage === this.#current) return;
+    if (isBootstrapStage(stage))
+      await this.#store.commit([{ kind: 'put', key: bootstrapStageKey, value: Buffer.from(stage) }]);
+    else if (isBootstrapStage(this.#current)) await this.#store.commit([{ kind: 'delete', key: bootstrapStageKey }]);
+    this.#current = stage;
+    for (const listener of this.#listeners) listener();
+  }
+}

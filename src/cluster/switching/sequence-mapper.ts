@@ -1,0 +1,85 @@
+/**
+ * Sets the landmarks of this node's feed in the base's (replication/pre-switch-feeds.ts). It reads the base's feed in order, and looks
+ * up where each change is in its own. It stops at a change that is not here, and goes on from there the next time.
+ */
+
+import type { Database } from '../../database/database.ts';
+import {
+  addSequenceMapping,
+  downsampleSequenceMappings,
+  type SwitchSequenceMapping,
+} from '../../replication/pre-switch-feeds.ts';
+import { runInTimeSlices } from '../../runtime/time-slices.ts';
+
+const rowsMax = 1_000;
+const comparing = "compares its feed with the base's";
+const unreadable = "cannot read the base's feed";
+
+export interface SwitchBaseFeedPage {
+  readonly rows: readonly (readonly [place: number, id: string, leaves: readonly string[]])[];
+  /** The token for the next page. */
+  readonly since: string;
+}
+
+/** Runs on the base. */
+export async function readSwitchBaseFeedPage(base: Database, since: string): Promise<SwitchBaseFeedPage> {
+  const rows: SwitchBaseFeedPage['rows'][number][] = [];
+  let last = since;
+  const tenant = `database:${base.name}` as const;
+  for await (const batch of base.changes({ since, style: 'all_docs', limit: rowsMax, tenant })) {
+    for (const { id, revisions, sequence } of batch.rows) rows.push([Number.parseInt(sequence, 10), id, revisions]);
+    last = batch.lastSequence;
+  }
+  return { rows, since: last };
+}
+
+export class SwitchSequenceMapper {
+  /** Why the switch has to wait. It stays undefined once the landmarks have come as far as they can. */
+  blocker: string | undefined = comparing;
+  #mappings: readonly SwitchSequenceMapping[] = [];
+  #since = '0';
+  #isReading = false;
+
+  get isStuck(): boolean {
+    return this.blocker === unreadable;
+  }
+
+  get mappings(): readonly SwitchSequenceMapping[] {
+    return this.#mappings;
+  }
+
+  /** @param read undefined: the base does not answer, or the switch is over */
+  async advance(own: Database, read: (since: string) => Promise<SwitchBaseFeedPage | undefined>): Promise<void> {
+    if (this.#isReading) return;
+    this.#isReading = true;
+    try {
+      for (let page = await read(this.#since); page !== undefined; page = await read(this.#since)) {
+        const isHere = await runInTimeSlices(`database:${own.name}`, this.#mapPage(own, page));
+        if (isHere) this.#since = page.since;
+        const isNear = !isHere || page.rows.length < rowsMax;
+        this.blocker &&= isNear ? undefined : comparing;
+        if (isNear) return;
+      }
+      this.blocker &&= unreadable;
+    } finally {
+      this.#isReading = false;
+    }
+  }
+
+  /** Returns whether all changes of the page are here. */
+  *#mapPage(own: Database, { rows }: SwitchBaseFeedPage): Generator<void, boolean> {
+    const mappings = [...this.#mappings];
+    let isHere = true;
+    for (const [baseSequence, id, leaves] of rows) {
+      if (baseSequence <= (mappings.at(-1)?.[1] ?? 0)) continue;
+      isHere = own.revisionsDifference(new Map([[id, leaves]])).size === 0;
+      if (!isHere) break;
+      // A document with a grave has no place. Every reader that may go on has seen its deletion.
+      const ownSequence = own.preview((batch) => batch.head(id)?.sequence ?? 0);
+      addSequenceMapping(mappings, [ownSequence, baseSequence]);
+      yield;
+    }
+    this.#mappings = downsampleSequenceMappings(mappings);
+    return isHere;
+  }
+}

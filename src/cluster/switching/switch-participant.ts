@@ -1,0 +1,204 @@
+/** The part of every node in a switch: it does what the leader's questions say (core/switch-status.ts), and tells how it stands. */
+
+import { isLogReplicated } from '../../config/strategies.ts';
+import type { Database } from '../../database/database.ts';
+import type { Databases } from '../../database/databases.ts';
+import type { ActiveStrategySwitch } from '../../database/model.ts';
+import { failure, TercetError } from '../../errors/errors.ts';
+import { databaseCountersFingerprint, readDatabaseCounters } from '../../log/state-transfer/snapshot-delta.ts';
+import type { RaftCommandProposer } from '../../log/writes/command-proposer.ts';
+import type { PeerInbox } from '../../peers/inbox.ts';
+import { PeerRefusal } from '../../peers/peer-acceptor.ts';
+import { PeerRequestError } from '../../peers/peer-link.ts';
+import type { PeerTransport } from '../../peers/peer-transport.ts';
+import { tryRequestPeer } from '../../peers/typed-requests.ts';
+import { feedChapterAt } from '../../replication/feed-chapters.ts';
+import type { Clock } from '../../runtime/ports.ts';
+import { awaitWithTimeout } from '../../runtime/timeouts.ts';
+import type { LeaderlessServices } from '../../services/leaderless-services.ts';
+import type { ReadinessService } from '../../services/readiness.ts';
+import { DatabaseKeyBuilder } from '../../store/keys.ts';
+import type { KeyValueStore } from '../../store/store.ts';
+import type { Cluster } from '../cluster.ts';
+import type { StrategySwitchNodeStatus, StrategySwitchStepRequest } from './core/switch-status.ts';
+import { readSwitchBaseFeedPage, SwitchSequenceMapper } from './sequence-mapper.ts';
+import type { StrategySwitchCopier, StrategySwitchNodeRoles } from './switch-copier.ts';
+import {
+  type StrategySwitchStepResponse,
+  type SwitchStepRequestEnvelope,
+  strategySwitchStepMessage,
+  switchBaseFeedPageMessage,
+} from './switch-messages.ts';
+
+const applyMsMax = 2_000;
+
+export interface SwitchParticipantContext {
+  readonly self: string;
+  readonly store: KeyValueStore;
+  readonly databases: Databases;
+  readonly cluster: Cluster;
+  readonly region: { readonly log: RaftCommandProposer };
+  readonly leaderless: Pick<LeaderlessServices, 'placementOf'>;
+  readonly readiness: Pick<ReadinessService, 'wouldWait'>;
+  readonly copying: StrategySwitchCopier;
+  readonly inbox: Pick<PeerInbox, 'handleRequest'>;
+  readonly transport: Pick<PeerTransport, 'request' | 'reportMalformed' | 'linkState'>;
+  readonly clock: Clock;
+  /** Undefined: the node cannot tell. */
+  readonly freeBytes: () => Promise<number | undefined>;
+  readonly onDefect: (error: unknown) => void;
+}
+
+export class StrategySwitchParticipant {
+  readonly #context: SwitchParticipantContext;
+  /** By name, for the switches whose roles this node has heard. */
+  readonly #begun = new Map<string, { readonly prepared: number; readonly landmarks?: SwitchSequenceMapper }>();
+
+  constructor(context: SwitchParticipantContext) {
+    this.#context = context;
+    const { databases, inbox } = context;
+    inbox.handleRequest(strategySwitchStepMessage, (_, envelope) => this.#handleRequest(envelope));
+    inbox.handleRequest(switchBaseFeedPageMessage, (_, { base, name, since }) => {
+      const database = databases.has(name) ? databases.get(name) : undefined;
+      if (database === undefined || database.incarnation !== base) throw new PeerRefusal('the base is not here');
+      return readSwitchBaseFeedPage(database, since);
+    });
+    databases.follow((name) => {
+      if (this.#begun.get(name)?.prepared !== databases.replication(name).switching?.prepared) this.#begun.delete(name);
+    });
+  }
+
+  /** The standings of those nodes that answer in time. This node may be among them. */
+  async requestStep(
+    nodes: readonly string[],
+    envelope: SwitchStepRequestEnvelope,
+    timeoutMs: number,
+  ): Promise<Map<string, StrategySwitchStepResponse>> {
+    const { clock, self, transport } = this.#context;
+    const requestOne = (node: string) =>
+      node === self
+        ? awaitWithTimeout(clock, timeoutMs, this.#handleRequest(envelope).catch(ignoreRefusal))
+        : tryRequestPeer(transport, node, strategySwitchStepMessage, envelope, timeoutMs);
+    const responses = await Promise.all(nodes.map(requestOne));
+    return new Map(nodes.flatMap((node, at) => (responses[at] === undefined ? [] : [[node, responses[at]]])));
+  }
+
+  async #handleRequest(envelope: SwitchStepRequestEnvelope): Promise<StrategySwitchStepResponse> {
+    const { cluster, databases } = this.#context;
+    const { name, prepared = 0, question: request, reference, roles } = envelope;
+    const closed = 'closed' in request ? request.closed : undefined;
+    await cluster.appliedThrough(closed ?? Math.max(reference, prepared), applyMsMax);
+    const database = databases.get(name);
+    const inForce = () => {
+      const { switching, ...now } = databases.replication(name);
+      const isOver = closed !== undefined && (switching?.closed !== closed || databases.get(name) !== database);
+      if (now.reference !== reference || isOver) throw failure('conflict', 'That step of the switch is over.');
+      return switching;
+    };
+    const switching = inForce();
+    if (roles !== undefined && switching?.prepared === prepared) this.#applyRoles(database, switching, roles);
+    const sizes = request.op === 'standing' ? await this.#sizes(database) : undefined;
+    await this.#performStep(database, request);
+    return { bytes: 0, ...sizes, ...this.#status(database, inForce(), request) };
+  }
+
+  async #performStep(database: Database, request: StrategySwitchStepRequest): Promise<void> {
+    const { copying } = this.#context;
+    const { name } = database;
+    switch (request.op) {
+      case 'standing':
+        return;
+      case 'shut': {
+        await database.gate.shut();
+        // A write whose time ran out is in the log, too.
+        const log = this.#logOf(name);
+        return log?.whenApplied().finally(log.expedite());
+      }
+      case 'end':
+        database.gate.freeze();
+        return this.#logOf(name)?.barrier() ?? database.submitPastGate(() => undefined);
+      case 'gather':
+        return copying.gather(name, request.ends);
+      case 'reach':
+        return copying.catchUpTo(name, request.at);
+    }
+  }
+
+  /** The log that carries the content of the database here. */
+  #logOf(name: string): RaftCommandProposer | undefined {
+    const { cluster, databases, region } = this.#context;
+    const replication = databases.replication(name);
+    if (isLogReplicated(replication)) return cluster.log;
+    return replication.region === undefined ? undefined : region.log;
+  }
+
+  #applyRoles(database: Database, { base, prepared }: ActiveStrategySwitch, roles: StrategySwitchNodeRoles): void {
+    const { copying, leaderless, onDefect, transport } = this.#context;
+    const { name } = database;
+    const hasReaders = database.incarnation !== base && leaderless.placementOf(name)?.isOwner !== false;
+    const begun = this.#begun.get(name) ?? { prepared, ...(hasReaders && { landmarks: new SwitchSequenceMapper() }) };
+    this.#begun.set(name, begun);
+    copying.applyRoles(name, roles);
+    const read = async (since: string) =>
+      this.#begun.get(name) === begun
+        ? tryRequestPeer(transport, roles.baseNode, switchBaseFeedPageMessage, { name, base, since })
+        : undefined;
+    begun.landmarks?.advance(database, read).catch(ignoreRefusal).catch(onDefect);
+  }
+
+  async #sizes(database: Database): Promise<Pick<StrategySwitchNodeStatus, 'bytes' | 'freeBytes' | 'isFull'>> {
+    const { freeBytes, store } = this.#context;
+    const { externalBytes, fileBytes } = await database.info();
+    const health = store.health();
+    const isFull = health.kind === 'read_only' && health.cause === 'disk_full';
+    // The store does not count the newest writes.
+    return { bytes: fileBytes || externalBytes, freeBytes: await freeBytes(), isFull };
+  }
+
+  #status(
+    database: Database,
+    switching: ActiveStrategySwitch | undefined,
+    { op }: StrategySwitchStepRequest,
+  ): Omit<StrategySwitchStepResponse, 'bytes'> {
+    const { copying, databases, region, store } = this.#context;
+    const { feed, incarnation, name, place } = database;
+    const counters = databaseCountersFingerprint(
+      readDatabaseCounters(store, new DatabaseKeyBuilder(databases.numberOf(name))),
+    );
+    const { copy, ...progress } = copying.progress(name);
+    return {
+      ...progress,
+      documents: database.documentCount(),
+      own: { incarnation, place, chapter: feedChapterAt(feed.chapters, place), counters },
+      copy: copy && switching && { ...copy, incarnation: switching.base },
+      isFollower: this.#logOf(name) === region.log && !region.log.isLeading,
+      ...this.#blocker(name, switching),
+      feed:
+        op === 'end' || op === 'gather'
+          ? { chapters: feed.chapters, landmarks: this.#begun.get(name)?.landmarks?.mappings ?? [] }
+          : undefined,
+    };
+  }
+
+  #blocker(
+    name: string,
+    switching: ActiveStrategySwitch | undefined,
+  ): Pick<StrategySwitchStepResponse, 'hindrance' | 'isStuck'> {
+    const { leaderless, store, readiness } = this.#context;
+    const blockedBy = (blocker: string, isStuck = false) => ({ hindrance: blocker, isStuck });
+    const place = leaderless.placementOf(name);
+    if (store.health().kind !== 'writable') return blockedBy('has a disk that takes no writes');
+    if (readiness.wouldWait(name, 'read') || (place?.isOwner === true && !place.isCaughtUp))
+      return blockedBy('is bootstrapping');
+    if (switching === undefined) return {};
+    if (!this.#begun.has(name)) return blockedBy('has not begun yet');
+    const { blocker, isStuck } = this.#begun.get(name)!.landmarks ?? {};
+    return blocker === undefined ? {} : blockedBy(blocker, isStuck);
+  }
+}
+
+/** A refusal counts as no answer. Any other error is a defect. */
+function ignoreRefusal(cause: unknown): undefined {
+  if (cause instanceof TercetError || cause instanceof PeerRequestError) return undefined;
+  throw cause;
+}

@@ -1,0 +1,259 @@
+/**
+ * The stored side of a page: reads what the database has, and writes what the editors made. The long work is in
+ * database/text/live-document-jobs.ts, and runs in a thread.
+ *
+ * A read adds the stored state to the page and never replaces it. So a page loses nothing when somebody else writes the
+ * document, and a node may read an old replica.
+ */
+
+import { decodeSnapshot, encodeSnapshot, encodeStateAsUpdate, type Snapshot, snapshot } from 'yjs';
+import { mergeBudgetError, scheduleMergeJob, textMergeWeightPerByte } from '../database/conflicts/merge-queue.ts';
+import { mergeContentBytesMax } from '../database/conflicts/merge-sides.ts';
+import type { Database } from '../database/database.ts';
+import type { AttachmentEdit, DocumentEdit } from '../database/model.ts';
+import type { RevisionBodyRecord } from '../database/storage/records.ts';
+import type { LiveDocumentLoadInput, LiveDocumentLoadResult } from '../database/text/live-document-jobs.ts';
+import { readRevisionBodyInBatch } from '../database/writing/edited-revision.ts';
+import type { AttachmentStub } from '../document/document.ts';
+import { commonAncestor } from '../document/graph/ancestors.ts';
+import { encodeRevisionGraph } from '../document/graph/graph-codec.ts';
+import type { Revision } from '../document/graph/revision.ts';
+import { emptyRevisionGraph, findRevisionNode, indexOfRevision } from '../document/graph/revision-graph.ts';
+import { yjsDocToBodyFields, yjsSnapshotIncludes } from '../document/text/shared-text.ts';
+import { failure } from '../errors/errors.ts';
+import type { Tenant } from '../runtime/time-slices.ts';
+import { type LiveEditingLimits, liveEditingLimitError, tooManyTextPiecesError } from './limits.ts';
+import type { TimeSlicedYjsDoc } from './time-sliced-yjs-doc.ts';
+
+/** Marks changes of a page that came from its stored document. */
+export const yjsOriginOfStoredEdits = 'stored';
+
+/** Editors fill a page up to its limits. Versions, merges and the editors of other nodes add to that, and the page must still open. */
+const piecesHeadroom = 1.25;
+
+export interface LiveDocumentStorageContext {
+  /** The present replica. A switch or a fetched state replaces it. */
+  readonly database: () => Database;
+  readonly id: string;
+  readonly documentBytesMax: number;
+  readonly limits: LiveEditingLimits;
+}
+
+/** The stored part of a page. */
+export interface LiveDocumentBaseRevisions {
+  /** The leaves, the winner first, with commas between them. */
+  readonly revisions: string;
+  /** The edits of the page that stand for these leaves. Undefined while the page has taken in nothing. */
+  readonly state?: Snapshot | undefined;
+}
+
+interface LoadHooks {
+  /** Throws when the page may not grow. */
+  readonly checkCapacity: () => void;
+  /** Called before anybody can edit the page again. @param isSame false if the page has more than the document */
+  readonly onLoaded: (isSame: boolean) => void;
+}
+
+export class LiveDocumentStorage {
+  readonly #context: LiveDocumentStorageContext;
+  readonly #text: TimeSlicedYjsDoc;
+  readonly #tenant: Tenant;
+  #loaded: LiveDocumentBaseRevisions | undefined;
+  /** The leaves whose text the page has. Undefined while only another node knows which sides of a conflict these are. */
+  #visibleLeaves: readonly Revision[] | undefined;
+  /** The last revision that the page has shown alone. Its editors are on that side of a conflict. */
+  #own: Revision | undefined;
+
+  constructor(context: LiveDocumentStorageContext, text: TimeSlicedYjsDoc) {
+    this.#context = context;
+    this.#text = text;
+    this.#tenant = `database:${context.database().name}`;
+  }
+
+  get loadedRevisions(): LiveDocumentBaseRevisions {
+    return this.#loaded ?? { revisions: '' };
+  }
+
+  /** Another node has put these leaves into the text, and the page has that text now. */
+  adopt(loaded: LiveDocumentBaseRevisions): void {
+    if (this.#loaded !== undefined) return;
+    this.#loaded = loaded;
+    if (loaded.revisions !== '' && !loaded.revisions.includes(','))
+      this.#setVisibleLeaves([loaded.revisions as Revision]);
+  }
+
+  /** Whether the page has the text of these revisions, may still get it, or shows another side of their conflict. */
+  loadStatusOf(revisions: readonly Revision[]): 'shown' | 'awaited' | 'apart' {
+    const { database, id } = this.#context;
+    const graph = database().preview((batch) => batch.head(id)?.graph) ?? emptyRevisionGraph;
+    const missing = revisions.filter(
+      (revision) => !this.#visibleLeaves?.some((leaf) => commonAncestor(graph, [revision, leaf]) === revision),
+    );
+    if (missing.length === 0) return 'shown';
+    return this.isUpToDate && missing.some((revision) => findRevisionNode(graph, revision)) ? 'apart' : 'awaited';
+  }
+
+  /** Whether the page has everything that is stored now. */
+  get isUpToDate(): boolean {
+    const { database, id } = this.#context;
+    const found = database().read(id, { conflicts: true });
+    if (found.kind !== 'found') return this.#loaded?.revisions === '';
+    const { conflicts = [], revision } = found.document;
+    return this.#visibleLeaves !== undefined && this.#loaded?.revisions === [revision, ...conflicts].join();
+  }
+
+  get isDeleted(): boolean {
+    const { database, id } = this.#context;
+    return database().read(id).kind !== 'found';
+  }
+
+  /** Whether the document has every edit of the page. */
+  async hasAll(): Promise<boolean> {
+    const { database, id } = this.#context;
+    const found = database().read(id, { conflicts: true });
+    if (found.kind !== 'found' || (found.document.conflicts ?? []).length > 0) return false;
+    const input = { body: found.document.body, liveState: encodeStateAsUpdate(this.#text.doc) };
+    const weight = (input.body.length + input.liveState.length) * textMergeWeightPerByte;
+    return scheduleMergeJob({ tenant: this.#tenant, name: 'bodyIncludesLiveEdits', read: () => ({ input, weight }) });
+  }
+
+  /** Adds what is stored to the page. Adds nothing if the page is closed meanwhile, or has come to other revisions. */
+  async load(hooks: LoadHooks): Promise<void> {
+    const needed: Revision[] = [];
+    let loaded = this.#loaded;
+    const read = () => {
+      loaded = this.#loaded;
+      return this.#read(needed);
+    };
+    for (;;) {
+      const result = await scheduleMergeJob({ tenant: this.#tenant, name: 'computeEditsFromStorage', read });
+      const isWanted = () => loaded === this.#loaded && !this.#text.doc.isDestroyed;
+      if (result.kind === 'edits')
+        return this.#text.runExclusive(this.#tenant, () => this.#add(result, hooks, isWanted));
+      if (!isWanted()) return;
+      needed.push(...this.#withOlder(result.revisions, needed.length));
+    }
+  }
+
+  async #add(
+    stored: LiveDocumentLoadResult,
+    { checkCapacity, onLoaded }: LoadHooks,
+    isWanted: () => boolean,
+  ): Promise<void> {
+    const { documentBytesMax, limits } = this.#context;
+    const { edits, visibleLeaves, sides } = stored;
+    const text = this.#text;
+    if (!isWanted()) return;
+    if (edits === undefined)
+      throw liveEditingLimitError('jsonDepthMax', 'The state of the text has values that are nested too deeply.');
+    checkCapacity();
+    const mustFit = (more: number) => {
+      if (text.pieces + more > limits.piecesMax * piecesHeadroom) throw tooManyTextPiecesError();
+    };
+    mustFit(edits.pieces);
+    if (text.isLongerThan(limits.stateBytesMax + 2 * documentBytesMax - edits.bytes))
+      throw liveEditingLimitError('liveStateBytesMax', 'The text and its history are too long.');
+    await text.apply(edits, { origin: yjsOriginOfStoredEdits, tenant: this.#tenant, mustGoOn: () => mustFit(0) });
+    // Making room may have closed this page, and a write of the page may have ended meanwhile.
+    if (!isWanted()) return;
+    const state = decodeSnapshot(stored.state);
+    this.#setVisibleLeaves(visibleLeaves);
+    this.#loaded = { revisions: sides.join(), state };
+    onLoaded(sides.length < 2 && yjsSnapshotIncludes(state, snapshot(text.doc)));
+  }
+
+  /** An edit that stores the present state of the page. Undefined when the page has not taken in all that is stored. */
+  async edit(): Promise<DocumentEdit | undefined> {
+    const { documentBytesMax, id } = this.#context;
+    if (!this.isUpToDate) return undefined;
+    const { graph, records } = this.#contents([]);
+    const visible = new Set(this.#visibleLeaves);
+    const visibleLeaves = graph.leaves
+      .filter(({ deleted, revision }) => !deleted && visible.has(revision))
+      .map(({ revision }) => revision);
+    const input = {
+      sides: visibleLeaves.map((revision) => records.get(revision)!),
+      text: yjsDocToBodyFields(this.#text.doc),
+    };
+    const weight = input.sides.reduce((sum, { body }) => sum + body.length, input.text.yjs.length);
+    const { areMergeable, body } = await scheduleMergeJob({
+      tenant: this.#tenant,
+      name: 'buildLiveDocumentBody',
+      read: () => ({ input, weight }),
+    });
+    if (body.length > documentBytesMax)
+      throw failure('document_too_large', `The text of ${JSON.stringify(id)} is too long to be stored.`);
+    return {
+      id,
+      base: visibleLeaves[0],
+      deleted: false,
+      body,
+      attachments: (input.sides[0]?.attachments ?? []).map(keepAttachment),
+      ...(areMergeable && { sides: visibleLeaves }),
+    };
+  }
+
+  wrote(revision: Revision, state: Snapshot): void {
+    this.#loaded = { revisions: revision, state };
+    this.#setVisibleLeaves([revision]);
+  }
+
+  #setVisibleLeaves(leaves: readonly Revision[]): void {
+    this.#visibleLeaves = leaves;
+    if (leaves.length === 1) [this.#own] = leaves;
+  }
+
+  #read(needed: readonly Revision[]): { readonly input: LiveDocumentLoadInput; readonly weight: number } {
+    const { database } = this.#context;
+    const { bytes, graph, records } = this.#contents(needed);
+    const { revisions, state } = this.loadedRevisions;
+    const resolver = database().preview((batch) => batch.leaderless?.resolver) ?? database().resolver();
+    const input = {
+      liveState: encodeStateAsUpdate(this.#text.doc),
+      loadedLeaves: revisions === '' ? [] : (revisions.split(',') as Revision[]),
+      loadedSnapshot: state && encodeSnapshot(state),
+      own: this.#own,
+      graph: graph === emptyRevisionGraph ? undefined : encodeRevisionGraph(graph),
+      records,
+      isLastWriteWins: resolver === 'last-write-wins',
+    };
+    return {
+      input,
+      weight: (bytes + input.liveState.length) * textMergeWeightPerByte + graph.nodes.length * graph.leaves.length,
+    };
+  }
+
+  /** The contents of the live leaves, or else of the tombstones. Ancestors that do not fit beside them count as compacted. */
+  #contents(ancestors: readonly Revision[]) {
+    const { database, id } = this.#context;
+    return database().preview((batch) => {
+      const head = batch.head(id);
+      const graph = head?.graph ?? emptyRevisionGraph;
+      const records = new Map<Revision, RevisionBodyRecord | undefined>();
+      let bytes = 0;
+      const add = (revision: Revision) => {
+        if (records.has(revision)) return;
+        const record =
+          head && bytes <= mergeContentBytesMax ? readRevisionBodyInBatch(batch, head, revision) : undefined;
+        bytes += record?.body.length ?? 0;
+        records.set(revision, record && { attachments: record.attachments, body: record.body });
+      };
+      for (const { deleted, revision } of graph.leaves) if (deleted === head?.deleted) add(revision);
+      if (bytes > mergeContentBytesMax) throw mergeBudgetError('mergeHeapMegabytesMax');
+      for (const revision of ancestors) add(revision);
+      return { bytes, graph, records };
+    });
+  }
+
+  /** A text without a state is followed back through many revisions. Each round gives twice as many, so that few rounds are needed. */
+  #withOlder(revisions: readonly Revision[], count: number): readonly Revision[] {
+    const { database, id } = this.#context;
+    const { nodes } = database().preview((batch) => batch.head(id)?.graph) ?? emptyRevisionGraph;
+    const from = indexOfRevision(nodes, revisions[0]!) + 1;
+    return [...revisions, ...nodes.slice(from, from + count).map(({ revision }) => revision)];
+  }
+}
+
+function keepAttachment({ digest, name }: AttachmentStub): AttachmentEdit {
+  return { kind: 'keep', name, digest };
+}

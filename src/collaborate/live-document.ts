@@ -1,0 +1,575 @@
+/**
+ * A document that is open for live editing on this node: the shared text, and everybody who sees it.
+ *
+ *     editor ──► page ──► the other editors, the other nodes ──► stored after a pause
+ *
+ * 1. Nothing is stored before the stored state was read. So a page that could not be loaded never replaces the document.
+ * 2. A page stays in memory until everything is stored and its last editor has been away for some time.
+ * 3. A page outlasts the replica of its database, and stores its text in the replica that follows.
+ */
+
+import { uint32 } from 'lib0/random';
+import { Awareness, encodeAwarenessUpdate } from 'y-protocols/awareness';
+import {
+  createDeleteSet,
+  createSnapshot,
+  type Doc,
+  decodeStateVector,
+  encodeSnapshot,
+  encodeStateAsUpdate,
+  snapshot,
+} from 'yjs';
+import { isDatabaseMember, readOnlyAccessError } from '../access/database-security.ts';
+import { formatOnBehalfOfHeader, parseOnBehalfOfHeader } from '../access/on-behalf-of.ts';
+import type { MergeJobInput } from '../database/conflicts/merge-jobs.ts';
+import { scheduleMergeJob, textMergeWeightPerByte } from '../database/conflicts/merge-queue.ts';
+import type { Database } from '../database/database.ts';
+import type { DocumentEdit, EditOutcome } from '../database/model.ts';
+import type { SplitYjsUpdate } from '../document/text/split-updates.ts';
+import { hasInferredEditSince } from '../document/text/text-provenance.ts';
+import { yjsClientIdsPerKind } from '../document/text/yjs-snapshots.ts';
+import { failure, TercetError } from '../errors/errors.ts';
+import type { Clock } from '../runtime/ports.ts';
+import { sleepOnClock } from '../runtime/sleep.ts';
+import type { Tenant } from '../runtime/time-slices.ts';
+import { awaitWithTimeout } from '../runtime/timeouts.ts';
+import type { Principal } from '../services/node-services.ts';
+import { AutosaveScheduler } from './autosave-scheduler.ts';
+import { EditorBroadcaster } from './editor-broadcaster.ts';
+import { EditorConnection } from './editor-connection.ts';
+import { encodeEditRefusalMessage, type PresenceChange } from './editor-messages.ts';
+import { type LiveEditingLimits, liveEditingLimitError, tooManyTextPiecesError } from './limits.ts';
+import type { LiveDocumentMemoryAccount } from './live-document-memory.ts';
+import { LiveDocumentPeer, LiveDocumentPeers, type LiveEditingPeerFrame } from './live-document-peers.ts';
+import { LiveDocumentStorage, yjsOriginOfStoredEdits } from './live-document-storage.ts';
+import { type AppliedTextChange, splitYjsUpdatesAsJob, TimeSlicedYjsDoc } from './time-sliced-yjs-doc.ts';
+
+/** How often one attempt to store the page begins again because somebody else has written the document. */
+const conflictAttemptsMax = 10;
+/** Another node's write may take a moment to arrive here. Each attempt waits longer by this time. */
+const conflictBackoffMs = 50;
+const nameLengthMax = 200;
+/** The leader has another state than this node, or it has too much to do. */
+const transientStatuses: ReadonlySet<number> = new Set([404, 409, 429]);
+
+export interface LiveDocumentContext {
+  readonly database: () => Database;
+  readonly id: string;
+  readonly node: string;
+  readonly clock: Clock;
+  readonly limits: LiveEditingLimits;
+  readonly documentBytesMax: number;
+  /** The user who has opened the page. Undefined when another node has asked for it. */
+  readonly opener: Tenant | undefined;
+  readonly memory: LiveDocumentMemoryAccount;
+  /** The error for a user whose pages may not grow. */
+  readonly memoryQuotaError: (user: Tenant | undefined) => TercetError | undefined;
+  readonly peers: () => readonly string[];
+  readonly request: (peer: string, bytes: Uint8Array, timeoutMs: number) => Promise<Uint8Array>;
+  /** The name of the node that leads a database, if it has a leader that is known. */
+  readonly leader: (database: string) => string | undefined;
+  readonly onDefect: (error: unknown) => void;
+  readonly onFailure: (error: unknown, liveState: LiveDocument) => void;
+  /** Called when the page can be dropped. */
+  readonly onIdle: (liveState: LiveDocument) => void;
+}
+
+export class LiveDocument {
+  readonly id: string;
+  readonly #text = new TimeSlicedYjsDoc((change) => this.#onTextChange(change));
+  readonly doc: Doc = this.#text.doc;
+  readonly awareness = new Awareness(this.doc);
+  /** Resolves when the stored state is in the page. Rejects when it cannot be read; the page is then of no use. */
+  readonly loaded: Promise<void>;
+  readonly #context: LiveDocumentContext;
+  readonly #tenant: Tenant;
+  readonly #editors = new Set<EditorConnection>();
+  readonly #broadcaster: EditorBroadcaster;
+  readonly #stored: LiveDocumentStorage;
+  readonly #peers: LiveDocumentPeers;
+  readonly #saveScheduler: AutosaveScheduler;
+  #isLoaded = false;
+  /** The value of `#edits` when the database refused the text. */
+  #refusedEdits: number | undefined;
+  #loadingStored: Promise<void> | undefined;
+  #isFollowing = false;
+  /** Ends when the node has made its own edits: versions, and what follows from edits that were made apart. */
+  #amending = Promise.resolve();
+  /** Its range marks the state as one that names its guesses (document/text/legacy-inferred-edits.ts). */
+  readonly #versionAuthor = yjsClientIdsPerKind + uint32();
+  /** Counts the edits that were made here or on other nodes. */
+  #edits = 0;
+  /** The value of `#edits` after the latest edit of an editor here, and after the latest one from another node. */
+  readonly #latest = { here: 0, elsewhere: 0 };
+  /** The value of `#edits` when everything was stored. */
+  #storedEdits = 0;
+  /** The value of `#edits` when the history got its latest version. */
+  #versionEdits = 0;
+  /** The user of the latest edit, in the form that nodes send to each other. */
+  #author = '';
+  /** The people behind the numbers that Yjs gives to editors: signed-in users, or else the names that they show. */
+  readonly #names = new Map<number, string>();
+  #versionAtMs = Number.NEGATIVE_INFINITY;
+  #cancelDrop: (() => void) | undefined;
+
+  constructor(context: LiveDocumentContext) {
+    this.#context = context;
+    const { clock, id, limits } = context;
+    const { name } = context.database();
+    const tenant = `database:${name}` as const;
+    this.#tenant = tenant;
+    this.id = id;
+    // The node itself is no editor.
+    this.awareness.setLocalState(null);
+    this.#broadcaster = new EditorBroadcaster({
+      editors: this.#editors,
+      awareness: this.awareness,
+      tenant,
+      ...context,
+    });
+    this.#stored = new LiveDocumentStorage(context, this.#text);
+    this.#peers = new LiveDocumentPeers({
+      ...context,
+      key: { database: name, id },
+      doc: this.doc,
+      awareness: this.awareness,
+      author: () => this.#author,
+      editors: () => this.#editors,
+      edit: async (updates, node) => this.edit(await splitYjsUpdatesAsJob(updates, tenant), node),
+      mergeOnJoin: async (update, node, known) =>
+        this.#mergeOnJoin(await splitYjsUpdatesAsJob([update], tenant), node, known),
+      runExclusive: (work) => this.#text.runExclusive(tenant, work),
+      loadedRevisions: () => this.#stored.loadedRevisions,
+      onLoadedRevisions: (loaded) => this.#stored.adopt(loaded),
+      onChange: () => this.#saveScheduler.reschedule(),
+    });
+    this.#saveScheduler = new AutosaveScheduler({
+      clock,
+      limits,
+      rank: () => this.#peers.open.filter((other) => other < context.node).length,
+      save: () => this.#save(),
+      onStored: () => this.#dropLater(),
+      onFailure: (error) => this.#failed(error),
+    });
+    this.doc.on('update', (_update, origin) =>
+      context.memory.accountTextSize(
+        this.#text.memoryBytes,
+        origin instanceof EditorConnection ? origin.tenant : context.opener,
+      ),
+    );
+    this.awareness.on('update', (change: PresenceChange, origin: unknown) => this.#onPresenceChange(change, origin));
+    this.loaded = this.#load();
+  }
+
+  get database(): Database {
+    return this.#context.database();
+  }
+
+  get opener(): Tenant | undefined {
+    return this.#context.opener;
+  }
+
+  get editors(): ReadonlySet<EditorConnection> {
+    return this.#editors;
+  }
+
+  /** Whether nobody is here and everything is stored. */
+  get isIdle(): boolean {
+    return this.#editors.size === 0 && this.#saveScheduler.isDone;
+  }
+
+  /** Whether the page can be dropped at once, to free the memory that this user pays for. */
+  isEvictableFor(user: Tenant): boolean {
+    return this.#isLoaded && this.isIdle && this.#context.memory.isPaidBy(user);
+  }
+
+  get hasUnstored(): boolean {
+    return !this.#saveScheduler.isDone;
+  }
+
+  get isFailing(): boolean {
+    return this.#saveScheduler.isFailing;
+  }
+
+  /** Whether the database has refused the text as it reads now. */
+  get isRefused(): boolean {
+    return this.#refusedEdits === this.#edits;
+  }
+
+  enter(editor: EditorConnection): void {
+    this.#cancelDrop?.();
+    this.#cancelDrop = undefined;
+    this.#editors.add(editor);
+  }
+
+  leave(editor: EditorConnection): void {
+    this.#editors.delete(editor);
+    if (this.#lacksVersion) this.#saveScheduler.changed();
+    this.#dropLater();
+  }
+
+  /** Whether the last editor here has left, and no version has the edits. Another node with the page looks after its own editors. */
+  get #lacksVersion(): boolean {
+    const edits = this.#peers.open.length === 0 ? this.#edits : this.#latest.here;
+    return this.#editors.size === 0 && edits > this.#versionEdits;
+  }
+
+  /** A version alone must not bring a deleted document back. */
+  get #needsSaving(): boolean {
+    if (this.doc.isDestroyed) return false;
+    if (Math.max(this.#latest.here, this.#latest.elsewhere) > this.#storedEdits) return true;
+    return (this.#edits > this.#storedEdits || this.#lacksVersion) && !this.#stored.isDeleted;
+  }
+
+  has(edits: SplitYjsUpdate, { tenant }: EditorConnection): Promise<boolean> {
+    return this.#text.runExclusive(tenant, () => this.#text.has(edits));
+  }
+
+  betweenChanges(work: () => void, { tenant }: EditorConnection): Promise<void> {
+    return this.#text.runExclusive(tenant, work);
+  }
+
+  accountPresence(bytes: number, { tenant }: EditorConnection): void {
+    const { memory } = this.#context;
+    if (memory.exceedsFreePresence(bytes, tenant)) this.#checkMemoryQuota(tenant);
+    memory.accountPresence(bytes, tenant);
+  }
+
+  #checkMemoryQuota(user: Tenant): void {
+    const refused = this.#context.memoryQuotaError(user);
+    if (refused !== undefined) throw refused;
+  }
+
+  /**
+   * @param known the state vector of a sender that has made the edits apart. The lines that both sides have changed get a note
+   * @throws TercetError when an editor exceeds a limit; Error of any kind when the edits do not fit together
+   */
+  edit(edits: SplitYjsUpdate, origin: EditorConnection | LiveDocumentPeer, known?: Uint8Array): Promise<void> {
+    const tenant = origin instanceof EditorConnection ? origin.tenant : this.#tenant;
+    const apply = () =>
+      origin instanceof EditorConnection
+        ? this.#applyEditorUpdate(origin, edits)
+        : this.#text.apply(edits, { origin, tenant });
+    if (known === undefined) return this.#text.runExclusive(tenant, apply);
+    return this.#amend(async () => {
+      const reconnect = await this.#text.runExclusive(tenant, async () => {
+        const fit = origin instanceof EditorConnection ? this.#classifyReconnect(edits, known) : 'new';
+        if (origin instanceof EditorConnection && fit !== 'new' && fit !== 'outdated')
+          return origin.rejectReconnect(fit);
+        const [before, count] = [snapshot(this.doc), this.#edits];
+        await apply();
+        if (before.sv.size === 0 || this.#edits === count) return undefined;
+        const after = encodeSnapshot(snapshot(this.doc));
+        return { before: encodeSnapshot(before), after, isOutdated: fit === 'outdated' };
+      });
+      if (reconnect !== undefined)
+        await this.#applyJobEdits('computeReconnectRepairEdits', (liveState) => ({
+          ...reconnect,
+          liveState,
+          known,
+          sentSnapshot: edits.snapshot,
+        }));
+    });
+  }
+
+  /** Whether the page has a guess that a text with this state vector lacks. The words may be in both, from different edits. */
+  hasInferredEditSince(known: Uint8Array): boolean {
+    return hasInferredEditSince(this.doc, createSnapshot(createDeleteSet(), decodeStateVector(known)));
+  }
+
+  /** How the edits of a returning editor stand to the page. The page never merges rival guesses: only the stored revisions can tell how. */
+  #classifyReconnect({ provenance }: SplitYjsUpdate, known: Uint8Array): 'new' | 'outdated' | 'awaited' | 'apart' {
+    const { inferredFor, hasInferredEdit, isComplete, wasStored } = provenance;
+    const hasRival = this.hasInferredEditSince(known);
+    const isRelated = [...decodeStateVector(known).keys()].some((author) => this.doc.store.clients.has(author));
+    // The page has begun anew, as when a client has dropped the state that the editor has.
+    if (hasRival && wasStored && !isRelated) return hasInferredEdit ? 'awaited' : 'apart';
+    if (!hasInferredEdit) return 'new';
+    const loadStatus = inferredFor === undefined ? 'awaited' : this.#stored.loadStatusOf(inferredFor);
+    if (loadStatus !== 'shown') return hasRival ? loadStatus : 'new';
+    return isComplete ? 'outdated' : wasStored ? 'awaited' : 'apart';
+  }
+
+  /** Two pages that each have a guess of their own might double its words. They get the edits of each other from the stored merge. */
+  async #mergeOnJoin(edits: SplitYjsUpdate, node: LiveDocumentPeer, known: Uint8Array): Promise<boolean> {
+    if (edits.provenance.hasInferredEdit && this.hasInferredEditSince(known)) return false;
+    await this.edit(edits, node, known);
+    return true;
+  }
+
+  async #applyEditorUpdate(editor: EditorConnection, edits: SplitYjsUpdate): Promise<void> {
+    const { limits, memory } = this.#context;
+    const { tenant } = editor;
+    const text = this.#text;
+    const mustGoOn = (spentMs: number, more = 0) => {
+      if (!editor.isAcceptingMessages) throw failure('forbidden', 'The editor is closed.');
+      if (text.pieces + more > limits.piecesMax) throw tooManyTextPiecesError();
+      if (spentMs > limits.editTimeMsMax)
+        throw liveEditingLimitError('liveEditTimeMsMax', 'The change takes longer than liveEditTimeMsMax allows.');
+    };
+    mustGoOn(0, edits.pieces);
+    if (text.isLongerThan(limits.stateBytesMax - edits.bytes))
+      throw liveEditingLimitError('liveStateBytesMax', 'The text and its history are too long.');
+    this.#checkMemoryQuota(tenant);
+    try {
+      await text.apply(edits, { origin: editor, tenant, mustGoOn });
+    } finally {
+      // Edits that follow unknown ones take memory without a change of the text.
+      memory.accountTextSize(text.memoryBytes, tenant);
+    }
+  }
+
+  /** Runs work that ends with edits of the node, after all earlier such work. */
+  #amend(work: () => Promise<void>): Promise<void> {
+    const amending = this.#amending.then(work);
+    // The caller hears of a failure.
+    this.#amending = amending.catch(() => {});
+    return amending;
+  }
+
+  /**
+   * Lets a thread make edits in a copy of the page, and adds them. If that fails, the text goes on without them.
+   * @returns the number by which {@link #edits} has grown through them
+   */
+  async #applyJobEdits<Name extends 'computeReconnectRepairEdits' | 'computeHistoryVersionEdits'>(
+    name: Name,
+    inputOf: (liveState: Uint8Array) => MergeJobInput<Name>,
+  ): Promise<number> {
+    const [tenant, text] = [this.#tenant, this.#text];
+    const read = () => ({ input: inputOf(encodeStateAsUpdate(this.doc)), weight: text.bytes * textMergeWeightPerByte });
+    try {
+      const edits = (await scheduleMergeJob({ tenant, name, read })) as SplitYjsUpdate;
+      return await text.runExclusive(tenant, async () => {
+        const count = this.#edits;
+        await text.apply(edits, { origin: this, tenant });
+        return this.#edits - count;
+      });
+    } catch (error) {
+      this.#context.onFailure(error, this);
+      return 0;
+    }
+  }
+
+  /** Refuses everybody but members, and asks the functions of design documents. Returns no promise for a writer if there are none. */
+  refusalFor(principal: Principal): Promise<TercetError | undefined> | undefined {
+    if (!isDatabaseMember(principal, this.database.security())) return Promise.resolve(readOnlyAccessError());
+    return this.database.hasValidation ? this.#validate(principal) : undefined;
+  }
+
+  async #validate(principal: Principal): Promise<TercetError | undefined> {
+    for (let attempt = 0; attempt < conflictAttemptsMax; attempt++) {
+      if (!this.#stored.isUpToDate) await this.#loadStored();
+      const edit = await this.#stored.edit();
+      if (edit !== undefined) return this.database.refusalOf(withAuthor(edit, principal));
+    }
+    throw writeContentionError();
+  }
+
+  /** Somebody may have written the document. */
+  async onStoredChange(): Promise<void> {
+    if (!this.#isLoaded || this.#isFollowing) return;
+    this.#isFollowing = true;
+    try {
+      while (!this.doc.isDestroyed && !this.#stored.isUpToDate) await this.#loadStored();
+    } finally {
+      this.#isFollowing = false;
+    }
+  }
+
+  serve(from: string, frame: LiveEditingPeerFrame): Promise<Uint8Array> {
+    return this.#peers.serve(from, frame);
+  }
+
+  saveNow(): Promise<boolean> {
+    return this.#saveScheduler.saveNow();
+  }
+
+  /** Ends the page. Changes that are not stored are given up. */
+  close(code: number, reason: string): void {
+    this.#cancelDrop?.();
+    this.#saveScheduler.close();
+    this.#peers.close();
+    for (const editor of this.#editors) editor.close(code, reason);
+    this.doc.destroy();
+    this.#context.memory.release();
+  }
+
+  async #load(): Promise<void> {
+    const { clock, limits } = this.#context;
+    // A page that is open elsewhere has more than the document. A slow node need not be waited for: it is never too late to join.
+    await awaitWithTimeout(clock, limits.joinMsMax, this.#peers.join());
+    while (!this.#isLoaded && !this.doc.isDestroyed) {
+      if (this.#stored.isUpToDate) {
+        const edits = this.#edits;
+        const isStored = await this.#stored.hasAll();
+        this.#isLoaded = true;
+        if (!this.doc.isDestroyed && (!isStored || this.#edits > edits)) this.#saveScheduler.changed();
+      } else await this.#loadStored();
+    }
+    // The document may have changed while a thread was reading it.
+    this.onStoredChange().catch((error: unknown) => this.#context.onFailure(error, this));
+    this.#dropLater();
+  }
+
+  /** Adds a version to the history, once a minute while people edit, and when the last one has left. */
+  async #addVersion(): Promise<void> {
+    const { clock, limits } = this.#context;
+    if (clock.monotonic() - this.#versionAtMs < limits.versionMs && !this.#lacksVersion) return;
+    this.#versionAtMs = clock.monotonic();
+    const user = parseOnBehalfOfHeader(this.#author)?.name;
+    const version = {
+      client: this.#versionAuthor,
+      timeMs: clock.now(),
+      by: user === undefined ? [] : [user],
+    };
+    let named = this.#edits;
+    const own = await this.#applyJobEdits('computeHistoryVersionEdits', (liveState) => {
+      named = this.#edits;
+      const authors = [...this.#names].filter(([client]) => this.doc.store.clients.has(client));
+      return { ...version, liveState, names: new Map(authors) };
+    });
+    this.#versionEdits = named + own;
+  }
+
+  /** The page may still lack something afterwards, because the document can change meanwhile. */
+  #loadStored(): Promise<void> {
+    this.#loadingStored ??= this.#stored
+      .load({
+        checkCapacity: () => this.#checkCapacity(),
+        onLoaded: (isSame) => this.#onStoredLoaded(isSame),
+      })
+      .finally(() => {
+        this.#loadingStored = undefined;
+      });
+    return this.#loadingStored;
+  }
+
+  /** A page with changes that are not stored always has room: it needs the stored text to store them. */
+  #checkCapacity(): void {
+    const { opener, memoryQuotaError } = this.#context;
+    if (this.#isLoaded && !this.#saveScheduler.isDone) return;
+    const refused = memoryQuotaError(opener);
+    if (refused === undefined) return;
+    // The other editors connect again, and open the page at their own cost.
+    if (this.#isLoaded) this.#context.onIdle(this);
+    throw refused;
+  }
+
+  #onStoredLoaded(isSame: boolean): void {
+    this.#isLoaded = true;
+    if (isSame) this.#storedEdits = this.#edits;
+    // A page that nobody has edited is not stored, whatever its form.
+    this.#saveScheduler.storedElsewhere(this.#needsSaving ? 'earlier changes' : 'everything');
+  }
+
+  #onTextChange(change: AppliedTextChange): void {
+    const { isFormattingCleanup, origin, updates } = change;
+    this.#broadcaster.broadcastEdit(change);
+    if (origin === yjsOriginOfStoredEdits) return;
+    if (!(origin instanceof LiveDocumentPeer)) this.#peers.sendChange(updates);
+    // A revision would give writers over HTTP a conflict, and bring a deleted document back.
+    if (isFormattingCleanup) return;
+    this.#edits += 1;
+    if (origin instanceof LiveDocumentPeer) {
+      this.#author = origin.author || this.#author;
+      this.#latest.elsewhere = this.#edits;
+    } else if (origin instanceof EditorConnection) {
+      this.#author = formatOnBehalfOfHeader(origin.principal);
+      this.#latest.here = this.#edits;
+    }
+    if (this.#isLoaded) this.#saveScheduler.changed();
+  }
+
+  #onPresenceChange({ added, removed, updated }: PresenceChange, origin: unknown): void {
+    const clients = [...added, ...updated, ...removed];
+    this.#broadcaster.broadcastPresence(clients);
+    const author = origin instanceof EditorConnection ? formatOnBehalfOfHeader(origin.principal) : '';
+    if (!(origin instanceof LiveDocumentPeer))
+      this.#peers.sendPresence(encodeAwarenessUpdate(this.awareness, clients), author);
+    const user = parseOnBehalfOfHeader(origin instanceof LiveDocumentPeer ? origin.presenceUser : author)?.name;
+    for (const client of [...added, ...updated]) {
+      const name = user ?? nameIn(this.awareness.getStates().get(client));
+      if (name !== undefined) this.#names.set(client, name);
+    }
+  }
+
+  async #save(): Promise<void> {
+    const { clock } = this.#context;
+    for (let attempt = 0; attempt < conflictAttemptsMax; attempt++) {
+      if (attempt > 0) await sleepOnClock(clock, attempt * conflictBackoffMs);
+      if (!this.#stored.isUpToDate) await this.#loadStored();
+      if (!this.#needsSaving) return;
+      await this.#amend(() => this.#addVersion());
+      const { editing, edits, state } = await this.#text.runExclusive(this.#tenant, () => ({
+        edits: this.#edits,
+        state: snapshot(this.doc),
+        editing: this.#needsSaving ? this.#stored.edit() : undefined,
+      }));
+      const edit = await editing;
+      if (edit === undefined) continue;
+      const outcome = await this.#write(edit);
+      if (outcome !== 'elsewhere' && outcome.kind === 'failed') {
+        if (outcome.error.code === 'conflict') continue;
+        throw outcome.error;
+      }
+      if (outcome !== 'elsewhere') this.#stored.wrote(outcome.revision, state);
+      this.#storedEdits = edits;
+      return;
+    }
+    throw writeContentionError();
+  }
+
+  /** A follower forwards plain edits to the leader. The leader itself has to write a merge, or a document with attachments. */
+  async #write(edit: DocumentEdit): Promise<EditOutcome | 'elsewhere'> {
+    const author = this.#author;
+    try {
+      const edits = [withAuthor(edit, parseOnBehalfOfHeader(author))];
+      const [outcome] = await this.database.edit(edits, { onBehalfOf: author });
+      return outcome!;
+    } catch (error) {
+      const leader = this.#context.leader(this.database.name);
+      if (!(error instanceof TercetError) || error.code !== 'not_leader' || leader === undefined) throw error;
+      if (leader !== this.#context.node && (await this.#peers.storeAt(leader))) return 'elsewhere';
+      throw error;
+    }
+  }
+
+  #failed(error: unknown): void {
+    this.#context.onFailure(error, this);
+    if (!isRefusalOfText(error)) return;
+    this.#refusedEdits = this.#edits;
+    for (const editor of this.#editors)
+      editor.send(encodeEditRefusalMessage(`The text cannot be stored: ${error.reason}`));
+    // No later attempt would do better, and nobody is here who could change the text.
+    if (this.#editors.size === 0) this.#context.onIdle(this);
+  }
+
+  #dropLater(): void {
+    const { clock, limits, onIdle } = this.#context;
+    if (!this.#isLoaded || this.doc.isDestroyed || !this.isIdle || this.#cancelDrop !== undefined) return;
+    this.#cancelDrop = clock.after(limits.lingerMs, () => {
+      this.#cancelDrop = undefined;
+      if (this.isIdle) onIdle(this);
+    });
+  }
+}
+
+/** The name that an editor shows, by the habit of all editors for Yjs. */
+function nameIn(state: { readonly user?: { readonly name?: unknown } } | undefined): string | undefined {
+  const name = state?.user?.name;
+  return typeof name === 'string' ? name.slice(0, nameLengthMax) : undefined;
+}
+
+/** Whether a write would fail again as long as the text stays the same. */
+function isRefusalOfText(error: unknown): error is TercetError {
+  if (!(error instanceof TercetError)) return false;
+  return error.code === 'quota_exceeded' || (error.status < 500 && !transientStatuses.has(error.status));
+}
+
+function writeContentionError(): TercetError {
+  return failure('conflict', 'Others write the document all the time.');
+}
+
+function withAuthor(edit: DocumentEdit, author: Principal | undefined): DocumentEdit {
+  return { ...edit, user: author?.name, author };
+}

@@ -1,0 +1,175 @@
+/**
+ * Gives revisions their marks (document/merge/field-versions.ts) within a turn. A revision that is too large for this goes without them. A
+ * merge then finds them by its ancestors, in a thread.
+ */
+
+import { randomUUID } from 'node:crypto';
+import { type DigestFunction, formatRevisionId, generationOf, type Revision } from '../../document/graph/revision.ts';
+import {
+  findRevisionNode,
+  indexOfRevision,
+  isInConflict,
+  isLeafRevision,
+  type RevisionGraph,
+} from '../../document/graph/revision-graph.ts';
+import { looksLikeDerivedTombstone } from '../../document/graph/tree-projection.ts';
+import type { HlcStamp } from '../../document/hlc-stamp.ts';
+import { FieldWriteIdAllocator } from '../../document/merge/edit-field-versions.ts';
+import { type RevisionBodyAndAttachments, writeIdOfRevision } from '../../document/merge/field-versions.ts';
+import {
+  type DocumentHistory,
+  fieldVersionsAfterCompaction,
+  fieldVersionsForLocalEdit,
+  fieldVersionsForReplicated,
+} from '../../document/merge/traced-field-versions.ts';
+import type { ReplicatedRevision } from '../model.ts';
+import type { DocumentHead } from '../storage/records.ts';
+import { readRevisionBodyInBatch } from '../writing/edited-revision.ts';
+import type { WriteBatch } from '../writing/write-batch.ts';
+import { writeBatchCostMax, writeCostWeights } from '../writing/write-batch-cost.ts';
+
+/** The latest revisions of a document that keep an outline through a compaction. */
+const outlinesMax = 200;
+const versioningCostMax = 3 * writeBatchCostMax;
+const colon = 58;
+/** So many merges in a row are followed back to the edit that they continue. */
+const mergesInRowMax = 16;
+
+const writeIds = new FieldWriteIdAllocator(randomUUID());
+
+/** A revision that is not stored yet, in the graph that has it. */
+interface Grown {
+  readonly head: DocumentHead | undefined;
+  readonly graph: RevisionGraph;
+  readonly revision: Revision;
+  readonly record: RevisionBodyAndAttachments;
+}
+
+export function documentHistoryInBatch(batch: WriteBatch, head: DocumentHead, digest: DigestFunction): DocumentHistory {
+  const contentOf = (revision: Revision) => readRevisionBodyInBatch(batch, head, revision);
+  return {
+    graph: head.graph,
+    digest,
+    contentOf,
+    fieldVersionsOf: (revision) => batch.fieldVersionsOf(head.id, revision),
+  };
+}
+
+export function fieldVersionsForNewEdit(batch: WriteBatch, grown: Grown, digest: DigestFunction): string | undefined {
+  return withinBudget(batch, grown, digest, (history) =>
+    fieldVersionsForLocalEdit(history, grown.revision, { digest, runs: writeIds }),
+  );
+}
+
+/** The marks of a revision that a client has brought without any. */
+export function fieldVersionsForIncomingRevision(
+  batch: WriteBatch,
+  grown: Grown,
+  digest: DigestFunction,
+): string | undefined {
+  if (looksLikeDerivedTombstone(grown.revision)) return undefined;
+  return withinBudget(batch, grown, digest, (history) => fieldVersionsForReplicated(history, grown.revision, writeIds));
+}
+
+/**
+ * The side that merges have made of a revision, while they only gave it the changes of other sides. CouchDB's way to settle a conflict
+ * is to write the winner and then to delete the other revisions that were read, which must still work after the first step.
+ */
+export function findSideContinuingRevision(
+  batch: WriteBatch,
+  { graph, id }: DocumentHead,
+  base: Revision,
+  digest: DigestFunction,
+): Revision | undefined {
+  if (!batch.keepsFieldVersions || !isInConflict(graph)) return undefined;
+  return graph.leaves.slice(0, mergesInRowMax).find(({ deleted, revision: leaf }) => {
+    const steps = generationOf(leaf) - generationOf(base);
+    const fieldVersions =
+      !deleted && steps > 0 && steps <= mergesInRowMax ? batch.fieldVersionsOf(id, leaf) : undefined;
+    let next: Revision | undefined = leaf;
+    for (
+      let left = steps;
+      left > 0 && next && fieldVersions?.includes(writeIdOfRevision(next, digest)) === false;
+      left--
+    )
+      next = findRevisionNode(graph, next)?.parents[0];
+    return next === base;
+  })?.revision;
+}
+
+/** A device's merge writes nothing itself. It keeps the author of the side that it continues, as the merge of a node does. */
+export function hlcStampOfDeviceMerge(
+  batch: WriteBatch,
+  head: DocumentHead | undefined,
+  { from, marks: fieldVersions, path }: ReplicatedRevision,
+  digest: DigestFunction,
+): HlcStamp | undefined {
+  if (!head || !from || fieldVersions === undefined) return undefined;
+  for (const [back, id] of path.ids.slice(0, mergesInRowMax).entries()) {
+    const revision = formatRevisionId(path.start - back, id);
+    const stored = back > 0 ? readRevisionBodyInBatch(batch, head, revision) : undefined;
+    if (stored !== undefined || fieldVersions.includes(writeIdOfRevision(revision, digest))) return stored?.stamp;
+  }
+  return undefined;
+}
+
+/** Whether a compaction keeps the marks of a revision. */
+export function compactionKeepsFieldVersions(graph: RevisionGraph, revision: Revision): boolean {
+  const index = indexOfRevision(graph.nodes, revision);
+  return index >= 0 && (index < outlinesMax || isLeafRevision(graph, revision));
+}
+
+/** Puts outlines in the place of contents that a compaction is about to remove. */
+export function keepCompactedFieldVersions(
+  batch: WriteBatch,
+  head: DocumentHead,
+  revisions: readonly Revision[],
+  digest: DigestFunction,
+): void {
+  const history = documentHistoryInBatch(batch, head, digest);
+  const costMax = batch.cost + versioningCostMax;
+  for (const revision of revisions) {
+    const content =
+      compactionKeepsFieldVersions(head.graph, revision) && batch.cost < costMax
+        ? history.contentOf(revision)
+        : undefined;
+    const cost = content && costOfVersioning(content);
+    const fits = cost !== undefined && cost < versioningCostMax;
+    if (fits) batch.spend(cost);
+    batch.setFieldVersions(head.id, revision, fits ? fieldVersionsAfterCompaction(history, revision) : undefined);
+  }
+}
+
+/** Work that would read too much has no result, because marks from a part of the history would tell less than none. */
+function withinBudget(
+  batch: WriteBatch,
+  { graph, head, record, revision }: Grown,
+  digest: DigestFunction,
+  work: (history: DocumentHistory) => string | undefined,
+): string | undefined {
+  if (!batch.keepsFieldVersions || head === undefined || generationOf(revision) === 1) return undefined;
+  const stored = documentHistoryInBatch(batch, head, digest);
+  let cost = 0;
+  const contentOf = (each: Revision) => {
+    if (cost > versioningCostMax) return undefined;
+    const content = each === revision ? record : stored.contentOf(each);
+    cost += content === undefined ? 0 : costOfVersioning(content);
+    return cost > versioningCostMax ? undefined : content;
+  };
+  const fieldVersionsOf = (each: Revision) => {
+    const fieldVersions = stored.fieldVersionsOf(each);
+    cost += writeCostWeights.document + (fieldVersions?.length ?? 0) * writeCostWeights.versionedByte;
+    return fieldVersions;
+  };
+  const fieldVersions = work({ graph, digest, contentOf, fieldVersionsOf });
+  batch.spend(Math.min(cost, versioningCostMax));
+  return cost > versioningCostMax ? undefined : fieldVersions;
+}
+
+/** Each member has a colon. Counting stops when the cost is too high anyway. */
+function costOfVersioning({ attachments, body }: RevisionBodyAndAttachments): number {
+  let cost = body.length * writeCostWeights.versionedByte + attachments.length * writeCostWeights.versionedField;
+  for (let at = body.indexOf(colon); at >= 0 && cost <= versioningCostMax; at = body.indexOf(colon, at + 1))
+    cost += writeCostWeights.versionedField;
+  return cost;
+}

@@ -1,0 +1,86 @@
+/** Compares the sides of a conflict, and shortens the differences to the size of an answer. */
+
+import { formatFieldPath } from '../../document/json/field-paths.ts';
+import type { JsonObject } from '../../document/json/json-values.ts';
+import { parseLosslessJson, stringifyLosslessJson } from '../../document/json/lossless-json.ts';
+import {
+  diffDocumentFields,
+  type FieldDifference,
+  type FieldValueOrMissing,
+} from '../../document/merge/field-differences.ts';
+import type { RevisionBodyRecord } from '../storage/records.ts';
+
+const differencesMax = 100;
+/** Most characters of a value that an explanation shows. */
+const valueCharactersMax = 1_000;
+/** A list ends with the difference that takes it beyond this length. Each difference repeats the names of the objects around it. */
+const listCharactersMax = 2_000_000;
+
+export interface ConflictSideContents {
+  readonly ancestor: RevisionBodyRecord | undefined;
+  readonly sides: readonly RevisionBodyRecord[];
+}
+
+export interface ConflictDifferences {
+  /** The fields in which the compared sides differ, in their order. */
+  readonly fields: readonly FieldDifference[];
+  /** The attachments in which the compared sides differ, by name. */
+  readonly attachments: readonly FieldDifference[];
+  /** Whether there are more differences than these. */
+  readonly isCut: boolean;
+}
+
+export function diffConflictSides({ ancestor, sides }: ConflictSideContents): ConflictDifferences {
+  let isCut = false;
+  const compare = (partOf: (record: RevisionBodyRecord) => JsonObject) => {
+    const first: FieldDifference[] = [];
+    for (const difference of diffDocumentFields(ancestor === undefined ? {} : partOf(ancestor), sides.map(partOf))) {
+      if (first.length < differencesMax) first.push(difference);
+      else {
+        isCut = true;
+        break;
+      }
+    }
+    return first;
+  };
+  return { fields: compare(fieldsOf), attachments: compare(digestsOf), isCut };
+}
+
+/** The members `diffDocumentFields`, `attachments` and `more_differences` of an explanation, as the text of a JSON object. */
+export function formatConflictDifferences(compared: ConflictSideContents): string {
+  const found = diffConflictSides(compared);
+  const fields = formatList(found.fields, (path) => ({ field: formatFieldPath(path) }));
+  const files = formatList(found.attachments, ([name]) => ({ name }));
+  return stringifyLosslessJson({
+    differences: fields.items,
+    ...(files.items.length > 0 && { attachments: files.items }),
+    ...((found.isCut || fields.isCut || files.isCut) && { more_differences: true }),
+  });
+}
+
+function fieldsOf({ body }: RevisionBodyRecord): JsonObject {
+  return parseLosslessJson(body) as JsonObject;
+}
+
+function digestsOf({ attachments }: RevisionBodyRecord): JsonObject {
+  return Object.fromEntries(attachments.map(({ digest, name }) => [name, digest]));
+}
+
+function formatList(all: Iterable<FieldDifference>, named: (path: readonly string[]) => object) {
+  const items: object[] = [];
+  let characters = 0;
+  for (const { before, path, values } of all) {
+    if (characters > listCharactersMax) return { items, isCut: true };
+    const item = { ...named(path), ancestor: formatValue(before), sides: values.map(formatValue) };
+    characters += stringifyLosslessJson(item).length;
+    items.push(item);
+  }
+  return { items, isCut: false };
+}
+
+/** The result has no members if the field is missing. */
+function formatValue(field: FieldValueOrMissing): object {
+  if (field.kind === 'missing') return {};
+  const { length } = stringifyLosslessJson(field.value);
+  return length > valueCharactersMax ? { characters: length } : { value: field.value };
+}

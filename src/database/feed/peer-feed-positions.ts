@@ -1,0 +1,112 @@
+/**
+ * Records how far a reader of this replica's feed is in the feeds of the other replicas.
+ *
+ * When everything up to a place of another replica's feed is durable here, that place is noted beside the place that the
+ * own feed has at this moment:
+ *
+ *     here    5     9          14         20
+ *     n2      3     8          11                    a reader at 12 here has seen the first 8 changes of n2
+ *     n3                2             6              … and the first 2 of n3
+ *
+ * A change that arrives here later has a later place in the other feed too, or arrives there even later. So a reader
+ * that continues in the other feed from the noted place may see a change again, but skips none.
+ *
+ * The notes are in memory only. Without one, a reader begins another replica's feed at the beginning. When it returns to
+ * a feed, it continues from its earlier place, because tokens keep the places that they once named.
+ */
+
+import { type FeedPosition, positionsPerTokenMax } from '../../replication/feed-position.ts';
+
+/**
+ * The number of notes for one replica. When there are more, only every second one is kept, so a reader that is far
+ * behind repeats a little more.
+ */
+const mappingsMax = 400;
+/** A short feed has fewer notes, because a node may have very many small databases. */
+const mappingsMin = 8;
+const changesPerMapping = 16;
+/** A few runs of each replica. */
+const chaptersMax = 32;
+
+interface Mapping {
+  readonly here: number;
+  readonly there: FeedPosition;
+  /** The number of this note among all notes about the replica. */
+  readonly number: number;
+}
+
+interface Mappings {
+  /** The notes whose number is a multiple of `distance`, and the newest one. */
+  readonly kept: readonly Mapping[];
+  readonly distance: number;
+}
+
+export class PeerFeedPositionTracker {
+  /** Notes by incarnation. Both places grow from note to note. */
+  readonly #mappings = new Map<string, Mappings>();
+  /** The furthest place of each chapter, the latest first. A feed that was put back gives lower places, which make no note. */
+  #furthest: readonly FeedPosition[] = [];
+  /** Counts the changes, so that readers know when to look again. */
+  version = 0;
+
+  /** Notes that everything up to `there` is durable here, while the own feed is at `here`. */
+  record(here: number, there: FeedPosition): void {
+    const { incarnation } = there;
+    if (!this.includes(there))
+      this.#furthest = [there, ...this.#furthest.filter((each) => !isOfChapter(each, there))].slice(0, chaptersMax);
+    const { distance, kept } = this.#mappings.get(incarnation) ?? { distance: 1, kept: [] };
+    const last = kept.at(-1);
+    if (last !== undefined && last.there.place >= there.place) return;
+    const isReplaced = last !== undefined && (last.here === here || last.number % distance !== 0);
+    const earlier = isReplaced ? kept.slice(0, -1) : kept;
+    const mappings = [...earlier, { here, there, number: (last?.number ?? -1) + 1 }];
+    const isFull = mappings.length > Math.min(mappingsMax, mappingsMin + here / changesPerMapping);
+    const wider = isFull ? distance * 2 : distance;
+    this.#mappings.set(incarnation, {
+      distance: wider,
+      kept: isFull ? mappings.filter(({ number }, at) => number % wider === 0 || at === mappings.length - 1) : mappings,
+    });
+    this.version += 1;
+  }
+
+  /** The places in other feeds up to which a reader has seen everything, when it has read up to `place` here. */
+  seenAt(place: number): FeedPosition[] {
+    return [...this.#mappings.values()].flatMap(({ kept }) => kept.findLast(({ here }) => here <= place)?.there ?? []);
+  }
+
+  /** The place up to which everything of another feed is here. */
+  reachedIn(incarnation: string): number | undefined {
+    return this.#mappings.get(incarnation)?.kept.at(-1)?.there.place;
+  }
+
+  /** Whether everything up to this place of this chapter is known to be here. */
+  includes(position: FeedPosition): boolean {
+    return this.#furthest.some((each) => isOfChapter(each, position) && each.place >= position.place);
+  }
+
+  /** The first place after this one at which {@link seenAt} gives another result. */
+  nextAfter(place: number): number {
+    const next = [...this.#mappings.values()].map(({ kept }) => kept.find(({ here }) => here > place)?.here);
+    return Math.min(...next.map((here) => here ?? Number.POSITIVE_INFINITY), Number.POSITIVE_INFINITY);
+  }
+}
+
+function isOfChapter(one: FeedPosition, other: FeedPosition): boolean {
+  return one.incarnation === other.incarnation && one.chapter === other.chapter;
+}
+
+/**
+ * Joins two lists of places of one reader. For each feed the further place counts. Places in feeds of this cluster's
+ * replicas come first.
+ */
+export function mergeFeedPositions(
+  known: readonly FeedPosition[],
+  named: readonly FeedPosition[],
+): readonly FeedPosition[] {
+  const furthest = new Map<string, FeedPosition>();
+  for (const position of [...known, ...named]) {
+    const other = furthest.get(position.incarnation);
+    if (other === undefined || other.place < position.place) furthest.set(position.incarnation, position);
+  }
+  return [...furthest.values()].slice(0, positionsPerTokenMax);
+}

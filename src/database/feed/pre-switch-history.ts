@@ -1,0 +1,41 @@
+/** The record of a replica's former feeds (replication/pre-switch-feeds.ts). It is true of the records beside it, and is copied with them. */
+
+import type { PreSwitchFeed } from '../../replication/pre-switch-feeds.ts';
+import { readUnlessDamaged } from '../../store/damaged-values.ts';
+import { databaseKeyKinds } from '../../store/keys.ts';
+import type { StoreOperation } from '../../store/store.ts';
+import type { DatabaseContext } from '../context.ts';
+
+type Records = Pick<DatabaseContext, 'keys' | 'store'>;
+
+export interface PreSwitchFeedHistory {
+  /** The incarnation of the first base. */
+  readonly first?: string;
+  /** The latest base first. */
+  readonly feeds: readonly PreSwitchFeed[];
+}
+
+const none: PreSwitchFeedHistory = { feeds: [] };
+/** The readers of older feeds begin again. */
+const feedsMax = 32;
+
+/** If the disk has lost the record, the readers of former feeds begin again. */
+export function readPreSwitchFeedHistory({ keys, store }: Records): PreSwitchFeedHistory {
+  const record = readUnlessDamaged(() => store.get(keys.single(databaseKeyKinds.formerFeeds)));
+  return record === undefined ? none : (JSON.parse(Buffer.from(record).toString()) as PreSwitchFeedHistory);
+}
+
+/** Begins a new feed on the records of a base. @param ended the feeds that end, the base's first */
+export function continueFeedAfterSwitch(records: Records, ended: readonly PreSwitchFeed[]): readonly StoreOperation[] {
+  const { feeds, first = ended[0]!.incarnation } = readPreSwitchFeedHistory(records);
+  const history: PreSwitchFeedHistory = { first, feeds: [...ended, ...feeds].slice(0, feedsMax) };
+  return [
+    {
+      kind: 'put',
+      key: records.keys.single(databaseKeyKinds.formerFeeds),
+      value: Buffer.from(JSON.stringify(history)),
+    },
+    // Places before the first chapter have no chapter, so all replicas name the places of the base alike.
+    { kind: 'delete', key: records.keys.single(databaseKeyKinds.chapters) },
+  ];
+}

@@ -1,0 +1,72 @@
+/**
+ * Documents that left the changes feed without a change: purged ones, and deleted ones that were forgotten. Indexes
+ * follow the feed, so they learn of these documents from this record.
+ *
+ * The record has the ids of the last thousand purged documents. An index must be built again when it is further behind,
+ * or when it has not seen a deletion that was forgotten since.
+ */
+
+import { isDamagedDataError } from '../../store/damaged-values.ts';
+import { databaseKeyKinds } from '../../store/keys.ts';
+import type { DocumentReadContext } from '../reading/reads.ts';
+
+const idsMax = 1_000;
+const beyondAll = 1_000_000_000_000;
+
+export interface RemovedDocumentsRecord {
+  /** The number of documents that were purged so far. */
+  readonly purged: number;
+  /** The ids of the last purged documents, oldest first. */
+  readonly ids: readonly string[];
+  /** The highest place of a forgotten deletion. */
+  readonly forgottenPlace: number;
+}
+
+export interface PurgedOrForgottenDocument {
+  readonly id: string;
+  readonly deleted: boolean;
+  readonly sequence: number;
+}
+
+export function readRemovedDocumentsRecord({
+  keys,
+  store,
+}: Pick<DocumentReadContext, 'keys' | 'store'>): RemovedDocumentsRecord {
+  try {
+    const record = store.get(keys.single(databaseKeyKinds.vanished));
+    if (record === undefined) return { purged: 0, ids: [], forgottenPlace: 0 };
+    return JSON.parse(Buffer.from(record).toString()) as RemovedDocumentsRecord;
+  } catch (error) {
+    if (!isDamagedDataError(error)) throw error;
+    // No index has reached such a number, so every index is built again.
+    return { purged: beyondAll, ids: [], forgottenPlace: 0 };
+  }
+}
+
+export function appendRemovedDocuments(
+  before: RemovedDocumentsRecord,
+  documents: readonly PurgedOrForgottenDocument[],
+): Uint8Array {
+  const purged = documents.filter(({ deleted }) => !deleted).map(({ id }) => id);
+  const forgotten = documents.filter(({ deleted }) => deleted).map(({ sequence }) => sequence);
+  const now: RemovedDocumentsRecord = {
+    purged: before.purged + purged.length,
+    ids: [...before.ids, ...purged].slice(-idsMax),
+    forgottenPlace: forgotten.reduce((highest, place) => Math.max(highest, place), before.forgottenPlace),
+  };
+  return Buffer.from(JSON.stringify(now));
+}
+
+/**
+ * The purged documents that an index must remove.
+ * @param seen the number of purged documents that it knows, and the place up to which it has followed the feed
+ * @returns undefined when the index has missed a change that is no longer known
+ */
+export function purgedDocumentIdsSince(
+  { forgottenPlace, ids, purged }: RemovedDocumentsRecord,
+  seen: { readonly purged: number; readonly place: number },
+): readonly string[] | undefined {
+  const missed = purged - seen.purged;
+  if (missed < 0 || missed > ids.length || forgottenPlace > seen.place) return undefined;
+  return missed === 0 ? [] : ids.slice(-missed);
+}

@@ -1,0 +1,198 @@
+/** The part of a database that only leaderless ones have: a hash tree, stamps, graves, quarantine. */
+
+import type { DigestFunction, Revision } from '../../document/graph/revision.ts';
+import type { RevisionGraph } from '../../document/graph/revision-graph.ts';
+import { assert, failure } from '../../errors/errors.ts';
+import type { DeletedDocumentGrave } from '../../leaderless/core/graves.ts';
+import type { LeaderlessSettings } from '../../leaderless/core/leaderless-settings.ts';
+import { hashDocumentId } from '../../leaderless/core/merkle-buckets.ts';
+import type { Clock } from '../../runtime/ports.ts';
+import { readUnlessDamaged } from '../../store/damaged-values.ts';
+import { type DatabaseKeyBuilder, databaseKeyKinds } from '../../store/keys.ts';
+import type { KeyValueStore } from '../../store/store.ts';
+import type { Database } from '../database.ts';
+import type { EditOutcome } from '../model.ts';
+import type { DocumentReadContext } from '../reading/reads.ts';
+import { applyQuarantinedRevision } from '../writing/apply-writes.ts';
+import type { WriteBatch } from '../writing/write-batch.ts';
+import { processInWriteBatches, takeUntilBatchFull } from '../writing/write-batch-cost.ts';
+import { applyPeerGrave, forgetDeletedDocument } from './forgetting.ts';
+import { decodeGraveRecord } from './graves.ts';
+import {
+  type LeaderlessBatchContext,
+  type LeaderlessCounters,
+  LeaderlessWriteBatch,
+} from './leaderless-write-batch.ts';
+import type { MerkleTree } from './merkle-tree.ts';
+import { decodeQuarantinedRevision, listQuarantinedRevisions, type QuarantinedRevision } from './quarantine.ts';
+import { scanTombstones, type TombstoneScanQuery, type TombstoneScanResult } from './tombstones.ts';
+
+export interface LeaderlessReplicaOptions {
+  /** The name of this node, for the stamps that it makes: at most 255 ASCII characters. */
+  readonly node: string;
+  /** The present rule for siblings. */
+  readonly resolver: () => LeaderlessSettings['resolver'];
+}
+
+interface LeaderlessContext {
+  readonly store: KeyValueStore;
+  readonly keys: DatabaseKeyBuilder;
+  readonly digest: DigestFunction;
+  readonly clock: Clock;
+}
+
+/** Names a revision of a document. */
+export interface QuarantinedRevisionKey {
+  readonly id: string;
+  readonly revision: Revision;
+}
+
+export const merkleTreeNotReadyMessage = 'The Merkle tree of the replica is still being built.';
+
+const encoder = new TextEncoder();
+const decoder = new TextDecoder();
+
+/** The number of documents that are changed in one turn, so that large tasks do not delay other writes. */
+const documentsPerTask = 250;
+
+export class LeaderlessReplicaState {
+  /** The hash tree, for comparing replicas. */
+  readonly tree: MerkleTree;
+  readonly #context: LeaderlessContext;
+  readonly #database: Database;
+  readonly #batchContext: LeaderlessBatchContext;
+
+  constructor(context: LeaderlessContext, options: LeaderlessReplicaOptions, tree: MerkleTree, database: Database) {
+    this.#context = context;
+    this.#database = database;
+    this.tree = tree;
+    const { clock, digest, keys, store } = context;
+    const { node, resolver } = options;
+    this.#batchContext = { store, keys, digest, tree, node, resolver, nowMs: () => clock.now() };
+  }
+
+  /** Reads the committed state; for full-revisions.ts and overlay-reads.ts. */
+  get committed(): DocumentReadContext {
+    return this.#context;
+  }
+
+  /** Whether the hash tree is still being built, because the database had another strategy. */
+  get isTreeStale(): boolean {
+    return this.#database.counters.leaderless?.isTreeStale === true;
+  }
+
+  /** This part of a turn, for the database. */
+  begin(counters: LeaderlessCounters | undefined): LeaderlessWriteBatch {
+    return new LeaderlessWriteBatch(this.#batchContext, counters);
+  }
+
+  /** The graph of a forgotten document. */
+  grave(id: string): RevisionGraph | undefined {
+    if (this.counts().graves === 0) return undefined;
+    const { digest, keys, store } = this.#context;
+    const record = store.get(keys.grave(hashDocumentId(id, digest)));
+    return record && decodeGraveRecord(record);
+  }
+
+  /** The `since` of the last call of {@link noteWhole} on this disk; undefined when there was none. */
+  wholeSince(): string | undefined {
+    const { keys, store } = this.#context;
+    const marker = readUnlessDamaged(() => store.get(keys.single(databaseKeyKinds.caughtUp)));
+    return marker && decoder.decode(marker);
+  }
+
+  /**
+   * Records that this replica has everything that the others have. `since` names the event after which it was filled: an
+   * empty text for a lost disk, otherwise the moment at which it became an owner. Resolves once that is durable.
+   */
+  noteWhole(since: string): Promise<void> {
+    const key = this.#context.keys.single(databaseKeyKinds.caughtUp);
+    return this.#database.submit((batch) => batch.add({ kind: 'put', key, value: encoder.encode(since) }));
+  }
+
+  /** The number of graves, and the number and size of revisions in quarantine. */
+  counts(): Pick<LeaderlessCounters, 'graves' | 'quarantined' | 'quarantinedBytes'> {
+    return this.#database.counters.leaderless ?? { graves: 0, quarantined: 0, quarantinedBytes: 0 };
+  }
+
+  /** Deleted documents in a part of the changes feed. */
+  tombstones(query: TombstoneScanQuery): Promise<TombstoneScanResult> {
+    return scanTombstones(this.#context, query);
+  }
+
+  /**
+   * Forgets deleted documents that have no other leaves than the given ones, and leaves graves, so that the hash tree
+   * stays the same. The caller must know that every replica has these tombstones. Returns the ids of the forgotten
+   * documents.
+   */
+  async forgetTombstones(dead: ReadonlyMap<string, readonly Revision[]>): Promise<string[]> {
+    const forget = (batch: WriteBatch, [id, leaves]: readonly [string, readonly Revision[]]) =>
+      forgetDeletedDocument(batch, id, leaves) ? [id] : [];
+    return (await this.#inTasks([...dead], forget)).flat();
+  }
+
+  /**
+   * Takes over graves of another replica, as its `tree.entries()` gives them. A live document that was not made from the
+   * tombstones goes to quarantine. Returns how many such documents stay because quarantine is full.
+   */
+  async bury(graves: readonly Pick<DeletedDocumentGrave, 'idDigest' | 'graph'>[]): Promise<number> {
+    if (this.isTreeStale) throw failure('service_unavailable', merkleTreeNotReadyMessage);
+    const buried = [];
+    for (const { graph, idDigest } of graves) buried.push({ graph, idDigest, id: await this.tree.idOf(idDigest) });
+    const outcomes = await this.#inTasks(buried, applyPeerGrave);
+    return outcomes.filter((outcome) => outcome === 'full').length;
+  }
+
+  /** Revisions in quarantine, in the order of ids and revisions; after `start` if it is given. */
+  quarantine(limit: number, start?: QuarantinedRevisionKey): Promise<QuarantinedRevision[]> {
+    return listQuarantinedRevisions(this.#context, limit, start);
+  }
+
+  quarantined({ id, revision }: QuarantinedRevisionKey): QuarantinedRevision | undefined {
+    const { keys, store } = this.#context;
+    const key = keys.quarantined(id, revision);
+    const record = store.get(key);
+    return record && decodeQuarantinedRevision(key, record);
+  }
+
+  /**
+   * Accepts revisions from quarantine. Each joins its document, merged with the tombstones that it was not made from. An
+   * outcome names the resulting revision, or is `not_found`.
+   */
+  acceptQuarantined(revisions: readonly QuarantinedRevisionKey[]): Promise<EditOutcome[]> {
+    return this.#inTasks(revisions, (batch, named) =>
+      applyQuarantinedRevision(batch, named, this.#database.applySettings()),
+    );
+  }
+
+  /** Deletes revisions from quarantine. False for those that were not there. */
+  discardQuarantined(revisions: readonly QuarantinedRevisionKey[]): Promise<boolean[]> {
+    return this.#inTasks(revisions, (batch, { id, revision }) =>
+      batch.leaderless === undefined ? false : batch.leaderless.quarantine.remove(id, revision),
+    );
+  }
+
+  async #inTasks<Item, Result>(
+    items: readonly Item[],
+    work: (batch: WriteBatch, item: Item) => Result,
+  ): Promise<Result[]> {
+    const results: Result[] = [];
+    for (let at = 0; at < items.length; at += documentsPerTask) {
+      const part = items.slice(at, at + documentsPerTask);
+      const takeSome = (rest: readonly Item[]) =>
+        this.#database.submit((batch) => Array.from(takeUntilBatchFull(batch, rest), (item) => work(batch, item)));
+      results.push(...(await processInWriteBatches(part, takeSome)));
+    }
+    return results;
+  }
+}
+
+/** The committed state of a leaderless database; see {@link LeaderlessReplicaState.committed}. */
+export function leaderlessReadContextOf({
+  leaderless,
+}: {
+  readonly leaderless: LeaderlessReplicaState | undefined;
+}): DocumentReadContext {
+  assert(leaderless !== undefined, 'the database is leaderless');
+  return leaderless.committed;
+}

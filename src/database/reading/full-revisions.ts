@@ -1,0 +1,172 @@
+/**
+ * Everything that a replica has of a document, in the form for other replicas: its leaves with their histories, bodies
+ * and attachments. The leaves are those of the tree that CouchDB's clients see, so that a merge arrives as one even
+ * without its other parents.
+ */
+
+import type { AttachmentStub } from '../../document/document.ts';
+import {
+  type DigestFunction,
+  formatRevisionId,
+  generationOf,
+  type Revision,
+  revisionDigestOf,
+} from '../../document/graph/revision.ts';
+import { findRevisionNode, type RevisionGraph } from '../../document/graph/revision-graph.ts';
+import { derivedTombstonePathOf, revisionPathOf } from '../../document/graph/revision-path.ts';
+import {
+  derivedTombstoneIdOf,
+  parentOfDerivedTombstone,
+  revisionTreeLeavesOf,
+} from '../../document/graph/tree-projection.ts';
+import type { HlcStamp } from '../../document/hlc-stamp.ts';
+import { databaseKeyKinds } from '../../store/keys.ts';
+import type { AttachmentEdit, DocumentRevision, ReplicatedRevision } from '../model.ts';
+import { type DocumentHead, decodeDocumentHead, decodeSoleLeafRevision } from '../storage/records.ts';
+import { readRevisionBodyInBatch } from '../writing/edited-revision.ts';
+import type { WriteBatch } from '../writing/write-batch.ts';
+import {
+  type DocumentReadContext,
+  fieldVersionsOfRevision,
+  iterateOpenRevisions,
+  type OpenRevisionsOptions,
+} from './reads.ts';
+
+/**
+ * A complete revision, except for the contents of its attachments, which it names by their digests. Code that makes one
+ * should write all members in one literal: objects that are built from parts cost several times as much, and so does
+ * every access to them.
+ */
+export interface FullRevision extends Omit<ReplicatedRevision, 'parents' | 'stamp'> {
+  readonly attachments: readonly Extract<AttachmentEdit, { kind: 'stored' }>[];
+  /** All parents of a merge. */
+  readonly parents?: readonly Revision[] | undefined;
+  readonly stamp?: HlcStamp | undefined;
+}
+
+/**
+ * The leaves in no particular order; none when the document never existed. Derived tombstones may be left out, because
+ * they follow from the other leaves.
+ */
+export function readLeafRevisionIds(context: DocumentReadContext, id: string): readonly Revision[] {
+  const record = context.store.get(context.keys.ofText(databaseKeyKinds.head, id));
+  if (record === undefined) return [];
+  const sole = decodeSoleLeafRevision(record);
+  if (sole !== undefined) return [sole];
+  return decodeDocumentHead(id, record).graph.leaves.map((leaf) => leaf.revision);
+}
+
+/** The leaves that {@link readFullLeafRevisions} gives for `all`. */
+export function readTreeLeafRevisionIds(context: DocumentReadContext, id: string): readonly Revision[] {
+  const record = context.store.get(context.keys.ofText(databaseKeyKinds.head, id));
+  if (record === undefined) return [];
+  return revisionTreeLeavesOf(decodeDocumentHead(id, record).graph, context.digest).map(({ revision }) => revision);
+}
+
+/** All leaves, or the leaves that came from the given revisions. */
+export function readFullLeafRevisions(
+  context: DocumentReadContext,
+  id: string,
+  wanted: 'all' | readonly string[],
+  { last, pathUntil }: Pick<OpenRevisionsOptions, 'last' | 'pathUntil'> = {},
+): readonly FullRevision[] {
+  return [...iterateOpenRevisions(context, id, wanted, { path: true, latest: true, last, pathUntil })].flatMap(
+    (leaf) =>
+      leaf.kind === 'found'
+        ? [toFullRevision(leaf.document, fieldVersionsOfRevision(context, id, leaf.document.revision))]
+        : [],
+  );
+}
+
+/**
+ * The revision that a turn has just made, after the derived tombstones of recent merges before it. A replica that does
+ * not know such a merge would show the merged branches as live siblings of the new revision, or merge them with it if a
+ * rule settles siblings. Empty when the body of an ordinary revision is not stored.
+ */
+export function readFullRevisionsInBatch(
+  batch: WriteBatch,
+  id: string,
+  revision: Revision,
+  digest: DigestFunction,
+): readonly FullRevision[] {
+  const head = batch.head(id);
+  if (head === undefined) return [];
+  const { graph } = head;
+  const made = readFullRevisionInBatch(batch, head, revision);
+  if (made === undefined) {
+    // A derived tombstone is not stored, but other replicas need the history of the branch that it ends.
+    const merged = parentOfDerivedTombstone(graph, revision, digest);
+    return merged === undefined ? [] : [branchTombstone(graph, id, merged, digest)];
+  }
+  if (graph.nodes.length === 1) return [made];
+  // Nodes are in falling order, so a short look at the first ones is enough for most histories.
+  const hasMerge = graph.nodes.slice(0, recentNodes).some(({ parents }) => parents.length > 1);
+  return hasMerge ? [...mergedBranchTombstones(graph, made, digest), made] : [made];
+}
+
+/** How many nodes are searched for a merge, and how many revisions back from the new one. */
+const recentNodes = 32;
+
+/**
+ * The derived tombstones of the merges on the path of `made`. The path of each tombstone is sent too, so merges on these
+ * paths are included. The parents of `made` itself are sent with it.
+ */
+function mergedBranchTombstones(graph: RevisionGraph, made: FullRevision, digest: DigestFunction): FullRevision[] {
+  const treeParents = new Set(graph.nodes.map(({ parents }) => parents[0]));
+  const tombstones = new Map<Revision, FullRevision>();
+  const paths = [made.path];
+  for (const { start, ids } of paths) {
+    const merged = ids.slice(1, recentNodes).flatMap((each, back) => {
+      const parents = findRevisionNode(graph, formatRevisionId(start - 1 - back, each))?.parents.slice(1) ?? [];
+      return parents.filter((parent) => !treeParents.has(parent) && !tombstones.has(parent));
+    });
+    for (const parent of merged) {
+      const tombstone = branchTombstone(graph, made.id, parent, digest);
+      tombstones.set(parent, tombstone);
+      if (tombstones.size < recentNodes) paths.push(tombstone.path);
+    }
+  }
+  return [...tombstones.values()];
+}
+
+function branchTombstone(graph: RevisionGraph, id: string, parent: Revision, digest: DigestFunction): FullRevision {
+  const revision = derivedTombstoneIdOf(parent, digest);
+  return {
+    id,
+    revision,
+    deleted: true,
+    body: emptyBody,
+    attachments: [],
+    path: derivedTombstonePathOf(graph, revision, parent),
+    parents: undefined,
+    stamp: undefined,
+    marks: undefined,
+  };
+}
+
+const emptyBody = new TextEncoder().encode('{}');
+
+function readFullRevisionInBatch(batch: WriteBatch, head: DocumentHead, revision: Revision): FullRevision | undefined {
+  const node = findRevisionNode(head.graph, revision);
+  const record = node && readRevisionBodyInBatch(batch, head, revision);
+  if (node === undefined || record === undefined) return undefined;
+  const { body, stamp } = record;
+  const { deleted } = node;
+  const attachments = record.attachments.map(stubToStoredAttachment);
+  const parents = node.parents.length > 1 ? node.parents : undefined;
+  const path = revisionPathOf(head.graph, revision);
+  const fieldVersions = batch.keepsFieldVersions ? batch.fieldVersionsOf(head.id, revision) : undefined;
+  return { id: head.id, revision, deleted, body, attachments, path, parents, stamp, marks: fieldVersions };
+}
+
+export function toFullRevision(document: DocumentRevision, fieldVersions?: string): FullRevision {
+  const { body, deleted, id, parents, revision, stamp } = document;
+  const attachments = document.attachments.map(stubToStoredAttachment);
+  const path = document.path ?? { start: generationOf(revision), ids: [revisionDigestOf(revision)] };
+  return { id, revision, deleted, body, attachments, path, parents, stamp, marks: fieldVersions };
+}
+
+export function stubToStoredAttachment(stub: AttachmentStub): FullRevision['attachments'][number] {
+  const { name, contentType, blob, digest, length, revpos } = stub;
+  return { kind: 'stored', name, contentType, revpos, blob: { blob, digest, length } };
+}

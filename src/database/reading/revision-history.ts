@@ -1,0 +1,39 @@
+/** The revisions of one document with their parents and authors, for people who want to see how it came about. */
+
+import type { Revision } from '../../document/graph/revision.ts';
+import { isLeafRevision, type RevisionNode } from '../../document/graph/revision-graph.ts';
+import type { HlcStamp } from '../../document/hlc-stamp.ts';
+import type { DocumentReadContext } from './reads.ts';
+import { readDocumentHead, readRevisionBody } from './reads.ts';
+
+/** A stamp is stored with its body. Earlier revisions go without theirs, so that one request cannot hold up the node. */
+const readBytesMax = 16_000_000;
+
+export interface DocumentRevisionHistory {
+  readonly winner: Revision;
+  /** The number of all revisions in the graph. */
+  readonly count: number;
+  /** Each stands before its parents. */
+  readonly revisions: readonly (RevisionNode & {
+    readonly isLeaf: boolean;
+    readonly stamp: HlcStamp | undefined;
+  })[];
+}
+
+/** The latest `limit` revisions, also of a deleted document. Undefined when the document is unknown. */
+export function readRevisionHistory(
+  context: DocumentReadContext,
+  id: string,
+  limit: number,
+): DocumentRevisionHistory | undefined {
+  const head = readDocumentHead(context, id);
+  if (head === undefined) return undefined;
+  const { graph, winner } = head;
+  let bytes = 0;
+  const revisions = graph.nodes.slice(0, limit).map((node) => {
+    const kept = bytes < readBytesMax ? readRevisionBody(context, head, node.revision) : undefined;
+    bytes += kept?.body.length ?? 0;
+    return { ...node, isLeaf: isLeafRevision(graph, node.revision), stamp: kept?.stamp };
+  });
+  return { winner, count: graph.nodes.length, revisions };
+}

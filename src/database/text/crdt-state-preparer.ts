@@ -1,0 +1,118 @@
+/**
+ * Gives the edits of texts their state for Yjs (document/text/shared-text.ts). That can take seconds, and a turn cannot wait. So a turn
+ * does only a little of it. It sends the other edits back like writes that must be judged again, and they return with their states:
+ *
+ *     edit ──► turn: too much ──► a thread makes the state ──► turn: written
+ */
+
+import { mayNeedCrdtState } from '../../document/text/shared-text.ts';
+import type { TercetError } from '../../errors/errors.ts';
+import { executeMergeJob, type TextEditJobInput } from '../conflicts/merge-jobs.ts';
+import {
+  inlineMergeWeightMax,
+  isMergeBudgetError,
+  scheduleMergeJob,
+  textMergeWeightPerByte,
+} from '../conflicts/merge-queue.ts';
+import type { DocumentEdit } from '../model.ts';
+import { validationPendingError } from '../writing/validation-pending.ts';
+import type { WriteBatch } from '../writing/write-batch.ts';
+
+/** The weight of the texts that each turn has worked on. */
+const spent = new WeakMap<WriteBatch, number>();
+/** The replaced bodies of the edits that wait are in memory. Beyond this size, further edits wait for the next round. */
+const waitingBytesMax = 16_000_000;
+
+type BodyOrError = Uint8Array | TercetError;
+
+/** The states of the edits of one request. */
+export class CrdtStatePreparer {
+  /** The error of an edit whose state could not be made. */
+  refusal: TercetError | undefined;
+  readonly #database: string;
+  /** By the id of the document, the body of the edit, and then everything else that the state depends on. */
+  #made: Map<string, Map<Uint8Array, Map<string, BodyOrError>>> | undefined;
+  readonly #wanted: { readonly id: string; readonly key: string; readonly edit: TextEditJobInput }[] = [];
+  #wantedBytes = 0;
+
+  constructor(database: string) {
+    this.#database = database;
+  }
+
+  /** Whether an edit was sent back since the last {@link prepare}. */
+  get areWanted(): boolean {
+    return this.#wanted.length > 0;
+  }
+
+  /** The body with its state, or the error with which the edit leaves the turn. */
+  bodyOf(batch: WriteBatch, { base, id }: Pick<DocumentEdit, 'base' | 'id'>, edit: TextEditJobInput): BodyOrError {
+    const key = `${base} ${edit.before !== undefined} ${edit.writer}`;
+    const made = this.#made?.get(id)?.get(edit.edited)?.get(key);
+    if (made !== undefined) return made;
+    // The texts of a request are written in their order.
+    const inline = this.areWanted ? undefined : tryAttachCrdtStateInline(batch, edit);
+    if (inline !== undefined) return inline;
+    if (this.#wantedBytes < waitingBytesMax) {
+      this.#wanted.push({ id, key, edit });
+      this.#wantedBytes += edit.before?.length ?? 0;
+    }
+    return validationPendingError;
+  }
+
+  /** Makes the states of the edits that were sent back. @param left the documents that are not written yet */
+  async prepare(left: readonly string[]): Promise<void> {
+    const all = new Map(left.map((id) => [id, this.#made?.get(id) ?? new Map<Uint8Array, Map<string, BodyOrError>>()]));
+    this.#made = all;
+    this.#wantedBytes = 0;
+    for (const { edit, id, key } of this.#wanted.splice(0)) {
+      const ofDocument = all.get(id);
+      if (ofDocument === undefined) continue;
+      const made = ofDocument.get(edit.edited) ?? new Map<string, BodyOrError>();
+      ofDocument.set(edit.edited, made);
+      if (!made.has(key)) made.set(key, await this.#make(edit));
+    }
+  }
+
+  async #make(edit: TextEditJobInput): Promise<BodyOrError> {
+    try {
+      const tenant = `database:${this.#database}` as const;
+      const read = () => ({ input: edit, weight: weightOf(edit) });
+      return await scheduleMergeJob({ tenant, name: 'attachCrdtState', read });
+    } catch (error) {
+      if (!isMergeBudgetError(error)) throw error;
+      this.refusal = error;
+      return error;
+    }
+  }
+}
+
+/** Undefined when the turn cannot afford the state. */
+export function tryAttachCrdtStateInline(batch: WriteBatch, edit: TextEditJobInput): Uint8Array | undefined {
+  const weight = (spent.get(batch) ?? 0) + weightOf(edit);
+  if (weight > inlineMergeWeightMax) return undefined;
+  spent.set(batch, weight);
+  return executeMergeJob({ name: 'attachCrdtState', input: edit });
+}
+
+/** Copies each edit only when it is taken, so that the taker can pause within a long list. */
+export function* attachCrdtPreparerToEdits(
+  edits: readonly DocumentEdit[],
+  states: CrdtStatePreparer,
+): Iterable<DocumentEdit> {
+  // A spread that adds a member would give each copy a hidden class of its own, and make every reader of edits slow.
+  for (const { attachments, author, base, body, deleted, id, idempotencyKey, passed, sides, user } of edits) {
+    const own = { id, base, deleted, body, attachments, user, idempotencyKey, author, passed, sides, states };
+    yield own satisfies Record<keyof DocumentEdit, unknown>;
+  }
+}
+
+export function editMayNeedCrdtState({ always, before, edited }: TextEditJobInput): boolean {
+  return mayNeedCrdtState(edited, before, always, (body, name) =>
+    Buffer.from(body.buffer, body.byteOffset, body.length).includes(name as Buffer),
+  );
+}
+
+/** One comparison of texts takes half as long as a merge. */
+function weightOf({ before, edited }: TextEditJobInput): number {
+  return ((edited.length + (before?.length ?? 0)) * textMergeWeightPerByte) / 2;
+}

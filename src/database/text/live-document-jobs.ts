@@ -1,0 +1,332 @@
+/**
+ * The long work of a page, which is a document that is open for live editing (collaborate/live-document-storage.ts). It takes and gives plain
+ * data, so that a thread can do it.
+ *
+ * A page shows the merge of all sides of a conflict. If no merge is certain, it shows and continues one side, and the conflict stays.
+ */
+
+import {
+  applyUpdate,
+  createSnapshot,
+  type Doc,
+  decodeSnapshot,
+  decodeStateVector,
+  encodeSnapshot,
+  encodeStateAsUpdate,
+  encodeStateVector,
+  type Snapshot,
+  snapshot,
+} from 'yjs';
+import { commonAncestor } from '../../document/graph/ancestors.ts';
+import { decodeRevisionGraph } from '../../document/graph/graph-codec.ts';
+import { generationOf, type Revision } from '../../document/graph/revision.ts';
+import { emptyRevisionGraph, findRevisionNode, type RevisionGraph } from '../../document/graph/revision-graph.ts';
+import {
+  isDerivedTombstone,
+  parentOfDerivedTombstone,
+  revisionTreeLeavesOf,
+} from '../../document/graph/tree-projection.ts';
+import { canonicalStoredJson } from '../../document/json/canonical-json.ts';
+import type { JsonObject } from '../../document/json/json-values.ts';
+import { parseLosslessJson } from '../../document/json/lossless-json.ts';
+import { normalizeLineEndings, reconcileEditorText } from '../../document/text/editor-text.ts';
+import { repairTextMergeSeams } from '../../document/text/merge-seams.ts';
+import {
+  cloneYjsDoc,
+  createEmptyYjsDoc,
+  decodeStoredYjsState,
+  mergeYjsDocInto,
+  plainTextOfBody,
+  type RevisionWithJsonBody,
+  textAtYjsSnapshot,
+  yjsDocIncludes,
+  yjsDocOfRevision,
+} from '../../document/text/shared-text.ts';
+import { type SplitYjsUpdate, splitYjsUpdates } from '../../document/text/split-updates.ts';
+import { revertStaleInferredEdits } from '../../document/text/stale-inferred-edits.ts';
+import { findTextMergeAncestry } from '../../document/text/text-ancestry.ts';
+import { omitTextFields, tryMergeSharedTexts } from '../../document/text/text-merge.ts';
+import {
+  broadcastInferredEditsSince,
+  inferredEditKeysOf,
+  recordBroadcastInferredEdit,
+  recordInferredEdit,
+  recordTextSourceRevisions,
+  retainTextSourceRevisions,
+  textSourceRevisionsOf,
+} from '../../document/text/text-provenance.ts';
+import { addTextHistoryVersion } from '../../document/text/text-versions.ts';
+import { intersectYjsSnapshots, subtractYjsSnapshot, unionYjsSnapshots } from '../../document/text/yjs-snapshots.ts';
+import { assert } from '../../errors/errors.ts';
+import { sha256Digest128 as digest } from '../../runtime/digest.ts';
+import type { MergeNeedsAncestors } from '../conflicts/merge-sides.ts';
+import type { RevisionBodyRecord } from '../storage/records.ts';
+
+export interface LiveDocumentLoadInput {
+  /** All edits of the page. */
+  readonly liveState: Uint8Array;
+  /** The leaves that the page has taken in, and the snapshot of the edits that stand for them. */
+  readonly loadedLeaves: readonly Revision[];
+  readonly loadedSnapshot: Uint8Array | undefined;
+  /** The last revision that the page has shown alone. Its editors are on that side of a conflict. */
+  readonly own: Revision | undefined;
+  /** Undefined for a document that was never written. */
+  readonly graph: Uint8Array | undefined;
+  /** The leaves, and the ancestors that were asked for; undefined for one that is not stored. */
+  readonly records: ReadonlyMap<Revision, RevisionBodyRecord | undefined>;
+  readonly isLastWriteWins: boolean;
+}
+
+export interface LiveDocumentLoadResult {
+  readonly kind: 'edits';
+  /** The edits that the page lacks. Undefined when their values are nested too deeply. */
+  readonly edits: SplitYjsUpdate | undefined;
+  /** The snapshot of the edits that stand for the document. */
+  readonly state: Uint8Array;
+  /** The leaves that are not deleted, the winner first. */
+  readonly sides: readonly Revision[];
+  /** The leaves whose text the page has with these edits. */
+  readonly visibleLeaves: readonly Revision[];
+}
+
+/** Turns what is stored into further edits of the page. */
+export function computeEditsFromStorage(input: LiveDocumentLoadInput): LiveDocumentLoadResult | MergeNeedsAncestors {
+  try {
+    return new StoredEditsReader(input).edits();
+  } catch (error) {
+    if (error instanceof MissingAncestorError) return { kind: 'needs', revisions: [error.revision] };
+    throw error;
+  }
+}
+
+/** Ends a reading that has come to an ancestor whose content it was not given. */
+class MissingAncestorError extends Error {
+  readonly revision: Revision;
+
+  constructor(revision: Revision) {
+    super(`the content of ${revision} was not given`);
+    this.revision = revision;
+  }
+}
+
+class StoredEditsReader {
+  readonly #input: LiveDocumentLoadInput;
+  readonly #graph: RevisionGraph;
+  readonly #state: Snapshot | undefined;
+  #openedLiveDoc: Doc | undefined;
+
+  constructor(input: LiveDocumentLoadInput) {
+    this.#input = input;
+    this.#graph = input.graph === undefined ? emptyRevisionGraph : decodeRevisionGraph(input.graph);
+    this.#state = input.loadedSnapshot && decodeSnapshot(input.loadedSnapshot);
+  }
+
+  edits(): LiveDocumentLoadResult {
+    const sides = this.#stored(this.#graph.leaves.filter(({ deleted }) => !deleted));
+    const merged = sides.length > 1 ? this.#merged(sides) : undefined;
+    const isApart = sides.length > 1 && merged === undefined;
+    const live = isApart ? [this.#ownSide(sides)] : sides;
+    // A deletion takes away the text that there was. What others type at the same time stays.
+    const leaves = live.length > 0 ? live : this.#stored(revisionTreeLeavesOf(this.#graph, digest));
+    const stored = this.#relayedText(leaves) ?? this.#textOf(leaves, merged, isApart);
+    // A text that comes from the editors of this page has the line ends that they want.
+    if (!yjsDocIncludes(this.#liveDoc, stored)) normalizeLineEndings(stored);
+    return {
+      kind: 'edits',
+      edits: splitYjsUpdates([encodeStateAsUpdate(stored, encodeStateVector(this.#liveDoc))]),
+      state: encodeSnapshot(snapshot(stored)),
+      sides: sides.map(({ revision }) => revision),
+      visibleLeaves: leaves.map(({ revision }) => revision),
+    };
+  }
+
+  /** A reading that ends early does not need the page. */
+  get #liveDoc(): Doc {
+    this.#openedLiveDoc ??= openYjsDoc(this.#input.liveState);
+    return this.#openedLiveDoc;
+  }
+
+  /** The text of these leaves as further edits of the page, with notes of the edits that had to be guessed. */
+  #textOf(leaves: readonly RevisionWithJsonBody[], merged: Doc | undefined, isApart: boolean): Doc {
+    const state = this.#state;
+    const revisions = leaves.map(({ revision }) => revision);
+    const text = merged ?? this.#united(leaves);
+    const states = leaves.flatMap(({ body }) => decodeStoredYjsState(body) ?? []);
+    const former = state !== undefined && this.#isContinuedBy(leaves) ? cloneYjsDoc(this.#liveDoc, state) : undefined;
+    const origins = former === undefined ? states : [former, ...states];
+    const known = unionYjsSnapshots(origins.map((each) => snapshot(each)));
+    const inferredEdits = new Set(origins.flatMap((each) => [...inferredEditKeysOf(each)]));
+    const stored = former === undefined ? text : reconcileEditorText(former, { text, states }, digest);
+    const edits = subtractYjsSnapshot(snapshot(stored), known);
+    // A merge has noted its own guess.
+    recordInferredEdit(stored, merged === undefined ? known : unionYjsSnapshots([known, snapshot(merged)]), digest);
+    const newKeys = [...inferredEditKeysOf(stored)].filter((key) => !inferredEdits.has(key)).sort();
+    if (edits !== undefined && newKeys.length > 0)
+      recordBroadcastInferredEdit(stored, { edits, revisions }, newKeys, digest);
+    if (isApart) retainTextSourceRevisions(stored, [...revisions, ...textSourceRevisionsOf(text)]);
+    recordTextSourceRevisions(stored, textSourceRevisionsOf(text), digest);
+    return stored;
+  }
+
+  /** The stored text as it was, if editors have brought the guess of another node for these leaves. A second guess would double it. */
+  #relayedText(leaves: readonly RevisionWithJsonBody[]): Doc | undefined {
+    const state = this.#state;
+    if (state === undefined) return undefined;
+    const relayed = broadcastInferredEditsSince(this.#liveDoc, state).flatMap(({ revisions }) => revisions);
+    const newLeaves = leaves.filter(({ revision }) => !this.#input.loadedLeaves.includes(revision));
+    const isRelayed = ({ body, revision }: RevisionWithJsonBody) =>
+      relayed.includes(revision) && yjsDocIncludes(this.#liveDoc, decodeStoredYjsState(body) ?? createEmptyYjsDoc());
+    return newLeaves.length > 0 && newLeaves.every(isRelayed) ? cloneYjsDoc(this.#liveDoc, state) : undefined;
+  }
+
+  /** The side on which the editors are; the winner for a page that has just opened. */
+  #ownSide(sides: readonly RevisionWithJsonBody[]): RevisionWithJsonBody {
+    const { own } = this.#input;
+    const text = this.#state && textAtYjsSnapshot(this.#liveDoc, this.#state);
+    const isOwn = ({ body, revision }: RevisionWithJsonBody) =>
+      own === undefined ? plainTextOfBody(body) === text : commonAncestor(this.#graph, [own, revision]) === own;
+    return sides.find(isOwn) ?? sides[0]!;
+  }
+
+  /** The text of a conflict. Undefined where the rule `text` gives up. */
+  #merged(sides: readonly RevisionWithJsonBody[]): Doc | undefined {
+    const live = sides.map(({ revision }) => revision);
+    const bodyOf = (revision: Revision) => this.#read(revision)?.body;
+    const bodies = sides.map(({ body }) => body);
+    return tryMergeSharedTexts(bodies, findTextMergeAncestry(this.#graph, live, bodyOf), live, digest);
+  }
+
+  /** The text of one side, or of tombstones. Every revision is an edit of its own, so it enters the page once. */
+  #united(leaves: readonly RevisionWithJsonBody[]): Doc {
+    const all = createEmptyYjsDoc();
+    const sources = { digest, parentOf: (revision: Revision) => this.#parentOf(revision) };
+    for (const leaf of leaves) mergeYjsDocInto(all, yjsDocOfRevision(leaf, sources));
+    return all;
+  }
+
+  /**
+   * Whether these leaves were made of the revisions that the page has taken in. The leaves of an old replica were not. Nor is a
+   * merge by last-write-wins, which drops words that nobody has deleted.
+   */
+  #isContinuedBy(leaves: readonly RevisionWithJsonBody[]): boolean {
+    const [graph, { isLastWriteWins, loadedLeaves }] = [this.#graph, this.#input];
+    if (loadedLeaves.length === 0) return true;
+    if (loadedLeaves.some((revision) => findRevisionNode(graph, revision) === undefined)) return false;
+    const isMerged = graph.nodes.some(
+      ({ parents, revision }) => parents.length > 1 && generationOf(revision) > generationOf(loadedLeaves[0]!),
+    );
+    if (isMerged && isLastWriteWins) return false;
+    return loadedLeaves.some((former) =>
+      leaves.some(({ revision }) => commonAncestor(graph, [former, revision]) === former),
+    );
+  }
+
+  #parentOf(revision: Revision): RevisionWithJsonBody | undefined {
+    const parent =
+      findRevisionNode(this.#graph, revision)?.parents[0] ?? parentOfDerivedTombstone(this.#graph, revision, digest);
+    return parent && this.#read(parent);
+  }
+
+  #stored(all: readonly { readonly revision: Revision }[]): readonly RevisionWithJsonBody[] {
+    return all.flatMap(({ revision }) => this.#read(revision) ?? []);
+  }
+
+  #read(revision: Revision): RevisionWithJsonBody | undefined {
+    const { records } = this.#input;
+    const node = findRevisionNode(this.#graph, revision);
+    if (node?.stored === true && !records.has(revision)) throw new MissingAncestorError(revision);
+    const record = records.get(revision);
+    if (record !== undefined) return { revision, body: parseBody(record.body) };
+    const isDerived = node === undefined && isDerivedTombstone(this.#graph, revision, digest);
+    return isDerived ? { revision, body: {} } : undefined;
+  }
+}
+
+interface ReconnectInput {
+  /** All edits of the page, and snapshots of it before and after it took the edits that were made apart. */
+  readonly liveState: Uint8Array;
+  readonly before: Uint8Array;
+  readonly after: Uint8Array;
+  /** The state vector that the sender has told, and the snapshot of the edits that it has sent then. */
+  readonly known: Uint8Array;
+  readonly sentSnapshot: Uint8Array;
+  /** Whether the sender has guesses for revisions that the page has, too. */
+  readonly isOutdated: boolean;
+}
+
+/** The edits that take back an editor's outdated guesses, or mend the places where the edits of both sides meet. */
+export function computeReconnectRepairEdits({
+  after,
+  isOutdated,
+  known,
+  liveState,
+  ...input
+}: ReconnectInput): SplitYjsUpdate {
+  const [before, sentSnapshot] = [decodeSnapshot(input.before), decodeSnapshot(input.sentSnapshot)];
+  const theirs = createSnapshot(sentSnapshot.ds, decodeStateVector(known));
+  // The person may have typed since the editor told its state.
+  const editor = unionYjsSnapshots([theirs, sentSnapshot]);
+  return editsOf(cloneYjsDoc(openYjsDoc(liveState), decodeSnapshot(after)), (doc) => {
+    if (!isOutdated || !revertStaleInferredEdits(doc, before, editor, digest))
+      repairTextMergeSeams(doc, [before, intersectYjsSnapshots(editor, snapshot(doc))], digest);
+  });
+}
+
+interface NewVersion {
+  readonly liveState: Uint8Array;
+  /** The number under which the page writes its versions. */
+  readonly client: number;
+  readonly timeMs: number;
+  readonly by: readonly string[];
+  readonly names: ReadonlyMap<number, string>;
+}
+
+/** The edits that add a version to the history. */
+export function computeHistoryVersionEdits({ by, client, names, liveState, timeMs }: NewVersion): SplitYjsUpdate {
+  return editsOf(openYjsDoc(liveState), (doc) => {
+    doc.clientID = client;
+    addTextHistoryVersion(doc, { by, timeMs, nameOf: (author) => names.get(author) });
+  });
+}
+
+function editsOf(doc: Doc, change: (doc: Doc) => void): SplitYjsUpdate {
+  const updates: Uint8Array[] = [];
+  doc.on('update', (update: Uint8Array) => updates.push(update));
+  change(doc);
+  const steps = splitYjsUpdates(updates);
+  assert(steps !== undefined, 'Yjs can read the edits that it has written');
+  return steps;
+}
+
+/** Whether the state in a body has every edit of the page. */
+export function bodyIncludesLiveEdits({
+  body,
+  liveState,
+}: Readonly<Record<'body' | 'liveState', Uint8Array>>): boolean {
+  const stored = decodeStoredYjsState(parseBody(body));
+  return stored !== undefined && yjsDocIncludes(stored, openYjsDoc(liveState));
+}
+
+/** The first side with the text of the page, and whether there are several sides, which differ in their texts alone. */
+export function buildLiveDocumentBody({
+  sides,
+  text,
+}: Readonly<{ sides: readonly RevisionBodyRecord[]; text: JsonObject }>) {
+  const bodies = sides.map(({ body }) => parseBody(body));
+  const besideText = ({ attachments }: RevisionBodyRecord, at: number) =>
+    canonicalStoredJson([omitTextFields(bodies[at]!), attachments.map(({ blob, name }) => [name, blob])]);
+  return {
+    body: new TextEncoder().encode(canonicalStoredJson({ ...bodies[0], ...text })),
+    areMergeable: sides.length > 1 && new Set(sides.map(besideText)).size === 1,
+  };
+}
+
+function openYjsDoc(update: Uint8Array): Doc {
+  const doc = createEmptyYjsDoc();
+  applyUpdate(doc, update);
+  return doc;
+}
+
+function parseBody(body: Uint8Array): JsonObject {
+  return parseLosslessJson(body) as JsonObject;
+}

@@ -1,0 +1,139 @@
+/**
+ * Holds the writes of a replica back while its database is closed for a switch to another strategy.
+ *
+ *     open ─► closed ─► shut ─► sealed ─► the replica is retired, and its successor takes the writes
+ *       ▲        │        │        │
+ *       └────────┴────────┴────────┘  reopened
+ *
+ *     closed   new requests wait; those that have begun still write
+ *     shut     writes wait; other replicas still get the revisions of writes that have passed
+ *     sealed   nothing changes the replica
+ *
+ * 1. A write passes as a whole or not at all, so a write that is refused here may begin anew.
+ * 2. Only the cluster's log opens the gate. When a write has waited too long, the write fails and the gate stays shut.
+ */
+
+import { leaderWaitTimeoutMs } from '../config/config.ts';
+import { failure, TercetError } from '../errors/errors.ts';
+import type { Clock } from '../runtime/ports.ts';
+import { awaitWithTimeout } from '../runtime/timeouts.ts';
+
+/** Requests that have begun get so long to end before the gate shuts. A large body cannot be read a second time. */
+const graceMs = 250;
+
+interface Closing {
+  /** The index of the `close` in the cluster's log. */
+  readonly index: number;
+  stage: 'closed' | 'shut' | 'sealed';
+  readonly ended: Promise<true>;
+  readonly end: () => void;
+}
+
+/** Counts work that is under way. */
+class InFlightCounter {
+  #count = 0;
+  #onEmpty: (() => void)[] | undefined;
+
+  track<Result>(work: Promise<Result>): Promise<Result> {
+    const leave = () => {
+      this.#count -= 1;
+      if (this.#count === 0 && this.#onEmpty !== undefined) for (const notify of this.#onEmpty.splice(0)) notify();
+    };
+    this.#count += 1;
+    work.then(leave, leave);
+    return work;
+  }
+
+  async empty(): Promise<void> {
+    if (this.#count === 0) return;
+    await new Promise<void>((resolve) => {
+      this.#onEmpty = [...(this.#onEmpty ?? []), resolve];
+    });
+  }
+}
+
+export class StrategySwitchWriteGate {
+  readonly #clock: Clock;
+  readonly #writes = new InFlightCounter();
+  #requests: InFlightCounter | undefined;
+  #closing: Closing | undefined;
+  #refusal: TercetError | undefined;
+
+  constructor(clock: Clock) {
+    this.#clock = clock;
+  }
+
+  get isClosed(): boolean {
+    return this.#closing !== undefined;
+  }
+
+  get isFrozen(): boolean {
+    return this.#closing?.stage === 'sealed';
+  }
+
+  /** Follows the cluster's log. @param index of the `close` in force; undefined: there is none */
+  follow(index: number | undefined): void {
+    if (this.#closing?.index === index || this.#refusal !== undefined) return;
+    this.#closing?.end();
+    this.#closing = undefined;
+    if (index === undefined) return;
+    let end = () => {};
+    const ended = new Promise<true>((resolve) => {
+      end = () => resolve(true);
+    });
+    this.#closing = { index, stage: 'closed', ended, end };
+  }
+
+  /** Resolves when the writes that have passed have ended. */
+  async shut(): Promise<void> {
+    const closing = this.#closing;
+    if (this.#requests !== undefined) await awaitWithTimeout(this.#clock, graceMs, this.#requests.empty());
+    if (closing?.stage === 'closed') closing.stage = 'shut';
+    await this.#writes.empty();
+  }
+
+  freeze(): void {
+    if (this.#closing !== undefined) this.#closing.stage = 'sealed';
+  }
+
+  /** Refuses the writes that wait, and all later ones. */
+  end(refusal: TercetError): void {
+    if (this.#closing === undefined) return;
+    this.#refusal = refusal;
+    this.freeze();
+    this.#closing.end();
+  }
+
+  /** Makes the write now, or once the gate has opened. @throws TercetError as {@link opened} */
+  pass<Result>(write: () => Promise<Result>): Promise<Result> {
+    if (this.#closing === undefined || this.#closing.stage === 'closed') return this.#writes.track(write());
+    return this.opened().then(() => this.pass(write));
+  }
+
+  /** Lets {@link shut} wait a moment for a request that will write. */
+  expect(request: Promise<void>): Promise<void> {
+    this.#requests ??= new InFlightCounter();
+    return this.#requests.track(request);
+  }
+
+  /** Resolves when the present closing is over. @throws TercetError when the replica was retired, or the wait is too long */
+  async opened(): Promise<void> {
+    const isOver =
+      this.#closing === undefined || (await awaitWithTimeout(this.#clock, leaderWaitTimeoutMs, this.#closing.ended));
+    if (this.#refusal !== undefined) throw this.#refusal;
+    if (isOver !== true) {
+      const reason = 'The database is being switched, and this node has not heard the outcome; nothing was changed.';
+      throw failure('service_unavailable', reason, { retryAfterSeconds: 1 });
+    }
+  }
+}
+
+/** The refusal of a replica whose successor has another strategy. */
+export function databaseSwitchedError(): TercetError {
+  const reason = 'The database has just been switched; nothing was changed. Try again.';
+  return failure('service_unavailable', reason, { subcode: 'switched' });
+}
+
+export function isDatabaseSwitchedError(error: unknown): boolean {
+  return error instanceof TercetError && error.subcode === 'switched';
+}

@@ -1,0 +1,147 @@
+/** Writes directly into this node's store, one turn after the other. */
+
+import type { Revision } from '../../document/graph/revision.ts';
+import { parseRevision } from '../../document/graph/revision.ts';
+import { TercetError } from '../../errors/errors.ts';
+import type { DatabaseKeyBuilder } from '../../store/keys.ts';
+import { databaseKeyKinds } from '../../store/keys.ts';
+import type { KeyValueStore } from '../../store/store.ts';
+import {
+  idsToMergeAfterReplication,
+  mergeReplicatedConflict,
+  takeDocumentsUntilBatchFull,
+} from '../conflicts/in-batch-resolution.ts';
+import type { Database } from '../database.ts';
+import { applyLocalDocumentUpdate } from '../local-documents.ts';
+import type { BlobReference, DocumentEdit, EditOutcome, PurgeOutcome, ReplicatedRevision } from '../model.ts';
+import type { DatabaseSettings } from '../settings.ts';
+import { decodeDatabaseSettings, encodeDatabaseSettings } from '../settings.ts';
+import type { BlobContent } from '../storage/blobs.ts';
+import { recordPurge, trimPurgeRecords } from '../storage/purge-records.ts';
+import type { WriteApplySettings } from './apply-writes.ts';
+import { applyDocumentEdits, applyReplicatedRevisions, purgeDocumentRevisions } from './apply-writes.ts';
+import type { WriteBatch } from './write-batch.ts';
+import { processInWriteBatches, writeCostWeights } from './write-batch-cost.ts';
+import type { DatabaseWriteOptions, DatabaseWritePath, LocalDocumentUpdate } from './write-path.ts';
+
+/** The parts of the database that writes within a turn need. */
+export interface BatchStorageContext {
+  readonly keys: DatabaseKeyBuilder;
+  readonly store: KeyValueStore;
+  readonly settings: () => WriteApplySettings & DatabaseSettings;
+}
+
+export class LocalStoreWritePath implements DatabaseWritePath {
+  readonly #database: Database;
+
+  constructor(database: Database) {
+    this.#database = database;
+  }
+
+  edit(edits: readonly DocumentEdit[]): Promise<EditOutcome[]> {
+    return this.#writeInBatches(edits, (batch, part) =>
+      applyDocumentEdits(batch, part, this.#database.applySettings()),
+    );
+  }
+
+  insert(revisions: readonly ReplicatedRevision[]): Promise<EditOutcome[]> {
+    return this.#writeInBatches(revisions, (batch, part) => {
+      const settings = this.#database.applySettings();
+      const outcomes = applyReplicatedRevisions(batch, part, settings);
+      for (const id of idsToMergeAfterReplication(batch, outcomes)) mergeReplicatedConflict(batch, id, settings);
+      return outcomes;
+    });
+  }
+
+  purge(request: ReadonlyMap<string, readonly string[]>): Promise<PurgeOutcome> {
+    return this.#database.submitPastGate((batch) => applyPurgeRequest(batch, request, this.#database.batchContext));
+  }
+
+  writeLocal(write: LocalDocumentUpdate): Promise<string> {
+    return this.#database.submitPastGate((batch) =>
+      applyLocalDocumentUpdate(batch, this.#database.batchContext, write),
+    );
+  }
+
+  async changeSettings(change: Partial<DatabaseSettings>): Promise<void> {
+    await this.#database.submitPastGate((batch) => applySettingsChange(batch, change, this.#database.batchContext));
+  }
+
+  storeBlob(content: BlobContent, bytesMax: number, { quota }: DatabaseWriteOptions): Promise<BlobReference> {
+    return this.#database.blobs.store(content, bytesMax, quota);
+  }
+
+  flush(): Promise<void> {
+    return this.#database.submitPastGate(() => undefined);
+  }
+
+  /** When the disk refuses only some turns, their writes fail one by one, because a single error could not report both. */
+  async #writeInBatches<Write extends AnyWrite>(
+    writes: readonly Write[],
+    apply: (batch: WriteBatch, part: Iterable<Write>) => EditOutcome[],
+  ): Promise<EditOutcome[]> {
+    let refusal: TercetError | undefined;
+    let isAnyStored = false;
+    const outcomes = await processInWriteBatches(writes, async (rest) => {
+      let taken = rest.length;
+      try {
+        const stored = await this.#database.submitPastGate((batch) => {
+          const made = apply(
+            batch,
+            takeDocumentsUntilBatchFull(batch, chargingForBytes(batch, rest), ({ id }) => id),
+          );
+          taken = made.length;
+          return made;
+        });
+        isAnyStored = true;
+        return stored;
+      } catch (error) {
+        if (!(error instanceof TercetError)) throw error;
+        refusal ??= error;
+        return rest.slice(0, taken).map(({ id }): EditOutcome => ({ kind: 'failed', id, error }));
+      }
+    });
+    if (refusal !== undefined && !isAnyStored) throw refusal;
+    return outcomes;
+  }
+}
+
+type AnyWrite = Pick<DocumentEdit, 'body' | 'id'>;
+
+/** No entry of a log and no frame bounds the bytes of these writes, so the turn has to. */
+function* chargingForBytes<Write extends AnyWrite>(batch: WriteBatch, writes: readonly Write[]): Generator<Write> {
+  for (const write of writes) {
+    yield write;
+    batch.spend(write.body.length * writeCostWeights.byte);
+  }
+}
+
+export function applyPurgeRequest(
+  batch: WriteBatch,
+  request: ReadonlyMap<string, readonly string[]>,
+  context: BatchStorageContext,
+): PurgeOutcome {
+  const purged = new Map<string, readonly Revision[]>();
+  for (const [id, texts] of request) {
+    const wanted = texts.map((text) => parseRevision(text)).filter((revision) => revision !== undefined);
+    const revisions = purgeDocumentRevisions(batch, id, wanted);
+    purged.set(id, revisions);
+    if (revisions.length === 0) continue;
+    recordPurge(batch, context.keys, { id, revisions }, context.settings().purgedInfosLimit);
+  }
+  return purged;
+}
+
+export function applySettingsChange(
+  batch: WriteBatch,
+  change: Partial<DatabaseSettings>,
+  { keys, store }: BatchStorageContext,
+): void {
+  const key = keys.single(databaseKeyKinds.settings);
+  const pending = batch.added(key);
+  const current = pending?.kind === 'put' ? pending.value : store.get(key);
+  const before = decodeDatabaseSettings(current);
+  const now = { ...before, ...change };
+  batch.add({ kind: 'put', key, value: encodeDatabaseSettings(now) });
+  trimPurgeRecords(batch, keys, { before: before.purgedInfosLimit, now: now.purgedInfosLimit });
+}

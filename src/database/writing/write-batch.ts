@@ -1,0 +1,663 @@
+/**
+ * A turn: several waiting writes of one database, which are stored together as one atomic batch.
+ *
+ * Writes are checked one after the other against the committed state plus the changes that the turn already has. So two
+ * edits of one document in one turn see each other. Only at the end do the changed documents get their sequences and
+ * become operations. A document that is edited twice in a turn is stored once, in its latest state. Readers see nothing
+ * of a turn before its batch is durable.
+ */
+
+import type { DigestFunction, Revision } from '../../document/graph/revision.ts';
+import { isInConflict } from '../../document/graph/revision-graph.ts';
+import { mayExceedLeafCount, revisionTreeLeavesOf } from '../../document/graph/tree-projection.ts';
+import {
+  earliestHlcTime,
+  formatStampAuthor,
+  type HlcStamp,
+  type HlcTime,
+  laterHlcTime,
+  nextHlcTime,
+  type StampAuthor,
+} from '../../document/hlc-stamp.ts';
+import { isDamagedDataError } from '../../store/damaged-values.ts';
+import type { DatabaseKeyBuilder } from '../../store/keys.ts';
+import { databaseKeyKinds, storeKeyToString } from '../../store/keys.ts';
+import type { KeyValueStore, StoreOperation } from '../../store/store.ts';
+import { conflictListKeyOf, conflictListMarkerValue } from '../conflicts/conflict-list.ts';
+import type { ConflictPolicySelector, ConflictResolutionPolicy } from '../conflicts/conflict-policy.ts';
+import { LeaderTermFeedChapters } from '../feed/log-chapters.ts';
+import { appendRemovedDocuments, readRemovedDocumentsRecord } from '../feed/removed-documents.ts';
+import { WriteBatchGraves } from '../leaderless/graves.ts';
+import type {
+  LeaderlessBatchResult,
+  LeaderlessCounters,
+  LeaderlessWriteBatch,
+} from '../leaderless/leaderless-write-batch.ts';
+import type { ValidatableWrite, ValidationFunctions } from '../model.ts';
+import type { CounterCorrection } from '../repair/recount.ts';
+import type { DocumentHead, RevisionBodyRecord } from '../storage/records.ts';
+import {
+  changeRecordLeavesMax,
+  decodeDocumentHead,
+  decodeDocumentHeadSummary,
+  decodeRevisionBody,
+  encodeChangesFeedRecord,
+  putDocumentHeadOperation,
+  putRevisionBodyOperation,
+} from '../storage/records.ts';
+import { readFieldVersionsRecord } from '../storage/stored-field-versions.ts';
+import { writeCostWeights } from './write-batch-cost.ts';
+
+/** The number of sequences that share one entry of the pending index. */
+export const sequencesPerCountBucket = 256;
+
+/** The counters of a database. They are one record, which every batch writes. */
+export interface DatabaseCounters {
+  readonly lastSequence: number;
+  readonly documents: number;
+  readonly tombstones: number;
+  readonly purgeSequence: number;
+  /** The bytes of the winners' bodies. */
+  readonly bodyBytes: number;
+  /** The bytes of bodies that a newer revision has replaced since the last compaction. */
+  readonly supersededBytes: number;
+  /** The number of documents with more than one live leaf. It is right only when {@link areConflictsCounted} is true. */
+  readonly openConflicts?: number | undefined;
+  /** Absent in data of builds that did not count conflicts, until they are counted; see Mending.countMissing. */
+  readonly areConflictsCounted?: boolean | undefined;
+  /** Absent after a build has written that did not list conflicts, until they are listed again; see conflict-list.ts. */
+  readonly areConflictsListed?: boolean | undefined;
+  /** The last entry of a group's log that changed this database. Absent when no log writes the content. */
+  readonly lastEntry?: number | undefined;
+  /** The present chapter of a feed that a log writes; see log-chapters.ts. */
+  readonly logChapter?: string | undefined;
+  /** Absent in databases that were never leaderless. */
+  readonly leaderless?: LeaderlessCounters | undefined;
+  /** The time of the highest stamp made or seen, for a database that is neither leaderless nor written by a log. */
+  readonly seen?: HlcTime | undefined;
+  /** Marks have arrived although the database has no rule that needs them: its devices merge by a rule of their own. */
+  readonly hasMarks?: boolean | undefined;
+}
+
+export const emptyDatabaseCounters: DatabaseCounters = {
+  lastSequence: 0,
+  documents: 0,
+  tombstones: 0,
+  purgeSequence: 0,
+  bodyBytes: 0,
+  supersededBytes: 0,
+  openConflicts: 0,
+  areConflictsCounted: true,
+  areConflictsListed: true,
+};
+
+export interface FinishedWriteBatch {
+  readonly operations: readonly StoreOperation[];
+  readonly counters: DatabaseCounters;
+  /** The number of entries in each bucket that the turn changed. */
+  readonly buckets: ReadonlyMap<number, number>;
+  /** The settings record, when the turn writes it. */
+  readonly settings: Uint8Array | undefined;
+  /** Design documents that the turn changes. */
+  readonly designs: readonly string[];
+  /** The changed sums of the hash tree, in a leaderless database. */
+  readonly sums?: LeaderlessBatchResult['sums'] | undefined;
+  /** See LeaderlessWriteBatch. */
+  readonly putOff?: ReadonlySet<string> | undefined;
+  /** Whether a document has got an entry in one of the lists of conflict-list.ts. */
+  readonly hasListedConflict?: boolean | undefined;
+}
+
+export interface WriteBatchContext {
+  readonly store: KeyValueStore;
+  readonly keys: DatabaseKeyBuilder;
+  readonly digest: DigestFunction;
+  readonly counters: DatabaseCounters;
+  readonly bucketCount: (bucket: number) => number;
+  /** See Blobs.willBeNamed. */
+  readonly willNameBlob: (blob: string) => boolean;
+  /** Present in turns of leaderless databases. */
+  readonly leaderless?: LeaderlessWriteBatch | undefined;
+  /** The node and the clock for new stamps. Absent in a database that makes none. */
+  readonly stamping?: { readonly node: string; readonly nowMs: () => number } | undefined;
+  /** See {@link WriteBatch.keepsFieldVersions}. */
+  readonly keepsFieldVersions?: boolean;
+  /** See {@link WriteBatch.forgetsBranches}. */
+  readonly forgetsBranches?: boolean;
+  /** Documents of which the disk lost the head or a leaf, by id. */
+  readonly lost?: ReadonlyMap<string, DamagedDocumentState> | undefined;
+  /** The functions of the committed design documents. Undefined when there are none. */
+  readonly validation?: ValidationFunctions | undefined;
+  /** See {@link WriteBatch.policy}. */
+  readonly policySelector?: ConflictPolicySelector;
+}
+
+/** A document that the disk damaged; see replica-repairer.ts. */
+export interface DamagedDocumentState {
+  /** The revisions whose bodies have records of their own, when the head is lost. */
+  readonly bodies: readonly Revision[];
+  /** Whether no replica has the document. A revision that is joined then replaces it. */
+  readonly isGivenUp: boolean;
+}
+
+export class WriteBatch {
+  /** The part of the turn that only leaderless databases have. */
+  readonly leaderless: LeaderlessWriteBatch | undefined;
+  /** Present in a database that is leaderless, or has graves from such a time. */
+  readonly graves: WriteBatchGraves | undefined;
+  readonly #context: WriteBatchContext;
+  /** The changed documents, in the order of their latest change; undefined for a purged one. */
+  readonly #heads = new Map<string, DocumentHead | undefined>();
+  /** The committed state of the documents that the turn has read. */
+  readonly #committed = new Map<string, DocumentHead | undefined>();
+  readonly #rewritten = new Set<string>();
+  readonly #bodies = new Map<string, { key: Uint8Array; record: RevisionBodyRecord | undefined }>();
+  readonly #operations: StoreOperation[] = [];
+  readonly #added = new Map<string, StoreOperation>();
+  readonly #designs = new Set<string>();
+  #fieldVersions: Map<string, { key: Uint8Array; text: string | undefined }> | undefined;
+  #hasFieldVersions: true | undefined;
+  #areFunctionsKnown = true;
+  #hasListedConflict = false;
+  #lastSequence: number;
+  #purgeSequence: number;
+  #supersededBytes: number;
+  #lastEntry: number | undefined;
+  #logChapter: string | undefined;
+  /** Undefined unless this turn has begun a chapter. */
+  #logChapters: LeaderTermFeedChapters | undefined;
+  #seen: HlcTime | undefined;
+  #bytes = 0;
+  #cost = 0;
+  #largestReadCost = 0;
+  #mutations = 0;
+  #correction: CounterCorrection | undefined;
+
+  constructor(context: WriteBatchContext) {
+    this.#context = context;
+    this.leaderless = context.leaderless;
+    const graves = context.counters.leaderless?.graves ?? 0;
+    this.graves = context.leaderless?.graves ?? (graves > 0 ? new WriteBatchGraves(context, graves) : undefined);
+    this.#lastSequence = context.counters.lastSequence;
+    this.#purgeSequence = context.counters.purgeSequence;
+    this.#supersededBytes = context.counters.supersededBytes;
+    this.#lastEntry = context.counters.lastEntry;
+    this.#logChapter = context.counters.logChapter;
+    this.#seen = context.counters.seen;
+  }
+
+  /** The approximate size of the batch. The writer ends the turn when it grows too big. */
+  get bytes(): number {
+    return this.#bytes;
+  }
+
+  /**
+   * The work so far, with that of storing it; see write-batch-cost.ts. The largest graph is left out. Otherwise it would fill the turn,
+   * and each write of a large document would read and store it again.
+   */
+  get cost(): number {
+    return this.#cost - this.#largestReadCost;
+  }
+
+  /** Counts work that reading and setting heads and bodies does not show. */
+  spend(cost: number): void {
+    this.#cost += cost;
+  }
+
+  /** The number of changes so far. It tells the writer whether failed work has changed anything. */
+  get mutations(): number {
+    return this.#mutations + (this.leaderless?.mutations ?? 0);
+  }
+
+  head(id: string): DocumentHead | undefined {
+    if (this.#heads.has(id)) return this.#heads.get(id);
+    if (!this.#committed.has(id)) {
+      const record = this.#context.store.get(this.#context.keys.ofText(databaseKeyKinds.head, id));
+      const head = record === undefined ? undefined : decodeDocumentHead(id, record);
+      this.#committed.set(id, head);
+      const graphCost = (head?.graph.nodes.length ?? 0) * writeCostWeights.revision;
+      this.#cost += graphCost + costOfRecord(head) + Math.floor(id.length * writeCostWeights.idCharacter);
+      this.#largestReadCost = Math.max(this.#largestReadCost, graphCost);
+    }
+    return this.#committed.get(id);
+  }
+
+  /** The winner of a document that is not deleted. This is cheaper than {@link head}, because it needs no graph. */
+  liveWinner(id: string): Revision | undefined {
+    const isRead = this.#heads.has(id) || this.#committed.has(id);
+    const record = isRead ? undefined : this.#context.store.get(this.#context.keys.ofText(databaseKeyKinds.head, id));
+    const head = isRead ? this.head(id) : record && decodeDocumentHeadSummary(record);
+    return head?.deleted === false ? head.winner : undefined;
+  }
+
+  /** Like {@link head}, for joining a revision. A document that no replica has is removed first. */
+  headToJoin(id: string): DocumentHead | undefined {
+    if (this.#context.lost?.get(id)?.isGivenUp === true) this.replaceLost(id);
+    return this.head(id);
+  }
+
+  /** Removes a lost document, so that other revisions can replace it. Returns whether it was lost. */
+  replaceLost(id: string): boolean {
+    const lost = this.#context.lost?.get(id);
+    if (lost === undefined || !this.#isLost(id)) return false;
+    this.#committed.set(id, undefined);
+    for (const revision of lost.bodies) this.setBody(id, revision, undefined);
+    this.add({ kind: 'delete', key: this.#context.keys.ofText(databaseKeyKinds.head, id) });
+    return true;
+  }
+
+  /** The name of this node, in a database that several nodes write. */
+  get node(): string | undefined {
+    return this.#context.stamping?.node;
+  }
+
+  /** A stamp for a new revision, above all stamps that were made or seen here. Undefined when the database has no stamps. */
+  newStamp({ deletes, isArrivalTime = false, user }: Partial<Omit<StampAuthor, 'node'>> = {}): HlcStamp | undefined {
+    if (this.leaderless !== undefined) {
+      const stamp = this.leaderless.newStamp();
+      if (deletes === undefined) return stamp;
+      return { ...stamp, node: formatStampAuthor({ node: stamp.node, user: undefined, isArrivalTime, deletes }) };
+    }
+    const { stamping } = this.#context;
+    if (stamping === undefined) return undefined;
+    this.#seen = nextHlcTime(this.#seen ?? earliestHlcTime, stamping.nowMs());
+    const { counter, ms } = this.#seen;
+    return { ms, counter, node: formatStampAuthor({ node: stamping.node, user, isArrivalTime, deletes }) };
+  }
+
+  seeStamp(stamp: HlcStamp): void {
+    if (this.leaderless !== undefined) this.leaderless.see(stamp);
+    else if (this.#context.stamping !== undefined)
+      this.#seen = laterHlcTime(this.#seen ?? earliestHlcTime, { ms: stamp.ms, counter: stamp.counter });
+  }
+
+  /** Whether the disk lost a part of the document. */
+  isDamaged(id: string): boolean {
+    return this.#context.lost?.has(id) === true;
+  }
+
+  #isLost(id: string): boolean {
+    try {
+      this.head(id);
+      return false;
+    } catch (error) {
+      if (isDamagedDataError(error)) return true;
+      throw error;
+    }
+  }
+
+  /** Corrects the counters and indexes. */
+  correct(correction: CounterCorrection): void {
+    this.#mutations += 1;
+    this.#correction = correction;
+    if (correction.leaderless !== undefined) this.leaderless?.correct(correction.leaderless);
+  }
+
+  /** Whether the content of an attachment is here. If so, no compaction deletes it before this turn is stored. */
+  willNameBlob(blob: string): boolean {
+    return this.#context.willNameBlob(blob);
+  }
+
+  /** The last sequence that was used. Each change of a document takes the next one. */
+  get lastSequence(): number {
+    return this.#lastSequence;
+  }
+
+  /** Whether the functions that are in force now have passed this write; see write-validator.ts. */
+  isValidated({ author, id, passed }: ValidatableWrite & { readonly id: string }): boolean {
+    if (author === undefined || isDesignDocId(id)) return true;
+    return passed === this.#context.validation && this.#areFunctionsKnown;
+  }
+
+  /** How this turn may resolve conflicts from now on. Undefined: they stay. */
+  get policy(): ConflictResolutionPolicy | undefined {
+    return this.#context.policySelector?.inForce(this.#areFunctionsKnown);
+  }
+
+  /** Records that a design document is about to change, so the functions that will decide are not known yet. */
+  expectValidationChange(): void {
+    this.#areFunctionsKnown = false;
+  }
+
+  /** The body of a stored revision that is not the winner. */
+  body(id: string, revision: Revision): RevisionBodyRecord | undefined {
+    const key = this.#context.keys.body(id, revision);
+    const pending = this.#bodies.get(bodyName(id, revision));
+    if (pending !== undefined) return pending.record;
+    const record = this.#context.store.get(key);
+    const body = record === undefined ? undefined : decodeRevisionBody(record);
+    this.#cost += costOfRecord(body);
+    return body;
+  }
+
+  setBody(id: string, revision: Revision, record: RevisionBodyRecord | undefined): void {
+    this.#mutations += 1;
+    this.#bodies.set(bodyName(id, revision), { key: this.#context.keys.body(id, revision), record });
+    this.#supersededBytes += record?.body.length ?? 0;
+    this.#bytes += 64 + (record?.body.length ?? 0);
+  }
+
+  /** Whether the rule of the database merges, so that its revisions have marks; see stored-field-versions.ts. */
+  get keepsFieldVersions(): boolean {
+    return this.#context.keepsFieldVersions === true || this.#hasFieldVersions === true;
+  }
+
+  /** Whether old branches are forgotten; see old-branches.ts. In a log each entry says this, so that all replicas do alike. */
+  get forgetsBranches(): boolean {
+    return this.#context.forgetsBranches === true;
+  }
+
+  fieldVersionsOf(id: string, revision: Revision): string | undefined {
+    const pending = this.#fieldVersions?.get(bodyName(id, revision));
+    const text = pending === undefined ? readFieldVersionsRecord(this.#context, id, revision) : pending.text;
+    this.#cost += (text?.length ?? 0) * writeCostWeights.byte;
+    return text;
+  }
+
+  setFieldVersions(id: string, revision: Revision, text: string | undefined): void {
+    this.#mutations += 1;
+    if (text !== undefined && !this.keepsFieldVersions) this.#hasFieldVersions = true;
+    this.#fieldVersions ??= new Map();
+    this.#fieldVersions.set(bodyName(id, revision), { key: this.#context.keys.fieldVersions(id, revision), text });
+    this.#bytes += 64 + (text?.length ?? 0);
+  }
+
+  /**
+   * Replaces a document's head, or removes the document (`undefined`). Each call uses a new sequence, even when the same
+   * document changes again later in the turn. So replicas that apply one log in different batches count alike.
+   */
+  setHead(id: string, head: DocumentHead | undefined): void {
+    this.#mutations += 1;
+    this.head(id); // Reads the committed head, which the counters and the old index entry need.
+    if (isDesignDocId(id)) {
+      this.#designs.add(id);
+      this.expectValidationChange();
+    }
+    this.#lastSequence += 1;
+    this.#heads.delete(id);
+    const sequence = this.#lastSequence;
+    if (head === undefined) this.#heads.set(id, undefined);
+    else {
+      const { attachments, body, deleted, graph, stamp, winner } = head;
+      this.#heads.set(id, { id, sequence, graph, winner, deleted, attachments, body, stamp });
+    }
+    this.#bytes += 128 + (head?.body.length ?? 0);
+    this.#cost += (head?.graph.nodes.length ?? 0) * writeCostWeights.passedRevision;
+  }
+
+  /** Stores a head without a change of the document: no new sequence, and no row in the changes feed. */
+  keepSequence(id: string, head: DocumentHead): void {
+    this.#mutations += 1;
+    if (this.#heads.has(id)) this.#heads.set(id, head);
+    else {
+      this.#committed.set(id, head);
+      this.#rewritten.add(id);
+    }
+    this.#bytes += 128 + head.body.length;
+  }
+
+  /** Restores the row of the changes feed for a document that the turn does not change. */
+  restoreChangeEntry(id: string): void {
+    const head = this.head(id);
+    if (head !== undefined && !this.#heads.has(id)) this.add(this.#changeOf(head));
+  }
+
+  /**
+   * Restores the document's entry in the list of conflicts, if it is in conflict. A document that the turn changes gets
+   * its entry at the end.
+   */
+  restoreConflictEntry(id: string): void {
+    const head = this.head(id);
+    if (head === undefined || this.#heads.has(id)) return;
+    const key = conflictListKeyOf(this.#context.keys, head);
+    if (key === undefined) return;
+    this.add({ kind: 'put', key, value: conflictListMarkerValue });
+    this.#hasListedConflict = true;
+  }
+
+  /** Adds an operation that is not about a document: for local documents, settings, purge records. */
+  add(operation: StoreOperation): void {
+    this.#mutations += 1;
+    this.#operations.push(operation);
+    this.#added.set(storeKeyToString(operation.key), operation);
+    this.#bytes += operation.key.length + (operation.kind === 'put' ? operation.value.length : 0);
+  }
+
+  /** The operation that this turn has already added for a key. */
+  added(key: Uint8Array): StoreOperation | undefined {
+    return this.#added.get(storeKeyToString(key));
+  }
+
+  /**
+   * Records the log entry from which the turn's changes come.
+   * @returns false when that entry, or a later one, has changed this database already
+   */
+  beginEntry(index: number): boolean {
+    if (index <= (this.#lastEntry ?? 0)) return false;
+    this.#lastEntry = index;
+    return true;
+  }
+
+  /** Gives the next places of the feed to this chapter of the log. */
+  enterChapter(name: string): void {
+    if (name === this.#logChapter) return;
+    const before = this.#logChapters ?? LeaderTermFeedChapters.read(this.#context, this.#logChapter);
+    this.#logChapters = before.with({ name, after: this.#lastSequence });
+    this.#logChapter = name;
+    this.#mutations += 1;
+  }
+
+  /** Resets the counter of superseded bytes, because a compaction is deleting them. */
+  resetSupersededBytes(): void {
+    this.#mutations += 1;
+    this.#supersededBytes = 0;
+  }
+
+  /** The last purge sequence that was used. */
+  get purgeSequence(): number {
+    return this.#purgeSequence;
+  }
+
+  nextPurgeSequence(): number {
+    this.#mutations += 1;
+    this.#purgeSequence += 1;
+    return this.#purgeSequence;
+  }
+
+  finish(): FinishedWriteBatch {
+    const { keys } = this.#context;
+    const operations = [...this.#operations];
+    const counterUpdater = new CounterUpdater(this.#context.counters, this.#context.bucketCount);
+    if (this.#correction !== undefined) counterUpdater.correct(this.#correction);
+    for (const { key, record } of this.#bodies.values()) {
+      if (record === undefined) operations.push({ kind: 'delete', key });
+      else operations.push(putRevisionBodyOperation(key, record));
+    }
+    for (const { key, text } of this.#fieldVersions?.values() ?? []) {
+      operations.push(text === undefined ? { kind: 'delete', key } : { kind: 'put', key, value: Buffer.from(text) });
+    }
+    for (const [id, head] of this.#heads) this.#finishHead(id, head, counterUpdater, operations);
+    for (const id of this.#rewritten) this.#finishRewritten(id, operations);
+    this.#recordRemovedDocuments(operations);
+    if (this.#logChapters !== undefined) operations.push(this.#logChapters.operation(this.#context));
+    const leaderless = this.leaderless?.finish(operations);
+    const { areConflictsCounted, areConflictsListed, bodyBytes, documents, openConflicts, tombstones } =
+      counterUpdater.counters();
+    const [lastSequence, purgeSequence] = [this.#lastSequence, this.#purgeSequence];
+    const supersededBytes = this.#supersededBytes;
+    const counters: DatabaseCounters = {
+      lastSequence,
+      documents,
+      tombstones,
+      purgeSequence,
+      bodyBytes,
+      supersededBytes,
+      openConflicts,
+      areConflictsCounted,
+      areConflictsListed,
+      lastEntry: this.#lastEntry,
+      logChapter: this.#logChapter,
+      leaderless: leaderless?.counters ?? this.#finishFormerLeaderless(operations),
+      seen: this.#seen,
+      hasMarks: this.#hasFieldVersions ?? this.#context.counters.hasMarks,
+    };
+    const settings = this.#settingsWritten();
+    const isEmpty =
+      operations.length === 0 &&
+      this.#correction === undefined &&
+      counters.supersededBytes === this.#context.counters.supersededBytes &&
+      leaderless?.mustBeStored !== true;
+    const { buckets } = counterUpdater;
+    const designs = [...this.#designs];
+    if (isEmpty) return { operations, counters, buckets, settings, designs };
+    for (const [bucket, count] of buckets) {
+      const key = keys.ofNumber(databaseKeyKinds.bucket, bucket);
+      operations.push(count === 0 ? { kind: 'delete', key } : { kind: 'put', key, value: u16(count) });
+    }
+    const counterBytes = Buffer.from(JSON.stringify(counters));
+    operations.push({ kind: 'put', key: keys.single(databaseKeyKinds.counters), value: counterBytes });
+    return {
+      operations,
+      counters,
+      buckets,
+      settings,
+      designs,
+      sums: leaderless?.sums,
+      putOff: this.leaderless?.putOff,
+      hasListedConflict: this.#hasListedConflict,
+    };
+  }
+
+  /** A database that was leaderless keeps these counters for its graves, and for the day when it is leaderless again. */
+  #finishFormerLeaderless(operations: StoreOperation[]): LeaderlessCounters | undefined {
+    const former = this.#context.counters.leaderless;
+    return former && { ...former, graves: this.graves?.finish(operations) ?? 0, isTreeStale: true };
+  }
+
+  #settingsWritten(): Uint8Array | undefined {
+    const operation = this.added(this.#context.keys.single(databaseKeyKinds.settings));
+    return operation?.kind === 'put' ? operation.value : undefined;
+  }
+
+  #recordRemovedDocuments(operations: StoreOperation[]): void {
+    const documents: DocumentHead[] = [];
+    for (const [id, head] of this.#heads) {
+      const before = head === undefined ? this.#committed.get(id) : undefined;
+      if (before !== undefined) documents.push(before);
+    }
+    if (documents.length === 0) return;
+    const before = readRemovedDocumentsRecord(this.#context);
+    const key = this.#context.keys.single(databaseKeyKinds.vanished);
+    operations.push({ kind: 'put', key, value: appendRemovedDocuments(before, documents) });
+  }
+
+  #finishRewritten(id: string, operations: StoreOperation[]): void {
+    const head = this.#committed.get(id);
+    if (head === undefined || this.#heads.has(id)) return;
+    const key = this.#context.keys.ofText(databaseKeyKinds.head, id);
+    operations.push(putDocumentHeadOperation(key, head));
+  }
+
+  #finishHead(
+    id: string,
+    head: DocumentHead | undefined,
+    counterUpdater: CounterUpdater,
+    operations: StoreOperation[],
+  ): void {
+    const { keys } = this.#context;
+    const before = this.#committed.get(id);
+    const headKey = keys.ofText(databaseKeyKinds.head, id);
+    counterUpdater.replace(before, head);
+    this.leaderless?.replaced(id, before, head);
+    if (before !== undefined) {
+      operations.push({ kind: 'delete', key: keys.ofNumber(databaseKeyKinds.sequence, before.sequence) });
+      const listKey = conflictListKeyOf(keys, before);
+      if (listKey !== undefined) operations.push({ kind: 'delete', key: listKey });
+    }
+    if (head === undefined) {
+      if (before !== undefined) operations.push({ kind: 'delete', key: headKey });
+      return;
+    }
+    operations.push(putDocumentHeadOperation(headKey, head));
+    operations.push(this.#changeOf(head));
+    const listKey = conflictListKeyOf(keys, head);
+    if (listKey === undefined) return;
+    operations.push({ kind: 'put', key: listKey, value: conflictListMarkerValue });
+    this.#hasListedConflict = true;
+  }
+
+  /** A document's entry in the by-sequence index. */
+  #changeOf({ deleted, graph, id, sequence, winner }: DocumentHead): StoreOperation {
+    const { keys, digest } = this.#context;
+    const isWide = mayExceedLeafCount(graph, changeRecordLeavesMax);
+    const isSimple = isWide || graph.nodes.length === 1;
+    const leaves = isSimple ? [winner] : revisionTreeLeavesOf(graph, digest).map((leaf) => leaf.revision);
+    const value = encodeChangesFeedRecord(id, deleted, isWide ? { winner } : leaves);
+    return { kind: 'put', key: keys.ofNumber(databaseKeyKinds.sequence, sequence), value };
+  }
+}
+
+/** Updates the counters and the pending index when documents change places in the by-sequence index. */
+class CounterUpdater {
+  readonly buckets = new Map<number, number>();
+  readonly #bucketCount: (bucket: number) => number;
+  #counters: { -readonly [name in keyof DatabaseCounters]: DatabaseCounters[name] } & { openConflicts: number };
+
+  constructor(counters: DatabaseCounters, bucketCount: (bucket: number) => number) {
+    this.#counters = { areConflictsCounted: false, ...counters, openConflicts: counters.openConflicts ?? 0 };
+    this.#bucketCount = bucketCount;
+  }
+
+  counters(): DatabaseCounters {
+    return this.#counters;
+  }
+
+  correct({ bodyBytes, buckets, documents, openConflicts, tombstones }: CounterCorrection): void {
+    this.#counters.openConflicts += openConflicts;
+    this.#counters.areConflictsCounted = true;
+    this.#counters.areConflictsListed = true;
+    this.#counters.bodyBytes += bodyBytes;
+    this.#counters.documents += documents;
+    this.#counters.tombstones += tombstones;
+    for (const [bucket, by] of buckets) this.buckets.set(bucket, this.#bucketCount(bucket) + by);
+  }
+
+  /** Counts a document's new head instead of the old one. */
+  replace(before: DocumentHead | undefined, now: DocumentHead | undefined): void {
+    if (before !== undefined) this.#count(before, -1);
+    if (now !== undefined) this.#count(now, 1);
+  }
+
+  #count(head: DocumentHead, step: 1 | -1): void {
+    const counters = this.#counters;
+    if (head.deleted) counters.tombstones += step;
+    else counters.documents += step;
+    if (isInConflict(head.graph)) counters.openConflicts += step;
+    counters.bodyBytes += step * head.body.length;
+    const bucket = Math.floor(head.sequence / sequencesPerCountBucket);
+    this.buckets.set(bucket, (this.buckets.get(bucket) ?? this.#bucketCount(bucket)) + step);
+  }
+}
+
+export function isDesignDocId(id: string): boolean {
+  return id.startsWith('_design/');
+}
+
+function costOfRecord(record: RevisionBodyRecord | undefined): number {
+  if (record === undefined) return 0;
+  return (
+    writeCostWeights.document +
+    record.attachments.length * writeCostWeights.attachment +
+    record.body.length * writeCostWeights.byte
+  );
+}
+
+function bodyName(id: string, revision: Revision): string {
+  return `${revision} ${id}`;
+}
+
+function u16(value: number): Uint8Array {
+  const bytes = new Uint8Array(2);
+  new DataView(bytes.buffer).setUint16(0, value);
+  return bytes;
+}

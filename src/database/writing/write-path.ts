@@ -1,0 +1,150 @@
+/**
+ * The way of a database's writes: directly into the local store (local-store-write-path.ts), or first into a replicated log. The
+ * database and all code above it work the same with both.
+ */
+
+import type { Revision } from '../../document/graph/revision.ts';
+import type { StorageQuotaReservation } from '../admission/storage-quota.ts';
+import type {
+  BlobReference,
+  DocumentEdit,
+  EditOutcome,
+  PurgeOutcome,
+  ReplicatedRevision,
+  WriteAuthor,
+} from '../model.ts';
+import type { DatabaseSettings } from '../settings.ts';
+import type { BlobContent } from '../storage/blobs.ts';
+import type { MultiDocumentTransaction, TransactionOutcome } from './transaction.ts';
+import type { WriteBatch } from './write-batch.ts';
+
+/**
+ * The wishes of a request for its own write, and its callbacks. Most of them apply only to replicated logs or leaderless
+ * databases.
+ */
+export interface DatabaseWriteOptions {
+  readonly ack?: RequestedAck | undefined;
+  /** The author of a local document, whom the size of the database may limit. Edits name their own. */
+  readonly author?: WriteAuthor | undefined;
+  /** Whether that author may write nothing but local documents. */
+  readonly isOfReader?: boolean | undefined;
+  /** The room in which the contents of the request count. Undefined: they may have any size. */
+  readonly quota?: StorageQuotaReservation | undefined;
+  /**
+   * The user who writes, in the form that nodes send to each other. Only edits that have it may be forwarded to the
+   * leader.
+   */
+  readonly onBehalfOf?: string | undefined;
+  /**
+   * The write must not wait before it is logged or refused, because others wait for it. If it would have to, it is not
+   * begun, and rejects with DocumentBusy.
+   */
+  readonly mayNotWait?: true | undefined;
+  /** Called before the write resolves, if there is a receipt. */
+  readonly onReceipt?: ((receipt: WriteAckReceipt) => void) | undefined;
+  /**
+   * Marks the inserted revisions as late (late-revision.ts). Called before the write resolves, for each revision that
+   * was overtaken, with the tombstone that keeps its content.
+   */
+  readonly onOvertaken?: (overtaken: OvertakenLateRevision) => void;
+  /** The revisions are copies from another node of the cluster, so no client is told that this node has them. */
+  readonly isCopy?: boolean | undefined;
+  /** The base of a switch has gathered the write from another replica, so it passes a gate that is shut. */
+  readonly isGathered?: true | undefined;
+  /** The client sends a leaderless write to the other replicas itself, so this node stores it only here. */
+  readonly coordinator?: 'client';
+  /** The numbers of replicas for a leaderless write. Default: those of the database. */
+  readonly quorum?: RequestedQuorum;
+  /** Called with the receipt of a leaderless write; for a long write, once for each part. */
+  readonly onQuorum?: (receipt: QuorumWriteReceipt) => void;
+}
+
+export interface OvertakenLateRevision {
+  readonly id: string;
+  readonly revision: Revision;
+  readonly keptBy: Revision;
+}
+
+/** The numbers of replicas in total: see LeaderlessSettings. */
+export interface RequestedQuorum {
+  readonly n?: number | undefined;
+  readonly r?: number | undefined;
+  readonly w?: number | undefined;
+  readonly pr?: number | undefined;
+  readonly pw?: number | undefined;
+}
+
+/** The replicas that had a leaderless write on disk when the receipt was made. */
+export interface QuorumWriteReceipt {
+  /** False when the write is stored on fewer replicas than requested. */
+  readonly met: boolean;
+  readonly n: number;
+  readonly w: number;
+  readonly owners: readonly string[];
+  readonly fallbackNodes: readonly string[];
+  /** The number of replicas that count. */
+  readonly reached: number;
+}
+
+export interface RequestedAck {
+  readonly policy: 'async' | 'semi-sync' | 'sync' | undefined;
+  /** Used only with semi-sync. */
+  readonly followers: number | 'majority' | undefined;
+  readonly onTimeout: 'block' | 'degrade' | 'fail' | undefined;
+  readonly timeoutMs: number | undefined;
+}
+
+export interface WriteAckReceipt {
+  /** False when the write is stored, but the policy was not met in time. */
+  readonly met: boolean;
+  readonly policy: string;
+  readonly term: number;
+  readonly index: number;
+  /** The nodes that had the write on disk when the receipt was made. */
+  readonly durableOn: readonly string[];
+  readonly elapsedMs: number;
+}
+
+export interface LocalDocumentUpdate {
+  readonly id: string;
+  readonly base: string | undefined;
+  /** With `anything`, the write replaces whichever revision there is. By default it replaces only `base`. */
+  readonly replaces?: 'anything';
+  /** Undefined for a deletion. */
+  readonly body: Uint8Array | undefined;
+}
+
+export interface DatabaseWritePath {
+  /** Resolves once the edits are durable, with outcomes in their order. */
+  edit(edits: readonly DocumentEdit[], options: DatabaseWriteOptions): Promise<EditOutcome[]>;
+  /** Resolves once the revisions are durable, with outcomes in their order. */
+  insert(revisions: readonly ReplicatedRevision[], options: DatabaseWriteOptions): Promise<EditOutcome[]>;
+  /** Makes all edits or none. Absent where no single node decides on all writes. */
+  transact?(transaction: MultiDocumentTransaction, options: DatabaseWriteOptions): Promise<TransactionOutcome>;
+  purge(request: ReadonlyMap<string, readonly string[]>, options: DatabaseWriteOptions): Promise<PurgeOutcome>;
+  /** Returns the new revision. */
+  writeLocal(write: LocalDocumentUpdate, options: DatabaseWriteOptions): Promise<string>;
+  changeSettings(change: Partial<DatabaseSettings>): Promise<void>;
+  /** @throws TercetError, but never `write_outcome_unknown`, because no document names the content yet */
+  storeBlob(content: BlobContent, bytesMax: number, options: DatabaseWriteOptions): Promise<BlobReference>;
+  /**
+   * Resolves once the last acknowledged write to the document can be read here. Absent or undefined when it can be read
+   * already.
+   * @throws TercetError `not_leader`, `service_unavailable` when this node cannot find out
+   */
+  readable?(id: string): Promise<void> | undefined;
+  /**
+   * Runs work that adds revisions to a document by itself, as settling a conflict does. Absent or undefined when a turn can
+   * do that directly.
+   */
+  rework?(id: string, work: (batch: WriteBatch) => void): Promise<void> | undefined;
+  /** False when another node decides on edits, and this node forwards them. */
+  decidesHere?(): boolean;
+  /**
+   * Resolves once acknowledged writes of these documents, and of all design documents, are committed here. Absent or
+   * undefined when they are committed already.
+   */
+  whenCommitted?(ids: readonly string[]): Promise<void> | undefined;
+  /** Resolves when all writes that were accepted before are durable. */
+  flush(): Promise<void>;
+}

@@ -1,8 +1,0 @@
-/** Tells a node when edits were made. Their ages say this also on a device whose clock is wrong; see document/stamp.ts. */
-
-import type { PushOfferRevision } from './offers.ts';
-
-/** Undefined for a revision of somebody else, whose time is that of a node's clock, and for the end of a side, which must not win. */
-export function editAgeMsOf({ deleted, endsAll, isOwn, ms }: PushOfferRevision, nowMs: number): number | undefined {
-  return isOwn && (endsAll || !deleted) ? nowMs - ms! : undefined;
-}

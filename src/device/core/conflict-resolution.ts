@@ -1,0 +1,43 @@
+/**
+ * Applies the database's rule on a device, by the function that nodes use. A node that merges the same sides makes the same revision.
+ *
+ * A device merges only conflicts in which it has an edit. The others are the business of the nodes and of their authors, and a
+ * thousand devices need not send the same merge.
+ */
+
+import type { Revision } from '../../document/graph/revision.ts';
+import { derivedTombstoneIdOf } from '../../document/graph/tree-projection.ts';
+import type { MergeRevision } from '../../document/merge/conflict-resolution.ts';
+import { parseRevisionHistory } from '../../document/synced-document.ts';
+import {
+  type DeviceDocumentEntry,
+  type DeviceWriteContext,
+  findDocumentVersion,
+  liveLeafVersionsOf,
+} from './document-entry.ts';
+import { addUnsentRevision, buildMergeHistory, decodeUtf8, toResolvableLeaf } from './edits.ts';
+
+export function resolveDeviceConflict(entry: DeviceDocumentEntry, context: DeviceWriteContext): DeviceDocumentEntry {
+  const { digest, merger, rule } = context;
+  const sides = liveLeafVersionsOf(entry);
+  const isConcerned = entry.isParty || sides.some(({ isOwn }) => isOwn);
+  if (!rule || !merger || sides.length < 2 || !isConcerned) return entry;
+  const history = buildMergeHistory(entry, parseRevisionHistory(entry.history), digest);
+  const end = (before: DeviceDocumentEntry, side: Revision) => {
+    const tombstone = { parents: [side], deleted: true, body: '{}' };
+    return addUnsentRevision(before, derivedTombstoneIdOf(side, digest), tombstone, context, {});
+  };
+  const add = (before: DeviceDocumentEntry, { body, marks: fieldVersions, ...merge }: MergeRevision) => {
+    const parents = merge.parents.map((parent) => findDocumentVersion(before, parent)!);
+    const { ms, node, user } = parents[0]!;
+    const more = { marks: fieldVersions, ms, node, user, isOwn: parents.some(({ isOwn }) => isOwn) };
+    return addUnsentRevision(before, merge.revision, { ...merge, body: decodeUtf8(body) }, context, more);
+  };
+  for (const some of rule === 'merge' ? [sides] : rule.candidateSideSetsToMerge(sides)) {
+    const resolution = merger.mergeLeaves({ rule, history, leaves: some.map(toResolvableLeaf) });
+    let next = resolution.kind === 'ended' ? resolution.revisions.reduce(end, entry) : entry;
+    if (resolution.kind === 'merged') next = [resolution.revision, ...(resolution.further ?? [])].reduce(add, entry);
+    if (next !== entry) return resolveDeviceConflict(next, context);
+  }
+  return entry;
+}

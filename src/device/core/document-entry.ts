@@ -1,0 +1,199 @@
+/**
+ * Everything that a device knows of one document. The other files of this folder make one entry from another.
+ *
+ * Invariants:
+ * 1. Every live leaf has a version.
+ * 2. A revision that was made here stays in `unsent` until a node has it, or until it is in `refused`.
+ * 3. The versions from which unsent revisions come are kept: they are the base of a merge, and readers see them after a refusal.
+ */
+
+import { revisionWithAncestors } from '../../document/graph/ancestors.ts';
+import { purgeLeafRevisions, stemRevisionGraph } from '../../document/graph/graph-trimming.ts';
+import { forgetOldMergedBranches, oldBranchCutoffGeneration } from '../../document/graph/old-branches.ts';
+import { type DigestFunction, formatRevisionId, generationOf, type Revision } from '../../document/graph/revision.ts';
+import type { RevisionGraph, RevisionNode } from '../../document/graph/revision-graph.ts';
+import { descendantLeavesOf, revisionPathOf } from '../../document/graph/revision-path.ts';
+import {
+  conflictAncestorOf,
+  formatRevisionHistory,
+  liveLeafRevisionsOf,
+  parseRevisionHistory,
+  type SyncedDocument,
+  type SyncedRevision,
+} from '../../document/synced-document.ts';
+import type { TextMergeRule } from '../../document/text/text-merge-rule.ts';
+import type { FieldMerger } from './field-merger.ts';
+
+export interface DeviceDocumentVersion extends SyncedRevision {
+  readonly isOwn?: boolean | undefined;
+  /** A deletion that left no side here: it was meant for the document, and not for one side of a conflict. */
+  readonly endsAll?: boolean | undefined;
+  /** The draft whose next save may replace it, because no node can know it yet. */
+  readonly draft?: string | undefined;
+  /** The nodes had it once. Others may have it too, so it returns as the same revision or not at all. */
+  readonly isLost?: boolean;
+}
+
+export interface RefusedDocumentVersion extends DeviceDocumentVersion {
+  readonly deleted: boolean;
+  /** The newest ancestor that a node has. */
+  readonly base: Revision | undefined;
+  readonly error: string;
+  readonly reason: string;
+  /** An unsent revision has all of it, and takes its place once a node has answered. */
+  readonly isContinued?: boolean;
+  /** Only of a version that the nodes have lost: its path, with which it can return as the same revision. */
+  readonly history?: string;
+}
+
+export interface DeviceDocumentEntry extends SyncedDocument {
+  readonly versions: readonly DeviceDocumentVersion[];
+  readonly unsent?: readonly Revision[] | undefined;
+  readonly refused?: readonly RefusedDocumentVersion[] | undefined;
+  /** An edit of this device may be part of a conflict: no node has shown it in a document with a single side yet. */
+  readonly isParty?: boolean | undefined;
+  /** The device has to ask a node for the whole document. */
+  readonly isStale?: boolean | undefined;
+  /** The comparison in which a node has confirmed it; see lost-revisions.ts. */
+  readonly comparison?: number | undefined;
+  /** The latest drafts, each with the number of its last save. */
+  readonly saves?: readonly (readonly [draft: string, number: number])[] | undefined;
+  /** The place of its last change on this device. */
+  readonly sequence?: number;
+}
+
+/** The circumstances of a change. */
+export interface DeviceWriteContext {
+  readonly digest: DigestFunction;
+  readonly rule: 'merge' | TextMergeRule | undefined;
+  readonly user: string | undefined;
+  readonly ms: number;
+  /** Differs between all tabs and devices. */
+  readonly writer: string;
+  /** See SyncOpening. */
+  readonly isTimed?: boolean | undefined;
+  /** Undefined while it is not loaded. Edits then have no marks, as those of PouchDB, and the nodes merge them. */
+  readonly merger: FieldMerger | undefined;
+  /** The members of a version in the shape in which the program shows them. */
+  readonly upgradedBodyOf?: ((id: string, version: SyncedRevision) => string) | undefined;
+}
+
+/** As on a node that has the default setting. */
+const revisionsLimit = 1_000;
+/** A device tells no other replica which branches have ended, so it remembers fewer of them than a node. */
+const branchesLimit = 250;
+/** A side that arrives late often comes from one of the last versions. */
+const recentVersions = 3;
+
+export function findDocumentVersion(
+  { versions }: DeviceDocumentEntry,
+  revision: string | undefined,
+): DeviceDocumentVersion | undefined {
+  return versions.find(({ rev }) => rev === revision);
+}
+
+export function liveLeafVersionsOf({ sides, versions }: DeviceDocumentEntry): readonly DeviceDocumentVersion[] {
+  return versions.slice(0, sides);
+}
+
+/** The side on which a person goes on who saw this revision: one that came from it, and the own one if there are several. */
+export function findDescendantLeaf(
+  entry: DeviceDocumentEntry,
+  seen: string | undefined,
+): DeviceDocumentVersion | undefined {
+  const sides = liveLeafVersionsOf(entry);
+  const descendants =
+    sides.length > 1 && seen ? descendantLeavesOf(parseRevisionHistory(entry.history), seen as Revision) : [];
+  const following = sides.filter(({ rev }) => descendants.some(({ revision }) => revision === rev));
+  const choice = following.length > 0 ? following : sides;
+  return choice.find(({ isOwn }) => isOwn) ?? choice[0];
+}
+
+export function hasUnsentRevisions(entry: DeviceDocumentEntry): boolean {
+  return Boolean(entry.unsent?.length);
+}
+
+/** Whether the device has the only copy of an edit. */
+export function hasOnlyCopyOfEdit(entry: DeviceDocumentEntry): boolean {
+  return hasUnsentRevisions(entry) || Boolean(entry.refused?.length);
+}
+
+/** A leaf and its first parents, as a history. */
+export function encodeLeafHistory(graph: RevisionGraph, { deleted, revision }: RevisionNode): string {
+  const { ids, start } = revisionPathOf(graph, revision);
+  return (deleted ? '!' : '') + ids.map((digest, back) => formatRevisionId(start - back, digest)).join(' ');
+}
+
+/** The unsent revisions that a node needs with their content, oldest first. The others are only names in their paths. */
+export function revisionsToSend({ leaves, nodes }: RevisionGraph, { unsent }: DeviceDocumentEntry): RevisionNode[] {
+  const own = new Set(unsent);
+  const needed = new Set(leaves.map(({ revision }) => revision));
+  for (const { parents, revision } of nodes)
+    if (parents.length > 1) for (const each of [revision, ...parents]) needed.add(each);
+  return nodes.filter(({ revision }) => own.has(revision) && needed.has(revision)).reverse();
+}
+
+/** The entry with another graph, and with only the versions that it needs. Of two versions of one revision the later one counts. */
+export function replaceRevisionGraph(entry: DeviceDocumentEntry, grown: RevisionGraph): DeviceDocumentEntry {
+  const known = new Map(entry.versions.map((version) => [version.rev, version]));
+  const own = new Set(entry.unsent);
+  const unreadable = liveLeafRevisionsOf(grown).filter((side) => !known.has(side));
+  const readable = purgeLeafRevisions(grown, unreadable);
+  const horizon = [...own].reduce(
+    (least, revision) => Math.min(least, generationOf(revision) - 2),
+    oldBranchCutoffGeneration(readable, branchesLimit),
+  );
+  const graph = stemRevisionGraph(
+    horizon > 0 ? forgetOldMergedBranches(readable, horizon) : readable,
+    revisionsLimit + own.size,
+  );
+  const sides = liveLeafRevisionsOf(graph);
+  const unsent = graph.nodes.filter(({ revision }) => own.has(revision));
+  const recent = graph.nodes.filter(({ revision }) => sides.length > 0 && known.has(revision));
+  const kept = new Set([
+    // The live leaves come first. The version of a tombstone tells that the deletion was made here.
+    ...graph.leaves.map(({ revision }) => revision),
+    ...conflictAncestorOf(graph),
+    ...unsent.flatMap(({ parents }) => parents.filter((parent) => !own.has(parent))),
+    ...[...revisionsToSend(graph, entry), ...recent.slice(0, recentVersions)].map(({ revision }) => revision),
+  ]);
+  return {
+    ...entry,
+    history: formatRevisionHistory(graph.nodes),
+    sides: sides.length,
+    refused: entry.refused?.filter(({ isContinued }) => !isContinued || unsent.length > 0),
+    versions: [...kept].flatMap((revision) => known.get(revision) ?? []),
+    unsent: unsent.length > 0 ? unsent.map(({ revision }) => revision) : undefined,
+  };
+}
+
+/** Makes revisions unsent that a node had once. */
+export function requeueLostRevisions(entry: DeviceDocumentEntry, revisions: readonly Revision[]): DeviceDocumentEntry {
+  return {
+    ...entry,
+    versions: entry.versions.map((version) =>
+      revisions.includes(version.rev) ? { ...version, isLost: true } : version,
+    ),
+    unsent: [...(entry.unsent ?? []), ...revisions],
+  };
+}
+
+/** The unsent revisions that no node is known to have had. The others are only sent again. */
+export function neverAcknowledgedRevisions({ history, unsent, versions }: DeviceDocumentEntry): Revision[] | undefined {
+  if (!unsent) return undefined;
+  const graph = parseRevisionHistory(history);
+  const taken = versions
+    .filter(({ isLost, rev }) => isLost || !unsent.includes(rev))
+    .map(({ rev }) => revisionWithAncestors(graph, rev));
+  return unsent.filter((revision) => !taken.some((lineage) => lineage.has(revision)));
+}
+
+/** The entry waits for a node to confirm it. No comparison has this number. */
+export function flagEntryUnconfirmed(entry: DeviceDocumentEntry): DeviceDocumentEntry {
+  return { ...entry, isStale: true, comparison: -1 };
+}
+
+/** The entry without the revisions that the nodes have. */
+export function clearEntryRevisions({ id, refused, saves }: DeviceDocumentEntry): DeviceDocumentEntry {
+  return { id, history: '', sides: 0, versions: [], refused, saves };
+}

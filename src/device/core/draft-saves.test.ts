@@ -1,0 +1,27 @@
+import { expect, it } from 'vitest';
+import { portableDigest128 as digest } from '../../client/sha256.ts';
+import { type DeviceDocumentEntry, liveLeafVersionsOf } from './document-entry.ts';
+import { applyDraftSave } from './draft-saves.ts';
+import { createTextMerger } from './text-merger.ts';
+
+it.each([
+  ['tea ham\n', 'tea ham\n', 'tea ham\n\n'],
+  ['tea\n ham', 'tea\n ham', 'tea\n\n ham'],
+  ['hot tea ham\n', 'tea ham\n', 'hot tea ham\n\n'],
+  ['tea ham\neggs', 'tea ham\neggs', 'tea ham\neggs'],
+  ['tea ham roll', 'tea ham\neggs', 'tea ham roll\neggs'],
+])('a plain draft with %j that meets %j during its save has %j', (typed, arrived, both) => {
+  const [merger, rule] = createTextMerger('ann');
+  const context = { digest, merger, rule, ms: 0, user: 'ann', writer: 'ann' };
+  const empty: DeviceDocumentEntry = { id: 'a', history: '', sides: 0, versions: [] };
+  const first = applyDraftSave(empty, { id: 'a', rev: undefined, seen: '{}', wanted: '{"text":"tea ham"}' }, context);
+  const seen = liveLeafVersionsOf(first.entry)[0]!.body;
+  const write = (entry: DeviceDocumentEntry, text: string) =>
+    applyDraftSave(
+      entry,
+      { id: 'a', rev: first.rev, seen, wanted: JSON.stringify({ ...JSON.parse(seen), text }) },
+      context,
+    ).entry;
+  const sides = liveLeafVersionsOf(write(write(first.entry, arrived), typed));
+  expect(sides.map(({ body }) => JSON.parse(body).text)).toEqual([both]);
+});

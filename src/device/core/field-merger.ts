@@ -1,0 +1,20 @@
+/** The code that marks and merges members. A page loads it only for a database with a rule, and for saves. */
+
+import { FieldWriteIdAllocator } from '../../document/merge/edit-field-versions.ts';
+import { mergeConflictingLeaves } from '../../document/merge/merge-leaves.ts';
+import { fieldVersionsForLocalEdit } from '../../document/merge/traced-field-versions.ts';
+
+export interface FieldMerger {
+  readonly mergeLeaves: typeof mergeConflictingLeaves;
+  readonly fieldVersionsForLocalEdit: typeof fieldVersionsForLocalEdit;
+}
+
+/** @param writer differs between all tabs and devices. Without one, the marks have no runs. */
+export function createFieldMerger(writer?: string): FieldMerger {
+  const runs = writer === undefined ? undefined : new FieldWriteIdAllocator(writer);
+  return {
+    mergeLeaves: mergeConflictingLeaves,
+    fieldVersionsForLocalEdit: (history, revision, author) =>
+      fieldVersionsForLocalEdit(history, revision, { ...author, runs }),
+  };
+}

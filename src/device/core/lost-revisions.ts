@@ -1,0 +1,80 @@
+/**
+ * Finds the revisions that a device has and its node lacks: after a restore, in a database that was created again, in a directory
+ * that was put back, or at a replica that has not heard of them yet.
+ *
+ * Each such occasion begins a comparison, and every entry is in doubt until the node has confirmed it. The node sends all its
+ * documents again. For those that differ or do not come, the device asks by id, and then decides on each leaf that the node lacks:
+ *
+ *     purged, outside the selector, or a forgotten deletion   →  it goes
+ *     made on this device                                     →  it is sent again
+ *     made by somebody else                                   →  it stands aside as `lost`, until a node has it or the app decides
+ *
+ * Another person's version is not sent unasked. It would get this person's name, this person may not be allowed to write it, and
+ * the database may have been emptied on purpose.
+ *
+ * Invariants:
+ * 1. An entry without unsent revisions that is not stale, and not in doubt, has the sides that the node last showed.
+ * 2. A live leaf leaves an entry only for a descendant, into `refused`, or because the node has removed it on purpose.
+ */
+
+import { generationOf, type Revision } from '../../document/graph/revision.ts';
+import { buildRevisionGraph, findRevisionNode, type RevisionGraph } from '../../document/graph/revision-graph.ts';
+import { looksLikeDerivedTombstone } from '../../document/graph/tree-projection.ts';
+import {
+  formatRevisionHistory,
+  parseRevisionHistory,
+  type RemovedDocumentInfo,
+  type SyncedDocument,
+} from '../../document/synced-document.ts';
+import {
+  type DeviceDocumentEntry,
+  encodeLeafHistory,
+  findDocumentVersion,
+  replaceRevisionGraph,
+  requeueLostRevisions,
+} from './document-entry.ts';
+import { lastStemmedGeneration } from './pulled-documents.ts';
+
+const loss = { error: 'lost', reason: 'The node does not have this version.' };
+
+/** The entry with only the revisions that the node will get. `receive` then adds those that the node has. */
+export function reconcileLostRevisions(
+  entry: DeviceDocumentEntry,
+  { history, known, purged, sides }: SyncedDocument & RemovedDocumentInfo,
+): DeviceDocumentEntry {
+  const [ours, theirs] = [parseRevisionHistory(entry.history), parseRevisionHistory(history || (known ?? ''))];
+  const stemmed = theirs.nodes.length > 0 ? lastStemmedGeneration(theirs) : 0;
+  const lacks = (revision: Revision) => !findRevisionNode(theirs, revision) && generationOf(revision) > stemmed;
+  const own: Revision[] = [];
+  const refused = [...(entry.refused ?? [])];
+  const isBehindLost = (rev: Revision) => entry.refused?.some(({ history }) => history?.split(' ').includes(rev));
+  for (const leaf of purged === 'yes' ? [] : ours.leaves) {
+    const { deleted, revision: rev } = leaf;
+    if (entry.unsent?.includes(rev) || !lacks(rev) || isBehindLost(rev)) continue;
+    const version = findDocumentVersion(entry, rev);
+    if (version?.isOwn && !purged) own.push(rev);
+    // A deletion matters only while the node shows the document.
+    else if (!deleted || (sides > 0 && !looksLikeDerivedTombstone(rev))) {
+      const history = encodeLeafHistory(ours, leaf);
+      const base = (history.split(' ').slice(1) as Revision[]).find((each) => !lacks(each));
+      refused.push({ rev, body: '{}', ...version, deleted, base, history, ...loss });
+    }
+  }
+  const next = requeueLostRevisions({ ...entry, refused }, own);
+  const graph = pathsOf(ours, new Set(next.unsent), stemmed);
+  return history ? { ...next, history: formatRevisionHistory(graph.nodes) } : replaceRevisionGraph(next, graph);
+}
+
+/** A path names one parent of each ancestor, so a lost merge does not end its other sides at the node. */
+function pathsOf({ nodes }: RevisionGraph, own: ReadonlySet<Revision>, stemmed: number): RevisionGraph {
+  const needed = new Set<Revision | undefined>(own);
+  return buildRevisionGraph(
+    nodes.flatMap((node) => {
+      const { parents, revision } = node;
+      if (generationOf(revision) <= stemmed) return node;
+      if (!needed.has(revision)) return [];
+      needed.add(parents[0]);
+      return own.has(revision) ? node : { ...node, parents: parents.slice(0, 1) };
+    }),
+  );
+}

@@ -1,0 +1,122 @@
+/** Turns a part of an answer of `_sync`, up to a mark, into one change of the replica. */
+
+import { findRevisionNode } from '../../document/graph/revision-graph.ts';
+import {
+  parseRevisionHistory,
+  type RemovedDocumentInfo,
+  type SyncCheckpointLine,
+  type SyncedDocument,
+  type SyncResponseHeader,
+} from '../../document/synced-document.ts';
+import {
+  clearEntryRevisions,
+  type DeviceDocumentEntry,
+  type DeviceWriteContext,
+  flagEntryUnconfirmed,
+  hasUnsentRevisions,
+  liveLeafVersionsOf,
+  neverAcknowledgedRevisions,
+} from './document-entry.ts';
+import { reconcileLostRevisions } from './lost-revisions.ts';
+import type { DeviceReplicaChange, DeviceSyncMetadata, PagedReplicaState } from './pages.ts';
+import { applyPulledDocument } from './pulled-documents.ts';
+
+export interface PulledBatch extends SyncResponseHeader, SyncCheckpointLine {
+  readonly documents: readonly (SyncedDocument & RemovedDocumentInfo)[];
+  /** So many of the first documents were asked for by their ids. */
+  readonly asked: number;
+  /** No pull has come to its end since the tab was opened or the line broke. */
+  readonly isResumed: boolean;
+  readonly isShared?: boolean;
+}
+
+/** Undefined when there is no news. */
+export function replicaChangeFromPull(
+  pages: PagedReplicaState,
+  pulled: PulledBatch,
+  context: DeviceWriteContext,
+): DeviceReplicaChange | undefined {
+  const { anew, asked, documents, end, instance, isTimed, lag, position, rule } = pulled;
+  const { facts } = pages;
+  const isAnother = (facts.instance ?? instance) !== instance;
+  const mayLack = pulled.rewound || pulled.doubted || isAnother;
+  const comparison = mayLack ? (facts.comparison ?? 0) + 1 : facts.comparison;
+  const refillsFrom = anew || mayLack ? facts.sequence : facts.refillsFrom;
+  const changed = new Map<string, DeviceDocumentEntry>();
+  // A new shared database of the same name may have other readers. So nothing of the old one goes there unasked.
+  for (const [id, entry] of isAnother && pulled.isShared ? pages.entries : []) {
+    const unsent = neverAcknowledgedRevisions(entry);
+    const versions = entry.versions.map((each) => ({ ...each, isOwn: unsent?.includes(each.rev) }));
+    changed.set(id, { ...entry, unsent, versions });
+  }
+  for (const [at, document] of documents.entries()) {
+    const before = changed.get(document.id) ?? pages.entry(document.id);
+    // A node that lags cannot tell that a version is lost, so the entry stays stale.
+    if (lag && at < asked && !document.history) continue;
+    const entry = (at < asked && !lag ? applyRequestedDocument : applyFeedDocument)(
+      before,
+      document,
+      comparison,
+      context,
+    );
+    const isChanged = refillsFrom !== undefined || JSON.stringify(entry) !== JSON.stringify(before);
+    if (isChanged && (entry.history || entry.isStale || before.history || before.isStale)) changed.set(entry.id, entry);
+  }
+  const takenFrom = pulled.isResumed ? facts.takenFrom : undefined;
+  if (end === 'all' && (refillsFrom || takenFrom !== undefined))
+    for (const [id, stored] of pages.entries) {
+      const entry = changed.get(id) ?? stored;
+      if (!entry.history) continue;
+      const isLeftOver = entry === stored && stored.sequence! <= refillsFrom!;
+      const isUnproven = stored.sequence! > takenFrom! && entry.versions.some(({ isOwn }) => isOwn);
+      if (isUnproven || (refillsFrom && entry.comparison !== comparison)) changed.set(id, flagEntryUnconfirmed(entry));
+      else if (isLeftOver)
+        changed.set(id, hasUnsentRevisions(entry) ? { ...entry, isStale: true } : clearEntryRevisions(entry));
+    }
+  const isSame =
+    position === facts.position && rule === facts.rule && isTimed === facts.isTimed && facts.takenFrom === undefined;
+  if (changed.size === 0 && isSame) return undefined;
+  const progress = end === 'all' ? { isFilled: true, refillsFrom: undefined, takenFrom: undefined } : { refillsFrom };
+  return {
+    entries: [...changed.values()],
+    facts: { instance, isTimed, position, rule, comparison, ...progress },
+  };
+}
+
+/** The facts that are stored with a node's answer to a push. */
+export function syncMetadataAfterPush({ facts }: PagedReplicaState): Partial<DeviceSyncMetadata> {
+  return { takenFrom: facts.takenFrom ?? facts.sequence };
+}
+
+/** A document of the feed. When it differs from the entry, only an answer by id tells why. */
+function applyFeedDocument(
+  entry: DeviceDocumentEntry,
+  document: SyncedDocument,
+  comparison: DeviceSyncMetadata['comparison'],
+  context: DeviceWriteContext,
+): DeviceDocumentEntry {
+  if (entry.history && entry.comparison !== comparison) {
+    const theirs = parseRevisionHistory(document.history);
+    if (parseRevisionHistory(entry.history).leaves.some(({ revision }) => !findRevisionNode(theirs, revision)))
+      return flagEntryUnconfirmed(entry);
+  }
+  const next = applyPulledDocument(entry, document, context);
+  const sidesOf = (each: DeviceDocumentEntry) => String(liveLeafVersionsOf(each).map(({ rev }) => rev));
+  if (next.isStale || (!hasUnsentRevisions(next) && sidesOf(next) !== sidesOf(document)))
+    return { ...next, isStale: true };
+  return next.comparison === comparison ? next : { ...next, comparison };
+}
+
+function applyRequestedDocument(
+  entry: DeviceDocumentEntry,
+  answer: SyncedDocument & RemovedDocumentInfo,
+  comparison: DeviceSyncMetadata['comparison'],
+  context: DeviceWriteContext,
+): DeviceDocumentEntry {
+  const { known, purged, ...document } = answer;
+  const mayLack = entry.comparison !== comparison || purged === 'yes' || known === '';
+  return {
+    ...applyPulledDocument(mayLack ? reconcileLostRevisions(entry, answer) : entry, document, context),
+    comparison,
+  };
+}

@@ -1,0 +1,98 @@
+/**
+ * Joins what a node says of a document with what the device knows. It is a union, so a node that lags behind takes nothing away.
+ * A short history that does not reach the device's own would look like a conflict: the entry then becomes stale, and waits for all.
+ */
+
+import { revisionWithAncestors } from '../../document/graph/ancestors.ts';
+import { purgeLeafRevisions } from '../../document/graph/graph-trimming.ts';
+import { generationOf, type Revision } from '../../document/graph/revision.ts';
+import {
+  findRevisionNode,
+  isLeafRevision,
+  type RevisionGraph,
+  unionRevisionGraphs,
+} from '../../document/graph/revision-graph.ts';
+import { liveLeafRevisionsOf, parseRevisionHistory, type SyncedDocument } from '../../document/synced-document.ts';
+import { resolveDeviceConflict } from './conflict-resolution.ts';
+import {
+  clearEntryRevisions,
+  type DeviceDocumentEntry,
+  type DeviceDocumentVersion,
+  type DeviceWriteContext,
+  findDocumentVersion,
+  hasUnsentRevisions,
+  replaceRevisionGraph,
+} from './document-entry.ts';
+
+export function applyPulledDocument(
+  entry: DeviceDocumentEntry,
+  pulled: SyncedDocument,
+  context: DeviceWriteContext,
+): DeviceDocumentEntry {
+  const { cut, history } = pulled;
+  if (history === '') return hasUnsentRevisions(entry) ? { ...entry, isStale: true } : clearEntryRevisions(entry);
+  if (entry.sequence === undefined && entry.history === '' && !cut) return pulled;
+  const theirs = parseRevisionHistory(history);
+  const joined = unionRevisionGraphs(parseRevisionHistory(entry.history), theirs);
+  const unknownThere = liveLeafRevisionsOf(joined).filter(
+    (side) => !findRevisionNode(theirs, side) && !entry.unsent?.includes(side),
+  );
+  const outOfReach = unknownThere.filter((side) => generationOf(side) <= (cut ?? lastStemmedGeneration(theirs)));
+  const hasGap = () => theirs.nodes.some(({ parents }) => parents.some((parent) => !findRevisionNode(joined, parent)));
+  if (cut && (outOfReach.length > 0 || hasGap())) return { ...entry, isStale: true };
+  // The log of a single-leader database takes a merge first, and the ends of its sides afterwards.
+  const isThere = (revision: Revision) =>
+    findRevisionNode(theirs, revision) &&
+    !findRevisionNode(joined, revision)?.parents.some((parent) => isLeafRevision(theirs, parent));
+  const next = {
+    ...entry,
+    versions: joinedVersions(entry, pulled, theirs),
+    unsent: entry.unsent?.filter((revision) => !isThere(revision)),
+    refused: entry.refused?.filter(({ rev }) => !findRevisionNode(theirs, rev)),
+    isStale: cut ? entry.isStale : undefined,
+  };
+  const known = replaceRevisionGraph(next, purgeLeafRevisions(joined, outOfReach));
+  const isOver = known.sides < 2 && pulled.sides < 2 && unknownThere.length === 0 && !hasUnsentRevisions(known);
+  return resolveDeviceConflict(isOver ? { ...known, isParty: undefined } : known, context);
+}
+
+/** The generations that the node has forgotten. An old leaf that it does not name is among the winner's ancestors. */
+export function lastStemmedGeneration(graph: RevisionGraph): number {
+  const known = revisionWithAncestors(graph, graph.leaves[0]!.revision);
+  return generationOf(graph.nodes.findLast(({ revision }) => known.has(revision))!.revision) - 1;
+}
+
+function joinedVersions(
+  entry: DeviceDocumentEntry,
+  { versions }: SyncedDocument,
+  theirs: RevisionGraph,
+): DeviceDocumentVersion[] {
+  // A node knows an attachment by a digest that it computes itself. With this digest the content need not be sent again.
+  const stubs = versions.flatMap(({ attachments = [] }) => attachments);
+  const held = entry.versions.map((version) => ({
+    ...version,
+    draft: findRevisionNode(theirs, version.rev) ? undefined : version.draft,
+    attachments: version.attachments?.map(
+      (own) => stubs.find(({ blob, name }) => blob === own.blob && name === own.name) ?? own,
+    ),
+  }));
+  return [...held, ...versions.filter(({ rev }) => !findDocumentVersion(entry, rev))];
+}
+
+/** Joins an entry of another replica on this device. Its unsent revisions stay unsent, unless they are known here. */
+export function importDocumentEntry(entry: DeviceDocumentEntry, other: DeviceDocumentEntry): DeviceDocumentEntry {
+  const ours = parseRevisionHistory(entry.history);
+  const isNew = (revision: Revision) =>
+    !findRevisionNode(ours, revision) && !entry.refused?.some(({ rev }) => rev === revision);
+  const theirs = parseRevisionHistory(other.history);
+  const next = {
+    ...entry,
+    versions: [...other.versions, ...entry.versions],
+    unsent: [...(entry.unsent ?? []), ...(other.unsent?.filter(isNew) ?? [])],
+    refused: [...(entry.refused ?? []), ...(other.refused?.filter(({ rev }) => isNew(rev)) ?? [])],
+  };
+  return replaceRevisionGraph(
+    next,
+    theirs.leaves.some(({ revision }) => isNew(revision)) ? unionRevisionGraphs(ours, theirs) : ours,
+  );
+}

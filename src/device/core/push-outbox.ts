@@ -1,0 +1,116 @@
+/**
+ * Chooses the edits for a request, so that no edit waits for another one's trouble.
+ *
+ * Small edits that have not failed go in front, oldest first. All others go aside, beside the pulls and pushes in front: large ones
+ * alone, and failed ones after a pause. When a whole request fails, one of its documents may be the cause. They then go in halves,
+ * until each has passed or has failed alone.
+ */
+
+import { type DeviceDocumentEntry, hasUnsentRevisions } from './document-entry.ts';
+import { estimateEntryLength } from './pages.ts';
+import type { PushOffer, PushRefusal } from './push-offers.ts';
+import { syncBackOffMs } from './sync-schedule.ts';
+
+interface Delay extends PushRefusal {
+  readonly id: string;
+  /** A later edit may have mended the cause, and goes in front. */
+  readonly key: string;
+  /** The greatest number of documents in its next request. */
+  readonly rowsMax: number;
+  /** It failed with others, and goes again without a pause. */
+  readonly isSuspect: boolean;
+}
+
+const documentsMax = 1_000;
+const lengthMax = 500_000;
+const foregroundLengthMax = 2_000_000;
+/** A browser has six connections to a host. */
+const backgroundRequestsMax = 2;
+
+/** Stands for the unsent revisions of a document. */
+export function unsentRevisionsKey({ id, unsent }: DeviceDocumentEntry | PushOffer): string {
+  return `${unsent} ${id}`;
+}
+
+export class PushOutbox {
+  /** The oldest failure first. */
+  readonly delays = new Map<string, Delay>();
+  /** The ids of each request that is on its way aside. */
+  readonly background = new Set<readonly string[]>();
+  restsUntilMs = 0;
+  #failures = 0;
+
+  /** The entries of the next request in front, and of the next one aside. */
+  next(
+    entries: readonly DeviceDocumentEntry[],
+    ms: number,
+  ): [front: DeviceDocumentEntry[], aside: DeviceDocumentEntry[]] {
+    const inFlight = new Set([...this.background].flat());
+    const fresh = new Map(
+      entries.filter((entry) => hasUnsentRevisions(entry) && !inFlight.has(entry.id)).map((entry) => [entry.id, entry]),
+    );
+    const due: DeviceDocumentEntry[] = [];
+    let rowsMax = documentsMax;
+    for (const { id, key, ...delay } of this.delays.values()) {
+      const entry = fresh.get(id);
+      if (!entry && !inFlight.has(id)) this.delays.delete(id);
+      if (!entry || unsentRevisionsKey(entry) !== key) continue;
+      fresh.delete(id);
+      if (!delay.isSuspect && ms < this.restsUntilMs) continue;
+      if (due.length < Math.min(rowsMax, delay.rowsMax)) {
+        due.push(entry);
+        rowsMax = Math.min(rowsMax, delay.rowsMax);
+      }
+    }
+    const oldestFirst = [...fresh.values()].sort((a, b) => a.sequence! - b.sequence!);
+    const large = oldestFirst.find((entry) => offerBytesOf(entry) > foregroundLengthMax);
+    const foreground = oldestFirst.filter((entry) => offerBytesOf(entry) <= foregroundLengthMax);
+    return [
+      takeBatch(foreground),
+      this.background.size >= backgroundRequestsMax ? [] : large ? [large] : takeBatch(due),
+    ];
+  }
+
+  /** @param isWhole the request has failed, and not a row of its answer */
+  failed(offers: readonly PushOffer[], { error, reason }: PushRefusal, isWhole: boolean): void {
+    const rowsMax = isWhole ? Math.ceil(offers.length / 2) : documentsMax;
+    for (const offer of offers) {
+      const { id } = offer;
+      this.delays.delete(id);
+      this.delays.set(id, {
+        id,
+        error,
+        reason,
+        key: unsentRevisionsKey(offer),
+        rowsMax,
+        isSuspect: isWhole && offers.length > 1,
+      });
+    }
+  }
+
+  /** A request has ended. A deletion in it may have made room in a full database. */
+  ended(offers: readonly PushOffer[], ms: number): void {
+    const hasFailed = offers.some(({ id }) => this.delays.get(id)?.isSuspect === false);
+    if (hasFailed && ms >= this.restsUntilMs) this.restsUntilMs = ms + syncBackOffMs(this.#failures++);
+    const hasDeleted = !hasFailed && offers.some(({ revisions }) => revisions.some(({ deleted }) => deleted));
+    if (hasDeleted || this.delays.size === 0) this.restsUntilMs = this.#failures = 0;
+  }
+}
+
+/** Deletions always go along, because they make room in a full database. */
+function takeBatch(entries: readonly DeviceDocumentEntry[]): DeviceDocumentEntry[] {
+  let length = 0;
+  return entries.slice(0, documentsMax).filter((entry) => {
+    const fits = length === 0 || length + offerBytesOf(entry) < lengthMax;
+    length += offerBytesOf(entry);
+    return fits || !entry.sides;
+  });
+}
+
+/** About the bytes of its offer. */
+function offerBytesOf(entry: DeviceDocumentEntry): number {
+  const stubs = entry.versions.flatMap(({ attachments = [] }) => attachments);
+  // An attachment has no `revpos` until a node has shown it.
+  const contents = new Map(stubs.map(({ blob, length, revpos }) => [blob, revpos ? 0 : length]));
+  return [...contents.values()].reduce((sum, length) => sum + length, estimateEntryLength(entry));
+}

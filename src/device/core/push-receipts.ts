@@ -1,0 +1,59 @@
+/**
+ * The revisions that the present node took in its last minute of writes. It may fail before it has passed them on, so the device
+ * offers them to the next node, too. And while the device stays, that node needs no path beyond them.
+ */
+
+import { type Revision, revisionDigestOf } from '../../document/graph/revision.ts';
+import type { DeviceReplicaChange, PagedReplicaState } from './pages.ts';
+import { type PushOffer, requeuePushedRevisions } from './push-offers.ts';
+
+const keptMs = 60_000;
+const revisionsMax = 100;
+/** Behind one address there may be several nodes, of which one lags a little. */
+const spareAncestors = 100;
+
+export class PushReceipts {
+  #node: string | undefined;
+  readonly #acknowledged = new Map<string, { readonly revisions: readonly Revision[]; readonly ms: number }>();
+
+  add(offers: readonly PushOffer[], ms: number): void {
+    const all = this.#acknowledged;
+    for (const { id, revisions } of offers) {
+      const earlier = all.get(id)?.revisions.slice(-revisionsMax) ?? [];
+      all.delete(id);
+      all.set(id, { revisions: [...earlier, ...revisions.map(({ rev }) => rev)], ms });
+    }
+    for (const [id, receipt] of all) {
+      if (receipt.ms > ms - keptMs) break;
+      all.delete(id);
+    }
+  }
+
+  /** The change that is due before {@link moveTo} this node, if there is one. */
+  resend(node: string | undefined): ((pages: PagedReplicaState) => DeviceReplicaChange) | undefined {
+    if (node === this.#node || this.#acknowledged.size === 0) return undefined;
+    return (pages) => ({
+      entries: [...this.#acknowledged].map(([id, { revisions }]) => requeuePushedRevisions(pages.entry(id), revisions)),
+    });
+  }
+
+  /** The line broke. The node may come back with less than it took, and another one may answer at its address. */
+  forgetNode(): void {
+    this.#node = undefined;
+  }
+
+  moveTo(node: string | undefined): void {
+    if (node !== this.#node) this.#acknowledged.clear();
+    this.#node = node;
+  }
+
+  shortened(offer: PushOffer): PushOffer {
+    const known = this.#acknowledged.get(offer.id)?.revisions.at(-1);
+    const revisions = offer.revisions.map((revision) => {
+      const { ids, start } = revision.path;
+      const at = known ? ids.indexOf(revisionDigestOf(known)) : -1;
+      return at < 0 ? revision : { ...revision, path: { start, ids: ids.slice(0, at + spareAncestors) } };
+    });
+    return { ...offer, revisions };
+  }
+}

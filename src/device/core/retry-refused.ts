@@ -1,0 +1,30 @@
+/** Brings back a version that stands aside: a node has refused it, or has lost it. */
+
+import type { Revision } from '../../document/graph/revision.ts';
+import { resolveDeviceConflict } from './conflict-resolution.ts';
+import type { DeviceDocumentEntry, DeviceWriteContext } from './document-entry.ts';
+import { applyDeviceEdit } from './edits.ts';
+import { importDocumentEntry } from './pulled-documents.ts';
+import { dismissRefusedVersion } from './push-offers.ts';
+
+export function retryRefusedVersion(
+  entry: DeviceDocumentEntry,
+  rev: Revision,
+  context: DeviceWriteContext,
+): DeviceDocumentEntry {
+  const refused = entry.refused?.find((each) => each.rev === rev);
+  if (!refused) return entry;
+  const rest = dismissRefusedVersion(entry, rev);
+  const { base, history, ...version } = refused;
+  // A lost revision keeps its id, so several devices can bring it back without a conflict.
+  const again = history
+    ? importDocumentEntry(rest, {
+        id: entry.id,
+        history,
+        sides: 0,
+        versions: [{ ...version, isOwn: true, isLost: true }],
+        unsent: [rev],
+      })
+    : applyDeviceEdit(rest, { ...refused, parents: base ? [base] : [] }, context).entry;
+  return resolveDeviceConflict(again, context);
+}

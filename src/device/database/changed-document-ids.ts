@@ -1,0 +1,41 @@
+/** Loops that go on when the replica changes. */
+
+import type { Call } from '../../client/client-types.ts';
+import { checkCallOptions } from '../../client/options.ts';
+import { onAbort } from '../../client/waiting.ts';
+import type { PagedReplicaState } from '../core/pages.ts';
+import type { OpenDeviceDatabase } from './open-device-database.ts';
+
+/** Gives all ids, and from then on those that have changed since the loop last asked. */
+export async function* watchChangedDocumentIds<Body>(
+  database: OpenDeviceDatabase<Body>,
+  call: Call,
+): AsyncIterable<readonly [PagedReplicaState, Iterable<string>]> {
+  checkCallOptions(call);
+  database.checkNotDisposed();
+  const { signal } = call;
+  let changed: Set<string> | undefined;
+  let wake = () => {};
+  const stop = database.subscribe((ids) => {
+    for (const id of ids) changed?.add(id);
+    wake();
+  });
+  const release = onAbort(signal, () => wake());
+  try {
+    while (!signal?.aborted && !database.isClosed) {
+      if (changed?.size === 0) {
+        await new Promise<void>((resolve) => {
+          wake = resolve;
+        });
+        continue;
+      }
+      const { pages } = await database.loaded();
+      const ids = changed ?? [...pages.entries.keys()];
+      changed = new Set();
+      yield [pages, ids];
+    }
+  } finally {
+    stop();
+    release();
+  }
+}

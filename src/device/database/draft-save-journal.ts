@@ -1,0 +1,31 @@
+/** Saves of drafts that could not wait for the replica, because the tab was closing or the device was full. Other tabs take them up. */
+
+import type { DraftSave } from '../core/draft-saves.ts';
+import type { DeviceReplica } from '../storage/device-replica.ts';
+
+export function journalDraftSaves({ options, space }: DeviceReplica, draft: string, saves: readonly DraftSave[]): void {
+  try {
+    options.storage.notes.set(`saves ${space}${draft}`, saves.length > 0 ? JSON.stringify(saves) : undefined);
+  } catch (error) {
+    options.onFault(error);
+  }
+}
+
+/** The saves of each draft, with a function that removes them from the notes unless they have changed. */
+export function* readJournaledDraftSaves({
+  options,
+  space,
+}: DeviceReplica): Iterable<readonly [DraftSave[], () => void]> {
+  const { notes } = options.storage;
+  for (const key of [...notes.keys()]) {
+    const text = key.startsWith(`saves ${space}`) && notes.get(key);
+    if (text) yield [JSON.parse(text), () => notes.get(key) === text && notes.set(key, undefined)];
+  }
+}
+
+export async function replayJournaledDraftSaves(replica: DeviceReplica): Promise<void> {
+  for (const [saves, remove] of readJournaledDraftSaves(replica)) {
+    await replica.saveAll(saves);
+    remove();
+  }
+}

@@ -1,0 +1,42 @@
+/** Takes over the revisions of another replica, such as a PouchDB. */
+
+import { parseRevision, type Revision } from '../../document/graph/revision.ts';
+import { resolveDeviceConflict } from '../core/conflict-resolution.ts';
+import type { DeviceDocumentEntry } from '../core/document-entry.ts';
+import { importDocumentEntry } from '../core/pulled-documents.ts';
+import type { ForeignRevision } from '../ports/device-types.ts';
+import type { DeviceReplica } from '../storage/device-replica.ts';
+import { parseDocumentWrite, storeAttachmentContents } from './writes.ts';
+
+export async function importForeignRevisions(
+  replica: DeviceReplica,
+  revisions: readonly ForeignRevision[],
+  isOwn: boolean,
+): Promise<void> {
+  const others: DeviceDocumentEntry[] = [];
+  for (const revision of revisions) {
+    const incoming = parseDocumentWrite(revision);
+    const { body, deleted, id } = incoming;
+    const { _rev, _revisions } = revision;
+    const path = (_revisions?.ids.map((digest, back) => `${_revisions.start - back}-${digest}`) ?? [
+      _rev,
+    ]) as Revision[];
+    const attachments = await storeAttachmentContents(replica, incoming);
+    if (path[0] !== _rev || !path.every(parseRevision) || attachments.length < incoming.attachments.length)
+      throw new TypeError(`"${id}" needs a history and its attachments.`);
+    const versions = [{ rev: path[0], body, attachments, isOwn }];
+    others.push({
+      id,
+      history: (deleted ? '!' : '') + path.join(' '),
+      sides: Number(!deleted),
+      versions,
+      unsent: isOwn ? path : [],
+    });
+  }
+  await replica.change((pages, context) => {
+    const changed = new Map<string, DeviceDocumentEntry>();
+    for (const other of others)
+      changed.set(other.id, importDocumentEntry(changed.get(other.id) ?? pages.entry(other.id), other));
+    return { entries: [...changed.values()].map((entry) => resolveDeviceConflict(entry, context)) };
+  });
+}

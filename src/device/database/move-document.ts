@@ -1,0 +1,84 @@
+/** Moves a document to another database. The original goes only when a node has taken the copy, so no failure loses both. */
+
+import { ConflictError, invalidCallError, RequestError } from '../../client/client-errors.ts';
+import type { Call } from '../../client/client-types.ts';
+import { checkCallOptions } from '../../client/options.ts';
+import type { Revision } from '../../document/graph/revision.ts';
+import { parseStoredJson } from '../../document/json/stored-json.ts';
+import type { SyncedRevision } from '../../document/synced-document.ts';
+import { liveLeafVersionsOf } from '../core/document-entry.ts';
+import { canonicalBodyOf } from '../core/edits.ts';
+import { loadAttachmentContent } from '../sync/attachment-contents.ts';
+import { checkDeviceDocumentId } from './input-checks.ts';
+import type { DeviceComponents, OpenDeviceDatabase } from './open-device-database.ts';
+import { type IncomingDocumentWrite, writeDeviceDocuments } from './writes.ts';
+
+interface Move {
+  readonly id: string;
+  readonly from: OpenDeviceDatabase<unknown>;
+  /** What `database` has given the program. */
+  readonly target: unknown;
+  readonly opened: DeviceComponents['opened'];
+}
+
+export async function moveDocumentToDatabase({ from, id, opened, target }: Move, call: Call): Promise<void> {
+  checkDeviceDocumentId(id);
+  checkCallOptions(call);
+  const [to, calls] = [...opened].find(([, each]) => each === target) ?? [];
+  if (!to || !calls || to === from) throw invalidCallError('The target must be another open database of this device.');
+  const [storeCopy, storeDeletion] = [to.writer(), from.writer()];
+  const [source, replica] = [await from.loaded(), await to.loaded()];
+  // The target may have this id at the nodes.
+  await calls.synced(call);
+  for (let copied: Revision | undefined; ; ) {
+    await Promise.all([...from.flushes].map((flush) => flush()));
+    const [original, ...others] = liveLeafVersionsOf(source.pages.entry(id));
+    if (!original) throw new RequestError(404, 'not_found', `There is no "${id}".`, 'did_not_happen');
+    if (others.length > 0) throw conflict(`Resolve the conflict of "${id}" first.`);
+    const [present] = liveLeafVersionsOf(replica.pages.entry(id));
+    // An equal document is the copy of a move that broke off.
+    if (present && contentFingerprint(present) === contentFingerprint(original)) copied = present.rev;
+    else {
+      const body = presentBody(original);
+      await to.check(body);
+      const attachments: IncomingDocumentWrite['attachments'][number][] = [];
+      for (const stub of original.attachments ?? []) {
+        const data = await loadAttachmentContent(from.link, id, stub, call);
+        attachments.push([stub.name, { content_type: stub.contentType, data }]);
+      }
+      const [written] = await storeCopy(() =>
+        writeDeviceDocuments(replica, [{ id, base: copied, body, deleted: false, attachments }]),
+      );
+      if ('failure' in written!) throw conflict(`The target has another "${id}".`);
+      copied = written!.rev as Revision;
+    }
+    await calls.sent(call);
+    const refused = calls.sync.refused.find((each) => each.id === id && each.rev === copied);
+    if (refused) {
+      await calls.dismiss(refused);
+      throw new RequestError(403, refused.error, refused.reason, 'did_not_happen');
+    }
+    // A sign-out or a removal may have emptied the target meanwhile.
+    if (to.link.replica !== replica || replica.pages.entry(id).sides === 0)
+      throw conflict(`The target has lost the copy of "${id}".`);
+    await Promise.all([...from.flushes].map((flush) => flush()));
+    const deletion = { id, base: original.rev, body: '{}', deleted: true, attachments: [] };
+    // It fails if the original has changed meanwhile, and the next round copies that change.
+    if ('rev' in (await storeDeletion(() => writeDeviceDocuments(source, [deletion])))[0]!) return;
+  }
+}
+
+/** The state of a shared text has all deleted words, which the readers of the target must not see. */
+function presentBody({ body }: SyncedRevision): string {
+  const fields = parseStoredJson(body);
+  return typeof fields.text === 'string' ? canonicalBodyOf({ ...fields, yjs: undefined }) : body;
+}
+
+function contentFingerprint(version: SyncedRevision): string {
+  const files = version.attachments?.map(({ blob, name }) => `${blob} ${name}`) ?? [];
+  return JSON.stringify([presentBody(version), files.sort()]);
+}
+
+function conflict(reason: string): ConflictError {
+  return new ConflictError(409, 'conflict', reason, 'did_not_happen');
+}

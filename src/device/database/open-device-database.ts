@@ -1,0 +1,321 @@
+/** A database that a program has opened: the replica of the present user, its sync, and the documents as readers see them. */
+
+import { invalidCallError, NoAnswerError, RequestError } from '../../client/client-errors.ts';
+import type { Doc } from '../../client/client-types.ts';
+import { checkBySchema } from '../../client/schema.ts';
+import { anonymousCreatorHash, parseSharedDatabaseName } from '../../client/shared-database-names.ts';
+import { databaseUrlPath } from '../../client/url-paths.ts';
+import { onAbort } from '../../client/waiting.ts';
+import type { SyncedRevision } from '../../document/synced-document.ts';
+import { hasUnsentRevisions, type RefusedDocumentVersion } from '../core/document-entry.ts';
+import { unsentRevisionsKey } from '../core/push-outbox.ts';
+import type { retryRefusedVersion } from '../core/retry-refused.ts';
+import { onWindowEvents } from '../ports/browser.ts';
+import { ChangeEmitter } from '../ports/change-emitter.ts';
+import type { DatabaseOptions, DeviceDatabase, Refused, SyncStatus } from '../ports/device-types.ts';
+import { StorageFullError } from '../ports/storage.ts';
+import { DeviceReplica, type DeviceReplicaOptions } from '../storage/device-replica.ts';
+import { clearDeviceReplica, transferAnonymousEdits } from '../storage/signed-in-user.ts';
+import type { DeviceHttpClient } from '../sync/device-http-client.ts';
+import type { DeviceSyncLink, LazySyncCode } from '../sync/sync-link.ts';
+import { notSignedInFailure, type SyncLoopStatus, startSyncLoop } from '../sync/sync-loop.ts';
+import type { BrowserTabCoordinator } from '../sync/tab-coordinator.ts';
+import type { followDeviceChanges } from './changes.ts';
+import type { compileDeviceQuery } from './compiled-query.ts';
+import type { followDeviceConflicts } from './conflicts.ts';
+import { replayJournaledDraftSaves } from './draft-save-journal.ts';
+import type { importForeignRevisions } from './foreign-revisions.ts';
+import { serializeCheckedBody } from './input-checks.ts';
+import { claimAnonymousDatabase, createDatabaseIfPending, databaseNameForUser } from './pending-databases.ts';
+import type { DeviceDatabaseSharing } from './sharing.ts';
+
+/** The parts that all databases of a device share. */
+export interface DeviceComponents extends Omit<DeviceReplicaOptions, 'database' | 'user'> {
+  readonly nodes: DeviceHttpClient;
+  readonly tabs: BrowserTabCoordinator;
+  /** The open databases of this tab, each with the object that the program has. */
+  readonly opened: Map<OpenDeviceDatabase<unknown>, DeviceDatabase<object>>;
+  readonly onDemand: () => Promise<LazyDeviceCode>;
+  readonly sharing: () => Promise<DeviceDatabaseSharing>;
+}
+
+/** See on-demand.ts. */
+export interface LazyDeviceCode extends LazySyncCode {
+  readonly importForeignRevisions: typeof importForeignRevisions;
+  readonly followDeviceChanges: typeof followDeviceChanges;
+  readonly followDeviceConflicts: typeof followDeviceConflicts;
+  readonly compileDeviceQuery: typeof compileDeviceQuery;
+  readonly retryRefusedVersion: typeof retryRefusedVersion;
+  readonly DeviceDatabaseSharing: typeof DeviceDatabaseSharing;
+}
+
+export type DeviceWriteRunner = <Result>(write: (replica: DeviceReplica) => Promise<Result>) => Promise<Result>;
+
+export function signedOutError(outcome: RequestError['writeOutcome']): RequestError {
+  return new RequestError(401, 'unauthorized', 'Signed out.', outcome);
+}
+
+/** Listeners hear the ids that have changed, which are none when only the status has. */
+export class OpenDeviceDatabase<Body> extends ChangeEmitter<readonly string[]> {
+  /** Save the open drafts, and wait for the writes that are being stored. */
+  readonly flushes = new Set<() => Promise<unknown>>();
+  readonly onDemand: DeviceComponents['onDemand'];
+  readonly sharing: DeviceComponents['sharing'];
+  /** As the program gave it. */
+  readonly givenName: string;
+  /** At the nodes, for the present user. */
+  name!: string;
+  link!: DeviceSyncLink;
+  isClosed = false;
+  readonly #components: DeviceComponents;
+  readonly #options: DatabaseOptions<Body>;
+  readonly #refused = new WeakMap<RefusedDocumentVersion, Refused<Body>>();
+  #isDisposed = false;
+  #loopStatus!: SyncLoopStatus;
+  #loading: Promise<void> | undefined;
+  #running: AbortController | undefined;
+
+  constructor(components: DeviceComponents, name: string, options: DatabaseOptions<Body>) {
+    super();
+    this.#components = components;
+    this.onDemand = components.onDemand;
+    this.sharing = components.sharing;
+    this.givenName = name;
+    this.#options = options;
+    this.start();
+  }
+
+  /** Begins again, for the present user. */
+  start(): void {
+    const { nodes, onFault, tabs } = this.#components;
+    this.name = databaseNameForUser(nodes.user, this.givenName);
+    const former: DeviceReplica | undefined = this.link?.replica;
+    const replica = former && former.options.user === nodes.user ? former : this.#replicaOf(nodes.user);
+    this.#running?.abort();
+    this.#running = new AbortController();
+    const { signal } = this.#running;
+    this.link = {
+      ...this.#options,
+      replica,
+      nodes,
+      signal,
+      onDemand: this.onDemand,
+      createIfNew:
+        parseSharedDatabaseName(this.name) && (() => createDatabaseIfPending({ ...replica.options, nodes, signal })),
+      path: databaseUrlPath(this.name),
+    };
+    const catchUp = () => replica.catchUp().catch(onFault);
+    onAbort(
+      signal,
+      replica.subscribe((ids) => this.notify(ids)),
+    );
+    onAbort(
+      signal,
+      tabs.subscribe(({ kind, space }) => kind === 'written' && space === replica.space && catchUp()),
+    );
+    onWindowEvents(['pageshow', 'visibilitychange'], signal, () =>
+      catchUp()
+        .then(() => replayJournaledDraftSaves(replica))
+        .catch(onFault),
+    );
+    this.#loopStatus = { state: 'connecting' };
+    this.#loading = undefined;
+    this.loaded().catch(onFault);
+    this.notify([...(former?.pages.entries.keys() ?? [])]);
+  }
+
+  /** Ends the sync and the live queries. Reads and writes go on, as they do on a closed device. */
+  close(): void {
+    this.isClosed = true;
+    this.#running?.abort();
+    this.notify([]);
+  }
+
+  /** Closes it and refuses further calls, because the device may open another object on the same replica. */
+  dispose(): void {
+    this.#isDisposed = true;
+    this.#loopStatus = { state: 'offline', reason: 'closed' };
+    this.close();
+  }
+
+  /** @throws RequestError 400 `closed` */
+  checkNotDisposed(): void {
+    if (this.#isDisposed) throw invalidCallError('The database is closed.', 'closed');
+  }
+
+  async forget(): Promise<void> {
+    this.checkNotDisposed();
+    const { replica } = this.link;
+    const { notes } = this.#components.storage;
+    this.dispose();
+    // A later write would bring its document back. Loading writes too, when it takes up edits.
+    await Promise.allSettled([this.#loading, ...[...this.flushes].map((flush) => flush())]);
+    await clearDeviceReplica(replica, () => false);
+    for (const key of [...notes.keys()]) if (key.includes(replica.space)) notes.set(key, undefined);
+  }
+
+  /** The present replica, once it is in memory. After a failure the next call tries again. */
+  async loaded(): Promise<DeviceReplica> {
+    this.checkNotDisposed();
+    const { link } = this;
+    this.#loading ??= this.#load(link).catch((error) => {
+      this.#loading = undefined;
+      this.#setLoopStatus({ state: 'offline', reason: error.message });
+      throw error;
+    });
+    await this.#loading;
+    return link === this.link ? link.replica : this.loaded();
+  }
+
+  /**
+   * Gives the function by which a call stores its write, for the person who is signed in now. Closing, forgetting and signing out
+   * wait for a write that is being stored, and refuse one that is still with the program, as in its schema.
+   */
+  writer(): DeviceWriteRunner {
+    const { user } = this.link.replica.options;
+    return (write) => {
+      const writing = this.loaded().then((replica) => {
+        // Edits of nobody go to the person who signs in.
+        if (user !== undefined && user !== replica.options.user) throw signedOutError('did_not_happen');
+        return write(replica);
+      });
+      const flush = () => Promise.allSettled([writing]);
+      this.flushes.add(flush);
+      return writing.finally(() => this.flushes.delete(flush));
+    };
+  }
+
+  /** Only an asynchronous schema gives a promise. @throws SchemaError */
+  check(body: string): Promise<void> | void {
+    const { schema } = this.#options;
+    return schema && checkBySchema(schema, JSON.parse(body));
+  }
+
+  documentOf(id: string, { attachments, body, rev }: SyncedRevision): Doc<Body> {
+    const document = { _id: id, _rev: rev, ...JSON.parse(body) };
+    if (attachments?.length)
+      document._attachments = Object.fromEntries(
+        attachments.map(({ contentType, digest, length, name }) => [
+          name,
+          { content_type: contentType, digest, length, stub: true },
+        ]),
+      );
+    return this.#options.upgrade?.(document) ?? document;
+  }
+
+  documentOrTombstoneOf(
+    id: string,
+    version: SyncedRevision & { readonly deleted: boolean },
+  ): Refused<Body>['document'] {
+    return { ...this.documentOf(id, version), ...(version.deleted && { _deleted: true }) };
+  }
+
+  /** The reason why the sync has not come to its end. */
+  blockerError(): Error {
+    const {
+      delayed: [edit],
+      reason,
+      state,
+    } = this.status();
+    const { error, status } = this.#loopStatus;
+    if (this.link.replica.lost) return this.link.replica.lost;
+    if (status) return new RequestError(status, error!, reason!, 'unknown');
+    if (state === 'full') return new StorageFullError();
+    if (!edit || state === 'offline') return new NoAnswerError(reason, 'unknown');
+    return new RequestError(
+      edit.error === 'quota_exceeded' ? 507 : 500,
+      edit.error,
+      `"${edit.id}": ${edit.reason}`,
+      'unknown',
+    );
+  }
+
+  status(): SyncStatus<Body> {
+    const { replica } = this.link;
+    const { node, state } = this.#loopStatus;
+    const answered = new Set(this.#loopStatus.answered);
+    const open = replica.pending();
+    const unsent = open.filter((entry) => hasUnsentRevisions(entry) && !answered.has(unsentRevisionsKey(entry))).length;
+    const delayed = this.#loopStatus.delayed?.filter(({ id }) => hasUnsentRevisions(replica.pages.entry(id))) ?? [];
+    const reason = this.#loopStatus.reason ?? delayed[0]?.reason;
+    const { isFilled = false, position, refillsFrom } = replica.pages.facts;
+    const differs = unsent > 0 || refillsFrom !== undefined || open.some(({ isStale }) => isStale);
+    const isBusy = state === 'synced' ? differs || !isFilled : state === 'connecting' && position && !isFilled;
+    const refused = open.flatMap(({ id, refused = [] }) =>
+      refused.map((version) => {
+        const { error, reason, rev } = version;
+        const publicRefused = this.#refused.get(version) ?? {
+          id,
+          rev,
+          document: this.documentOrTombstoneOf(id, version),
+          error,
+          reason,
+        };
+        this.#refused.set(version, publicRefused);
+        return publicRefused;
+      }),
+    );
+    return {
+      state: replica.lost ? 'needs-reload' : replica.isFull ? 'full' : isBusy ? 'syncing' : state,
+      reason: replica.lost?.message ?? reason,
+      node,
+      isFilled,
+      unsent,
+      delayed,
+      refused,
+    };
+  }
+
+  async #load(link: DeviceSyncLink): Promise<void> {
+    const { onFault, tabs } = this.#components;
+    const { replica } = link;
+    await replica.catchUp();
+    // A full device must still show its documents.
+    await this.#recoverEdits(replica).catch(onFault);
+    if (link.signal.aborted) return;
+    // The nodes get such a database only at a sign-in, and under another name.
+    if (parseSharedDatabaseName(this.name)?.creator === anonymousCreatorHash)
+      return this.#setLoopStatus(notSignedInFailure);
+    const syncing = tabs.runInOneTab({
+      space: replica.space,
+      signal: link.signal,
+      isAble: () => !replica.lost,
+      onStatus: (loopStatus) => this.#setLoopStatus(loopStatus),
+      work(signal, show) {
+        // A slow draft notes its saves. If every tab took them up, the storage would get slower still.
+        const replay = () => replayJournaledDraftSaves(replica).catch(onFault);
+        onWindowEvents(['storage'], signal, replay);
+        void replay();
+        startSyncLoop({ ...link, signal }, show);
+      },
+    });
+    syncing.catch(onFault);
+  }
+
+  async #recoverEdits(replica: DeviceReplica): Promise<void> {
+    await replayJournaledDraftSaves(replica);
+    if (replica.options.user === undefined) return;
+    this.#components.storage.notes.set(openedDatabaseKeyPrefix + this.name, '');
+    const from = this.#replicaOf(undefined);
+    await replayJournaledDraftSaves(from);
+    await transferAnonymousEdits({ from, to: replica });
+    await claimAnonymousDatabase(replica);
+  }
+
+  #replicaOf(user: string | undefined): DeviceReplica {
+    const { resolver, upgrade } = this.#options;
+    const upgradedBodyOf =
+      upgrade && ((id: string, version: SyncedRevision) => serializeCheckedBody(this.documentOf(id, version)));
+    return new DeviceReplica({ ...this.#components, user, database: this.name, resolver, upgradedBodyOf });
+  }
+
+  #setLoopStatus(loopStatus: SyncLoopStatus): void {
+    // A page without a service worker must have all calls when the network goes.
+    if (loopStatus.node && !this.#loopStatus.node) this.onDemand().catch(this.#components.onFault);
+    this.#loopStatus = loopStatus;
+    this.notify([]);
+  }
+}
+
+/** Begins the key of a note for each database that a person has opened, in whichever tab. */
+export const openedDatabaseKeyPrefix = 'database ';

@@ -1,0 +1,272 @@
+/**
+ * Keeps the device's listing of one person's shared databases in step with the nodes, and removes the databases that the person has lost.
+ *
+ * Invariants:
+ * 1. Only a list that the leader has confirmed, and that names the template, removes a database.
+ * 2. A list counts only if the listing has not changed since the device asked for it. So no list undoes a later join or creation.
+ * 3. A removal keeps every edit that no node has, as a refused one. The database stays listed with `none` while it has such edits.
+ * 4. A database that a restore has lost keeps all its documents in that way, because the device may have their last copy.
+ */
+
+import { hasHttpStatus, isNodeFailure, isPermanentRefusal } from '../../client/client-errors.ts';
+import { anonymousCreatorHash, creatorHashOf, parseSharedDatabaseName } from '../../client/shared-database-names.ts';
+import type { JsonRequester, SharedDatabasesResponse } from '../../client/sharing-requests.ts';
+import type { SharedDatabase } from '../../client/sharing-types.ts';
+import { abortableSleep, onAbort } from '../../client/waiting.ts';
+import { clearEntryRevisions, type DeviceDocumentEntry, hasOnlyCopyOfEdit } from '../core/document-entry.ts';
+import { reconcileLostRevisions } from '../core/lost-revisions.ts';
+import { applyPushRefusal, buildPushOffer } from '../core/push-offers.ts';
+import { syncBackOffMs } from '../core/sync-schedule.ts';
+import { onWindowEvents } from '../ports/browser.ts';
+import { ChangeEmitter } from '../ports/change-emitter.ts';
+import { DeviceReplica } from '../storage/device-replica.ts';
+import {
+  readOrUpdateSharedListing,
+  type StoredSharedListing,
+  sharedListingStorageKey,
+} from '../storage/shared-listing.ts';
+import { replayJournaledDraftSaves } from './draft-save-journal.ts';
+import type { DeviceComponents, OpenDeviceDatabase } from './open-device-database.ts';
+import { claimAnonymousDatabase, createDatabaseIfPending } from './pending-databases.ts';
+
+const removal = { error: 'forbidden', reason: 'You were removed from this database, or it was deleted.' };
+const loss = {
+  error: 'lost',
+  reason: 'The nodes went back to a time at which you did not have this database.',
+};
+
+/** The part of a database that stays among the refused versions. */
+type Kept = 'nothing' | 'edits' | 'documents';
+
+function keptOf(entry: DeviceDocumentEntry, kept: Kept): DeviceDocumentEntry {
+  const left = kept === 'documents' ? reconcileLostRevisions(entry, clearEntryRevisions(entry)) : entry;
+  return clearEntryRevisions(applyPushRefusal(left, buildPushOffer(left), kept === 'documents' ? loss : removal));
+}
+
+/** Listeners hear when `databases` may have changed. */
+export class SharedDatabaseListSync extends ChangeEmitter {
+  readonly user: string | undefined;
+  readonly #options: DeviceComponents & { readonly user: string | undefined };
+  readonly #signal: AbortSignal;
+  #listing: StoredSharedListing | undefined;
+  #hasFetched = false;
+  #isRefreshRequested = false;
+  #wake = () => {};
+  /** Only one tab waits for news of the list. */
+  #syncTabSignal: AbortSignal | undefined;
+
+  constructor(components: DeviceComponents, signal: AbortSignal) {
+    super();
+    const { nodes, onFault, tabs } = components;
+    this.user = nodes.user;
+    this.#options = { ...components, user: this.user };
+    this.#signal = signal;
+    onAbort(
+      signal,
+      tabs.subscribe(({ kind, space }) => kind === 'written' && this.onWritten(space)),
+    );
+    onWindowEvents(['pageshow'], signal, () => this.onWritten(sharedListingStorageKey(this.user)));
+    if (this.user === undefined) return;
+    onWindowEvents(['online', 'visibilitychange'], signal, this.requestRefresh);
+    const work = (syncTabSignal: AbortSignal) => {
+      this.#syncTabSignal = syncTabSignal;
+      this.requestRefresh();
+    };
+    tabs
+      .runInOneTab({ space: sharedListingStorageKey(this.user), signal, isAble: () => true, onStatus() {}, work })
+      .catch(onFault);
+    void this.#follow();
+  }
+
+  readonly request: JsonRequester = (method, path, { deadlineMs, signal }, body) =>
+    this.#options.nodes.json(path, { method, body, signal, silenceMs: deadlineMs, user: this.user });
+
+  /** Asks the nodes for the list soon. */
+  readonly requestRefresh = (): void => {
+    this.#isRefreshRequested = true;
+    this.#wake();
+  };
+
+  /** Undefined on a new device until a node has answered or failed, so that a program does not take the person for a newcomer. */
+  async databases(): Promise<SharedDatabase[] | undefined> {
+    const { rights, turn: listingVersion } = await readOrUpdateSharedListing(this.#options);
+    if (listingVersion === 0 && !this.#hasFetched && this.user !== undefined) return undefined;
+    return Object.keys(rights)
+      .sort()
+      .map((name) => {
+        const right = rights[name]!;
+        const { template } = parseSharedDatabaseName(name)!;
+        return right === 'new' ? { name, template, right: 'manage', isPending: true } : { name, template, right };
+      });
+  }
+
+  /** Hears of each write to the storage, in any tab. */
+  onWritten(space: string): void {
+    const [user, name] = JSON.parse(space);
+    if ((user ?? undefined) !== this.user) return;
+    if (space === sharedListingStorageKey(this.user)) this.#read().catch(this.#options.onFault);
+    else if (this.#listing?.rights[name] === 'none') this.#dropIfDismissed(name).catch(this.#options.onFault);
+  }
+
+  /** Notes a change that a node has made at this device's request. Undefined takes the database off the list. */
+  async recordRight(name: string, right: SharedDatabase['right'] | undefined): Promise<void> {
+    await readOrUpdateSharedListing(this.#options, () => ({ [name]: right }));
+  }
+
+  /** Gives whether the leader has confirmed the list. */
+  async refresh(): Promise<boolean> {
+    for (;;) {
+      const { mark: listPosition, turn: listingVersion } = await readOrUpdateSharedListing(this.#options);
+      const path = listPosition ? `/_shared?mark=${listPosition}` : '/_shared';
+      const list = await this.request<SharedDatabasesResponse>('GET', path, { signal: this.#signal });
+      const listing = await readOrUpdateSharedListing(this.#options);
+      if (listing.turn !== listingVersion) continue;
+      const { changes, doubted } = await this.#changesBy(list, listing);
+      let fits = true;
+      const decide = (now: StoredSharedListing) => {
+        fits = now.turn === listingVersion;
+        return fits && changes;
+      };
+      if (Object.keys(changes).length > 0 || (list.mark ?? listPosition) !== listPosition)
+        await readOrUpdateSharedListing(this.#options, decide, list.mark ? { doubted, mark: list.mark } : {});
+      if (fits) return list.current;
+    }
+  }
+
+  /** Removes the documents and files of a database, and gives whether versions are left. */
+  async clearDatabase(name: string, kept: Kept): Promise<boolean> {
+    const replica = this.#replicaOf(name);
+    // A draft that cannot be saved is in the notes.
+    await Promise.allSettled([...(this.#opened(name)?.flushes ?? [])].map((flush) => flush()));
+    await replayJournaledDraftSaves(replica);
+    let hasCleared = false;
+    await replica.change(({ entries, facts }) => {
+      hasCleared =
+        Boolean(facts.position) || [...entries.values()].some(({ history }) => history || kept === 'nothing');
+      if (!hasCleared) return undefined;
+      const chosen = { nothing: [], edits: replica.pending(), documents: [...entries.values()] }[kept];
+      return { isFresh: true, entries: chosen.map((entry) => keptOf(entry, kept)).filter(hasOnlyCopyOfEdit) };
+    });
+    await replica.files.trim(0, Number.POSITIVE_INFINITY);
+    if (hasCleared) await this.restart(name);
+    return replica.pending().length > 0;
+  }
+
+  /** Lets an open database read its replica and ask a node anew. */
+  async restart(name: string): Promise<void> {
+    const database = this.#opened(name);
+    database?.start();
+    await database?.loaded();
+  }
+
+  async #follow(): Promise<void> {
+    const { nodes, onFault } = this.#options;
+    let listening: { readonly url: string | undefined; readonly syncTabSignal: AbortSignal; stop(): void } | undefined;
+    for (let failures = 0; !this.#signal.aborted; ) {
+      let outcome: 'settled' | 'unsettled' | 'failed' | 'refused';
+      this.#isRefreshRequested = false;
+      try {
+        await this.#read();
+        const hasCreated = await this.#createAll();
+        outcome = (await this.refresh()) && hasCreated ? 'settled' : 'unsettled';
+      } catch (error) {
+        if (this.#signal.aborted) break;
+        onFault(error);
+        // Wrong credentials are not tried again by themselves: the node would lock the person out. A provider may have a token again later.
+        const lacksToken = nodes.hasToken && hasHttpStatus(error, 401);
+        outcome = isPermanentRefusal(error) && !isNodeFailure(error) && !lacksToken ? 'refused' : 'failed';
+      }
+      this.#hasFetched = true;
+      this.notify();
+      const syncTabSignal =
+        outcome.endsWith('settled') && this.#syncTabSignal?.aborted === false ? this.#syncTabSignal : undefined;
+      if (listening?.syncTabSignal !== syncTabSignal || listening?.url !== nodes.url) {
+        listening?.stop();
+        listening = syncTabSignal && {
+          syncTabSignal,
+          url: nodes.url,
+          stop: nodes.listen('_shared', syncTabSignal, this.requestRefresh),
+        };
+      }
+      failures = outcome === 'settled' ? 0 : failures + 1;
+      const restMs = outcome === 'settled' || outcome === 'refused' ? Infinity : syncBackOffMs(failures);
+      if (!this.#isRefreshRequested) await this.#rest(restMs * (0.5 + Math.random()));
+    }
+  }
+
+  async #rest(ms: number): Promise<void> {
+    const release = onAbort(this.#signal, () => this.#wake());
+    if (!this.#signal.aborted)
+      await abortableSleep(ms, undefined, (wake) => {
+        this.#wake = wake;
+      });
+    release();
+  }
+
+  /** Gives false if a creation has to be tried again. An open database creates itself, and shows why it cannot. */
+  async #createAll(): Promise<boolean> {
+    const options = { ...this.#options, signal: this.#signal };
+    for (const name of Object.keys((await readOrUpdateSharedListing({ ...options, user: undefined })).rights)) {
+      const own = name.replace(anonymousCreatorHash, creatorHashOf(this.user));
+      if (this.#opened(own)) continue;
+      await claimAnonymousDatabase(this.#replicaOf(own));
+      await this.#opened(own)?.link.replica.catchUp();
+    }
+    for (const [database, right] of Object.entries((await readOrUpdateSharedListing(options)).rights)) {
+      try {
+        if (right === 'new' && !this.#opened(database)) await createDatabaseIfPending({ ...options, database });
+      } catch (error) {
+        if (hasHttpStatus(error, 401) || this.#signal.aborted) throw error;
+        options.onFault(error);
+        if (!isPermanentRefusal(error)) return false;
+      }
+    }
+    return true;
+  }
+
+  async #changesBy(
+    { current, databases, rewound, templates }: SharedDatabasesResponse,
+    { doubted: earlier, rights }: StoredSharedListing,
+  ) {
+    const changes: Record<string, StoredSharedListing['rights'][string]> = {};
+    // A node that lags behind may only add to what the device knows.
+    for (const { name, right } of databases)
+      if (current ? rights[name] !== right : !rights[name]) changes[name] = right;
+    // The device may have a database that it never saw listed. A server admin has such databases by right, so a node must also deny it.
+    const denied = [...this.#options.opened.keys()].filter((each) => each.status().state === 'denied');
+    const lost = new Set(current ? [...Object.keys(rights), ...denied.map(({ name }) => name)] : []);
+    for (const { name } of databases) lost.delete(name);
+    const doubted: string[] = [];
+    for (const name of lost) {
+      if (rights[name] === 'new') continue;
+      const isRestored = rewound || earlier?.includes(name);
+      if (templates.includes(parseSharedDatabaseName(name)?.template ?? '')) {
+        const right = (await this.clearDatabase(name, isRestored ? 'documents' : 'edits')) ? 'none' : undefined;
+        if (right !== rights[name]) changes[name] = right;
+      } else if (isRestored) doubted.push(name);
+    }
+    return { changes, doubted };
+  }
+
+  async #dropIfDismissed(name: string): Promise<void> {
+    const replica = this.#replicaOf(name);
+    await replica.catchUp();
+    if (replica.pending().some(hasOnlyCopyOfEdit)) return;
+    await replica.files.trim(0, Number.POSITIVE_INFINITY);
+    await readOrUpdateSharedListing(this.#options, ({ rights }) => rights[name] === 'none' && { [name]: undefined });
+  }
+
+  async #read(): Promise<void> {
+    this.#listing = await readOrUpdateSharedListing(this.#options);
+    this.notify();
+  }
+
+  #opened(name: string): OpenDeviceDatabase<unknown> | undefined {
+    if (this.#signal.aborted) return undefined;
+    return [...this.#options.opened.keys()].find((each) => each.name === name);
+  }
+
+  #replicaOf(database: string): DeviceReplica {
+    return new DeviceReplica({ ...this.#options, database });
+  }
+}

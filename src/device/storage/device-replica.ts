@@ -1,0 +1,214 @@
+/**
+ * One database of one person on this device. Each tab has all entries in memory. It reads the pages of other tabs in the same
+ * transaction in which it writes, so no change is decided on old data.
+ */
+
+import { randomHex } from '../../client/random-ids.ts';
+import { portableDigest128 } from '../../client/sha256.ts';
+import type { TextMergeRule } from '../../document/text/text-merge-rule.ts';
+import { type DeviceDocumentEntry, type DeviceWriteContext, hasOnlyCopyOfEdit } from '../core/document-entry.ts';
+import { applyDraftSave, type DraftSave } from '../core/draft-saves.ts';
+import type { FieldMerger } from '../core/field-merger.ts';
+import {
+  type DeviceReplicaChange,
+  type DeviceStoragePage,
+  type DeviceSyncMetadata,
+  PagedReplicaState,
+  type StoragePageRewrite,
+} from '../core/pages.ts';
+import { importDocumentEntry } from '../core/pulled-documents.ts';
+import { ChangeEmitter } from '../ports/change-emitter.ts';
+import {
+  type DeviceStorage,
+  StorageFullError,
+  type StorageLostError,
+  type StoragePageRange,
+} from '../ports/storage.ts';
+import { DeviceAttachmentStore } from './attachment-store.ts';
+
+export interface DeviceReplicaOptions {
+  readonly storage: DeviceStorage;
+  readonly user: string | undefined;
+  readonly database: string;
+  readonly resolver?: DeviceSyncMetadata['rule'];
+  readonly upgradedBodyOf?: DeviceWriteContext['upgradedBodyOf'];
+  readonly author?: () => string | undefined;
+  readonly onFault: (error: unknown) => void;
+  /** Tells the other tabs. */
+  readonly onWritten: (space: string) => void;
+}
+
+type Decide = (pages: PagedReplicaState, context: DeviceWriteContext) => DeviceReplicaChange | undefined;
+
+/** So many pages are parsed in a few milliseconds. */
+const limit = 8;
+
+/** Listeners hear the ids that have changed. */
+export class DeviceReplica extends ChangeEmitter<readonly string[]> {
+  readonly options: DeviceReplicaOptions;
+  readonly space: string;
+  readonly files: DeviceAttachmentStore;
+  pages = new PagedReplicaState();
+  /** Whether the last write found no room. */
+  isFull = false;
+  /** The failure of the last step, if that found the storage lost. */
+  lost: StorageLostError | undefined;
+  #lastChange: Promise<unknown> = Promise.resolve();
+  #nextCatchUp: Promise<void> | undefined;
+  #merger: FieldMerger | undefined;
+  #hasSaves = false;
+  #textRule: TextMergeRule | undefined;
+  #changed: string[] = [];
+  /** Edits that only the memory has, because the browser has deleted the storage. */
+  #rescued: readonly DeviceDocumentEntry[] = [];
+
+  constructor(options: DeviceReplicaOptions) {
+    super();
+    this.options = options;
+    this.space = JSON.stringify([options.user, options.database]);
+    this.files = new DeviceAttachmentStore(
+      options.storage,
+      this.space,
+      () => this.pending(),
+      (error) => {
+        this.lost = error;
+        this.notify([]);
+      },
+    );
+  }
+
+  pending(): DeviceDocumentEntry[] {
+    return [...this.pages.pending.values()];
+  }
+
+  /** Reads what other tabs have written. Calls that wait for their turn share one read. */
+  catchUp(): Promise<void> {
+    this.#nextCatchUp ??= this.#lastChange.then(() => {
+      this.#nextCatchUp = undefined;
+      return this.change(() => undefined, 'read');
+    });
+    return this.#nextCatchUp;
+  }
+
+  /** `decide` may run more than once. Its last run counts. */
+  change(decide: Decide, access: StoragePageRange['access'] = 'durable'): Promise<void> {
+    const changing = this.#lastChange.then(async () => {
+      try {
+        await this.files.evictIfFull(() => this.#change(decide, access));
+        this.lost = undefined;
+      } catch (error) {
+        this.isFull ||= error instanceof StorageFullError;
+        throw error;
+      } finally {
+        this.notify(this.#changed.splice(0));
+      }
+    });
+    this.#lastChange = Promise.allSettled([changing]).then(() => undefined);
+    return changing;
+  }
+
+  /** Changes one entry, and gives the result of `decide`. */
+  async changeEntry<Result extends { readonly entry: DeviceDocumentEntry }>(
+    id: string,
+    decide: (entry: DeviceDocumentEntry, context: DeviceWriteContext) => Result,
+  ): Promise<Result> {
+    let result!: Result;
+    await this.change((pages, context) => {
+      result = decide(pages.entry(id), context);
+      return { entries: [result.entry] };
+    });
+    return result;
+  }
+
+  /** A save merges members also where the database has no rule. */
+  save(saving: DraftSave): Promise<ReturnType<typeof applyDraftSave>> {
+    this.#hasSaves = true;
+    return this.changeEntry(saving.id, (entry, context) => applyDraftSave(entry, saving, context));
+  }
+
+  /** Stores the saves of one draft in one step, and writes nothing if the replica has them all. */
+  saveAll(saves: readonly DraftSave[]): Promise<void> {
+    this.#hasSaves = true;
+    return this.change((pages) => {
+      const before = pages.entry(saves[0]!.id);
+      const after = saves.reduce((entry, saving) => applyDraftSave(entry, saving, this.writeContext()).entry, before);
+      return after === before ? undefined : { entries: [after] };
+    });
+  }
+
+  /** Loads the code that the rule needs. While that fails, edits are stored without marks and as plain texts, and the nodes merge them. */
+  async loadRule(ofDatabase = this.pages.facts.rule): Promise<void> {
+    const { onFault, resolver = ofDatabase } = this.options;
+    if (!this.#textRule && resolver === 'text')
+      await import('../core/text-merger.ts').then(({ createTextMerger }) => {
+        [this.#merger, this.#textRule] = createTextMerger(randomHex(16));
+      }, onFault);
+    if (!this.#merger && (resolver || this.#hasSaves))
+      await import('../core/field-merger.ts').then(({ createFieldMerger }) => {
+        this.#merger ??= createFieldMerger(randomHex(16));
+      }, onFault);
+  }
+
+  writeContext(ofDatabase = this.pages.facts.rule): DeviceWriteContext {
+    const { author, resolver = ofDatabase, upgradedBodyOf, user } = this.options;
+    const rule = resolver === 'text' ? this.#textRule : resolver;
+    return {
+      digest: portableDigest128,
+      rule,
+      upgradedBodyOf,
+      user: user ?? (author?.() || undefined),
+      ms: Date.now(),
+      writer: randomHex(8),
+      merger: this.#merger,
+      isTimed: this.pages.facts.isTimed,
+    };
+  }
+
+  async #change(decide: Decide, access: StoragePageRange['access']): Promise<void> {
+    if (access !== 'read') await this.loadRule();
+    const rescue: Decide = (pages) => ({
+      entries: this.#rescued.map((entry) => importDocumentEntry(pages.entry(entry.id), entry)),
+    });
+    do {
+      while (this.#rescued.length > 0) if (await this.#attempt(rescue, 'durable')) this.#rescued = [];
+    } while (!(await this.#attempt(decide, access)));
+  }
+
+  /** False when there are more pages to read first. */
+  async #attempt(decide: Decide, access: StoragePageRange['access']): Promise<boolean> {
+    const { space } = this;
+    let isCurrent = false;
+    let rewrite: StoragePageRewrite | undefined;
+    await this.options.storage.pages({ space, from: this.pages.last?.number ?? 0, limit, access }, (found) => {
+      isCurrent = this.#read(found);
+      const change = isCurrent ? decide(this.pages, this.writeContext()) : undefined;
+      rewrite = change && this.pages.plan(change, randomHex(8));
+      return rewrite && { added: rewrite.added.map(([page]) => page), removed: rewrite.removed };
+    });
+    if (rewrite === undefined) return isCurrent;
+    for (const [page, entries] of rewrite.added) {
+      if (page.epoch !== this.pages.last?.epoch) this.#forget();
+      this.#changed.push(...this.pages.apply(page, entries));
+    }
+    this.isFull = false;
+    this.options.onWritten(space);
+    return true;
+  }
+
+  /** The last page is only ever replaced by a later one, so the storage was lost if it has none of them. */
+  #read(found: readonly DeviceStoragePage[]): boolean {
+    const { last } = this.pages;
+    if (last && found[0]?.epoch !== last.epoch) {
+      if (found.length === 0) this.#rescued = this.pending().filter(hasOnlyCopyOfEdit);
+      this.#forget();
+      return false;
+    }
+    for (const page of found) if (page.number > (last?.number ?? 0)) this.#changed.push(...this.pages.apply(page));
+    return found.length < limit;
+  }
+
+  #forget(): void {
+    this.#changed = [...this.#changed, ...this.pages.entries.keys()];
+    this.pages = new PagedReplicaState();
+  }
+}

@@ -1,0 +1,52 @@
+/**
+ * The shared databases of one person, as the device remembers them. They stand in a page and not in the notes: a killed browser
+ * loses its latest notes, and only this list leads to the edits in a database that no node has yet.
+ */
+
+import type { SharedDatabase } from '../../client/sharing-types.ts';
+import type { DeviceReplicaOptions } from './device-replica.ts';
+
+export interface StoredSharedListing {
+  /** Counts the changes. A list of a node is dropped if this has moved since the device asked for it. */
+  readonly turn: number;
+  /** `new`: the nodes have to create it. */
+  readonly rights: Readonly<Record<string, SharedDatabase['right'] | 'new' | undefined>>;
+  /** The mark of the last current list. */
+  readonly mark?: string | undefined;
+  /** Databases that a restore has lost, and that wait for a list with their template. */
+  readonly doubted?: readonly string[];
+}
+
+export type SharedListingOptions = Pick<DeviceReplicaOptions, 'onWritten' | 'storage' | 'user'>;
+
+export function sharedListingStorageKey(user: string | undefined): string {
+  return JSON.stringify([user, '_shared']);
+}
+
+/** Gives the listing. `decide` gives the rights that change, and no other tab writes in between. */
+export async function readOrUpdateSharedListing(
+  { onWritten, storage, user }: SharedListingOptions,
+  decide?: (listing: StoredSharedListing) => StoredSharedListing['rights'] | false,
+  more?: Pick<StoredSharedListing, 'doubted' | 'mark'>,
+): Promise<StoredSharedListing> {
+  const space = sharedListingStorageKey(user);
+  let listing!: StoredSharedListing;
+  let changed: StoredSharedListing['rights'] | false | undefined;
+  await storage.pages({ space, from: 0, limit: 1, access: decide ? 'durable' : 'read' }, ([page]) => {
+    listing = page ? JSON.parse(page.text) : { turn: 0, rights: {} };
+    changed = decide?.(listing);
+    if (!changed) return;
+    listing = { ...listing, ...more, turn: listing.turn + 1, rights: { ...listing.rights, ...changed } };
+    return {
+      added: [{ number: 0, epoch: '', facts: { sequence: 0 }, text: JSON.stringify(listing) }],
+      removed: [0],
+    };
+  });
+  if (changed) onWritten(space);
+  return listing;
+}
+
+/** A program may call `newDatabase` with the same id at each start. That must not undo a deletion of which the device has not heard yet. */
+export function listDatabaseAsPending(options: SharedListingOptions, name: string): Promise<StoredSharedListing> {
+  return readOrUpdateSharedListing(options, ({ rights }) => (rights[name] ?? 'none') === 'none' && { [name]: 'new' });
+}

@@ -1,0 +1,55 @@
+/** The fate of a replica when a person signs in or out. */
+
+import { hasOnlyCopyOfEdit } from '../core/document-entry.ts';
+import { importDocumentEntry } from '../core/pulled-documents.ts';
+import type { DeviceStorage } from '../ports/storage.ts';
+import { attachmentHashesOf } from './attachment-store.ts';
+import type { DeviceReplica } from './device-replica.ts';
+
+/** One page has the name of the person who is signed in, which is empty for nobody. */
+const signedInUserPage = { space: 'owner', from: 0, limit: 1 };
+
+/** Stores the name durably. A browser may write its notes a minute late, and loses them when it is killed. */
+export async function storeSignedInUser(storage: DeviceStorage, text = ''): Promise<void> {
+  // A full device can still remove the former name.
+  for (const added of [[], [{ number: 0, epoch: '', facts: { sequence: 0 }, text }]])
+    await storage.pages({ ...signedInUserPage, access: 'durable' }, () => ({ added, removed: [0] }));
+}
+
+/** Calls back if a name is stored, before any tab can store another one. */
+export function readSignedInUser(storage: DeviceStorage, onUser: (user: string | undefined) => void): Promise<void> {
+  return storage.pages(
+    { ...signedInUserPage, access: 'read' },
+    ([page]) => void (page && onUser(page.text || undefined)),
+  );
+}
+
+/** Removes everything that the nodes have, too. */
+export async function clearDeviceReplica(replica: DeviceReplica, isKept = hasOnlyCopyOfEdit): Promise<void> {
+  await replica.change(({ entries }) =>
+    entries.size > 0 ? { isFresh: true, entries: replica.pending().filter(isKept) } : undefined,
+  );
+  await replica.files.trim(0, Number.POSITIVE_INFINITY);
+}
+
+/** Gives a person the edits that were made while nobody was signed in. After an interruption it can run again. */
+export async function transferAnonymousEdits({
+  from,
+  to,
+}: {
+  readonly from: DeviceReplica;
+  readonly to: DeviceReplica;
+}): Promise<void> {
+  await from.catchUp();
+  const entries = from.pending().filter(hasOnlyCopyOfEdit);
+  for (const hash of new Set(entries.flatMap(attachmentHashesOf))) {
+    const content = await from.files.get(hash);
+    if (content) await to.files.add('', content);
+  }
+  if (entries.length > 0)
+    await to.change((pages) => ({
+      entries: entries.map((entry) => importDocumentEntry(pages.entry(entry.id), entry)),
+    }));
+  const handed = new Set(entries);
+  await clearDeviceReplica(from, (entry) => hasOnlyCopyOfEdit(entry) && !handed.has(entry));
+}

@@ -1,0 +1,51 @@
+/**
+ * An edit keeps an attachment that the device never fetched. Meanwhile somebody has replaced it, and the node has compacted the old
+ * content away. Nobody has that content, so the edit goes on without it. A version that the nodes have lost stays whole,
+ * because its author may still have the content.
+ */
+
+import { undefinedIfNotFound } from '../../client/client-errors.ts';
+import type { DeviceDocumentEntry, DeviceWriteContext } from '../core/document-entry.ts';
+import { applyPushRefusal, type PushOffer, type PushRefusal } from '../core/push-offers.ts';
+import { retryRefusedVersion } from '../core/retry-refused.ts';
+import { loadAttachmentContent } from './attachment-contents.ts';
+import type { DeviceSyncLink } from './sync-link.ts';
+
+/** The change of an entry whose offer has got `missing_stub`. */
+export async function recoverFromLostAttachments(
+  link: DeviceSyncLink,
+  url: string,
+  offer: PushOffer,
+  refusal: PushRefusal,
+): Promise<(entry: DeviceDocumentEntry, context: DeviceWriteContext) => DeviceDocumentEntry> {
+  const { nodes, path, replica, signal } = link;
+  const { id, revisions, unsent } = offer;
+  const lost = new Set<string>();
+  for (const stub of revisions.flatMap(({ attachments = [] }) => attachments))
+    if (!(await undefinedIfNotFound(loadAttachmentContent(link, id, stub)))) lost.add(stub.blob);
+  const offeredIn = ({ refused = [] }: DeviceDocumentEntry) =>
+    refused.filter(({ isLost, rev }) => !isLost && unsent.includes(rev));
+  const bases = offeredIn(applyPushRefusal(replica.pages.entry(id), offer, refusal)).flatMap(({ base }) => base ?? []);
+  const body = { [id]: bases };
+  // A node that lacks the edit's base lags behind, and another node may have the content. Then the person decides.
+  const isGone =
+    lost.size > 0 &&
+    bases.length > 0 &&
+    !Object.hasOwn(await nodes.json(`${path}/_revs_diff`, { body, url, signal }), id);
+  return (before, context) => {
+    const entry = applyPushRefusal(before, offer, refusal);
+    const offered = offeredIn(entry);
+    const refused = entry.refused?.map((version) =>
+      offered.includes(version)
+        ? { ...version, attachments: version.attachments?.filter(({ blob }) => !lost.has(blob)) }
+        : version,
+    );
+    return (isGone ? offered : []).reduce<DeviceDocumentEntry>(
+      (next, { rev }) => retryRefusedVersion(next, rev, context),
+      {
+        ...entry,
+        refused,
+      },
+    );
+  };
+}

@@ -1,0 +1,20 @@
+import type { DatabaseOptions } from '../ports/device-types.ts';
+import type { DeviceReplica } from '../storage/device-replica.ts';
+import type { DeviceHttpClient } from './device-http-client.ts';
+import type { recoverFromLostAttachments } from './lost-attachments.ts';
+
+/** A replica and the way to its database on the nodes. */
+export interface DeviceSyncLink extends Pick<DatabaseOptions<unknown>, 'attachments' | 'create' | 'selector'> {
+  readonly replica: DeviceReplica;
+  readonly nodes: DeviceHttpClient;
+  /** The database's part of a URL. */
+  readonly path: string;
+  readonly signal: AbortSignal;
+  /** Only of a shared database. Gives whether it has created it. */
+  readonly createIfNew: (() => Promise<boolean>) | undefined;
+  readonly onDemand: () => Promise<LazySyncCode>;
+}
+
+export interface LazySyncCode {
+  readonly recoverFromLostAttachments: typeof recoverFromLostAttachments;
+}

@@ -1,0 +1,185 @@
+/** Keeps one replica in sync, in the tab that has the turn. core/sync-schedule.ts decides what happens next. */
+
+import { hasHttpStatus, NoAnswerError, RequestError } from '../../client/client-errors.ts';
+import { onAbort } from '../../client/waiting.ts';
+import { hasUnsentRevisions } from '../core/document-entry.ts';
+import {
+  initialSyncSchedule,
+  type SyncDirection,
+  type SyncFailure,
+  type SyncScheduleEvent,
+  stepSyncSchedule,
+  syncFailureOf,
+} from '../core/sync-schedule.ts';
+import { onWindowEvents } from '../ports/browser.ts';
+import type { Delayed, SyncState } from '../ports/device-types.ts';
+import { StorageFullError } from '../ports/storage.ts';
+import { createAttachmentPrefetcher } from './attachment-contents.ts';
+import { type PullProgress, pullFromNode } from './pulling.ts';
+import { UnsentEditPusher } from './pushing.ts';
+import type { DeviceSyncLink } from './sync-link.ts';
+
+export interface SyncLoopStatus extends Pick<SyncFailure, 'error' | 'status'> {
+  readonly state: SyncState;
+  readonly reason?: string | undefined;
+  readonly node?: string | undefined;
+  readonly delayed?: readonly Delayed[];
+  /** The keys of edits that a node has answered, although the replica has no room to say so. */
+  readonly answered?: readonly string[];
+}
+
+export const notSignedInFailure: SyncFailure = {
+  state: 'signed-out',
+  status: 401,
+  error: 'unauthorized',
+  reason: 'Nobody is signed in. Call signIn().',
+};
+
+const retryMsMin = 250;
+
+/** Runs until the link's signal aborts. */
+export function startSyncLoop(link: DeviceSyncLink, onStatus: (loopStatus: SyncLoopStatus) => void): void {
+  const { nodes, replica, signal } = link;
+  const { database, onFault } = replica.options;
+  const pusher = new UnsentEditPusher(link, afterRequest);
+  const { outbox, receipts } = pusher;
+  const fetchContents = createAttachmentPrefetcher(link);
+  let fetching = Promise.resolve();
+  let schedule = initialSyncSchedule;
+  let isBehind = true;
+  let node: string | undefined;
+  let progress: PullProgress = { isResumed: true };
+  let timer: ReturnType<typeof setTimeout> | undefined;
+  let retrying: typeof timer;
+  let listening: { readonly url: string | undefined; stop(): void } | undefined;
+  const wake = () => step({ kind: 'wake' });
+  const requestPull = () => step({ kind: 'wish', work: 'pull' });
+  const requestPush = () =>
+    (replica.pending().some(hasUnsentRevisions) || receipts.resend(pusher.receiver)) &&
+    step({ kind: 'wish', work: 'push' });
+
+  function step(event: SyncScheduleEvent): void {
+    if (signal.aborted) return;
+    if (event.kind === 'ended' && detectNodeChange()) requestPull();
+    const next = stepSyncSchedule(schedule, event);
+    schedule = next.schedule;
+    if (next.wakeAfterMs !== undefined) {
+      clearTimeout(timer);
+      timer = setTimeout(wake, next.wakeAfterMs * (0.5 + Math.random()));
+    }
+    const work = next.start;
+    if (work)
+      run(work).then(
+        (failure) => step({ kind: 'ended', failure }),
+        (error) => fail(work, error),
+      );
+    if (event.kind !== 'ended') return;
+    // The news must come from the node that the device pulls from.
+    if (schedule.pull.failure || listening?.url !== nodes.url) {
+      listening?.stop();
+      listening = schedule.pull.failure
+        ? undefined
+        : {
+            url: nodes.url,
+            stop: nodes.listen(database, signal, requestPull, () => replica.pages.facts.position),
+          };
+    }
+    reportStatus();
+  }
+
+  function reportStatus(): void {
+    const delayed = [...outbox.delays.values()].map(({ error, id, reason }) => ({ id, error, reason }));
+    const answered = [...pusher.unstored.values()].flat();
+    onStatus({ state: isBehind ? 'syncing' : 'synced', node, delayed, answered, ...syncFailureOf(schedule) });
+  }
+
+  /** Any request may move the device to another node. Only a whole pull there tells that the two show the same. */
+  function detectNodeChange(): boolean {
+    if (node === nodes.url) return false;
+    node = nodes.url;
+    isBehind = progress.isResumed = true;
+    return true;
+  }
+
+  async function run(work: SyncDirection): Promise<SyncFailure | undefined> {
+    if (work === 'push') {
+      await pusher.push(progress.isResumed || node !== nodes.url);
+      clearTimeout(retrying);
+      const restMs = outbox.restsUntilMs - Date.now();
+      if (outbox.delays.size > 0) retrying = setTimeout(requestPush, Math.max(restMs, retryMsMin));
+      return undefined;
+    }
+    progress = { isResumed: progress.isResumed };
+    const onAnswer = () => detectNodeChange() && reportStatus();
+    isBehind = await nodes.pulls.run(
+      () => pullFromNode(link, progress, onAnswer),
+      replica.pending().some(hasUnsentRevisions),
+    );
+    requestPush();
+    if (isBehind) return void requestPull();
+    const { lag } = progress;
+    progress = { isResumed: false };
+    if (link.attachments) fetching = fetching.then(fetchContents).catch(onFault);
+    return lag ? { state: 'syncing', reason: lag, status: 503, error: 'service_unavailable' } : undefined;
+  }
+
+  /** Only a pull tells whether a request has failed because no node answers. */
+  function afterRequest(error: unknown): void {
+    if (signal.aborted) return;
+    if (error) onFault(error);
+    if (error || replica.pending().some(({ isStale }) => isStale)) requestPull();
+    step({ kind: 'wish', work: 'push' });
+  }
+
+  function fail(work: SyncDirection, error: unknown): void {
+    if (!signal.aborted) onFault(error);
+    const reached = work === 'pull' ? progress.reached : undefined;
+    // The device sends no token before `signIn`, so the node's reason would mislead. A first sign-in may create the database.
+    const awaitsSignIn =
+      nodes.hasToken && nodes.user === undefined && (hasHttpStatus(error, 401) || hasHttpStatus(error, 404));
+    const failure = awaitsSignIn ? notSignedInFailure : failureFrom(error, reached !== undefined);
+    if (failure.state === 'offline') outbox.delays.clear();
+    // Another node may have to begin again.
+    if (reached === 'progress') nodes.stayAt();
+    else if (/offline|syncing/.test(failure.state)) receipts.forgetNode();
+    progress = { isResumed: true };
+    if (work === 'pull') requestPush();
+    step({
+      kind: 'ended',
+      failure,
+      hasProgressed: reached === 'progress',
+      hasToken: nodes.hasToken && nodes.user !== undefined,
+    });
+  }
+
+  const stop = replica.subscribe(() => {
+    requestPush();
+    // The browser has deleted the storage, or the app has discarded an edit.
+    if (
+      !isBehind &&
+      (!replica.pages.facts.isFilled || replica.pending().some((entry) => entry.isStale && !hasUnsentRevisions(entry)))
+    )
+      requestPull();
+  });
+  onWindowEvents(['online', 'offline', 'visibilitychange'], signal, wake);
+  onAbort(signal, () => {
+    stop();
+    clearTimeout(timer);
+    clearTimeout(retrying);
+  });
+  wake();
+}
+
+function failureFrom(cause: unknown, hasAnswered: boolean): SyncFailure {
+  if (cause instanceof RequestError) {
+    const { error, reason, status } = cause;
+    // A node names its error. A proxy that finds no node does not.
+    if ((error === 'unknown' && status > 403) || error === 'no_token') return { state: 'offline', reason };
+    const state = status === 401 ? 'signed-out' : [400, 403, 404].includes(status) ? 'denied' : 'syncing';
+    return { state, reason, status, error };
+  }
+  const reason = String((cause as Error)?.message ?? cause);
+  if (cause instanceof StorageFullError) return { state: 'full', reason };
+  if (!(cause instanceof NoAnswerError)) return { state: 'syncing', reason };
+  return hasAnswered ? { state: 'syncing', reason: "The node's answer broke off." } : { state: 'offline', reason };
+}

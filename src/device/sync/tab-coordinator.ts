@@ -1,0 +1,155 @@
+/**
+ * The tabs of one device. One tab has the turn to sync a replica, and tells the others how it stands. The turn only saves work and
+ * connections: two tabs that sync at once are as safe.
+ *
+ * The turn goes with a lock, which a visible tab takes from a holder that does not answer. Pages without TLS have no locks. There a tab
+ * claims the turn when it opens, and when the holder leaves or does not answer. Of two claims, the older one stays.
+ */
+
+import { onAbort } from '../../client/waiting.ts';
+import { browserGlobals, onWindowEvents } from '../ports/browser.ts';
+import { ChangeEmitter } from '../ports/change-emitter.ts';
+import type { SyncLoopStatus } from './sync-loop.ts';
+
+type Message =
+  | { readonly kind: 'session'; readonly user: string | undefined; readonly space?: undefined }
+  | { readonly kind: 'written' | 'question' | 'farewell'; readonly space: string }
+  | {
+      readonly kind: 'standing';
+      readonly space: string;
+      readonly standing: SyncLoopStatus;
+      readonly sinceMs: number;
+    };
+
+interface SingleTabTask {
+  readonly space: string;
+  readonly signal: AbortSignal;
+  readonly onStatus: (loopStatus: SyncLoopStatus) => void;
+  /** A tab that has lost its storage falls silent, so that another one takes the turn. */
+  readonly isAble: () => boolean;
+  /** Syncs until its signal aborts. */
+  readonly work: (signal: AbortSignal, show: SingleTabTask['onStatus']) => void;
+}
+
+/** A claim waits so long for an older one, before it asks a node. */
+const claimMs = 50;
+const answerMs = 1_000;
+const probeIntervalMs = 3_000;
+
+export class BrowserTabCoordinator extends ChangeEmitter<Message> {
+  readonly #name: string | undefined;
+  #channel: InstanceType<typeof BroadcastChannel> | undefined;
+
+  /** @param name undefined for a storage that no other tab uses */
+  constructor(name: string | undefined) {
+    super();
+    this.#name = name;
+    if (name === undefined) return;
+    this.#channel = new BroadcastChannel(name);
+    this.#channel.onmessage = (event) => this.notify((event as { data: Message }).data);
+  }
+
+  post(message: Message): void {
+    this.#channel?.postMessage(message);
+  }
+
+  close(): void {
+    this.#channel?.close();
+    this.#channel = undefined;
+  }
+
+  async runInOneTab(task: SingleTabTask): Promise<void> {
+    if (!this.#channel) return task.work(task.signal, task.onStatus);
+    const locks = browserGlobals.navigator?.locks;
+    let away: Promise<void> | undefined;
+    for (let steals = !locks; !task.signal.aborted; await away) {
+      const [waiting, held] = [new AbortController(), new AbortController()];
+      const end = () => {
+        waiting.abort();
+        held.abort();
+      };
+      const leave = () => {
+        if (!locks && waiting.signal.aborted) this.post({ kind: 'farewell', space: task.space });
+        end();
+      };
+      const ended = new Promise((resolve) => onAbort(held.signal, () => resolve(undefined)));
+      const hold = () => {
+        waiting.abort();
+        if (!held.signal.aborted) this.#hold({ ...task, signal: held.signal }, locks ? undefined : end);
+        return ended;
+      };
+      const release = onAbort(task.signal, leave);
+      // The browser may freeze the page for its Back button.
+      onWindowEvents(['pagehide'], held.signal, () => {
+        away = new Promise((resolve) => onWindowEvents(['pageshow'], task.signal, resolve));
+        steals = !locks;
+        leave();
+      });
+      const steal = steals;
+      steals = false;
+      this.#watchHolder({ ...task, signal: waiting.signal }, !locks, () => {
+        steals = true;
+        end();
+      });
+      try {
+        const options = steal ? { steal } : { signal: waiting.signal };
+        await (locks?.request(`${this.#name} ${task.space}`, options, hold) ?? (steal ? hold() : ended));
+      } catch (error) {
+        if ((error as Error).name !== 'AbortError') throw error;
+      } finally {
+        end();
+        release();
+      }
+    }
+  }
+
+  /** @param giveWay for a turn that is only claimed */
+  #hold({ isAble, onStatus, signal, space, work }: SingleTabTask, giveWay?: () => void): void {
+    const sinceMs = Date.now() + Math.random();
+    let loopStatus: SyncLoopStatus = { state: 'connecting' };
+    const answer = () => isAble() && this.post({ kind: 'standing', space, standing: loopStatus, sinceMs });
+    const stop = this.subscribe((message) => {
+      if (message.space !== space) return;
+      if (message.kind === 'question') answer();
+      else if (message.kind === 'standing' && message.sinceMs < sinceMs) giveWay?.();
+    });
+    const begin = () =>
+      work(signal, (next) => {
+        loopStatus = next;
+        onStatus(next);
+        answer();
+      });
+    const timer = giveWay ? setTimeout(begin, claimMs) : void begin();
+    onAbort(signal, () => {
+      stop();
+      clearTimeout(timer);
+    });
+  }
+
+  /** A lock passes to a hidden tab by itself, so that tab need not keep asking. */
+  #watchHolder({ onStatus, signal, space }: SingleTabTask, probesWhenHidden: boolean, onSilence: () => void): void {
+    let timer: ReturnType<typeof setTimeout> | undefined;
+    const next = (step: () => void, ms: number) => {
+      clearTimeout(timer);
+      if (probesWhenHidden || !browserGlobals.document?.hidden) timer = setTimeout(step, ms);
+    };
+    const probe = () => {
+      this.post({ kind: 'question', space });
+      next(onSilence, answerMs);
+    };
+    const stop = this.subscribe((message) => {
+      if (message.space !== space) return;
+      if (message.kind === 'farewell') onSilence();
+      if (message.kind !== 'standing') return;
+      onStatus(message.standing);
+      // The tab that asks first spares the others their questions.
+      next(probe, probeIntervalMs * (0.5 + Math.random() / 2));
+    });
+    onWindowEvents(['visibilitychange'], signal, probe);
+    onAbort(signal, () => {
+      stop();
+      clearTimeout(timer);
+    });
+    probe();
+  }
+}

@@ -1,0 +1,83 @@
+/**
+ * What the rules for conflicts have in common. They settle without a central decision, by pure functions of a document's leaves. Every
+ * replica that knows the same leaves makes the same merge, byte for byte, so it does not matter which one settles first.
+ *
+ * A merge has the leaves that it settles as parents, so it supersedes them everywhere. Replicas that settle different leaves at the
+ * same time make merges that conflict with each other. These are settled like any other leaves. That comes to an end, because a
+ * leaf that adds nothing to a better one is ended without a new revision:
+ *
+ *     n1  A, B → M1     n2  B, C → M2     n3  A, C → M3          each receives another node's merge
+ *     M1, M2 → N1       M2, M3 → N2       M3, M1 → N3            all three have the content of A, B and C together
+ *     N1, N2, N3: the best one stays
+ *
+ * The rules are in merge-leaves.ts and last-write-wins.ts.
+ */
+
+import {
+  type DigestFunction,
+  deriveRevisionId,
+  generationOf,
+  type Revision,
+  revisionGenerationMax,
+} from '../graph/revision.ts';
+import type { HlcStamp } from '../hlc-stamp.ts';
+import type { TextMergeRule } from '../text/text-merge-rule.ts';
+import type { RevisionBodyAndAttachments } from './field-versions.ts';
+
+export type ConflictResolverName = 'last-write-wins' | 'merge' | 'text';
+export type FieldMergeRule = 'merge' | TextMergeRule;
+
+export interface ResolvableLeaf extends RevisionBodyAndAttachments {
+  readonly revision: Revision;
+  readonly deleted: boolean;
+  readonly stamp: HlcStamp | undefined;
+}
+
+export interface MergeRevision extends ResolvableLeaf {
+  /** The tree parent first. */
+  readonly parents: readonly Revision[];
+  readonly marks?: string | undefined;
+}
+
+export type LeafMergeResult =
+  /** There is no conflict. */
+  | { readonly kind: 'settled' }
+  /** The rule cannot settle the conflict, so the leaves stay. */
+  | { readonly kind: 'kept' }
+  /** With `further` revisions, a member stays contested. Each revision stands behind its parents. */
+  | {
+      readonly kind: 'merged';
+      readonly revision: MergeRevision;
+      readonly further?: readonly MergeRevision[];
+    };
+
+export type ConflictResolution =
+  | LeafMergeResult
+  /** Better leaves have everything that these ones have. */
+  | { readonly kind: 'ended'; readonly revisions: readonly Revision[] };
+
+export function createMergeRevision(
+  leaves: readonly ResolvableLeaf[],
+  { deleted, body, attachments: stubs }: Pick<ResolvableLeaf, 'deleted' | 'body' | 'attachments'>,
+  stamp: HlcStamp | undefined,
+  digest: DigestFunction,
+  idempotencyKey?: string,
+): LeafMergeResult {
+  // The tree parent must be one generation before its child, so that paths are consistent. A tombstone may be the tree parent.
+  const ordered = leaves.toSorted((a, b) => generationOf(b.revision) - generationOf(a.revision));
+  const parents = ordered.map((leaf) => leaf.revision);
+  const revpos = generationOf(parents[0]!) + 1;
+  // A revision of the last generation cannot have a child. Only a malicious replicator can make such a revision.
+  if (revpos > revisionGenerationMax) return { kind: 'kept' };
+  const inherited = new Map(stubs.length > 0 ? ordered[0]!.attachments.map((stub) => [stub.name, stub]) : []);
+  const attachments = stubs.map((stub) => {
+    const own = inherited.get(stub.name);
+    // A content from another side is new on the branch that continues. On a device, 0 says that no node has it yet.
+    return own?.blob === stub.blob && own.contentType === stub.contentType
+      ? own
+      : { ...stub, revpos: stub.revpos && revpos };
+  });
+  const attachmentDigests = attachments.map(({ name, blob }) => [name, blob] as const);
+  const revision = deriveRevisionId({ parents, deleted, body, attachmentDigests, idempotencyKey }, digest);
+  return { kind: 'merged', revision: { revision, parents, deleted, body, attachments, stamp } };
+}

@@ -1,0 +1,127 @@
+/** Makes the marks of a revision (field-versions.ts) by comparing it with its parents. Each member that differs gets a new write. */
+
+import type { DigestFunction, Revision } from '../graph/revision.ts';
+import { isJsonObject, type JsonObject } from '../json/json-values.ts';
+import { fieldValueComparisonKey, survivingFieldValues } from './field-merge.ts';
+import {
+  buildObjectVersionVector,
+  digestOfString,
+  emptyVersionVector,
+  type FieldVersions,
+  type FieldVersionVector,
+  type FieldWriteId,
+  ownFieldValueOf,
+  splitFieldWriteId,
+  truncateWriteHistory,
+  type VersionedField,
+  versionedFieldNamesOf,
+  versionedSubfieldOf,
+  writeIdOfRevision,
+  writeIdsOfVersionVector,
+} from './field-versions.ts';
+
+const runsMax = 20_000;
+/** Each write hashes the path of its field. So the hash of a longer path of an object stands for that path. */
+const pathLengthMax = 256;
+
+/**
+ * The latest write of each run that one process has begun. A run goes on only from that write, so it never forks. This is kept in
+ * memory on purpose: a disk that was put back from a copy would go on from an earlier write, and its next one would hide those between.
+ */
+export class FieldWriteIdAllocator {
+  readonly #latest = new Map<string, FieldWriteId>();
+  readonly #writer: string;
+  #count = 0;
+
+  /** @param writer differs between all processes */
+  constructor(writer: string) {
+    this.#writer = writer;
+  }
+
+  /** The mark for a write of the member at `path`, which has seen the writes `seen`. */
+  next(path: string, seen: readonly FieldWriteId[], { digest, writeId, replaced }: EditContext): FieldWriteId {
+    const all = this.#latest;
+    const pathHash = digestOfString(path, digest);
+    const canContinue = (run: string | undefined) => {
+      const latest = all.get(run + pathHash);
+      if (latest === undefined) return false;
+      // Generations order a run. A merge copies a write into the other sides of a conflict, whose generations may be lower.
+      const isLater = Number.parseInt(writeId, 10) > Number.parseInt(latest, 10);
+      return (isLater && seen.includes(latest)) || splitFieldWriteId(latest)[0] === replaced;
+    };
+    const run =
+      seen.map((each) => splitFieldWriteId(each)[1]).find(canContinue) ??
+      digestOfString(`${this.#writer} ${this.#count++}`, digest).slice(0, 12);
+    const next = `${writeId}~${run}`;
+    all.delete(run + pathHash);
+    all.set(run + pathHash, next);
+    if (all.size > runsMax) all.delete(all.keys().next().value!);
+    return next;
+  }
+}
+
+export interface FieldWriterOptions {
+  readonly digest: DigestFunction;
+  /** Without runs, all replicas make the same marks, but remember fewer writes. */
+  readonly runs?: FieldWriteIdAllocator | undefined;
+  /** A revision that this one takes the place of, and that no other replica has seen. */
+  readonly replaces?: Revision | undefined;
+}
+
+interface EditContext extends FieldWriterOptions {
+  readonly writeId: FieldWriteId;
+  readonly replaced: FieldWriteId | undefined;
+  writes: number;
+}
+
+/** @param parents at least one, the tree parent first */
+export function computeEditFieldVersions(
+  parents: readonly VersionedField<FieldVersions>[],
+  revision: Revision,
+  value: JsonObject,
+  author: FieldWriterOptions,
+): FieldVersions {
+  const { digest, replaces } = author;
+  const replaced = replaces && writeIdOfRevision(replaces, digest);
+  const context = { ...author, writeId: writeIdOfRevision(revision, digest), replaced, writes: 0 };
+  const fields = subfieldVectorsAfterEdit(parents, value, '', context);
+  const sources = parents.map(({ vector }) => vector);
+  return { ...buildObjectVersionVector(emptyVersionVector, sources, value, fields), origin: sources[0]!.origin };
+}
+
+function subfieldVectorsAfterEdit(
+  before: readonly VersionedField[],
+  value: unknown,
+  path: string,
+  context: EditContext,
+) {
+  const prefix = path.length > pathLengthMax ? digestOfString(path, context.digest) : path;
+  return Array.from(versionedFieldNamesOf([...before, { value, vector: emptyVersionVector }]), (name) => {
+    const versions = before.map((field) => versionedSubfieldOf(field, name));
+    return [
+      name,
+      vectorAfterEdit(versions, ownFieldValueOf(value, name), prefix + JSON.stringify(name), context),
+    ] as const;
+  });
+}
+
+function vectorAfterEdit(
+  before: readonly VersionedField[],
+  value: unknown,
+  path: string,
+  context: EditContext,
+): FieldVersionVector {
+  if (before.length === 1 && before[0]!.value === value) return before[0]!.vector;
+  const { writeId, runs, writes } = context;
+  const isNew = isJsonObject(value) && versionedFieldNamesOf(before).size === 0;
+  const fields = isNew ? [] : subfieldVectorsAfterEdit(before, value, path, context);
+  const [group, contested] = survivingFieldValues(before);
+  const isNewWithFields = isNew && Object.keys(value).length > 0;
+  const sources = before.map(({ vector }) => vector);
+  if (!contested && group!.key === fieldValueComparisonKey(value) && context.writes === writes && !isNewWithFields)
+    return buildObjectVersionVector(group!.vector, sources, value, fields);
+  context.writes += 1;
+  const seen = sources.flatMap(writeIdsOfVersionVector);
+  const vector = { heads: [runs?.next(path, seen, context) ?? writeId], past: truncateWriteHistory(seen) };
+  return isNew ? { ...vector, born: writeId } : buildObjectVersionVector(vector, sources, value, fields);
+}

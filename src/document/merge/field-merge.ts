@@ -1,0 +1,210 @@
+/**
+ * Joins the members of several revisions by their marks (field-versions.ts). A value stays unless all its writes have been seen by writes of
+ * other values. If several values stay, the member is contested, and each revision goes on with its own one.
+ *
+ *     {a:1, b:0, c:1}   wrote a and c      →   {a:1, b:1, c:1}
+ *     {a:0, b:1, c:2}   wrote b and c      →   {a:1, b:1, c:2}
+ *
+ * Objects are joined member by member. Every other value, including an array, counts as one value.
+ */
+
+import { canonicalStoredJson } from '../json/canonical-json.ts';
+import { isJsonObject } from '../json/json-values.ts';
+import {
+  buildObjectVersionVector,
+  createSeenWritePredicate,
+  emptyVersionVector,
+  type FieldVersionVector,
+  type FieldWriteId,
+  mergeVersionVectors,
+  ownFieldValueOf,
+  splitFieldWriteId,
+  type VersionedField,
+  versionedFieldNamesOf,
+  versionedSubfieldOf,
+  writeIdsOfVersionVector,
+} from './field-versions.ts';
+
+/** The revisions in which a member has one value. All objects count as one value. */
+export interface FieldValueGroup {
+  readonly key: string;
+  readonly fields: readonly VersionedField[];
+  readonly vector: FieldVersionVector;
+}
+
+type JoinedField = Pick<VersionedField, 'vector' | 'value'>;
+/** Stands for a revision, whose members all share this function. */
+type RevisionKey = VersionedField['descendsFrom'];
+/** The member for one revision. Its contested values are added to `visible`. */
+type Choice = (revisionKey: RevisionKey, visible: Set<unknown>) => JoinedField;
+
+export function fieldValueComparisonKey(value: unknown): string {
+  if (value === undefined) return '';
+  return isJsonObject(value) ? '{' : canonicalStoredJson(value);
+}
+
+/**
+ * The values that stay, at least one, in the order of the members.
+ * @param dropped writes whose side a person has deleted. They lose to a value that they are in conflict with
+ */
+export function survivingFieldValues(
+  fields: readonly VersionedField[],
+  dropped: readonly FieldVersionVector[] = [],
+): readonly FieldValueGroup[] {
+  const byKey = new Map<string, VersionedField[]>();
+  for (const field of fields) {
+    const key = fieldValueComparisonKey(field.value);
+    if (!byKey.has(key)) byKey.set(key, []);
+    byKey.get(key)!.push(field);
+  }
+  const groups = Array.from(byKey, ([key, fields]) => {
+    const vectors = fields.map(({ vector }) => vector);
+    return { key, fields, vector: mergeVersionVectors(vectors, []) };
+  });
+  if (groups.length === 1) return groups;
+  const views = groups.map((group) => ({ group, heads: group.vector.heads, knows: createHasSeenPredicate(group) }));
+  const stays = ({ heads, knows }: (typeof views)[number]) => {
+    // A value that was replaced itself replaces nothing. So marks that contradict each other make a conflict.
+    const newer = views.filter((other) => other.heads.length === 0 || !other.heads.every(knows));
+    // A member without heads was never there, or its removal is forgotten.
+    if (heads.length === 0) return views.every((other) => other.heads.every(knows));
+    return heads.some((head) => !newer.some((other) => other.knows(head)));
+  };
+  const unseen = views.filter(stays).map(({ group }) => group);
+  if (unseen.length === 0) return groups;
+  const isDropped = createSeenWritePredicate(dropped.flatMap(({ heads }) => heads));
+  const chosen = unseen.filter(({ vector }) => !vector.heads.every(isDropped));
+  const live = chosen.length > 0 ? chosen : unseen;
+  const replaced = groups.filter((group) => !live.includes(group)).map(({ vector }) => vector);
+  return live.map((group) => ({ ...group, vector: mergeVersionVectors([group.vector], replaced) }));
+}
+
+/** Marks keep only the latest writes. The history of the revision tells of older ones. */
+function createHasSeenPredicate({ vector, fields }: Omit<FieldValueGroup, 'key'>): (writeId: FieldWriteId) => boolean {
+  const covers = createSeenWritePredicate(writeIdsOfVersionVector(vector));
+  return (writeId) => covers(writeId) || fields.some(({ descendsFrom }) => descendsFrom(writeId));
+}
+
+/** The writes of those values of a side that none of the other sides has. Undefined when there are none. */
+export function findWritesUniqueToSide(
+  side: VersionedField,
+  others: readonly unknown[],
+): FieldVersionVector | undefined {
+  const equal = others.filter((other) => fieldValueComparisonKey(other) === fieldValueComparisonKey(side.value));
+  if (equal.length === 0) return { ...emptyVersionVector, heads: side.vector.heads };
+  const fields = [...versionedFieldNamesOf([side])].flatMap((name) => {
+    const values = equal.map((other) => ownFieldValueOf(other, name));
+    const vector = findWritesUniqueToSide(versionedSubfieldOf(side, name), values);
+    return vector ? [[name, vector]] : [];
+  });
+  return fields.length > 0 ? { ...emptyVersionVector, members: Object.fromEntries(fields) } : undefined;
+}
+
+/**
+ * The writes that `other` shows and none of `fields` has seen. Undefined when there are none. They come without their runs, in which
+ * replicas may differ.
+ */
+export function findUnseenFieldWrites(
+  fields: readonly VersionedField[],
+  other: JoinedField,
+): FieldVersionVector | undefined {
+  const knowers = fields.map((field) => createHasSeenPredicate({ vector: field.vector, fields: [field] }));
+  const unseen = other.vector.heads.filter((head) => !knowers.some((knows) => knows(head)));
+  const inner = [...versionedFieldNamesOf([other])].flatMap((name) => {
+    const versions = fields.map((field) => versionedSubfieldOf(field, name));
+    const vector = findUnseenFieldWrites(versions, versionedSubfieldOf({ ...fields[0]!, ...other }, name));
+    return vector ? [[name, vector]] : [];
+  });
+  if (unseen.length + inner.length === 0) return undefined;
+  return {
+    ...emptyVersionVector,
+    heads: unseen.map((head) => splitFieldWriteId(head)[0]),
+    members: Object.fromEntries(inner),
+  };
+}
+
+export interface MergedConflictSide extends JoinedField {
+  /** The places of the documents that become this side, the first of them first. */
+  readonly indexes: number[];
+}
+
+/**
+ * The sides that stay of some documents. A document goes into the first side that has all its contested values. If it needs several
+ * of the first `sidesMax` for that, it goes into none: to a replica without marks, that side would seem to have replaced the others.
+ *
+ * Five documents, the best first, come from {a:0, b:0, c:0}. Each has written the fields that are not 0, so `a` and `b` are contested:
+ *
+ *     0  {a:1, b:1, c:0}    becomes the side {a:1, b:1, c:5}
+ *     1  {a:2, b:2, c:0}    becomes the side {a:2, b:2, c:5}
+ *     2  {a:2, b:0, c:0}    goes into the second side, which has its a:2
+ *     3  {a:0, b:0, c:5}    has no contested value, so it goes into the first side
+ *     4  {a:1, b:2, c:0}    goes into none: its a:1 is in the first side, and its b:2 in the second
+ *
+ * The result has these two sides, with the places [0, 3] and [1, 2].
+ * @param ownValues for each document one more value that must stay, such as a text that could not be merged
+ */
+export function mergeDocumentsByField(
+  documents: readonly VersionedField[],
+  ownValues: readonly unknown[],
+  { dropped, sidesMax }: { readonly dropped: readonly FieldVersionVector[]; readonly sidesMax: number },
+): readonly MergedConflictSide[] {
+  const contested = new Map(documents.map(({ descendsFrom }, at) => [descendsFrom, [ownValues[at]]]));
+  const choose = choiceOf(documents, dropped, contested);
+  const sides: (MergedConflictSide & { readonly visible: Set<unknown> })[] = [];
+  for (const [at, { descendsFrom }] of documents.entries()) {
+    const values = contested.get(descendsFrom)!;
+    const side = sides.find(({ visible }) => values.every((value) => visible.has(value)));
+    const isVisible = (value: unknown) => sides.slice(0, sidesMax).some(({ visible }) => visible.has(value));
+    const visible = new Set([ownValues[at]]);
+    if (side) side.indexes.push(at);
+    else if (!values.every(isVisible)) sides.push({ ...choose(descendsFrom, visible), visible, indexes: [at] });
+  }
+  return sides;
+}
+
+/** Gets the contested values of each revision. */
+type Contested = ReadonlyMap<RevisionKey, unknown[]>;
+
+function choiceOf(
+  fields: readonly VersionedField[],
+  dropped: readonly FieldVersionVector[],
+  contested: Contested,
+): Choice {
+  const groups = survivingFieldValues(fields, dropped);
+  const choices = groups.map((group) => [group, choiceInGroup(group, dropped, contested)] as const);
+  if (choices.length === 1) return choices[0]![1];
+  const own = new Map<RevisionKey, Choice>();
+  for (const [group, choice] of choices)
+    for (const { descendsFrom } of group.fields) {
+      contested.get(descendsFrom)!.push(choice);
+      own.set(descendsFrom, choice);
+    }
+  return (revisionKey, visible) => {
+    // A side that showed another value than that of its ancestor would seem to have replaced it.
+    const choice =
+      own.get(revisionKey) ?? (choices.find(([{ vector }]) => vector.heads.some(revisionKey)) ?? choices[0]!)[1];
+    return choice(revisionKey, visible.add(choice));
+  };
+}
+
+function choiceInGroup(
+  { key, vector, fields }: FieldValueGroup,
+  dropped: readonly FieldVersionVector[],
+  contested: Contested,
+): Choice {
+  const inner = Array.from(versionedFieldNamesOf(fields), (name) => {
+    const versions = fields.map((field) => versionedSubfieldOf(field, name));
+    const below = dropped.flatMap(
+      (each) => (ownFieldValueOf(each.members, name) as FieldVersionVector | undefined) ?? [],
+    );
+    return [name, choiceOf(versions, below, contested)] as const;
+  });
+  const sources = fields.map((field) => field.vector);
+  return (revisionKey, visible) => {
+    const chosen = inner.map(([name, choice]) => [name, choice(revisionKey, visible)] as const);
+    const values = chosen.flatMap(([name, { value }]) => (value === undefined ? [] : [[name, value]]));
+    const value = key === '{' ? Object.fromEntries(values) : fields[0]!.value;
+    const listed = chosen.map(([name, field]) => [name, field.vector] as const);
+    return { value, vector: buildObjectVersionVector(vector, sources, value, listed) };
+  };
+}

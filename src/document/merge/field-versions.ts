@@ -1,0 +1,273 @@
+/**
+ * Marks say which edit wrote each member of a document, and which earlier writes of that member it had seen. They are a version
+ * vector for each member. So two revisions can be merged without their ancestors, which a replica may never have had.
+ *
+ *     1-a  {a:0, b:0}    born 1-a                                        members that are not listed are as they were born
+ *     2-b  {a:1, b:0}    born 1-a   a: heads 2-b, past 1-a
+ *     3-c  {a:2}         born 1-a   a: heads 3-c, past 2-b 1-a           b: heads 3-c, past 1-a        a removal is a write
+ *
+ * A write inside an object is a write of that object, too. So it meets a removal of the whole object.
+ *
+ * Marks travel beside a revision, and not in its body. edit-field-versions.ts makes them, traced-field-versions.ts finds those of revisions
+ * that came without any, and field-merge.ts compares them.
+ */
+
+import type { AttachmentStub } from '../document.ts';
+import { type DigestFunction, generationOf, type Revision } from '../graph/revision.ts';
+import { findRevisionNode, type RevisionGraph } from '../graph/revision-graph.ts';
+import { isJsonObject, type JsonObject } from '../json/json-values.ts';
+import { parseStoredJson } from '../json/stored-json.ts';
+
+/**
+ * One write: `12-9c65296036~3fa1b2c4d5e6` names its revision, and after `~` its run. Each write of a run has seen the one before it.
+ * So the latest mark of a run stands for all earlier ones, however many they are.
+ */
+export type FieldWriteId = string;
+
+export interface FieldVersionVector {
+  /** The writes that gave the member its value. There are several when people wrote the same value apart from each other. */
+  readonly heads: readonly FieldWriteId[];
+  /** Writes that were replaced, the latest first. */
+  readonly past: readonly FieldWriteId[];
+  /** The write that made this object. */
+  readonly born?: FieldWriteId | undefined;
+  readonly members?: Readonly<Record<string, FieldVersionVector>> | undefined;
+}
+
+export interface FieldVersions extends FieldVersionVector {
+  /** The revision with which the marks began, unless it is the document's first. Marks of two origins cannot be compared. */
+  readonly origin?: FieldWriteId | undefined;
+  /** The revision deleted the whole document, and not one side of a conflict. */
+  readonly isDeletion?: boolean | undefined;
+  /** The revision deleted one side of a conflict. These are the writes of the values that no other side had. */
+  readonly dropped?: FieldVersionVector | undefined;
+  /** Stands in for the content after a compaction; see traced-field-versions.ts. */
+  readonly outline?: JsonObject | undefined;
+}
+
+/** A member as one revision has it. The value of a missing member is undefined. */
+export interface VersionedField<Of extends FieldVersionVector = FieldVersionVector> {
+  readonly value: unknown;
+  readonly vector: Of;
+  /** Whether the revision comes from the revision of this mark. */
+  readonly descendsFrom: (writeId: FieldWriteId) => boolean;
+}
+
+export interface RevisionBodyAndAttachments {
+  /** A canonical JSON object. */
+  readonly body: Uint8Array;
+  readonly attachments: readonly AttachmentStub[];
+}
+
+/** A revision whose marks would be longer goes without them. */
+export const fieldVersionsLengthMax = 65_536;
+/** The latest marks stay even if their run has a later one, because two replicas may put one revision into two runs. */
+const recentWritesKept = 6;
+const pastWritesMax = 32;
+/** The marks of so many removed members stay in each object. */
+const removedFieldsMax = 250;
+const depthMax = 300;
+const writeIdPattern = /^\d{1,16}-\w{10}(~\w{12})?$/;
+
+export const emptyVersionVector: FieldVersionVector = { heads: [], past: [] };
+
+export function digestOfString(text: string, digest: DigestFunction): string {
+  return digest(new TextEncoder().encode(text));
+}
+
+export function writeIdOfRevision(revision: Revision, digest: DigestFunction): FieldWriteId {
+  // The digests that other systems give their revisions may begin alike.
+  return `${generationOf(revision)}-${digestOfString(revision, digest).slice(0, 10)}`;
+}
+
+export function splitFieldWriteId(writeId: FieldWriteId): [revision: FieldWriteId, run?: string] {
+  return writeId.split('~') as [FieldWriteId, string?];
+}
+
+const generationOfWrite = (writeId: FieldWriteId) => Number.parseInt(writeId, 10);
+const latestFirst = (a: FieldWriteId, b: FieldWriteId) =>
+  generationOfWrite(b) - generationOfWrite(a) || (a < b ? -1 : Number(a > b));
+
+/** The marks of a revision that is taken to have written all its members. */
+export function initialFieldVersions(revision: Revision, digest: DigestFunction): FieldVersions {
+  const born = writeIdOfRevision(revision, digest);
+  return { ...emptyVersionVector, born, origin: generationOf(revision) > 1 ? born : undefined };
+}
+
+/**
+ * Holds the members `text` and `yjs`. An array is one value, so no merge gives a text the state of another text. Editors would
+ * have to guess the difference, and would replace words while somebody types them.
+ */
+class TextWithState extends Array<JsonObject> {}
+
+/** The members of a revision as marks count them, with its attachments as one more object. */
+export function mergeableFieldsOf(content: RevisionBodyAndAttachments): JsonObject {
+  const { yjs, ...fields } = parseRevisionBody(content);
+  const { text } = fields;
+  const joined = yjs !== undefined && {
+    text: new TextWithState({ ...(text !== undefined && { text }), yjs }),
+  };
+  const blobs = content.attachments.map(({ blob, name }) => [name, blob]);
+  return { ...fields, ...joined, _attachments: Object.fromEntries(blobs) };
+}
+
+/** Undoes {@link mergeableFieldsOf}, except that `_attachments` stays. */
+export function mergedFieldsToDocument(fields: JsonObject): JsonObject {
+  const { text, ...others } = fields;
+  return text instanceof TextWithState ? { ...others, ...text[0] } : fields;
+}
+
+export function parseRevisionBody({ body }: Pick<RevisionBodyAndAttachments, 'body'>): JsonObject {
+  return parseStoredJson(new TextDecoder().decode(body));
+}
+
+/** Follows tree parents only: every replica and every client passes these on. */
+export function createAncestorWritePredicate(
+  graph: RevisionGraph,
+  revision: Revision,
+  digest: DigestFunction,
+): VersionedField['descendsFrom'] {
+  const ancestors = new Map<number, Revision>();
+  let next: Revision | undefined = revision;
+  return (writeId) => {
+    for (; next && generationOf(next) >= generationOfWrite(writeId); next = findRevisionNode(graph, next)?.parents[0])
+      ancestors.set(generationOf(next), next);
+    const found = ancestors.get(generationOfWrite(writeId));
+    return found !== undefined && writeIdOfRevision(found, digest) === splitFieldWriteId(writeId)[0];
+  };
+}
+
+export function ownFieldValueOf(object: unknown, name: string): unknown {
+  return isJsonObject(object) && Object.hasOwn(object, name) ? object[name] : undefined;
+}
+
+export function versionedSubfieldOf(
+  { descendsFrom, vector, value: object }: VersionedField,
+  name: string,
+): VersionedField {
+  const value = ownFieldValueOf(object, name);
+  const listed = ownFieldValueOf(vector.members, name) as FieldVersionVector | undefined;
+  return { value, descendsFrom, vector: listed ?? implicitVector(vector.born, value) };
+}
+
+/** The names of the members that any of these objects has or had. */
+export function versionedFieldNamesOf(objects: readonly Pick<VersionedField, 'vector' | 'value'>[]): Set<string> {
+  const names = new Set<string>();
+  for (const { vector, value } of objects)
+    for (const object of [value, vector.members])
+      if (isJsonObject(object)) for (const name of Object.keys(object)) names.add(name);
+  return names;
+}
+
+function implicitVector(born: FieldWriteId | undefined, value: unknown): FieldVersionVector {
+  if (born === undefined) return emptyVersionVector;
+  if (value === undefined) return { heads: [], past: [born] };
+  return { heads: [born], past: [], born: isJsonObject(value) ? born : undefined };
+}
+
+/** Tells whether a write is among these, or earlier in the run of one of them. */
+export function createSeenWritePredicate(writeIds: readonly FieldWriteId[]): (writeId: FieldWriteId) => boolean {
+  const generations = new Map<string | undefined, number>();
+  for (const writeId of writeIds)
+    for (const part of splitFieldWriteId(writeId))
+      generations.set(part, Math.max(generations.get(part) ?? 0, generationOfWrite(writeId)));
+  return (writeId) => splitFieldWriteId(writeId).some((part) => generations.get(part)! >= generationOfWrite(writeId));
+}
+
+/** The history of a value that all of `kept` have, and that has taken the place of `replaced`. */
+export function mergeVersionVectors(
+  kept: readonly FieldVersionVector[],
+  replaced: readonly FieldVersionVector[],
+): FieldVersionVector {
+  if (kept.length === 1 && replaced.length === 0) return kept[0]!;
+  const all = [...new Set(kept.flatMap(({ heads }) => heads))].sort(latestFirst);
+  const earlier = [...kept.flatMap(({ past }) => past), ...replaced.flatMap(writeIdsOfVersionVector)];
+  const isReplaced = createSeenWritePredicate(earlier);
+  const latest = firstOfRuns(all);
+  const live = all.filter((writeId) => latest.has(writeId) && !isReplaced(writeId));
+  // Only marks that contradict each other leave no head.
+  const heads = new Set(live.length > 0 ? live : all);
+  return {
+    heads: [...heads],
+    past: truncateWriteHistory([...all, ...earlier].filter((writeId) => !heads.has(writeId))),
+  };
+}
+
+export function writeIdsOfVersionVector({ heads, past }: FieldVersionVector): readonly FieldWriteId[] {
+  return [...heads, ...past];
+}
+
+export function truncateWriteHistory(past: readonly FieldWriteId[]): readonly FieldWriteId[] {
+  const sorted = [...new Set(past)].sort(latestFirst);
+  const latest = firstOfRuns(sorted);
+  return sorted.filter((writeId, at) => latest.has(writeId) || at < recentWritesKept).slice(0, pastWritesMax);
+}
+
+/** The first write of each run. A write without a run is a run of its own. */
+function firstOfRuns(writes: readonly FieldWriteId[]): ReadonlySet<FieldWriteId> {
+  const byRun = new Map<string, FieldWriteId>();
+  for (const write of writes.toReversed()) byRun.set(splitFieldWriteId(write)[1] ?? write, write);
+  return new Set(byRun.values());
+}
+
+/**
+ * Lists the marks of an object's members, except those that follow from its birth and those of the oldest removals.
+ * @param sources the marks of the object in the revisions that it comes from
+ */
+export function buildObjectVersionVector(
+  { heads, past }: FieldVersionVector,
+  sources: readonly FieldVersionVector[],
+  value: unknown,
+  fields: readonly (readonly [name: string, marks: FieldVersionVector])[],
+): FieldVersionVector {
+  const born = isJsonObject(value) ? sources.find((vector) => vector.born)?.born : undefined;
+  const listed = fields.filter(([name, vector]) => !isSame(vector, implicitVector(born, ownFieldValueOf(value, name))));
+  const lastWrite = ([name, vector]: (typeof fields)[number]) => `${vector.heads[0] ?? 0} ${name}`;
+  let capacityLeft = removedFieldsMax;
+  const kept = listed
+    .sort((a, b) => latestFirst(lastWrite(a), lastWrite(b)))
+    .filter(([name, vector]) => {
+      if (ownFieldValueOf(value, name) !== undefined) return true;
+      const fits = capacityLeft > 0;
+      capacityLeft -= sizeOf(vector);
+      return fits;
+    });
+  return { heads, past, born, members: kept.length > 0 ? Object.fromEntries(kept) : undefined };
+}
+
+function isSame(vector: FieldVersionVector, { born, heads, past }: FieldVersionVector): boolean {
+  return !vector.members && vector.born === born && `${vector.heads} ${vector.past}` === `${heads} ${past}`;
+}
+
+function sizeOf({ members: fields = {} }: FieldVersionVector): number {
+  return Object.values(fields).reduce((sum, vector) => sum + sizeOf(vector), 1);
+}
+
+export function encodeFieldVersions(fieldVersions: FieldVersions): string | undefined {
+  const text = JSON.stringify(fieldVersions);
+  return text.length > fieldVersionsLengthMax ? undefined : text;
+}
+
+/** Malformed marks, which any device may send, count as none. */
+export function decodeFieldVersions(text: string): FieldVersions | undefined {
+  try {
+    const fieldVersions: unknown = JSON.parse(text);
+    return isFieldVersions(fieldVersions, depthMax) ? fieldVersions : undefined;
+  } catch (error) {
+    if (error instanceof SyntaxError) return undefined;
+    throw error;
+  }
+}
+
+function isFieldVersions(value: unknown, depthLeft: number): value is FieldVersions {
+  if (!isJsonObject(value) || depthLeft < 0) return false;
+  const { born, dropped, heads, members: fields = {}, origin, past } = value;
+  const areWriteIds = (list: unknown) =>
+    Array.isArray(list) && list.every((writeId) => typeof writeId === 'string' && writeIdPattern.test(writeId));
+  return (
+    [heads, past, [born, origin].filter((writeId) => writeId !== undefined)].every(areWriteIds) &&
+    (dropped === undefined || isFieldVersions(dropped, depthLeft - 1)) &&
+    isJsonObject(fields) &&
+    Object.values(fields).every((field) => isFieldVersions(field, depthLeft - 1))
+  );
+}

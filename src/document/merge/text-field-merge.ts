@@ -1,0 +1,37 @@
+/** The part of the rule `text` in a merge: the members that hold the text merge as one, by their characters and not by marks. */
+
+import type { JsonObject } from '../json/json-values.ts';
+import type { TextMergeRule } from '../text/text-merge-rule.ts';
+import type { ResolvableLeaf } from './conflict-resolution.ts';
+import { parseRevisionBody } from './field-versions.ts';
+import type { DocumentHistory } from './traced-field-versions.ts';
+
+/**
+ * Reads the ancestors that the texts need. The result then gives the text's members for each leaf: the merged ones, or its own ones
+ * where the conflict stays.
+ * @param bodies those of the leaves
+ */
+export function planTextFieldMerge(
+  rule: TextMergeRule,
+  leaves: readonly ResolvableLeaf[],
+  bodies: readonly JsonObject[],
+  { contentOf, digest, graph, isSynthetic }: DocumentHistory,
+): () => readonly JsonObject[] {
+  const own = bodies.map(rule.pickTextFields);
+  const revisions = leaves.map(({ revision }) => revision);
+  const ancestry = rule.findTextMergeAncestry(graph, revisions, (revision) => {
+    const content = leaves.find((leaf) => leaf.revision === revision) ?? contentOf(revision);
+    return content && parseRevisionBody(content);
+  });
+  return () => {
+    // Nodes may write the same text with its edits in other bytes, when their releases of Yjs differ.
+    if (own.every((fields) => rule.haveSameTextAndEdits(fields, own[0]!))) return own.map(() => own[0]!);
+    const text = rule.mergeTextFields(
+      own,
+      { ...ancestry, areApart: isSynthetic },
+      digest,
+      isSynthetic ? [] : revisions,
+    );
+    return text === 'conflict' ? own : own.map(() => text);
+  };
+}

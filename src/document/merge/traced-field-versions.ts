@@ -1,0 +1,268 @@
+/**
+ * Finds the marks of revisions that have none: PouchDB, CouchDB and earlier releases bring such revisions. The contents of their
+ * ancestors tell what they changed. Compaction leaves an outline of a content for this, with a short hash in place of each value.
+ *
+ * Nothing is guessed. If the content of a revision from which two branches start is missing, there are no marks. Another replica
+ * may have that content, and then merges.
+ */
+
+import { type DigestFunction, generationOf, type Revision } from '../graph/revision.ts';
+import { findRevisionNode, type RevisionGraph } from '../graph/revision-graph.ts';
+import { isJsonObject, type JsonObject } from '../json/json-values.ts';
+import {
+  computeEditFieldVersions,
+  type FieldWriteIdAllocator,
+  type FieldWriterOptions,
+} from './edit-field-versions.ts';
+import { fieldValueComparisonKey, findWritesUniqueToSide } from './field-merge.ts';
+import {
+  createAncestorWritePredicate,
+  decodeFieldVersions,
+  digestOfString,
+  encodeFieldVersions,
+  type FieldVersions,
+  type FieldVersionVector,
+  initialFieldVersions,
+  mergeableFieldsOf,
+  type RevisionBodyAndAttachments,
+  type VersionedField,
+  writeIdOfRevision,
+} from './field-versions.ts';
+
+/** What a replica has of a document. */
+export interface DocumentHistory {
+  readonly graph: RevisionGraph;
+  /** Undefined when the content is not stored. */
+  readonly contentOf: (revision: Revision) => RevisionBodyAndAttachments | undefined;
+  readonly fieldVersionsOf: (revision: Revision) => string | undefined;
+  readonly digest: DigestFunction;
+  /** The revisions exist only for one merge, so a text must not name them as its sources. */
+  readonly isSynthetic?: boolean;
+}
+
+export interface RevisionWithFieldVersions extends VersionedField<FieldVersions> {
+  readonly value: JsonObject;
+  readonly isOutline?: boolean;
+}
+
+/** The contents that are compared one after the other. */
+const pathLengthMax = 8;
+const comparedSidesMax = 16;
+const noFields = { _attachments: {} };
+
+function outlineOf(value: JsonObject, digest: DigestFunction): JsonObject {
+  const outlined = (each: unknown) =>
+    isJsonObject(each) ? outlineOf(each, digest) : digestOfString(fieldValueComparisonKey(each), digest).slice(0, 10);
+  return Object.fromEntries(Object.entries(value).map(([name, each]) => [name, outlined(each)]));
+}
+
+export function readStoredFieldVersions(
+  { digest, fieldVersionsOf }: DocumentHistory,
+  revision: Revision,
+): FieldVersions | undefined {
+  const text = fieldVersionsOf(revision);
+  const stored = text === undefined ? undefined : decodeFieldVersions(text);
+  // A first revision needs no stored marks.
+  return stored ?? (generationOf(revision) === 1 ? initialFieldVersions(revision, digest) : undefined);
+}
+
+/** A revision as the first one that has marks. Undefined when neither its content nor its outline is here. */
+export function asFieldVersionOrigin(
+  history: DocumentHistory,
+  revision: Revision,
+): RevisionWithFieldVersions | undefined {
+  const { contentOf, digest, graph } = history;
+  const content = contentOf(revision);
+  const isDeleted = findRevisionNode(graph, revision)?.deleted;
+  const fields = isDeleted ? noFields : content && mergeableFieldsOf(content);
+  const value = fields ?? readStoredFieldVersions(history, revision)?.outline;
+  if (!isJsonObject(value)) return undefined;
+  const descendsFrom = createAncestorWritePredicate(graph, revision, digest);
+  return { value, descendsFrom, isOutline: !fields, vector: initialFieldVersions(revision, digest) };
+}
+
+/**
+ * A further parent that is not known, or whose marks have another origin, is left out. The revision then counts as the writer of what
+ * it took from there.
+ * @param own the revision, whose marks do not count
+ */
+function deriveFromParents(
+  [first, ...others]: readonly [RevisionWithFieldVersions, ...(RevisionWithFieldVersions | undefined)[]],
+  [revision, own]: readonly [Revision, RevisionWithFieldVersions],
+  author: FieldWriterOptions,
+): RevisionWithFieldVersions {
+  const parents = [first, ...others].flatMap((each) =>
+    each && each.vector.origin === first.vector.origin ? [each] : [],
+  );
+  const hasOutline = [own, ...parents].some(({ isOutline }) => isOutline);
+  const compared = ({ isOutline, value }: RevisionWithFieldVersions) =>
+    hasOutline && !isOutline ? outlineOf(value, author.digest) : value;
+  const before = parents.map((parent) => ({ ...parent, value: compared(parent) }));
+  return { ...own, vector: computeEditFieldVersions(before, revision, compared(own), author) };
+}
+
+/** The tree path from a revision back to the nearest one that has marks. Empty when none is near. */
+export function pathToVersionedAncestor(
+  { graph, fieldVersionsOf }: Pick<DocumentHistory, 'graph' | 'fieldVersionsOf'>,
+  revision: Revision,
+): readonly Revision[] {
+  const path: Revision[] = [];
+  let contents = 0;
+  for (let next: Revision | undefined = revision; next && contents <= pathLengthMax; ) {
+    path.push(next);
+    if (generationOf(next) === 1 || fieldVersionsOf(next) !== undefined) return path;
+    const node = findRevisionNode(graph, next);
+    contents += Number(node?.stored);
+    next = node?.parents[0];
+  }
+  return [];
+}
+
+/** A revision with its own marks, or with those that follow from the nearest ancestor that has some. */
+export function traceFieldVersions(
+  history: DocumentHistory,
+  revision: Revision,
+  runs?: FieldWriteIdAllocator,
+): RevisionWithFieldVersions | undefined {
+  const { digest, graph } = history;
+  const [start, ...later] = pathToVersionedAncestor(history, revision).toReversed();
+  let versioned = start && asStored(history, start);
+  let forks: ReadonlySet<Revision> | undefined;
+  for (const each of later) {
+    if (versioned === undefined) break;
+    const own = asFieldVersionOrigin(history, each);
+    if (own === undefined) {
+      forks ??= forksOf(graph);
+      if (each === revision || forks.has(each)) return undefined;
+      continue;
+    }
+    const [, ...sides] = findRevisionNode(graph, each)!.parents;
+    const merged = sides.map((side) => asStored(history, side));
+    if (merged.includes(undefined)) return undefined;
+    versioned = deriveFromParents([versioned, ...merged], [each, own], { digest, runs });
+  }
+  return versioned;
+}
+
+function asStored(history: DocumentHistory, revision: Revision): RevisionWithFieldVersions | undefined {
+  const own = asFieldVersionOrigin(history, revision);
+  const fieldVersions = readStoredFieldVersions(history, revision);
+  return own && fieldVersions && { ...own, vector: fieldVersions };
+}
+
+/** The revisions with several children. */
+function forksOf({ nodes }: RevisionGraph): ReadonlySet<Revision> {
+  const named = new Set<Revision>();
+  const forks = new Set<Revision>();
+  for (const parent of nodes.flatMap(({ parents }) => parents)) {
+    if (named.has(parent)) forks.add(parent);
+    named.add(parent);
+  }
+  return forks;
+}
+
+/**
+ * Gives new marks to leaves whose own ones cannot be compared. It uses the revisions where their histories part, back to one from
+ * which all come. Merges that crossed have several of them:
+ *
+ *     O ── A1 ── A2 ── M1        M1 merges A2 and B1        O is the origin, A1 and B1 are made from it,
+ *      └── B1 ── B2 ── M2        M2 merges B2 and A1        and both M1 and M2 from A1 and B1
+ */
+export function traceCommonFieldVersions(
+  history: DocumentHistory,
+  leaves: readonly Revision[],
+): readonly RevisionWithFieldVersions[] | undefined {
+  const sources = sourcesOf(history.graph, leaves);
+  // Each content is asked for, also after one was missing, so that a caller can fetch all at once.
+  const contents = [...(sources?.keys() ?? [])].map((each) => [each, asFieldVersionOrigin(history, each)] as const);
+  const versioned = new Map<Revision, RevisionWithFieldVersions>();
+  for (const [revision, own] of contents.reverse()) {
+    if (own === undefined) return undefined;
+    const [first, ...others] = sources!.get(revision)!.map((source) => versioned.get(source));
+    versioned.set(revision, first ? deriveFromParents([first, ...others], [revision, own], history) : own);
+  }
+  return sources && leaves.map((leaf) => versioned.get(leaf)!);
+}
+
+/** The leaves and the revisions where histories part, each with the nearest such ancestors. Undefined when history is missing. */
+function sourcesOf(graph: RevisionGraph, leaves: readonly Revision[]): Map<Revision, Revision[]> | undefined {
+  const sources = new Map<Revision, Revision[]>();
+  const descendants = new Map(leaves.map((leaf) => [leaf, new Set<Revision>()]));
+  let hasRoot = false;
+  for (const { parents, revision } of graph.nodes) {
+    let own = descendants.get(revision);
+    if (own === undefined) continue;
+    descendants.delete(revision);
+    if (own.size !== 1) {
+      for (const descendant of own) sources.get(descendant)!.push(revision);
+      sources.set(revision, []);
+      if (descendants.size === 0 && !hasRoot) break;
+      own = new Set([revision]);
+    }
+    if (parents.length === 0 && generationOf(revision) > 1) return undefined;
+    hasRoot ||= parents.length === 0;
+    for (const parent of parents) descendants.set(parent, new Set([...(descendants.get(parent) ?? []), ...own]));
+  }
+  return descendants.size === 0 ? sources : undefined;
+}
+
+/**
+ * The marks of a revision that was made on this replica, and is in the history already. A parent without marks becomes their origin.
+ */
+export function fieldVersionsForLocalEdit(
+  history: DocumentHistory,
+  revision: Revision,
+  author: FieldWriterOptions,
+): string | undefined {
+  const { graph } = history;
+  const [first, ...others] = findRevisionNode(graph, revision)!.parents.map(
+    (parent) => traceFieldVersions(history, parent, author.runs) ?? asFieldVersionOrigin(history, parent),
+  );
+  const own = first && asFieldVersionOrigin(history, revision);
+  if (!own) return undefined;
+  const { vector: fieldVersions } = deriveFromParents([first, ...others], [revision, own], author);
+  const isDeletion = graph.leaves[0]!.deleted || undefined;
+  return encodeFieldVersions({ ...fieldVersions, isDeletion, dropped: droppedBy(history, revision) });
+}
+
+/** The marks of a revision that a client has brought without any. */
+export function fieldVersionsForReplicated(
+  history: DocumentHistory,
+  revision: Revision,
+  runs: FieldWriteIdAllocator,
+): string | undefined {
+  const versioned = traceFieldVersions(history, revision, runs);
+  return versioned && encodeFieldVersions({ ...versioned.vector, dropped: droppedBy(history, revision) });
+}
+
+/** The writes that a deletion settles, if it ends one side of a conflict. */
+function droppedBy(history: DocumentHistory, revision: Revision): FieldVersionVector | undefined {
+  const { digest, graph } = history;
+  const { deleted, parents } = findRevisionNode(graph, revision)!;
+  const [parent] = parents;
+  if (!deleted || parent === undefined || graph.leaves[0]!.deleted) return undefined;
+  const others = graph.leaves
+    .slice(0, comparedSidesMax)
+    .filter(
+      (leaf) =>
+        !leaf.deleted && !createAncestorWritePredicate(graph, leaf.revision, digest)(writeIdOfRevision(parent, digest)),
+    )
+    .map((leaf) => asFieldVersionOrigin(history, leaf.revision)?.value);
+  const side = others.length > 0 && !others.includes(undefined) ? traceFieldVersions(history, parent) : undefined;
+  return (
+    side && findWritesUniqueToSide(side, side.isOutline ? others.map((other) => outlineOf(other!, digest)) : others)
+  );
+}
+
+/** What stays of a revision whose content goes. Its past is left out: the replica has a later revision, which knows it. */
+export function fieldVersionsAfterCompaction(history: DocumentHistory, revision: Revision): string | undefined {
+  const own = asFieldVersionOrigin(history, revision);
+  if (own === undefined) return undefined;
+  const fieldVersions = readStoredFieldVersions(history, revision) ?? own.vector;
+  return encodeFieldVersions({ ...withoutPast(fieldVersions), outline: outlineOf(own.value, history.digest) });
+}
+
+function withoutPast<Of extends FieldVersionVector>(vector: Of): Of {
+  const fields = Object.entries(vector.members ?? {}).map(([name, each]) => [name, withoutPast(each)]);
+  return { ...vector, past: [], members: vector.members && Object.fromEntries(fields) };
+}

@@ -1,0 +1,112 @@
+/**
+ * Notes for the people who edited the same lines of a text while they were apart. The merge keeps the words of both, which may make
+ * no sense together. So the text says where that happened, and shows the lines of each side, until somebody removes the note.
+ *
+ *     before   Lunch at noon
+ *     sides    Lunch at one │ Lunch at two          merged   Lunch at one two
+ *     note     {"sides": ["Lunch at one", "Lunch at two"]}
+ */
+
+import type { Doc } from 'yjs';
+import type { DigestFunction } from '../graph/revision.ts';
+import { applyTextDiff, diffTextByLines, splitTextIntoLines, type TextDiffHunk } from './text-diff.ts';
+import { writeAsDeterministicClient } from './yjs-snapshots.ts';
+
+/** The name of the map in Yjs. Its keys follow from the notes, so two nodes that find the same clash note it once. */
+const clashesName = 'clashes';
+
+/** A text with more notes is not compared any more. */
+const recordsMax = 100;
+const excerptLengthMax = 2_000;
+const keyLength = 16;
+const encoder = new TextEncoder();
+
+export interface ConcurrentLineEdit {
+  /** The lines as each side left them. */
+  readonly sides: readonly string[];
+}
+
+/** The notes that nobody has removed yet, by their keys. */
+export function listConcurrentLineEdits(doc: Doc): ReadonlyMap<string, ConcurrentLineEdit> {
+  const records = [...doc.getMap<Partial<ConcurrentLineEdit> | null>(clashesName).entries()];
+  // Editors can write into the map, too.
+  return new Map(records.flatMap(([key, record]) => (isClash(record) ? [[key, record]] : [])));
+}
+
+function isClash(record: Partial<ConcurrentLineEdit> | null): record is ConcurrentLineEdit {
+  return Array.isArray(record?.sides) && record.sides.every((side) => typeof side === 'string');
+}
+
+/** Notes the lines that several sides have changed. */
+export function recordConcurrentLineEdits(
+  doc: Doc,
+  before: string,
+  sides: readonly string[],
+  digest: DigestFunction,
+): void {
+  const records = doc.getMap<ConcurrentLineEdit>(clashesName);
+  // The last line gets an end, too, so that a line behind it does not change it.
+  const ended = (text: string) => text && `${text.replaceAll('\r\n', '\n')}\n`;
+  for (const clash of records.size < recordsMax ? clashingLines(ended(before), sides.map(ended)) : []) {
+    if (records.size >= recordsMax) return;
+    const key = digest(encoder.encode(JSON.stringify(clash)));
+    const name = key.slice(0, keyLength);
+    if (!records.has(name)) writeAsDeterministicClient(doc, key, () => records.set(name, clash));
+  }
+}
+
+/** A change of one side, in whole lines. */
+interface Hunk extends TextDiffHunk {
+  readonly side: number;
+}
+
+function clashingLines(before: string, sides: readonly string[]): readonly ConcurrentLineEdit[] {
+  const hunks = sides.flatMap((text, side) =>
+    diffTextByLines(before, text)
+      .flatMap(lineByLine)
+      .map((change): Hunk => ({ ...change, side })),
+  );
+  return grouped(hunks.toSorted((a, b) => a.index - b.index || endOf(a) - endOf(b))).flatMap((group) => {
+    // Lines that are only added stand beside each other.
+    const changers = new Set(group.filter(({ remove }) => remove !== '').map(({ side }) => side));
+    if (changers.size < 2) return [];
+    const [from, to] = [group[0]!.index, group.reduce((end, hunk) => Math.max(end, endOf(hunk)), 0)];
+    const excerpts = [...changers].sort().map((side) => {
+      const own = group.filter((hunk) => hunk.side === side).map((hunk) => ({ ...hunk, index: hunk.index - from }));
+      return shortened(applyTextDiff(before.slice(from, to), own));
+    });
+    return new Set(excerpts).size < 2 ? [] : [{ sides: excerpts }];
+  });
+}
+
+/** Neighbouring lines that were each changed clash each by itself. */
+function lineByLine(change: TextDiffHunk): readonly TextDiffHunk[] {
+  const [before, after] = [splitTextIntoLines(change.remove), splitTextIntoLines(change.insert)];
+  if (before.length !== after.length) return [change];
+  let { index } = change;
+  return before.flatMap((remove, at) => {
+    index += remove.length;
+    return remove === after[at] ? [] : { index: index - remove.length, insert: after[at]!, remove };
+  });
+}
+
+/** Changes that touch the same lines, together. */
+function grouped(hunks: readonly Hunk[]): readonly (readonly Hunk[])[] {
+  const groups: Hunk[][] = [];
+  let end = -1;
+  for (const hunk of hunks) {
+    if (hunk.index < end) groups.at(-1)!.push(hunk);
+    else groups.push([hunk]);
+    end = Math.max(end, endOf(hunk));
+  }
+  return groups;
+}
+
+function endOf({ index, remove }: TextDiffHunk): number {
+  return index + remove.length;
+}
+
+function shortened(lines: string): string {
+  const text = lines.slice(0, -1);
+  return text.length > excerptLengthMax ? `${text.slice(0, excerptLengthMax)}…` : text;
+}

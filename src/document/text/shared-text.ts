@@ -1,0 +1,279 @@
+/**
+ * The text of a document that people edit together. The body has it twice: as plain text for readers, and as the state of Yjs,
+ * which knows where each character came from and so merges edits that were made apart.
+ *
+ *     {"text": "Hello", "yjs": "AAEC…"}
+ *
+ * A client that knows nothing of Yjs changes only the plain text, and may leave the state as it was, write an old one or drop
+ * it. The difference from the parent revision then becomes an edit of the parent's state:
+ *
+ *     stored      {"text": "Hello", "yjs": S}
+ *     PUT         {"text": "Hello world"}
+ *     stored      {"text": "Hello world", "yjs": S with an edit that adds " world"}
+ *
+ * A revision that a replicator brings stays as it is. Every node then makes the same edit when it opens the text, so several
+ * nodes that do so add the words once.
+ */
+
+import { fromBase64, toBase64 } from 'lib0/buffer';
+import {
+  applyUpdate,
+  createDocFromSnapshot,
+  Doc,
+  encodeStateAsUpdate,
+  encodeStateVector,
+  equalDeleteSets,
+  mergeDeleteSets,
+  parseUpdateMeta,
+  type Snapshot,
+  snapshot,
+} from 'yjs';
+import { assert } from '../../errors/errors.ts';
+import type { DigestFunction, Revision } from '../graph/revision.ts';
+import { canonicalStoredJson } from '../json/canonical-json.ts';
+import type { JsonObject } from '../json/json-values.ts';
+import { parseLosslessJson } from '../json/lossless-json.ts';
+import { diffTextByWords, type TextDiffHunk, wordCharacterPattern } from './text-diff.ts';
+import {
+  deleteYjsTextRanges,
+  insertIntoYjsText,
+  shiftDiffAroundEmbeds,
+  type TextInsertion,
+  type TextRange,
+  yjsTextKey,
+} from './text-pieces.ts';
+import { recordInferredEdit, recordInitialTextState } from './text-provenance.ts';
+import { writeAsDeterministicClient, type YjsClientKind } from './yjs-snapshots.ts';
+
+/** The number of revisions in a row without a state of their own that are followed back. */
+const revisionsMax = 100;
+const encoder = new TextEncoder();
+const stateName = encoder.encode('yjs":"');
+const textName = encoder.encode('text":"');
+const firstOfLetters = new RegExp(`^${wordCharacterPattern}(?=${wordCharacterPattern})`, 'u');
+
+export interface RevisionWithJsonBody {
+  readonly revision: Revision;
+  readonly body: JsonObject;
+}
+
+export interface TextRevisionLookup {
+  /** Undefined when the revision has no parent, or when its body is no longer stored. */
+  readonly parentOf: (revision: Revision) => RevisionWithJsonBody | undefined;
+  readonly digest: DigestFunction;
+}
+
+/** The plain text of a body. A member that is no text counts as empty. Yjs cannot store half of a surrogate pair. */
+export function plainTextOfBody({ text }: JsonObject): string {
+  return typeof text === 'string' ? text.toWellFormed() : '';
+}
+
+/** The text that editors see. */
+export function plainTextOfYjsDoc(doc: Doc): string {
+  return doc.getText(yjsTextKey).toString();
+}
+
+/** A document for Yjs. It keeps deleted text, because the history shows it. */
+export function createEmptyYjsDoc(): Doc {
+  // Only documents within documents need a name of their own, and drawing it takes longer than opening a short text.
+  return new Doc({ gc: false, guid: yjsTextKey });
+}
+
+/** A copy of the text, with the edits of this state. */
+export function cloneYjsDoc(doc: Doc, state = snapshot(doc)): Doc {
+  return createDocFromSnapshot(doc, state, createEmptyYjsDoc());
+}
+
+export function mergeYjsDocInto(doc: Doc, from: Doc): void {
+  applyUpdate(doc, encodeStateAsUpdate(from));
+}
+
+/**
+ * The fields of a body that store a text. `yjs` has the state in Base64, in the first encoding of Yjs: in the shorter second one, a few
+ * bytes can stand for billions of edits.
+ */
+export function yjsDocToBodyFields(doc: Doc): { readonly text: string; readonly yjs: string } {
+  return { text: plainTextOfYjsDoc(doc), yjs: toBase64(encodeStateAsUpdate(doc)) };
+}
+
+export interface CrdtStateOptions {
+  readonly digest: DigestFunction;
+  /** Whether every text gets a state, because conflicts of texts are merged. Otherwise a text keeps the state that it has. */
+  readonly always: boolean;
+  /** Tells this write from an equal one of somebody else, who may take it back later. */
+  readonly writer?: string | undefined;
+}
+
+/**
+ * The body of an edit, with the state of the text that it replaces. The plain text stays as it was sent.
+ * @param before the body that the edit replaces, if there is one
+ */
+export function attachCrdtState(
+  edited: Uint8Array,
+  before: Uint8Array | undefined,
+  { always, digest, writer }: CrdtStateOptions,
+): Uint8Array {
+  if (!mayNeedCrdtState(edited, before, always)) return edited;
+  const body = parseLosslessJson(edited) as JsonObject;
+  const parent = before === undefined ? {} : (parseLosslessJson(before) as JsonObject);
+  // A client takes the state away with `null`.
+  if (hasSameTextFields(body, parent) || body.yjs === null) return edited;
+  const former = decodeStoredYjsState(parent);
+  if (former === undefined && !always) return edited;
+  const own = decodeStoredYjsState(body);
+  if (own !== undefined && isWrittenByNode(body, own, former && { body: parent, doc: former })) return edited;
+  const doc = former ?? createEmptyYjsDoc();
+  if (plainTextOfYjsDoc(doc) !== plainTextOfBody(parent)) {
+    const known = snapshot(doc);
+    recordInferredEdit(editYjsTextToMatch(doc, plainTextOfBody(parent), digest), known, digest);
+  }
+  if (own !== undefined) mergeYjsDocInto(doc, own);
+  // Documents that begin with the same text have the same state, so that later edits of both fit together.
+  if (doc.store.clients.size === 0)
+    recordInitialTextState(editYjsTextToMatch(doc, plainTextOfBody(body), digest), digest);
+  else editYjsTextToMatch(doc, plainTextOfBody(body), digest, writer, 'writer');
+  return encoder.encode(canonicalStoredJson({ ...body, yjs: yjsDocToBodyFields(doc).yjs }));
+}
+
+/** False when {@link attachCrdtState} certainly leaves the edit as it is. */
+export function mayNeedCrdtState(
+  edited: Uint8Array,
+  before: Uint8Array | undefined,
+  always: boolean,
+  has = mentions,
+): boolean {
+  return (always && has(edited, textName)) || (before !== undefined && has(before, always ? textName : stateName));
+}
+
+/** Whether the body may have a text of this name. This is much faster than parsing it. */
+function mentions(body: Uint8Array, name: Uint8Array): boolean {
+  for (let at = body.indexOf(name[0]!); at >= 0; at = body.indexOf(name[0]!, at + 1))
+    if (name.every((byte, index) => body[at + index] === byte)) return true;
+  return false;
+}
+
+/** The shared text of a body, without a look at earlier revisions. */
+export function yjsDocOfBody(body: JsonObject, digest: DigestFunction): Doc {
+  return editYjsTextToMatch(decodeStoredYjsState(body) ?? createEmptyYjsDoc(), plainTextOfBody(body), digest);
+}
+
+/** The shared text that a revision stands for. */
+export function yjsDocOfRevision(newest: RevisionWithJsonBody, sources: TextRevisionLookup, depth = 0): Doc {
+  const { body, revision } = sinceUnchanged(newest, sources);
+  const own = decodeStoredYjsState(body);
+  const parent = sources.parentOf(revision);
+  const former = parent && decodeStoredYjsState(parent.body);
+  const before = parent && former && { body: parent.body, doc: former };
+  if (own !== undefined && isWrittenByNode(body, own, before)) return own;
+  const doc =
+    parent !== undefined && depth < revisionsMax ? yjsDocOfRevision(parent, sources, depth + 1) : createEmptyYjsDoc();
+  if (own !== undefined) mergeYjsDocInto(doc, own);
+  return editYjsTextToMatch(doc, plainTextOfBody(body), sources.digest);
+}
+
+/** The revision in which the text or its state changed last. */
+function sinceUnchanged(newest: RevisionWithJsonBody, { parentOf }: TextRevisionLookup): RevisionWithJsonBody {
+  let found = newest;
+  for (let steps = 0; steps < revisionsMax; steps++) {
+    const parent = parentOf(found.revision);
+    if (parent === undefined || !hasSameTextFields(found.body, parent.body)) break;
+    found = parent;
+  }
+  return found;
+}
+
+export function hasSameTextFields(a: JsonObject, b: JsonObject): boolean {
+  return a.text === b.text && a.yjs === b.yjs;
+}
+
+interface OpenedBody {
+  readonly body: JsonObject;
+  readonly doc: Doc;
+}
+
+/** A node writes a text together with its state, which has everything that the former state has. */
+function isWrittenByNode(body: JsonObject, own: Doc, former: OpenedBody | undefined): boolean {
+  if (plainTextOfYjsDoc(own) !== plainTextOfBody(body)) return false;
+  if (former === undefined) return true;
+  return body.yjs !== former.body.yjs && yjsDocIncludes(own, former.doc);
+}
+
+/** Whether the first text has every edit of the second one. */
+export function yjsDocIncludes(doc: Doc, other: Doc): boolean {
+  return yjsSnapshotIncludes(snapshot(doc), snapshot(other));
+}
+
+export function yjsSnapshotIncludes(all: Snapshot, some: Snapshot): boolean {
+  for (const [client, clock] of some.sv) if ((all.sv.get(client) ?? 0) < clock) return false;
+  return equalDeleteSets(all.ds, mergeDeleteSets([all.ds, some.ds]));
+}
+
+export function decodeStoredYjsState({ yjs }: JsonObject): Doc | undefined {
+  if (typeof yjs !== 'string') return undefined;
+  const doc = createEmptyYjsDoc();
+  try {
+    const edits = fromBase64(yjs);
+    // Yjs makes room for as many edits as the bytes announce, before it looks whether they are there. This looks first.
+    parseUpdateMeta(edits);
+    applyUpdate(doc, edits);
+    return doc;
+  } catch {
+    // Any client may write any text into this member. The plain text is still there.
+    return undefined;
+  }
+}
+
+/** Edits the shared text until it reads as wanted. The same change of the same text by the same writer is one edit on every node. */
+export function editYjsTextToMatch(
+  doc: Doc,
+  wanted: string,
+  digest: DigestFunction,
+  writer = '',
+  kind?: YjsClientKind,
+): Doc {
+  const present = plainTextOfYjsDoc(doc);
+  if (present === wanted) return doc;
+  const text = doc.getText(yjsTextKey);
+  const changes = diffYjsText(doc, wanted);
+  const write = () => {
+    applyDiffToYjsText(doc, changes);
+    // The pictures go with the last word, as when the document is deleted.
+    if (wanted === '') text.delete(0, text.length);
+  };
+  writeAsDeterministicClient(doc, digest(encoder.encode(JSON.stringify([present, changes]) + writer)), write, kind);
+  assert(plainTextOfYjsDoc(doc) === wanted, 'the edits lead to the wanted text');
+  return doc;
+}
+
+export function diffYjsText(doc: Doc, wanted: string): readonly TextDiffHunk[] {
+  const present = plainTextOfYjsDoc(doc);
+  const plain = diffTextByWords(present, wanted);
+  return doc.getText(yjsTextKey).length === present.length ? plain : shiftDiffAroundEmbeds(doc, plain);
+}
+
+export function applyDiffToYjsText(doc: Doc, changes: readonly TextDiffHunk[]): void {
+  const insertions: TextInsertion[] = [];
+  const removals: TextRange[] = [];
+  let added = 0;
+  for (const { index, insert, remove } of changes) {
+    // A new word goes into the old one. So it stays between the words that others write before and behind the old one.
+    const ahead = firstOfLetters.exec(remove)?.[0].length ?? remove.length;
+    if (insert !== '') insertions.push({ position: index + ahead, insert });
+    if (ahead > 0) removals.push({ position: index + added, length: ahead });
+    added += insert.length;
+    if (remove.length > ahead) removals.push({ position: index + added + ahead, length: remove.length - ahead });
+  }
+  insertIntoYjsText(doc, insertions);
+  deleteYjsTextRanges(doc, removals);
+}
+
+/** Like {@link editYjsTextToMatch}, for a state beside which another one with the same words exists. Each gets an edit of its own. */
+export function editYjsTextAsNewAuthor(doc: Doc, wanted: string, digest: DigestFunction): Doc {
+  return editYjsTextToMatch(doc, wanted, digest, toBase64(encodeStateVector(doc)));
+}
+
+/** The text as it was with only the edits of this state. */
+export function textAtYjsSnapshot(doc: Doc, state: Snapshot): string {
+  const parts: readonly { readonly insert?: unknown }[] = doc.getText(yjsTextKey).toDelta(state);
+  return parts.map(({ insert }) => (typeof insert === 'string' ? insert : '')).join('');
+}

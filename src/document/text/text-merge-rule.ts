@@ -1,0 +1,29 @@
+/** The parts of the rule `text` that need Yjs. They stand apart, so that a page loads them only for a database with texts. */
+
+import type { ConflictResolverName, FieldMergeRule } from '../merge/conflict-resolution.ts';
+import { attachCrdtState } from './shared-text.ts';
+import { candidateSideSetsToMerge, findTextMergeAncestry } from './text-ancestry.ts';
+import {
+  haveSameTextAndEdits,
+  isTextFieldMergeable,
+  mergeTextFields,
+  omitTextFields,
+  pickTextFields,
+} from './text-merge.ts';
+
+export const textMergeRule = {
+  findTextMergeAncestry,
+  haveSameTextAndEdits,
+  candidateSideSetsToMerge,
+  isTextFieldMergeable,
+  mergeTextFields,
+  pickTextFields,
+  omitTextFields,
+  attachCrdtState,
+};
+
+export type TextMergeRule = typeof textMergeRule;
+
+export function mergeRuleByName(name: Exclude<ConflictResolverName, 'last-write-wins'>): FieldMergeRule {
+  return name === 'text' ? textMergeRule : name;
+}

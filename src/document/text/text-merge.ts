@@ -1,0 +1,293 @@
+/**
+ * Merges the texts of conflicting revisions. The law: a merge has each word once that somebody wrote and nobody deleted, apart from
+ * its neighbours. Where that is not certain, the conflict stays.
+ *
+ *     before   Hello world
+ *     sides    Hello brave world │ Hello world!     merged   Hello brave world!
+ *
+ * 1. States that have each change in the same edits are joined (merge-seams.ts). That needs no ancestor, and never fails.
+ * 2. A guess (text-provenance.ts) may hold a change that another side has in other edits. So sides with different guesses, and sides
+ *    whose edits would have to be guessed, are merged from the text of their ancestors (word-merge.ts).
+ * 3. The text of a merge follows from the sides and their common ancestors. Nodes do not always know the same revisions in between.
+ * 4. Merges in a row are counted. Two nodes may put the same lines in different orders, and each then takes the merge of the other
+ *    one for a change. Without a limit they could go on for ever.
+ */
+
+import { type Doc, snapshot } from 'yjs';
+import type { DigestFunction, Revision } from '../graph/revision.ts';
+import type { JsonObject } from '../json/json-values.ts';
+import { recordConcurrentLineEdits } from './concurrent-line-edits.ts';
+import { mayLegacyEditsGarbleMerge } from './legacy-inferred-edits.ts';
+import { repairTextMergeSeams } from './merge-seams.ts';
+import {
+  cloneYjsDoc,
+  createEmptyYjsDoc,
+  decodeStoredYjsState,
+  editYjsTextAsNewAuthor,
+  editYjsTextToMatch,
+  hasSameTextFields,
+  mergeYjsDocInto,
+  plainTextOfBody,
+  plainTextOfYjsDoc,
+  textAtYjsSnapshot,
+  yjsDocIncludes,
+  yjsDocToBodyFields,
+} from './shared-text.ts';
+import { splitTextIntoWords } from './text-diff.ts';
+import { listYjsTextPieces, yjsTextKey } from './text-pieces.ts';
+import {
+  inferredEditKeysOf,
+  recordInferredEdit,
+  recordTextSourceRevisions,
+  textSourceRevisionsOf,
+  writeTextMetadata,
+} from './text-provenance.ts';
+import { wasEditedLive } from './text-versions.ts';
+import { areMergedWordCountsValid, haveLineInCommon, threeWayMergeByWords } from './word-merge.ts';
+import { intersectYjsSnapshots, unionYjsSnapshots } from './yjs-snapshots.ts';
+
+const roundsName = 'tercet:rounds';
+/** Leaders in a ring need about one round each. */
+const roundsMax = 16;
+
+export interface TextMergeAncestry {
+  /** The nearest common ancestors that are stored. */
+  readonly bodies: readonly JsonObject[];
+  /** The text of everything that the sides share, if it is certain. */
+  readonly text?: string | undefined;
+  /** The sources of the states that clients have dropped since. */
+  readonly sources?: readonly Revision[];
+  /** Whether the sides are certainly the work of different writers, as a draft and the document that it is saved into. */
+  readonly areApart?: boolean | undefined;
+}
+
+/** The members of a merge that hold its text. */
+export function mergeTextFields(
+  sides: readonly JsonObject[],
+  ancestry: TextMergeAncestry,
+  digest: DigestFunction,
+  revisions: readonly Revision[] = [],
+): JsonObject | 'conflict' {
+  const [first, texts] = [sides[0], sides.map(plainTextOfBody)];
+  const { areApart, text: before } = ancestry;
+  const areDrafts = areApart && before !== undefined && sides.every((side) => 'text' in side && !('yjs' in side));
+  if (areDrafts && !texts.includes(before) && threeWayMergeByWords(before, texts) !== undefined)
+    return { text: mergeConcurrentPlainTexts(before, texts, digest) };
+  if (first === undefined || sides.every((side) => hasSameTextFields(side, first))) return pickTextFields(first ?? {});
+  const doc = tryMergeSharedTexts(sides, ancestry, revisions, digest);
+  return doc === undefined ? 'conflict' : yjsDocToBodyFields(doc);
+}
+
+/** The shared text of {@link mergeTextFields}. Undefined where the conflict stays. @param bodies at least one */
+export function tryMergeSharedTexts(
+  bodies: readonly JsonObject[],
+  ancestry: TextMergeAncestry,
+  revisions: readonly Revision[],
+  digest: DigestFunction,
+): Doc | undefined {
+  const sides = bodies.map(openSide);
+  const texts = sides.map(({ text }) => text);
+  const roundsOfSides = sides.map(({ isPlain, state }) => (isPlain ? 0 : roundsOf(state)));
+  const rounds = Math.min(...roundsOfSides);
+  const join = joinOf(sides, ancestry, digest);
+  const outcome = chooseOutcome(join, ancestry, rounds);
+  if (outcome.kind === 'conflict') return undefined;
+  const doc = outcome.kind === 'one_state' ? bestStateOf(sides) : join.doc;
+  if (outcome.kind === 'corrected') {
+    const known = snapshot(doc);
+    // A first state follows the ancestor, because editors may have that one.
+    if (known.sv.size === 0) editYjsTextToMatch(doc, ancestry.text ?? '', digest);
+    recordInferredEdit(editYjsTextAsNewAuthor(doc, outcome.text, digest), known, digest);
+  }
+  if (join.textsDiffer && join.inferredSides > 1) recordConcurrentLineEdits(doc, ancestry.text!, texts, digest);
+  // An earlier merge with this text brings no change. A note of it would call for one more merge, and so on for ever.
+  const merged = revisions.filter((_, at) => texts[at] !== outcome.text || roundsOfSides[at] === 0);
+  const sources = sides.flatMap(({ state }) => textSourceRevisionsOf(state));
+  recordTextSourceRevisions(doc, [...merged, ...sources, ...(ancestry.sources ?? [])], digest);
+  const isNewRound = join.textsDiffer || outcome.kind === 'corrected';
+  const round = Math.min(isNewRound ? rounds + 1 : rounds || 1, roundsMax);
+  if (round > roundsOf(doc)) writeTextMetadata(doc, roundsName, [`${sizeOf(doc)} ${round}`], true, digest);
+  return doc;
+}
+
+type TextMergeOutcome =
+  /** The join of the states has the right text. */
+  | { readonly kind: 'joined'; readonly text: string }
+  /** The join has to be edited until it has this text. */
+  | { readonly kind: 'corrected'; readonly text: string }
+  /** All sides have this text and their join has another one. The state of one side goes on. */
+  | { readonly kind: 'one_state'; readonly text: string }
+  | { readonly kind: 'conflict' };
+
+/** @param rounds the merges in a row that all sides have been through (rule 4) */
+function chooseOutcome(join: Join, ancestry: TextMergeAncestry, rounds: number): TextMergeOutcome {
+  const { doc, inferredSides, sides, textsDiffer } = join;
+  const joined = plainTextOfYjsDoc(doc);
+  if (inferredSides === 0) return { kind: 'joined', text: joined };
+  if (textsDiffer) {
+    const text = rounds < roundsMax ? mergedWords(join, ancestry) : undefined;
+    if (text === undefined) return { kind: 'conflict' };
+    return { kind: text === joined ? 'joined' : 'corrected', text };
+  }
+  const { text } = sides[0]!;
+  if (text === joined) return { kind: 'joined', text };
+  // Nodes could correct the corrections of each other. So one of the states goes on, unless editors hold them.
+  if (!wasEditedLive(doc) && sides.some(({ isPlain }) => !isPlain)) return { kind: 'one_state', text };
+  return rounds < roundsMax ? { kind: 'corrected', text } : { kind: 'conflict' };
+}
+
+/** Merges texts that different writers have made of one text, like writes over HTTP. That never fails. */
+export function mergeConcurrentPlainTexts(before: string, texts: readonly string[], digest: DigestFunction): string {
+  const base = editYjsTextToMatch(createEmptyYjsDoc(), before, digest);
+  const doc = cloneYjsDoc(base);
+  const keepLines = texts.map((text, at) =>
+    repairTextMergeSeams(
+      doc,
+      add(doc, editYjsTextToMatch(cloneYjsDoc(base), text, digest, String(at), 'writer')),
+      digest,
+    ),
+  );
+  const joined = plainTextOfYjsDoc(doc);
+  return keepLines.every(Boolean) && areMergedWordCountsValid(before, texts, joined)
+    ? joined
+    : (threeWayMergeByWords(before, texts) ?? joined);
+}
+
+/** Returns both states as they were. */
+function add(doc: Doc, state: Doc) {
+  const pair = [snapshot(doc), snapshot(state)] as const;
+  mergeYjsDocInto(doc, state);
+  return pair;
+}
+
+interface Side {
+  readonly body: JsonObject;
+  readonly text: string;
+  /** The state as the body has it; an empty one if it has none. */
+  readonly state: Doc;
+  /** Whether the state is old or missing, so that the edits would have to be guessed. */
+  readonly isPlain: boolean;
+}
+
+function openSide(body: JsonObject): Side {
+  const [text, own] = [plainTextOfBody(body), decodeStoredYjsState(body)];
+  return {
+    body,
+    text,
+    state: own ?? createEmptyYjsDoc(),
+    isPlain: own === undefined || plainTextOfYjsDoc(own) !== text,
+  };
+}
+
+interface Join {
+  readonly sides: readonly Side[];
+  readonly ancestors: readonly Side[];
+  readonly textsDiffer: boolean;
+  /** Has the edits of all states. */
+  readonly doc: Doc;
+  /** The number of sides with a guess that another one lacks; infinite if the states do not tell what the sides have changed. */
+  readonly inferredSides: number;
+}
+
+function joinOf(sides: readonly Side[], ancestry: TextMergeAncestry, digest: DigestFunction): Join {
+  const ancestors = ancestry.bodies.map(openSide);
+  const inferredEdits = sides.map(({ state }) => inferredEditKeysOf(state));
+  const shared = [...inferredEdits[0]!].filter((key) => inferredEdits.every((keys) => keys.has(key)));
+  const inferredSides = inferredEdits.filter(({ size }) => size > shared.length).length;
+  let areTrue =
+    sides.every((side) => !side.isPlain && ancestors.every(({ state }) => yjsDocIncludes(side.state, state))) &&
+    // A plain text that no side has guessed was taken back, or guessed without a note.
+    (shared.length > 0 || ancestors.every(({ state, text }) => plainTextOfYjsDoc(state) === text)) &&
+    !areCopies(sides, ancestors);
+  const doc = createEmptyYjsDoc();
+  for (const { state } of areTrue ? sides : [...sides, ...ancestors]) {
+    const pair = add(doc, state);
+    areTrue &&=
+      inferredSides < 2 &&
+      repairTextMergeSeams(doc, pair, digest) &&
+      !mayLegacyEditsGarbleMerge(doc, pair, ancestry.text);
+  }
+  const textsDiffer = sides.some(({ text }) => text !== sides[0]!.text);
+  return { sides, ancestors, textsDiffer, doc, inferredSides: areTrue ? inferredSides : Number.POSITIVE_INFINITY };
+}
+
+/** Whether states without a common author may have been made of the same text. Together they would have that text twice. */
+function areCopies(sides: readonly Side[], ancestors: readonly Side[]): boolean {
+  const [first, ...others] = sides.map(({ state }) => state) as [Doc, ...Doc[]];
+  const authors = listYjsTextPieces(first).map(({ id }) => id.client);
+  if (others.every(({ store }) => authors.some((author) => store.clients.has(author)))) return false;
+  if (ancestors.some(({ text }) => text !== '')) return true;
+  return !sides.every(({ state }) => wasEditedLive(state)) && haveLineInCommon(sides.map(({ text }) => text));
+}
+
+/** Rule 2. Undefined when the text is not certain. */
+function mergedWords(join: Join, { text: before }: TextMergeAncestry) {
+  const { doc, inferredSides, sides } = join;
+  if (before === undefined || (wasEditedLive(doc) && hasDeletedRelayedWord(join))) return undefined;
+  const texts = sides.map(({ text }) => text);
+  const [merge, joined] = [threeWayMergeByWords(before, texts), plainTextOfYjsDoc(doc)];
+  if (inferredSides > 1 || !wasEditedLive(doc)) return merge;
+  // A single guess seldom touches what people have typed, and their edits tell more than their texts.
+  const unspaced = (text: string) => text.trim().split(/\s+/).join(' ');
+  const isRight =
+    merge === undefined ? areMergedWordCountsValid(before, texts, joined) : unspaced(merge) === unspaced(joined);
+  return isRight ? joined : merge;
+}
+
+/** Whether a side has deleted a word that an editor has brought to another side, too. The ancestors know nothing of that word. */
+function hasDeletedRelayedWord({ ancestors, doc, sides }: Join): boolean {
+  const known = unionYjsSnapshots(ancestors.map(({ state }) => snapshot(state)));
+  const old = new Set(
+    [textAtYjsSnapshot(doc, known), ...ancestors.map(({ text }) => text)].flatMap(splitTextIntoWords),
+  );
+  return sides.some((side) => {
+    const others = unionYjsSnapshots(sides.filter((other) => other !== side).map(({ state }) => snapshot(state)));
+    const shared = textAtYjsSnapshot(
+      doc,
+      unionYjsSnapshots([known, intersectYjsSnapshots(snapshot(side.state), others)]),
+    );
+    const own = new Set(splitTextIntoWords(side.text));
+    return splitTextIntoWords(shared).some((word) => !old.has(word) && !own.has(word));
+  });
+}
+
+/** The longest state that reads as its side's text, which is the same on all nodes. */
+function bestStateOf(sides: readonly Side[]): Doc {
+  const states = sides.filter(({ isPlain }) => !isPlain).map(({ body }) => String(body.yjs));
+  const [best] = states.sort((a, b) => b.length - a.length || (a < b ? 1 : -1));
+  return decodeStoredYjsState({ yjs: best })!;
+}
+
+/** The number of merges since somebody has edited the text. */
+function roundsOf(doc: Doc): number {
+  const [notes, size] = [doc.getMap(roundsName), sizeOf(doc)];
+  let rounds = roundsMax;
+  while (rounds > 0 && !notes.has(`${size} ${rounds}`)) rounds--;
+  return rounds;
+}
+
+/** The numbers of characters that were ever written and that are shown. No edit leads back to an earlier pair. */
+function sizeOf(doc: Doc): string {
+  const written = listYjsTextPieces(doc).reduce((sum, { length }) => sum + length, 0);
+  return `${written} ${doc.getText(yjsTextKey).length}`;
+}
+
+/** A member `text` that is a number or an object is merged like any other member. */
+export function isTextFieldMergeable(body: JsonObject): boolean {
+  return typeof (body.text ?? '') === 'string';
+}
+
+/** Whether two bodies have the same text with the same edits. */
+export function haveSameTextAndEdits(a: JsonObject, b: JsonObject): boolean {
+  if (a.text !== b.text) return false;
+  const [one, other] = [decodeStoredYjsState(a), decodeStoredYjsState(b)];
+  return one !== undefined && other !== undefined && yjsDocIncludes(one, other) && yjsDocIncludes(other, one);
+}
+
+export function omitTextFields({ text, yjs, ...others }: JsonObject): JsonObject {
+  return others;
+}
+
+export function pickTextFields({ text, yjs }: JsonObject): JsonObject {
+  return { ...(text !== undefined && { text }), ...(yjs !== undefined && { yjs }) };
+}

@@ -1,0 +1,169 @@
+/**
+ * Notes in a state that say where its edits come from. They travel with the text, so compaction and replication do not lose them.
+ *
+ * A **guess** is the edits that a node made up for a plain text. Two guesses of one change may each insert its words, or each keep
+ * a letter that the other one deletes. All other edits exist once, so states with the same guesses fit together.
+ *
+ *     before      one guess     other guess   both
+ *     tea⏎toast   [tea⏎]toast   t[ea⏎t]oast   oast
+ *
+ * A **source** is a revision that was merged into the text. Replication tells only the tree parent of an earlier merge.
+ */
+
+import {
+  ContentBinary,
+  ContentDeleted,
+  createID,
+  type Doc,
+  decodeSnapshot,
+  encodeSnapshot,
+  type Item,
+  isDeleted,
+  type Snapshot,
+  snapshot,
+  typeMapGetAllSnapshot,
+} from 'yjs';
+import { compareRevisions, type DigestFunction, parseRevision, type Revision } from '../graph/revision.ts';
+import { textHistoryKey } from './text-authorship.ts';
+import { subtractYjsSnapshot, unionYjsSnapshots, writeAsDeterministicClient } from './yjs-snapshots.ts';
+
+const beginningName = 'tercet:begun';
+const inferredEditsName = 'tercet:guesses';
+const sourcesName = 'tercet:sources';
+const broadcastName = 'tercet:shown';
+const keyLength = 16;
+const latestRevisionsMax = 8;
+const encoder = new TextEncoder();
+
+/** Notes all edits as one guess that are not in the known state. Nodes that guess alike write the same note. */
+export function recordInferredEdit(doc: Doc, known: Snapshot, digest: DigestFunction): void {
+  const inferredEdit = subtractYjsSnapshot(snapshot(doc), known);
+  if (inferredEdit !== undefined && (inferredEdit.sv.size > 0 || deletesLetters(doc, inferredEdit)))
+    writeTextMetadata(doc, inferredEditsName, [digest(encodeSnapshot(inferredEdit)).slice(0, keyLength)], true, digest);
+}
+
+/** Where two states have written the same note, their join deletes one of the two. That is no guess. */
+function deletesLetters({ store }: Doc, { ds }: Snapshot): boolean {
+  const isRecord = (piece: object) => 'parentSub' in piece && piece.parentSub !== null;
+  return [...ds.clients].some(([author, ranges]) => {
+    const overlaps = ({ id, length }: Pick<Item, 'id' | 'length'>) =>
+      ranges.some(({ clock, len }) => clock < id.clock + length && id.clock < clock + len);
+    return store.clients.get(author)?.some((piece) => !isRecord(piece) && overlaps(piece));
+  });
+}
+
+export function inferredEditKeysOf(doc: Doc): ReadonlySet<string> {
+  return new Set(doc.getMap(inferredEditsName).keys());
+}
+
+export function hasInferredEditSince(doc: Doc, known: Snapshot): boolean {
+  return recordsSince(doc, inferredEditsName, known).length > 0;
+}
+
+/** A guess that a page gave to its editors. It is stored only if somebody types. */
+export interface BroadcastInferredEdit {
+  readonly edits: Snapshot;
+  /** The revisions whose text the page showed. */
+  readonly revisions: readonly Revision[];
+}
+
+/** @param inferredEdits the keys under which these edits are noted */
+export function recordBroadcastInferredEdit(
+  doc: Doc,
+  { edits, revisions }: BroadcastInferredEdit,
+  inferredEdits: readonly string[],
+  digest: DigestFunction,
+): void {
+  writeTextMetadata(doc, broadcastName, [[...inferredEdits, ...revisions].join()], encodeSnapshot(edits), digest);
+  recordTextSourceRevisions(doc, revisions, digest);
+}
+
+/** @throws Error of any kind when an editor has written other bytes there */
+export function broadcastInferredEditsSince(doc: Doc, known: Snapshot): readonly BroadcastInferredEdit[] {
+  return recordsSince(doc, broadcastName, known).map(([key, bytes]) => ({
+    edits: decodeSnapshot(bytes as Uint8Array),
+    revisions: key.split(',').filter(isRevision),
+  }));
+}
+
+/** What the notes among some edits say of their origin. */
+export interface TextEditProvenance {
+  readonly hasInferredEdit: boolean;
+  /** The latest revisions for which pages have made the guesses. Undefined when a guess has another origin. */
+  readonly inferredFor: readonly Revision[] | undefined;
+  /** Whether the guesses have all their letters. An editor forgets those that its person deletes. */
+  readonly isComplete: boolean;
+  /** Whether the edits come from a stored state. */
+  readonly wasStored: boolean;
+}
+
+/** @throws Error of any kind when an editor has written other bytes into a note */
+export function textEditProvenanceOf(pieces: readonly Item[]): TextEditProvenance {
+  const recordsIn = (name: string) => pieces.filter(({ parent }) => (parent as unknown) === name);
+  const [inferredEdits, broadcast] = [recordsIn(inferredEditsName), recordsIn(broadcastName)];
+  const named = new Set(broadcast.flatMap(({ parentSub }) => parentSub?.split(',') ?? []));
+  const latest = [...named].filter(isRevision).sort(compareRevisions).slice(-latestRevisionsMax);
+  const values = broadcast.flatMap(({ content }) => (content instanceof ContentBinary ? [content.content] : []));
+  const { ds, sv } = unionYjsSnapshots(values.map(decodeSnapshot));
+  const isForgotten = ({ content, id, length }: Item) =>
+    content instanceof ContentDeleted &&
+    sv.has(id.client) &&
+    ![id, createID(id.client, id.clock + length - 1)].every((end) => isDeleted(ds, end));
+  return {
+    hasInferredEdit: inferredEdits.length > 0,
+    inferredFor: inferredEdits.every(({ parentSub }) => named.has(parentSub ?? '')) ? latest : undefined,
+    isComplete: !pieces.some(isForgotten),
+    wasStored: [beginningName, textHistoryKey].some((name) => recordsIn(name).length > 0),
+  };
+}
+
+/** Tells the first state of a text from one of a release that named no guesses. */
+export function recordInitialTextState(doc: Doc, digest: DigestFunction): void {
+  if (doc.store.clients.size > 0) writeTextMetadata(doc, beginningName, [''], true, digest);
+}
+
+export function textMetadataAuthorsOf(doc: Doc): readonly number[] {
+  return [beginningName, inferredEditsName, sourcesName].flatMap((name) =>
+    [...doc.getMap(name)._map.values()].map(({ id }) => id.client),
+  );
+}
+
+function recordsSince(doc: Doc, name: string, known: Snapshot): readonly [key: string, value: unknown][] {
+  const records = doc.getMap(name);
+  const older = typeMapGetAllSnapshot(records, known);
+  return [...records].filter(([key]) => !Object.hasOwn(older, key));
+}
+
+export function recordTextSourceRevisions(doc: Doc, revisions: readonly Revision[], digest: DigestFunction): void {
+  writeTextMetadata(doc, sourcesName, revisions, true, digest);
+}
+
+/** Forgets all other sources, because the text has given up their changes. */
+export function retainTextSourceRevisions(doc: Doc, revisions: readonly Revision[]): void {
+  const kept = new Set(revisions);
+  for (const source of textSourceRevisionsOf(doc)) if (!kept.has(source)) doc.getMap(sourcesName).delete(source);
+}
+
+export function textSourceRevisionsOf(doc: Doc): readonly Revision[] {
+  return [...doc.getMap(sourcesName).keys()].filter(isRevision);
+}
+
+function isRevision(text: string): text is Revision {
+  return parseRevision(text) !== undefined;
+}
+
+/** Writes keys into a map of the state, alike on every node. @param value follows from the keys, because these choose the author */
+export function writeTextMetadata(
+  doc: Doc,
+  name: string,
+  keys: readonly string[],
+  value: unknown,
+  digest: DigestFunction,
+): void {
+  const records = doc.getMap(name);
+  const newKeys = [...new Set(keys)].filter((key) => !records.has(key)).sort();
+  if (newKeys.length === 0) return;
+  writeAsDeterministicClient(doc, digest(encoder.encode(newKeys.join())), () => {
+    for (const key of newKeys) records.set(key, value);
+  });
+}

@@ -1,0 +1,59 @@
+/** A thread for functions that remembers which design documents it has. It gets missing ones before a question about them. */
+
+import { WorkerThread, type WorkerThreadOptions } from '../runtime/thread.ts';
+import {
+  type DesignDocumentSource,
+  type DesignFunctionRequest,
+  type TimedResult,
+  unknownDesignDocResponse,
+} from './thread-messages.ts';
+
+/** Most digests that are remembered; the thread itself keeps fewer documents. */
+const loadedMax = 1_000;
+
+export class DesignFunctionThreadClient {
+  readonly #thread: WorkerThread<DesignFunctionRequest>;
+  readonly #loaded = new Set<string>();
+  /**
+   * Whether the thread has answered before. A new one has to load its engine first, and that time does not count for limits.
+   */
+  #isWarm = false;
+
+  constructor(options: WorkerThreadOptions) {
+    this.#thread = new WorkerThread(options);
+  }
+
+  /** @throws ThreadEnded */
+  async ask<Result>(
+    request: DesignFunctionRequest,
+    designs: readonly DesignDocumentSource[],
+    timeMsMax: number,
+  ): Promise<TimedResult<Result>> {
+    try {
+      for (;;) {
+        if (!this.#isWarm || !designs.every(({ digest }) => this.#loaded.has(digest))) await this.#load(designs);
+        const response = await this.#thread.ask<TimedResult<Result> | typeof unknownDesignDocResponse>(
+          request,
+          timeMsMax,
+        );
+        if (response !== unknownDesignDocResponse) return response;
+        this.#loaded.clear();
+      }
+    } catch (cause) {
+      this.#isWarm = false;
+      this.#loaded.clear();
+      throw cause;
+    }
+  }
+
+  close(): Promise<void> {
+    return this.#thread.close();
+  }
+
+  async #load(designs: readonly DesignDocumentSource[]): Promise<void> {
+    await this.#thread.ask({ kind: 'learn', designs });
+    this.#isWarm = true;
+    if (this.#loaded.size > loadedMax) this.#loaded.clear();
+    for (const { digest } of designs) this.#loaded.add(digest);
+  }
+}

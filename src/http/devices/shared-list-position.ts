@@ -1,0 +1,30 @@
+/**
+ * A person's list lacks a database after a removal, and also when the cluster has gone back to older data. A device must clear its copy in
+ * the first case, and keep it in the second. So each current list has a mark, which the device shows with its next request.
+ *
+ *     8412….5.120        the instance of `_templates`, the term, and the last committed entry of the cluster's log
+ *
+ * A restore creates `_templates` anew. A directory that was put back has a shorter log, or gives the same entries to a later term. Raft
+ * does neither, so a change of leaders or a restart never looks like a restore.
+ */
+
+import { failure } from '../../errors/errors.ts';
+import type { RaftGroupStatus } from '../../services/node-services.ts';
+
+/** The cluster after a read barrier. */
+export type ClusterLogHistory = Pick<RaftGroupStatus, 'commit' | 'epochs' | 'term'> & { readonly instance: string };
+
+export function formatSharedListPosition({ commit, instance, term }: ClusterLogHistory): string {
+  return `${instance}.${term}.${commit}`;
+}
+
+/** Whether the cluster has lost changes that it had at the mark. @throws TercetError `bad_request` */
+export function wasClusterRolledBack({ commit, epochs, instance }: ClusterLogHistory, listPosition: string): boolean {
+  const [, seenInstance, term, index] = /^(\w+)\.(\d+)\.(\d+)$/.exec(listPosition) ?? [];
+  if (seenInstance === undefined) throw failure('bad_request', '`mark` must be one that `_shared` has given.');
+  return (
+    seenInstance !== instance ||
+    commit < Number(index) ||
+    epochs.some((epoch) => epoch.term > Number(term) && epoch.firstIndex <= Number(index))
+  );
+}

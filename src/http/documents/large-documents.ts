@@ -1,0 +1,55 @@
+/**
+ * Makes the canonical bodies of long documents in turns, so that other requests are served in between. A document of 50 MB
+ * takes more than a second, and a leader that is silent for so long would be taken for dead.
+ */
+
+import { bodyFieldNamesOf } from '../../document/document.ts';
+import { canonicalJsonChunks, isLargeJsonValue } from '../../document/json/canonical-json.ts';
+import { isJsonObject, type JsonObject } from '../../document/json/json-values.ts';
+import { TercetError } from '../../errors/errors.ts';
+import { concatBuffersYielding } from '../../runtime/concat-buffers.ts';
+import { yieldIfTimeSliceOver } from '../../runtime/time-slices.ts';
+import type { HttpExchange } from '../exchange/exchange.ts';
+
+/** Shorter requests have no long documents. */
+const requestBytesMin = 262_144;
+
+/** The parser throws the error, because it may refuse this document alone and not the whole request. */
+export type CanonicalBodyOrError = Uint8Array | TercetError;
+
+/** Undefined: the parser makes the body of this document itself. */
+export function canonicalizeLargeDocument(
+  exchange: HttpExchange,
+  value: unknown,
+): Promise<CanonicalBodyOrError> | undefined {
+  const { headers } = exchange.request;
+  const isShort =
+    Number(headers['content-length'] ?? requestBytesMin) < requestBytesMin && !headers['content-encoding'];
+  if (isShort || !isJsonObject(value) || !isLargeJsonValue(value)) return undefined;
+  return canonicalizeInSlices(exchange, value);
+}
+
+/** Stops at the limit of a document's size, because the parser refuses such a body by its length alone. */
+async function canonicalizeInSlices(
+  { contentLimits, services, tenant }: HttpExchange,
+  document: JsonObject,
+): Promise<CanonicalBodyOrError> {
+  const { jsonDepthMax } = services.http.limits;
+  const pieces: Uint8Array[] = [];
+  let length = 0;
+  try {
+    for (const part of canonicalJsonChunks(document, bodyFieldNamesOf(document), jsonDepthMax)) {
+      pieces.push(Buffer.from(part));
+      length += pieces.at(-1)!.length;
+      if (length > contentLimits.documentBytesMax) break;
+      await yieldIfTimeSliceOver(tenant);
+    }
+  } catch (cause) {
+    if (cause instanceof TercetError) return cause;
+    throw cause;
+  }
+  const body = await concatBuffersYielding(pieces);
+  // The next step reads the whole body again.
+  await yieldIfTimeSliceOver(tenant);
+  return body;
+}

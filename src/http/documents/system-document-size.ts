@@ -1,0 +1,37 @@
+/**
+ * Bounds the JSON that nodes themselves read: design documents, users and `_security`. Every node parses and copies such a
+ * definition in one step, and does so again for many later requests. Ordinary documents stay bytes, and need no such bound.
+ */
+
+import { limits } from '../../config/config.ts';
+import { bodyFieldNamesOf } from '../../document/document.ts';
+import { keysInSourceOrder } from '../../document/json/json-values.ts';
+import { failure } from '../../errors/errors.ts';
+import { isJsonWithinSize } from '../../query/selector.ts';
+import type { ClientJsonDocument } from '../../services/node-services.ts';
+import type { HttpExchange } from '../exchange/exchange.ts';
+
+/** Copying a member of a wide object takes as long as copying several values. */
+const nameWeight = 4;
+
+/**
+ * @param namesOf the members that count. By default these are not the attachments and the history of a document.
+ * @throws TercetError `forbidden`, because replicators then skip the document and go on with the others
+ */
+export function limitSystemDocumentSize(
+  { principal }: HttpExchange,
+  definition: ClientJsonDocument,
+  namesOf: (definition: ClientJsonDocument) => readonly string[] = bodyFieldNamesOf,
+): void {
+  if (principal.isAdmin) return;
+  const { definitionSizeMax } = limits;
+  // The names are counted first, because copying very many members takes long.
+  if (keysInSourceOrder(definition).length * nameWeight <= definitionSizeMax) {
+    const counted = Object.fromEntries(namesOf(definition).map((name) => [name, definition[name]]));
+    if (isJsonWithinSize(counted, definitionSizeMax, nameWeight)) return;
+  }
+  const reason =
+    `Only a server admin can give a design document, a user or _security more than ${definitionSizeMax} values ` +
+    `(definitionSizeMax). A name counts as ${nameWeight}, and each 32 characters as one more.`;
+  throw failure('forbidden', reason, { limit: 'definitionSizeMax' });
+}

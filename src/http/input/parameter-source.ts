@@ -1,0 +1,59 @@
+/** Settings that come as text in a URL's query, or as JSON values in a body. */
+
+import { failure, type TercetError } from '../../errors/errors.ts';
+import type { ClientJsonDocument } from '../../services/node-services.ts';
+import type { QueryParameters } from './query-parameters.ts';
+
+export interface ParameterSource {
+  read(name: string): unknown;
+  /** `query_parse_error` for a URL, `bad_request` for a body. */
+  invalid(reason: string): TercetError;
+}
+
+export function parameterSourceOfQuery(query: QueryParameters): ParameterSource {
+  return {
+    read: (name) => query.get(name),
+    invalid: (reason) => failure('query_parse_error', reason),
+  };
+}
+
+export function parameterSourceOfJson(object: ClientJsonDocument): ParameterSource {
+  return {
+    read: (name) => (Object.hasOwn(object, name) ? object[name] : undefined),
+    invalid: (reason) => failure('bad_request', reason),
+  };
+}
+
+export function readEnumParameter<Value extends string>(
+  { invalid, read }: ParameterSource,
+  name: string,
+  allowed: readonly Value[],
+): Value | undefined {
+  const value = read(name);
+  if (value === undefined) return undefined;
+  const known = allowed.find((candidate) => candidate === value);
+  if (known === undefined) throw invalid(`\`${name}\` must be one of ${allowed.join(', ')}.`);
+  return known;
+}
+
+export function readIntegerParameter(
+  { invalid, read }: ParameterSource,
+  name: string,
+  { min = 1, max }: { readonly min?: number; readonly max: number },
+): number | undefined {
+  const value = read(name);
+  if (value === undefined) return undefined;
+  const number = typeof value === 'string' && /^\d{1,15}$/.test(value) ? Number(value) : value;
+  if (typeof number !== 'number' || !Number.isInteger(number) || number < min || number > max) {
+    throw invalid(`\`${name}\` must be a whole number from ${min} to ${max}.`);
+  }
+  return number;
+}
+
+export function readBooleanParameter({ invalid, read }: ParameterSource, name: string): boolean | undefined {
+  const value = read(name);
+  if (value === undefined) return undefined;
+  if (value === true || value === 'true') return true;
+  if (value === false || value === 'false') return false;
+  throw invalid(`\`${name}\` must be true or false.`);
+}

@@ -1,0 +1,287 @@
+/**
+ * Runs a plan: yields documents that may match, one by one, in the order of the answer. Each document is read in its present
+ * state, even if the index has an older one, so the caller compares the selector with current data.
+ */
+
+import type { Database } from '../../database/database.ts';
+import type { DocumentRevision } from '../../database/model.ts';
+import { failure } from '../../errors/errors.ts';
+import { documentFromIndexKey } from '../../query/mango/covering-index.ts';
+import type { FieldValueInterval, FieldValueIntervals } from '../../query/mango/intervals.ts';
+import type { IndexKeyRange } from '../../query/mango/key-ranges.ts';
+import type { IndexScan, MangoIndex, QueryPlan } from '../../query/mango/planner.ts';
+import { yieldIfTimeSliceOver } from '../../runtime/time-slices.ts';
+import type { IndexSnapshot } from '../../services/indexes.ts';
+import type { HttpExchange } from '../exchange/exchange.ts';
+import type { PaginationBookmark } from './bookmark.ts';
+import type { MangoFindRequest } from './find-request.ts';
+import { cachedIndexDefinitionsOf, mangoIndexDefinitionOf } from './index-documents.ts';
+
+/** Most ids that a union holds in memory. If there are more, all documents are read instead, which needs no such list. */
+const unionIdsMax = 100_000;
+/** Most rows that are read of an index at once. A page needs few, unless the selector is much narrower than the index. */
+const rowsAtOnceMax = 4_000;
+/** Ranges that are read at once: each is a question to another thread, and the answers need not wait for each other. */
+const rangesAtOnce = 16;
+const allIds: FieldValueIntervals = [{ low: null, high: undefined }];
+
+export interface QueryCandidateDocument {
+  readonly document: DocumentRevision;
+  readonly bookmark: PaginationBookmark;
+}
+
+/** For `execution_stats`. */
+export interface MangoExecutionStats {
+  keys: number;
+  documents: number;
+  quorumDocuments: number;
+}
+
+export interface MangoQueryExecution {
+  readonly exchange: HttpExchange;
+  readonly database: Database;
+  readonly request: MangoFindRequest;
+  readonly counts: MangoExecutionStats;
+  /** Documents that the answer leaves out because of `skip`. Where an index decides, they are not read. */
+  readonly skipping: { left: number };
+}
+
+export async function* scanQueryCandidates(
+  execution: MangoQueryExecution,
+  plan: QueryPlan,
+): AsyncGenerator<QueryCandidateDocument> {
+  const { exchange } = execution;
+  for await (const found of candidates(execution, plan)) {
+    if (found !== undefined) yield found;
+    const pause = yieldIfTimeSliceOver(exchange.tenant);
+    if (pause !== undefined) await pause;
+    exchange.mustHaveClient();
+  }
+}
+
+/** Yields undefined for a row without a document, so that the caller can let other requests run. */
+function candidates(
+  execution: MangoQueryExecution,
+  plan: QueryPlan,
+): AsyncIterable<QueryCandidateDocument | undefined> | [] {
+  switch (plan.kind) {
+    case 'nothing':
+      return [];
+    case 'index':
+      return scanIndex(execution, plan);
+    case 'documents':
+      return scanById(execution, plan.ids);
+    case 'union':
+      return scanUnion(execution, plan.scans);
+  }
+}
+
+// --- by id
+
+async function* scanById(
+  execution: MangoQueryExecution,
+  ids: FieldValueIntervals,
+): AsyncGenerator<QueryCandidateDocument | undefined> {
+  const { counts, database, request } = execution;
+  const { descending } = request.wanted;
+  const after = request.bookmark?.id;
+  const isSkipped = await skippedByKey(execution, []);
+  for (const interval of descending ? ids.toReversed() : ids) {
+    const range = idRange(interval);
+    if (range === undefined) continue;
+    const [start, end] = descending ? [range.high, range.low] : [range.low, range.high];
+    const isAfterBookmark = (id: string) => after === undefined || compareIds(id, after) * (descending ? -1 : 1) > 0;
+    if (end !== undefined && !isAfterBookmark(end)) continue;
+    const startKey = start === undefined || !isAfterBookmark(start) ? after : start;
+    const query = {
+      descending,
+      conflicts: request.conflicts,
+      includeDocuments: true,
+      ...(startKey !== undefined && { startKey }),
+      ...(end !== undefined && { endKey: end }),
+    };
+    for await (const rows of database.allDocuments(query)) {
+      for (const { document, id } of rows) {
+        const isWanted = document !== undefined && !id.startsWith('_design/') && isAfterBookmark(id);
+        if (isWanted) counts.keys += 1;
+        yield isWanted && !(await isSkipped(id, [])) ? await found(execution, document, { id }) : undefined;
+      }
+    }
+  }
+}
+
+/** Undefined if the interval contains no text. */
+function idRange({ high, low }: FieldValueInterval): { readonly low?: string; readonly high?: string } | undefined {
+  const isNone = (low !== null && typeof low === 'object') || (high !== undefined && isBelowTexts(high));
+  if (isNone) return undefined;
+  return {
+    ...(typeof low === 'string' && { low: low.toWellFormed() }),
+    ...(typeof high === 'string' && { high }),
+  };
+}
+
+function isBelowTexts(value: unknown): boolean {
+  return value === null || typeof value === 'boolean' || typeof value === 'number';
+}
+
+/** Compares ids in the store's order. */
+function compareIds(a: string, b: string): number {
+  return Buffer.compare(Buffer.from(a), Buffer.from(b));
+}
+
+// --- through indexes
+
+async function* scanIndex(
+  execution: MangoQueryExecution,
+  { index, ranges }: IndexScan,
+): AsyncGenerator<QueryCandidateDocument | undefined> {
+  const { counts, request } = execution;
+  const { bookmark, wanted } = request;
+  const { design, name } = index;
+  const after = bookmark?.row && { key: bookmark.row.key, id: bookmark.id };
+  const opened = await openIndex(execution, index);
+  const first = Math.min(request.skip + request.limit, rowsAtOnceMax);
+  const isSkipped = await skippedByKey(execution, index.fields);
+  for await (const { id, key } of rowsOf(opened, { ranges, descending: wanted.descending, after, first })) {
+    counts.keys += 1;
+    yield (await isSkipped(id, key))
+      ? undefined
+      : await readCandidateById(execution, id, { id, row: { design, name, key } });
+  }
+}
+
+/** Whether a key shows that its document is left out: it does not match, or it is one of those that are skipped. */
+async function skippedByKey({ request: { selector }, skipping }: MangoQueryExecution, fields: readonly string[]) {
+  const covering = skipping.left === 0 ? undefined : await selector.covering(fields);
+  return async (id: string, key: readonly unknown[]): Promise<boolean> => {
+    if (skipping.left === 0 || covering === undefined) return false;
+    if (await selector.matches(JSON.stringify(documentFromIndexKey(covering, id, key)))) skipping.left -= 1;
+    return true;
+  };
+}
+
+/** Yields documents by id, in the same order as a read of all documents. */
+async function* scanUnion(
+  execution: MangoQueryExecution,
+  scans: readonly IndexScan[],
+): AsyncGenerator<QueryCandidateDocument | undefined> {
+  const { counts, request } = execution;
+  const { descending } = request.wanted;
+  const after = request.bookmark?.id;
+  const ids = new Set<string>();
+  for (const { index, ranges } of scans) {
+    const opened = await openIndex(execution, index);
+    for await (const { id } of rowsOf(opened, {
+      ranges,
+      descending: false,
+      after: undefined,
+      first: rowsAtOnceMax,
+    })) {
+      counts.keys += 1;
+      ids.add(id);
+      if (ids.size > unionIdsMax) {
+        yield* scanById(execution, allIds);
+        return;
+      }
+      yield undefined;
+    }
+  }
+  const sign = descending ? -1 : 1;
+  const inOrder = [...ids].sort((a, b) => sign * compareIds(a, b));
+  for (const id of inOrder) {
+    const isAfterBookmark = after === undefined || sign * compareIds(id, after) > 0;
+    yield isAfterBookmark ? await readCandidateById(execution, id, { id }) : undefined;
+  }
+}
+
+/** @throws TercetError the error that keeps the index from being built */
+function openIndex({ database, exchange, request }: MangoQueryExecution, index: MangoIndex): Promise<IndexSnapshot> {
+  const { indexes } = exchange.services;
+  if (indexes === undefined) throw failure('service_unavailable', 'This node has no indexes.');
+  const design = cachedIndexDefinitionsOf(database, index.design);
+  const requester = exchange.principal.isAdmin ? undefined : exchange.tenant;
+  return indexes.open(database, mangoIndexDefinitionOf(index), request.update ? 'true' : 'false', {
+    requester,
+    design,
+  });
+}
+
+interface Row {
+  readonly id: string;
+  readonly key: readonly unknown[];
+}
+
+interface RowScanOptions {
+  readonly ranges: readonly IndexKeyRange[];
+  readonly descending: boolean;
+  readonly after: Row | undefined;
+  /** Rows of a range that are read at first. If they are not enough, each further read asks for more. */
+  readonly first: number;
+}
+
+async function* rowsOf(
+  index: IndexSnapshot,
+  { after, descending, first, ranges }: RowScanOptions,
+): AsyncGenerator<Row> {
+  const waiting = descending ? ranges.toReversed() : [...ranges];
+  const begun: { readonly range: IndexKeyRange; readonly rows: Promise<readonly Row[]> }[] = [];
+  for (;;) {
+    for (const range of waiting.splice(0, rangesAtOnce - begun.length)) {
+      const rows = readRows(index, range, { after, descending, limit: first });
+      // The error reaches the caller when it awaits these rows. If it never does, the error does not matter.
+      rows.catch(() => undefined);
+      begun.push({ range, rows });
+    }
+    const next = begun.shift();
+    if (next === undefined) return;
+    let rows = await next.rows;
+    yield* rows;
+    for (let limit = first; rows.length === limit; ) {
+      limit = Math.min(limit * 4, rowsAtOnceMax);
+      rows = await readRows(index, next.range, { after: rows.at(-1), descending, limit });
+      yield* rows;
+    }
+  }
+}
+
+async function readRows(
+  index: IndexSnapshot,
+  { high, low }: IndexKeyRange,
+  part: { readonly after: Row | undefined; readonly descending: boolean; readonly limit: number },
+): Promise<readonly Row[]> {
+  const [start, end] = part.descending ? [high, low] : [low, high];
+  const bounds = { start: { key: start, isPrefix: true }, end: { key: end, isPrefix: true } };
+  const rows: Row[] = [];
+  for await (const texts of index.rows({ ...bounds, ...part, inclusiveEnd: true }))
+    for (const text of texts) rows.push(JSON.parse(text) as Row);
+  return rows;
+}
+
+// --- documents
+
+async function readCandidateById(
+  execution: MangoQueryExecution,
+  id: string,
+  bookmark: PaginationBookmark,
+): Promise<QueryCandidateDocument | undefined> {
+  const { conflicts } = execution.request;
+  const [row] = execution.database.allDocumentsByIds([id], { includeDocuments: true, conflicts });
+  return row?.document === undefined ? undefined : found(execution, row.document, bookmark);
+}
+
+/** With `r` above 1 a document of a leaderless database is read from that many replicas. */
+async function found(
+  { counts, database, exchange, request }: MangoQueryExecution,
+  document: DocumentRevision,
+  bookmark: PaginationBookmark,
+): Promise<QueryCandidateDocument | undefined> {
+  const { leaderless } = exchange.services;
+  if (request.r === 1 || leaderless?.placementOf(database.name) === undefined) {
+    counts.documents += 1;
+    return { document, bookmark };
+  }
+  counts.quorumDocuments += 1;
+  const { reader } = await leaderless.read(database.name, document.id, { r: request.r });
+  const outcome = (reader ?? database).read(document.id, { conflicts: request.conflicts });
+  return outcome.kind === 'found' ? { document: outcome.document, bookmark } : undefined;
+}

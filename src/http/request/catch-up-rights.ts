@@ -1,0 +1,30 @@
+/**
+ * A node may not have heard yet that a person has joined a shared database, or may write now. PouchDB ends its sync at a 403, and a
+ * device sets its edits aside. So the node catches up with the leader before it refuses such a person.
+ */
+
+import { effectiveDatabaseRight, includesAccessRight } from '../../access/database-security.ts';
+import { failure, TercetError } from '../../errors/errors.ts';
+import type { HttpExchange } from '../exchange/exchange.ts';
+import { isLocalDocumentWrite } from './access-control.ts';
+import { awaitReadBarrier } from './leader-forwarding.ts';
+import { isCatalogChangeRequest, readWriteIntentOf } from './strategy-routing.ts';
+
+/** Undefined: there is nothing to wait for. @throws TercetError `service_unavailable` */
+export function catchUpBeforeDenyingAccess(exchange: HttpExchange, name: string): Promise<unknown> | undefined {
+  const { principal, segments, services } = exchange;
+  const { cluster, databases, sharing } = services;
+  if (principal.isAdmin || principal.name === undefined || cluster === undefined) return undefined;
+  // Settling catches up for an unknown database, and takes a change of rights to the leader.
+  if (!databases.has(name) || sharing?.mayBeShared(name) !== true || isCatalogChangeRequest(exchange)) return undefined;
+  const isCreation = segments.length === 1 && exchange.method === 'PUT';
+  const writes =
+    segments[1] === '_may_write' || (readWriteIntentOf(exchange) === 'write' && !isLocalDocumentWrite(exchange));
+  const right = effectiveDatabaseRight(principal, databases.get(name).applySettings().security);
+  if (isCreation || includesAccessRight(right, writes ? 'write' : 'read')) return undefined;
+  return awaitReadBarrier(exchange, cluster).catch((cause: unknown) => {
+    if (!(cause instanceof TercetError) || cause.code === 'removed_from_cluster') throw cause;
+    const reason = 'This node cannot tell whether you have the right: no leader confirmed its rights. Try again.';
+    throw failure('service_unavailable', reason, { retryAfterSeconds: 1 });
+  });
+}

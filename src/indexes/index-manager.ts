@@ -1,0 +1,228 @@
+/**
+ * The indexes of a node, as views and Mango queries use them (services/indexes.ts). The files of this folder run on the main
+ * thread and read the changes. Those of thread/ run in a separate thread, which turns changes into rows and answers queries.
+ *
+ * 1. An index has the changes committed on this node, in the order of the changes feed, and knows its place in the feed.
+ * 2. A query for the present state waits until the index has every write from before the query.
+ * 3. The thread may end at any moment. A new thread continues from the last batch on its disk.
+ * 4. Databases take turns in the thread. A long batch is taken in several turns.
+ */
+
+import type { Database } from '../database/database.ts';
+import type { Databases } from '../database/databases.ts';
+import { failure } from '../errors/errors.ts';
+import { defaultSandboxLimits, type SandboxLimits } from '../functions/sandbox.ts';
+import { BackgroundTask } from '../runtime/background-task.ts';
+import type { Clock } from '../runtime/ports.ts';
+import { isThreadEndedByRequest } from '../runtime/thread.ts';
+import type {
+  IndexDefinition,
+  IndexerTask,
+  IndexService,
+  IndexSnapshot,
+  IndexStats,
+  IndexUpdateMode,
+  OpenIndexOptions,
+  ReducedViewRow,
+  ReduceFunctionSource,
+} from '../services/indexes.ts';
+import { IndexCleanupSchedule } from './cleanup-schedule.ts';
+import { DesignDocumentIndexUpdater } from './design-index-updater.ts';
+import { IndexBuilder } from './index-builder.ts';
+import { IndexThreadClient, indexedReplicaIdentityOf } from './thread-client.ts';
+import type { IndexResultPage, IndexThreadRequest } from './thread-messages.ts';
+
+/** A query that skips fewer rows reads them. For more, the rows of the index are counted first, which makes later queries fast. */
+const skipCountedMin = 1_000;
+const cleanupIntervalMs = 3_600_000;
+/** If a design document is changed by mistake, and changed back within this time, its index is still there. */
+const unusedMsMax = 24 * 3_600_000;
+
+export interface IndexManagerOptions {
+  readonly directory: string | undefined;
+  readonly databases: Databases;
+  readonly clock: Clock;
+  /** Limits of users' functions. */
+  readonly limits?: SandboxLimits;
+  readonly onDefect?: (error: unknown) => void;
+  /**
+   * The indexes that the design documents of a database define. Without it, unused indexes stay until they are cleaned up by
+   * request.
+   */
+  readonly usedIn?: (database: Database) => Promise<readonly IndexDefinition[]>;
+}
+
+export class IndexManager implements IndexService {
+  readonly #options: IndexManagerOptions;
+  readonly #thread: IndexThreadClient;
+  readonly #builder: IndexBuilder;
+  readonly #designs = new DesignDocumentIndexUpdater((database, definition) =>
+    this.#openOne(database, definition, 'true'),
+  );
+  /** The bytes of a database's indexes, so that its writes do not wait for the thread. */
+  readonly #bytes = new WeakMap<Database, number | 'changed'>();
+  /** By the name of a database that is being switched: the number of its copy. */
+  readonly #copies = new Map<string, number>();
+  readonly #cleanups: IndexCleanupSchedule;
+  readonly #task: BackgroundTask;
+
+  constructor(options: IndexManagerOptions) {
+    this.#options = options;
+    const { clock, directory, limits = defaultSandboxLimits } = options;
+    this.#thread = new IndexThreadClient(directory, limits, () => this.#builder.forgetStates());
+    this.#builder = new IndexBuilder(this.#thread, clock, (database) => this.#bytes.set(database, 'changed'));
+    this.#cleanups = new IndexCleanupSchedule(options.databases, unusedMsMax);
+    this.#task = new BackgroundTask({
+      clock,
+      run: () => this.removeUnused(),
+      onFailure: (error) => {
+        if (!this.#task.isClosed) options.onDefect?.(error);
+      },
+      pace: { afterMs: cleanupIntervalMs },
+    });
+    this.#task.start();
+  }
+
+  /** Removes indexes of deleted databases, and those that no design document has named for a day. */
+  async removeUnused(): Promise<void> {
+    const { clock, databases, usedIn } = this.#options;
+    // Without a thread no index is in use, and unused ones take only disk space.
+    if (usedIn === undefined || !this.#thread.isRunning) return;
+    const nowMs = clock.now();
+    const due = this.#cleanups.take(nowMs);
+    if (due.length === 0) return;
+    try {
+      for (const name of due) {
+        if (!databases.has(name)) continue;
+        const database = databases.get(name);
+        const kept = { database: indexedReplicaIdentityOf(database), definitions: await usedIn(database) };
+        await this.#ask(database, { kind: 'keep', ...kept, nowMs, unusedMsMax });
+      }
+      for (const name of this.#copies.keys())
+        if (databases.replication(name).switching === undefined) this.#copies.delete(name);
+      const numbers = [...databases.names().map((name) => databases.numberOf(name)), ...this.#copies.values()];
+      await this.#thread.ask(undefined, { kind: 'keepDatabases', numbers });
+    } catch (error) {
+      for (const name of due) this.#cleanups.add(name);
+      throw error;
+    }
+  }
+
+  async close(): Promise<void> {
+    // A removal that is under way fails when the thread ends.
+    void this.#task.close();
+    this.#cleanups.close();
+    await this.#thread.close();
+  }
+
+  activeTasks(): readonly IndexerTask[] {
+    return this.#builder.activeTasks();
+  }
+
+  async cleanUp(database: Database, definitions: readonly IndexDefinition[]): Promise<void> {
+    const kept = { database: indexedReplicaIdentityOf(database), definitions };
+    await this.#ask(database, { kind: 'keep', ...kept, nowMs: this.#options.clock.now(), unusedMsMax: 0 });
+  }
+
+  /** @param options.reclaims removes indexes that no design document names, and frees the room of replaced rows */
+  async bytesOf(database: Database, { reclaims }: { readonly reclaims: boolean }): Promise<number> {
+    const known = this.#bytes.get(database);
+    if (known === 0 || (typeof known === 'number' && !reclaims)) return known;
+    const used = await this.#options.usedIn?.(database);
+    if (reclaims && used !== undefined) await this.cleanUp(database, used);
+    const request = { kind: 'bytes', database: indexedReplicaIdentityOf(database).number, reclaims } as const;
+    const hasNone = !this.#bytes.has(database) && used?.length === 0;
+    const bytes = hasNone ? 0 : await this.#ask<number>(database, request);
+    this.#bytes.set(database, bytes);
+    return bytes;
+  }
+
+  /** Brings those indexes of a copy up to date that this node has built for the replica, so that no query waits after a switch. */
+  async buildLike(copy: Database, replica: Database): Promise<void> {
+    const used = (await this.#options.usedIn?.(copy)) ?? [];
+    const built = used.length === 0 ? [] : await this.describe(replica, used);
+    this.#copies.set(copy.name, indexedReplicaIdentityOf(copy).number);
+    await this.#designs.update(
+      copy,
+      used.filter((_, at) => (built[at]?.place ?? 0) > 0),
+    );
+  }
+
+  describe(database: Database, definitions: readonly IndexDefinition[]): Promise<readonly (IndexStats | undefined)[]> {
+    return this.#ask(database, { kind: 'describe', database: indexedReplicaIdentityOf(database), definitions });
+  }
+
+  async open(
+    database: Database,
+    definition: IndexDefinition,
+    update: IndexUpdateMode,
+    { requester, design = [], reduce }: OpenIndexOptions = {},
+  ): Promise<IndexSnapshot> {
+    this.#thread.requesters.set(database, requester);
+    if (design.length < 2 || update === 'false') return this.#openOne(database, definition, update, reduce);
+    // The query that builds a new index waits for the whole design document. Other queries wait only for their own index.
+    const mayBeNew = update === 'true' && !this.#designs.knows(design);
+    const isNew = mayBeNew && ((await this.describe(database, [definition]))[0]?.place ?? 0) === 0;
+    const index = await this.#openOne(database, definition, update, reduce);
+    const others = this.#designs.update(database, design);
+    if (!isNew) return index;
+    await others;
+    return this.#openOne(database, definition, update, reduce);
+  }
+
+  async #openOne(
+    database: Database,
+    definition: IndexDefinition,
+    update: IndexUpdateMode,
+    reduce?: ReduceFunctionSource,
+  ): Promise<IndexSnapshot> {
+    const thread = this.#thread;
+    const wanted = database.feed.indexedNow();
+    const current = () => this.#builder.current(database, update, { definition, reduce, wanted });
+    let state = await thread.withRetries(current);
+    // An index stays open as long as the thread lives. A new thread has it up to the same place or further.
+    const ask = <Result>(request: (index: number) => Promise<Result>): Promise<Result> => {
+      let isFirst = true;
+      return thread.withRetries(async () => {
+        if (!isFirst) state = await current();
+        isFirst = false;
+        return request(state.index);
+      });
+    };
+    return {
+      rowCount: state.rowCount,
+      sequence: database.feed.sequenceAt(state.at?.place ?? 0),
+      rows: (query) => {
+        const first = async (index: number) => {
+          if ((query.skip ?? 0) >= skipCountedMin) await thread.computeReductions(database, index, undefined);
+          return thread.ask<IndexResultPage<string>>(database, { kind: 'rows', index, query });
+        };
+        return thread.pages(database, () => ask(first));
+      },
+      offset: (query) =>
+        ask(async (index) => {
+          for (;;) {
+            const offset = await thread.ask<number | undefined>(database, { kind: 'offset', index, query });
+            if (offset !== undefined) return offset;
+          }
+        }),
+      groups: (query, reduce, level) => {
+        const first = async (index: number) => {
+          await thread.computeReductions(database, index, reduce);
+          return thread.ask<IndexResultPage<ReducedViewRow>>(database, { kind: 'groups', index, query, reduce, level });
+        };
+        return thread.pages(database, () => ask((index) => first(index).catch(tooSlowReduce)), reduce);
+      },
+    };
+  }
+
+  /** For a request that names no open index, so that a new thread can answer it too. */
+  #ask<Result>(database: Database, request: IndexThreadRequest): Promise<Result> {
+    return this.#thread.withRetries(() => this.#thread.ask<Result>(database, request));
+  }
+}
+
+function tooSlowReduce(error: unknown): never {
+  if (!isThreadEndedByRequest(error)) throw error;
+  throw failure('function_failed', 'The reduce function does not come to an end, or takes too much memory.');
+}

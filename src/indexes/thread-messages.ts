@@ -1,0 +1,125 @@
+/** The requests that the main thread (thread-client.ts) sends to the index thread (thread/index-request-handler.ts), and their answers. */
+
+import type { IndexFeedPosition } from '../database/feed/index-feed.ts';
+import type { ErrorCode } from '../errors/errors.ts';
+import type { IndexDefinition, IndexRowQuery, ReduceFunctionSource } from '../services/indexes.ts';
+import type { MapFunctionFailures } from './map-failures.ts';
+
+/** After this time a question ends at its next chance, so that other databases have their turn. */
+export const indexTimeSliceMs = 150;
+
+/** Tells the main thread that the thread is alive, and what it works on. */
+export type ReportIndexProgress = (progress: unknown) => void;
+
+/** The replica of a database that an index follows. If the incarnation or the number changes, it is another database. */
+export interface IndexedReplicaIdentity {
+  readonly number: number;
+  readonly incarnation: string;
+}
+
+export interface IndexBuildState extends MapFunctionFailures {
+  /** Identifies the index in later questions. */
+  readonly index: number;
+  /** Undefined: the index is still empty. */
+  readonly at: IndexFeedPosition | undefined;
+  readonly rowCount: number;
+}
+
+/** A document as JSON, in the form that clients see. Without text it loses its rows. */
+export interface DocumentToIndex {
+  readonly id: string;
+  readonly text: string | undefined;
+}
+
+/** The revision of a document; empty when it was deleted. */
+export function parseDocumentRevision({ text }: DocumentToIndex): string {
+  return text === undefined ? '' : (JSON.parse(text) as { readonly _rev: string })._rev;
+}
+
+export type IndexThreadRequest =
+  /** Answered once the thread is ready. */
+  | { readonly kind: 'begin' }
+  /** Opens an index, or creates it. Answers {@link IndexState}. */
+  | { readonly kind: 'open'; readonly database: IndexedReplicaIdentity; readonly definition: IndexDefinition }
+  /** Adds changes to an index. Answers {@link IndexState}; undefined: the batch is not finished, go on with `takeOn`. */
+  | {
+      readonly kind: 'take';
+      readonly index: number;
+      readonly documents: readonly DocumentToIndex[];
+      /**
+       * The revisions, by id, for which the function did not return, so that it is not called for them again. If given, the
+       * documents are processed one by one and each is named first, because a document has ended the thread.
+       */
+      readonly blamed: ReadonlyMap<string, string> | undefined;
+      /** The index has no rows of these documents. */
+      readonly areNew: boolean;
+      /** The place at which the index must be. An earlier batch may have failed. */
+      readonly after: number;
+      /** The place in the feed up to which the batch goes. */
+      readonly through: IndexFeedPosition;
+      /** Documents that were over a limit and have changed since, so they no longer count. */
+      readonly changed: readonly string[];
+      /** The number of the database, and the room for all its indexes if it has a size. */
+      readonly size: { readonly database: number; readonly bytesMax: number } | undefined;
+    }
+  /** Answers the bytes of all indexes of a database. */
+  | { readonly kind: 'bytes'; readonly database: number; readonly reclaims: boolean }
+  | { readonly kind: 'resume'; readonly index: number }
+  /** Empties an index. Answers {@link IndexState}. */
+  | { readonly kind: 'clear'; readonly index: number }
+  /** Computes some of the reductions that a query needs. Answers whether all of them are ready. */
+  | { readonly kind: 'reduce'; readonly index: number; readonly reduce: ReduceFunctionSource | undefined }
+  /** Answers the number of rows before the first one of the query; undefined: a part of the rows is counted, ask again. */
+  | { readonly kind: 'offset'; readonly index: number; readonly query: IndexRowQuery }
+  /** Answers {@link Page}. */
+  | { readonly kind: 'rows'; readonly index: number; readonly query: IndexRowQuery }
+  | {
+      readonly kind: 'groups';
+      readonly index: number;
+      readonly query: IndexRowQuery;
+      readonly reduce: ReduceFunctionSource;
+      readonly level: number | undefined;
+    }
+  | { readonly kind: 'next'; readonly cursor: number }
+  | { readonly kind: 'leave'; readonly cursor: number }
+  /** Removes indexes of a database that are not in this list, and have not been for the given time. */
+  | {
+      readonly kind: 'keep';
+      readonly database: IndexedReplicaIdentity;
+      readonly definitions: readonly IndexDefinition[];
+      readonly nowMs: number;
+      readonly unusedMsMax: number;
+    }
+  /** Removes the indexes of all databases except these, which are named by their numbers. */
+  | { readonly kind: 'keepDatabases'; readonly numbers: readonly number[] }
+  /** Answers IndexFigures for each definition; undefined where there is no such index. */
+  | {
+      readonly kind: 'describe';
+      readonly database: IndexedReplicaIdentity;
+      readonly definitions: readonly IndexDefinition[];
+    };
+
+export type IndexRequestOfKind<Kind extends IndexThreadRequest['kind']> = Extract<IndexThreadRequest, { kind: Kind }>;
+
+/** Whether this is a user's function, and no built-in one such as `_sum`. */
+export function isCustomReduceFunction(reduce: ReduceFunctionSource | undefined): boolean {
+  return reduce?.source.startsWith('_') === false;
+}
+
+/** The index has to be opened before this question: the thread is new, or the index was removed. */
+export class IndexNotOpenError extends Error {}
+
+/** Some items of an answer. A cursor asks for more. */
+export interface IndexResultPage<Item> {
+  readonly items: readonly Item[];
+  readonly cursor: number | undefined;
+}
+
+/** The form in which an error leaves the thread. */
+export interface IndexThreadError {
+  /** The reason of a `defect` is its stack, which is for the log and not for clients. */
+  readonly code: ErrorCode | 'defect';
+  readonly reason: string;
+  /** The thread does not have the index open: open it and ask again. */
+  readonly isClosed?: boolean;
+}

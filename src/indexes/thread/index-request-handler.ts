@@ -1,0 +1,224 @@
+/** Answers the requests (questions.ts) that index-thread.ts receives, and keeps the indexes open that they have used lately. */
+
+import { failure } from '../../errors/errors.ts';
+import { loadQuickJsEngine, type QuickJsEngine } from '../../functions/quickjs-engine.ts';
+import { JavaScriptSandbox, SandboxFault, type SandboxLimits } from '../../functions/sandbox.ts';
+import { findBuiltInReducer, type ViewReducer } from '../../query/built-in-reduces.ts';
+import { SortKeyEncoder } from '../../query/sort-key.ts';
+import { TextCollationEncoder } from '../../query/text-collation.ts';
+import type { IndexDefinition, IndexStats, ReduceFunctionSource } from '../../services/indexes.ts';
+import { type IndexLevelDb, openIndexLevelDb } from '../../store/index-leveldb.ts';
+import {
+  type IndexBuildState,
+  type IndexedReplicaIdentity,
+  IndexNotOpenError,
+  type IndexThreadRequest,
+  indexTimeSliceMs,
+  isCustomReduceFunction,
+  type ReportIndexProgress,
+} from '../thread-messages.ts';
+import { loadCollationTable } from './collation.ts';
+import { IndexBatchJob, type StoredIndexHeader } from './index-batch-job.ts';
+import { IndexCatalog, reduceFunctionDigest } from './index-catalog.ts';
+import { IndexSizeTracker } from './index-size-tracker.ts';
+import { createMangoIndexMapper, createViewMapper, type IndexRowMapper } from './mappers.ts';
+import { IndexQueryPager } from './query-pager.ts';
+import { IndexRowCache } from './row-cache.ts';
+import { indexKeyRange } from './row-keys.ts';
+import { IndexRowStore } from './row-store.ts';
+import { type CompiledSandboxFunction, createCustomReducer } from './user-reducer.ts';
+
+/** Rows that are reduced at once. After that other questions get their answers. */
+const reducedAtOnce = 20_000;
+/** Limits memory: open indexes keep functions and a list of their stretches. */
+const openIndexesMax = 100;
+
+interface OpenedIndex {
+  readonly rows: IndexRowStore<StoredIndexHeader>;
+  readonly mapper: IndexRowMapper;
+  /** Users' reduce functions, by the name of their reductions. */
+  readonly reducers: Map<string, CompiledSandboxFunction>;
+  /** The batch that is being taken. */
+  batchJob?: IndexBatchJob | undefined;
+}
+
+export interface IndexThreadOptions {
+  /** Undefined: the indexes are in memory. */
+  readonly directory: string | undefined;
+  readonly limits: SandboxLimits;
+}
+
+export class IndexRequestHandler {
+  readonly #level: IndexLevelDb;
+  readonly #engine: QuickJsEngine;
+  readonly #limits: SandboxLimits;
+  readonly #catalog: IndexCatalog;
+  readonly #sizes: IndexSizeTracker;
+  readonly #sortKeys = new SortKeyEncoder(new TextCollationEncoder(loadCollationTable()));
+  readonly #opened = new Map<number, OpenedIndex>();
+  readonly #pages = new IndexQueryPager();
+  readonly #cache = new IndexRowCache();
+
+  private constructor(level: IndexLevelDb, engine: QuickJsEngine, limits: SandboxLimits) {
+    this.#level = level;
+    this.#engine = engine;
+    this.#limits = limits;
+    this.#catalog = new IndexCatalog(level, (index) => this.#close(index));
+    this.#sizes = new IndexSizeTracker(level, this.#catalog);
+  }
+
+  static async begin({ directory, limits }: IndexThreadOptions): Promise<IndexRequestHandler> {
+    const [level, engine] = await Promise.all([openIndexLevelDb(directory), loadQuickJsEngine(limits.engineBytesMax)]);
+    return new IndexRequestHandler(level, engine, limits);
+  }
+
+  close(): Promise<void> {
+    return this.#level.close();
+  }
+
+  /** @param reportProgress called with the document that a function is about to process, when documents are processed one by one */
+  async handle(request: IndexThreadRequest, reportProgress: ReportIndexProgress): Promise<unknown> {
+    switch (request.kind) {
+      case 'begin':
+        return undefined;
+      case 'open':
+        return this.#open(request.database, request.definition);
+      case 'take': {
+        const opened = this.#indexOf(request.index);
+        opened.batchJob = new IndexBatchJob(request, opened.rows, opened.mapper, this.#sizes);
+        return this.#continueBatch(request.index, reportProgress);
+      }
+      case 'resume':
+        return this.#continueBatch(request.index, reportProgress);
+      case 'bytes':
+        return this.#sizes.bytes(request.database, request);
+      case 'clear':
+        await this.#indexOf(request.index).rows.clear();
+        return this.#stateOf(request.index);
+      case 'reduce': {
+        const reducer = request.reduce && this.#reducer(request.index, request.reduce, reportProgress);
+        return this.#indexOf(request.index).rows.refresh(reducer, reducedAtOnce, performance.now() + indexTimeSliceMs);
+      }
+      case 'offset': {
+        const { rows } = this.#indexOf(request.index);
+        if (!(await rows.refresh(undefined, reducedAtOnce))) return undefined;
+        const { from, to } = rows.keys.rangeOf(request.query);
+        const all = rows.keys.rows;
+        return rows.count(request.query.descending ? { ...all, from: to } : { ...all, to: from });
+      }
+      case 'rows':
+        return this.#pages.rows(this.#indexOf(request.index).rows, request);
+      case 'groups': {
+        const reducer = this.#reducer(request.index, request.reduce, reportProgress);
+        return this.#pages.groups(this.#indexOf(request.index).rows, request, reducer);
+      }
+      case 'next':
+        return this.#pages.next(request.cursor);
+      case 'leave':
+        return this.#pages.leave(request.cursor);
+      case 'keep':
+        return this.#catalog.keep(request);
+      case 'keepDatabases':
+        return this.#catalog.keepDatabases(new Set(request.numbers));
+      case 'describe':
+        return Promise.all(request.definitions.map((one) => this.#describe(request.database, one)));
+    }
+  }
+
+  async #open(database: IndexedReplicaIdentity, definition: IndexDefinition): Promise<IndexBuildState> {
+    const known = await this.#catalog.find(database, definition);
+    const number = known ?? (await this.#catalog.nextNumber());
+    if (!this.#opened.has(number)) this.#opened.set(number, await this.#openIndex(number, definition));
+    this.#indexOf(number);
+    this.#closeOthers();
+    if (known === undefined) await this.#catalog.add(database, definition, number);
+    return this.#stateOf(number);
+  }
+
+  async #openIndex(number: number, definition: IndexDefinition): Promise<OpenedIndex> {
+    const mapper =
+      definition.kind === 'fields'
+        ? createMangoIndexMapper(definition)
+        : createViewMapper(() => this.#compile(definition));
+    const isRaw = definition.kind === 'map' && definition.collation === 'raw';
+    const sortKeys = isRaw ? new SortKeyEncoder('raw') : this.#sortKeys;
+    const rows = await IndexRowStore.open<StoredIndexHeader>(this.#level, number, sortKeys, this.#cache);
+    return { rows, mapper, reducers: new Map() };
+  }
+
+  /** Closes the least recently used indexes, as each takes memory of the engine. Indexes that a query is reading stay open. */
+  #closeOthers(): void {
+    for (const [number, { batchJob }] of this.#opened) {
+      if (this.#opened.size <= openIndexesMax) return;
+      if (!this.#pages.isReading(number) && batchJob === undefined) this.#close(number);
+    }
+  }
+
+  #close(number: number): void {
+    const opened = this.#opened.get(number);
+    this.#opened.delete(number);
+    opened?.mapper.close?.();
+    for (const { sandbox } of opened?.reducers.values() ?? []) sandbox.close();
+  }
+
+  #indexOf(number: number): OpenedIndex {
+    const opened = this.#opened.get(number);
+    if (opened === undefined) throw new IndexNotOpenError();
+    // Moves the index to the end, so that the least recently used one is closed first.
+    this.#opened.delete(number);
+    this.#opened.set(number, opened);
+    return opened;
+  }
+
+  #stateOf(index: number): IndexBuildState {
+    const { header, rowCount } = this.#indexOf(index).rows;
+    const { failures = 0, lastFailure, overLimit = [] } = header ?? {};
+    const at = header && { place: header.place, purged: header.purged, chapter: header.chapter };
+    return { index, at, rowCount, failures, lastFailure, overLimit };
+  }
+
+  async #describe(database: IndexedReplicaIdentity, definition: IndexDefinition): Promise<IndexStats | undefined> {
+    const number = await this.#catalog.find(database, definition);
+    if (number === undefined) return undefined;
+    const rows =
+      this.#opened.get(number)?.rows ??
+      (await IndexRowStore.open<StoredIndexHeader>(this.#level, number, this.#sortKeys));
+    const { failures = 0, lastFailure, place = 0 } = rows.header ?? {};
+    const { gte, lt } = indexKeyRange(number);
+    return { place, failures, lastFailure, fileBytes: await this.#level.approximateSize(gte, lt) };
+  }
+
+  /** Undefined: the batch needs another turn. */
+  async #continueBatch(index: number, reportProgress: ReportIndexProgress): Promise<IndexBuildState | undefined> {
+    const opened = this.#indexOf(index);
+    const { batchJob } = opened;
+    if (batchJob === undefined) throw new IndexNotOpenError();
+    opened.batchJob = undefined;
+    if (await batchJob.runTimeSlice(reportProgress)) return this.#stateOf(index);
+    opened.batchJob = batchJob;
+    return undefined;
+  }
+
+  #reducer(index: number, reduce: ReduceFunctionSource, reportProgress: ReportIndexProgress): ViewReducer {
+    if (!isCustomReduceFunction(reduce)) {
+      const builtIn = findBuiltInReducer(reduce.source);
+      if (builtIn !== undefined) return builtIn;
+      throw failure('compilation_error', `There is no reduce function ${reduce.source}.`);
+    }
+    const { reducers } = this.#indexOf(index);
+    const name = reduceFunctionDigest(reduce);
+    if (!reducers.has(name)) reducers.set(name, this.#compile(reduce));
+    return createCustomReducer(name, reducers.get(name)!, reportProgress);
+  }
+
+  #compile({ library, source }: { readonly source: string; readonly library: unknown }): CompiledSandboxFunction {
+    const sandbox = new JavaScriptSandbox(this.#engine, { limits: this.#limits, library });
+    try {
+      return { sandbox, number: sandbox.compile(source) };
+    } catch (error) {
+      if (!(error instanceof SandboxFault)) throw error;
+      sandbox.close();
+      throw failure('compilation_error', `${error.message}: ${source}`);
+    }
+  }
+}

@@ -1,0 +1,113 @@
+/** Reads the rows or groups of a query in pages, for index-request-handler.ts. A cursor keeps the rest until the next page is requested. */
+
+import { randomInt } from 'node:crypto';
+import { isJsonObject } from '../../document/json/json-values.ts';
+import { failure } from '../../errors/errors.ts';
+import type { ViewReducer } from '../../query/built-in-reduces.ts';
+import type { ReducedViewRow } from '../../services/indexes.ts';
+import { type IndexRequestOfKind, type IndexResultPage, indexTimeSliceMs } from '../thread-messages.ts';
+import type { IndexRowStore } from './row-store.ts';
+import { isReduceOverflow } from './user-reducer.ts';
+
+/** A longer reduction leaves the thread as text, because the main thread would take long to build its objects. */
+const builtLengthMax = 10_000;
+const pageBytes = 262_144;
+const pageItemsMax = 2_000;
+
+interface Cursor {
+  readonly index: number;
+  readonly items: AsyncIterator<unknown>;
+}
+
+export class IndexQueryPager {
+  readonly #cursors = new Map<number, Cursor>();
+  /** A query may still have a cursor of an earlier thread, which must not name another query's rows. */
+  #lastCursor = randomInt(2 ** 47);
+
+  /** Whether a query is still reading this index. */
+  isReading(index: number): boolean {
+    return [...this.#cursors.values()].some((cursor) => cursor.index === index);
+  }
+
+  async rows(
+    rows: IndexRowStore<unknown>,
+    { index, query }: IndexRequestOfKind<'rows'>,
+  ): Promise<IndexResultPage<unknown>> {
+    const { descending, limit = Number.POSITIVE_INFINITY, skip = 0 } = query;
+    const range = rows.keys.rangeOf(query);
+    const items = skip === 0 ? await rows.shortPage(range, { descending, limit }) : undefined;
+    const format = query.namesDocuments === true ? withNamedDocument : (row: string) => row;
+    if (items !== undefined) return { items: items.map(format), cursor: undefined };
+    async function* formattedRows(): AsyncGenerator<string> {
+      let left = limit;
+      if (left === 0) return;
+      for await (const text of rows.rows(range, { descending, skip })) {
+        yield format(text);
+        if (--left === 0) return;
+      }
+    }
+    return this.#page({ index, items: formattedRows() });
+  }
+
+  groups(
+    rows: IndexRowStore<unknown>,
+    { index, level, query }: IndexRequestOfKind<'groups'>,
+    reducer: ViewReducer,
+  ): Promise<IndexResultPage<unknown>> {
+    const { finish } = reducer;
+    async function* finished(): AsyncGenerator<ReducedViewRow> {
+      const { descending } = query;
+      for await (const { key, value } of rows.groups(rows.keys.rangeOf(query), {
+        descending,
+        level,
+        reducer,
+      }))
+        yield isReduceOverflow(value)
+          ? { key: null, error: 'reduce_overflow_error', reason: value.reduce_overflow_error }
+          : toReducedGroup(key, finish === undefined ? value : finish(value));
+    }
+    return this.#page({ index, items: finished() });
+  }
+
+  next(number: number): Promise<IndexResultPage<unknown>> {
+    const cursor = this.#cursors.get(number);
+    if (cursor === undefined) throw failure('service_unavailable', 'The query was interrupted: ask again.');
+    this.#cursors.delete(number);
+    return this.#page(cursor);
+  }
+
+  async leave(number: number): Promise<void> {
+    await this.#cursors.get(number)?.items.return?.();
+    this.#cursors.delete(number);
+  }
+
+  async #page(cursor: Cursor): Promise<IndexResultPage<unknown>> {
+    const { items } = cursor;
+    const page: unknown[] = [];
+    const endsAt = performance.now() + indexTimeSliceMs;
+    let bytes = 0;
+    while (bytes < pageBytes && page.length < pageItemsMax) {
+      const { done, value } = await items.next();
+      if (done === true) return { items: page, cursor: undefined };
+      page.push(value);
+      bytes += typeof value === 'string' ? value.length : JSON.stringify(value).length;
+      if (performance.now() > endsAt) break;
+    }
+    this.#lastCursor += 1;
+    this.#cursors.set(this.#lastCursor, cursor);
+    return { items: page, cursor: this.#lastCursor };
+  }
+}
+
+/** See `IndexRowQuery.namesDocuments`. */
+function withNamedDocument(row: string): string {
+  const { id, value } = JSON.parse(row) as { readonly id: string; readonly value: unknown };
+  const { _id, _rev } = isJsonObject(value) ? value : {};
+  const named = { id: typeof _id === 'string' ? _id : id, ...(typeof _rev === 'string' && { rev: _rev }) };
+  return `${JSON.stringify(named)}\n${row}`;
+}
+
+function toReducedGroup(key: unknown, value: unknown): ReducedViewRow {
+  const valueJson = JSON.stringify(value);
+  return valueJson?.length > builtLengthMax ? { key, valueJson } : { key, value };
+}

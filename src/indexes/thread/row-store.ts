@@ -1,0 +1,336 @@
+/**
+ * The stored rows of one index, in the order of their keys. index-batch-job.ts writes them, and query-pager.ts reads them.
+ *
+ * Stretches (row-spans.ts) are a cache over the rows. A change of a row makes its stretch stale, and the next query that
+ * needs a reduction or a number of rows refreshes it.
+ *
+ * 1. A batch changes rows, the lists of their documents, stale stretches and the header together, so a crash leaves a
+ *    consistent index.
+ * 2. An index has one caller at a time, because the thread answers one request at a time.
+ * 3. A reader that goes on in a later request keeps the snapshot and the list of stretches with which it began.
+ */
+
+import type { ViewReducer } from '../../query/built-in-reduces.ts';
+import { compareCollatedStrictly } from '../../query/collation.ts';
+import type { SortKeyEncoder } from '../../query/sort-key.ts';
+import type { IndexLevelDb, IndexLevelDbSnapshot } from '../../store/index-leveldb.ts';
+import { CachedIndexRows, IndexRowCache } from './row-cache.ts';
+import { type KeyGroupReduction, type ReduceGroupingOptions, reduceRowsByGroup } from './row-groups.ts';
+import {
+  IndexKeyLayout,
+  type IndexRowKeyRange,
+  indexKeyRange,
+  intersectKeyRanges,
+  keyRangeContains,
+  replaceIndexKeyKind,
+} from './row-keys.ts';
+import {
+  type IndexRowSpan,
+  IndexRowSpanList,
+  indexSpanBytesMax,
+  indexSpanRowsMax,
+  type StoredIndexRows,
+  summarizeRowSpans,
+} from './row-spans.ts';
+
+/** Entries that are read at once: few at first, since most queries want a page. */
+const entriesAtFirst = 125;
+const entriesAtOnceMax = 2_000;
+const bytesAtOnceMax = 131_072;
+/** A longer page is read in one scan, which is quicker than many reads of stretches. */
+const shortPageSpansMax = 6;
+
+export interface EmittedViewRow {
+  readonly key: unknown;
+  readonly value: unknown;
+}
+
+/** All rows that a document has from now on. */
+export interface DocumentIndexRows {
+  readonly id: string;
+  readonly rows: readonly EmittedViewRow[];
+}
+
+interface StoredHeader<Header> {
+  readonly rows: number;
+  readonly about: Header | undefined;
+}
+
+export class IndexRowStore<Header> {
+  readonly keys: IndexKeyLayout;
+  readonly #level: IndexLevelDb;
+  readonly #number: number;
+  readonly #cache: IndexRowCache;
+  #header: StoredHeader<Header> | undefined;
+  #spans: IndexRowSpanList;
+
+  private constructor(level: IndexLevelDb, number: number, sortKeys: SortKeyEncoder, cache: IndexRowCache) {
+    this.keys = new IndexKeyLayout(number, sortKeys);
+    this.#level = level;
+    this.#number = number;
+    this.#cache = cache;
+    this.#spans = new IndexRowSpanList([], this.keys.rows);
+  }
+
+  static async open<Header>(
+    level: IndexLevelDb,
+    number: number,
+    sortKeys: SortKeyEncoder,
+    cache = new IndexRowCache(),
+  ): Promise<IndexRowStore<Header>> {
+    const index = new IndexRowStore<Header>(level, number, sortKeys, cache);
+    const stored = await level.get(index.keys.header);
+    index.#header = stored && (JSON.parse(stored.toString()) as StoredHeader<Header>);
+    const found: IndexRowSpan[] = [];
+    for await (const [key, value] of index.#scan(index.keys.spans))
+      found.push({
+        from: replaceIndexKeyKind(key, 'row'),
+        summary: value.length === 0 ? undefined : JSON.parse(value),
+      });
+    index.#spans = new IndexRowSpanList(found, index.keys.rows);
+    return index;
+  }
+
+  /** Undefined: the index is still empty. */
+  get header(): Header | undefined {
+    return this.#header?.about;
+  }
+
+  get rowCount(): number {
+    return this.#header?.rows ?? 0;
+  }
+
+  /**
+   * Replaces the rows of documents.
+   * @param changed if a document occurs twice, its last entry counts
+   * @param header undefined: the index still counts as empty
+   * @param options.areNew none of these documents has rows yet
+   */
+  async apply(
+    changed: readonly DocumentIndexRows[],
+    header: Header | undefined,
+    { areNew = false }: { readonly areNew?: boolean } = {},
+  ): Promise<void> {
+    const documents = [...new Map(changed.map((one) => [one.id, one])).values()];
+    const batch = this.#level.batch();
+    const stale = new Set<number>();
+    let count = this.rowCount;
+    const documentKeys = documents.map(({ id }) => this.keys.ofDocument(id));
+    const former = areNew ? [] : await this.#level.getMany(documentKeys);
+    documents.forEach(({ id, rows }, position) => {
+      for (const rowKey of this.keys.unpackKeys(former[position])) {
+        batch.del(rowKey);
+        count -= 1;
+        stale.add(this.#spans.positionOf(rowKey));
+      }
+      const ordered = inOrder(rows);
+      const rowKeys = rows.length > 0 ? this.keys.ofRows(id, ordered) : [];
+      rowKeys.forEach((rowKey, at) => {
+        batch.put(rowKey, Buffer.from(rowText(id, ordered[at]!)));
+        stale.add(this.#spans.positionOf(rowKey));
+      });
+      count += rows.length;
+      if (rows.length > 0) batch.put(documentKeys[position]!, this.keys.packKeys(rowKeys));
+      else if (former[position] !== undefined) batch.del(documentKeys[position]!);
+    });
+    const spans = this.#spans.all.map((span, position) => {
+      if (span.summary === undefined || !stale.has(position)) return span;
+      this.#cache.forget(span);
+      batch.put(replaceIndexKeyKind(span.from, 'span'), Buffer.alloc(0));
+      return { from: span.from, summary: undefined };
+    });
+    const stored = { rows: count, about: header };
+    batch.put(this.keys.header, Buffer.from(JSON.stringify(stored)));
+    await batch.write({ sync: false });
+    this.#header = stored;
+    this.#spans = new IndexRowSpanList(spans, this.keys.rows);
+  }
+
+  /** The texts of rows, in order. @param options.skip leaves out so many rows at the beginning */
+  async *rows(
+    range: IndexRowKeyRange,
+    { descending, skip = 0 }: { readonly descending: boolean; readonly skip?: number },
+  ): AsyncIterable<string> {
+    const rest = skip === 0 ? range : await this.#rangeAfterSkip(range, { descending, skip });
+    for await (const [, text] of this.#scan(rest, descending)) yield text;
+  }
+
+  /**
+   * The texts of the first rows of a range, through the cache. Undefined: they are many, large or in stale stretches, so that
+   * {@link rows} has to read them.
+   */
+  async shortPage(
+    range: IndexRowKeyRange,
+    { descending, limit }: { readonly descending: boolean; readonly limit: number },
+  ): Promise<string[] | undefined> {
+    const spanned = this.#spans.positionOf(range.to) - this.#spans.positionOf(range.from);
+    if (Math.min(spanned, limit / indexSpanRowsMax) >= shortPageSpansMax) return undefined;
+    const page: string[] = [];
+    let bytes = 0;
+    for (const [span, bounds] of this.#spans.overlapping(range, descending)) {
+      if (page.length >= limit) break;
+      if (span.summary === undefined || bytes > indexSpanBytesMax) return undefined;
+      const rows = await this.#rowsOf(span, bounds);
+      const texts = rows.between(range.from, range.to);
+      page.push(...(descending ? texts.reverse() : texts));
+      bytes += rows.bytes;
+    }
+    return page.slice(0, limit);
+  }
+
+  /** The rows of a stretch that is not stale. */
+  async #rowsOf(span: IndexRowSpan, bounds: IndexRowKeyRange): Promise<CachedIndexRows> {
+    const known = this.#cache.get(span);
+    if (known !== undefined) return known;
+    const rows = new CachedIndexRows();
+    for await (const [key, text] of this.#scan(bounds)) rows.add(key, text);
+    this.#cache.keep(span, rows);
+    return rows;
+  }
+
+  /** The part of a range behind its first rows. Stretches whose rows are counted are passed over as a whole. */
+  async #rangeAfterSkip(
+    range: IndexRowKeyRange,
+    { descending, skip }: { readonly descending: boolean; readonly skip: number },
+  ): Promise<IndexRowKeyRange> {
+    let left = skip;
+    for (const [{ summary }, bounds] of this.#spans.overlapping(range, descending)) {
+      if (summary !== undefined && summary.count <= left && keyRangeContains(range, bounds)) {
+        left -= summary.count;
+        continue;
+      }
+      for await (const [key] of this.#scan(intersectKeyRanges(range, bounds), descending)) {
+        if (left-- > 0) continue;
+        // With a zero at its end, a key becomes the first one behind itself.
+        return descending ? { ...range, to: Buffer.concat([key, Buffer.of(0)]) } : { ...range, from: key };
+      }
+    }
+    return { from: range.to, to: range.to };
+  }
+
+  /** Number of rows in a range. */
+  async count(range: IndexRowKeyRange): Promise<number> {
+    await this.refresh(undefined);
+    const spans = this.#spans;
+    const [first, last] = [spans.positionOf(range.from), spans.positionOf(range.to)];
+    let sum = 0;
+    // Only the rows of stretches that are not within the range as a whole are counted one by one.
+    for (let at = first; at <= last; at++) {
+      const span = spans.all[at]!;
+      if ((at > first && at < last) || keyRangeContains(range, spans.boundsAt(at))) sum += span.summary!.count;
+      else if (Buffer.compare(range.from, range.to) < 0)
+        sum += (await this.#rowsOf(span, spans.boundsAt(at))).between(range.from, range.to).length;
+    }
+    return sum;
+  }
+
+  async *groups(range: IndexRowKeyRange, options: ReduceGroupingOptions): AsyncIterable<KeyGroupReduction> {
+    await this.refresh(options.reducer);
+    const snapshot = this.#level.snapshot();
+    const scan = (part: IndexRowKeyRange) => this.#scan(part, options.descending, snapshot);
+    try {
+      yield* reduceRowsByGroup({ keys: this.keys, scan, spans: this.#spans }, range, options);
+    } finally {
+      await snapshot.close();
+    }
+  }
+
+  /**
+   * Refreshes stale stretches, and those that lack this reducer's reduction. Long ones are split, and empty ones removed.
+   * @param rowsMax stops after about this many rows, and leaves the rest stale
+   * @param endsAt stops likewise after this moment of `performance.now()`
+   * @returns whether all stretches are fresh
+   */
+  async refresh(
+    reducer: ViewReducer | undefined,
+    rowsMax = Number.POSITIVE_INFINITY,
+    endsAt = Number.POSITIVE_INFINITY,
+  ): Promise<boolean> {
+    const isFresh = ({ summary }: IndexRowSpan) =>
+      summary !== undefined && (reducer === undefined || summary.count === 0 || reducer.name in summary.reductions);
+    const { all } = this.#spans;
+    if (all.every(isFresh)) return true;
+    const batch = this.#level.batch();
+    const refreshed: IndexRowSpan[] = [];
+    let rows = 0;
+    const isEnough = () => rows >= rowsMax || (rows > 0 && performance.now() > endsAt);
+    for (let at = 0; at < all.length; ) {
+      const span = all[at]!;
+      if (isFresh(span) || isEnough()) {
+        refreshed.push(span);
+        at += 1;
+        continue;
+      }
+      const begins = at;
+      while (at < all.length && !isFresh(all[at]!)) at += 1;
+      const run = all.slice(begins, at);
+      const stored = this.#scan({ from: span.from, to: this.#spans.boundsAt(at - 1).to });
+      for await (const { from, place, summary } of summarizeRowSpans(run, stored, reducer)) {
+        const before = run[place]!;
+        if (isEnough()) {
+          // A later call refreshes the rest, which may begin in the middle of a long stretch.
+          const isBegun = from !== before.from;
+          if (isBegun) batch.put(replaceIndexKeyKind(from, 'span'), Buffer.alloc(0));
+          refreshed.push(isBegun ? { from, summary: undefined } : before, ...run.slice(place + 1));
+          break;
+        }
+        if (from === before.from) batch.del(replaceIndexKeyKind(from, 'span'));
+        if (summary.count === 0 && refreshed.length > 0) continue;
+        batch.put(replaceIndexKeyKind(from, 'span'), Buffer.from(JSON.stringify(summary)));
+        refreshed.push({ from, summary });
+        rows += summary.count;
+      }
+    }
+    await batch.write({ sync: false });
+    this.#spans = new IndexRowSpanList(refreshed, this.keys.rows);
+    return refreshed.every(isFresh);
+  }
+
+  /** Removes all entries, as if the index were new. */
+  async clear(): Promise<void> {
+    await this.#level.clear(indexKeyRange(this.#number));
+    this.#header = undefined;
+    this.#spans = new IndexRowSpanList([], this.keys.rows);
+  }
+
+  async *#scan({ from, to }: IndexRowKeyRange, reverse = false, snapshot?: IndexLevelDbSnapshot): StoredIndexRows {
+    // LevelDB returns texts much faster than bytes.
+    const options = {
+      gte: from,
+      lt: to,
+      reverse,
+      valueEncoding: 'utf8',
+      highWaterMarkBytes: bytesAtOnceMax,
+      ...(snapshot && { snapshot }),
+    };
+    const iterator = this.#level.iterator<Buffer, string>(options);
+    try {
+      let reading = iterator.nextv(entriesAtFirst);
+      for (let size = entriesAtFirst; ; ) {
+        const entries = await reading;
+        if (entries.length === 0) return;
+        size = Math.min(size * 4, entriesAtOnceMax);
+        // LevelDB reads in threads of its own, so a long scan lets it read ahead.
+        const isLong = size === entriesAtOnceMax;
+        if (isLong) {
+          reading = iterator.nextv(size);
+          // If it fails, the error is thrown when these entries are awaited.
+          reading.catch(() => undefined);
+        }
+        yield* entries;
+        if (!isLong) reading = iterator.nextv(size);
+      }
+    } finally {
+      await iterator.close();
+    }
+  }
+}
+
+/** Sorts the rows of one document with the same key by their values. */
+function inOrder(rows: readonly EmittedViewRow[]): readonly EmittedViewRow[] {
+  return rows.length < 2 ? rows : rows.toSorted((a, b) => compareCollatedStrictly(a.value, b.value));
+}
+
+function rowText(id: string, { key, value }: EmittedViewRow): string {
+  return `{"id":${JSON.stringify(id)},"key":${JSON.stringify(key)},"value":${JSON.stringify(value)}}`;
+}

@@ -1,0 +1,245 @@
+/**
+ * Schedules when replicas are compared: regularly with one peer after the other, soon after a peer came back, and on request.
+ * Regular rounds are only for databases that changed (due-rounds.ts).
+ *
+ *     hundreds of databases at once: are the roots equal? (merkle-roots.ts) ─► no: a few at once find and copy the differences (anti-entropy-round.ts)
+ */
+
+import type { Database } from '../../database/database.ts';
+import { databaseNotFoundError, TercetError } from '../../errors/errors.ts';
+import { BackgroundTask } from '../../runtime/background-task.ts';
+import { forEachConcurrently } from '../../runtime/bounded-concurrency.ts';
+import type { Logger } from '../../runtime/logger.ts';
+import type { Clock, RandomSource } from '../../runtime/ports.ts';
+import { Semaphore } from '../../runtime/semaphore.ts';
+import type { AntiEntropyRoundCounts } from '../core/anti-entropy.ts';
+import type { PeerLivenessMonitor } from '../owners/liveness-monitor.ts';
+import type { ReplicaSet, ReplicaSetRegistry } from '../owners/replica-sets.ts';
+import { AntiEntropyRound, type AntiEntropyRoundContext, type AntiEntropyRoundResult } from './anti-entropy-round.ts';
+import { DueAntiEntropyRounds } from './due-rounds.ts';
+import type { MerkleRootComparer } from './merkle-roots.ts';
+import type { TombstoneCollector } from './tombstone-collector.ts';
+
+export interface AntiEntropySchedulerOptions {
+  readonly sets: ReplicaSetRegistry;
+  readonly roots: MerkleRootComparer;
+  readonly comparison: AntiEntropyRoundContext;
+  readonly liveness: PeerLivenessMonitor;
+  readonly tombstoneCollector: TombstoneCollector;
+  readonly clock: Clock;
+  readonly random: Pick<RandomSource, 'next'>;
+  readonly log: Logger;
+  /** Approximate time between two scheduled rounds with the same peer. */
+  readonly intervalMs: number;
+  /** Delay after a peer came back; hints reach it meanwhile. */
+  readonly peerReturnDelayMs: number;
+  /** Called after a round, when the peer has everything up to this sequence of this node's feed. */
+  readonly onCaughtUp: (database: Database, peer: string, sequence: string) => void;
+}
+
+/** A round that ended. */
+export interface FinishedAntiEntropyRound extends AntiEntropyRoundResult {
+  readonly peer: string;
+  /** Wall-clock milliseconds. */
+  readonly startedAtMs: number;
+  readonly elapsedMs: number;
+}
+
+/** A round that is under way. */
+export interface ActiveAntiEntropyRound extends AntiEntropyRoundCounts {
+  readonly database: string;
+  readonly peer: string;
+  readonly startedAtMs: number;
+}
+
+/** So many databases are compared at once, so that their roots share a frame. */
+const comparedAtOnce = 500;
+/** Rounds that copy at the same time share their fsyncs, and each of them holds a batch of documents in memory. */
+const copyingAtOnce = 8;
+const noCounts: AntiEntropyRoundCounts = { questions: 0, buckets: 0, fetched: 0, sent: 0 };
+
+export class AntiEntropyScheduler extends BackgroundTask {
+  readonly #options: AntiEntropySchedulerOptions;
+  readonly #due: DueAntiEntropyRounds;
+  /** The last round with each peer. */
+  readonly #lastRounds = new WeakMap<Database, readonly FinishedAntiEntropyRound[]>();
+  readonly #counts = { equal: 0, repaired: 0, failed: 0 };
+  readonly #activeRounds = new Map<Database, ActiveAntiEntropyRound>();
+  /** The end of the last round that copies, or waits to. Two at once would fetch the same documents. */
+  readonly #copying = new Map<Database, Promise<unknown>>();
+  readonly #copySemaphore = new Semaphore(copyingAtOnce);
+  #peerRotation = 0;
+
+  constructor(options: AntiEntropySchedulerOptions) {
+    const { clock, intervalMs, random } = options;
+    super({
+      clock,
+      run: () => this.#compareWithNextPeer(),
+      onFailure: (error) => this.#report(error),
+      pace: () => ({
+        afterMs: (intervalMs / Math.max(2, this.#reachablePeers().length)) * (0.75 + random.next() / 2),
+      }),
+    });
+    this.#options = options;
+    this.#due = new DueAntiEntropyRounds(options.sets);
+  }
+
+  /**
+   * Schedules a comparison soon after a peer came back, to find writes that it missed and that no hint names. It covers all
+   * databases, because a peer that restarted has forgotten how far it is in the feeds of this node.
+   */
+  onPeerReturned(peer: string): void {
+    const { clock, random, peerReturnDelayMs, sets } = this.#options;
+    clock.after(peerReturnDelayMs * (0.5 + random.next()), () => {
+      this.#collectDue();
+      for (const set of sets.all()) this.#due.add(set, peer);
+      this.#compareDue(peer).catch((error: unknown) => this.#report(error));
+    });
+  }
+
+  /** Compares with one other owner, now. @throws TercetError */
+  async compare(set: ReplicaSet, peer: string): Promise<FinishedAntiEntropyRound> {
+    const { clock, tombstoneCollector, log } = this.#options;
+    const { database } = set;
+    const { name, place } = database;
+    const startedAtMs = clock.now();
+    const beganMs = clock.monotonic();
+    const result = await this.#run(set, peer);
+    const round = { peer, startedAtMs, elapsedMs: clock.monotonic() - beganMs, ...result };
+    this.#counts[result.outcome] += 1;
+    this.#lastRounds.set(
+      database,
+      this.lastRounds(database)
+        .filter((other) => other.peer !== peer)
+        .concat(round),
+    );
+    if (result.outcome !== 'equal') log.info({ database: name, ...round }, 'compared with a replica');
+    if (!isPeerCaughtUp(result)) return round;
+    const forgotten = await tombstoneCollector.collectAfterRound(set, peer, place);
+    if (forgotten > 0) log.info({ database: name, forgotten }, 'forgot deletions that everybody knows of');
+    return round;
+  }
+
+  /** Compares a database with all other owners, now. @throws TercetError */
+  async runNow(name: string): Promise<readonly FinishedAntiEntropyRound[]> {
+    const { sets } = this.#options;
+    const set = sets.of(name);
+    if (set === undefined) throw databaseNotFoundError();
+    const rounds: FinishedAntiEntropyRound[] = [];
+    for (const peer of set.owners) if (peer !== sets.self) rounds.push(await this.compare(set, peer));
+    return rounds;
+  }
+
+  /** Does the same as {@link runNow} for many databases, and leaves out those that are deleted before their turn. @throws TercetError */
+  async runAll(names: readonly string[]): Promise<ReadonlyMap<string, readonly FinishedAntiEntropyRound[]>> {
+    const rounds = new Map<string, readonly FinishedAntiEntropyRound[]>();
+    await forEachConcurrently(names, comparedAtOnce, async (name) => {
+      if (this.#options.sets.of(name) !== undefined) rounds.set(name, await this.runNow(name));
+    });
+    return rounds;
+  }
+
+  /** Counted since the node started. */
+  counts(): Readonly<Record<FinishedAntiEntropyRound['outcome'], number>> {
+    return { ...this.#counts };
+  }
+
+  activeRounds(): readonly ActiveAntiEntropyRound[] {
+    return [...this.#activeRounds.values()];
+  }
+
+  lastRounds(database: Database): readonly FinishedAntiEntropyRound[] {
+    return this.#lastRounds.get(database) ?? [];
+  }
+
+  #reachablePeers(): readonly string[] {
+    return this.#due.peers().filter((peer) => !this.#options.liveness.isSuspected(peer));
+  }
+
+  async #compareWithNextPeer(): Promise<void> {
+    this.#collectDue();
+    this.#peerRotation += 1;
+    const peers = this.#reachablePeers();
+    if (peers.length > 0) await this.#compareDue(peers[this.#peerRotation % peers.length]!);
+  }
+
+  #collectDue(): void {
+    const { tombstoneCollector, sets } = this.#options;
+    const aged = tombstoneCollector.takeDue().flatMap((name) => sets.of(name) ?? []);
+    for (const set of [...sets.takeChanged(), ...aged]) this.#due.add(set);
+  }
+
+  #compareDue(peer: string): Promise<void> {
+    return forEachConcurrently(this.#due.take(peer), comparedAtOnce, async (name) => {
+      const set = this.#due.current(name, peer);
+      if (set === undefined || this.isClosed) return;
+      const round = this.#options.liveness.isSuspected(peer)
+        ? undefined
+        : await this.compare(set, peer).catch((error: unknown) => this.#report(error));
+      if (round?.outcome !== 'equal') this.#due.add(set, peer);
+    });
+  }
+
+  async #run(set: ReplicaSet, peer: string): Promise<AntiEntropyRoundResult> {
+    const roots = await this.#options.roots.compare(set, peer);
+    switch (roots.kind) {
+      case 'equal':
+        return {
+          outcome: 'equal',
+          comparedBytes: roots.comparedBytes,
+          isRejected: false,
+          ...noCounts,
+          questions: 1,
+        };
+      case 'unanswered':
+        return failedRound(roots.reason);
+      case 'may_differ':
+        return this.#enqueueCopy(set, peer);
+    }
+  }
+
+  #enqueueCopy(set: ReplicaSet, peer: string): Promise<AntiEntropyRoundResult> {
+    const { database } = set;
+    const copy = () => this.#copy(set, peer);
+    const round = this.#copying.get(database)?.then(copy, copy) ?? copy();
+    this.#copying.set(database, round);
+    return round.finally(() => {
+      if (this.#copying.get(database) === round) this.#copying.delete(database);
+    });
+  }
+
+  async #copy(set: ReplicaSet, peer: string): Promise<AntiEntropyRoundResult> {
+    const { clock, comparison, onCaughtUp } = this.#options;
+    const { database } = set;
+    const release = await this.#copySemaphore.acquire(1);
+    try {
+      if (this.isClosed) return failedRound('the node is stopping');
+      const sequence = database.currentSequence();
+      const about = { database: database.name, peer, startedAtMs: clock.now() };
+      const publishProgress = (counts: AntiEntropyRoundCounts) =>
+        void this.#activeRounds.set(database, { ...about, ...counts });
+      publishProgress(noCounts);
+      const result = await new AntiEntropyRound(comparison, set, peer).run(publishProgress);
+      if (isPeerCaughtUp(result)) onCaughtUp(database, peer, sequence);
+      return result;
+    } finally {
+      this.#activeRounds.delete(database);
+      release();
+    }
+  }
+
+  #report(error: unknown): undefined {
+    // The database was deleted, or the disk refuses: neither is a defect of the program.
+    const level = error instanceof TercetError ? 'warn' : 'error';
+    this.#options.log[level]({ err: error }, 'replicas cannot be compared');
+  }
+}
+
+/** Whether the peer has everything that this replica had when the round began. */
+function isPeerCaughtUp({ isRejected, outcome }: AntiEntropyRoundResult): boolean {
+  return outcome !== 'failed' && !isRejected;
+}
+
+function failedRound(error: string): AntiEntropyRoundResult {
+  return { outcome: 'failed', error, comparedBytes: 0, isRejected: false, ...noCounts };
+}

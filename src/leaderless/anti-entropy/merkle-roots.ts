@@ -1,0 +1,113 @@
+/**
+ * The first question of a round of anti-entropy: is the root of the other replica's hash tree the same as this one? For most
+ * databases that is the whole round, so the questions about many of them share a frame.
+ *
+ *   question   for each database: utf8 identity │ 16 bytes of root │ utf8 sequence at which the asker had that root
+ *   answer     for each database: u8 1 if the roots are equal, otherwise 0
+ */
+
+import type { Database } from '../../database/database.ts';
+import { merkleTreeNotReadyMessage } from '../../database/leaderless/leaderless-replica.ts';
+import { TercetError } from '../../errors/errors.ts';
+import { ByteReader, ByteWriter } from '../../peers/message-bytes.ts';
+import { peerMessages } from '../../peers/messages.ts';
+import type { PeerTransport } from '../../peers/peer-transport.ts';
+import type { Clock } from '../../runtime/ports.ts';
+import { merkleSumBytes } from '../core/merkle-buckets.ts';
+import { PeerCallBatcher } from '../messages/peer-call-batcher.ts';
+import type { ReplicaSet } from '../owners/replica-sets.ts';
+
+interface RootRequest {
+  readonly identity: string;
+  readonly root: string;
+  readonly sequence: string;
+}
+
+type RootOutcome =
+  | { readonly kind: 'equal'; readonly comparedBytes: number }
+  | { readonly kind: 'may_differ' }
+  | { readonly kind: 'unanswered'; readonly reason: string };
+
+interface RootComparerContext {
+  readonly transport: Pick<PeerTransport, 'request'>;
+  readonly clock: Pick<Clock, 'monotonic'>;
+  readonly onDefect: (error: unknown) => void;
+}
+
+const responseTimeoutMs = 15_000;
+
+export class MerkleRootComparer {
+  readonly #batches: PeerCallBatcher<RootRequest, boolean>;
+
+  constructor({ clock, onDefect, transport }: RootComparerContext) {
+    this.#batches = new PeerCallBatcher({
+      send: (peer, roots) => requestRootComparison(transport, peer, roots),
+      bytesOf,
+      flushAfter: 'turn',
+      now: () => clock.monotonic(),
+      onReply: () => {},
+      onDefect,
+    });
+  }
+
+  /** Compares the root that the replica has at the call. */
+  compare({ database, identity }: ReplicaSet, peer: string): Promise<RootOutcome> {
+    if (database.leaderless?.isTreeStale === true)
+      return Promise.resolve({ kind: 'unanswered', reason: merkleTreeNotReadyMessage });
+    const request = { identity, root: rootOf(database), sequence: database.currentSequence() };
+    return new Promise((resolve) => {
+      this.#batches.call(peer, [request], (reply) => {
+        if (reply.kind === 'unanswered') resolve(reply);
+        else
+          resolve(reply.answers[0] ? { kind: 'equal', comparedBytes: bytesOf(request) + 1 } : { kind: 'may_differ' });
+      });
+    });
+  }
+}
+
+async function requestRootComparison(
+  transport: RootComparerContext['transport'],
+  peer: string,
+  roots: readonly RootRequest[],
+): Promise<readonly boolean[]> {
+  const writer = new ByteWriter(roots.reduce((sum, request) => sum + bytesOf(request), 0));
+  for (const { identity, root, sequence } of roots) writer.utf8(identity).hex(root).utf8(sequence);
+  const answer = await transport.request(peer, peerMessages.replicaRoots.kind, writer.written(), {
+    timeoutMs: responseTimeoutMs,
+  });
+  return Array.from(answer, (byte) => byte === 1);
+}
+
+/** Answers the question of another node. @throws MalformedMessageError */
+export async function handleMerkleRootsRequest(
+  bytes: Uint8Array,
+  databaseOf: (identity: string) => Database | undefined,
+): Promise<Uint8Array> {
+  const reader = new ByteReader(bytes);
+  const roots: RootRequest[] = [];
+  while (!reader.isAtEnd)
+    roots.push({ identity: reader.utf8(), root: reader.hex(merkleSumBytes), sequence: reader.utf8() });
+  const answers = await Promise.all(roots.map((request) => confirmEqualRoot(databaseOf(request.identity), request)));
+  return Uint8Array.from(answers, Number);
+}
+
+/** Whether the roots are equal. Readers of this replica's feed can then continue in that of the asker. */
+async function confirmEqualRoot(database: Database | undefined, { root, sequence }: RootRequest): Promise<boolean> {
+  if (database === undefined || database.leaderless?.isTreeStale === true || rootOf(database) !== root) return false;
+  try {
+    await database.feed.hasCaughtUpWith(sequence);
+    return true;
+  } catch (error) {
+    // The database is being deleted or replaced. The round that follows reports what has become of it.
+    if (error instanceof TercetError) return false;
+    throw error;
+  }
+}
+
+function rootOf({ leaderless }: Database): string {
+  return leaderless!.tree.sums(0, [0])[0]!;
+}
+
+function bytesOf({ identity, sequence }: RootRequest): number {
+  return 4 + merkleSumBytes + Buffer.byteLength(identity) + Buffer.byteLength(sequence);
+}

@@ -1,0 +1,60 @@
+/** Fetches documents that the disk damaged here from the other owners: all leaves, with their stamps, and graves. */
+
+import type { ReplicatedRevision } from '../../database/model.ts';
+import type { PeerDocumentCopies } from '../../database/repair/replica-repairer.ts';
+import type { RemoteRevisionApplier } from '../messages/remote-revision-applier.ts';
+import type { ReplicaRpcClient } from '../messages/replica-rpc-client.ts';
+import type { ReplicaDocumentLeaves, ReplicaDocumentResponse } from '../messages/revision-codec.ts';
+import type { ReplicaSet } from '../owners/replica-sets.ts';
+
+export interface OwnerCopiesContext {
+  readonly self: string;
+  readonly caller: Pick<ReplicaRpcClient, 'documents'>;
+  readonly applier: Pick<RemoteRevisionApplier, 'fetchAttachments'>;
+}
+
+/** Asks every owner, since each may have leaves that no other has. */
+export async function fetchCopiesFromOwners(
+  context: OwnerCopiesContext,
+  set: ReplicaSet,
+  ids: readonly string[],
+): Promise<PeerDocumentCopies> {
+  const revisions = new Map<string, readonly ReplicatedRevision[]>();
+  const graves = new Map<string, ReplicaDocumentLeaves['grave']>();
+  const silent: string[] = [];
+  for (const node of set.owners.filter((owner) => owner !== context.self)) {
+    const documents = await fetchDocumentsFrom(context, node, set, ids);
+    if (documents === undefined) silent.push(node);
+    for (const [at, each] of (documents ?? []).entries()) {
+      const id = ids[at]!;
+      await context.applier.fetchAttachments(node, set, each.revisions);
+      const known = revisions.get(id) ?? [];
+      const more = each.revisions.filter((one) => !known.some(({ revision }) => revision === one.revision));
+      if (more.length > 0) revisions.set(id, [...known, ...more]);
+      if (each.grave.length > 0) graves.set(id, each.grave);
+    }
+  }
+  const forgotten = new Map([...graves].filter(([id]) => !revisions.has(id)));
+  return { revisions, silent, forgotten };
+}
+
+/** Undefined: the node does not answer, or does not send everything. */
+async function fetchDocumentsFrom(
+  { caller }: OwnerCopiesContext,
+  node: string,
+  { identity }: ReplicaSet,
+  ids: readonly string[],
+): Promise<readonly ReplicaDocumentLeaves[] | undefined> {
+  const documents: ReplicaDocumentLeaves[] = [];
+  // The documents are asked for one by one: an answer with several large ones would leave some out.
+  for (const id of ids) {
+    const response = await new Promise<ReplicaDocumentResponse | undefined>((resolve) => {
+      caller.documents(node, [{ identity, id }], (reply) =>
+        resolve(reply.kind === 'answered' ? reply.answers[0] : undefined),
+      );
+    });
+    if (response === undefined || typeof response === 'string') return undefined;
+    documents.push(response);
+  }
+  return documents;
+}

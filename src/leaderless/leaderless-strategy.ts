@@ -1,0 +1,248 @@
+/** The leaderless databases of a node, as its databases and its HTTP server see them. */
+
+import type { Database } from '../database/database.ts';
+import type { WritePathFactory } from '../database/databases.ts';
+import type { PurgeOutcome } from '../database/model.ts';
+import { formatTruncatedNameList } from '../database/name-list.ts';
+import type { RepairCopyFetcher } from '../database/repair/replica-repairer.ts';
+import { applyPurgeRequest } from '../database/writing/local-store-write-path.ts';
+import type { RequestedQuorum } from '../database/writing/write-path.ts';
+import { databaseNotFoundError, failure } from '../errors/errors.ts';
+import type { PeerRequester } from '../peers/typed-requests.ts';
+import type {
+  AntiEntropyResult,
+  BootstrappingReplica,
+  LeaderlessMetrics,
+  LeaderlessPlacement,
+  LeaderlessReplicaStatus,
+  LeaderlessServices,
+  QuorumReadResult,
+  ReplicaReadiness,
+} from '../services/leaderless-services.ts';
+import type { ActiveTask, ReplicaOwnerReplacement } from '../services/node-services.ts';
+import type { ReplicationStrategy } from '../services/strategy.ts';
+import type { AntiEntropyScheduler } from './anti-entropy/anti-entropy-scheduler.ts';
+import { fetchCopiesFromOwners } from './anti-entropy/owner-copies.ts';
+import type { ReplicaBootstrapper } from './anti-entropy/replica-bootstrapper.ts';
+import { findOwnerReplacementBlocker } from './core/owner-replacement.ts';
+import { applyQuorumOverrides } from './core/presets.ts';
+import type { HintStore } from './hints/hint-store.ts';
+import { type ReplicaSet, ReplicaSetRegistry, type ReplicaSetRegistryOptions } from './owners/replica-sets.ts';
+import {
+  antiEntropyToActiveTask,
+  bootstrapToActiveTask,
+  collectReplicaReadiness,
+  listReplicaStatuses,
+  reportedPhiMax,
+} from './owners/replica-status.ts';
+import { purgeOnAllReplicas } from './purge.ts';
+import { runQuorumRead } from './quorums/quorum-reads.ts';
+import { QuorumWritePath, type QuorumWritePathContext } from './quorums/quorum-writes.ts';
+import { canReadFromLocalReplica, type QuorumReadPorts } from './quorums/read-round.ts';
+import { createQuorumReadPorts, createQuorumWritePorts, type QuorumRoundComponents } from './quorums/round-ports.ts';
+import type { QuorumWritePorts } from './quorums/write-round.ts';
+
+/** The parts that exist once everything is open. */
+export interface LeaderlessComponents extends QuorumRoundComponents {
+  readonly hints: HintStore;
+  readonly transport: PeerRequester;
+  readonly antiEntropy: AntiEntropyScheduler;
+  readonly bootstrapper: ReplicaBootstrapper;
+}
+
+export interface LeaderlessStrategyOptions extends ReplicaSetRegistryOptions {
+  /** Changes settings on all nodes. */
+  readonly changeSettings: QuorumWritePathContext['changeSettings'];
+}
+
+export class LeaderlessStrategy implements LeaderlessServices, ReplicationStrategy {
+  readonly sets: ReplicaSetRegistry;
+  readonly #options: LeaderlessStrategyOptions;
+  #readRepairs = 0;
+  #parts: LeaderlessComponents | undefined;
+  #readPorts: QuorumReadPorts | undefined;
+  #writePorts: QuorumWritePorts | undefined;
+
+  constructor(options: LeaderlessStrategyOptions) {
+    this.#options = options;
+    this.sets = new ReplicaSetRegistry(options);
+  }
+
+  begin(parts: LeaderlessComponents): void {
+    this.#parts = parts;
+    this.#writePorts = createQuorumWritePorts(parts, this.sets);
+    const onRepair = () => {
+      this.#readRepairs += 1;
+    };
+    this.#readPorts = createQuorumReadPorts(parts, this.sets, { digest: this.#options.digest, onRepair });
+  }
+
+  /** The write path of a leaderless database. Undefined for any other database. */
+  readonly routeWrites = (...[database, replication, local]: Parameters<WritePathFactory>) => {
+    if (replication.settings === undefined) return undefined;
+    return new QuorumWritePath({
+      database,
+      local,
+      round: () => this.#requireOpen(this.#writePorts),
+      setOf: (name) => this.sets.of(name),
+      catchUp: (set, ids) => this.#requireOpen(this.#parts).applier.catchUp(set, ids),
+      changeSettings: this.#options.changeSettings,
+      purge: (set, request) => this.#purge(set, request),
+    });
+  };
+
+  placementOf(database: string): LeaderlessPlacement | undefined {
+    const set = this.sets.of(database);
+    if (set === undefined) return undefined;
+    const { isOwner, isCaughtUp, owners, settings, fallbackNodes } = set;
+    return { isOwner, isCaughtUp, owners, settings, fallbackNodes };
+  }
+
+  /** The replicas here that are being filled: after a lost disk, or because this node is a new owner. */
+  bootstrappingReplicas(): readonly BootstrappingReplica[] {
+    const sets = this.sets.bootstrapping();
+    return sets.map(({ database: { name }, owners }) => ({
+      name,
+      isDiskLost: this.sets.isDiskLost(name),
+      removedOwner: owners.find((owner) => !this.sets.isMember(owner)),
+    }));
+  }
+
+  /** Owners that probably answer, the best one first. */
+  reachableOwners(database: string): readonly string[] {
+    const { liveness, self } = this.#requireOpen(this.#parts);
+    const others = (this.sets.of(database)?.owners ?? []).filter((node) => node !== self);
+    return liveness.sortByPreference(others).filter((node) => !liveness.isSuspected(node));
+  }
+
+  async read(database: string, id: string, requestedQuorum: RequestedQuorum): Promise<QuorumReadResult> {
+    const set = this.#setOf(database);
+    const settings = applyQuorumOverrides(set.settings, requestedQuorum);
+    const { n, r } = settings;
+    if (canReadFromLocalReplica(set, settings))
+      return { reader: undefined, from: [this.sets.self], isAgreed: false, n, r };
+    const { from, isAgreed, reader } = await runQuorumRead(this.#requireOpen(this.#readPorts), { set, settings, id });
+    return { reader, from, isAgreed, n, r };
+  }
+
+  readonly copies: RepairCopyFetcher = async ({ name }, damaged) => {
+    const ids = damaged.map(({ id }) => id);
+    return fetchCopiesFromOwners(this.#requireOpen(this.#parts), this.#setOf(name), ids);
+  };
+
+  /** Fetches these documents from the other replicas and joins them. */
+  fetchMissing({ name }: Database, missing: ReadonlyMap<string, readonly string[]>): Promise<void> {
+    return this.#requireOpen(this.#parts).applier.catchUp(this.#setOf(name), [...missing.keys()]);
+  }
+
+  async catchUp(databases: readonly string[]): Promise<readonly string[]> {
+    // A removed node stays an owner until another one takes its place, but its data is not the cluster's.
+    const failed = [...(await this.compareAll(databases))].flatMap(([name, rounds]) =>
+      rounds
+        .filter(({ outcome, peer }) => outcome === 'failed' && this.sets.isMember(peer))
+        .map(({ peer }) => ({ name, peer })),
+    );
+    return [...new Set(failed.map(({ peer }) => peer))].map((peer) => {
+      const names = failed.filter((round) => round.peer === peer).map(({ name }) => name);
+      return `writes to ${formatTruncatedNameList(names)} that only ${peer} has`;
+    });
+  }
+
+  replicasOf(database: string): readonly LeaderlessReplicaStatus[] {
+    const set = this.sets.of(database);
+    return set === undefined ? [] : listReplicaStatuses(set, this.#requireOpen(this.#parts));
+  }
+
+  async readinessOfOwners(database: string): Promise<ReadonlyMap<string, ReplicaReadiness>> {
+    const set = this.sets.of(database);
+    return set === undefined ? new Map() : this.#requestReadiness(set, set.owners);
+  }
+
+  async confirmRemoved(database: string, { by, node: removedOwner }: ReplicaOwnerReplacement): Promise<void> {
+    const set = this.#setOf(database);
+    const others = set.owners.filter((owner) => owner !== removedOwner && this.sets.isMember(owner));
+    if (others.length === 0) {
+      throw failure(
+        'precondition_failed',
+        `No other node has the data of ${removedOwner} in ${database}, so ${by} would be empty: take ${removedOwner} in again, or delete the database.`,
+      );
+    }
+    const readinessByNode = await this.#requestReadiness(set, [...others, by]);
+    const blocker = findOwnerReplacementBlocker({ removedOwner, by, others, readinessByNode });
+    if (blocker === undefined) return;
+    const { node } = blocker;
+    const reason =
+      blocker.kind === 'silent'
+        ? `${node} does not answer: ${node === by ? 'it cannot bootstrap' : 'its data is needed to bootstrap another owner'}.`
+        : `${node} has not heard yet ${node === by ? 'what the cluster decided' : `that ${removedOwner} was removed`}: try again.`;
+    throw failure('service_unavailable', reason);
+  }
+
+  #requestReadiness(set: ReplicaSet, nodes: readonly string[]): ReturnType<typeof collectReplicaReadiness> {
+    return collectReplicaReadiness(set, nodes, { ...this.#requireOpen(this.#parts), members: this.sets.members() });
+  }
+
+  fetchGraves(database: string, id: string): Promise<boolean> {
+    return this.#requireOpen(this.#parts).applier.fetchGraves(this.#setOf(database), id);
+  }
+
+  compareNow(database: string): Promise<readonly AntiEntropyResult[]> {
+    return this.#requireOpen(this.#parts).antiEntropy.runNow(database);
+  }
+
+  compareWith(database: string, peer: string): Promise<AntiEntropyResult> {
+    return this.#requireOpen(this.#parts).antiEntropy.compare(this.#setOf(database), peer);
+  }
+
+  compareAll(databases: readonly string[]): Promise<ReadonlyMap<string, readonly AntiEntropyResult[]>> {
+    return this.#requireOpen(this.#parts).antiEntropy.runAll(databases);
+  }
+
+  activeTasks(): readonly ActiveTask[] {
+    const { antiEntropy, clock, bootstrapper } = this.#requireOpen(this.#parts);
+    const at = { node: this.sets.self, nowMs: clock.now() };
+    const bootstrapTasks = this.sets.bootstrapping().flatMap((set) => {
+      const progress = bootstrapper.progress(set);
+      return progress === undefined ? [] : [bootstrapToActiveTask(set.database.name, progress, at)];
+    });
+    return [...bootstrapTasks, ...antiEntropy.activeRounds().map((round) => antiEntropyToActiveTask(round, at))];
+  }
+
+  metrics(): LeaderlessMetrics {
+    const { antiEntropy, hints, liveness } = this.#requireOpen(this.#parts);
+    return {
+      hintsPending: hints.backlogs(),
+      hints: { ...hints.counters() },
+      rounds: antiEntropy.counts(),
+      readRepairs: this.#readRepairs,
+      phi: new Map(liveness.health().map(({ peer, phi }) => [peer, Math.min(phi, reportedPhiMax)])),
+    };
+  }
+
+  async #purge(set: ReplicaSet, request: ReadonlyMap<string, readonly string[]>): Promise<PurgeOutcome> {
+    const { liveness, transport } = this.#requireOpen(this.#parts);
+    const purgeLocally = () =>
+      set.database.submit((batch) => applyPurgeRequest(batch, request, set.database.batchContext));
+    const others = set.owners.filter((node) => node !== this.sets.self);
+    return purgeOnAllReplicas({
+      identity: set.identity,
+      others,
+      fallbackNodes: set.fallbackNodes,
+      request,
+      purgeLocally,
+      liveness,
+      transport,
+    });
+  }
+
+  #setOf(database: string): ReplicaSet {
+    const set = this.sets.of(database);
+    if (set === undefined) throw databaseNotFoundError();
+    return set;
+  }
+
+  #requireOpen<Part>(part: Part | undefined): Part {
+    if (part === undefined) throw failure('service_unavailable', 'The node is starting.');
+    return part;
+  }
+}

@@ -1,0 +1,100 @@
+/**
+ * Sends attachment contents from replica to replica, in the chunks in which the sender stores them. A receiver needs the
+ * contents before a revision that names them counts as kept.
+ *
+ *   u8 0: a chunk   utf8 identity │ utf8 chunk set │ u32 index │ bytes
+ *   u8 1: the end   utf8 identity │ utf8 chunk set │ utf8 blob │ utf8 digest │ f64 length
+ */
+
+import type { Database } from '../../database/database.ts';
+import { TercetError } from '../../errors/errors.ts';
+import { ByteReader, ByteWriter } from '../../peers/message-bytes.ts';
+import { peerMessages } from '../../peers/messages.ts';
+import { PeerRefusal } from '../../peers/peer-acceptor.ts';
+import { MalformedMessageError } from '../../peers/peer-frames.ts';
+import { PeerRequestError } from '../../peers/peer-link.ts';
+import type { PeerTransport } from '../../peers/peer-transport.ts';
+import { BoundedTaskGroup } from '../../runtime/bounded-concurrency.ts';
+
+const chunkTimeoutMs = 10_000;
+/** Most bytes on their way to one receiver for one write. */
+const inFlightBytesMax = 1_000_000;
+const chunkPart = 0;
+const endPart = 1;
+const nothing = new Uint8Array(0);
+
+/** The properties of a replica set that contents need. */
+interface Source {
+  readonly identity: string;
+  readonly database: Database;
+}
+
+export class AttachmentSender {
+  readonly #transport: Pick<PeerTransport, 'request'>;
+  readonly #onDefect: (error: unknown) => void;
+
+  constructor(transport: Pick<PeerTransport, 'request'>, onDefect: (error: unknown) => void) {
+    this.#transport = transport;
+    this.#onDefect = onDefect;
+  }
+
+  /** Calls `then` when the contents are there, or when sending them failed: the receiver's next answer tells which. */
+  send(to: string, source: Source, blobs: readonly string[], then: () => void): void {
+    if (blobs.length === 0) then();
+    else void this.#sendAll(to, source, blobs).then(then);
+  }
+
+  async #sendAll(to: string, source: Source, blobs: readonly string[]): Promise<void> {
+    const sending = new BoundedTaskGroup(inFlightBytesMax);
+    try {
+      for (const blob of new Set(blobs)) {
+        const { length } = source.database.blobs.chunksOf(blob);
+        await sending.begin(length, () => this.#sendBlob(to, source, blob));
+      }
+      await sending.allDone();
+    } catch (error) {
+      // The content was deleted there, or arrived here meanwhile.
+      if (!(error instanceof PeerRequestError || error instanceof TercetError)) this.#onDefect(error);
+    }
+  }
+
+  async #sendBlob(to: string, { identity, database }: Source, blob: string): Promise<void> {
+    const { chunkSet, count, digest, length } = database.blobs.chunksOf(blob);
+    for (let index = 0; index < count; index += 1) {
+      const bytes = database.blobs.chunk(chunkSet, index);
+      const frame = new ByteWriter(16 + 3 * (identity.length + chunkSet.length) + bytes.length);
+      frame.u8(chunkPart).utf8(identity).utf8(chunkSet).u32(index).bytes(bytes);
+      await this.#transport.request(to, peerMessages.replicaContent.kind, frame.written(), {
+        timeoutMs: chunkTimeoutMs,
+      });
+    }
+    const texts = [identity, chunkSet, blob, digest];
+    const end = new ByteWriter(24 + texts.reduce((sum, text) => sum + 3 * text.length, 0));
+    end.u8(endPart);
+    for (const text of texts) end.utf8(text);
+    await this.#transport.request(to, peerMessages.replicaContent.kind, end.f64(length).written(), {
+      timeoutMs: chunkTimeoutMs,
+    });
+  }
+}
+
+/** Stores one part of a content, durably. @throws MalformedMessageError, PeerRefusal */
+export async function receiveAttachmentChunk(
+  bytes: Uint8Array,
+  databaseOf: (identity: string) => Database | undefined,
+): Promise<Uint8Array> {
+  const reader = new ByteReader(bytes);
+  const part = reader.u8();
+  const database = databaseOf(reader.utf8());
+  if (database === undefined) throw new PeerRefusal('the database is not here');
+  const chunkSet = reader.utf8();
+  if (part === chunkPart) {
+    const index = reader.u32();
+    // The chunk is copied: it outlives the received frame until it is written.
+    await database.blobs.installChunk(chunkSet, index, reader.rest().slice());
+  } else if (part === endPart) {
+    const [blob, digest] = [reader.utf8(), reader.utf8()];
+    await database.blobs.installRecord({ blob, digest, length: reader.f64() }, chunkSet);
+  } else throw new MalformedMessageError(`part ${part} of a content`);
+  return nothing;
+}

@@ -1,0 +1,81 @@
+/** The rare requests between leaderless replicas, as JSON. replica-request-router.ts answers them. */
+
+import { DamagedGraphError } from '../../document/graph/graph-bytes.ts';
+import { decodeRevisionGraph, encodeRevisionGraph } from '../../document/graph/graph-codec.ts';
+import type { Revision } from '../../document/graph/revision.ts';
+import { type DecodedValueOf, json } from '../../peers/json-shapes.ts';
+import { MalformedMessageError } from '../../peers/peer-frames.ts';
+import { declarePeerRequest } from '../../peers/typed-requests.ts';
+import type { ReplicaBootstrapProgress } from '../../services/leaderless-services.ts';
+import { createDocumentGrave, type DeletedDocumentGrave } from '../core/graves.ts';
+
+export type ReplicaControlRequest = DecodedValueOf<typeof replicaControlMessage.request>;
+export type ReplicaControlResponse = DecodedValueOf<typeof replicaControlMessage.response>;
+export type ReplicaReadinessReport = Omit<Extract<ReplicaControlResponse, { kind: 'standing' }>, 'kind'>;
+type GraveJson = DecodedValueOf<typeof grave>;
+
+const identity = json.string;
+/** `graph` is in base64, as document/graph/graph-codec.ts writes it. */
+const grave = json.object({ idDigest: json.string, graph: json.string });
+
+const bootstrapProgress = json.objectOf<ReplicaBootstrapProgress>({
+  startedAtMs: json.number,
+  present: json.string.nullable(),
+  taken: json.array(json.object({ node: json.string, isWhole: json.boolean })),
+  needed: json.number,
+  documents: json.number,
+  expected: json.number.nullable(),
+  error: json.string.nullable(),
+});
+
+export const replicaControlMessage = declarePeerRequest('replicaControl', {
+  request: json.union('op', {
+    /** Asks for attachment contents: their chunks come as frames of their own, before the answer. */
+    contents: { identity, blobs: json.strings },
+    /** Tells of documents that are deleted and forgotten; the receiver judges its own copies by these graves. */
+    bury: { identity, graves: json.array(grave) },
+    /** Asks whether the replica has everything that it once acknowledged. */
+    standing: { identity },
+    /** Asks to remove these revisions of these documents as if they had never existed. */
+    purge: { identity, request: json.array(json.tuple(json.string, json.strings)) },
+  }),
+  response: json.union('kind', {
+    done: {},
+    /** A node without the database tells only `isWhole` and `members`. */
+    standing: {
+      isWhole: json.boolean,
+      fill: bootstrapProgress.optional(),
+      /** Number of live documents on the replica. */
+      documents: json.number.optional(),
+      /** Whether it has noted that all copies were lost. Nodes before 0.5.0 never say so. */
+      hasLostData: json.boolean.optional(),
+      /** The nodes that it counts as members of the cluster. */
+      members: json.strings,
+      /** Whether it counts itself as an owner. */
+      isOwner: json.boolean.optional(),
+      /** The nodes that it counts as owners. */
+      owners: json.strings.optional(),
+    },
+    purged: { purged: json.array(json.tuple(json.string, json.array(json.stringOf<Revision>()))) },
+  }),
+  timeoutMs: 5_000,
+});
+
+export function graveToJson({ graph, idDigest }: DeletedDocumentGrave): GraveJson {
+  return { idDigest, graph: Buffer.from(encodeRevisionGraph(graph)).toString('base64') };
+}
+
+/** @throws MalformedMessageError */
+export function graveFromJson({ graph, idDigest }: GraveJson): DeletedDocumentGrave {
+  return graveFromBytes(idDigest, Buffer.from(graph, 'base64'));
+}
+
+/** @throws MalformedMessageError */
+export function graveFromBytes(idDigest: string, bytes: Uint8Array): DeletedDocumentGrave {
+  try {
+    return createDocumentGrave(idDigest, decodeRevisionGraph(bytes));
+  } catch (cause) {
+    if (cause instanceof DamagedGraphError) throw new MalformedMessageError('a grave that is none', { cause });
+    throw cause;
+  }
+}

@@ -1,0 +1,82 @@
+/**
+ * The state of a document on this node's replica, for other replicas and for reads: its leaves, or the grave that is left of
+ * it.
+ */
+
+import type { Database } from '../../database/database.ts';
+import { leaderlessReadContextOf } from '../../database/leaderless/leaderless-replica.ts';
+import {
+  type FullRevision,
+  readFullLeafRevisions,
+  readLeafRevisionIds,
+  readTreeLeafRevisionIds,
+} from '../../database/reading/full-revisions.ts';
+import type { OpenRevisionsOptions } from '../../database/reading/reads.ts';
+import { formatRevisionId, type Revision } from '../../document/graph/revision.ts';
+import { looksLikeDerivedTombstone } from '../../document/graph/tree-projection.ts';
+import { replicaBatchBytesMax } from '../core/batches.ts';
+import { hashLeafRevisions } from '../core/merkle-buckets.ts';
+import type { PausableWork } from '../core/pausable-work.ts';
+import type { DocumentPartResponse } from './document-parts.ts';
+import type { ReplicaDocumentLeaves } from './revision-codec.ts';
+import { estimateRevisionEncodingCost } from './revision-sender.ts';
+
+/** A leaf takes time, however small it is. */
+const partLeavesMax = 1_000;
+/** Where a document has more leaves, the ends of merged branches do not repeat the revisions that other paths have. */
+const fullPathsMax = 16;
+
+/** Undefined when this replica knows nothing of the document. A grave has the digest of its tombstones. */
+export function localDocumentDigest(database: Database, id: string): string | undefined {
+  const { digest } = leaderlessReadContextOf(database);
+  const leaves = readLeafRevisionIds(leaderlessReadContextOf(database), id);
+  const held = leaves.length > 0 ? leaves : tombstonesOf(database, id);
+  return held && hashLeafRevisions(held, digest);
+}
+
+/** Reads one part in each step. The document may change in between, so the result has the leaves that the last part names. */
+export function* readLocalReplicaDocument(database: Database, id: string): PausableWork<ReplicaDocumentLeaves> {
+  const collected = new Map<Revision, FullRevision>();
+  for (;;) {
+    const { isLast, leaves, revisions } = readLocalDocumentPart(database, id, collected);
+    for (const revision of revisions) collected.set(revision.revision, revision);
+    if (isLast) {
+      const grave = leaves.length > 0 ? [] : (tombstonesOf(database, id) ?? []);
+      return { revisions: leaves.flatMap((leaf) => collected.get(leaf) ?? []), grave };
+    }
+    yield;
+  }
+}
+
+/** The next part of a document: leaves that the asker does not know, as many as fit together, and at least one. */
+export function readLocalDocumentPart(
+  database: Database,
+  id: string,
+  known: Pick<ReadonlySet<Revision>, 'has'>,
+): DocumentPartResponse {
+  const committed = leaderlessReadContextOf(database);
+  const leaves = readTreeLeafRevisionIds(committed, id);
+  const revisions: FullRevision[] = [];
+  const last: OpenRevisionsOptions['last'] = {};
+  const sentRevisions = leaves.length > fullPathsMax ? new Set<Revision>() : undefined;
+  let bytes = 0;
+  for (const leaf of leaves) {
+    if (known.has(leaf)) continue;
+    const found = readFullLeafRevisions(committed, id, [leaf], {
+      last,
+      pathUntil: looksLikeDerivedTombstone(leaf) ? sentRevisions : undefined,
+    });
+    bytes += estimateRevisionEncodingCost(found);
+    const isFull = bytes > replicaBatchBytesMax || revisions.length >= partLeavesMax;
+    if (revisions.length > 0 && isFull) return { isLast: false, leaves, revisions };
+    revisions.push(...found);
+    for (const { path } of sentRevisions === undefined ? [] : found)
+      for (const [back, digest] of path.ids.entries()) sentRevisions?.add(formatRevisionId(path.start - back, digest));
+  }
+  return { isLast: true, leaves, revisions };
+}
+
+/** Tombstones of the grave, when only a grave is left of the document. */
+function tombstonesOf({ leaderless }: Database, id: string): readonly Revision[] | undefined {
+  return leaderless?.grave(id)?.leaves.map(({ revision }) => revision);
+}

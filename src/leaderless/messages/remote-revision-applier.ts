@@ -1,0 +1,150 @@
+/** Joins revisions of other replicas into this node's replica, contents of attachments first. */
+
+import { takeDocumentsUntilBatchFull } from '../../database/conflicts/in-batch-resolution.ts';
+import { leaderlessReadContextOf } from '../../database/leaderless/leaderless-replica.ts';
+import type { FullRevision } from '../../database/reading/full-revisions.ts';
+import { applyReplicatedRevisions } from '../../database/writing/apply-writes.ts';
+import { processInWriteBatches } from '../../database/writing/write-batch-cost.ts';
+import type { Revision } from '../../document/graph/revision.ts';
+import { TercetError } from '../../errors/errors.ts';
+import { PeerRequestError } from '../../peers/peer-link.ts';
+import { type PeerRequester, requestPeer } from '../../peers/typed-requests.ts';
+import type { Logger } from '../../runtime/logger.ts';
+import type { Clock } from '../../runtime/ports.ts';
+import { awaitWithTimeout } from '../../runtime/timeouts.ts';
+import { isDamagedDataError } from '../../store/damaged-values.ts';
+import { createDocumentGrave, graphFromTombstones } from '../core/graves.ts';
+import { hashDocumentId } from '../core/merkle-buckets.ts';
+import type { ReplicaSet } from '../owners/replica-sets.ts';
+import { graveToJson, replicaControlMessage } from './control-messages.ts';
+import type { ReplicaRpcClient } from './replica-rpc-client.ts';
+import type { ReplicaDocumentResponse } from './revision-codec.ts';
+
+export interface RemoteRevisionApplierOptions {
+  readonly self: string;
+  readonly transport: PeerRequester;
+  readonly caller: ReplicaRpcClient;
+  readonly clock: Clock;
+  readonly log: Logger;
+}
+
+export type RevisionApplyOutcome = 'durable' | 'rejected' | 'not_now';
+
+type ReplicaTarget = Pick<ReplicaSet, 'database' | 'identity'>;
+
+const attachmentsTimeoutMs = 60_000;
+/** How long a write waits for the other replicas to send the revision that it is based on. */
+const catchUpMsMax = 1_000;
+
+export class RemoteRevisionApplier {
+  readonly #options: RemoteRevisionApplierOptions;
+
+  constructor(options: RemoteRevisionApplierOptions) {
+    this.#options = options;
+  }
+
+  /** `rejected`: this replica will never take some of the revisions. `not_now`: a later try may succeed. */
+  async applyLocally({ database }: ReplicaTarget, revisions: readonly FullRevision[]): Promise<RevisionApplyOutcome> {
+    try {
+      const settings = database.applySettings();
+      const outcomes = await processInWriteBatches(revisions, (rest) =>
+        database.submit((batch) =>
+          applyReplicatedRevisions(
+            batch,
+            takeDocumentsUntilBatchFull(batch, rest, ({ id }) => id),
+            settings,
+          ),
+        ),
+      );
+      const failed = outcomes.filter((outcome) => outcome.kind === 'failed');
+      if (failed.some(({ error }) => error.code === 'missing_stub' || isDamagedDataError(error))) return 'not_now';
+      return failed.length === 0 ? 'durable' : 'rejected';
+    } catch (error) {
+      if (!(error instanceof TercetError)) throw error;
+      this.#options.log.warn({ err: error }, 'revisions of another replica cannot be joined');
+      return 'not_now';
+    }
+  }
+
+  /** Fetches contents that revisions name and that are not here. The join notices contents that could not be fetched. */
+  async fetchAttachments(
+    from: string,
+    { database, identity }: ReplicaTarget,
+    revisions: readonly FullRevision[],
+  ): Promise<void> {
+    const named = revisions.flatMap(({ attachments }) => attachments.map(({ blob }) => blob.blob));
+    const blobs = [...new Set(named)].filter((blob) => !database.blobs.isWhole(blob));
+    if (blobs.length === 0) return;
+    const request = { op: 'contents', identity, blobs } as const;
+    try {
+      await requestPeer(this.#options.transport, from, replicaControlMessage, request, attachmentsTimeoutMs);
+    } catch (error) {
+      if (!(error instanceof PeerRequestError)) throw error;
+      this.#options.log.warn({ err: error, from }, 'contents of attachments cannot be had from a replica');
+    }
+  }
+
+  /**
+   * Tells a replica, this one or another, that a document is forgotten elsewhere. Resolves with whether the replica knows that
+   * now.
+   */
+  async sendGrave(
+    to: string,
+    { database, identity }: ReplicaTarget,
+    id: string,
+    tombstones: readonly Revision[],
+  ): Promise<boolean> {
+    const { log, self, transport } = this.#options;
+    const grave = createDocumentGrave(
+      hashDocumentId(id, leaderlessReadContextOf(database).digest),
+      graphFromTombstones(tombstones),
+    );
+    try {
+      if (to === self) return (await database.leaderless?.bury([grave])) === 0;
+      const request = { op: 'bury', identity, graves: [graveToJson(grave)] } as const;
+      await requestPeer(transport, to, replicaControlMessage, request);
+      return true;
+    } catch (error) {
+      if (!(error instanceof TercetError || error instanceof PeerRequestError)) throw error;
+      log.warn({ err: error, to }, 'a replica cannot be told that a document is forgotten');
+      return false;
+    }
+  }
+
+  /** Joins the revisions of these documents from all other owners that answer in time. */
+  catchUp(set: ReplicaSet, ids: readonly string[]): Promise<void> {
+    return this.#fetchFromOtherOwners(set, ids, async (node, responses) => {
+      const revisions = responses.flatMap((response) => (typeof response === 'string' ? [] : response.revisions));
+      if (revisions.length === 0) return;
+      await this.fetchAttachments(node, set, revisions);
+      await this.applyLocally(set, revisions);
+    });
+  }
+
+  /** Takes over the graves of this document from all other owners that answer in time. Resolves with whether there is one. */
+  async fetchGraves(set: ReplicaSet, id: string): Promise<boolean> {
+    let isBuried = false;
+    await this.#fetchFromOtherOwners(set, [id], async (_, [response]) => {
+      if (response === undefined || typeof response === 'string' || response.grave.length === 0) return;
+      if (await this.sendGrave(this.#options.self, set, id, response.grave)) isBuried = true;
+    });
+    return isBuried;
+  }
+
+  async #fetchFromOtherOwners(
+    set: ReplicaSet,
+    ids: readonly string[],
+    take: (node: string, responses: readonly ReplicaDocumentResponse[]) => Promise<void>,
+  ): Promise<void> {
+    const { caller, clock, self } = this.#options;
+    const others = set.owners.filter((node) => node !== self);
+    const names = ids.map((id) => ({ identity: set.identity, id }));
+    const fetches = others.map(async (node) => {
+      const responses = await new Promise<readonly ReplicaDocumentResponse[]>((resolve) => {
+        caller.documents(node, names, (reply) => resolve(reply.kind === 'answered' ? reply.answers : []));
+      });
+      await take(node, responses);
+    });
+    await awaitWithTimeout(clock, catchUpMsMax, Promise.all(fetches));
+  }
+}

@@ -1,0 +1,113 @@
+/** Handles the questions of other nodes about leaderless databases. */
+
+import type { Database } from '../../database/database.ts';
+import { merkleTreeNotReadyMessage } from '../../database/leaderless/leaderless-replica.ts';
+import { applyPurgeRequest } from '../../database/writing/local-store-write-path.ts';
+import { TercetError } from '../../errors/errors.ts';
+import type { PeerInbox, PeerInboxRequestHandler, PeerRequestSpec } from '../../peers/inbox.ts';
+import { peerMessages } from '../../peers/messages.ts';
+import { PeerRefusal, toPeerRefusal } from '../../peers/peer-acceptor.ts';
+import { handleMerkleTreeRequest } from '../anti-entropy/anti-entropy-round.ts';
+import { handleMerkleRootsRequest } from '../anti-entropy/merkle-roots.ts';
+import type { ReplicaSetRegistry } from '../owners/replica-sets.ts';
+import { type AttachmentSender, receiveAttachmentChunk } from './attachment-transfer.ts';
+import {
+  graveFromJson,
+  type ReplicaControlRequest,
+  type ReplicaControlResponse,
+  type ReplicaReadinessReport,
+  replicaControlMessage,
+} from './control-messages.ts';
+import { requireClusterMember } from './members-only.ts';
+import { decodeMerkleTreeRequest, encodeMerkleTreeResponse } from './merkle-tree-codec.ts';
+import type { ReplicaRpcServer } from './replica-rpc-server.ts';
+
+export interface ReplicaRequestRouterContext {
+  readonly server: ReplicaRpcServer;
+  readonly attachments: AttachmentSender;
+  readonly sets: ReplicaSetRegistry;
+  /** @throws TercetError of the store */
+  readonly readiness: (identity: string) => Promise<ReplicaReadinessReport>;
+}
+
+export class ReplicaRequestRouter {
+  readonly #context: ReplicaRequestRouterContext;
+
+  constructor(context: ReplicaRequestRouterContext) {
+    this.#context = context;
+  }
+
+  listen(inbox: PeerInbox): void {
+    const { server, sets } = this.#context;
+    const isMember = (node: string) => sets.isMember(node);
+    const route = (message: PeerRequestSpec, handler: PeerInboxRequestHandler) =>
+      inbox.handleRequest(message, (from, bytes, isOldest) => {
+        requireClusterMember(from, isMember);
+        return handler(from, bytes, isOldest);
+      });
+    route(peerMessages.replicaInsert, (from, bytes) => server.insert(from, bytes));
+    route(peerMessages.replicaDigests, (from, bytes) => server.digests(from, bytes));
+    route(peerMessages.replicaDocuments, (_, bytes, isOldest) => server.documents(bytes, isOldest));
+    route(peerMessages.replicaRead, (from, bytes, isOldest) => server.read(from, bytes, isOldest));
+    route(peerMessages.replicaPart, (from, bytes, isOldest) => server.part(from, bytes, isOldest));
+    route(peerMessages.replicaContent, (_, bytes) =>
+      receiveAttachmentChunk(bytes, (identity) => sets.databaseOf(identity)),
+    );
+    route(peerMessages.replicaRoots, (_, bytes) =>
+      handleMerkleRootsRequest(bytes, (identity) => sets.databaseOf(identity)),
+    );
+    route(peerMessages.replicaCompare, (_, bytes) => this.#compare(bytes));
+    inbox.handleRequest(replicaControlMessage, (from, request) => {
+      requireClusterMember(from, isMember);
+      return this.#handleControlRequest(from, request);
+    });
+  }
+
+  async #compare(bytes: Uint8Array): Promise<Uint8Array> {
+    const { identity, request } = decodeMerkleTreeRequest(bytes);
+    const database = this.#databaseOf(identity);
+    if (database.leaderless?.isTreeStale === true) throw new PeerRefusal(merkleTreeNotReadyMessage);
+    return encodeMerkleTreeResponse(await handleMerkleTreeRequest({ database }, request));
+  }
+
+  async #handleControlRequest(from: string, request: ReplicaControlRequest): Promise<ReplicaControlResponse> {
+    switch (request.op) {
+      case 'contents': {
+        const { identity, blobs } = request;
+        const database = this.#databaseOf(identity);
+        await new Promise<void>((resolve) => {
+          this.#context.attachments.send(from, { identity, database }, blobs, resolve);
+        });
+        return { kind: 'done' };
+      }
+      case 'bury': {
+        const { leaderless } = this.#databaseOf(request.identity);
+        await leaderless?.bury(request.graves.map(graveFromJson)).catch((error: unknown) => {
+          throw toPeerRefusal(error);
+        });
+        return { kind: 'done' };
+      }
+      case 'standing':
+        return { kind: 'standing', ...(await this.#readiness(request.identity)) };
+      case 'purge': {
+        const database = this.#databaseOf(request.identity);
+        const revisionsById = new Map(request.request);
+        const purged = await database.submit((batch) => applyPurgeRequest(batch, revisionsById, database.batchContext));
+        return { kind: 'purged', purged: [...purged] };
+      }
+    }
+  }
+
+  #readiness(identity: string): Promise<ReplicaReadinessReport> {
+    return this.#context.readiness(identity).catch((error: unknown) => {
+      if (error instanceof TercetError) throw new PeerRefusal(error.message);
+      throw error;
+    });
+  }
+
+  #databaseOf(identity: string): Database {
+    const database = this.#context.sets.databaseOf(identity);
+    if (database === undefined) throw new PeerRefusal('the database is not here');
+    return database;
+  }
+}

@@ -1,0 +1,86 @@
+/** How far this node has applied the log of a group. The work on entries runs one piece after the other. */
+
+import { TercetError } from '../../errors/errors.ts';
+import { appliedLogPositionKey } from '../../store/keys.ts';
+import type { KeyValueStore, StoreOperation } from '../../store/store.ts';
+import type { LogPosition } from '../group/raft/log-entry.ts';
+import type { CommittedLogEntry } from '../group/raft-group.ts';
+
+export interface AppliedLogIndexTrackerContext {
+  readonly store: KeyValueStore;
+  readonly group: number;
+  /**
+   * Resolves when data that the disk damaged was fetched from another node, or could have been. No entry can be applied to
+   * damaged data.
+   */
+  readonly repair?: (() => Promise<void>) | undefined;
+}
+
+export class AppliedLogIndexTracker {
+  readonly #context: AppliedLogIndexTrackerContext;
+  #index: number;
+  /** The last entry that a fetched state contains. Entries up to this index must not be applied again. */
+  #snapshotIndex = 0;
+  #work: Promise<unknown> = Promise.resolve();
+
+  constructor(context: AppliedLogIndexTrackerContext) {
+    this.#context = context;
+    const record = context.store.get(appliedLogPositionKey(context.group));
+    this.#index = record === undefined ? 0 : (JSON.parse(Buffer.from(record).toString()) as { index: number }).index;
+  }
+
+  get index(): number {
+    return this.#index;
+  }
+
+  get group(): number {
+    return this.#context.group;
+  }
+
+  /** Notes that everything up to this entry is applied, after its {@link operation} became durable. */
+  recordApplied(index: number): void {
+    this.#index = index;
+  }
+
+  /** Tells that the store now holds a fetched state. Only for work that runs {@link runExclusive}. */
+  snapshotInstalled(index: number): void {
+    this.#index = index;
+    this.#snapshotIndex = index;
+  }
+
+  /** Runs work while no entries are applied. */
+  runExclusive<Result>(work: () => Promise<Result>): Promise<Result> {
+    const result = this.#work.then(work);
+    this.#work = result.catch(() => undefined);
+    return result;
+  }
+
+  /** Runs work on the entries that are news here; once more after a repair, if it met damaged data. */
+  async apply(
+    entries: readonly CommittedLogEntry[],
+    through: LogPosition,
+    work: (newEntries: readonly CommittedLogEntry[]) => Promise<void>,
+  ): Promise<void> {
+    const applyNewEntries = () =>
+      this.runExclusive(async () => {
+        const newEntries = entries.filter(({ index }) => index > this.#snapshotIndex);
+        if (through.index <= this.#snapshotIndex) return;
+        await work(newEntries);
+        this.#index = through.index;
+      });
+    try {
+      await applyNewEntries();
+    } catch (error) {
+      const { repair } = this.#context;
+      if (repair === undefined || !(error instanceof TercetError) || error.code !== 'damaged_data') throw error;
+      await repair();
+      await applyNewEntries();
+    }
+  }
+
+  /** Records how far entries are applied. It belongs in the batch of their changes. */
+  operation({ index, term }: LogPosition): StoreOperation {
+    const key = appliedLogPositionKey(this.#context.group);
+    return { kind: 'put', key, value: Buffer.from(JSON.stringify({ index, term })) };
+  }
+}

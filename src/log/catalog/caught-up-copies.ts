@@ -1,0 +1,62 @@
+/**
+ * Copies that a node has reported as equal to the base of a switch. The cluster may then end the old database and delete the base,
+ * so such a copy has to outlive a crash. A note takes the place of the marker by which the next start would remove its records.
+ */
+
+import type { FeedPosition } from '../../replication/feed-position.ts';
+import { droppedDatabaseKey, switchCopyKey, switchCopyKeyRange } from '../../store/keys.ts';
+import type { KeyValueStore, StoreOperation } from '../../store/store.ts';
+
+export interface CaughtUpReplicaCopy {
+  readonly name: string;
+  /** The switch, and the try in which the copy was reported. */
+  readonly prepared: number;
+  readonly closed: number;
+  /** The reserved number under which the records are. */
+  readonly number: number;
+  readonly at: FeedPosition;
+}
+
+export function recordCaughtUpReplicaCopy(store: KeyValueStore, copy: CaughtUpReplicaCopy): Promise<void> {
+  return store.commit([
+    { kind: 'delete', key: droppedDatabaseKey(copy.number) },
+    { kind: 'put', key: switchCopyKey(copy.prepared), value: Buffer.from(JSON.stringify(copy)) },
+  ]);
+}
+
+/** Makes the number of the copy a reserved one again, unless the new database has taken it. */
+export async function releaseCaughtUpReplicaCopy(store: KeyValueStore, prepared: number): Promise<void> {
+  const copy = readCopy(store, prepared);
+  if (copy === undefined) return;
+  await store.commit([
+    { kind: 'put', key: droppedDatabaseKey(copy.number), value: Buffer.from('reserved') },
+    { kind: 'delete', key: switchCopyKey(prepared) },
+  ]);
+}
+
+/** The copy that is at this position. The operations belong into the batch that makes a replica of it. */
+export function findCaughtUpReplicaCopy(
+  store: KeyValueStore,
+  prepared: number,
+  at: FeedPosition,
+): { readonly number: number; readonly operations: readonly StoreOperation[] } | undefined {
+  const copy = readCopy(store, prepared);
+  if (copy?.at.incarnation !== at.incarnation || copy.at.place !== at.place) return undefined;
+  return { number: copy.number, operations: [{ kind: 'delete', key: switchCopyKey(prepared) }] };
+}
+
+export async function listCaughtUpReplicaCopies(store: KeyValueStore): Promise<readonly CaughtUpReplicaCopy[]> {
+  const copies: CaughtUpReplicaCopy[] = [];
+  for await (const entries of store.scan(switchCopyKeyRange))
+    for (const { value } of entries) copies.push(decode(value));
+  return copies;
+}
+
+function readCopy(store: KeyValueStore, prepared: number): CaughtUpReplicaCopy | undefined {
+  const bytes = store.get(switchCopyKey(prepared));
+  return bytes && decode(bytes);
+}
+
+function decode(bytes: Uint8Array): CaughtUpReplicaCopy {
+  return JSON.parse(Buffer.from(bytes).toString()) as CaughtUpReplicaCopy;
+}

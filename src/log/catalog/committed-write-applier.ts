@@ -1,0 +1,231 @@
+/**
+ * Applies the writes in a stretch of a group's log. Consecutive writes of one database become one turn, or several
+ * if they cost too much for one. Attachments go to the disk together, before the writes that may name them.
+ */
+
+import type { Database } from '../../database/database.ts';
+import { putLocalDocument } from '../../database/local-documents.ts';
+import type { AttachmentEdit, EditOutcome, ReplicatedRevision } from '../../database/model.ts';
+import { applyReplicatedRevision, type WriteApplySettings } from '../../database/writing/apply-writes.ts';
+import { applyPurgeRequest, applySettingsChange } from '../../database/writing/local-store-write-path.ts';
+import type { WriteBatch } from '../../database/writing/write-batch.ts';
+import { processInWriteBatches, takeUntilBatchFull } from '../../database/writing/write-batch-cost.ts';
+import type { KeyValueStore, StoreCommitOptions } from '../../store/store.ts';
+import type { LogPosition } from '../group/raft/log-entry.ts';
+import { UnappliableLogEntryError } from '../group/state-machine.ts';
+import type { AppliedLogIndexTracker } from './applied-index-tracker.ts';
+import type { DatabaseRef, LoggedRevision, RaftCommand } from './raft-commands.ts';
+
+type BatchCommand = Extract<RaftCommand, { kind: 'write' | 'local' | 'purge' | 'settings' }>;
+type BlobCommand = Extract<RaftCommand, { kind: 'chunk' | 'blob' }>;
+/** A command about what is in a database. */
+export type DatabaseContentCommand = BatchCommand | BlobCommand;
+
+/** A command with the index of its log entry. */
+interface PendingCommand {
+  readonly index: number;
+  readonly command: BatchCommand;
+}
+
+/** The most commands, and revisions in them, of one turn. During a longer turn the node would not answer its peers. */
+const COMMANDS_PER_BATCH = 256;
+const REVISIONS_PER_BATCH = 2_048;
+/**
+ * How long a batch waits if no client waits for it. It is then written with the next entries of the log: under load one fsync
+ * does for both. A crash loses nothing, because the log still has the entries.
+ */
+const APPLY_DELAY_MS_MAX = 10;
+
+/** The store reads the patience when it makes the batch, because a client may have begun to wait by then. */
+class ApplyCommitOptions implements StoreCommitOptions {
+  readonly #isAwaited: () => boolean;
+
+  constructor(isAwaited: () => boolean) {
+    this.#isAwaited = isAwaited;
+  }
+
+  get delayMsMax(): number {
+    return this.#isAwaited() ? 0 : APPLY_DELAY_MS_MAX;
+  }
+}
+
+export interface CommittedWriteApplierContext {
+  readonly store: Pick<KeyValueStore, 'commit'>;
+  readonly log: AppliedLogIndexTracker;
+  /** Undefined for a database that was dropped. */
+  readonly database: (reference: DatabaseRef) => Database | undefined;
+  /**
+   * Whether this log carries the content of the database. Such a database knows the last entry that changed it, and skips
+   * repeated ones.
+   */
+  readonly tracksAppliedIndex: (reference: DatabaseRef) => boolean;
+}
+
+export class CommittedWriteApplier {
+  readonly #context: CommittedWriteApplierContext;
+  readonly #waiting = new Map<DatabaseRef, PendingCommand[]>();
+  readonly #blobWrites: Promise<void>[] = [];
+
+  constructor(context: CommittedWriteApplierContext) {
+    this.#context = context;
+  }
+
+  /** Undefined when there is nothing to wait for: attachments that follow each other then go to the disk together. */
+  take(index: number, command: DatabaseContentCommand): Promise<void> | undefined {
+    // The replica will come whole, with this entry.
+    if (command.kind !== 'settings' && this.#context.database(command.database)?.needsBootstrap === true)
+      return undefined;
+    if (isBlobCommand(command)) {
+      const installing = this.#install(command);
+      installing.catch(() => undefined); // The error is thrown where `contents` is awaited.
+      this.#blobWrites.push(installing);
+      return undefined;
+    }
+    return this.#blobWrites.length === 0
+      ? this.#takeWrite(index, command)
+      : this.whenBlobsStored().then(() => this.#takeWrite(index, command));
+  }
+
+  #takeWrite(index: number, command: BatchCommand): Promise<void> | undefined {
+    const pending = this.#waiting.get(command.database) ?? [];
+    pending.push({ index, command });
+    this.#waiting.set(command.database, pending);
+    // New settings count from the next turn on. They have to count for the same writes on every replica, so they end this turn.
+    return isFull(pending) || command.kind === 'settings' ? this.flush(command.database) : undefined;
+  }
+
+  async whenBlobsStored(): Promise<void> {
+    if (this.#blobWrites.length > 0) await Promise.all(this.#blobWrites.splice(0));
+  }
+
+  async flush(reference: DatabaseRef): Promise<void> {
+    const pending = this.#waiting.get(reference);
+    this.#waiting.delete(reference);
+    const database = this.#context.database(reference);
+    if (pending === undefined || database === undefined) return;
+    await processInWriteBatches(pending, (rest) =>
+      database.submitPastGate((batch) => this.#applyInBatch(batch, rest, database)),
+    );
+  }
+
+  async flushAll(): Promise<void> {
+    for (const reference of [...this.#waiting.keys()]) await this.flush(reference);
+  }
+
+  /**
+   * Runs the last turns. The very last one also records how far entries are applied. It runs after the others are durable, so the
+   * record never says too much.
+   */
+  async end(through: LogPosition, isAwaited: () => boolean): Promise<void> {
+    await this.whenBlobsStored();
+    const last = [...this.#waiting.keys()].at(-1);
+    const others = [...this.#waiting.keys()].filter((reference) => reference !== last);
+    await Promise.all(others.map((reference) => this.flush(reference)));
+    const pending = last === undefined ? [] : (this.#waiting.get(last) ?? []);
+    const { database: find, log, store } = this.#context;
+    const database = last === undefined ? undefined : find(last);
+    const commitOptions = new ApplyCommitOptions(isAwaited);
+    if (database === undefined) {
+      await store.commit([log.operation(through)], commitOptions);
+      return;
+    }
+    let left = pending.length;
+    await processInWriteBatches(pending, async (rest) => {
+      const applied = await database.submitPastGate((batch) => {
+        const some = this.#applyInBatch(batch, rest, database);
+        if (some.length === left) batch.add(log.operation(through));
+        return some;
+      }, commitOptions);
+      left -= applied.length;
+      return applied;
+    });
+  }
+
+  /** Returns the commands that had room. An entry is never split, because the database only records whole entries as applied. */
+  #applyInBatch(batch: WriteBatch, pending: readonly PendingCommand[], database: Database): PendingCommand[] {
+    return Array.from(takeUntilBatchFull(batch, pending), (one) => {
+      const { command, index } = one;
+      const tracksAppliedIndex = this.#context.tracksAppliedIndex(command.database);
+      if (!tracksAppliedIndex || batch.beginEntry(index)) applyCommand(batch, command, database);
+      return one;
+    });
+  }
+
+  async #install(command: BlobCommand): Promise<void> {
+    const blobs = this.#context.database(command.database)?.blobs;
+    if (command.kind === 'chunk') await blobs?.installChunk(command.chunkSet, command.index, command.bytes);
+    else await blobs?.installRecord(command, command.chunkSet);
+  }
+}
+
+export function isDatabaseContentCommand(command: RaftCommand): command is DatabaseContentCommand {
+  return isBlobCommand(command) || isBatchCommand(command);
+}
+
+function isBlobCommand(command: RaftCommand): command is BlobCommand {
+  return command.kind === 'chunk' || command.kind === 'blob';
+}
+
+function isBatchCommand(command: RaftCommand): command is BatchCommand {
+  return (
+    command.kind === 'write' || command.kind === 'local' || command.kind === 'purge' || command.kind === 'settings'
+  );
+}
+
+function isFull(pending: readonly PendingCommand[]): boolean {
+  if (pending.length >= COMMANDS_PER_BATCH) return true;
+  let revisions = 0;
+  for (const { command } of pending) if (command.kind === 'write') revisions += command.revisions.length;
+  return revisions >= REVISIONS_PER_BATCH;
+}
+
+function unappliableError(
+  { database }: BatchCommand,
+  { error, id }: Extract<EditOutcome, { kind: 'failed' }>,
+): UnappliableLogEntryError {
+  const what = `document ${JSON.stringify(id)} of database ${database}`;
+  return new UnappliableLogEntryError(
+    `The log has a write of ${what} that cannot be applied here: ${error.message} This node takes no further part ` +
+      'in the group, because its data differs from that of the others. Start it with an empty data directory.',
+    { cause: error },
+  );
+}
+
+type EverySetting = Record<keyof WriteApplySettings, unknown>;
+
+function toReplicatedRevision(logged: LoggedRevision): ReplicatedRevision {
+  const { body, deleted, id, marks: fieldVersions, parents, path, revision, stamp } = logged;
+  const attachments = logged.attachments.map(loggedStubToAttachmentEdit);
+  return { id, revision, path, deleted, body, attachments, parents, stamp, marks: fieldVersions };
+}
+
+function applyCommand(batch: WriteBatch, command: BatchCommand, { batchContext: storageContext }: Database): void {
+  if ('chapter' in command) batch.enterChapter(command.chapter);
+  switch (command.kind) {
+    case 'write': {
+      const usual = storageContext.settings();
+      const { forgetsBranches = false, revisionsLimit = usual.revisionsLimit } = command;
+      const { digest, mergesText, resolver } = usual;
+      const settings = { digest, mergesText, resolver, revisionsLimit, forgetsBranches, isEntry: true };
+      for (const revision of command.revisions) {
+        const outcome = applyReplicatedRevision(batch, toReplicatedRevision(revision), settings satisfies EverySetting);
+        if (outcome.kind === 'failed') throw unappliableError(command, outcome);
+      }
+      return;
+    }
+    case 'local':
+      putLocalDocument(batch, storageContext, command);
+      return;
+    case 'purge':
+      applyPurgeRequest(batch, new Map(command.request), storageContext);
+      return;
+    case 'settings':
+      applySettingsChange(batch, command.change, storageContext);
+      return;
+  }
+}
+
+export function loggedStubToAttachmentEdit(stub: LoggedRevision['attachments'][number]): AttachmentEdit {
+  const { blob, contentType, digest, length, name, revpos } = stub;
+  return { kind: 'stored', name, contentType, revpos, blob: { blob, digest, length } };
+}

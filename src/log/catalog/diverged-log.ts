@@ -1,0 +1,86 @@
+/**
+ * The former log of a node that a forced membership left behind, if that log had more entries than the group knows.
+ *
+ * The log names a database by the index of the entry that created it, and both sides of a forced membership go on with
+ * the same indexes:
+ *
+ *     here        … 6 │ 7 create "lost"   8 a document of database 7        the group   … 6 │ 7 create "payroll"
+ *                 both ┘
+ *
+ * The node brings its own writes to the group only after it has fetched the group's state. So before that state replaces the old
+ * one, the node notes the last entry that both logs share, and which databases the old indexes meant.
+ */
+
+import { formerRaftLogsKey } from '../../store/keys.ts';
+import type { KeyValueStore, StoreOperation } from '../../store/store.ts';
+import type { LeaderEpoch } from '../group/raft/log-entry.ts';
+import type { DatabaseRef } from './raft-commands.ts';
+
+/** A database as all its replicas know it, whatever index it has in a log. */
+export interface DatabaseNameAndIdentity {
+  readonly name: string;
+  readonly identity: string;
+}
+
+export interface LastCommonLogPosition {
+  readonly term: number;
+  readonly index: number;
+}
+
+export interface DivergedLogRecord {
+  /** The term in which the membership was forced. This log has entries of earlier terms. */
+  readonly lineage: number;
+  /**
+   * The last entry that the group has, too. It is compared only with entries of its own term: those of other terms may have left
+   * the log, and count as not shared.
+   */
+  readonly through: LastCommonLogPosition;
+  readonly databases: readonly (readonly [DatabaseRef, DatabaseNameAndIdentity])[];
+}
+
+/** Operations that note the former log. They belong in the batch that exchanges the state. */
+export function putDivergedLogOperations(store: KeyValueStore, diverged: DivergedLogRecord): readonly StoreOperation[] {
+  const known = readDivergedLogs(store);
+  // The first note of a lineage stays. A later state of the same lineage also replaces entries that came from the group.
+  if (diverged.lineage === 0 || known.some(({ lineage }) => lineage === diverged.lineage)) return [];
+  return [{ kind: 'put', key: formerRaftLogsKey, value: Buffer.from(JSON.stringify([...known, diverged])) }];
+}
+
+/** The log that had entries of this term, if the group went on without some of them. */
+export function findDivergedLogRecord(store: KeyValueStore, term: number): DivergedLogRecord | undefined {
+  const later = readDivergedLogs(store).filter(({ lineage }) => term < lineage);
+  return later.toSorted((left, right) => left.lineage - right.lineage)[0];
+}
+
+function readDivergedLogs(store: KeyValueStore): readonly DivergedLogRecord[] {
+  const bytes = store.get(formerRaftLogsKey);
+  return bytes === undefined ? [] : (JSON.parse(Buffer.from(bytes).toString()) as DivergedLogRecord[]);
+}
+
+export interface LogEpochHistory {
+  readonly epochs: readonly LeaderEpoch[];
+  readonly lastIndex: number;
+}
+
+/**
+ * The last entry up to which two logs are surely equal. Each term has one leader, so they are equal while both are in the same
+ * epoch.
+ */
+export function findLastCommonLogPosition(left: LogEpochHistory, right: LogEpochHistory): LastCommonLogPosition {
+  const isSame = (one: LeaderEpoch, other: LeaderEpoch) =>
+    one.term === other.term && one.leader === other.leader && one.firstIndex === other.firstIndex;
+  const at = left.epochs.findLastIndex((epoch) => right.epochs.some((other) => isSame(epoch, other)));
+  const shared = left.epochs[at];
+  if (shared === undefined) return { term: 0, index: 0 };
+  const rightAt = right.epochs.findIndex((epoch) => isSame(epoch, shared));
+  const index = Math.max(shared.firstIndex, Math.min(lastIndexOfEpoch(left, at), lastIndexOfEpoch(right, rightAt)));
+  return { term: shared.term, index };
+}
+
+/**
+ * The last entry that surely belongs to the epoch. The next epoch may begin with a forced membership, which stands one entry
+ * before it.
+ */
+function lastIndexOfEpoch({ epochs, lastIndex }: LogEpochHistory, at: number): number {
+  return (epochs[at + 1]?.firstIndex ?? lastIndex + 1) - 2;
+}

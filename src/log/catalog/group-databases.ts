@@ -1,0 +1,26 @@
+import type { ReplicationStrategyChoice } from '../../database/model.ts';
+import type { AppliedLogIndexTracker } from './applied-index-tracker.ts';
+import type { DatabaseRef } from './raft-commands.ts';
+
+/** A database as a log, or a fetched state, describes it. */
+export interface CatalogDatabaseDescriptor {
+  readonly name: string;
+  readonly reference: DatabaseRef;
+  readonly identity: string;
+  readonly choice: ReplicationStrategyChoice;
+}
+
+/** The databases of a group on this node, for nodes that fetch them from each other. */
+export interface RaftGroupDatabases {
+  readonly log: AppliedLogIndexTracker;
+  /** The names that the group's databases have on this node. */
+  names(): ReadonlyMap<DatabaseRef, string>;
+  /** The names of the databases whose content the log carries. */
+  loggedNames(): ReadonlyMap<DatabaseRef, string>;
+  /** Whether the log carries the content of the database. Otherwise it carries only settings. */
+  logsContentOf(name: string): boolean;
+  /** The name of the database that is this node's replica of the given one, or can become it. Undefined: it has to be created. */
+  replicaOf(descriptor: CatalogDatabaseDescriptor): string | undefined;
+  /** Tells that the store now holds a fetched state. Only for work that runs alone; see {@link AppliedLogIndexTracker.alone}. */
+  snapshotInstalled(index: number): void;
+}

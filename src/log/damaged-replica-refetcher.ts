@@ -1,0 +1,89 @@
+/**
+ * Repairs single-leader databases that the disk of this node damaged. It fetches them whole from the leader, as a node does that
+ * was away too long (state-transfer/snapshot-fetcher.ts). The same revisions come with the same sequences.
+ *
+ *     a value changed ─► this node leads? then another takes over ─► the database comes anew ─► the old records are swept
+ *
+ * A replica that is lacking since a switch of strategy (catalog/switch-cutover.ts) comes in the same way.
+ *
+ * Left out: multi-leader and leaderless databases, because each of their replicas may have revisions that no other has.
+ */
+
+import type { Databases } from '../database/databases.ts';
+import { BackgroundTask } from '../runtime/background-task.ts';
+import type { Logger } from '../runtime/logger.ts';
+import type { Clock } from '../runtime/ports.ts';
+import { sleepOnClock } from '../runtime/sleep.ts';
+import { databaseNumberOfKey } from '../store/keys.ts';
+import type { KeyValueStore } from '../store/store.ts';
+import type { CatalogStateMachine } from './catalog/catalog-state-machine.ts';
+import type { RaftGroup, SnapshotFetchRequest } from './group/raft-group.ts';
+
+export interface DamagedReplicaRefetcherContext {
+  readonly store: Pick<KeyValueStore, 'damage'>;
+  readonly databases: Databases;
+  readonly catalog: Pick<CatalogStateMachine, 'loggedNames'>;
+  readonly group: () => Pick<RaftGroup, 'status' | 'transferLeadership'>;
+  readonly target: { readonly need: (need: SnapshotFetchRequest) => void; readonly idle: () => Promise<void> };
+  /** Lets the leader begin replicas that no member has. Resolves with whether there were any. */
+  readonly initMissingReplicas?: () => Promise<boolean>;
+  readonly clock: Clock;
+  readonly log: Logger;
+  readonly onDefect: (error: unknown) => void;
+}
+
+const checkIntervalMs = 1_000;
+
+/** Waits longer than a repair takes to see what is damaged. A repair that has begun by then holds entries up until it ends. */
+export function waitForReplicaRepairToStart(clock: Clock): Promise<void> {
+  return sleepOnClock(clock, 3 * checkIntervalMs);
+}
+
+export class DamagedReplicaRefetcher extends BackgroundTask {
+  readonly #context: DamagedReplicaRefetcherContext;
+  /** The names of the damaged databases that the log mentioned last. */
+  #loggedNames = '';
+
+  constructor(context: DamagedReplicaRefetcherContext) {
+    const { clock, onDefect } = context;
+    super({ clock, run: () => this.#repair(), onFailure: onDefect, pace: { beatMs: checkIntervalMs } });
+    this.#context = context;
+  }
+
+  async #repair(): Promise<void> {
+    const { initMissingReplicas, group, log, target } = this.#context;
+    const found = this.#findDamaged();
+    const names = found.map(([, name]) => name).join(', ');
+    if (names !== this.#loggedNames && names !== '')
+      log.warn({ databases: names }, 'databases are damaged or lacking here');
+    this.#loggedNames = names;
+    if (found.length === 0) return;
+    if (group().status().role === 'leader' && (await initMissingReplicas?.()) === true) return;
+    const damaged = found.map(([reference]) => reference);
+    const { applied, leader, members, role } = group().status();
+    // A node without peers has nowhere to fetch from: only a backup helps.
+    if (members.length < 2 || leader === undefined) return;
+    if (role === 'leader') {
+      const outcome = await group().transferLeadership(undefined);
+      log.warn(
+        { outcome },
+        'the disk damaged data of this leader: it asked another node to lead, to fetch the data from there',
+      );
+      return;
+    }
+    log.warn({ from: leader, databases: names }, 'databases that the disk damaged are fetched anew');
+    target.need({ from: leader, atLeast: applied, scope: 'changes', damaged });
+    await target.idle();
+  }
+
+  /** The damaged databases, with the references that the group has for them. */
+  #findDamaged(): readonly (readonly [reference: number, name: string])[] {
+    const { catalog, databases, store } = this.#context;
+    const { keys } = store.damage();
+    if (keys.length === 0 && databases.namesNeedingBootstrap.size === 0) return [];
+    const numbers = new Set(keys.map(databaseNumberOfKey));
+    return [...catalog.loggedNames()].filter(
+      ([, name]) => numbers.has(databases.numberOf(name)) || databases.namesNeedingBootstrap.has(name),
+    );
+  }
+}

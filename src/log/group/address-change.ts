@@ -1,0 +1,16 @@
+/** A member whose address has changed has to tell the group. Its own membership shows the address that the group knows. */
+
+import type { NodeId } from '../../replication/replication-core.ts';
+import type { RaftMembership } from './raft/log-entry.ts';
+import type { MembershipChange } from './raft/membership.ts';
+import { findRaftMember } from './raft/membership.ts';
+
+/** Undefined: the group knows the address, or there is no other member to tell. */
+export function addressChangeToAnnounce(
+  membership: RaftMembership | undefined,
+  { id, url }: { readonly id: NodeId; readonly url: string | undefined },
+): Extract<MembershipChange, { kind: 'move' }> | undefined {
+  if (url === undefined || membership === undefined || membership.members.length < 2) return undefined;
+  const known = findRaftMember(membership, id);
+  return known === undefined || known.url === url ? undefined : { kind: 'move', node: id, url };
+}

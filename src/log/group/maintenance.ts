@@ -1,0 +1,184 @@
+/**
+ * Repeats these tasks until they are done, one round after the other and never two at once:
+ *
+ *     no group known      found one, or find out which there is
+ *     no replica          begin again when the disk takes writes
+ *     waits to be in      ask the leader to be taken in one step further
+ *     hears no leader     ask the others who the members are, and whether this node is still one
+ *     at another address  tell the others
+ *     misses a peer       ask whether that peer is in another group
+ *     otherwise           hand recovered entries over, and truncate the log where all members have it
+ */
+
+import { peerMessages } from '../../peers/messages.ts';
+import { BackgroundTask } from '../../runtime/background-task.ts';
+import { addressChangeToAnnounce } from './address-change.ts';
+import { decideRaftGroupFounding, type RaftGroupRecord, toJoinedGroupRecord } from './founding.ts';
+import { nodeNameOf } from './node-id.ts';
+import { currentMembershipOf, isMembershipCommitted } from './raft/log-changes.ts';
+import { asLogIndex } from './raft/log-entry.ts';
+import type { RaftReplica } from './replica.ts';
+import type { RaftReplicaSupervisor } from './replica-supervisor.ts';
+import type { RaftGroupRpcEndpoint } from './rpc-endpoint.ts';
+import { SplitClusterMonitor, type SplitClusterWarning } from './split-cluster.ts';
+import { encodeLogTruncationIndex, findLogTruncationIndex, LogSizeMeter } from './truncation.ts';
+
+/** A resting group has a round every half second, on the beat of the node's other work. */
+const idleFactor = 2.5;
+
+export class RaftGroupMaintenance extends BackgroundTask {
+  readonly #supervisor: RaftReplicaSupervisor;
+  readonly #rpc: RaftGroupRpcEndpoint;
+  readonly #meter = new LogSizeMeter();
+  readonly #splits: SplitClusterMonitor;
+  #lastFailure = '';
+
+  constructor(supervisor: RaftReplicaSupervisor, rpc: RaftGroupRpcEndpoint) {
+    const { fetchMembership, clock, log, self } = supervisor.options;
+    const { retryMs } = supervisor.settings;
+    super({
+      clock,
+      run: () => this.#evaluate(),
+      onFailure: (cause) => this.#report('the group cannot go on yet', cause),
+      pace: () => (supervisor.replica?.isIdle ? { beatMs: idleFactor * retryMs } : { afterMs: retryMs }),
+    });
+    this.#supervisor = supervisor;
+    this.#rpc = rpc;
+    this.#splits = new SplitClusterMonitor({
+      self,
+      log,
+      now: () => clock.monotonic(),
+      pauseMs: supervisor.settings.askRemovalMs,
+      fetchMembership,
+    });
+  }
+
+  get split(): SplitClusterWarning | undefined {
+    return this.#splits.split;
+  }
+
+  async #evaluate(): Promise<void> {
+    const { record, replica, options } = this.#supervisor;
+    if (record === undefined) return this.#findGroup();
+    if (replica === undefined) {
+      if (this.#supervisor.mayOpen && options.store.health().kind === 'writable') await this.#supervisor.open();
+      return;
+    }
+    await this.#join(replica, record);
+    if (this.#supervisor.statusSummary().leader !== undefined) {
+      this.#supervisor.removal.forget();
+      await this.#supervisor.recovered.offer();
+    } else await this.#pollMembership(replica, record);
+    if (!this.isClosed) this.#truncate(replica);
+    await this.#checkForSplit(record);
+  }
+
+  async #findGroup(): Promise<void> {
+    const { id, options } = this.#supervisor;
+    const { names } = this.#rpc;
+    const responses = await Promise.all(this.#supervisor.others().map((peer) => this.#rpc.hello(peer)));
+    if (this.isClosed) return;
+    const hellos = responses.filter((hello) => hello !== undefined);
+    this.#splits.checkHellos(hellos);
+    const { mayFound = true } = options;
+    const decision = decideRaftGroupFounding({ self: id, names, hellos, mayFound });
+    if (decision.kind === 'wait') this.#report(`no group yet: ${decision.reason}`);
+    else await this.#supervisor.adopt(decision.record);
+  }
+
+  /**
+   * A node that an operator removed stays out. A node that a forced membership left behind comes back as the kind of member that
+   * it was.
+   */
+  async #join(replica: RaftReplica, record: RaftGroupRecord): Promise<void> {
+    const { id, options } = this.#supervisor;
+    const { fencedOut, leftBehind = [], members } = this.#supervisor.status();
+    const member = members.find((each) => each.id === id);
+    if (fencedOut && member?.kind === 'witness') {
+      // The log of this witness is that of the side that was given up. As a member it would count, but could confirm nothing.
+      this.#report(
+        'it cannot be taken in again',
+        'the group went on without this witness: start it with an empty data directory',
+      );
+      return;
+    }
+    const known = [...members, ...leftBehind];
+    const hasOldDisk = known.some((each) => each.id !== id && each.name === options.self);
+    const isIn = member !== undefined && member.kind !== 'learner' && !hasOldDisk && !fencedOut;
+    // The next leader may take back a step that is not committed, and this node has to ask for it again then.
+    const isFinal = isMembershipCommitted(replica.raft);
+    if (member !== undefined && !fencedOut) await this.#announceAddress(replica);
+    const lacksVote = options.promotesAll === true && member?.kind === 'learner';
+    if (isIn || !(record.isJoining || fencedOut || lacksVote)) {
+      if (record.isJoining && isFinal) await this.#supervisor.changeRecord(toJoinedGroupRecord(record));
+      return;
+    }
+    const was = fencedOut ? member?.kind : record.was;
+    const isRecordChanged = !record.isJoining || was !== record.was;
+    if (isRecordChanged) await this.#supervisor.changeRecord({ ...record, isJoining: true, ...(was && { was }) });
+    const joining = { id, url: options.urlOf?.(options.self), was };
+    const response = await this.#rpc.callLeader({ op: 'join', joining });
+    const outcome = response?.kind === 'change' ? response.outcome : undefined;
+    if (outcome === 'no_majority')
+      this.#report('this node gets its vote once the group can do without it: another node is missing');
+    // A learner that is to stay a learner has arrived.
+    const hasArrived = outcome === 'already_so' && !lacksVote;
+    // The node was taken in, and removed again before it asked for the next step.
+    const wasRemoved = outcome === 'no_such_member' && this.#supervisor.committedMembership() !== undefined;
+    if (hasArrived || wasRemoved) await this.#supervisor.changeRecord(toJoinedGroupRecord(record));
+  }
+
+  async #pollMembership(replica: RaftReplica, { founders }: RaftGroupRecord): Promise<void> {
+    const { log, onNewerMembers } = this.#supervisor.options;
+    const before = this.#supervisor.statusSummary().removal;
+    await this.#supervisor.removal.pollIfDue(founders);
+    const newer = this.#supervisor.removal.newerMembers(replica.raft);
+    if (newer !== undefined) onNewerMembers?.(newer.map(nodeNameOf));
+    const { removal } = this.#supervisor.statusSummary();
+    if (removal !== undefined && before === undefined) log.warn(removal, 'this node was removed from the group');
+    this.#supervisor.announce();
+  }
+
+  /**
+   * An operator named these peers, but they are no members. They may be about to join, or may belong to another group and never
+   * will.
+   */
+  async #checkForSplit(record: RaftGroupRecord): Promise<void> {
+    const { members } = this.#supervisor.status();
+    const isMember = (name: string) => members.some((member) => member.name === name);
+    if (members.length === 0 || this.isClosed) return;
+    await this.#splits.pollIfDue(
+      record,
+      this.#supervisor.options.peers.filter((name) => !isMember(name)),
+    );
+  }
+
+  /** Tells the others where to reach this member. A member alone has no other to tell. */
+  async #announceAddress({ raft }: RaftReplica): Promise<void> {
+    const { id, options } = this.#supervisor;
+    const change = addressChangeToAnnounce(currentMembershipOf(raft), { id, url: options.urlOf?.(options.self) });
+    if (change !== undefined) await this.#rpc.callLeader({ op: 'change', change });
+  }
+
+  #truncate(replica: RaftReplica): void {
+    const { transport } = this.#supervisor.options;
+    const { raft, appliedIndex } = replica;
+    const through = findLogTruncationIndex(raft, appliedIndex, this.#supervisor.settings, this.#meter);
+    if (through === undefined) return;
+    replica.request({ kind: 'truncate_prefix', through: asLogIndex(through) });
+    for (const { id } of currentMembershipOf(raft)?.members ?? []) {
+      if (id !== this.#supervisor.id)
+        transport.send(nodeNameOf(id), peerMessages.groupTruncate.kind, encodeLogTruncationIndex(through));
+    }
+  }
+
+  /** A failure that repeats itself is logged once. */
+  #report(what: string, cause?: unknown): void {
+    const failure = `${what} ${String(cause ?? '')}`;
+    if (failure !== this.#lastFailure) {
+      if (cause === undefined) this.#supervisor.options.log.info({}, what);
+      else this.#supervisor.options.log.warn({ err: cause }, what);
+    }
+    this.#lastFailure = failure;
+  }
+}

@@ -1,0 +1,61 @@
+/** The group's status in the words that HTTP shows. */
+
+import { majoritySizeOf } from '../replication/quorum.ts';
+import type { RaftGroupStatus } from '../services/node-services.ts';
+import type { RaftMemberStatus, RaftNodeStatus } from './group/raft-group.ts';
+import { formatRemovedNodeMessage } from './group/removal.ts';
+
+export function toPublicClusterStatus(status: RaftNodeStatus): RaftGroupStatus {
+  const {
+    applied,
+    awaitsAdmission,
+    isForgetful = false,
+    commit,
+    epochs,
+    id,
+    leader,
+    members,
+    removal,
+    role,
+    split,
+    term,
+  } = status;
+  return {
+    role,
+    term,
+    leader,
+    awaitsAdmission,
+    isForgetful,
+    commit,
+    applied,
+    members,
+    areMembersUnconfirmed: (status.membersSince ?? 0) > commit,
+    leftBehind: namesLeftBehind(status),
+    split,
+    kind: removal ? undefined : members.find((member) => member.id === id)?.kind,
+    removal: removal && { ...removal, advice: formatRemovedNodeMessage(id, removal) },
+    hasQuorum: hasQuorum(status),
+    quorum: quorumOf(members),
+    epochs,
+  };
+}
+
+function namesLeftBehind({ leftBehind = [], members }: RaftNodeStatus): readonly string[] {
+  const names = new Set(leftBehind.map(({ name }) => name));
+  for (const { name } of members) names.delete(name);
+  return [...names];
+}
+
+/** Only a leader hears the other members. A follower can only tell whether there is a leader. */
+function hasQuorum({ leader, leaderReady }: RaftNodeStatus): boolean | undefined {
+  if (leaderReady) return true;
+  return leader === undefined ? false : undefined;
+}
+
+function quorumOf(members: readonly RaftMemberStatus[]): RaftGroupStatus['quorum'] {
+  const votingMembers = members.filter(({ kind }) => kind !== 'learner');
+  if (votingMembers.length === 0) return undefined;
+  const inTouchFlags = votingMembers.map(({ isInTouch }) => isInTouch);
+  const inTouch = inTouchFlags.includes(undefined) ? undefined : inTouchFlags.filter(Boolean).length;
+  return { voters: votingMembers.length, needed: majoritySizeOf(votingMembers.length), inTouch };
+}

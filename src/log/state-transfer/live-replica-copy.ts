@@ -1,0 +1,145 @@
+/**
+ * A copy of another node's replica beside this node's own one. It follows that replica until it is held or abandoned.
+ *
+ * 1. Once the copy is whole, its records are those that the replica had after one of its batches. The counters name that moment.
+ * 2. The records are under a reserved number. So no reader sees them, and the next start removes them unless the copy is held.
+ *
+ * The copy goes on where it was after a line was cut. It begins anew after either node has restarted, and when the other one could
+ * not keep the batches of the meantime.
+ */
+
+import type { Databases } from '../../database/databases.ts';
+import type { DatabaseCounters } from '../../database/writing/write-batch.ts';
+import type { Poller } from '../../runtime/poller.ts';
+import { DatabaseKeyBuilder } from '../../store/keys.ts';
+import type { StoreOperation } from '../../store/store.ts';
+import {
+  type CaughtUpReplicaCopy,
+  recordCaughtUpReplicaCopy,
+  releaseCaughtUpReplicaCopy,
+} from '../catalog/caught-up-copies.ts';
+import type { ReplicaStreamPiece } from './replica-stream-codec.ts';
+import {
+  type RemoteReplicaSelector,
+  ReplicaStreamReader,
+  type ReplicaStreamReaderContext,
+} from './replica-stream-reader.ts';
+import { readDatabaseCounters } from './snapshot-delta.ts';
+
+export interface LiveReplicaCopyContext extends ReplicaStreamReaderContext {
+  readonly databases: Databases;
+}
+
+export interface LiveReplicaCopyProgress {
+  /** Undefined until the copy is whole. */
+  readonly counters: DatabaseCounters | undefined;
+  /** The number under which the records are. Undefined before the first ones. */
+  readonly number: number | undefined;
+  /** The size of the records that have arrived. */
+  readonly bytes: number;
+  /** Why the copy is not whole, or does not get on. Continues a sentence that begins with the name of this node. */
+  readonly blocker: string | undefined;
+}
+
+type CutoverAttempt = Pick<CaughtUpReplicaCopy, 'closed' | 'prepared'>;
+
+export class LiveReplicaCopy {
+  readonly replica: RemoteReplicaSelector;
+  readonly #databases: Databases;
+  readonly #reader: ReplicaStreamReader;
+  #poller: Poller;
+  #number: number | undefined;
+  #counters: DatabaseCounters | undefined;
+  #bytes = 0;
+  #heldFor: CutoverAttempt | undefined;
+
+  constructor(context: LiveReplicaCopyContext, replica: RemoteReplicaSelector) {
+    this.replica = replica;
+    this.#databases = context.databases;
+    this.#reader = new ReplicaStreamReader(context, replica, {
+      beginAnew: () => this.#remove(),
+      take: (piece) => this.#store(piece),
+    });
+    this.#poller = this.#reader.follow();
+  }
+
+  progress(): LiveReplicaCopyProgress {
+    const [{ failure }, { from }] = [this.#poller, this.replica];
+    const known = { counters: this.#counters, bytes: this.#bytes, number: this.#number };
+    if (failure !== undefined) return { ...known, blocker: `cannot copy from ${from} (${failure})` };
+    const progressText = `copies the database from ${from}, ${Math.floor(known.bytes / 1e6)} MB so far`;
+    return { ...known, blocker: known.counters === undefined ? progressText : undefined };
+  }
+
+  get isFailing(): boolean {
+    return this.#poller.failure !== undefined;
+  }
+
+  /** Resolves with true once the copy has all that the replica had committed at the call, and with false at a failure. */
+  catchUp(): Promise<boolean> {
+    return this.#poller.catchUp();
+  }
+
+  /**
+   * Stops following, and keeps the copy as it is then, also through a crash; see caught-up-copies.ts. Calls of this method and of
+   * the next two must not overlap.
+   */
+  async hold(attempt: CutoverAttempt): Promise<void> {
+    await this.#poller.stop();
+    this.#heldFor = attempt;
+    const [counters, number, { incarnation, name }] = [this.#counters, this.#number, this.replica];
+    if (counters === undefined || number === undefined) return;
+    const at = { incarnation, place: counters.lastSequence };
+    await recordCaughtUpReplicaCopy(this.#databases.store, { ...attempt, name, number, at });
+  }
+
+  /** Follows again, unless the copy is held for the try with this `close`. */
+  async resumeUnless(closed: number | undefined): Promise<void> {
+    if (this.#heldFor === undefined || this.#heldFor.closed === closed) return;
+    await this.#release();
+    this.#poller = this.#reader.follow();
+  }
+
+  /** Removes the records, unless they have become a replica. */
+  async abandon(): Promise<void> {
+    await this.#poller.stop();
+    await this.#release();
+    this.#remove();
+  }
+
+  /** Leaves the records to the next start. */
+  close(): Promise<void> {
+    return this.#poller.stop();
+  }
+
+  async #release(): Promise<void> {
+    if (this.#heldFor !== undefined) await releaseCaughtUpReplicaCopy(this.#databases.store, this.#heldFor.prepared);
+    this.#heldFor = undefined;
+  }
+
+  #remove(): void {
+    if (this.#number !== undefined) this.#databases.sweepLater(this.#number);
+    [this.#number, this.#counters, this.#bytes] = [undefined, undefined, 0];
+  }
+
+  async #store({ hasAllRecords, records }: Pick<ReplicaStreamPiece, 'hasAllRecords' | 'records'>): Promise<void> {
+    const { store } = this.#databases;
+    this.#number ??= await this.#databases.reserve();
+    const keys = new DatabaseKeyBuilder(this.#number);
+    const operations = records.map(({ suffix, value }): StoreOperation => {
+      const key = keys.ofSuffix(suffix);
+      return value === undefined ? { kind: 'delete', key } : { kind: 'put', key, value };
+    });
+    if (operations.length > 0) {
+      await store.commit(operations).catch((cause: unknown) => {
+        // The batch may be on disk or not.
+        this.#counters = undefined;
+        // The first piece may come from a new session next time, and lack some of these records.
+        if (this.#bytes === 0) this.#remove();
+        throw cause;
+      });
+    }
+    for (const { suffix, value } of records) this.#bytes += suffix.length + (value?.length ?? 0);
+    if (hasAllRecords) this.#counters = readDatabaseCounters(store, keys);
+  }
+}

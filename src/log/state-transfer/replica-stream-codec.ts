@@ -1,0 +1,82 @@
+/**
+ * The messages between replica-stream-server.ts and its readers. A request is JSON. An answer is empty if the session is over, otherwise
+ *
+ *   u8 flags (1 ends a batch, 2 whole) │ u32 number of deletions │ a piece of snapshot-codec.ts, which has the deletions first
+ */
+
+import { type DecodedValueOf, json } from '../../peers/json-shapes.ts';
+import { ByteReader, ByteWriter } from '../../peers/message-bytes.ts';
+import { copiedBytesCodec, declarePeerRequest } from '../../peers/typed-requests.ts';
+import { decodeSnapshotPiece, encodeSnapshotPiece } from './snapshot-codec.ts';
+
+export const replicaStreamMessage = declarePeerRequest('replicaStream', {
+  request: json.object({
+    name: json.string,
+    incarnation: json.string,
+    /** Leaves out all records but those of local documents. */
+    only: json.oneOf('local').optional(),
+    /** Chosen by the reader. Piece 0 begins the session. */
+    session: json.string,
+    piece: json.number,
+  }),
+  response: copiedBytesCodec,
+  timeoutMs: 30_000,
+});
+
+export type ReplicaStreamRequest = DecodedValueOf<typeof replicaStreamMessage.request>;
+export type ReplicaStreamSelector = Omit<ReplicaStreamRequest, 'session' | 'piece'>;
+
+export interface ReplicaStreamRecord {
+  readonly suffix: Uint8Array;
+  /** Undefined: the record is deleted. */
+  readonly value: Uint8Array | undefined;
+}
+
+export interface ReplicaStreamPiece {
+  /** No two have the same key. */
+  readonly records: readonly ReplicaStreamRecord[];
+  /** False: the next piece has the rest of a batch. */
+  readonly endsBatch: boolean;
+  /** Whether the reader has all records now. */
+  readonly hasAllRecords: boolean;
+  /** False: the reader has everything that was committed before it asked for this piece. */
+  readonly hasMore: boolean;
+}
+
+const headerBytes = 5;
+const [endsBatchFlag, allRecordsFlag] = [1, 2];
+const noBytes = new Uint8Array(0);
+
+export const replicaStreamEndedResponse = noBytes;
+
+export function encodeReplicaStreamPiece({
+  endsBatch,
+  hasMore,
+  hasAllRecords,
+  records,
+}: ReplicaStreamPiece): Uint8Array {
+  const deleted = records.filter(({ value }) => value === undefined);
+  const ordered = [...deleted, ...records.filter(({ value }) => value !== undefined)];
+  const flags = (endsBatch ? endsBatchFlag : 0) | (hasAllRecords ? allRecordsFlag : 0);
+  return Buffer.concat([
+    new ByteWriter(headerBytes).u8(flags).u32(deleted.length).written(),
+    encodeSnapshotPiece({
+      isLast: !hasMore,
+      records: ordered.map(({ suffix, value = noBytes }) => ({ reference: 0, suffix, value })),
+    }),
+  ]);
+}
+
+/** Undefined: the session is over. The records are views of `bytes`. @throws MalformedMessageError */
+export function decodeReplicaStreamPiece(bytes: Uint8Array): ReplicaStreamPiece | undefined {
+  if (bytes.length === 0) return undefined;
+  const header = new ByteReader(bytes);
+  const [flags, deletions] = [header.u8(), header.u32()];
+  const { isLast, records } = decodeSnapshotPiece(bytes.subarray(headerBytes));
+  return {
+    records: records.map((record, at) => (at < deletions ? { suffix: record.suffix, value: undefined } : record)),
+    endsBatch: (flags & endsBatchFlag) !== 0,
+    hasAllRecords: (flags & allRecordsFlag) !== 0,
+    hasMore: !isLast,
+  };
+}

@@ -1,0 +1,91 @@
+/** Reads the records of a replica at another node, and then its batches: the other end of replica-stream-server.ts. */
+
+import { TercetError } from '../../errors/errors.ts';
+import { PeerRequestError } from '../../peers/peer-link.ts';
+import { type PeerRequester, requestPeer } from '../../peers/typed-requests.ts';
+import { Poller } from '../../runtime/poller.ts';
+import type { Clock, RandomSource } from '../../runtime/ports.ts';
+import { awaitUnlessAborted } from '../../runtime/timeouts.ts';
+import {
+  decodeReplicaStreamPiece,
+  type ReplicaStreamPiece,
+  type ReplicaStreamRecord,
+  type ReplicaStreamSelector,
+  replicaStreamMessage,
+} from './replica-stream-codec.ts';
+
+export interface ReplicaStreamReaderContext {
+  readonly transport: PeerRequester;
+  readonly clock: Clock;
+  readonly random: RandomSource;
+  readonly onDefect: (error: unknown) => void;
+}
+
+export interface RemoteReplicaSelector extends ReplicaStreamSelector {
+  /** The node that has the replica. */
+  readonly from: string;
+}
+
+export interface ReplicaStreamSink {
+  /** The records that were taken so far may be outdated. All records follow again. */
+  beginAnew(): void;
+  /** Takes whole batches, whose records count in their order. The same ones come again if it rejects. */
+  take(piece: Pick<ReplicaStreamPiece, 'hasAllRecords' | 'records'>): Promise<void>;
+}
+
+export class ReplicaStreamReader {
+  readonly #context: ReplicaStreamReaderContext;
+  readonly #replica: RemoteReplicaSelector;
+  readonly #sink: ReplicaStreamSink;
+  #session: string;
+  #piece = 0;
+  /** The first records of a batch that did not fit into a piece. */
+  #partialBatch: readonly ReplicaStreamRecord[] = [];
+  /** Whether the present piece was asked for already. The source then repeats its answer, which knows of no later batch. */
+  #wasRequested = false;
+
+  constructor(context: ReplicaStreamReaderContext, replica: RemoteReplicaSelector, sink: ReplicaStreamSink) {
+    this.#context = context;
+    this.#replica = replica;
+    this.#sink = sink;
+    this.#session = context.random.hex(8);
+  }
+
+  /** Reads on from the last piece, until the result is stopped. */
+  follow(): Poller {
+    const { clock } = this.#context;
+    return new Poller({ clock, step: (signal) => this.#step(signal), reasonOf: this.reasonOf });
+  }
+
+  readonly reasonOf = (error: unknown): string => {
+    if (error instanceof PeerRequestError || error instanceof TercetError) return error.message;
+    this.#context.onDefect(error);
+    return 'an internal error';
+  };
+
+  /** Fetches one piece. */
+  async #step(signal: AbortSignal): Promise<'all' | 'more'> {
+    const mayBeOld = this.#wasRequested;
+    this.#wasRequested = true;
+    const bytes = await awaitUnlessAborted(signal, () => this.#requestPiece());
+    if (bytes === undefined) return 'more';
+    const piece = decodeReplicaStreamPiece(bytes);
+    if (piece === undefined) {
+      [this.#session, this.#piece, this.#partialBatch] = [this.#context.random.hex(8), 0, []];
+      this.#sink.beginAnew();
+      return 'more';
+    }
+    const records = this.#partialBatch.concat(piece.records);
+    if (piece.endsBatch) await this.#sink.take({ records, hasAllRecords: piece.hasAllRecords });
+    this.#partialBatch = piece.endsBatch ? [] : records;
+    this.#piece += 1;
+    this.#wasRequested = false;
+    return piece.hasMore || mayBeOld ? 'more' : 'all';
+  }
+
+  #requestPiece(): Promise<Uint8Array> {
+    const { from, ...replica } = this.#replica;
+    const request = { ...replica, session: this.#session, piece: this.#piece };
+    return requestPeer(this.#context.transport, from, replicaStreamMessage, request);
+  }
+}

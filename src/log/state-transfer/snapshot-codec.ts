@@ -1,0 +1,102 @@
+/**
+ * The messages between a node that fetches a state and the node that has it.
+ *
+ *     open ────────► which databases there are, and which come whole       session
+ *     next 0, 1, … ► records: database, key, value                         until the last piece
+ *     contents ────► chunks of attachments that the asker lacks
+ *
+ * Requests are rare and small, so they are JSON. A piece is
+ *
+ *   u8 is it the last? │ u32 count │ records: u48 database │ u32 length │ key │ u32 length │ value
+ *
+ * A key is sent without the number of its database (see `suffixOf`), because each node numbers its databases itself.
+ */
+
+import type { ReplicationStrategyChoice } from '../../database/model.ts';
+import { type DecodedValueOf, json } from '../../peers/json-shapes.ts';
+import { ByteReader, ByteWriter } from '../../peers/message-bytes.ts';
+import { copiedBytesCodec, declarePeerRequest } from '../../peers/typed-requests.ts';
+import type { DatabaseRef } from '../catalog/raft-commands.ts';
+import { snapshotMetadataShape } from '../group/group-shapes.ts';
+
+export type SnapshotDeltaStartPosition = DecodedValueOf<typeof position>;
+export type SnapshotManifestEntry = DecodedValueOf<typeof offered>;
+export type SnapshotManifest = DecodedValueOf<typeof snapshotManifestShape>;
+export type SnapshotTransferRequest = DecodedValueOf<typeof request>;
+
+/** How far the asking node has a database. */
+const position = json.object({ reference: json.number, sequence: json.number, purgeSequence: json.number });
+
+const request = json.union('op', {
+  /** Databases that are not in `have` come whole. */
+  open: { atLeast: json.number, have: json.array(position) },
+  next: { session: json.number, piece: json.number },
+  /** `keys` are in hex. */
+  contents: { reference: json.number, keys: json.strings },
+});
+
+const offered = json.object({
+  reference: json.number,
+  name: json.string,
+  identity: json.string,
+  choice: json.partOf<ReplicationStrategyChoice>({}),
+  /**
+   * `changes`: all records of documents that changed; every local document, bucket and purge; the keys of attachment chunks
+   * without their content. `whole`: every record. `settings`: nothing but these, because the content of a database that is not
+   * single-leader travels another way.
+   */
+  scope: json.oneOf('changes', 'whole', 'settings'),
+});
+
+/** The response to `open`, with all databases of the group. Every other response is a piece. */
+export const snapshotManifestShape = json.object({
+  session: json.number,
+  point: snapshotMetadataShape,
+  databases: json.array(offered),
+});
+
+const declaration = { request, response: copiedBytesCodec, timeoutMs: 30_000 };
+export const clusterSnapshotMessage = declarePeerRequest('clusterSnapshot', declaration);
+export const regionSnapshotMessage = declarePeerRequest('regionSnapshot', declaration);
+
+export interface SnapshotRecord {
+  readonly reference: DatabaseRef;
+  readonly suffix: Uint8Array;
+  readonly value: Uint8Array;
+}
+
+export interface SnapshotPiece {
+  readonly isLast: boolean;
+  readonly records: readonly SnapshotRecord[];
+}
+
+const pieceHeaderBytes = 5;
+const recordHeaderBytes = 14;
+
+export function snapshotRecordBytes({ suffix, value }: SnapshotRecord): number {
+  return recordHeaderBytes + suffix.length + value.length;
+}
+
+export function encodeSnapshotPiece({ isLast, records }: SnapshotPiece): Uint8Array {
+  const bytes = records.reduce((sum, record) => sum + snapshotRecordBytes(record), pieceHeaderBytes);
+  const writer = new ByteWriter(bytes).u8(isLast ? 1 : 0).u32(records.length);
+  for (const { reference, suffix, value } of records) {
+    writer.u48(reference).u32(suffix.length).bytes(suffix).u32(value.length).bytes(value);
+  }
+  return writer.written();
+}
+
+/** The records are views of `bytes`. @throws MalformedMessageError */
+export function decodeSnapshotPiece(bytes: Uint8Array): SnapshotPiece {
+  const reader = new ByteReader(bytes);
+  const isLast = reader.u8() === 1;
+  const records: SnapshotRecord[] = [];
+  for (let left = reader.u32(); left > 0; left -= 1) {
+    const reference = reader.u48();
+    const suffix = reader.bytes(reader.u32());
+    const value = reader.bytes(reader.u32());
+    records.push({ reference, suffix, value });
+  }
+  reader.end();
+  return { isLast, records };
+}

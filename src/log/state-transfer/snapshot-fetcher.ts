@@ -1,0 +1,230 @@
+/**
+ * Fetches a state from the leader when its log no longer reaches back to this node.
+ *
+ *     the core needs it ─► open ─► pieces ─► missing contents ─► nothing is applied ─► one batch ─► the core goes on
+ *                           ▲                                                            │
+ *                           └──────────────── failed: once more, from the start ◄────────┘
+ *
+ * 1. One batch exchanges the state in use for another one, together with the applied index and the core's log. So nobody can read
+ *    a mixture of the two or build upon it, not even after a crash. Nothing has to be remembered for a restart: a core that is
+ *    still behind asks again.
+ * 2. Changes fit only the state they were asked for. If entries were applied since, the fetch starts again.
+ *
+ * Left out: resuming a transfer that broke off half-way. The next one begins with the present state of this node, as the first
+ * did.
+ */
+
+import type { Databases } from '../../database/databases.ts';
+import { failure } from '../../errors/errors.ts';
+import { type PeerRequester, requestPeer, type TypedPeerRequest } from '../../peers/typed-requests.ts';
+import { BackgroundTask } from '../../runtime/background-task.ts';
+import type { Logger } from '../../runtime/logger.ts';
+import type { Clock } from '../../runtime/ports.ts';
+import { awaitUnlessAborted } from '../../runtime/timeouts.ts';
+import { DatabaseKeyBuilder } from '../../store/keys.ts';
+import type { KeyValueStore } from '../../store/store.ts';
+import type { AppliedLogIndexTracker } from '../catalog/applied-index-tracker.ts';
+import type { RaftGroupDatabases } from '../catalog/group-databases.ts';
+import type { RaftGroup, SnapshotFetchRequest } from '../group/raft-group.ts';
+import {
+  decodeSnapshotPiece,
+  type SnapshotDeltaStartPosition,
+  type SnapshotManifest,
+  type SnapshotTransferRequest,
+  snapshotManifestShape,
+} from './snapshot-codec.ts';
+import { readDatabaseCounters } from './snapshot-delta.ts';
+import type { ReceivedSnapshot, SnapshotInstallPlan } from './snapshot-install-plan.ts';
+import { StagedSnapshot } from './staged-snapshot.ts';
+
+export interface SnapshotFetcherContext {
+  readonly store: KeyValueStore;
+  readonly databases: Databases;
+  readonly catalog: RaftGroupDatabases;
+  /** Runs work while nothing changes the databases of this node. Default: while no entries of the group are applied. */
+  readonly runExclusive?: AppliedLogIndexTracker['runExclusive'];
+  /** Decides which databases take the place of those that are here. */
+  readonly planInstall: (snapshot: ReceivedSnapshot) => Promise<SnapshotInstallPlan>;
+  readonly group: () => Pick<RaftGroup, 'installSnapshot' | 'snapshotMetadataAt' | 'status'>;
+  readonly transport: PeerRequester;
+  readonly message: TypedPeerRequest<SnapshotTransferRequest, Uint8Array>;
+  readonly clock: Clock;
+  readonly log: Logger;
+}
+
+interface PendingInstall {
+  /** Runs work while no entries are applied. */
+  readonly runExclusive: AppliedLogIndexTracker['runExclusive'];
+  /** The last entry that was applied when the draft was begun. The draft fits only the state of that moment. */
+  readonly basis: number;
+  readonly manifest: SnapshotManifest;
+  readonly staged: StagedSnapshot;
+}
+
+/** The other node may need long to gather the changes. */
+const openMsMax = 120_000;
+/** The next pieces are fetched while earlier ones go to the disk. */
+const piecesStoredAtOnce = 4;
+const retryMs = 250;
+/** After so many attempts the target waits until the core asks again. */
+const attemptsMax = 40;
+
+export class SnapshotFetcher extends BackgroundTask {
+  readonly #context: SnapshotFetcherContext;
+  #need: SnapshotFetchRequest | undefined;
+
+  constructor(context: SnapshotFetcherContext) {
+    const onFailure = (err: unknown) => context.log.error({ err }, 'a defect in fetching the state of the group');
+    super({ clock: context.clock, run: () => this.#run(), onFailure });
+    this.#context = context;
+  }
+
+  /** Fetches a state. A later need replaces one that is not met yet, unless both are the same. */
+  need(need: SnapshotFetchRequest): void {
+    if (this.#need?.from !== need.from || this.#need.scope !== need.scope) this.#need = need;
+    this.wake();
+  }
+
+  async #run(): Promise<void> {
+    const { log } = this.#context;
+    for (let attempt = 1; attempt <= attemptsMax; attempt += 1) {
+      const need = this.#need;
+      if (need === undefined || this.isClosed) break;
+      try {
+        await this.#fetch(need);
+        // If this state was not enough, the core asks again.
+        this.#need = undefined;
+      } catch (cause) {
+        log.warn({ err: cause, from: need.from, attempt }, 'the state of the group could not be fetched');
+        await this.pause(retryMs);
+      }
+    }
+    this.#need = undefined;
+  }
+
+  /** A repair holds entries up until the whole state is here, so that few of them meet damaged data. */
+  #fetch(need: SnapshotFetchRequest): Promise<void> {
+    const { catalog, runExclusive = (work) => catalog.log.runExclusive(work) } = this.#context;
+    if (need.damaged === undefined) return this.#fetchSnapshot(need, runExclusive);
+    return runExclusive(() => this.#fetchSnapshot(need, (work) => work()));
+  }
+
+  async #fetchSnapshot(
+    need: SnapshotFetchRequest,
+    runExclusive: AppliedLogIndexTracker['runExclusive'],
+  ): Promise<void> {
+    const { catalog, databases, log, store } = this.#context;
+    // This node was fenced or taken in again meanwhile: the core asks for the state that it needs now.
+    if (need.scope !== this.#scopeNeeded()) return;
+    const basis = catalog.log.index;
+    // Another leader's log may have reached back far enough in the meantime.
+    const { damaged = [] } = need;
+    if (need.scope === 'changes' && damaged.length === 0 && basis >= need.atLeast) return;
+    const have = need.scope === 'whole' ? [] : this.#positions(damaged);
+    const open: SnapshotTransferRequest = { op: 'open', atLeast: damaged.length === 0 ? need.atLeast : basis, have };
+    const opening = { ...this.#context.message, response: snapshotManifestShape, timeoutMs: openMsMax };
+    const manifest = await this.#request(need.from, opening, open);
+    const staged = new StagedSnapshot({ store, databases, catalog });
+    try {
+      await staged.begin(manifest.databases);
+      await this.#receive(need.from, manifest, staged);
+      await this.#install(need, { runExclusive, basis, manifest, staged });
+    } catch (cause) {
+      staged.abandon();
+      throw cause;
+    }
+    const { index } = manifest.point;
+    log.info({ from: need.from, basis, index }, 'fetched the state of the group');
+  }
+
+  /**
+   * The scope that the core needs now. The data of a fenced node is not part of the group's, and a witness has none: both need
+   * the whole state.
+   */
+  #scopeNeeded(): SnapshotFetchRequest['scope'] {
+    const { fencedOut, id, members } = this.#context.group().status();
+    const isWitness = members.some((member) => member.id === id && member.kind === 'witness');
+    return fencedOut || isWitness ? 'whole' : 'changes';
+  }
+
+  #positions(damaged: readonly number[]): SnapshotDeltaStartPosition[] {
+    const { catalog, databases, store } = this.#context;
+    const known = [...catalog.loggedNames()].filter(
+      ([reference, name]) => !damaged.includes(reference) && !databases.namesNeedingBootstrap.has(name),
+    );
+    return known.map(([reference, name]) => {
+      const keys = new DatabaseKeyBuilder(databases.numberOf(name));
+      const { lastSequence, purgeSequence } = readDatabaseCounters(store, keys);
+      return { reference, sequence: lastSequence, purgeSequence };
+    });
+  }
+
+  async #receive(from: string, { session }: SnapshotManifest, staged: StagedSnapshot): Promise<void> {
+    const { message } = this.#context;
+    const storing: Promise<void>[] = [];
+    try {
+      for (let piece = 0; ; piece += 1) {
+        const response = await this.#request(from, message, { op: 'next', session, piece });
+        const { isLast, records } = decodeSnapshotPiece(response);
+        const stored = staged.take(records);
+        stored.catch(() => undefined); // The error is thrown where `storing` is awaited.
+        storing.push(stored);
+        if (isLast) break;
+        if (storing.length >= piecesStoredAtOnce) await storing.shift();
+      }
+      await Promise.all(storing);
+    } finally {
+      // A draft that is given up is swept, and no record may arrive behind the sweep.
+      await Promise.allSettled(storing);
+    }
+    await staged.fetchMissingChunks(async (reference, suffixes) => {
+      const keys = suffixes.map((suffix) => Buffer.from(suffix).toString('hex'));
+      return decodeSnapshotPiece(await this.#request(from, message, { op: 'contents', reference, keys })).records;
+    });
+  }
+
+  async #install(
+    { damaged, scope }: SnapshotFetchRequest,
+    { runExclusive, basis, manifest, staged }: PendingInstall,
+  ): Promise<void> {
+    const { catalog, databases, group } = this.#context;
+    const { point } = manifest;
+    await runExclusive(async () => {
+      if (catalog.log.index !== basis) throw new Error('entries were applied meanwhile');
+      // Entries that are about to be applied belong to the old state, and must not follow the new one.
+      const { applied, commit } = group().status();
+      if (scope === 'whole' && commit > applied) throw new Error('not all is applied yet');
+      const isRecentEnough = damaged === undefined ? point.index > basis : point.index >= basis;
+      if (scope === 'changes' && !isRecentEnough) throw new Error('the state is older than what is here');
+      const plan = await this.#context.planInstall({ scope, point, databases: staged.placed });
+      let visible: (() => void) | undefined;
+      const isDurable = await databases.exchange(plan, async (operations) => {
+        const batch = [
+          ...operations,
+          ...(await staged.operations()),
+          ...plan.operations(),
+          catalog.log.operation(point),
+        ];
+        visible = await group().installSnapshot({ point, scope }, batch);
+        return visible !== undefined;
+      });
+      if (!isDurable) throw new Error('the replica ended before the state was durable, or needs another one');
+      catalog.snapshotInstalled(point.index);
+      visible?.();
+      plan.installed();
+    });
+  }
+
+  /** Rejects early when the target is closed. */
+  async #request<Result>(
+    peer: string,
+    message: TypedPeerRequest<SnapshotTransferRequest, Result>,
+    request: SnapshotTransferRequest,
+  ) {
+    const result = await awaitUnlessAborted(this.signal, () =>
+      requestPeer(this.#context.transport, peer, message, request),
+    );
+    if (result === undefined) throw failure('service_unavailable', 'The node is closing.');
+    return result;
+  }
+}

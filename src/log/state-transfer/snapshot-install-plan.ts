@@ -1,0 +1,217 @@
+/** Decides which databases take the place of those that are here, when a fetched state of the cluster's group arrives. */
+
+import { isLogReplicated } from '../../config/strategies.ts';
+import type { Databases, ReplacementDatabase } from '../../database/databases.ts';
+import type { Logger } from '../../runtime/logger.ts';
+import { DatabaseKeyBuilder } from '../../store/keys.ts';
+import type { KeyValueStore, StoreOperation } from '../../store/store.ts';
+import type { CatalogStateMachine } from '../catalog/catalog-state-machine.ts';
+import {
+  type DivergedLogRecord,
+  findLastCommonLogPosition,
+  putDivergedLogOperations,
+} from '../catalog/diverged-log.ts';
+import { originalDatabaseIdentityOf } from '../catalog/feed-lineage.ts';
+import { prepareNodeLocalDatabase } from '../catalog/node-local-databases.ts';
+import { clusterWideDatabaseIdentityOf } from '../catalog/replication-choice.ts';
+import {
+  findLocalPreSwitchDatabase,
+  type PreparedPostSwitchReplica,
+  preparePostSwitchReplica,
+  putNeedsBootstrapMarker,
+} from '../catalog/switch-cutover.ts';
+import type { RaftSnapshotMetadata } from '../group/raft/log-entry.ts';
+import type { RaftGroup, SnapshotFetchRequest } from '../group/raft-group.ts';
+import type { SnapshotManifestEntry, SnapshotRecord } from './snapshot-codec.ts';
+import { readDatabaseCounters } from './snapshot-delta.ts';
+
+/** A database of a fetched state, and where its records are or will be. */
+export interface ReceivedSnapshotDatabase {
+  readonly offered: SnapshotManifestEntry;
+  readonly number: number;
+  /** The name of the database here whose content stays. */
+  readonly kept: string | undefined;
+  /** Records that wait in memory. Those of a database that comes whole are on the disk already. */
+  readonly records: readonly SnapshotRecord[];
+}
+
+export interface ReceivedSnapshot {
+  readonly scope: SnapshotFetchRequest['scope'];
+  /** The end of the log in the fetched state. */
+  readonly point: RaftSnapshotMetadata;
+  readonly databases: readonly ReceivedSnapshotDatabase[];
+}
+
+export interface SnapshotInstallPlan {
+  readonly placed: readonly ReplacementDatabase[];
+  readonly dropped: readonly string[];
+  /** Further operations for the batch that exchanges the databases. They follow the fetched records. */
+  operations(): readonly StoreOperation[];
+  /** Called once the databases are exchanged. */
+  installed(): void;
+}
+
+export interface SnapshotInstallPlanContext {
+  readonly self: string;
+  readonly store: KeyValueStore;
+  readonly databases: Databases;
+  readonly catalog: CatalogStateMachine;
+  readonly group: () => Pick<RaftGroup, 'snapshotMetadataAt' | 'status'>;
+  readonly log: Logger;
+}
+
+/** Arranges a state of the cluster's group. No entry is applied until it is installed. */
+export async function planClusterSnapshotInstall(
+  context: SnapshotInstallPlanContext,
+  { databases: received, point, scope }: ReceivedSnapshot,
+): Promise<SnapshotInstallPlan> {
+  const { catalog, databases, log, store } = context;
+  const switched = received.filter(({ offered }) => findLocalPreSwitchDatabase(databases, offered) !== undefined);
+  const others = received.filter((database) => !switched.includes(database));
+  const successors: SuccessorReplica[] = [];
+  for (const database of switched) successors.push(await prepareSuccessor(context, database));
+  const staying = new Set([...others.map(({ kept }) => kept), ...switched.map(({ offered }) => offered.name)]);
+  await freeNames(context, scope, received, staying);
+  const diverged = scope === 'whole' ? describeDivergedLog(context, point) : undefined;
+  const nodeLocal =
+    diverged === undefined
+      ? await keepDroppedWithWrites(context, staying)
+      : await keepDatabasesWithLostWrites(context, received, diverged);
+  const placed = [
+    ...others.map((database) => toReplacementDatabase(context, database)),
+    ...successors.flatMap((successor) => successor.placed),
+    ...nodeLocal,
+  ];
+  // The log of a region brings a database from its creation on, but not the records with which a switch began it.
+  const needingBootstrap = others.filter(({ kept, offered }) => {
+    const isNewHere = kept === undefined && offered.choice.past !== undefined;
+    return isNewHere && catalog.createOptions(offered).replication.region !== undefined;
+  });
+  const names = new Set(placed.map(({ name }) => name));
+  return {
+    placed,
+    dropped: [...catalog.names().values()].filter((name) => databases.has(name) && !names.has(name)),
+    operations: () => [
+      ...successors.flatMap((successor) => successor.operations()),
+      ...needingBootstrap.map(({ number }) => putNeedsBootstrapMarker(number)),
+      ...(diverged === undefined ? [] : putDivergedLogOperations(store, diverged)),
+    ],
+    installed: () => {
+      // An heir may have kept records of its own. Numbers that are in use are not swept.
+      for (const { number } of switched) databases.sweepLater(number);
+      for (const { name } of nodeLocal)
+        log.warn({ name }, 'the group lacks writes of a database: this node keeps its copy under this name');
+    },
+  };
+}
+
+type SuccessorReplica = Pick<PreparedPostSwitchReplica, 'operations' | 'placed'>;
+
+/** The replica of a database that was switched while this node was away. The settings of the fetched state count for it. */
+async function prepareSuccessor(
+  context: SnapshotInstallPlanContext,
+  { number, offered, records }: ReceivedSnapshotDatabase,
+): Promise<SuccessorReplica> {
+  const successor = await preparePostSwitchReplica(context, offered, {
+    snapshotNumber: offered.scope === 'whole' ? number : undefined,
+  });
+  const keys = new DatabaseKeyBuilder(successor.number);
+  const settings = records.map(
+    ({ suffix, value }): StoreOperation => ({ kind: 'put', key: keys.ofSuffix(suffix), value }),
+  );
+  return { placed: successor.placed, operations: () => [...successor.operations(), ...settings] };
+}
+
+/**
+ * Makes room for the databases that arrive. A group that went on without this node may never have known some databases here. The
+ * log does not carry the content of multi-leader and leaderless ones, so these are kept as databases of this node alone.
+ */
+async function freeNames(
+  { catalog, databases }: SnapshotInstallPlanContext,
+  scope: SnapshotFetchRequest['scope'],
+  received: readonly ReceivedSnapshotDatabase[],
+  kept: ReadonlySet<string | undefined>,
+): Promise<void> {
+  for (const { offered } of received) if (!kept.has(offered.name)) await catalog.freeName(offered.name);
+  if (scope === 'changes') return;
+  for (const name of catalog.names().values()) {
+    if (!isLogReplicated(databases.replication(name)) && !kept.has(name)) await catalog.renameToNodeLocal(name);
+  }
+}
+
+/** Sets databases aside that the group has dropped, if this node may have acknowledged writes to them since. */
+async function keepDroppedWithWrites(
+  { catalog }: SnapshotInstallPlanContext,
+  kept: ReadonlySet<string | undefined>,
+): Promise<ReplacementDatabase[]> {
+  const nodeLocal: ReplacementDatabase[] = [];
+  for (const name of catalog.names().values()) {
+    const dropped = kept.has(name) ? undefined : await catalog.keepDroppedIfNeeded(name);
+    if (dropped !== undefined) nodeLocal.push(dropped);
+  }
+  return nodeLocal;
+}
+
+/**
+ * Sets single-leader databases aside that have writes the group cannot get. The group may have another database in the place of
+ * each, so this is part of the exchange.
+ */
+async function keepDatabasesWithLostWrites(
+  context: SnapshotInstallPlanContext,
+  received: readonly ReceivedSnapshotDatabase[],
+  { databases, through }: DivergedLogRecord,
+): Promise<ReplacementDatabase[]> {
+  const identities = new Set(received.map(({ offered }) => originalDatabaseIdentityOf(offered.identity)));
+  const ended = new Set(
+    received
+      .flatMap(({ offered }) => offered.choice.past ?? [])
+      .map(({ identity }) => originalDatabaseIdentityOf(identity)),
+  );
+  const nodeLocal: ReplacementDatabase[] = [];
+  for (const [reference, { identity, name }] of databases) {
+    if (ended.has(originalDatabaseIdentityOf(identity))) continue;
+    // The group once had a database from before the two logs parted. If the group lacks it now, it was dropped, and is not kept.
+    const isLost = identities.has(originalDatabaseIdentityOf(identity))
+      ? isOlderThanLog(context, name, through.index)
+      : reference > through.index;
+    if (isLost) nodeLocal.push(await prepareNodeLocalDatabase(context, name));
+  }
+  return nodeLocal;
+}
+
+function describeDivergedLog(
+  { catalog, databases, group }: SnapshotInstallPlanContext,
+  { epochs, index, membership }: RaftSnapshotMetadata,
+): DivergedLogRecord {
+  return {
+    lineage: membership?.lineage ?? 0,
+    through: findLastCommonLogPosition(group().status(), { epochs, lastIndex: index }),
+    databases: [...catalog.loggedNames()].map(([reference, name]) => [
+      reference,
+      { name, identity: clusterWideDatabaseIdentityOf(databases, name) },
+    ]),
+  };
+}
+
+/** Whether the log has forgotten some of the writes that only this side has. These cannot be brought to the group. */
+function isOlderThanLog(
+  { databases, group, store }: SnapshotInstallPlanContext,
+  name: string,
+  common: number,
+): boolean {
+  if (group().snapshotMetadataAt(common) !== undefined) return false;
+  const { lastEntry, lastSequence } = readDatabaseCounters(store, new DatabaseKeyBuilder(databases.numberOf(name)));
+  return lastEntry === undefined ? lastSequence > 0 : lastEntry > common;
+}
+
+function toReplacementDatabase(
+  { catalog, databases }: SnapshotInstallPlanContext,
+  { kept, number, offered }: ReceivedSnapshotDatabase,
+): ReplacementDatabase {
+  const { incarnation, replication } = catalog.createOptions(offered);
+  // Replicas of a single-leader database count alike. Its incarnation may have changed with a forced membership, so it comes from
+  // the leader.
+  const isShared = kept === undefined || isLogReplicated(replication);
+  const own = isShared ? incarnation : databases.get(kept).incarnation;
+  return { name: offered.name, number, incarnation: own, replication };
+}

@@ -1,0 +1,196 @@
+/**
+ * A state that is being fetched, beside the one that is in use.
+ *
+ *     whole database     its records go to the disk at once, under a number that no database has yet
+ *     changes            kept in memory, and laid over the database's own records in the batch that installs the state
+ *     settings           kept in memory too: of a database whose content does not travel by the log
+ *     attachments        chunks that are not here yet go to the disk at once: nothing names them before that batch
+ *
+ * So the state in use stays whole until one batch exchanges it. A crash before that leaves records under an unused number, which
+ * the next start removes, and chunks, which the next compaction removes.
+ */
+
+import { conflictListKeyOf, conflictListMarkerValue } from '../../database/conflicts/conflict-list.ts';
+import type { Databases } from '../../database/databases.ts';
+import { decodeDocumentHead } from '../../database/storage/records.ts';
+import { hashDocumentId } from '../../leaderless/core/merkle-buckets.ts';
+import { sha256Digest128 } from '../../runtime/digest.ts';
+import {
+  chunkIndexOfKey,
+  chunkSetIdOfKey,
+  DatabaseKeyBuilder,
+  databaseKeyKindOf,
+  databaseKeyKinds,
+  documentIdOfKey,
+} from '../../store/keys.ts';
+import type { KeyValueStore, StoreOperation } from '../../store/store.ts';
+import type { RaftGroupDatabases } from '../catalog/group-databases.ts';
+import type { DatabaseRef } from '../catalog/raft-commands.ts';
+import type { SnapshotManifestEntry, SnapshotRecord } from './snapshot-codec.ts';
+import { readDatabaseCounters } from './snapshot-delta.ts';
+import type { ReceivedSnapshotDatabase } from './snapshot-install-plan.ts';
+
+/** The number of chunks in one request. Each has a quarter of a megabyte. */
+const chunksPerRequest = 3;
+
+/** Records of these kinds are always sent in full. So records that were not sent have to be deleted here. */
+const replacedKinds = [databaseKeyKinds.bucket, databaseKeyKinds.local, databaseKeyKinds.purge] as const;
+
+export interface StagedSnapshotContext {
+  readonly store: KeyValueStore;
+  readonly databases: Databases;
+  readonly catalog: Pick<RaftGroupDatabases, 'names' | 'replicaOf'>;
+}
+
+/** Fetches the records of these chunks, by their suffixes. Chunks that are gone are left out. */
+export type FetchAttachmentChunks = (
+  reference: DatabaseRef,
+  suffixes: readonly Uint8Array[],
+) => Promise<readonly SnapshotRecord[]>;
+
+interface StagedDatabase extends ReceivedSnapshotDatabase {
+  readonly keys: DatabaseKeyBuilder;
+  readonly records: SnapshotRecord[];
+  /** The suffixes of chunks that are not here. */
+  readonly missing: Uint8Array[];
+}
+
+export class StagedSnapshot {
+  readonly #context: StagedSnapshotContext;
+  readonly #databases = new Map<DatabaseRef, StagedDatabase>();
+
+  constructor(context: StagedSnapshotContext) {
+    this.#context = context;
+  }
+
+  /** Where each database's records are, or will be. */
+  get placed(): readonly ReceivedSnapshotDatabase[] {
+    return [...this.#databases.values()];
+  }
+
+  async begin(offers: readonly SnapshotManifestEntry[]): Promise<void> {
+    const { databases } = this.#context;
+    const locations = offers.map((offered) => {
+      const kept = this.#keptFor(offered);
+      return { offered, kept, here: kept === undefined ? undefined : databases.numberOf(kept) };
+    });
+    let reserved = await databases.reserve(
+      locations.filter(({ here: localNumber }) => localNumber === undefined).length,
+    );
+    for (const { here: localNumber, kept, offered } of locations) {
+      const number = localNumber ?? reserved++;
+      const keys = new DatabaseKeyBuilder(number);
+      this.#databases.set(offered.reference, { offered, number, kept, keys, records: [], missing: [] });
+    }
+  }
+
+  #keptFor(offered: SnapshotManifestEntry): string | undefined {
+    const { catalog } = this.#context;
+    if (offered.scope === 'whole') return undefined;
+    if (offered.scope === 'settings') return catalog.replicaOf(offered);
+    const name = catalog.names().get(offered.reference);
+    if (name === undefined) throw new Error('changes of a database that is not here');
+    return name;
+  }
+
+  async take(records: readonly SnapshotRecord[]): Promise<void> {
+    const operations: StoreOperation[] = [];
+    for (const record of records) {
+      const database = this.#databases.get(record.reference);
+      if (database === undefined) throw new Error(`records of database ${record.reference} that was not offered`);
+      const key = database.keys.ofSuffix(record.suffix);
+      if (database.offered.scope === 'whole') operations.push({ kind: 'put', key, value: record.value });
+      else if (databaseKeyKindOf(key) !== databaseKeyKinds.chunk) database.records.push(record);
+      else if (this.#context.store.get(key) === undefined) database.missing.push(record.suffix);
+    }
+    if (operations.length > 0) await this.#context.store.commit(operations);
+  }
+
+  /** Fetches the contents of attachments that are not here. */
+  async fetchMissingChunks(fetch: FetchAttachmentChunks): Promise<void> {
+    for (const { offered, missing, keys } of this.#databases.values()) {
+      for (let at = 0; at < missing.length; at += chunksPerRequest) {
+        const wanted = missing.slice(at, at + chunksPerRequest);
+        const records = await fetch(offered.reference, wanted);
+        if (records.length < wanted.length) throw new Error('an attachment that was offered is gone');
+        await this.#installChunks(offered.reference, keys, records);
+      }
+    }
+  }
+
+  /** The operations that lay the changes over the present data, which must not change meanwhile. */
+  async operations(): Promise<readonly StoreOperation[]> {
+    const operations: StoreOperation[] = [];
+    for (const database of this.#databases.values()) {
+      if (database.offered.scope === 'whole') continue;
+      const puts: StoreOperation[] = [];
+      // A database that was leaderless has graves, and a document that is written again leaves its grave.
+      const hasGraves =
+        database.offered.scope === 'changes' &&
+        (readDatabaseCounters(this.#context.store, database.keys).leaderless?.graves ?? 0) > 0;
+      if (database.offered.scope === 'changes') operations.push(...(await this.#deleteReplacedKinds(database)));
+      for (const { suffix, value } of database.records) {
+        const key = database.keys.ofSuffix(suffix);
+        if (databaseKeyKindOf(key) === databaseKeyKinds.head) {
+          operations.push(...this.#deleteDocumentRecords(database, key));
+          if (hasGraves) {
+            const grave = database.keys.grave(hashDocumentId(documentIdOfKey(key), sha256Digest128));
+            operations.push({ kind: 'delete', key: grave });
+          }
+          const conflictListKey = conflictListKeyOf(database.keys, decodeDocumentHead(documentIdOfKey(key), value));
+          if (conflictListKey !== undefined)
+            puts.push({ kind: 'put', key: conflictListKey, value: conflictListMarkerValue });
+        }
+        puts.push({ kind: 'put', key, value });
+      }
+      operations.push(...puts);
+    }
+    return operations;
+  }
+
+  /** Gives the draft up, and removes its records from the disk. */
+  abandon(): void {
+    for (const { kept, number } of this.#databases.values()) {
+      if (kept === undefined) this.#context.databases.sweepLater(number);
+    }
+  }
+
+  async #installChunks(
+    reference: DatabaseRef,
+    keys: DatabaseKeyBuilder,
+    records: readonly SnapshotRecord[],
+  ): Promise<void> {
+    const { catalog, databases } = this.#context;
+    const name = catalog.names().get(reference);
+    if (name === undefined) throw new Error('the database was dropped meanwhile');
+    const { blobs } = databases.get(name);
+    for (const { suffix, value } of records) {
+      const key = keys.ofSuffix(suffix);
+      await blobs.installChunk(chunkSetIdOfKey(key), chunkIndexOfKey(key), value);
+    }
+  }
+
+  async #deleteReplacedKinds({ keys }: StagedDatabase): Promise<StoreOperation[]> {
+    const operations: StoreOperation[] = [];
+    for (const kind of replacedKinds) {
+      for await (const entries of this.#context.store.scan(keys.range(kind), { keysOnly: true })) {
+        for (const { key } of entries) operations.push({ kind: 'delete', key });
+      }
+    }
+    return operations;
+  }
+
+  /** Deletes the records that a document's present head leads to. */
+  #deleteDocumentRecords({ keys }: StagedDatabase, headKey: Uint8Array): StoreOperation[] {
+    const bytes = this.#context.store.get(headKey);
+    if (bytes === undefined) return [];
+    const { graph, id, sequence, winner } = decodeDocumentHead(documentIdOfKey(headKey), bytes);
+    const bodies = graph.nodes.filter(({ stored, revision }) => stored && revision !== winner);
+    return [
+      keys.ofNumber(databaseKeyKinds.sequence, sequence),
+      keys.ofNumber(databaseKeyKinds.conflict, sequence),
+      keys.ofNumber(databaseKeyKinds.contested, sequence),
+      ...bodies.map(({ revision }) => keys.body(id, revision)),
+    ].map((key) => ({ kind: 'delete', key }));
+  }
+}

@@ -1,0 +1,153 @@
+/**
+ * The copy of one database within a stream: how far it is, and what it needs next.
+ *
+ *     the source's feed   ───────┬─────────────┬─────────────┬─────────────┤
+ *                              saved       committed      received        end
+ *                                              └── batches ──┘
+ *
+ * 1. The batches follow `committed` and each other without a gap, or begin at the start of the feed.
+ * 2. `committed` moves only over a batch that is committed here, so the replica has everything up to it.
+ */
+
+import { assert } from '../../errors/errors.ts';
+import type { FeedPosition } from '../../replication/feed-position.ts';
+import type { ReplicatedRevisionCounts } from '../../replication/stream-progress.ts';
+import type {
+  ChangeBatchKind,
+  ChangeFeedBatch,
+  DatabaseFeedUpdate,
+  LeaderStreamCheckpoint,
+  SourceFeedCursor,
+} from './stream-model.ts';
+
+export interface BufferedChangeBatch<Rows> {
+  readonly batch: ChangeFeedBatch<Rows>;
+  readonly kind: ChangeBatchKind;
+}
+
+export const zeroRevisionCounts: ReplicatedRevisionCounts = { checked: 0, missing: 0, written: 0, passedOver: 0 };
+
+export class DatabaseCopyState<Rows> {
+  readonly database: string;
+  saved: SourceFeedCursor | undefined;
+  committed: SourceFeedCursor | undefined;
+  /** The first one is being written. */
+  batches: readonly BufferedChangeBatch<Rows>[] = [];
+  tally: ReplicatedRevisionCounts;
+  /** The task that reads the next batch. */
+  reading: number | undefined;
+  /** The source may have changes after `received`. */
+  mustRead = false;
+  /** Whether most revisions of the last batch were missing here. */
+  wantsBodies = true;
+  error: string | undefined;
+  behindSince: number | undefined;
+  /** The last news, until it is compared with `received`. */
+  #update: DatabaseFeedUpdate<Rows> | undefined;
+  /** The end of the source's feed, as last heard. */
+  #end: FeedPosition | undefined;
+  #pendingAfterReceived = 0;
+
+  constructor(database: string, { passedOver, reach: cursor }: LeaderStreamCheckpoint) {
+    this.database = database;
+    this.saved = cursor;
+    this.committed = cursor;
+    this.tally = passedOver === 0 ? zeroRevisionCounts : { ...zeroRevisionCounts, passedOver };
+  }
+
+  get received(): SourceFeedCursor | undefined {
+    return this.batches.at(-1)?.batch.reach ?? this.committed;
+  }
+
+  get isBehind(): boolean {
+    return this.mustRead || this.reading !== undefined || this.batches.length > 0;
+  }
+
+  /** Whether the last batch was cut off at its size, and came without a fault. */
+  get isFarBehind(): boolean {
+    return this.#pendingAfterReceived > 0 && this.error === undefined;
+  }
+
+  /** Whether `committed` is a place in the feed that the source has now. */
+  get isConfirmed(): boolean {
+    return this.#end !== undefined && this.committed !== undefined && areComparable(this.committed.end, this.#end);
+  }
+
+  get pending(): number {
+    if (!this.isBehind || this.#end === undefined) return 0;
+    const known = this.received?.end;
+    const unread = this.#end.place - (known?.incarnation === this.#end.incarnation ? known.place : 0);
+    const buffered = this.batches.reduce((sum, { batch }) => sum + batch.rowCount, 0);
+    return buffered + this.#pendingAfterReceived + Math.max(0, unread);
+  }
+
+  receiveUpdate(update: DatabaseFeedUpdate<Rows>): void {
+    this.#update = update;
+    this.#end = update.end;
+  }
+
+  /**
+   * Compares the last news with the changes that were received. Returns its batch if that continues them (invariant 1). News waits
+   * while a batch is being read, because that batch may be older than the news.
+   */
+  takeUpdateBatch(): ChangeFeedBatch<Rows> | undefined {
+    if (this.#update === undefined || this.reading !== undefined) return undefined;
+    const { batch, end } = this.#update;
+    this.#update = undefined;
+    if (isAtEnd(this.received, end)) return undefined;
+    this.mustRead = true;
+    return batch !== undefined && continues(batch, this.received) ? batch : undefined;
+  }
+
+  receive(buffered: BufferedChangeBatch<Rows>): void {
+    const { after, pending, reach: cursor } = buffered.batch;
+    assert(after <= (this.received?.place ?? 0), 'batches leave no gap (1)');
+    this.batches = [...this.batches, buffered];
+    this.mustRead = cursor.place < cursor.end.place;
+    this.#end = this.#update?.end ?? cursor.end;
+    this.#pendingAfterReceived = pending;
+  }
+
+  /** The first batch is committed here. */
+  commit({ checked, missing, passedOver, written }: ReplicatedRevisionCounts): void {
+    const [first, ...rest] = this.batches;
+    assert(first !== undefined, 'only a received batch is written (2)');
+    const before = this.tally;
+    this.batches = rest;
+    this.committed = first.batch.reach;
+    if (checked > 0) this.wantsBodies = 2 * missing >= checked;
+    this.tally = {
+      checked: before.checked + checked,
+      missing: before.missing + missing,
+      written: before.written + written,
+      // A feed that is read from its start offers all revisions again.
+      passedOver: (first.batch.after === 0 ? 0 : before.passedOver) + passedOver,
+    };
+  }
+
+  /** Goes back to `committed`. */
+  abandon(): void {
+    for (const { batch } of this.batches) this.#pendingAfterReceived += batch.rowCount;
+    this.batches = [];
+    this.reading = undefined;
+  }
+}
+
+function isAtEnd(cursor: SourceFeedCursor | undefined, end: FeedPosition): boolean {
+  if (cursor === undefined) return end.place === 0;
+  return areComparable(cursor.end, end) && cursor.place === end.place && cursor.end.place === end.place;
+}
+
+function continues(
+  { after, reach: cursor }: ChangeFeedBatch<unknown>,
+  received: SourceFeedCursor | undefined,
+): boolean {
+  if (received === undefined || received.place === 0) return after === 0;
+  const isLater = areComparable(received.end, cursor.end) && received.end.place <= cursor.end.place;
+  return isLater && after <= received.place && received.place < cursor.place;
+}
+
+/** Only the source can compare places of different chapters. */
+function areComparable(one: FeedPosition, other: FeedPosition): boolean {
+  return one.incarnation === other.incarnation && one.chapter === other.chapter && one.logChapter === other.logChapter;
+}

@@ -1,0 +1,92 @@
+/**
+ * Keeps the nodes of a cluster equal: each node has a link to each peer that regions/region-link-planner.ts names, and copies all
+ * multi-leader databases over it.
+ *
+ * A revision that arrives a second time is known, and goes no further. The nodes of a region count as one: its leader copies, and
+ * others copy from one of its nodes.
+ */
+
+import type { StreamedDatabaseStatus } from '../../replicator/job-views.ts';
+import { ReplicationLink, type ReplicationLinkContext } from './replication-link.ts';
+import type { DatabasePullProgress, ReplicationPeer } from './replication-peer.ts';
+import type { PeerRemovalBlocker } from './skipped-document-recheck.ts';
+
+export interface ReplicationLinksContext extends Omit<ReplicationLinkContext, 'heardElsewhere' | 'into' | 'peer'> {
+  readonly self: string;
+  /** The other nodes of the cluster, with the groups of their regions as far as those are known. */
+  readonly others: () => ReadonlyMap<string, { readonly group: string | undefined } | undefined>;
+}
+
+interface LinkTargets {
+  readonly peers: readonly ReplicationPeer[];
+  /** The region whose leader this node is; undefined: this node copies for itself. */
+  readonly into: string | undefined;
+}
+
+export class ReplicationLinks {
+  readonly #context: ReplicationLinksContext;
+  /** By the JSON of their two ends. */
+  readonly #links = new Map<string, ReplicationLink>();
+  #targets: LinkTargets = { peers: [], into: undefined };
+  #isClosed = false;
+
+  constructor(context: ReplicationLinksContext) {
+    this.#context = context;
+  }
+
+  /** Copies from these peers and from no others. */
+  follow(targets: LinkTargets): void {
+    if (this.#isClosed) return;
+    this.#targets = targets;
+    const { into, peers } = targets;
+    const wanted = new Map(peers.map((peer) => [JSON.stringify([peer, into]), peer]));
+    for (const [key, link] of this.#links) {
+      if (wanted.has(key)) continue;
+      link.close();
+      this.#links.delete(key);
+    }
+    for (const [key, peer] of wanted) {
+      if (this.#links.has(key)) continue;
+      const heardElsewhere = () => this.#nodesReachedOtherwise(peer);
+      this.#links.set(key, new ReplicationLink({ ...this.#context, peer, into, heardElsewhere }));
+    }
+  }
+
+  /** The progress of every database. @param name that of a region, or of a node without one */
+  pulledFrom(name: string): readonly DatabasePullProgress[] {
+    const replicas = [...this.#context.copied.replicas];
+    return this.#linksNamed(name).flatMap((link) =>
+      replicas.map(([identity, replica]) => link.pullProgress(identity, replica.name)),
+    );
+  }
+
+  /** See skipped-document-recheck.ts. Undefined: no link with this name lacks a revision of the database that it passed over. */
+  recheckSkipped(name: string, database: string): PeerRemovalBlocker | undefined {
+    const results = this.#linksNamed(name).map((link) => link.recheck.check(database));
+    return results.find((result) => result !== undefined);
+  }
+
+  streamedDatabases(): readonly StreamedDatabaseStatus[] {
+    return [...this.#links.values()].flatMap((link) => link.streamedDatabases());
+  }
+
+  close(): void {
+    this.follow({ peers: [], into: undefined });
+    this.#isClosed = true;
+  }
+
+  /** While a region forms, two groups may have its name. */
+  #linksNamed(name: string): readonly ReplicationLink[] {
+    return [...this.#links.values()].filter((link) => link.name === name);
+  }
+
+  /** The nodes of this region, and those of the regions to which other links lead. */
+  #nodesReachedOtherwise(peer: ReplicationPeer): readonly string[] {
+    const { others, self } = this.#context;
+    const { into, peers } = this.#targets;
+    const otherPeers = peers.filter(({ name }) => name !== peer.name);
+    const reached = [into, ...otherPeers.map(({ name, region }) => region?.group ?? name)];
+    const nodes = [...others()].filter(([name, status]) => reached.includes(status?.group ?? name));
+    return [self, ...nodes.map(([name]) => name)];
+  }
+}

@@ -1,0 +1,95 @@
+/**
+ * Checks, before a peer leaves the cluster, whether this node now has the documents of that peer that it once skipped.
+ *
+ * The link to a peer skips a document that cannot be read there or written here (document-retries.ts), and does not return to
+ * it. In the meantime the document may have arrived from another node, or the hindrance may be gone. So everything is
+ * compared once more from the beginning, and missing documents are fetched. Documents that are still missing after that
+ * would be lost with the peer.
+ */
+
+import type { Database } from '../../database/database.ts';
+import type { SkippedRevision } from '../../replicator/replication-endpoint.ts';
+import type { LeaderReplicationStream, LeaderStreamContext } from '../stream/leader-stream.ts';
+
+const listedMax = 3;
+
+/** The reason why the peer cannot leave yet: documents are missing, or may be. */
+export interface PeerRemovalBlocker {
+  /** Continues a sentence that begins with the name of this node. */
+  readonly text: string;
+  /** Whether documents cannot be fetched, as opposed to being checked still. */
+  readonly isMissing: boolean;
+}
+
+interface Recheck {
+  /** The number of revisions that the stream had skipped when the check began. */
+  readonly passedOver: number;
+  /** The first revisions that the check has skipped too, and the number of all. */
+  readonly listed: SkippedRevision[];
+  missing: number;
+  pending?: number;
+  end?: { readonly failure: string | undefined };
+}
+
+export class SkippedDocumentRecheck {
+  readonly #stream: Pick<LeaderReplicationStream, 'compareAgain' | 'progress'>;
+  readonly #context: Pick<LeaderStreamContext, 'copied' | 'onDefect'>;
+  readonly #rechecks = new WeakMap<Database, Recheck>();
+
+  constructor(
+    stream: Pick<LeaderReplicationStream, 'compareAgain' | 'progress'>,
+    context: Pick<LeaderStreamContext, 'copied' | 'onDefect'>,
+  ) {
+    this.#stream = stream;
+    this.#context = context;
+  }
+
+  /**
+   * Starts a check, or returns its result; undefined when nothing is missing. The result of a finished check is given
+   * only once: the next call checks again, because the operator may have removed the cause.
+   */
+  check(database: string): PeerRemovalBlocker | undefined {
+    const { copied } = this.#context;
+    const identity = copied.identityOf(database);
+    const passedOver = identity === undefined ? 0 : this.#stream.progress(identity).tally.passedOver;
+    if (identity === undefined || passedOver === 0) return undefined;
+    const replica = copied.replicas.get(identity)!;
+    const known = this.#rechecks.get(replica);
+    const isOver = known?.end !== undefined && known.passedOver !== passedOver;
+    const recheck = known === undefined || isOver ? this.#begin(identity, passedOver) : known;
+    this.#rechecks.set(replica, recheck);
+    const blocker = blockerOf(recheck, database);
+    if (recheck.end !== undefined && blocker !== undefined) this.#rechecks.delete(replica);
+    return blocker;
+  }
+
+  #begin(identity: string, passedOver: number): Recheck {
+    const recheck: Recheck = { passedOver, listed: [], missing: 0 };
+    const comparison = this.#stream.compareAgain(identity, {
+      onPending: (pending) => {
+        recheck.pending = pending;
+      },
+      onRefused: (refusal) => {
+        recheck.missing += 1;
+        if (recheck.listed.length < listedMax) recheck.listed.push(refusal);
+      },
+    });
+    comparison.then((failure) => {
+      recheck.end = { failure };
+    }, this.#context.onDefect);
+    return recheck;
+  }
+}
+
+function blockerOf({ end, missing, pending, listed }: Recheck, database: string): PeerRemovalBlocker | undefined {
+  const what = `documents of ${database} that it had passed over`;
+  if (end === undefined) {
+    const toGo = pending === undefined ? '' : `, ${pending} changes to go`;
+    return { text: `looks again for ${what}${toGo}`, isMissing: false };
+  }
+  if (end.failure !== undefined) return { text: `could not look again for ${what}: ${end.failure}`, isMissing: false };
+  if (missing === 0) return undefined;
+  const named = listed.map(({ id, reason }) => `${JSON.stringify(id)} (${reason})`);
+  const more = missing > listed.length ? `, and ${missing - listed.length} more` : '';
+  return { text: `lacks ${named.join(', ')}${more} of ${database}`, isMissing: true };
+}

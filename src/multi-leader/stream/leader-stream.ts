@@ -1,0 +1,190 @@
+/** Drives the stream from one peer. The pure reader (core/stream-reader.ts) decides, and this file asks, writes and waits. */
+
+import { setMaxListeners } from 'node:events';
+import type { Database } from '../../database/database.ts';
+import { assert, TercetError } from '../../errors/errors.ts';
+import { PeerRequestError } from '../../peers/peer-link.ts';
+import type { PeerTransport } from '../../peers/peer-transport.ts';
+import type { DatabaseCopyProgress, ReplicatedRevisionCounts } from '../../replication/stream-progress.ts';
+import { classifyReplicationError, type SkippedRevision } from '../../replicator/replication-endpoint.ts';
+import type { Clock } from '../../runtime/ports.ts';
+import {
+  defaultLeaderStreamPacing,
+  type FeedUpdatesRequest,
+  type LeaderStreamEffect,
+  type LeaderStreamEvent,
+  type LeaderStreamTimer,
+} from '../core/stream-model.ts';
+import { LeaderStreamReader } from '../core/stream-reader.ts';
+import { readLeaderStreamCheckpoint, writeLeaderStreamCheckpoint } from './checkpoints.ts';
+import type { EncodedChangeRows } from './codec.ts';
+import type { MultiLeaderReplicaRegistry } from './replica-registry.ts';
+import { LeaderStreamClient } from './stream-client.ts';
+import { type ChangeBatchWriteOptions, writeChangeBatch } from './write-changes.ts';
+
+export interface LeaderStreamContext {
+  readonly peer: string;
+  readonly copied: MultiLeaderReplicaRegistry;
+  readonly transport: Pick<PeerTransport, 'request' | 'reportMalformed' | 'linkState'>;
+  readonly clock: Clock;
+  readonly checkpointIdOf: (replica: Database) => string;
+  /** The nodes whose writes come here on another way than through this peer. */
+  readonly heardElsewhere: () => readonly string[];
+  /** Called for every revision that is passed over. */
+  readonly onRefused: (replica: Database, refusal: SkippedRevision) => void;
+  readonly onDefect: (error: unknown) => void;
+}
+
+export interface FullComparisonCallbacks extends Pick<ChangeBatchWriteOptions, 'onRefused'> {
+  /** Called after each batch with the number of changes that are still to compare. */
+  readonly onPending: (changes: number) => void;
+}
+
+type Event = LeaderStreamEvent<EncodedChangeRows>;
+type Task = Extract<LeaderStreamEffect<EncodedChangeRows>, { readonly task: number }>;
+
+export class LeaderReplicationStream {
+  readonly #context: LeaderStreamContext;
+  readonly #reader: LeaderStreamReader<EncodedChangeRows>;
+  readonly #source: LeaderStreamClient;
+  readonly #closing = new AbortController();
+  readonly #timers = new Map<LeaderStreamTimer, () => void>();
+  readonly #stopListening: () => void;
+
+  constructor(context: LeaderStreamContext) {
+    this.#context = context;
+    const { checkpointIdOf, clock, copied, peer, transport } = context;
+    const checkpointOf = (identity: string) => {
+      const replica = copied.replicas.get(identity);
+      return replica && readLeaderStreamCheckpoint(replica, checkpointIdOf(replica));
+    };
+    // Each batch that pauses between two tries listens.
+    setMaxListeners(0, this.#closing.signal);
+    this.#reader = new LeaderStreamReader({ pace: defaultLeaderStreamPacing, checkpointOf }, clock.monotonic());
+    this.#source = new LeaderStreamClient(transport, peer, this.#closing.signal);
+    this.#stopListening = copied.onChange((database, change) => {
+      if (change === 'replaced') this.#dispatch({ kind: 'replaced', database });
+    });
+    this.#dispatch({ kind: 'start' });
+  }
+
+  progress(identity: string): DatabaseCopyProgress {
+    return this.#reader.progress(identity, this.#context.clock.monotonic());
+  }
+
+  isIncomplete(identity: string): boolean {
+    return this.#reader.isIncomplete(identity);
+  }
+
+  /**
+   * Compares a database once more from the start of the peer's feed, and copies missing revisions. The stream goes on beside that,
+   * and keeps its checkpoint. Resolves with the reason if the comparison does not reach the end of the feed.
+   */
+  async compareAgain(database: string, callbacks: FullComparisonCallbacks): Promise<string | undefined> {
+    const replica = this.#replica(database);
+    try {
+      for await (const batch of this.#source.feed(database)) {
+        await this.#write({ batch, database, replica, onRefused: callbacks.onRefused });
+        if (batch.pending === 0) return undefined;
+        callbacks.onPending(batch.pending);
+      }
+      return 'the database was deleted there';
+    } catch (error) {
+      return this.#closing.signal.aborted ? 'it was stopped' : this.#reasonOf(error);
+    }
+  }
+
+  /** Work that has begun ends at its next step. The next stream goes on from the checkpoints. */
+  close(): void {
+    this.#closing.abort();
+    this.#stopListening();
+    for (const cancel of this.#timers.values()) cancel();
+  }
+
+  #dispatch(event: Event): void {
+    if (this.#closing.signal.aborted) return;
+    for (const effect of this.#reader.step(event, this.#context.clock.monotonic())) this.#perform(effect);
+  }
+
+  #perform(effect: LeaderStreamEffect<EncodedChangeRows>): void {
+    const { clock, onDefect } = this.#context;
+    switch (effect.kind) {
+      case 'wake': {
+        const wake = () => this.#dispatch({ kind: 'woken', timer: effect.timer });
+        this.#timers.set(effect.timer, clock.after(effect.delayMs, wake));
+        return;
+      }
+      case 'reached':
+        this.#replica(effect.database)
+          .feed.hasCaughtUpWith(effect.sequence, effect.entry)
+          .catch((error: unknown) => {
+            // Without this note a roaming client only sees some changes again.
+            if (!(error instanceof TercetError)) onDefect(error);
+          });
+        return;
+      case 'ask':
+        this.#dispatchWhenDone(this.#requestUpdates(effect.request), (reason) => ({ kind: 'no_news', reason }));
+        return;
+      default:
+        this.#dispatchWhenDone(this.#execute(effect), (reason) => ({ kind: 'failed', task: effect.task, reason }));
+    }
+  }
+
+  #dispatchWhenDone(work: Promise<Event>, failed: (reason: string) => Event): void {
+    work
+      .then(
+        (event) => this.#dispatch(event),
+        (error: unknown) => {
+          if (!this.#closing.signal.aborted) this.#dispatch(failed(this.#reasonOf(error)));
+        },
+      )
+      .catch(this.#context.onDefect);
+  }
+
+  async #requestUpdates(request: FeedUpdatesRequest): Promise<Event> {
+    const heardElsewhere = this.#context.heardElsewhere();
+    return { kind: 'news', news: await this.#source.updates({ ...request, heardElsewhere }) };
+  }
+
+  async #execute(effect: Task): Promise<Event> {
+    const { checkpointIdOf, onRefused } = this.#context;
+    const { task } = effect;
+    if (effect.kind === 'read') return { kind: 'read', task, batch: await this.#source.batch(effect.request) };
+    const replica = this.#replica(effect.database);
+    if (effect.kind === 'save') {
+      await writeLeaderStreamCheckpoint(replica, checkpointIdOf(replica), effect.checkpoint);
+      return { kind: 'saved', task };
+    }
+    const { batch, database } = effect;
+    const tally = await this.#write({
+      batch,
+      database,
+      replica,
+      onRefused: (refusal) => onRefused(replica, refusal),
+    });
+    return { kind: 'written', task, tally };
+  }
+
+  #write(work: Omit<ChangeBatchWriteOptions, 'clock' | 'signal' | 'source'>): Promise<ReplicatedRevisionCounts> {
+    const { clock } = this.#context;
+    return writeChangeBatch({ source: this.#source, clock, signal: this.#closing.signal, ...work });
+  }
+
+  #replica(identity: string): Database {
+    const replica = this.#context.copied.replicas.get(identity);
+    assert(replica !== undefined, 'the reader has work only for replicas that are here');
+    return replica;
+  }
+
+  #reasonOf(error: unknown): string {
+    const { onDefect, peer, transport } = this.#context;
+    if (error instanceof PeerRequestError) {
+      const link = transport.linkState(peer);
+      if (link.kind === 'up') return error.message;
+      return `${peer} cannot be reached${link.kind === 'down' ? `: ${link.reason}` : ''}`;
+    }
+    const { isDefect, reason } = classifyReplicationError(error);
+    if (isDefect) onDefect(error);
+    return reason;
+  }
+}

@@ -1,0 +1,117 @@
+/** The source of a stream as its reader sees it: asks another node the questions of codec.ts. */
+
+import type { BlobReference } from '../../database/model.ts';
+import type { FullRevision } from '../../database/reading/full-revisions.ts';
+import { type PeerRequester, requestPeer, type TypedPeerRequest } from '../../peers/typed-requests.ts';
+import { AttachmentReadError, type SkippedRevision } from '../../replicator/replication-endpoint.ts';
+import { Semaphore } from '../../runtime/semaphore.ts';
+import type { ChangeFeedBatch, FeedUpdatesResponse, SourceFeedCursor } from '../core/stream-model.ts';
+import {
+  decodeLeafRevisions,
+  type EncodedChangeRows,
+  fetchResponseBytesMax,
+  type LeaderStreamRequests,
+  type LeaderStreamResponse,
+  leaderStreamMessages,
+} from './codec.ts';
+
+/** The answers with revisions, and those with contents, that may be on their way for all databases together. */
+const fetchedAtOnce = 8;
+const leavesPerRequestMax = 1_000;
+
+/** Every method rejects with PeerRequestError when the peer does not answer or refuses. */
+export class LeaderStreamClient {
+  readonly #transport: PeerRequester;
+  readonly #peer: string;
+  readonly #signal: AbortSignal;
+  readonly #timeoutMs: number | undefined;
+  readonly #revisionsSemaphore = new Semaphore(fetchedAtOnce * fetchResponseBytesMax);
+  readonly #contentsSemaphore = new Semaphore(fetchedAtOnce * fetchResponseBytesMax);
+
+  constructor(transport: PeerRequester, peer: string, signal: AbortSignal, timeoutMs?: number) {
+    this.#transport = transport;
+    this.#peer = peer;
+    this.#signal = signal;
+    this.#timeoutMs = timeoutMs;
+  }
+
+  async updates(request: LeaderStreamRequests['streamUpdates']): Promise<FeedUpdatesResponse<EncodedChangeRows>> {
+    const { json, parts } = await this.#request(leaderStreamMessages.streamUpdates, request);
+    const left = [...parts];
+    const databases = json.databases.map(({ batch, database, end }) => ({
+      database,
+      end,
+      batch: batch && { ...batch, rows: left.splice(0, batch.rows) },
+    }));
+    return { ...json, databases };
+  }
+
+  async batch(request: LeaderStreamRequests['streamBatch']): Promise<ChangeFeedBatch<EncodedChangeRows> | undefined> {
+    const { json, parts } = await this.#request(leaderStreamMessages.streamBatch, request);
+    return json.batch && { ...json.batch, rows: parts };
+  }
+
+  /**
+   * Names the leaves of a database from the start of its feed to the end: at least those of `ids`, or all. The last batch has no
+   * pending changes, unless the peer does not have the database.
+   */
+  async *feed(database: string, ids?: readonly string[]): AsyncIterable<ChangeFeedBatch<EncodedChangeRows>> {
+    for (let since: SourceFeedCursor | undefined; ; ) {
+      const batch = await this.batch({ database, ids, since, size: 'long', wantsBodies: false });
+      if (batch === undefined) return;
+      yield batch;
+      if (batch.pending === 0) return;
+      since = batch.reach;
+    }
+  }
+
+  async *revisions(
+    request: LeaderStreamRequests['streamRevisions'],
+  ): AsyncIterable<{ readonly revisions: readonly FullRevision[]; readonly failed: readonly SkippedRevision[] }> {
+    for (let at = 0; at < request.leaves.length; ) {
+      const leaves = request.leaves.slice(at, at + leavesPerRequestMax);
+      const { json, parts } = await fetchWithPermit(this.#revisionsSemaphore, fetchResponseBytesMax, () =>
+        this.#request(leaderStreamMessages.streamRevisions, { ...request, leaves }),
+      );
+      at += json.answered;
+      yield { revisions: parts.flatMap((part) => decodeLeafRevisions(part).carried), failed: json.failed };
+    }
+  }
+
+  /** Asks for several pieces at once, because each costs a round trip. @throws AttachmentReadError */
+  async *content(database: string, { blob, length }: BlobReference): AsyncIterable<Uint8Array> {
+    const inFlight: Promise<LeaderStreamResponse<'streamContent'>>[] = [];
+    for (let start = 0; start < length || inFlight.length > 0; ) {
+      for (; start < length && inFlight.length < fetchedAtOnce / 2; start += fetchResponseBytesMax) {
+        const bytes = Math.min(fetchResponseBytesMax, length - start);
+        const request = { database, blob, start };
+        const chunk = fetchWithPermit(this.#contentsSemaphore, bytes, () =>
+          this.#request(leaderStreamMessages.streamContent, request),
+        );
+        // The first piece that fails ends the content with its error. Later ones are then never awaited.
+        chunk.catch(() => undefined);
+        inFlight.push(chunk);
+      }
+      const { json, parts } = await inFlight.shift()!;
+      if (json.fault !== undefined) throw new AttachmentReadError(json.fault);
+      yield* parts;
+    }
+  }
+
+  async #request<Request, Response>(message: TypedPeerRequest<Request, Response>, request: NoInfer<Request>) {
+    this.#signal.throwIfAborted();
+    const response = await requestPeer(this.#transport, this.#peer, message, request, this.#timeoutMs);
+    this.#signal.throwIfAborted();
+    return response;
+  }
+}
+
+async function fetchWithPermit<Fetched>(
+  semaphore: Semaphore,
+  bytes: number,
+  fetch: () => Promise<Fetched>,
+): Promise<Fetched> {
+  // Tiny contents count as larger ones, because the transport limits the number of open requests.
+  const release = await semaphore.acquire(Math.max(bytes, fetchResponseBytesMax / 16));
+  return fetch().finally(release);
+}

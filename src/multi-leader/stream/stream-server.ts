@@ -1,0 +1,181 @@
+/** Answers the leaders that copy from this node. It keeps nothing about them but their open questions. */
+
+import { setImmediate as nextTick } from 'node:timers/promises';
+import type { Database } from '../../database/database.ts';
+import type { PeerInbox } from '../../peers/inbox.ts';
+import { PeerRefusal, toPeerRefusal } from '../../peers/peer-acceptor.ts';
+import type { TypedPeerRequest } from '../../peers/typed-requests.ts';
+import type { LifecycleComponent } from '../../runtime/lifecycle.ts';
+import type { Clock, RandomSource } from '../../runtime/ports.ts';
+import { TimerGroup } from '../../runtime/timer-group.ts';
+import { ChangedDatabaseList } from '../core/changed-database-list.ts';
+import type { DatabaseFeedUpdate } from '../core/stream-model.ts';
+import { type LeaderStreamRequests, type LeaderStreamResponse, leaderStreamMessages } from './codec.ts';
+import {
+  type ChangeBatchReadOptions,
+  type EncodedChangeBatch,
+  feedContainsPosition,
+  feedEndPositionOf,
+  readAttachmentChunk,
+  readChangeBatch,
+  readRequestedRevisions,
+} from './read-changes.ts';
+import type { MultiLeaderReplicaRegistry } from './replica-registry.ts';
+
+const waitMsMax = 10_000;
+const databasesPerUpdateMax = 256;
+/** The reader asks for the changes of a database that has more. */
+const carriedRowsMax = 256;
+/** News and short batches are small enough to overtake long frames; see peers/peer-frames.ts. */
+const bytesMax = { carried: 64_000, short: 100_000, long: 4_000_000 } as const;
+
+export interface LeaderStreamServerContext {
+  readonly copied: MultiLeaderReplicaRegistry;
+  readonly inbox: Pick<PeerInbox, 'handleRequest'>;
+  readonly clock: Clock;
+  readonly random: RandomSource;
+  /** False while this node has lost the leader of its region, and so cannot tell whether it has all changes. */
+  readonly isCurrent: () => boolean;
+}
+
+export class LeaderStreamServer implements LifecycleComponent {
+  readonly #context: LeaderStreamServerContext;
+  readonly #changed: ChangedDatabaseList;
+  readonly #waiting = new TimerGroup();
+  #isClosed = false;
+
+  constructor(context: LeaderStreamServerContext) {
+    this.#context = context;
+    const { copied, random } = context;
+    this.#changed = new ChangedDatabaseList(random.hex(8));
+    for (const identity of copied.replicas.keys()) this.#recordChange(identity);
+    copied.onChange((identity, change) => {
+      if (change === 'replaced') this.#changed.forget(identity);
+      this.#recordChange(identity);
+    });
+    this.#handle(leaderStreamMessages.streamUpdates, (request, isOldest) => this.#updates(request, isOldest));
+    this.#handle(leaderStreamMessages.streamBatch, (request, isOldest) => this.#batch(request, isOldest));
+    this.#handle(leaderStreamMessages.streamRevisions, (request, isOldest) => this.#revisions(request, isOldest));
+    this.#handle(leaderStreamMessages.streamContent, ({ blob, database, start }) =>
+      readAttachmentChunk(this.#replica(database), blob, start),
+    );
+  }
+
+  close(): void {
+    this.#isClosed = true;
+    this.#waiting.fireAll();
+  }
+
+  #recordChange(identity: string): void {
+    const replica = this.#context.copied.replicas.get(identity);
+    if (replica === undefined) return;
+    this.#changed.recordChange(identity, replica.place);
+    this.#waiting.fireAll();
+  }
+
+  #handle<Request, Response>(
+    message: TypedPeerRequest<Request, Response>,
+    work: (request: Request, isOldest: boolean) => Promise<NoInfer<Response>>,
+  ): void {
+    this.#context.inbox.handleRequest(message, async (_from, request, isOldest) => {
+      try {
+        this.#throwIfClosed();
+        return await work(request, isOldest);
+      } catch (cause) {
+        // The store may close while a batch is being read.
+        this.#throwIfClosed();
+        throw toPeerRefusal(cause);
+      }
+    });
+  }
+
+  async #updates(
+    { heardElsewhere, mayWait, position: known }: LeaderStreamRequests['streamUpdates'],
+    isOldest: boolean,
+  ): Promise<LeaderStreamResponse<'streamUpdates'>> {
+    if (mayWait && !this.#changed.hasChangesSince(known)) await this.#nextChange();
+    if (!this.#context.isCurrent()) throw new PeerRefusal('its region has no leader');
+    const { databases: changed, hasMore, position } = this.#changed.since(known, databasesPerUpdateMax);
+    const databases: DatabaseFeedUpdate<number>[] = [];
+    const parts: Uint8Array[] = [];
+    let bytesLeft: number = bytesMax.carried;
+    let hasBodies = false;
+    for (const [database, after] of changed) {
+      const replica = this.#context.copied.replicas.get(database);
+      if (replica === undefined) continue;
+      const read =
+        after === undefined
+          ? undefined
+          : await lastChanges(replica, {
+              after,
+              bytesMax: bytesLeft,
+              bodiesExceptOf: heardElsewhere,
+              isOldest,
+            });
+      databases.push({ database, end: read?.batch.reach.end ?? feedEndPositionOf(replica), batch: read?.batch });
+      if (read === undefined) continue;
+      parts.push(...read.parts);
+      bytesLeft -= read.bytes;
+      hasBodies ||= read.hasBodies;
+    }
+    return { json: { position, databases, hasMore, hasBodies }, parts };
+  }
+
+  async #nextChange(): Promise<void> {
+    await this.#waiting.pause(this.#context.clock, waitMsMax);
+    // The clients of the commit get their answers first.
+    await nextTick();
+  }
+
+  async #batch(
+    { database, ids, since, size, wantsBodies }: LeaderStreamRequests['streamBatch'],
+    isOldest: boolean,
+  ): Promise<LeaderStreamResponse<'streamBatch'>> {
+    const replica = this.#context.copied.readable(database);
+    if (replica === undefined) return { json: { batch: undefined }, parts: [] };
+    const known = since !== undefined && (await feedContainsPosition(replica, since.end)) ? since.place : 0;
+    // A question for no document only asks where the feed ends.
+    const after = ids?.length === 0 ? replica.place : known;
+    const bodiesExceptOf = wantsBodies ? [] : undefined;
+    const { batch, parts } = await readChangeBatch(replica, {
+      after,
+      bytesMax: bytesMax[size],
+      bodiesExceptOf,
+      ids,
+      isOldest,
+    });
+    return { json: { batch }, parts };
+  }
+
+  async #revisions(
+    { database, end, leaves }: LeaderStreamRequests['streamRevisions'],
+    isOldest: boolean,
+  ): Promise<LeaderStreamResponse<'streamRevisions'>> {
+    const replica = this.#replica(database);
+    // The reader would take revisions that an emptied node lacks for purged ones, although the node's region has them.
+    if (!(await feedContainsPosition(replica, end)))
+      throw new PeerRefusal(`its replica of ${replica.name} was replaced`);
+    return readRequestedRevisions(replica, leaves, isOldest);
+  }
+
+  #replica(identity: string): Database {
+    const replica = this.#context.copied.readable(identity);
+    if (replica === undefined) throw new PeerRefusal('the database was deleted there');
+    return replica;
+  }
+
+  #throwIfClosed(): void {
+    if (this.#isClosed) throw new PeerRefusal('the node is closing');
+  }
+}
+
+/** The batch that goes along with news, if the changes are few. */
+async function lastChanges(
+  replica: Database,
+  options: ChangeBatchReadOptions,
+): Promise<EncodedChangeBatch | undefined> {
+  const count = replica.place - options.after;
+  if (count <= 0 || count > carriedRowsMax || options.bytesMax <= 0) return undefined;
+  // A fault of one database must not end the news of all. The reader asks for the batch by itself, and then gets the error.
+  return readChangeBatch(replica, options).catch(() => undefined);
+}

@@ -1,0 +1,149 @@
+/**
+ * Writes a batch of a stream into a replica: compares its leaves, takes those that came along, and fetches the others. Functions
+ * of design documents are not asked, because they have decided where the revisions were first written.
+ */
+
+import { limits } from '../../config/config.ts';
+import type { Database } from '../../database/database.ts';
+import type { FullRevision } from '../../database/reading/full-revisions.ts';
+import { exceedsJsonDepth } from '../../document/json/nesting.ts';
+import type { FeedPosition } from '../../replication/feed-position.ts';
+import type { ReplicatedRevisionCounts } from '../../replication/stream-progress.ts';
+import {
+  type DocumentRetryContext,
+  fetchDocumentsWithRetries,
+  writeDocumentsWithRetries,
+} from '../../replicator/document-retries.ts';
+import { writeRevisionsToReplica } from '../../replicator/local-endpoint.ts';
+import type {
+  FetchedRevisionsChunk,
+  RevisionInTransit,
+  RevisionsByDocumentId,
+  SkippedRevision,
+} from '../../replicator/replication-endpoint.ts';
+import { forEachConcurrently } from '../../runtime/bounded-concurrency.ts';
+import { runInTimeSlices } from '../../runtime/time-slices.ts';
+import type { ChangeFeedBatch } from '../core/stream-model.ts';
+import { decodeLeafRevisions, type EncodedChangeRows } from './codec.ts';
+import type { LeaderStreamClient } from './stream-client.ts';
+
+/** One part is compared while others wait for the disk or the network. */
+const partsAtOnce = 3;
+const pauses = { firstMs: 500, maxMs: 5_000 } as const;
+
+/** A database at another node. */
+export interface PeerDatabaseHandle {
+  readonly source: LeaderStreamClient;
+  /** The identity of the database. */
+  readonly database: string;
+}
+
+export interface ChangeBatchWriteOptions
+  extends PeerDatabaseHandle,
+    Pick<DocumentRetryContext, 'clock' | 'onRefused' | 'signal'> {
+  readonly replica: Database;
+  readonly batch: ChangeFeedBatch<EncodedChangeRows>;
+  /** See WriteOptions. */
+  readonly isGathered?: true;
+}
+
+/** Resolves when each revision of the batch is committed here, or was passed over. */
+export async function writeChangeBatch(options: ChangeBatchWriteOptions): Promise<ReplicatedRevisionCounts> {
+  const { batch, clock, isGathered, replica, signal } = options;
+  const counts = { checked: 0, missing: 0, written: 0, passedOver: 0 };
+  const retryContext: DocumentRetryContext = {
+    clock,
+    signal,
+    pauses,
+    source: { fetchDocuments: (wanted) => fetchRevisionsFromPeer(options, batch.reach.end, wanted) },
+    target: {
+      writeDocuments: (documents) =>
+        writeRevisionsToReplica(replica, documents, { author: undefined, isGathered, signal }),
+    },
+    onRefused: (refusal) => {
+      counts.passedOver += 1;
+      options.onRefused(refusal);
+    },
+  };
+  const write = async (documents: readonly RevisionInTransit[]) => {
+    const { written } = await writeDocumentsWithRetries(documents, retryContext);
+    counts.written += written;
+  };
+  const fetch = async (wanted: RevisionsByDocumentId) => {
+    for await (const fetched of fetchDocumentsWithRetries(wanted, retryContext)) await write(fetched.documents);
+  };
+  for (const [id, revision] of batch.functions ?? []) {
+    const wanted = new Map([[id, [revision]]]);
+    if (replica.revisionsDifference(wanted).has(id)) await fetch(wanted);
+  }
+  await forEachConcurrently(batch.rows, partsAtOnce, async (part) => {
+    signal.throwIfAborted();
+    const { all, carried, lacking } = await runInTimeSlices(`database:${replica.name}`, compareLeaves(replica, part));
+    signal.throwIfAborted();
+    for (const leaves of all.values()) counts.checked += leaves.length;
+    for (const missing of lacking.values()) counts.missing += missing.size;
+    const taken = carried.filter(({ id, revision }) => lacking.get(id)?.has(revision));
+    for (const { id } of taken) lacking.delete(id);
+    const { documents, refused } = toFetchedChunk(taken, [], options);
+    for (const refusal of refused) retryContext.onRefused(refusal);
+    await write(documents);
+    await fetch(new Map([...lacking].map(([id, missing]) => [id, [...missing]])));
+  });
+  return counts;
+}
+
+/** The leaves of a part, and those that the replica lacks. Each document is a step, because its graph may be large. */
+function* compareLeaves(replica: Database, part: EncodedChangeRows[number]) {
+  const { all, carried } = decodeLeafRevisions(part);
+  const lacking = new Map<string, ReadonlySet<string>>();
+  for (const [id, leaves] of all) {
+    const difference = replica.revisionsDifference(new Map([[id, leaves]]), { waysBack: true }).get(id);
+    if (difference !== undefined) lacking.set(id, new Set(difference.missing));
+    yield;
+  }
+  return { all, carried, lacking };
+}
+
+/** @param end that of the feed which named the revisions */
+export async function* fetchRevisionsFromPeer(
+  remote: PeerDatabaseHandle,
+  end: FeedPosition,
+  wanted: RevisionsByDocumentId,
+): AsyncIterable<FetchedRevisionsChunk> {
+  const { database, source } = remote;
+  const leaves = [...wanted].flatMap(([id, revisions]) => revisions.map((revision) => [id, revision] as const));
+  for await (const { failed, revisions } of source.revisions({ database, end, leaves }))
+    yield toFetchedChunk(revisions, failed, remote);
+}
+
+function toFetchedChunk(
+  revisions: readonly FullRevision[],
+  failed: readonly SkippedRevision[],
+  { database, source }: PeerDatabaseHandle,
+): FetchedRevisionsChunk {
+  const documents: RevisionInTransit[] = [];
+  const refused: SkippedRevision[] = [];
+  for (const {
+    attachments: stored,
+    body,
+    deleted,
+    id,
+    marks: fieldVersions,
+    parents,
+    path,
+    revision,
+    stamp,
+  } of revisions) {
+    // An operator may have raised this limit on the other node. Every replication keeps the default.
+    if (exceedsJsonDepth(body, limits.jsonDepthMax)) {
+      refused.push({ id, revision, reason: 'The JSON is nested too deeply.' });
+      continue;
+    }
+    const attachments = stored.map(({ blob, contentType, name, revpos = 1 }) => {
+      const open = () => source.content(database, blob);
+      return { name, contentType, revpos, length: blob.length, digest: blob.digest, open };
+    });
+    documents.push({ id, revision, path, deleted, body, stamp, parents, marks: fieldVersions, attachments });
+  }
+  return { documents, refused, failed };
+}

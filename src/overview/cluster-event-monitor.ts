@@ -1,0 +1,73 @@
+/** Looks at the parts of a node, and tells the event log their facts. It has no timer: other parts say when to look. */
+
+import type { PeerTransport } from '../peers/peer-transport.ts';
+import type { NodeServices, RaftGroupStatus } from '../services/node-services.ts';
+import { diskStallMsMax } from '../store/disk-stall-monitor.ts';
+import type { StoreHealth } from '../store/store.ts';
+import type { ClusterEventLog } from './cluster-event-log.ts';
+import type { ClusterEventPayload } from './core/events.ts';
+
+interface ClusterEventMonitorContext
+  extends Pick<NodeServices, 'cluster' | 'databases' | 'node' | 'region' | 'replications'> {
+  readonly events: ClusterEventLog;
+  readonly transport: Pick<PeerTransport, 'linkState'>;
+}
+
+export class ClusterEventMonitor {
+  readonly #context: ClusterEventMonitorContext;
+  /** Databases that have changed since the last look. */
+  readonly #changed = new Set<string>();
+  #members: readonly string[] = [];
+
+  constructor(context: ClusterEventMonitorContext) {
+    this.#context = context;
+    context.databases.onUpdate(({ name }) => this.#changed.add(name));
+  }
+
+  readonly poll = (): void => {
+    const { cluster, databases, events, node, region, transport } = this.#context;
+    for (const { name: peer } of node.peers)
+      events.record({ kind: 'link', peer, up: transport.linkState(peer).kind === 'up' });
+    events.record({ kind: 'disk', trouble: diskFaultOf(node.storeHealth()) });
+    const [ofCluster, ofRegion] = [cluster?.status(), region?.status()];
+    if (ofCluster) events.record(roleIn(ofCluster));
+    if (ofCluster) this.#pollMembers(ofCluster);
+    if (ofRegion) events.record({ ...roleIn(ofRegion), region: node.region ?? '' });
+    for (const database of this.#changed) {
+      const open = databases.has(database) && Boolean(databases.get(database).openConflicts());
+      events.record({ kind: 'conflict', database, open });
+    }
+    this.#changed.clear();
+  };
+
+  /** Also counts failing replications. That takes time for each database, so it is done only while somebody watches. */
+  readonly pollWithReplications = (): void => {
+    const { events, replications } = this.#context;
+    this.poll();
+    events.record({ kind: 'replication', failing: replications.metrics?.().states.crashing ?? 0 });
+  };
+
+  #pollMembers({ members }: RaftGroupStatus): void {
+    // A node whose disk fails knows no members for a while.
+    if (members.length === 0) return;
+    const { events } = this.#context;
+    // The newer disk of a node comes later, and stands for it.
+    const kinds = new Map(members.map(({ kind, name }) => [name, kind]));
+    for (const member of new Set([...this.#members, ...kinds.keys()])) {
+      const fact = { kind: 'member', member, as: kinds.get(member) ?? null } as const;
+      if (this.#members.length === 0) events.remember(fact);
+      else events.record(fact);
+    }
+    this.#members = [...kinds.keys()];
+  }
+}
+
+/** A node without a majority asks for votes again and again. Those rounds change no term, and would fill the log. */
+function roleIn({ leader, role, term }: RaftGroupStatus): Extract<ClusterEventPayload, { kind: 'role' }> {
+  return { kind: 'role', role: role === 'pre_candidate' ? 'follower' : role, term, leader: leader ?? null };
+}
+
+function diskFaultOf(health: StoreHealth): string | null {
+  if (health.kind === 'read_only') return health.cause;
+  return (health.silentMs ?? 0) < diskStallMsMax ? null : 'disk_silent';
+}

@@ -1,0 +1,202 @@
+/** The words of health-summary.ts in English. */
+
+import type { HealthProblemCause } from './health-findings.ts';
+
+interface MessageValues {
+  readonly nodes: string;
+  readonly isOne: boolean;
+  readonly other: string;
+  readonly since: string;
+  readonly databases: string;
+  /** The name for a command, where there is one database. */
+  readonly only: string | undefined;
+}
+
+export type HealthMessages = typeof englishHealthMessages;
+
+const has = ({ isOne, nodes }: MessageValues) => `${nodes} ${isOne ? 'has' : 'have'}`;
+const is = ({ isOne, nodes }: MessageValues) => `${nodes} ${isOne ? 'is' : 'are'}`;
+const force = (node: string) =>
+  `\`tercet promote ${node} --force --dry-run\` says what the cluster may lose without them.`;
+const replacing = (only: string | undefined) =>
+  `\`tercet restore FILE --database ${only ?? 'NAME'} --replace\`${only === undefined ? ' for each database' : ''}`;
+const election = 'An election takes seconds. If it lasts, check the load and the network.';
+
+const causes: Readonly<Record<HealthProblemCause, (values: MessageValues) => readonly [what: string, action: string]>> =
+  {
+    removed: ({ nodes }) => [`${nodes} was removed from the cluster.`, 'Stop the node, or add it again at a member.'],
+    split: (values) => [
+      `${is(values)} in another cluster than ${values.other}.`,
+      'Keep the data of one side: copy the rest to it, and start the other side with empty directories.',
+    ],
+    notAdded: ({ nodes, other }) => [
+      `${nodes} is no member yet.`,
+      `Unless the members have it in \`--peers\`, run \`tercet node add ${nodes}=${other}\` at one of them.`,
+    ],
+    refused: ({ nodes, other }) => [`The link to ${nodes} is refused.`, other],
+    refusedElsewhere: ({ nodes, other }) => [`The link between two nodes (${nodes}) is refused.`, other],
+    diskFull: ({ nodes }) => [`The disk is full on ${nodes}.`, 'Make room: writing resumes without a restart.'],
+    diskSilent: ({ nodes }) => [
+      `The disk does not answer on ${nodes}.`,
+      'Reconnect the disk: writing resumes without a restart.',
+    ],
+    diskFailed: ({ nodes }) => [
+      `The disk fails on ${nodes}.`,
+      "The node's log has the system's reason. Repair or replace the disk.",
+    ],
+    openFiles: (values) => [`${has(values)} too many open files.`, 'Raise `ulimit -n`, or `LimitNOFILE`.'],
+    late: (values) => [`${has(values)} not answered in time.`, 'If that lasts, check the load and the network.'],
+    founding: (values) => [
+      `${values.other} has no data yet, and waits for ${values.nodes}.`,
+      `Start ${values.nodes}: a cluster is founded once all nodes of \`--peers\` answer.`,
+    ],
+    onlyWitnesses: ({ nodes }) => [
+      'Only witnesses answer, and they keep no documents.',
+      `Bring back ${nodes}. If all disks are lost, found a new cluster and restore a backup.`,
+    ],
+    minority: (values) => [
+      `No majority in reach: ${has(values)} not answered since ${values.since}.`,
+      `Start ${values.nodes}, or check the network and \`--peers\`: the other side of a broken link may have a leader. If they are gone for good, ${force(values.other)}`,
+    ],
+    lostVotes: (values) => [
+      `No majority: ${is(values)} running without the cluster's log.`,
+      `Check the data directories. If the disks are lost, ${force(values.other)}`,
+    ],
+    cut: ({ nodes, other }) => [
+      `${other} does not reach ${nodes}, though others do.`,
+      'Check the network between them, and the addresses in `--peers`.',
+    ],
+    notAppointed: ({ other }) => [
+      'No leader answers, and leaders are appointed here.',
+      `Appoint one: \`tercet promote ${other}\`.`,
+    ],
+    leaderSilent: ({ nodes }) => [`${nodes}, the last leader, does not answer.`, election],
+    electing: () => ['No leader answers.', election],
+    regionMinority: (values) => [
+      `No majority in reach in region ${values.other}: ${is(values)} missing.`,
+      `Bring ${values.nodes} back, or remove nodes that are gone for good.`,
+    ],
+    regionSilent: ({ nodes, other, since }) => [
+      `Region ${other} (${nodes}) has not answered since ${since}.`,
+      `Start ${nodes}, or check the network. The region's latest writes arrive when it is back.`,
+    ],
+    silent: (values) => [
+      `${has(values)} not answered since ${values.since}.`,
+      `Start ${values.nodes}, or check the network. After a lost disk, start with an empty directory.`,
+    ],
+    regionElecting: ({ other }) => [`Region ${other} has no leader.`, 'An election takes seconds.'],
+    diskForgot: ({ nodes }) => [
+      `The disk lost confirmed writes on ${nodes}.`,
+      'The node bootstraps from the others again. Check that its disk honours fsync.',
+    ],
+    damaged: ({ nodes }) => [
+      `The disk damaged data on ${nodes}.`,
+      'Other replicas, if there are any, repair it within seconds. If it lasts, restore the documents that the log names from a backup.',
+    ],
+    certificateExpired: ({ nodes }) => [
+      `The certificate has expired on ${nodes}, so new connections fail.`,
+      'Put a new one in its place. No restart is needed.',
+    ],
+    ownerRemoved: ({ nodes }) => [
+      `A leaderless replica on ${nodes} waits for an owner that was removed.`,
+      'Add a node that takes its place.',
+    ],
+    filling: (values) => [`${is(values)} catching up.`, 'Stop no other node until that is done.'],
+    idle: (values) => [`${is(values)} not taking part in the cluster.`, "If that lasts, the node's log says why."],
+    unreachable: ({ databases, nodes, only }) => [
+      `No copy of ${databases} is in reach.`,
+      `Bring back ${nodes}, with \`tercet node add\` after a removal. If the disks are lost, run ${replacing(only)}.`,
+    ],
+    unreadable: ({ databases, nodes }) => [
+      `Too few copies of ${databases} answer.`,
+      `${nodes ? `Bring back ${nodes}, or use \`tercet node remove\` for nodes that are gone for good.` : 'Wait until the new owners have caught up.'} Until then, a read with \`?r=1\` shows one copy, which may be stale.`,
+    ],
+    lost: ({ databases, only }) => [
+      `All copies of ${databases} were lost.`,
+      `Run ${replacing(only)}. Without a backup, delete it and create it again. Both drop the writes since the loss.`,
+    ],
+    restoring: ({ databases }) => [
+      `The restore of ${databases} is not complete.`,
+      'Wait if `tercet restore` is running. Otherwise run the same restore again, or give it up with `tercet restore --abandon`.',
+    ],
+    fewCopies: ({ databases, nodes }) => [
+      `There are too few copies of ${databases}.`,
+      nodes
+        ? `The cluster adds them when all its nodes answer. Start ${nodes}, or use \`tercet node remove\` for nodes that are gone for good.`
+        : 'The cluster is adding them.',
+    ],
+    diskLow: ({ nodes }) => [`The disk is almost full on ${nodes}.`, 'Make room, or compact databases.'],
+    lagging: (values) => [`${is(values)} behind the leader.`, 'If the lag grows, check disk, load and network.'],
+    copying: ({ nodes, other }) => [
+      `${nodes} is behind in copying from ${other}.`,
+      'If the lag grows, check the network between them.',
+    ],
+    tooFewNodes: () => [
+      'A database needs more nodes than it has.',
+      'Add a node, or lower the numbers in `_replication` of that database.',
+    ],
+    replications: ({ nodes }) => [
+      `A replication fails on ${nodes}.`,
+      'The console shows the error, and so does `/_scheduler/docs`, or `/_scheduler/jobs` of that node.',
+    ],
+    certificateEnding: ({ nodes }) => [
+      `The certificate ends soon on ${nodes}.`,
+      'Put a new one in its place. No restart is needed.',
+    ],
+    choicesDiffer: ({ other }) => [
+      `The nodes choose leaders in different ways (${other}).`,
+      'Start all with the same `--leader-choice`.',
+    ],
+    detour: ({ other }) => [`Regions do not copy along their topology: ${other}.`, 'Check `--topology`.'],
+    leftBehind: (values) => [
+      `The cluster went on without ${values.nodes}.`,
+      `Start ${values.nodes} again, or remove nodes that never return.`,
+    ],
+    fewVoters: (values) => [
+      `The cluster needs each of its voters, and ${has(values)} no vote.`,
+      'Three voters survive a failure: see `tercet node promote`.',
+    ],
+    versionsDiffer: ({ other }) => [
+      `The nodes run different releases (${other}).`,
+      'Finish the upgrade, one node after the other.',
+    ],
+  };
+
+export const englishHealthMessages = {
+  causes,
+  unreached: {
+    what: 'This page reaches no node.',
+    effect: 'The state of the cluster is unknown.',
+    action: 'Check the node and your network. The page keeps trying.',
+  },
+  well: (count: number, leader: string): string =>
+    count === 1 ? `All is well: ${leader} runs alone.` : `All is well: ${count} nodes answer, and ${leader} leads.`,
+  writes: 'All databases take writes.',
+  writesAt: (nodes: string) => `All databases take writes through ${nodes}.`,
+  hasLeader: 'The cluster has a leader.',
+  twoVoters: 'The cluster needs both of its voters: add a third one, or a witness.',
+  noSpare: 'No further voter may fail.',
+  unknown: 'The next answer will show whether writes are affected.',
+  outside: (node: string) => `${node} takes no writes for the cluster.`,
+  apart: 'The two sides do not replicate.',
+  noWrites: (nodes: string) => `No write can be stored on ${nodes}.`,
+  noLeader: 'Single-leader databases take no writes or linearizable reads.',
+  noLeaderAt: (node: string) => `Single-leader databases take no writes or linearizable reads through ${node}.`,
+  multiLeaderWrites: (node: string) => `Multi-leader databases still take writes through ${node}.`,
+  noRegionLeader: (regions: string) => `Multi-leader databases have no leader in reach in ${regions}.`,
+  more: (count: number) => ` and ${count} more`,
+  noReads: (databases: string) => `Reads of ${databases} fail.`,
+  incomplete: {
+    lost: (databases: string) => `Earlier documents are missing from ${databases}.`,
+    restoring: (databases: string) =>
+      `Documents may be missing from ${databases}, and a database that the restore has created refuses its users.`,
+  },
+  singleCopy: {
+    one_copy: (databases: string, only = 'DATABASE') =>
+      `One lost disk would destroy ${databases} (n=1): \`tercet switch ${only} leaderless --set n=2\` adds a copy.`,
+    local: (databases: string, only = 'DATABASE') =>
+      `One lost disk would destroy ${databases} (on one node only): \`PUT /${only}?strategy=multi-leader\` at the leader adds copies.`,
+  },
+  unconfirmed: (database: string, more: number) =>
+    `Too few nodes are in reach to confirm writes to ${database}${more > 0 ? ` and ${more} more` : ''}.`,
+};

@@ -1,0 +1,106 @@
+/**
+ * Gathers the reports of all nodes into an overview.
+ *
+ * The overview waits only a moment for each node. A question stays open after that, and its answer serves the next overview. So a
+ * far or busy node shows with a report that is a moment old, and does not pass for a silent one.
+ */
+
+import type { PeerInbox } from '../peers/inbox.ts';
+import { json } from '../peers/json-shapes.ts';
+import { declarePeerRequest, type PeerRequester, tryRequestPeer } from '../peers/typed-requests.ts';
+import type { Clock } from '../runtime/ports.ts';
+import { awaitWithTimeout } from '../runtime/timeouts.ts';
+import type { NodeReportOptions } from '../services/monitoring.ts';
+import type { NodeServices } from '../services/node-services.ts';
+import type { ClusterEvent } from './core/events.ts';
+import type { ClusterOverview, ClusterOverviewNode, NodeHealth, NodeStatusReport } from './core/overview.ts';
+
+const waitMs = 300;
+const reportAgeMsMax = 2_500;
+
+const reportMessage = declarePeerRequest('report', {
+  request: json.objectOf<NodeReportOptions>({ limit: json.number.optional(), events: json.number.optional() }),
+  // Clients get these parts as they came. An odd figure must not hide a node from its operator.
+  response: json.objectOf<NodeStatusReport>({
+    cluster: json.partOf<NodeStatusReport['cluster']>({}),
+    health: json.partOf<NodeHealth>({}).optional(),
+    events: json.array(json.partOf<ClusterEvent>({})).optional(),
+  }),
+  // A node counts as silent once it has left a question open for so long.
+  timeoutMs: 1_200,
+});
+
+interface OverviewCollectorContext extends Pick<NodeServices, 'node' | 'region'> {
+  readonly inbox: PeerInbox;
+  readonly transport: PeerRequester;
+  readonly clock: Clock;
+  readonly own: (options: NodeReportOptions) => Promise<NodeStatusReport>;
+}
+
+/** The end of a question. */
+interface ReportOutcome {
+  readonly report: NodeStatusReport | undefined;
+  readonly limit: NodeReportOptions['limit'];
+  readonly endedAt: number;
+}
+
+export class ClusterOverviewCollector {
+  readonly #context: OverviewCollectorContext;
+  readonly #last = new Map<string, ReportOutcome>();
+
+  constructor(context: OverviewCollectorContext) {
+    this.#context = context;
+    context.inbox.handleRequest(reportMessage, (_, options) => context.own(options));
+  }
+
+  readonly overview = async (options: NodeReportOptions): Promise<ClusterOverview> => {
+    const { clock, node, own } = this.#context;
+    const report = await own(options);
+    const { nodes: members, split } = report.cluster;
+    // A node knows no members before it has joined, and while its disk fails.
+    const listed = [...(members.length > 0 ? members : node.peers), ...(split?.nodes ?? [])];
+    const urls = new Map(listed.map(({ name, url }) => [name, url]));
+    urls.delete(node.name);
+    const others = await Promise.all([...urls].map(([name, url]) => this.#peerEntry(name, url, options)));
+    const self = {
+      name: node.name,
+      url: node.url ?? null,
+      region: node.region ?? null,
+      answers: true,
+      ...report,
+    };
+    return {
+      node: node.name,
+      at: new Date(clock.now()).toISOString(),
+      nodes: [self, ...others].toSorted((left, right) => (left.name < right.name ? -1 : 1)),
+    };
+  };
+
+  async #peerEntry(name: string, url: string | null, options: NodeReportOptions): Promise<ClusterOverviewNode> {
+    const { clock, node, region, transport } = this.#context;
+    const pending = tryRequestPeer(transport, name, reportMessage, options).then((report) => {
+      const outcome = { report, limit: options.limit, endedAt: clock.monotonic() };
+      this.#last.set(name, outcome);
+      return outcome;
+    });
+    const outcome = (await awaitWithTimeout(clock, waitMs, pending)) ?? this.#recent(name, options);
+    const report = outcome?.report;
+    const known = { name, url, region: report?.cluster.region_name ?? region?.regionOf(name) ?? null };
+    if (report !== undefined) return { ...known, answers: true, ...report };
+    const silentMs = Math.round(region?.silentMs(name) ?? 0);
+    return {
+      ...known,
+      answers: false,
+      last_heard_ms: silentMs,
+      late: outcome === undefined && silentMs === 0,
+      refusal: node.peerRefusals?.().find(({ peer }) => peer === name)?.reason,
+    };
+  }
+
+  /** A report with more ack policies will do, so `tercet status` does not take the last one away from a console. */
+  #recent(name: string, { limit = Infinity }: NodeReportOptions): ReportOutcome | undefined {
+    const last = this.#last.get(name);
+    if (last === undefined || (last.limit ?? Infinity) < limit) return undefined;
+    return this.#context.clock.monotonic() - last.endedAt < reportAgeMsMax ? last : undefined;
+  }
+}

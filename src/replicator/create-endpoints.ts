@@ -1,0 +1,156 @@
+/** Makes the two ends of a replication from its request, and decides where a database of this node takes its writes. */
+
+import { isPullReplicated } from '../config/strategies.ts';
+import type { Databases } from '../database/databases.ts';
+import type { ReplicationStrategyChoice } from '../database/model.ts';
+import { defaultReplicationStrategy } from '../database/replication-default.ts';
+import { lateRevisionsHeader } from '../database/writing/late-revision.ts';
+import type { DigestFunction } from '../document/graph/revision.ts';
+import type { TlsConnectOptionsSource } from '../runtime/tls-certificates.ts';
+import type { DesignFunctionService } from '../services/design-functions.ts';
+import type { ReadinessService } from '../services/readiness.ts';
+import { ClusterCheckpointStore } from './cluster-checkpoint-store.ts';
+import type { RemoteDatabaseAddress } from './http-client.ts';
+import { HttpReplicationEndpoint } from './http-endpoint.ts';
+import { LocalReplicationEndpoint } from './local-endpoint.ts';
+import type { ReplicationCheckpointStore, ReplicationEndpoint } from './replication-endpoint.ts';
+import { endpointIdentityOf, type ReplicationEndpointSpec, type ReplicationRequest } from './replication-request.ts';
+
+export interface ReplicationEndpointsContext {
+  readonly databases: Databases;
+  readonly digest: DigestFunction;
+  readonly functions: DesignFunctionService;
+  /** The name of this node among all clusters. It is part of every replication id. */
+  readonly localIdentity: string;
+  /** Headers that prove this node to its cluster, for one request. Only requests to {@link led} databases get them. */
+  readonly peerHeaders: (request: {
+    readonly method: string;
+    readonly target: string;
+  }) => Readonly<Record<string, string>>;
+  /** The authorities whose certificates remote servers may have. Default: those of the system. */
+  readonly trust?: TlsConnectOptionsSource;
+  /** Databases that the group leads. Absent: this node writes all its databases itself. */
+  readonly led?: LeaderRoutedDatabases;
+  readonly readiness?: Pick<ReadinessService, 'admit'>;
+}
+
+export interface ReplicationEndpoints {
+  readonly source: ReplicationEndpoint;
+  readonly target: ReplicationEndpoint;
+  /** Where the checkpoints of each end are kept. */
+  readonly checkpoints: { readonly source: ReplicationCheckpointStore; readonly target: ReplicationCheckpointStore };
+  /** Resolves when this node has the whole of its own databases among the two. @throws TercetError `service_unavailable` */
+  admit?(): Promise<void>;
+  close(): void;
+}
+
+export function createReplicationEndpoints(
+  request: ReplicationRequest,
+  context: ReplicationEndpointsContext,
+): ReplicationEndpoints {
+  const source = createEndpoint(request.source, { request, context, isTarget: false });
+  const target = createEndpoint(request.target, { request, context, isTarget: true });
+  const checkpointStoreOf = (
+    spec: ReplicationEndpointSpec,
+    endpoint: ReplicationEndpoint,
+  ): ReplicationCheckpointStore =>
+    spec.kind === 'local' && request.ofCluster !== undefined
+      ? new ClusterCheckpointStore({
+          databases: context.databases,
+          name: spec.name,
+          endpoint,
+          isTarget: endpoint.identity === target.identity,
+        })
+      : endpoint;
+  return {
+    source,
+    target,
+    checkpoints: {
+      source: checkpointStoreOf(request.source, source),
+      target: checkpointStoreOf(request.target, target),
+    },
+    admit: () => admit(request, context),
+    close: () => {
+      source.close();
+      target.close();
+    },
+  };
+}
+
+async function admit(
+  { source, target }: ReplicationRequest,
+  { databases, readiness }: ReplicationEndpointsContext,
+): Promise<void> {
+  // A move into a region makes the node whole, so it cannot wait for that.
+  if (source.kind === 'local' && 'movesInto' in databases.replication(source.name)) return;
+  if (source.kind === 'local') await readiness?.admit(source.name, 'read');
+  if (target.kind === 'local') await readiness?.admit(target.name, 'write');
+}
+
+interface EndpointOptions {
+  readonly request: ReplicationRequest;
+  readonly context: ReplicationEndpointsContext;
+  readonly isTarget: boolean;
+}
+
+function createEndpoint(
+  spec: ReplicationEndpointSpec,
+  { request, context, isTarget }: EndpointOptions,
+): ReplicationEndpoint {
+  const identity = endpointIdentityOf(spec, context.localIdentity);
+  const selection = isTarget ? {} : request.selection;
+  const create = isTarget && request.createTarget;
+  const { connectionsMax, idleMs } = request;
+  const { databases, functions, led, trust } = context;
+  const overHttp = (address: RemoteDatabaseAddress) =>
+    new HttpReplicationEndpoint({ address, identity, selection, create, idleMs, connectionsMax, trust });
+  // A replication uses only the given credentials, even when the URL is that of a peer.
+  if (spec.kind === 'remote') return overHttp({ url: spec.url, headers: spec.headers });
+  const url = led?.urlOf(spec.name);
+  const { source } = request;
+  const isMove = isTarget && source.kind === 'local' && 'movesInto' in databases.replication(source.name);
+  // A single-leader database takes the documents of a replica that moves in as late writes, which displace nothing.
+  const headers: RemoteDatabaseAddress['headers'] = isMove ? { [lateRevisionsHeader]: 'true' } : {};
+  if (url !== undefined) return overHttp({ url, headers, prove: context.peerHeaders });
+  const createDatabase = create ? (led?.create ?? localDatabaseCreator(databases)) : undefined;
+  return new LocalReplicationEndpoint({ databases, functions, name: spec.name, identity, selection, createDatabase });
+}
+
+function localDatabaseCreator(databases: Databases): (name: string) => Promise<void> {
+  return async (name) => void (await databases.create(name));
+}
+
+/** Databases of this node that take their writes at the group's leader, including those that the group would create. */
+export interface LeaderRoutedDatabases {
+  /**
+   * The URL at which this node accepts requests for the database and passes them on to the leader. Undefined: this node
+   * writes, or creates, the database itself. The URL does not depend on the present leader, because that may change
+   * during a replication.
+   */
+  urlOf(name: string): string | undefined;
+  /** Creates a database like one for which a client names no strategy. @throws TercetError `file_exists` */
+  create(name: string): Promise<void>;
+}
+
+export interface LeaderRoutedDatabasesContext {
+  readonly databases: Databases;
+  readonly create: (name: string, replication: ReplicationStrategyChoice) => Promise<void>;
+  /** Undefined before this node listens, and in a cluster where no other node can lead. */
+  readonly ownUrl: () => string | undefined;
+}
+
+export function createLeaderRoutedDatabases({
+  create,
+  databases,
+  ownUrl,
+}: LeaderRoutedDatabasesContext): LeaderRoutedDatabases {
+  return {
+    create: (name) => create(name, defaultReplicationStrategy),
+    urlOf(name) {
+      const url = ownUrl();
+      const replication = databases.has(name) ? databases.replication(name) : undefined;
+      const isOwn = replication !== undefined && isPullReplicated(replication) && replication.region === undefined;
+      return isOwn || url === undefined ? undefined : `${url}/${encodeURIComponent(name)}`;
+    },
+  };
+}

@@ -1,0 +1,32 @@
+/** Opens both ends of a replication, and copies and creates nothing. So a person learns of a wrong name or password at once. */
+
+import type { Clock } from '../runtime/ports.ts';
+import { withTimeoutSignal } from '../runtime/timeouts.ts';
+import { createReplicationEndpoints, type ReplicationEndpointsContext } from './create-endpoints.ts';
+import { classifyReplicationError, type ReplicationEndpoint } from './replication-endpoint.ts';
+import type { ReplicationRequest } from './replication-request.ts';
+
+export const endpointProbeMsMax = 10_000;
+
+/** The answer of `POST /_scheduler/trial`. It has the error of each end that cannot be opened. */
+export async function probeReplicationEndpoints(
+  request: ReplicationRequest,
+  context: ReplicationEndpointsContext & { readonly clock: Clock },
+): Promise<object> {
+  const endpoints = createReplicationEndpoints({ ...request, createTarget: false }, context);
+  const faultOf = (endpoint: ReplicationEndpoint, signal: AbortSignal) =>
+    endpoint.open(signal).then(
+      () => undefined,
+      (cause: unknown) => {
+        if (signal.aborted) return { error: 'unreachable', reason: `${endpoint.displayName} does not answer` };
+        const { error, isDefect, reason } = classifyReplicationError(cause);
+        if (isDefect) throw cause;
+        return { error, reason };
+      },
+    );
+  const [source, ofTarget] = await withTimeoutSignal(context.clock, endpointProbeMsMax, (signal) =>
+    Promise.all([faultOf(endpoints.source, signal), faultOf(endpoints.target, signal)]),
+  ).finally(endpoints.close);
+  const target = request.createTarget && ofTarget?.error === 'db_not_found' ? undefined : ofTarget;
+  return { ok: source === undefined && target === undefined, source, target };
+}

@@ -1,0 +1,220 @@
+/**
+ * Fetches revisions from a remote source: by `_bulk_get`, in chunks that adapt to the size of the documents, or by one
+ * GET for each document when the source has no `_bulk_get`.
+ */
+
+import { isJsonObject } from '../document/json/json-values.ts';
+import {
+  describeErrorResponse,
+  type RemoteJsonResponse,
+  type ReplicatorHttpClient,
+  ResponseTooLargeError,
+} from './http-client.ts';
+import {
+  AttachmentReadError,
+  type FetchedRevisionsChunk,
+  isEndpointWideError,
+  isPermanentDocumentError,
+  malformedResponseError,
+  type RevisionInTransit,
+  type RevisionsByDocumentId,
+  type SkippedRevision,
+} from './replication-endpoint.ts';
+import { type OpenSourceAttachmentStream, parseFetchedRevisions } from './revision-json.ts';
+
+/** The size that one chunk should have, in bytes of documents. */
+const chunkBytesWanted = 2_000_000;
+const chunkRevisionsFirst = 200;
+const chunkRevisionsMax = 2_000;
+/** The number of GETs at the same time to a source without `_bulk_get`. */
+const getsAtOnceMax = 8;
+
+/** Statuses of sources that do not know `_bulk_get`. */
+const bulkGetUnsupportedStatuses: ReadonlySet<number> = new Set([404, 405, 400, 501]);
+
+type WantedRevision = { readonly id: string; readonly rev: string };
+
+export class HttpRevisionFetcher {
+  readonly #client: ReplicatorHttpClient;
+  #revisionsPerChunk = chunkRevisionsFirst;
+  #hasBulkGet = true;
+
+  constructor(client: ReplicatorHttpClient) {
+    this.#client = client;
+  }
+
+  async *fetch(wanted: RevisionsByDocumentId, signal: AbortSignal): AsyncIterable<FetchedRevisionsChunk> {
+    const pairs = [...wanted].flatMap(([id, revisions]) => revisions.map((rev) => ({ id, rev })));
+    let offset = 0;
+    while (offset < pairs.length) {
+      const chunk = pairs.slice(offset, offset + this.#revisionsPerChunk);
+      const fetched = await this.#fetchChunk(chunk, signal);
+      if (fetched === 'too_large') {
+        this.#revisionsPerChunk = Math.max(1, Math.floor(chunk.length / 4));
+        continue;
+      }
+      offset += chunk.length;
+      this.#revisionsPerChunk = nextChunkSize(fetched.documents, this.#revisionsPerChunk);
+      yield fetched;
+    }
+  }
+
+  async #fetchChunk(
+    chunk: readonly WantedRevision[],
+    signal: AbortSignal,
+  ): Promise<FetchedRevisionsChunk | 'too_large'> {
+    if (!this.#hasBulkGet) return this.#getEach(chunk, signal);
+    try {
+      const fetched = await this.#bulkGet(chunk, signal);
+      if (fetched !== undefined) return fetched;
+    } catch (error) {
+      if (!(error instanceof ResponseTooLargeError)) throw error;
+      return chunk.length > 1 ? 'too_large' : { ...emptyChunk, refused: chunk.map(skippedBecause(error.message)) };
+    }
+    return this.#getEach(chunk, signal);
+  }
+
+  async #bulkGet(chunk: readonly WantedRevision[], signal: AbortSignal): Promise<FetchedRevisionsChunk | undefined> {
+    const response = await this.#client.json({
+      method: 'POST',
+      path: '/_bulk_get?revs=true&latest=true&attachments=false&att_encoding_info=true',
+      body: Buffer.from(JSON.stringify({ docs: chunk })),
+      signal,
+    });
+    if (bulkGetUnsupportedStatuses.has(response.status)) this.#hasBulkGet = false;
+    // One document may have caused the status 500, so the documents are then read one by one.
+    if (!this.#hasBulkGet || response.status === 500) return undefined;
+    this.#client.requireSuccess(response, 'reading documents');
+    return readBulkGet(response.body, this.#openAttachment);
+  }
+
+  async #getEach(chunk: readonly WantedRevision[], signal: AbortSignal): Promise<FetchedRevisionsChunk> {
+    const chunks: FetchedRevisionsChunk[] = [];
+    const groups = [...groupById(chunk)];
+    for (let at = 0; at < groups.length; at += getsAtOnceMax) {
+      const some = groups.slice(at, at + getsAtOnceMax);
+      chunks.push(...(await Promise.all(some.map(([id, revs]) => this.#openRevisions(id, revs, signal)))));
+    }
+    return throwIfAllFailed({
+      documents: chunks.flatMap((one) => one.documents),
+      refused: chunks.flatMap((one) => one.refused),
+      failed: chunks.flatMap((one) => one.failed),
+    });
+  }
+
+  async #openRevisions(id: string, revisions: readonly string[], signal: AbortSignal): Promise<FetchedRevisionsChunk> {
+    const path = openRevisionsPath(id, revisions);
+    const response = await this.#client.json({ method: 'GET', path, signal });
+    if (response.status === 404) return emptyChunk;
+    const wanted = revisions.map((rev) => ({ id, rev }));
+    const toSkipped = skippedBecause(`reading the document was answered ${response.status}`);
+    if (documentRefusalStatuses.has(response.status)) return { ...emptyChunk, refused: wanted.map(toSkipped) };
+    if (response.status === 500) return { ...emptyChunk, failed: wanted.map(toSkipped) };
+    this.#client.requireSuccess(response, 'reading a document');
+    if (!Array.isArray(response.body)) throw malformedResponseError('open_revs is not answered by an array');
+    const found = response.body.filter((row) => isJsonObject(row) && row.ok !== undefined);
+    const values = found.map((row) => row.ok);
+    return parseFetchedRevisions(values, this.#openAttachment);
+  }
+
+  readonly #openAttachment: OpenSourceAttachmentStream = ({ id, revision, name, form }, signal) => {
+    const path = `/${encodeDocumentIdForUrl(id)}/${name.split('/').map(encodeSegment).join('/')}?rev=${revision}`;
+    const request = { method: 'GET', path, signal } as const;
+    const encoding = form === 'gzip' ? form : 'identity';
+    return this.#client.stream(request, (response) => this.#refuse(name, response), encoding);
+  };
+
+  /** Only a 404 with a JSON body is about the attachment. One without comes from a proxy in between. */
+  #refuse(name: string, { status, body }: RemoteJsonResponse): never {
+    const isGone = (status === 404 || status === 410) && isJsonObject(body);
+    if (!isGone && status !== 500 && !documentRefusalStatuses.has(status))
+      this.#client.requireSuccess({ status, body }, `reading attachment ${name}`);
+    throw new AttachmentReadError(describeErrorResponse({ status, body }, `reading attachment ${name}`));
+  }
+}
+
+/** Statuses by which a source refuses a request because of its content. */
+const documentRefusalStatuses: ReadonlySet<number> = new Set([400, 406, 413, 414, 416, 422]);
+
+const emptyChunk: FetchedRevisionsChunk = { documents: [], refused: [], failed: [] };
+
+function skippedBecause(reason: string): (wanted: WantedRevision) => SkippedRevision {
+  return ({ id, rev }) => ({ id, revision: rev, reason });
+}
+
+function openRevisionsPath(id: string, revisions: readonly string[]): string {
+  const openRevs = encodeURIComponent(JSON.stringify(revisions));
+  return `/${encodeDocumentIdForUrl(id)}?open_revs=${openRevs}&revs=true&latest=true&att_encoding_info=true`;
+}
+
+/** When a source can read none of several requested documents, the source itself has a problem. */
+function throwIfAllFailed(chunk: FetchedRevisionsChunk): FetchedRevisionsChunk {
+  const { documents, failed } = chunk;
+  if (documents.length === 0 && failed.length > 1) throw malformedResponseError(failed[0]!.reason);
+  return chunk;
+}
+
+/** A document's id as a path segment. The slash of `_design/` and `_local/` stays. */
+export function encodeDocumentIdForUrl(id: string): string {
+  const special = /^_(design|local)\//.exec(id)?.[0] ?? '';
+  return special + encodeSegment(id.slice(special.length));
+}
+
+/** Encodes dots in a name of dots alone, because a proxy could take `..` for the parent path. */
+function encodeSegment(text: string): string {
+  return /^\.+$/.test(text) ? text.replaceAll('.', '%2E') : encodeURIComponent(text);
+}
+
+/** The size doubles at most, so that after a batch of small documents a thousand large ones are not requested at once. */
+function nextChunkSize(documents: readonly RevisionInTransit[], current: number): number {
+  if (documents.length === 0) return current;
+  const bytes = documents.reduce((sum, one) => sum + one.body.byteLength + one.path.ids.length * 34 + 200, 0);
+  const fitting = Math.floor(chunkBytesWanted / (bytes / documents.length));
+  return Math.max(1, Math.min(fitting, current * 2, chunkRevisionsMax));
+}
+
+function readBulkGet(body: unknown, openAttachment: OpenSourceAttachmentStream): FetchedRevisionsChunk {
+  if (!isJsonObject(body) || !Array.isArray(body.results))
+    throw malformedResponseError('_bulk_get is answered without results');
+  const found: unknown[] = [];
+  const refused: SkippedRevision[] = [];
+  const failed: SkippedRevision[] = [];
+  for (const result of body.results) {
+    if (!isJsonObject(result) || !Array.isArray(result.docs))
+      throw malformedResponseError('_bulk_get is answered by a malformed result');
+    for (const row of result.docs) {
+      if (!isJsonObject(row)) throw malformedResponseError('_bulk_get is answered by a malformed row');
+      if (row.ok !== undefined) found.push(row.ok);
+      else readErrorRow(result.id, row.error, { refused, failed });
+    }
+  }
+  const read = parseFetchedRevisions(found, openAttachment);
+  return throwIfAllFailed({ ...read, refused: [...read.refused, ...refused], failed });
+}
+
+/**
+ * Sorts an error of a `_bulk_get` reply into the lists. A revision that is gone since the changes feed named it goes
+ * into neither.
+ */
+function readErrorRow(
+  id: unknown,
+  error: unknown,
+  lists: { readonly refused: SkippedRevision[]; readonly failed: SkippedRevision[] },
+): void {
+  const { error: code, rev, reason } = isJsonObject(error) ? error : {};
+  if (code === 'not_found' || code === 'missing' || code === undefined) return;
+  const message = `reading the document was answered ${String(code)}, ${String(reason)}`.slice(0, 500);
+  const isNamed = typeof id === 'string' && typeof rev === 'string';
+  if (!isNamed || typeof code !== 'string' || isEndpointWideError(code)) throw malformedResponseError(message);
+  (isPermanentDocumentError(code) ? lists.refused : lists.failed).push({ id, revision: rev, reason: message });
+}
+
+function groupById(pairs: readonly WantedRevision[]): Map<string, string[]> {
+  const groups = new Map<string, string[]>();
+  for (const { id, rev } of pairs) {
+    const group = groups.get(id);
+    if (group === undefined) groups.set(id, [rev]);
+    else group.push(rev);
+  }
+  return groups;
+}

@@ -1,0 +1,236 @@
+/**
+ * Writes revisions to a remote target with `new_edits: false`. Many go into one `_bulk_docs`. A document with large
+ * attachments gets a PUT of its own with a streamed body, so that memory does not grow with the attachments.
+ */
+
+import { randomUUID } from 'node:crypto';
+import { isJsonObject } from '../document/json/json-values.ts';
+import { describeErrorResponse, type ReplicatorHttpClient } from './http-client.ts';
+import { encodeDocumentIdForUrl } from './http-revision-fetcher.ts';
+import {
+  type AttachmentInTransit,
+  isPermanentDocumentError,
+  malformedResponseError,
+  type RevisionInTransit,
+  readAttachmentCheckingLength,
+  type TargetWriteReport,
+} from './replication-endpoint.ts';
+import { serializeRevisionInTransit } from './revision-json.ts';
+import { WriteResultCollector } from './write-result-collector.ts';
+
+/** A document whose attachments have at most this many bytes together is sent with others, its attachments as base64. */
+const inlineBytesMax = 262_144;
+/** The approximate size of one `_bulk_docs` request in bytes. */
+const bulkBytesMax = 4_000_000;
+
+export class HttpRevisionPusher {
+  /** PouchDB's server crashes on a multipart body, so it gets large attachments inline. */
+  takesMultipart = true;
+  readonly #client: ReplicatorHttpClient;
+
+  constructor(client: ReplicatorHttpClient) {
+    this.#client = client;
+  }
+
+  async push(documents: readonly RevisionInTransit[], signal: AbortSignal): Promise<TargetWriteReport> {
+    const results = new WriteResultCollector();
+    let waiting: BulkRow[] = [];
+    let bytes = 0;
+    for (const document of documents) {
+      const attached = document.attachments.reduce((sum, one) => sum + sentLength(one), 0);
+      // Inline, a content that a client of CouchDB sent compressed would lose its encoding and its digest.
+      const isEncoded = this.takesMultipart && document.attachments.some((one) => one.gzip !== undefined);
+      if (attached > inlineBytesMax || isEncoded) {
+        await this.#pushAlone(inObjectOrder(document), results, signal);
+        continue;
+      }
+      const json = await results.unlessUnreadable(document, () => writeInline(document, signal));
+      if (json === undefined) continue;
+      waiting.push({ document, json });
+      bytes += json.byteLength;
+      if (bytes < bulkBytesMax) continue;
+      await this.#pushBulk(waiting, results, signal);
+      waiting = [];
+      bytes = 0;
+    }
+    if (waiting.length > 0) await this.#pushBulk(waiting, results, signal);
+    return results.report(documents.length);
+  }
+
+  /** Halves a request that is refused as a whole, until the refused document is alone. */
+  async #pushBulk(rows: readonly BulkRow[], results: WriteResultCollector, signal: AbortSignal): Promise<void> {
+    const body = bulkBody(rows.map((row) => row.json));
+    const response = await this.#client.json({ method: 'POST', path: '/_bulk_docs', body, signal });
+    if (!contentRefusalStatuses.has(response.status) || (response.status !== 413 && (await this.#refusesAll(signal)))) {
+      this.#client.requireSuccess(response, 'writing documents');
+      readRows(response.body, rows, results);
+    } else if (rows.length === 1) {
+      results.refuse(rows[0]!.document, describeErrorResponse(response, writeAction));
+    } else {
+      const half = rows.length >> 1;
+      await this.#pushBulk(rows.slice(0, half), results, signal);
+      await this.#pushBulk(rows.slice(half), results, signal);
+    }
+  }
+
+  /** A target that refuses even an empty list of documents does not refuse because of their content. */
+  async #refusesAll(signal: AbortSignal): Promise<boolean> {
+    const body = bulkBody([]);
+    const response = await this.#client.json({ method: 'POST', path: '/_bulk_docs', body, signal });
+    return contentRefusalStatuses.has(response.status);
+  }
+
+  async #pushAlone(document: RevisionInTransit, results: WriteResultCollector, signal: AbortSignal): Promise<void> {
+    const boundary = randomUUID();
+    const isMultipart = this.takesMultipart;
+    const response = await results.unlessUnreadable(document, () =>
+      this.#client.json({
+        method: 'PUT',
+        path: `/${encodeDocumentIdForUrl(document.id)}?new_edits=false`,
+        body: isMultipart ? multipartBody(document, boundary, signal) : inlineBody(document, signal),
+        headers: isMultipart ? multipartHeaders(document, boundary) : {},
+        signal,
+      }),
+    );
+    if (response === undefined) return;
+    const error = isJsonObject(response.body) ? response.body.error : undefined;
+    const wasRefused = response.status !== 401 && typeof error === 'string' && isPermanentDocumentError(error);
+    if (contentRefusalStatuses.has(response.status) || wasRefused)
+      results.refuse(document, describeErrorResponse(response, writeAction));
+    else if (response.status === 500) results.fail(document, describeErrorResponse(response, writeAction));
+    else this.#client.requireSuccess(response, 'writing a document');
+  }
+}
+
+interface BulkRow {
+  readonly document: RevisionInTransit;
+  readonly json: Buffer;
+}
+
+const writeAction = 'writing the document';
+
+/** Statuses by which a target refuses a request because of its content. */
+const contentRefusalStatuses: ReadonlySet<number> = new Set([400, 413, 422]);
+
+/** A target that reads JSON into objects sees names such as `10` first, and expects the parts in that order. */
+function inObjectOrder(document: RevisionInTransit): RevisionInTransit {
+  const byName = Object.fromEntries(document.attachments.map((one) => [one.name, one]));
+  return { ...document, attachments: Object.values(byName) };
+}
+
+function bulkBody(documents: readonly Buffer[]): Buffer {
+  const parts: Buffer[] = [Buffer.from('{"new_edits":false,"docs":[')];
+  for (const [index, document] of documents.entries()) {
+    if (index > 0) parts.push(Buffer.from(','));
+    parts.push(document);
+  }
+  parts.push(Buffer.from(']}'));
+  return Buffer.concat(parts);
+}
+
+function readRows(body: unknown, sent: readonly BulkRow[], results: WriteResultCollector): void {
+  if (!Array.isArray(body)) throw malformedResponseError('_bulk_docs is not answered by an array');
+  for (const row of body) {
+    if (!isJsonObject(row) || row.error === undefined || row.error === null) continue;
+    const error = String(row.error);
+    const reason = `${error}: ${String(row.reason)}`.slice(0, 500);
+    // A row need not name its revision. Then it means all sent revisions of the document.
+    const matching = sent.filter(
+      ({ document }) => document.id === row.id && (row.rev === undefined || row.rev === document.revision),
+    );
+    if (matching.length === 0) throw malformedResponseError(`_bulk_docs could not write something: ${reason}`);
+    for (const { document } of matching) results.rowFailed(document, error, reason);
+  }
+  results.requireSomeSuccess(sent.length);
+}
+
+async function writeInline(document: RevisionInTransit, signal: AbortSignal): Promise<Buffer> {
+  const contents = new Map<string, string>();
+  for (const attachment of document.attachments) {
+    const chunks: Uint8Array[] = [];
+    for await (const chunk of readAttachmentCheckingLength(attachment, signal)) chunks.push(chunk);
+    contents.set(attachment.name, Buffer.concat(chunks).toString('base64'));
+  }
+  return serializeRevisionInTransit(document, (one) => ({
+    content_type: one.contentType,
+    revpos: one.revpos,
+    data: contents.get(one.name),
+  }));
+}
+
+/** A JSON document whose attachments are encoded as base64 while they are sent. */
+async function* inlineBody(document: RevisionInTransit, signal: AbortSignal): AsyncIterable<Uint8Array> {
+  const marker = randomUUID();
+  const json = serializeRevisionInTransit(document, (one) => ({
+    content_type: one.contentType,
+    revpos: one.revpos,
+    data: `${marker}${document.attachments.indexOf(one)}`,
+  })).toString('utf8');
+  let offset = 0;
+  for (const [index, attachment] of document.attachments.entries()) {
+    const at = json.indexOf(`"${marker}${index}"`) + 1;
+    yield Buffer.from(json.slice(offset, at));
+    yield* base64Chunks(readAttachmentCheckingLength(attachment, signal));
+    offset = at + marker.length + String(index).length;
+  }
+  yield Buffer.from(json.slice(offset));
+}
+
+async function* base64Chunks(content: AsyncIterable<Uint8Array>): AsyncIterable<Uint8Array> {
+  let rest = Buffer.alloc(0);
+  for await (const chunk of content) {
+    const bytes = Buffer.concat([rest, chunk]);
+    // Three bytes become four characters. A cut anywhere else would put padding into the middle.
+    const alignedLength = bytes.byteLength - (bytes.byteLength % 3);
+    yield Buffer.from(bytes.subarray(0, alignedLength).toString('base64'), 'latin1');
+    rest = bytes.subarray(alignedLength);
+  }
+  yield Buffer.from(rest.toString('base64'), 'latin1');
+}
+
+function multipartHead(document: RevisionInTransit, boundary: string): Buffer {
+  const json = serializeRevisionInTransit(document, (one) => ({
+    content_type: one.contentType,
+    revpos: one.revpos,
+    follows: true,
+    ...(one.gzip === undefined
+      ? { length: one.length }
+      : { encoding: 'gzip', encoded_length: one.gzip.length, digest: one.digest }),
+  }));
+  return Buffer.concat([Buffer.from(`--${boundary}\r\nContent-Type: application/json\r\n\r\n`), json]);
+}
+
+function partHead(boundary: string): Buffer {
+  return Buffer.from(`\r\n--${boundary}\r\n\r\n`);
+}
+
+function multipartHeaders(document: RevisionInTransit, boundary: string): Readonly<Record<string, string>> {
+  return {
+    'content-type': `multipart/related;boundary="${boundary}"`,
+    'content-length': String(multipartLength(document, boundary)),
+  };
+}
+
+function multipartLength(document: RevisionInTransit, boundary: string): number {
+  const parts = document.attachments.reduce((sum, one) => sum + partHead(boundary).byteLength + sentLength(one), 0);
+  return multipartHead(document, boundary).byteLength + parts + `\r\n--${boundary}--`.length;
+}
+
+/** The document first, then the content of each attachment in the order of `_attachments`. */
+async function* multipartBody(
+  document: RevisionInTransit,
+  boundary: string,
+  signal: AbortSignal,
+): AsyncIterable<Uint8Array> {
+  yield multipartHead(document, boundary);
+  for (const attachment of document.attachments) {
+    yield partHead(boundary);
+    const { gzip, name } = attachment;
+    yield* readAttachmentCheckingLength(gzip === undefined ? attachment : { name, ...gzip }, signal);
+  }
+  yield Buffer.from(`\r\n--${boundary}--`);
+}
+
+function sentLength({ gzip, length = 0 }: AttachmentInTransit): number {
+  return gzip?.length ?? length;
+}

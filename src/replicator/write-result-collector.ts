@@ -1,0 +1,73 @@
+/** Counts and collects the results for the documents of one write to a target. */
+
+import {
+  AttachmentReadError,
+  isEndpointWideError,
+  isPermanentDocumentError,
+  ReplicationEndpointError,
+  type RevisionInTransit,
+  type SkippedRevision,
+  type TargetWriteReport,
+} from './replication-endpoint.ts';
+
+export class WriteResultCollector {
+  readonly #refused: SkippedRevision[] = [];
+  readonly #failed: SkippedRevision[] = [];
+  #rowsFailed = 0;
+
+  refuse({ id, revision }: RevisionInTransit, reason: string): void {
+    this.#refused.push({ id, revision, reason });
+  }
+
+  fail({ id, revision }: RevisionInTransit, reason: string): void {
+    this.#failed.push({ id, revision, reason });
+  }
+
+  /**
+   * Records a target's error for one of several documents.
+   * @throws ReplicationEndpointError when the error shows a problem of the whole target
+   */
+  rowFailed(document: RevisionInTransit, error: string, reason: string): void {
+    if (isEndpointWideError(error))
+      throw new ReplicationEndpointError('transient', 'failed', `the target could not write a document: ${reason}`);
+    if (isPermanentDocumentError(error)) {
+      this.refuse(document, reason);
+    } else {
+      this.fail(document, reason);
+      this.#rowsFailed += 1;
+    }
+  }
+
+  /**
+   * Called after the rows of one request.
+   * @throws ReplicationEndpointError when several documents were sent and all failed, because the target itself then has a problem
+   */
+  requireSomeSuccess(sent: number): void {
+    if (sent > 1 && this.#rowsFailed >= sent)
+      throw new ReplicationEndpointError(
+        'transient',
+        'failed',
+        `the target writes nothing: ${this.#failed[0]?.reason}`,
+      );
+    this.#rowsFailed = 0;
+  }
+
+  /** Runs work that reads a document's attachments. Returns undefined and records a failure when one cannot be read. */
+  async unlessUnreadable<Result>(
+    document: RevisionInTransit,
+    work: () => Promise<Result>,
+  ): Promise<Result | undefined> {
+    try {
+      return await work();
+    } catch (error) {
+      if (!(error instanceof AttachmentReadError)) throw error;
+      this.fail(document, error.message);
+      return undefined;
+    }
+  }
+
+  report(documents: number): TargetWriteReport {
+    const written = documents - this.#refused.length - this.#failed.length;
+    return { written, refused: this.#refused, failed: this.#failed };
+  }
+}

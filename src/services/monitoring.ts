@@ -1,0 +1,38 @@
+/** What operators see of a running cluster; src/overview and src/traces implement it. */
+
+import type { ClusterEvent } from '../overview/core/events.ts';
+import type { ClusterOverview } from '../overview/core/overview.ts';
+import type { ReplicaShortfalls } from '../overview/core/replica-shortfalls.ts';
+import type { TracedDocument, WriteTrace, WriteTraceStep } from '../traces/core/trace.ts';
+
+export interface NodeReportOptions {
+  /** The most databases whose ack policies each node lists. Undefined: all. */
+  readonly limit?: number | undefined;
+  /** How many of its last events each node adds. */
+  readonly events?: number | undefined;
+}
+
+export interface ClusterEventFeed {
+  /** The events after this one, oldest first. An unknown id gives all that are kept. */
+  after(id: string | undefined): readonly ClusterEvent[];
+  /** The returned function stops the calls. */
+  onEvent(listener: () => void): () => void;
+}
+
+export interface WriteTraceService {
+  /** Resolves with the id of a new trace, once all nodes that answer watch the document. */
+  begin(subject: TracedDocument): Promise<string>;
+  /** Adds a step of the traced request at the present time. */
+  addStep(id: string, step: WriteTraceStep): void;
+  /** Undefined: the node that began the trace has forgotten it, or does not answer. */
+  read(id: string): Promise<WriteTrace | undefined>;
+}
+
+export interface ClusterMonitoringService {
+  overview(options: NodeReportOptions): Promise<ClusterOverview>;
+  /** The databases that cannot be read or lack copies, by an overview of this moment. */
+  shortfalls(): Promise<ReplicaShortfalls | undefined>;
+  readonly events: ClusterEventFeed;
+  /** Looks for changes that no part of the node announces. */
+  poll(): void;
+}

@@ -1,0 +1,25 @@
+/** Whether this node has all of its data, or only a part. */
+
+import type { DatabaseAccessKind } from '../replication/readiness.ts';
+
+/** Data that this node lacks. */
+export interface NodeReadinessProblem {
+  /** A sentence for people, which begins with "this node". */
+  readonly reason: string;
+  /** Whether the node serves clients well enough meanwhile, so that a load balancer may keep it. */
+  readonly isReady: boolean;
+}
+
+export interface ReadinessService {
+  /** Why this node is being filled; undefined: it is whole. */
+  problem(): NodeReadinessProblem | undefined;
+  /** Whether {@link admit} would wait. */
+  wouldWait(database: string, use: DatabaseAccessKind): boolean;
+  /**
+   * Resolves when this node may answer for the database; undefined: at once. Another database may have the name by then, or none.
+   * @throws TercetError `service_unavailable` with the reason, after the time that a request may wait for a leader
+   */
+  admit(database: string, use: DatabaseAccessKind): Promise<void> | undefined;
+  /** Does the same as {@link admit} for the names of all databases, or for their contents. */
+  admitAll(wanted: 'names' | 'contents'): Promise<void>;
+}

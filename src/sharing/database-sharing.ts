@@ -1,0 +1,169 @@
+/** Shared databases, as every node sees them: their templates, their people, and the rules that their templates give them. */
+
+import { grantedDatabaseRight } from '../access/database-security.ts';
+import type { TemplateValidationFunction } from '../database/admission/write-validator.ts';
+import type { Database } from '../database/database.ts';
+import { templatesDatabaseName } from '../database/databases.ts';
+import { TercetError } from '../errors/errors.ts';
+import type { DocumentAccessHooks } from '../services/node-services.ts';
+import type {
+  DatabaseSharingServices,
+  SharedDatabaseEntry,
+  SharingInvitation,
+  SharingPrincipal,
+  UserNameAndRoles,
+} from '../services/sharing.ts';
+import {
+  accountDeletionRevisionOf,
+  DeletedAccountCleanup,
+  type DeletedAccountCleanupContext,
+} from './deleted-account-cleanup.ts';
+import { LeaderSharingCommands, type LeaderSharingCommandsContext } from './leader-sharing-commands.ts';
+import { readDatabasesBeingReplaced } from './restore-replacements.ts';
+import { listOpenInvitations } from './rights.ts';
+import { SharedDatabaseIndex } from './shared-database-index.ts';
+import {
+  creatorNameHashOf,
+  isDatabaseTemplateName,
+  perUserTemplateName,
+  splitSharedDatabaseName,
+} from './shared-database-names.ts';
+import {
+  createTemplateDocumentHooks,
+  type DatabaseTemplate,
+  DatabaseTemplateCache,
+  databaseTemplateDefaults,
+} from './templates.ts';
+
+export type DatabaseSharingContext = Omit<
+  LeaderSharingCommandsContext & DeletedAccountCleanupContext,
+  'changes' | 'index' | 'isDeleted' | 'templates'
+> & {
+  readonly isOfUser: (database: string) => boolean;
+};
+
+export class DatabaseSharing implements DatabaseSharingServices {
+  readonly changes: LeaderSharingCommands;
+  readonly deletedAccountCleanup: DeletedAccountCleanup;
+  readonly templateHooks: DocumentAccessHooks;
+  readonly #context: DatabaseSharingContext;
+  readonly #index: SharedDatabaseIndex;
+  readonly #templates: DatabaseTemplateCache;
+  readonly #watchers = new Set<() => void>();
+
+  constructor(context: DatabaseSharingContext) {
+    const { databases, replicationOf } = context;
+    const [index, templates] = [new SharedDatabaseIndex(databases), new DatabaseTemplateCache(databases)];
+    this.#context = context;
+    this.#index = index;
+    this.#templates = templates;
+    const isDeleted = (person: string) => accountDeletionRevisionOf(person, context) !== undefined;
+    this.changes = new LeaderSharingCommands({ ...context, index, isDeleted, templates });
+    this.deletedAccountCleanup = new DeletedAccountCleanup({ ...context, index, changes: this.changes });
+    this.templateHooks = createTemplateDocumentHooks(replicationOf);
+    databases.onUpdate(({ name }) => {
+      if (name === templatesDatabaseName) for (const watcher of this.#watchers) watcher();
+    });
+  }
+
+  get knowsAll(): boolean {
+    return this.#index.knowsAll;
+  }
+
+  templateNames(): Promise<readonly string[]> {
+    return this.#templates.names();
+  }
+
+  templateOf(database: string): string | undefined {
+    return this.#index.templateOf(database);
+  }
+
+  hasSharedForm(database: string): boolean {
+    return splitSharedDatabaseName(database) !== undefined;
+  }
+
+  prefixMeantBy(database: string, creator: string): string | undefined {
+    const template = database
+      .split('-', 32)
+      .map((_, at, words) => words.slice(0, at + 1).join('-'))
+      .findLast(
+        (name) => isDatabaseTemplateName(name) && name !== perUserTemplateName && this.#template(name) !== undefined,
+      );
+    return template && `${template}-${creatorNameHashOf(creator)}-`;
+  }
+
+  mayBeShared(database: string): boolean {
+    if (this.templateOf(database) !== undefined) return true;
+    const template = splitSharedDatabaseName(database)?.template;
+    return template !== undefined && this.#template(template) !== undefined;
+  }
+
+  isMadeBy(database: string, { name }: SharingPrincipal): boolean {
+    return name !== undefined && splitSharedDatabaseName(database)?.creatorHash === creatorNameHashOf(name);
+  }
+
+  databasesOf(person: UserNameAndRoles): readonly SharedDatabaseEntry[] {
+    const replaced = [...readDatabasesBeingReplaced(this.#context.databases)].flatMap(([name, security]) => {
+      const [template, right] = [splitSharedDatabaseName(name)?.template, grantedDatabaseRight(person, security)];
+      const isBeingReplaced = template !== undefined && this.templateOf(name) === undefined;
+      return isBeingReplaced && right !== 'none' ? [{ name, template, right }] : [];
+    });
+    return [...this.#index.databasesOf(person), ...replaced].sort((a, b) => (a.name < b.name ? -1 : 1));
+  }
+
+  watch(person: SharingPrincipal, listener: () => void): () => void {
+    const stop = this.#index.watch(person, listener);
+    this.#watchers.add(listener);
+    return () => {
+      stop();
+      this.#watchers.delete(listener);
+    };
+  }
+
+  invitationsOf(database: Database): readonly SharingInvitation[] {
+    return listOpenInvitations(database.security(), this.#context.clock.now());
+  }
+
+  /** The size of a shared database. Undefined for other databases, and when there is no size. */
+  bytesMax(database: string): number | undefined {
+    const name = this.templateOf(database);
+    return name === undefined
+      ? undefined
+      : (this.#readableTemplate(name)?.bytesMax ?? databaseTemplateDefaults.bytesMax) || undefined;
+  }
+
+  /** The size that a template gives to the databases of users. 0: any size. Undefined: no template says. */
+  userBytesMax(): number | undefined {
+    return this.#readableTemplate(perUserTemplateName)?.bytesMax;
+  }
+
+  /** The function that a database has from its template. */
+  inheritedBy(database: string): TemplateValidationFunction {
+    const name = this.templateOf(database);
+    if (name === undefined && !this.#mayHaveUserTemplate(database)) return undefined;
+    const template = this.#template(name ?? perUserTemplateName);
+    if (template === undefined) return name === undefined ? undefined : 'missing';
+    return template === 'unreadable' ? 'missing' : template.design;
+  }
+
+  /** A commit of `_users` must not read the settings, which it may be changing. */
+  #mayHaveUserTemplate(database: string): boolean {
+    const { databases, isOfUser } = this.#context;
+    return databases.has(templatesDatabaseName) && !database.startsWith('_') && isOfUser(database);
+  }
+
+  #readableTemplate(name: string): DatabaseTemplate | undefined {
+    const template = this.#template(name);
+    return template === 'unreadable' ? undefined : template;
+  }
+
+  /** Does not throw, because other databases ask while they apply the log. */
+  #template(name: string): DatabaseTemplate | 'unreadable' | undefined {
+    try {
+      return this.#templates.get(name);
+    } catch (cause) {
+      if (cause instanceof TercetError) return 'unreadable';
+      throw cause;
+    }
+  }
+}

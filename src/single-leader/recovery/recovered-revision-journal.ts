@@ -1,0 +1,105 @@
+/**
+ * Notes which revisions came back, in local documents of their database. If a revision was overtaken, `kept_by` names the
+ * tombstone that keeps it.
+ *
+ *     _local/recovered-epoch-4      the first thousand      { epoch, revisions: [{ id, rev, kept_by }, …] }
+ *     _local/recovered-epoch-4-2    the next thousand       and so on
+ *
+ * Each batch that arrives writes one note. The earlier notes stay in memory while batches of one epoch follow each other: reading
+ * all of them again for each batch would take longer and longer.
+ */
+
+import type { Database } from '../../database/database.ts';
+import { canonicalJson } from '../../document/json/canonical-json.ts';
+import { TercetError } from '../../errors/errors.ts';
+import type { LoggedRevision } from '../../log/catalog/raft-commands.ts';
+
+export interface RecoveredRevisionRecord {
+  readonly id: string;
+  readonly rev: string;
+  readonly kept_by?: string;
+}
+
+const revisionsPerPart = 1_000;
+
+interface CachedJournal {
+  readonly database: Database;
+  readonly epoch: number;
+  /** The names of all revisions that were noted, by revision and id. */
+  readonly recorded: Set<string>;
+  /** The number of the last part. */
+  part: number;
+  revision: string | undefined;
+  revisions: readonly RecoveredRevisionRecord[];
+}
+
+export class RecoveredRevisionJournal {
+  #cached: CachedJournal | undefined;
+
+  /** Notes revisions, except those that were noted before. */
+  async add(
+    database: Database,
+    epoch: number,
+    arrived: readonly LoggedRevision[],
+    recordOf: (revision: LoggedRevision) => RecoveredRevisionRecord,
+  ): Promise<void> {
+    for (;;) {
+      const known = this.#load(database, epoch);
+      const newRecords = arrived
+        .filter(({ id, revision }) => !known.recorded.has(revisionKeyOf(id, revision)))
+        .map(recordOf);
+      if (newRecords.length === 0) return;
+      try {
+        await write(known, newRecords);
+        return;
+      } catch (cause) {
+        // The notes may have changed: another leader may have written some, or the batch of another node has arrived. They are
+        // read again.
+        this.#cached = undefined;
+        if (!(cause instanceof TercetError) || cause.code !== 'conflict') throw cause;
+      }
+    }
+  }
+
+  #load(database: Database, epoch: number): CachedJournal {
+    const cached = this.#cached;
+    if (cached?.database === database && cached.epoch === epoch) return cached;
+    const read: CachedJournal = {
+      database,
+      epoch,
+      recorded: new Set(),
+      part: 1,
+      revision: undefined,
+      revisions: [],
+    };
+    for (let part = 1; ; part += 1) {
+      const present = database.readLocal(nameOfPart(epoch, part));
+      if (present === undefined) break;
+      const { revisions = [] } = JSON.parse(Buffer.from(present.body).toString()) as Partial<CachedJournal>;
+      Object.assign(read, { part, revision: present.revision, revisions });
+      for (const { id, rev } of revisions) read.recorded.add(revisionKeyOf(id, rev));
+    }
+    this.#cached = read;
+    return read;
+  }
+}
+
+async function write(known: CachedJournal, newRecords: readonly RecoveredRevisionRecord[]): Promise<void> {
+  const { database, epoch } = known;
+  const isFull = known.revisions.length >= revisionsPerPart;
+  const part = isFull ? known.part + 1 : known.part;
+  const revisions = isFull ? newRecords : [...known.revisions, ...newRecords];
+  const body = Buffer.from(canonicalJson({ epoch, revisions }, 8));
+  const base = isFull ? undefined : known.revision;
+  const { revision } = await database.writeLocal(nameOfPart(epoch, part), base, body);
+  Object.assign(known, { part, revision, revisions });
+  for (const { id, rev } of newRecords) known.recorded.add(revisionKeyOf(id, rev));
+}
+
+function nameOfPart(epoch: number, part: number): string {
+  return part === 1 ? `_local/recovered-epoch-${epoch}` : `_local/recovered-epoch-${epoch}-${part}`;
+}
+
+function revisionKeyOf(id: string, revision: string): string {
+  return `${revision} ${id}`;
+}

@@ -1,0 +1,103 @@
+/**
+ * Reads a store of format 1 while its values get their seals. One stretch of keys after the other gets them, while
+ * the store is in use.
+ *
+ *   a b c d │ e f g h          keys before the border have seals, later ones have none; new values follow the same rule
+ *           └ the record of the last commit has the border, so values and border change together, even in a crash
+ *
+ * LevelDB shows a batch a moment before the store learns that it is written. So while a batch that moves the border
+ * is being written, readers look up the border before and after they read.
+ */
+
+import { type CommitRecord, commitRecordKey, decodeCommitRecord } from './commit-record.ts';
+import { successorKey } from './keys.ts';
+import { fullValueOfPut, type StorePutOperation } from './large-values.ts';
+import { type LevelDb, type LevelDbReadView, readRawLevelDbValue } from './leveldb-open.ts';
+import { compareStoreKeys } from './sorted-key-value-map.ts';
+import type { StoreEntry, StoreOperation } from './store.ts';
+import { appendChecksum, appendChecksumYielding, verifyAndStripChecksum } from './value-checksums.ts';
+
+/** Small, because the event loop waits while a stretch gets its seals. */
+const batchEntriesMax = 2_000;
+const batchBytes = 1_048_576;
+
+/** The first key without a seal; undefined when all values have one. */
+export type ChecksumBackfillBoundary = CommitRecord['noChecksumFrom'];
+
+export interface ChecksumBackfillBatch {
+  readonly operations: readonly StoreOperation[];
+  /** The border after these operations. */
+  readonly boundary: ChecksumBackfillBoundary;
+}
+
+function hasChecksum(key: Uint8Array, boundary: ChecksumBackfillBoundary): boolean {
+  return boundary === undefined || compareStoreKeys(key, boundary) < 0;
+}
+
+/** V8 counts the bytes of all buffers, and collects the whole heap whenever they have grown by some dozens of megabytes. */
+const scratch = new ArrayBuffer(262_144);
+
+/** The bytes to store for a value: with a seal before the border, without one behind it. The next call may overwrite them. */
+export function encodeStoredValue(key: Uint8Array, value: Uint8Array, boundary: ChecksumBackfillBoundary): Uint8Array {
+  return hasChecksum(key, boundary) ? appendChecksum(key, value, scratch) : value;
+}
+
+/** The stored bytes of a long value. They are made in several turns of the event loop. */
+export async function encodeLargeStoredValue(
+  put: StorePutOperation,
+  boundary: ChecksumBackfillBoundary,
+): Promise<Uint8Array> {
+  const { key, tail, value } = put;
+  if (!hasChecksum(key, boundary)) return fullValueOfPut(put);
+  return appendChecksumYielding(key, tail === undefined ? [value] : [value, tail]);
+}
+
+/** The value in the stored bytes; undefined when the disk changed it. */
+export function decodeStoredValue(
+  key: Uint8Array,
+  stored: Uint8Array,
+  boundary: ChecksumBackfillBoundary,
+): Uint8Array | undefined {
+  return hasChecksum(key, boundary) ? verifyAndStripChecksum(key, stored) : stored;
+}
+
+/** The border in the last visible batch, or in the last one before a snapshot was taken. */
+export function readChecksumBoundary(level: LevelDb, view?: LevelDbReadView): ChecksumBackfillBoundary {
+  const stored = readRawLevelDbValue(level, commitRecordKey, view);
+  return stored && decodeCommitRecord(stored, true)?.noChecksumFrom;
+}
+
+/** Reads while a batch that moves the border may become visible. Returns the border as of the same moment. */
+export function readWithChecksumBoundary<Result>(
+  level: LevelDb,
+  read: () => Result,
+  discard: (result: Result) => void,
+): { readonly result: Result; readonly boundary: ChecksumBackfillBoundary } {
+  for (let boundary = readChecksumBoundary(level); ; ) {
+    const result = read();
+    const now = readChecksumBoundary(level);
+    if (isSameBoundary(boundary, now)) return { result, boundary };
+    discard(result);
+    boundary = now;
+  }
+}
+
+/** The next values without seals, and the border behind them. Writing them adds the seals. */
+export async function nextChecksumBackfillBatch(level: LevelDb, from: Uint8Array): Promise<ChecksumBackfillBatch> {
+  const iterator = level.iterator({ gte: from, highWaterMarkBytes: batchBytes });
+  try {
+    const entries: StoreEntry[] = (await iterator.nextv(batchEntriesMax)).map(([key, value]) => ({
+      key,
+      value,
+    }));
+    const last = entries.at(-1);
+    const operations = entries.map(({ key, value }): StoreOperation => ({ kind: 'put', key, value }));
+    return { operations, boundary: last && successorKey(last.key) };
+  } finally {
+    await iterator.close();
+  }
+}
+
+function isSameBoundary(left: ChecksumBackfillBoundary, right: ChecksumBackfillBoundary): boolean {
+  return left === right || (left !== undefined && right !== undefined && compareStoreKeys(left, right) === 0);
+}

@@ -1,0 +1,93 @@
+/**
+ * Reads LevelDB's MANIFEST: which tables there should be, their sizes, and the first log that is not yet in a table.
+ *
+ * A MANIFEST is a log of edits, each a row of tagged fields; the state is the result of all edits.
+ * Reference: leveldb/db/version_edit.cc.
+ */
+
+import { parseLevelDbLog } from './leveldb-log.ts';
+import { readVarint } from './varint.ts';
+
+export interface LevelDbManifest {
+  /** Logs below this number are in tables already. */
+  readonly firstLogNumber: number;
+  /** The size of each table in bytes, by its number. */
+  readonly tables: ReadonlyMap<number, number>;
+}
+
+/** Undefined when the bytes are no manifest. */
+export function parseLevelDbManifest(bytes: Uint8Array): LevelDbManifest | undefined {
+  const records = parseLevelDbLog(bytes);
+  if (records.length === 0 || records.some(({ brokenBefore }) => brokenBefore !== undefined)) return undefined;
+  const tables = new Map<number, number>();
+  let firstLogNumber = 0;
+  for (const { data } of records) {
+    const fields = new FieldReader(data);
+    while (fields.remaining()) {
+      switch (fields.varint()) {
+        case 1: // comparator
+          fields.skipBytes();
+          break;
+        case 2:
+          firstLogNumber = fields.varint();
+          break;
+        case 3: // next file number
+        case 4: // last sequence
+        case 9: // previous log number, which LevelDB does not use any more
+          fields.varint();
+          break;
+        case 5: // where the next compaction of a level starts
+          fields.varint();
+          fields.skipBytes();
+          break;
+        case 6: {
+          fields.varint();
+          tables.delete(fields.varint());
+          break;
+        }
+        case 7: {
+          fields.varint();
+          const number = fields.varint();
+          tables.set(number, fields.varint());
+          fields.skipBytes();
+          fields.skipBytes();
+          break;
+        }
+        default:
+          return undefined;
+      }
+    }
+    if (fields.overrun()) return undefined;
+  }
+  return { firstLogNumber, tables };
+}
+
+class FieldReader {
+  readonly #bytes: Uint8Array;
+  #at = 0;
+
+  constructor(bytes: Uint8Array) {
+    this.#bytes = bytes;
+  }
+
+  remaining(): boolean {
+    return this.#at < this.#bytes.length;
+  }
+
+  /** True once more was read than the record has. */
+  overrun(): boolean {
+    return this.#at > this.#bytes.length;
+  }
+
+  /** The result is exact, because sequence numbers stay far below 2^53. */
+  varint(): number {
+    const { end, value } = readVarint(this.#bytes, this.#at) ?? { end: this.#bytes.length + 1, value: 0 };
+    this.#at = end;
+    return value;
+  }
+
+  skipBytes(): void {
+    const length = this.varint();
+    this.#at += length;
+  }
+}

@@ -1,0 +1,162 @@
+/** Finds the writes in a frame between nodes, with the codecs of the parts that send and receive it. */
+
+import type { DocumentEdit } from '../database/model.ts';
+import { TercetError } from '../errors/errors.ts';
+import { decodeReplicaInsertResults } from '../leaderless/messages/response-codec.ts';
+import { decodeReplicaInserts } from '../leaderless/messages/revision-codec.ts';
+import { type DatabaseRef, decodeRaftCommand } from '../log/catalog/raft-commands.ts';
+import { decodeRaftEnvelope } from '../log/group/envelope-codec.ts';
+import { unwrapRaftGroupFrame } from '../log/group/group-router.ts';
+import type { RaftLogEntry } from '../log/group/raft/log-entry.ts';
+import { decodeForwardedEditResponses, decodeForwardedEdits } from '../log/writes/forwarded-edit-codec.ts';
+import { decodeLeafRevisions, type EncodedChangeRows, leaderStreamMessages } from '../multi-leader/stream/codec.ts';
+import { peerMessages } from '../peers/messages.ts';
+import { concatMessageBuffers } from '../peers/peer-frames.ts';
+import type { TappedPeerFrame } from '../peers/wiretap.ts';
+import { sha256Digest128 } from '../runtime/digest.ts';
+import { type TracedMessageKind, tracedEditIdPrefix } from './core/trace.ts';
+
+export interface TracedLogPosition {
+  readonly group: number;
+  readonly index: number;
+  readonly term: number;
+}
+
+export interface TracedWrite {
+  /** A log names a database by its reference, and the others by its identity. */
+  readonly database: DatabaseRef | string;
+  readonly id: string;
+  /** See Sighting. */
+  readonly write: string;
+  /** The name of the edit that has made this revision. */
+  readonly madeBy?: string;
+  readonly place?: TracedLogPosition;
+}
+
+export type TracedWriteInFrame = TracedWrite & { readonly kind: TracedMessageKind };
+
+export interface TracedFrameContents {
+  readonly writes: readonly TracedWriteInFrame[];
+  /** The frame confirms or commits all entries through this place. */
+  readonly progress?: TracedLogPosition & { readonly kind: 'accepted' | 'commit' };
+}
+
+const nothing: TracedFrameContents = { writes: [] };
+
+/** @throws MalformedMessageError */
+export function decodeTracedFrame({ bytes, kind, peer, requestBytes }: TappedPeerFrame): TracedFrameContents {
+  switch (kind) {
+    case peerMessages.raftMessage.kind:
+    case peerMessages.numberedGroupNotice.kind:
+      return requestBytes === undefined ? contentsOfGroupMessage(kind, concatMessageBuffers(bytes), peer) : nothing;
+    case peerMessages.clusterEdits.kind:
+    case peerMessages.regionEdits.kind:
+      return {
+        writes: writesInEdits(concatMessageBuffers(requestBytes ?? bytes), requestBytes && concatMessageBuffers(bytes)),
+      };
+    case peerMessages.replicaInsert.kind:
+      return {
+        writes: writesInInserts(
+          concatMessageBuffers(requestBytes ?? bytes),
+          requestBytes && concatMessageBuffers(bytes),
+        ),
+      };
+    case peerMessages.streamUpdates.kind:
+      return requestBytes === undefined ? nothing : { writes: writesInStreamUpdates(concatMessageBuffers(bytes)) };
+    case peerMessages.streamBatch.kind:
+    case peerMessages.streamRevisions.kind: {
+      if (requestBytes === undefined) return nothing;
+      const { request, response } =
+        leaderStreamMessages[kind === peerMessages.streamBatch.kind ? 'streamBatch' : 'streamRevisions'];
+      return {
+        writes: writesInRows(
+          request.decode(concatMessageBuffers(requestBytes)).database,
+          response.decode(concatMessageBuffers(bytes)).parts,
+        ),
+      };
+    }
+    default:
+      return nothing;
+  }
+}
+
+export function writesInLogEntries(group: number, entries: readonly RaftLogEntry[]): readonly TracedWrite[] {
+  return entries.flatMap(({ body, index, term }) => {
+    const command = body.kind === 'data' ? decodeRaftCommand(body.data) : undefined;
+    if (command?.kind !== 'write') return [];
+    const { database, revisions } = command;
+    return revisions.map(({ id, revision }) => ({
+      database,
+      id,
+      write: revision,
+      place: { group, index, term },
+    }));
+  });
+}
+
+function contentsOfGroupMessage(outerKind: number, bytes: Uint8Array, peer: string): TracedFrameContents {
+  const { group, kind, body } = unwrapRaftGroupFrame(outerKind, bytes);
+  if (kind !== peerMessages.raftMessage.kind) return nothing;
+  const { message } = decodeRaftEnvelope(body, { fromName: peer, toName: peer });
+  const { term } = message;
+  if (message.kind === 'append_accepted')
+    return { writes: [], progress: { kind: 'accepted', group, index: message.match, term } };
+  if (!('commit' in message)) return nothing;
+  const writes = writesInLogEntries(group, 'entries' in message ? message.entries : []);
+  return {
+    writes: writes.map((write) => ({ ...write, kind: 'append' })),
+    progress: { kind: 'commit', group, index: message.commit, term },
+  };
+}
+
+function writesInEdits(requestBytes: Uint8Array, responseBytes: Uint8Array | undefined): readonly TracedWriteInFrame[] {
+  const { edits, reference: database } = decodeForwardedEdits(requestBytes);
+  const responses = responseBytes && decodeEditResponses(responseBytes, edits);
+  return edits.map(({ base = '', body, id }, at) => {
+    const edit = `${tracedEditIdPrefix}${base} ${sha256Digest128(body)}`;
+    const editResponse = responses?.[at];
+    const made =
+      editResponse?.kind === 'done' && editResponse.outcome.kind === 'written' ? editResponse.outcome.revision : edit;
+    return { kind: responses ? 'reply' : 'forward', database, id, write: made, madeBy: edit };
+  });
+}
+
+/** Empty when the leader refused the whole frame. */
+function decodeEditResponses(bytes: Uint8Array, edits: readonly DocumentEdit[]) {
+  try {
+    return decodeForwardedEditResponses(bytes, edits);
+  } catch (error) {
+    if (error instanceof TercetError) return [];
+    throw error;
+  }
+}
+
+function writesInInserts(
+  requestBytes: Uint8Array,
+  responseBytes: Uint8Array | undefined,
+): readonly TracedWriteInFrame[] {
+  const kinds =
+    responseBytes &&
+    decodeReplicaInsertResults(responseBytes).map(({ kind }) => (kind === 'kept' ? 'stored' : 'refused'));
+  return decodeReplicaInserts(requestBytes).map(({ identity, revision: { id, revision } }, at) => ({
+    kind: kinds?.[at] ?? 'insert',
+    database: identity,
+    id,
+    write: revision,
+  }));
+}
+
+function writesInStreamUpdates(bytes: Uint8Array): readonly TracedWriteInFrame[] {
+  const { json, parts } = leaderStreamMessages.streamUpdates.response.decode(bytes);
+  const left = [...parts];
+  return json.databases.flatMap(({ batch, database }) => writesInRows(database, left.splice(0, batch?.rows ?? 0)));
+}
+
+function writesInRows(database: string, rows: EncodedChangeRows): readonly TracedWriteInFrame[] {
+  return rows.map(decodeLeafRevisions).flatMap(({ all, carried }) => {
+    const withBody = new Set(carried.map(({ id }) => id));
+    return [...all].flatMap(([id, leaves]) =>
+      leaves.map((write): TracedWriteInFrame => ({ kind: withBody.has(id) ? 'copy' : 'news', database, id, write })),
+    );
+  });
+}

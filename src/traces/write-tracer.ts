@@ -1,0 +1,123 @@
+/**
+ * Traces of writes. The node that gets the request first asks all others to watch the document, and compares their clocks with
+ * its own. The write then takes its ordinary way, in frames that carry no mark.
+ */
+
+import type { PeerInbox } from '../peers/inbox.ts';
+import { type DecodedValueOf, json } from '../peers/json-shapes.ts';
+import { declarePeerRequest, type PeerRequester, tryRequestPeer } from '../peers/typed-requests.ts';
+import type { RandomSource } from '../runtime/ports.ts';
+import type { WriteTraceService } from '../services/monitoring.ts';
+import { assembleWriteTrace } from './core/assembly.ts';
+import type {
+  ClockOffset,
+  NodeTraceRecord,
+  TimedTraceStep,
+  TracedDocument,
+  WriteTrace,
+  WriteTraceStep,
+} from './core/trace.ts';
+import { type TraceRecorderContext, WriteTraceRecorder } from './trace-recorder.ts';
+
+/** The shortest of several round trips counts. The write waits for them, so a far node gets only one. */
+const roundTripsMax = 4;
+const comparingUsMax = 50_000;
+
+interface WriteTracerContext extends TraceRecorderContext {
+  readonly self: string;
+  readonly members: () => readonly { readonly name: string }[];
+  readonly inbox: PeerInbox;
+  readonly transport: PeerRequester;
+  readonly random: RandomSource;
+}
+
+type TraceRequest = DecodedValueOf<typeof traceMessage.request>;
+type TraceResponse = DecodedValueOf<typeof traceMessage.response>;
+
+const subjectFields = { database: json.string, document: json.string };
+const clockOffset = json.object({ ahead: json.number, uncertainty: json.number });
+const nodeRecord = json.objectOf<NodeTraceRecord>({
+  ...subjectFields,
+  node: json.string,
+  // A later release may record other kinds of steps.
+  sightings: json.array(json.partOf<TimedTraceStep>({ at: json.number, write: json.string.optional() })),
+  state: json.oneOf('listening', 'ended', 'cut'),
+  clocks: json.array(json.tuple(json.string, clockOffset.nullable())).optional(),
+});
+
+/** With `begin` the node records, and tells its time. Without it the node gives its record. */
+const traceMessage = declarePeerRequest('trace', {
+  request: json.object({ id: json.string, begin: json.object(subjectFields).optional() }),
+  response: json.object({ now: json.number.optional(), record: nodeRecord.optional() }),
+  timeoutMs: 1_000,
+  isRepeatable: true,
+});
+
+export class WriteTracer implements WriteTraceService {
+  readonly watchPersist: WriteTraceRecorder['watchPersist'];
+  readonly #context: WriteTracerContext;
+  readonly #recorder: WriteTraceRecorder;
+
+  constructor(context: WriteTracerContext) {
+    this.#context = context;
+    this.#recorder = new WriteTraceRecorder(context);
+    this.watchPersist = this.#recorder.watchPersist;
+    context.inbox.handleRequest(traceMessage, (_, request) => this.#respond(request));
+  }
+
+  async begin(subject: TracedDocument): Promise<string> {
+    const { random, self } = this.#context;
+    const id = random.hex(8);
+    const recording = this.#recorder.begin(id, subject);
+    const others = this.#others().map(
+      async (peer) => [peer, await this.#beginAtPeer(peer, { id, begin: subject })] as const,
+    );
+    recording.clocks = [[self, { ahead: 0, uncertainty: 0 }], ...(await Promise.all(others))];
+    return id;
+  }
+
+  addStep(id: string, step: WriteTraceStep): void {
+    this.#recorder.find(id)?.addStep(this.#recorder.now(), step);
+  }
+
+  async read(id: string): Promise<WriteTrace | undefined> {
+    const responses = await Promise.all(this.#others().map((peer) => this.#request(peer, { id })));
+    return assembleWriteTrace([this.#respond({ id }), ...responses].flatMap(({ record }) => record ?? []));
+  }
+
+  close(): void {
+    this.#recorder.close();
+  }
+
+  #others(): readonly string[] {
+    const { members, self } = this.#context;
+    return [...new Set(members().map(({ name }) => name))].filter((name) => name !== self);
+  }
+
+  /** The peer has read its clock somewhere within the round trip, so the middle is wrong by at most half of it. */
+  async #beginAtPeer(peer: string, request: TraceRequest): Promise<ClockOffset | null> {
+    const deadline = this.#recorder.now() + comparingUsMax;
+    let best: ClockOffset | null = null;
+    for (let round = 0; round < roundTripsMax; round += 1) {
+      const sentAt = this.#recorder.now();
+      const { now } = await this.#request(peer, request);
+      if (now === undefined) break;
+      const uncertainty = Math.ceil((this.#recorder.now() - sentAt) / 2);
+      if (best === null || uncertainty < best.uncertainty) best = { ahead: now - sentAt - uncertainty, uncertainty };
+      if (this.#recorder.now() > deadline) break;
+    }
+    return best;
+  }
+
+  #respond({ begin, id }: TraceRequest): TraceResponse {
+    const recording = this.#recorder.find(id);
+    if (begin === undefined) return { record: recording?.record(this.#context.self) };
+    if (recording === undefined) this.#recorder.begin(id, begin);
+    return { now: this.#recorder.now() };
+  }
+
+  /** Empty: the peer is silent. */
+  async #request(peer: string, request: TraceRequest): Promise<TraceResponse> {
+    return (await tryRequestPeer(this.#context.transport, peer, traceMessage, request)) ?? {};
+  }
+}

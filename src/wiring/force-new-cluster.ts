@@ -1,0 +1,61 @@
+/**
+ * Makes a copied data directory a cluster of its own (`--new-cluster`). The group goes on with this node alone, as after a forced
+ * promotion, and forgets the other nodes. All of that happens before the node speaks with any peer.
+ */
+
+import { NodeAddressBook } from '../cluster/address-book.ts';
+import type { Databases } from '../database/databases.ts';
+import { assert, failure } from '../errors/errors.ts';
+import { readStoredRaftGroup, toJoinedGroupRecord, writeRaftGroupRecord } from '../log/group/founding.ts';
+import { clusterRaftGroupNumber } from '../log/group/group-numbers.ts';
+import { buildNodeId } from '../log/group/node-id.ts';
+import { PeerInbox } from '../peers/inbox.ts';
+import { noopPeerTransport } from '../peers/peer-transport.ts';
+import type { Logger } from '../runtime/logger.ts';
+import type { Clock, RandomSource } from '../runtime/ports.ts';
+import type { KeyValueStore } from '../store/store.ts';
+import { authorizeForwardedWrite } from './access.ts';
+import { openMinimalCluster } from './minimal-cluster.ts';
+
+const leaderTimeoutMs = 10_000;
+
+export interface ForceNewClusterContext {
+  readonly clock: Clock;
+  readonly random: RandomSource;
+  readonly store: KeyValueStore;
+  readonly diskUuid: string;
+  readonly self: string;
+  readonly log: Logger;
+  /** They are not open yet, and are closed afterwards. */
+  readonly databases: Databases;
+}
+
+/** @throws TercetError for a node that cannot lead: a witness, a learner */
+export async function forceNewCluster(context: ForceNewClusterContext): Promise<void> {
+  const { databases, diskUuid, self, store } = context;
+  const { close, cluster } = await openMinimalCluster({
+    ...context,
+    addresses: new NodeAddressBook({ self, url: undefined, fixed: [], learned: [] }),
+    transport: noopPeerTransport,
+    inbox: new PeerInbox(self),
+    peers: [],
+    mayFound: true,
+    requireWriter: authorizeForwardedWrite,
+  });
+  try {
+    if (cluster.status().members.length > 1) await cluster.promote({ dryRun: false, force: true });
+    if ((await cluster.leader(leaderTimeoutMs)).kind !== 'here')
+      throw failure('no_leader', `${self} cannot lead a cluster of its own.`);
+    for (const name of cluster.leftBehind()) await cluster.nodes.remove(name);
+  } finally {
+    await close();
+    await databases.close();
+  }
+  const record = (await readStoredRaftGroup({ store, group: clusterRaftGroupNumber }))?.record;
+  assert(record !== undefined, 'a node that has led belongs to a group');
+  // A group recognises its nodes by its list of founders. With another list, the nodes of the old cluster are strangers.
+  await writeRaftGroupRecord(
+    { store, group: clusterRaftGroupNumber },
+    toJoinedGroupRecord({ ...record, founders: [buildNodeId(self, record.disk ?? diskUuid)] }),
+  );
+}

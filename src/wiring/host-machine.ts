@@ -1,0 +1,87 @@
+/** What a node takes from the machine on which it runs. A test of whole nodes gives them other machines, whose time it holds. */
+
+import { randomUUID } from 'node:crypto';
+import type { Agent } from 'node:http';
+import { setImmediate as nextTick } from 'node:timers/promises';
+import type { NodeSettings, OpenOptions } from '../config/config.ts';
+import type { HttpApp } from '../http/app.ts';
+import type { SocketTransport } from '../http/exchange/client-connection.ts';
+import type { Logger } from '../runtime/logger.ts';
+import { createLogger } from '../runtime/pino-logger.ts';
+import type { Clock, RandomSource } from '../runtime/ports.ts';
+import { systemClock } from '../runtime/system-clock.ts';
+import { systemRandom } from '../runtime/system-random.ts';
+import { packageVersion } from '../runtime/version.ts';
+import { type DiskDamageEvent, type LevelDbStore, openLevelDbStore } from '../store/leveldb-store.ts';
+import { createMemoryStore } from '../store/memory-store.ts';
+import type { KeyValueStore } from '../store/store.ts';
+
+export type NodeKeyValueStore = KeyValueStore & Pick<LevelDbStore, 'identity'>;
+
+export interface HostMachine {
+  readonly clock: Clock;
+  readonly random: RandomSource;
+  openLog(settings: NodeSettings): Logger;
+  openStore(settings: NodeSettings, log: Logger): Promise<NodeKeyValueStore>;
+  /** Undefined: the node uses the sockets of the system. */
+  readonly network?: {
+    /** Makes the connections to other servers. */
+    readonly agent: Agent;
+    /** Opens the node's port. The returned function closes it, with its connections. */
+    listen(accept: (socket: SocketTransport) => void): () => void;
+  };
+}
+
+const thisMachine: HostMachine = {
+  clock: systemClock,
+  random: systemRandom,
+  openLog: ({ logLevel, name }) => createLogger(logLevel, name),
+  openStore,
+};
+
+/** The key is a symbol, so that the option is no part of the package's API. */
+const machineKey = Symbol('machine');
+type OptionsWithMachine = OpenOptions & { readonly [machineKey]?: HostMachine };
+
+/** Options for `openNode` that run the node on the given machine. */
+export function withHostMachine(machine: HostMachine, options: OpenOptions): OptionsWithMachine {
+  return { ...options, [machineKey]: machine };
+}
+
+export function hostMachineOf(options: OptionsWithMachine): HostMachine {
+  return options[machineKey] ?? thisMachine;
+}
+
+/** The app's port in the network of the machine. */
+export function createHttpPortListener({ network }: HostMachine, app: HttpApp): Pick<HttpApp, 'listen' | 'close'> {
+  if (network === undefined) return app;
+  let closePort: (() => void) | undefined;
+  return {
+    listen: async (_host, port) => {
+      closePort = network.listen((socket) => app.server.accept(socket));
+      return { port };
+    },
+    close: () => {
+      closePort?.();
+      return app.close();
+    },
+  };
+}
+
+async function openStore({ dataDirectory, isInMemory }: NodeSettings, log: Logger): Promise<NodeKeyValueStore> {
+  // A commit takes a turn of the event loop, so that a loop of writes lets timers run.
+  if (isInMemory) return Object.assign(createMemoryStore({ sync: () => nextTick() }), { identity: randomUUID() });
+  return openLevelDbStore(dataDirectory, {
+    createdBy: packageVersion,
+    onDamage: (damage) => logDamage(log, damage),
+    report: (what) => log.warn({ data: dataDirectory }, what),
+    // A node that stops waits for its writes, but not for a long list, a backup or a comparison of replicas.
+    interruptsReaders: true,
+  });
+}
+
+function logDamage(log: Logger, damage: DiskDamageEvent): void {
+  if (damage.kind === 'mended') {
+    log.warn(damage, 'the disk had changed bytes; the node restored them from their checksums');
+  } else log.error({ what: damage.what }, 'the disk changed data, which is lost on this node');
+}

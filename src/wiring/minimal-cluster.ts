@@ -1,0 +1,37 @@
+/** The cluster's log and its single-leader databases without the rest of a node: no HTTP, no region, no quorums. */
+
+import { Cluster } from '../cluster/cluster.ts';
+import type { OpenClusterLogOptions } from '../cluster/open-cluster-log.ts';
+import { openClusterLog } from '../cluster/open-cluster-log.ts';
+import { RaftGroupRouter } from '../log/group/group-router.ts';
+import { ReplicatedLog } from '../log/replicated-log.ts';
+import { NodeLifecycle } from '../runtime/lifecycle.ts';
+import { SingleLeaderStrategy } from '../single-leader/single-leader.ts';
+
+type MinimalClusterOptions = Omit<OpenClusterLogOptions, keyof typeof fixedOptions | 'groups' | 'openRecovery'>;
+
+const fixedOptions = {
+  followerWrites: 'forward',
+  leaderChoice: 'elected',
+  readLease: false,
+  askMembership: async () => undefined,
+} as const;
+
+/** Opens the databases, too. The caller closes them. */
+export async function openMinimalCluster(
+  options: MinimalClusterOptions,
+): Promise<{ cluster: Cluster; close: () => Promise<void> }> {
+  const context = { ...fixedOptions, ...options, groups: new RaftGroupRouter(options.transport, options.inbox) };
+  const parts = new NodeLifecycle();
+  const replicated = parts.add(new ReplicatedLog('cluster', context));
+  const cluster = new Cluster(replicated, {
+    ...context,
+    hasSecret: false,
+    peerHeaders: () => ({}),
+    placeOwners: ({ n, nodes }) => nodes.slice(0, n),
+  });
+  const { openRecovery, routeWrites } = new SingleLeaderStrategy({ ...context, cluster, replicated });
+  await options.databases.open((...opened) => routeWrites(...opened) ?? cluster.routeWrites(...opened));
+  parts.add(await openClusterLog(cluster, replicated, { ...context, openRecovery }));
+  return { cluster, close: () => parts.close() };
+}

@@ -1,0 +1,48 @@
+/** Connects the overview and the events to the parts of a node that they tell of. */
+
+import { clusterStatusToJson } from '../http/endpoints/cluster.ts';
+import type { RegionManager } from '../multi-leader/regions/region-manager.ts';
+import { ClusterEventLog } from '../overview/cluster-event-log.ts';
+import { ClusterEventMonitor } from '../overview/cluster-event-monitor.ts';
+import { replicaShortfallsInOverview } from '../overview/core/replica-shortfalls.ts';
+import type { ClusterStatusResponse } from '../overview/core/status-responses.ts';
+import { memoizeByDatabaseCount } from '../overview/memoize-by-database-count.ts';
+import { createNodeHealthReader } from '../overview/node-health.ts';
+import { ClusterOverviewCollector } from '../overview/overview-collector.ts';
+import type { ClusterMonitoringService } from '../services/monitoring.ts';
+import type { ClusterServices, NodeServices } from '../services/node-services.ts';
+import type { PeerNetwork } from './peer-network.ts';
+
+export interface MonitoredNodeServices extends NodeServices {
+  readonly cluster: ClusterServices;
+  readonly region: RegionManager;
+}
+
+export function createClusterMonitoring(
+  parts: MonitoredNodeServices,
+  { inbox, transport }: PeerNetwork,
+): ClusterMonitoringService {
+  const { clock, cluster, databases, node, random, region, replications } = parts;
+  const metrics = replications.metrics && memoizeByDatabaseCount({ clock, databases }, replications.metrics);
+  const services = { ...parts, replications: { ...replications, ...(metrics && { metrics }) } };
+  const events = new ClusterEventLog({ self: node.name, clock, random });
+  const { poll, pollWithReplications } = new ClusterEventMonitor({ ...services, events, transport });
+  cluster.onLeaderChange(poll);
+  inbox.onGone(poll);
+  // The region also calls after each round of its questions, so slow changes are noticed without a further timer.
+  region.onChange(poll);
+  const health = createNodeHealthReader({ clock, services, transport });
+  const { overview } = new ClusterOverviewCollector({
+    ...{ clock, inbox, node, region, transport },
+    own: async ({ events: count = 0, limit }) => {
+      pollWithReplications();
+      return {
+        health: await health(),
+        cluster: clusterStatusToJson(services, cluster, limit) as ClusterStatusResponse,
+        ...(count > 0 && { events: events.after(undefined).slice(-count) }),
+      };
+    },
+  });
+  const shortfalls = async () => replicaShortfallsInOverview(await overview({ limit: 0 }));
+  return { overview, shortfalls, events, poll: pollWithReplications };
+}

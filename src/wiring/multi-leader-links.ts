@@ -1,0 +1,43 @@
+/** Lets a node copy multi-leader databases from the peers that its region chooses, and lets them copy from it. */
+
+import type { NodeAddressBook } from '../cluster/address-book.ts';
+import type { Databases } from '../database/databases.ts';
+import { ReplicationLinks, type ReplicationLinksContext } from '../multi-leader/links/replication-links.ts';
+import type { RegionManager } from '../multi-leader/regions/region-manager.ts';
+import { MultiLeaderReplicaRegistry } from '../multi-leader/stream/replica-registry.ts';
+import { LeaderStreamServer, type LeaderStreamServerContext } from '../multi-leader/stream/stream-server.ts';
+import type { NodeReplicator } from '../replicator/node-replicator.ts';
+
+interface LinksContext
+  extends Omit<ReplicationLinksContext, 'copied' | 'others' | 'scheduler'>,
+    Pick<LeaderStreamServerContext, 'inbox' | 'random'> {
+  readonly addresses: NodeAddressBook;
+  readonly databases: Databases;
+  readonly region: RegionManager;
+  readonly replications: NodeReplicator;
+}
+
+/** Returns a part, which also answers how far this node has copied another one. */
+export function createMultiLeaderLinks(context: LinksContext) {
+  const { addresses, databases, region, replications } = context;
+  const { scheduler } = replications;
+  const copied = new MultiLeaderReplicaRegistry(databases);
+  const source = new LeaderStreamServer({ ...context, copied, isCurrent: () => region.isCurrent });
+  const links = new ReplicationLinks({ ...context, copied, scheduler, others: () => region.others() });
+  replications.showStreams(() => links.streamedDatabases());
+  const follow = () => links.follow(region.sources());
+  return {
+    copied,
+    copiedFrom: (peer: string) => links.pulledFrom(region.sourceOf(peer)),
+    recheckSkipped: (peer: string, database: string) => links.recheckSkipped(region.sourceOf(peer), database),
+    start: () => {
+      follow();
+      addresses.onChange(follow);
+      region.onChange(follow);
+    },
+    close: () => {
+      links.close();
+      source.close();
+    },
+  };
+}

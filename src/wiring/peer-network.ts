@@ -1,0 +1,179 @@
+/** How a node reaches the other nodes and proves itself to them. */
+
+import {
+  createPeerProofVerifier,
+  peerProofHeader,
+  type SignedPeerRequest,
+  signPeerRequest,
+} from '../access/peer-proof.ts';
+import { NodeAddressBook } from '../cluster/address-book.ts';
+import { type NodeIdentity, saveLearnedPeerAddresses } from '../cluster/node-identity.ts';
+import {
+  fetchClusterNodeUrls,
+  type PeerHttpRequestContext,
+  retryUntilPeerResponds,
+} from '../cluster/peer-http-requests.ts';
+import {
+  limits as defaultLimits,
+  type NodeSettings,
+  normalizeNodeUrl,
+  OptionsError,
+  type PeerNode,
+  unencryptedRemotePeers,
+} from '../config/config.ts';
+import { formatUrlHost, isWildcardHost, urlSchemeOf } from '../http/listening.ts';
+import { PeerInbox } from '../peers/inbox.ts';
+import { createPeerTransport, noopPeerTransport, type PeerTransport } from '../peers/peer-transport.ts';
+import { type PeerWiretap, tapPeerHandlers, tapPeerTransport } from '../peers/wiretap.ts';
+import type { Logger } from '../runtime/logger.ts';
+import type { Clock, RandomSource } from '../runtime/ports.ts';
+import type { TlsConnectOptionsSource } from '../runtime/tls-certificates.ts';
+
+/** Room for the method, path and headers of a forwarded request, which `headerBytesMax` limits to much less. */
+const forwardedHeadBytesMax = 1_000_000;
+
+export interface PeerNetwork {
+  readonly addresses: NodeAddressBook;
+  readonly transport: PeerTransport;
+  readonly inbox: PeerInbox;
+  readonly wiretap: PeerWiretap;
+  readonly trust: TlsConnectOptionsSource;
+  /** Undefined: this node takes no peers. */
+  readonly peerSecret: string | undefined;
+  /** Headers that prove this node to another one, for one request. */
+  readonly peerHeaders: (request: SignedPeerRequest) => Record<string, string>;
+  /** For each peer, why the two nodes do not speak with each other. This changes with every link. */
+  readonly refusals: Map<string, string>;
+  /** The refusals whose cause is the peer's release. Such a peer must not copy or forward over HTTP either. */
+  readonly tooOldPeers: Map<string, string>;
+}
+
+interface Ports {
+  readonly clock: Clock;
+  readonly random: RandomSource;
+  readonly log: Logger;
+}
+
+/** The request by which a node asks another one about the cluster. */
+export const clusterStatusRequest: SignedPeerRequest = { method: 'GET', target: '/_cluster' };
+
+/** The transport dials nobody until it is started. */
+export async function openPeerNetwork(
+  settings: NodeSettings,
+  identity: NodeIdentity,
+  trust: TlsConnectOptionsSource,
+  ports: Ports,
+): Promise<PeerNetwork> {
+  const { name, secret: peerSecret = loopbackSecret(settings) } = settings;
+  const peerHeaders: PeerNetwork['peerHeaders'] = (request) =>
+    peerSecret === undefined
+      ? {}
+      : { [peerProofHeader]: signPeerRequest(peerSecret, name, request, ports.clock.now()) };
+  const addresses = await openAddresses(settings, identity, { clock: ports.clock, peerHeaders, trust });
+  const wiretap = { listener: undefined };
+  const network = {
+    addresses,
+    wiretap,
+    trust,
+    peerSecret,
+    peerHeaders,
+    inbox: new PeerInbox(name),
+    refusals: new Map(),
+    tooOldPeers: new Map(),
+  };
+  return { ...network, transport: tapPeerTransport(wiretap, createTransport(settings, identity, network, ports)) };
+}
+
+export function warnOfUnencryptedPeers(peers: readonly PeerNode[], log: Logger): void {
+  const unencrypted = unencryptedRemotePeers(peers);
+  if (unencrypted.length === 0) return;
+  log.warn(
+    { peers: unencrypted.map(({ name }) => name) },
+    'messages between this node and these peers leave the machine without TLS: see --tls-cert, or use a network that nobody else reaches',
+  );
+}
+
+/**
+ * Nodes without admins and secret are all on one machine, where everybody is an admin. This text protects nothing, but it lets
+ * them recognise each other.
+ */
+function loopbackSecret({ admins }: NodeSettings): string | undefined {
+  return admins.size > 0 ? undefined : 'tercet on loopback';
+}
+
+/** A node that joins a cluster asks there for the other nodes. If it gets no answer, it uses the nodes of the last answer. */
+async function openAddresses(
+  settings: NodeSettings,
+  identity: NodeIdentity,
+  { peerHeaders, ...requester }: Pick<PeerNetwork, 'peerHeaders'> & PeerHttpRequestContext,
+): Promise<NodeAddressBook> {
+  const { name, advertise, join, listen: address, peers } = settings;
+  const fetched =
+    join === undefined
+      ? undefined
+      : await retryUntilPeerResponds(() => fetchClusterNodeUrls(join, peerHeaders(clusterStatusRequest), requester));
+  if (fetched !== undefined && !settings.isInMemory) await saveLearnedPeerAddresses(settings, identity, fetched);
+  const learned = fetched ?? identity.learned ?? [];
+  if (join !== undefined && learned.length === 0) {
+    throw new OptionsError(
+      `The node at ${join} (--join) does not show its cluster to this one: give both the same secret.`,
+    );
+  }
+  const isKnown = address.port !== 0 && !isWildcardHost(address.host);
+  const url =
+    advertise ??
+    (isKnown ? `${urlSchemeOf(settings.tls)}://${formatUrlHost(address.host)}:${address.port}` : undefined);
+  return new NodeAddressBook({ self: name, url, fixed: peers, learned });
+}
+
+/**
+ * A forwarded request carries its head beside its body. An operator's low limit for requests does not count between nodes: if an
+ * entry of the log could not be sent, the group would commit nothing from then on.
+ */
+function frameBytesMaxOf({ requestBodyBytesMax }: NodeSettings['limits']): number {
+  return Math.max(requestBodyBytesMax, defaultLimits.requestBodyBytesMax) + forwardedHeadBytesMax;
+}
+
+function createTransport(
+  { name, limits }: NodeSettings,
+  { clusterUuid: cluster }: NodeIdentity,
+  { addresses, inbox, peerSecret: secret, refusals, tooOldPeers, trust, wiretap }: Omit<PeerNetwork, 'transport'>,
+  { clock, log, random }: Ports,
+): PeerTransport {
+  if (secret === undefined) return noopPeerTransport;
+  const { check } = createPeerProofVerifier(secret, clock);
+  return createPeerTransport({
+    self: name,
+    cluster,
+    peers: addresses.peers(),
+    clock,
+    random,
+    log,
+    trust,
+    ownUrl: () => addresses.urlOf(name),
+    onMoved: (peer) => {
+      const before = addresses.urlOfPeer(peer.name);
+      log.warn(
+        { peer: peer.name, url: peer.url, before },
+        'a peer is at another address now: correct --peers where it is named there',
+      );
+      addresses.recordMovedPeer(peer);
+    },
+    onUnknownPeer: (unknownPeer) => {
+      const url = normalizeNodeUrl(unknownPeer.url);
+      if (url !== undefined) addresses.recordInboundPeer({ name: unknownPeer.name, url });
+    },
+    prover: { prove: (request) => signPeerRequest(secret, name, request, clock.now()), check },
+    onState: (peer, state) => {
+      if (state.kind === 'down' && state.isRefused) refusals.set(peer, state.reason.replace(/^\d{3}: /, ''));
+      else if (state.kind !== 'connecting') refusals.delete(peer);
+      if (state.kind === 'down' && state.isTooOld === true) tooOldPeers.set(peer, state.reason);
+      else if (state.kind !== 'connecting') tooOldPeers.delete(peer);
+      if (state.kind === 'down' && state.isGone === true) inbox.notifyPeerGone(peer);
+    },
+    onHeartbeatStopped: (peer) => inbox.notifyPeerGone(peer),
+    limits: { frameBytesMax: frameBytesMaxOf(limits) },
+    ...tapPeerHandlers(wiretap, inbox),
+    onDefect: (error) => log.error({ err: error }, 'a defect in a message to or from a peer'),
+  });
+}
