@@ -7,17 +7,14 @@ import { syncBuiltinESMExports } from 'node:module';
 import { join } from 'node:path';
 import { pathToFileURL } from 'node:url';
 import threads, { Worker, type WorkerOptions } from 'node:worker_threads';
-import { builtDirectory } from './end-to-end/build.ts';
-
-/** A module of a thread, as `src/runtime/thread.ts` names it to the loader of TypeScript. */
-const threadModule = /([\w-]+-thread)\.ts"/;
+import { builtDirectory, threadModuleName } from './end-to-end/build.ts';
 
 // Building stops this thread for seconds. In the middle of a test, its nodes would lose their leader.
 const built = builtDirectory();
 
 class CompiledWorker extends Worker {
   constructor(module: string | URL, options?: WorkerOptions) {
-    const [, name] = threadModule.exec(decodeURIComponent(String(module))) ?? [];
+    const [, name] = threadModuleName.exec(decodeURIComponent(String(module))) ?? [];
     super(name === undefined ? module : pathToFileURL(join(built, `${name}.js`)), options);
   }
 }

@@ -20,7 +20,7 @@ import {
   utimesSync,
 } from 'node:fs';
 import { createRequire } from 'node:module';
-import { join, relative } from 'node:path';
+import { basename, join, relative } from 'node:path';
 import { fileURLToPath } from 'node:url';
 
 export const root = fileURLToPath(new URL('../..', import.meta.url)).replace(/[/\\]$/, '');
@@ -90,9 +90,8 @@ export function releasedMain(version: string): string | undefined {
 /** @param programs further modules that are started by their names */
 function compile(tree: string, unfinished: string, programs: readonly string[]): void {
   bundle({
-    entryPoints: [...threads(tree), ...programs],
+    entryPoints: [...threads(tree), ...programs.map((path) => ({ in: path, out: basename(path, '.ts') }))],
     outdir: unfinished,
-    entryNames: '[name]',
     format: 'esm',
   });
   bundle({
@@ -134,10 +133,14 @@ export function bundle(options: Readonly<Record<string, unknown>>): void {
   if (errors.length > 0) throw new Error(`the build failed: ${JSON.stringify(errors)}`);
 }
 
-/** Modules that a node starts by their names, which have to stand beside it. */
-function threads(tree: string): readonly string[] {
-  const files = readdirSync(join(tree, 'src'), { recursive: true, encoding: 'utf8' });
-  return files.filter((name) => name.endsWith('-thread.ts')).map((name) => join(tree, 'src', name));
+/** The name by which a node starts the module of a thread: beside the starting module, or in its subfolder `thread/`. */
+export const threadModuleName = /((?:thread\/)?[\w-]+-thread)\.ts\b/;
+
+function threads(tree: string): readonly { in: string; out: string }[] {
+  return readdirSync(join(tree, 'src'), { recursive: true, encoding: 'utf8' }).flatMap((path) => {
+    const [, out] = threadModuleName.exec(path.replaceAll('\\', '/')) ?? [];
+    return out === undefined ? [] : [{ in: join(tree, 'src', path), out }];
+  });
 }
 
 interface Bundler {
