@@ -34,7 +34,7 @@ afterEach(closeClusterNodes);
 
 const epochsOf = (...began: readonly (readonly [term: number, firstIndex: number])[]): LeaderEpoch[] =>
   began.map(([term, firstIndex]) => {
-    return { term: asRaftTerm(term), leader: `n${term}#0` as NodeId, firstIndex: asLogIndex(firstIndex) };
+    return { term: asRaftTerm(term), leader: `n${term}#00000000` as NodeId, firstIndex: asLogIndex(firstIndex) };
   });
 
 describe('A state of a group that went on by itself', () => {
