@@ -47,7 +47,7 @@ function cutInternals(folder) {
   rewrite(join(folder, 'testing.d.ts'), /'\.\/node\.ts'/g, "'entry:'");
   for (const file of readdirSync(folder, { recursive: true }).filter((path) => path.endsWith('.d.ts'))) {
     const text = read(join(folder, file)).replace(/^export declare class (\w+)[\s\S]*?^}/gm, (whole, name) =>
-      madeByThePackage.includes(name) ? whole.replace(/^ {4}constructor\(.*\n/m, '') : whole,
+      madeByThePackage.includes(name) ? whole.replace(/^ {4}constructor\([\s\S]*?\);\n/m, '') : whole,
     );
     writeFileSync(join(folder, file), text);
   }
