@@ -1,9 +1,7 @@
 /** The errors of the client. Each says whether a write may have happened. */
 
-import type { ErrorSubcode } from '../errors/errors.ts';
+import type { ErrorSubcode, FailedWriteOutcome } from '../errors/errors.ts';
 import type { BulkOutcome, SchemaIssue, Stored } from './client-types.ts';
-
-export type FailedWriteOutcome = 'did_not_happen' | 'unknown';
 
 /** Any failure of a call, apart from an abort and from errors of the program's own functions. */
 export abstract class TercetError extends Error {

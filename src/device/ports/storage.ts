@@ -1,6 +1,7 @@
 /** The port to the place where a device keeps its data. A space is one database of one person. */
 
-import { type FailedWriteOutcome, TercetError } from '../../client/client-errors.ts';
+import { TercetError } from '../../client/client-errors.ts';
+import type { FailedWriteOutcome } from '../../errors/errors.ts';
 import type { DeviceStoragePage } from '../core/pages.ts';
 
 export interface StoragePageWrite {
