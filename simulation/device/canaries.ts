@@ -43,7 +43,7 @@ export const deviceBugs: Readonly<Record<string, PlantedDeviceBug>> = {
     checker: 'liveness',
     canary: {
       stepSyncSchedule: (schedule, event) =>
-        event.kind === 'wish' && event.work === 'push' && schedule.running
+        event.kind === 'due' && event.work === 'push' && schedule.running
           ? { schedule }
           : stepSyncSchedule(schedule, event),
     },

@@ -93,7 +93,7 @@ export class SyncingPhone {
   roam(): void {
     if (this.#pace.running) return;
     this.node = this.#random.pick(this.#nodes);
-    this.step({ kind: 'wish', work: 'pull' });
+    this.step({ kind: 'due', work: 'pull' });
   }
 
   /** False when there is no room. */
@@ -104,7 +104,7 @@ export class SyncingPhone {
     this.#stored = [...this.#stored.filter(({ number }) => !removed.includes(number)), ...added.map(([page]) => page)];
     if (access === 'durable') this.#durable = this.#stored;
     for (const [page, entries] of added) this.pages.apply(page, entries);
-    if (this.#open().some(hasUnsentRevisions)) this.step({ kind: 'wish', work: 'push' });
+    if (this.#open().some(hasUnsentRevisions)) this.step({ kind: 'due', work: 'push' });
     this.#show();
     return true;
   }
@@ -141,7 +141,7 @@ export class SyncingPhone {
         );
         const isStored = this.store(change, 'relaxed');
         const hasMore = pulled.end === 'more' || (!pulled.lag && !stale().every(hasUnsentRevisions));
-        if (hasMore) this.step({ kind: 'wish', work: 'pull' });
+        if (hasMore) this.step({ kind: 'due', work: 'pull' });
         else if (isStored) this.#isResumed = false;
         if (isStored && !hasMore && pulled.lag)
           return this.step({ kind: 'ended', failure: { state: 'syncing', reason: pulled.lag } });
@@ -173,7 +173,7 @@ export class SyncingPhone {
         const answered = offers.map((offer) =>
           (isTaken ? applyPushAcknowledgement : applyPushRefusal)(this.pages.entry(offer.id), offer, refusal),
         );
-        if (answered.some(({ isStale }) => isStale)) this.step({ kind: 'wish', work: 'pull' });
+        if (answered.some(({ isStale }) => isStale)) this.step({ kind: 'due', work: 'pull' });
         this.#end(this.store({ entries: answered, facts: syncMetadataAfterPush(this.pages) }, 'relaxed'));
       },
     );
@@ -187,7 +187,7 @@ export class SyncingPhone {
       this.#travel(() => {
         if (node !== this.#answerer) {
           [this.#answerer, this.#isBehind, this.#isResumed] = [node, true, true];
-          this.step({ kind: 'wish', work: 'pull' });
+          this.step({ kind: 'due', work: 'pull' });
         }
         onAnswer(answer);
       });

@@ -51,7 +51,7 @@ export function runDevices({ bug = '', nodes: phones, seconds, seed }: DeviceRun
     nowMs: () => (world.now() / 1_000) * nodeMsPerMs,
     chance: (probability) => random.chance(probability),
     onChange(node) {
-      for (const { phone } of people) if (phone.node === node) phone.step({ kind: 'wish', work: 'pull' });
+      for (const { phone } of people) if (phone.node === node) phone.step({ kind: 'due', work: 'pull' });
     },
   };
   // The replicas of a log answer as one, and a leader that is lost with its last writes is a restore.

@@ -5,7 +5,7 @@
  */
 
 import { type ResponseStreamReader, readResponseLines } from './failover.ts';
-import { abortableSleep, backOffMs, onAbort } from './waiting.ts';
+import { abortableSleep, backOffMs } from './waiting.ts';
 
 interface NotificationTransport {
   open(
@@ -14,7 +14,7 @@ interface NotificationTransport {
     read: ResponseStreamReader<string>,
   ): AsyncIterable<string>;
   /** Hears of a failure, and says whether to open the line again. */
-  shouldReconnect(error: unknown): boolean;
+  mayRetry(error: unknown): boolean;
 }
 
 export class ChangeNotificationStream {
@@ -28,20 +28,17 @@ export class ChangeNotificationStream {
     this.#transport = transport;
   }
 
-  /** Calls back when the database may have changed. The signal or the returned function stops that. */
-  listen(database: string, signal: AbortSignal | undefined, listener: () => void): () => void {
+  /** Calls back when the database may have changed, until the returned function is called. */
+  listen(database: string, listener: () => void): () => void {
     const all = this.#listeners;
     const listeners = all.get(database) ?? new Set();
     if (listeners.size === 0) void this.#connect();
     all.set(database, listeners.add(listener));
-    const stop = () => {
-      release();
+    return () => {
       if (!listeners.delete(listener)) return;
       if (listeners.size === 0) all.delete(database);
       if (all.size === 0) this.#connection?.abort();
     };
-    const release = onAbort(signal, stop);
-    return stop;
   }
 
   async #connect(): Promise<void> {
@@ -60,7 +57,7 @@ export class ChangeNotificationStream {
         }
       } catch (error) {
         if (signal.aborted) return;
-        const goesOn = this.#transport.shouldReconnect(error);
+        const goesOn = this.#transport.mayRetry(error);
         this.isSupported &&= goesOn;
         // Trouble that concerns the listeners too, such as a wrong password, reaches them through their own requests.
         for (const database of this.#listeners.keys()) this.#notify(database);

@@ -224,7 +224,7 @@ export class ClientCallExecutor {
       ({ vendor }) => vendor?.name === 'Tercet',
       (error) => {
         // A proxy may offer only some databases.
-        if (hasHttpStatus(error, 403) || hasHttpStatus(error, 404)) return false;
+        if (hasHttpStatus(error, 403, 404)) return false;
         throw error;
       },
     );

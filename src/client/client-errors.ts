@@ -81,13 +81,13 @@ export function failedBulkOutcome(document: unknown, failure: unknown): BulkOutc
   return { id: (document as Stored | undefined)?._id ?? '', error, reason };
 }
 
-export function hasHttpStatus(error: unknown, status: number): error is RequestError {
-  return error instanceof RequestError && error.status === status;
+export function hasHttpStatus(error: unknown, ...statuses: number[]): error is RequestError {
+  return error instanceof RequestError && statuses.includes(error.status);
 }
 
 /** Whether the same request may succeed later, or at another node. */
 export function isTransientError(error: unknown): boolean {
-  return error instanceof NoAnswerError || [408, 429, 502, 503, 504].some((status) => hasHttpStatus(error, status));
+  return error instanceof NoAnswerError || hasHttpStatus(error, 408, 429, 502, 503, 504);
 }
 
 /** Whether a node has refused the request, and would refuse it again. */

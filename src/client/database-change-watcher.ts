@@ -127,10 +127,10 @@ export class DatabaseChangeWatcher {
         return calls.stream({ path: '/_news', query, headers, body, signal, isLong: true }, read);
       },
       // The failure wakes the feeds, which renew their token and move to its line.
-      shouldReconnect: (error) => isTransientError(error) || (authorization !== '' && hasHttpStatus(error, 401)),
+      mayRetry: (error) => isTransientError(error) || (authorization !== '' && hasHttpStatus(error, 401)),
     });
     const alone: NotificationSource = {
-      listen: (database, notify) => notifications.listen(database, undefined, notify),
+      listen: (database, notify) => notifications.listen(database, notify),
       works: () => notifications.isSupported,
     };
     // The tabs of one person share a connection. A tab whose person is unknown waits alone.

@@ -32,12 +32,12 @@ function sha256Words(padded: DataView): number[] {
 }
 
 /** A one bit, zeros, and the length in bits, up to whole blocks (§5.1.1). */
-function withPadding(bytes: Uint8Array, behind: Uint8Array | undefined): DataView {
-  const length = bytes.length + (behind?.length ?? 0);
+function withPadding(bytes: Uint8Array, behind: Uint8Array): DataView {
+  const length = bytes.length + behind.length;
   const blocks = Math.ceil((length + 1 + lengthBytes) / blockBytes);
   const padded = new Uint8Array(blocks * blockBytes);
   padded.set(bytes);
-  if (behind !== undefined) padded.set(behind, bytes.length);
+  padded.set(behind, bytes.length);
   padded[length] = 0x80;
   const view = new DataView(padded.buffer);
   view.setBigUint64(padded.length - lengthBytes, BigInt(length) * 8n);

@@ -14,11 +14,11 @@ import { recoverFromLostAttachments } from './sync/lost-attachments.ts';
 export { openDevice } from './device.ts';
 
 export const lazyDeviceCode: LazyDeviceCode = {
-  importForeignRevisions,
-  followDeviceChanges,
-  followDeviceConflicts,
-  compileDeviceQuery,
-  retryRefusedVersion,
-  DeviceDatabaseSharing,
-  recoverFromLostAttachments,
+  adopt: importForeignRevisions,
+  changes: followDeviceChanges,
+  conflicts: followDeviceConflicts,
+  query: compileDeviceQuery,
+  retry: retryRefusedVersion,
+  Sharing: DeviceDatabaseSharing,
+  missingStub: recoverFromLostAttachments,
 };

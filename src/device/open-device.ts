@@ -60,8 +60,8 @@ export class BrowserDevice extends ChangeEmitter implements Device {
       this.#sharing?.onWritten(space);
     };
     const sharing = async () => {
-      const { DeviceDatabaseSharing } = await onDemand();
-      this.#sharing ??= new DeviceDatabaseSharing(this.#components, this, this.#open.signal);
+      const { Sharing } = await onDemand();
+      this.#sharing ??= new Sharing(this.#components, this, this.#open.signal);
       return this.#sharing;
     };
     const opened = this.#opened;

@@ -102,7 +102,7 @@ export function addUnsentRevision(
   const version: DeviceDocumentVersion = { rev, body, attachments, user, ms, isOwn: true, draft, endsAll };
   const history = buildMergeHistory({ ...entry, versions: [...entry.versions, version] }, graph, digest);
   const added = ofMerge ?? {
-    marks: rule && context.merger?.fieldVersionsForLocalEdit(history, rev, { ...context, replaces: made.replaces }),
+    marks: rule && context.merger?.fieldVersionsOf(history, rev, { ...context, replaces: made.replaces }),
   };
   const versions = [...entry.versions, { ...version, ...added }];
   return replaceRevisionGraph({ ...entry, versions, isParty: true, unsent: [rev, ...(entry.unsent ?? [])] }, graph);

@@ -6,7 +6,7 @@ import { fieldVersionsForLocalEdit } from '../../document/merge/traced-field-ver
 
 export interface FieldMerger {
   readonly mergeLeaves: typeof mergeConflictingLeaves;
-  readonly fieldVersionsForLocalEdit: typeof fieldVersionsForLocalEdit;
+  readonly fieldVersionsOf: typeof fieldVersionsForLocalEdit;
 }
 
 /** @param writer differs between all tabs and devices. Without one, the marks have no runs. */
@@ -14,7 +14,6 @@ export function createFieldMerger(writer?: string): FieldMerger {
   const runs = writer === undefined ? undefined : new FieldWriteIdAllocator(writer);
   return {
     mergeLeaves: mergeConflictingLeaves,
-    fieldVersionsForLocalEdit: (history, revision, author) =>
-      fieldVersionsForLocalEdit(history, revision, { ...author, runs }),
+    fieldVersionsOf: (history, revision, author) => fieldVersionsForLocalEdit(history, revision, { ...author, runs }),
   };
 }

@@ -37,7 +37,7 @@ export class PushOutbox {
   readonly delays = new Map<string, Delay>();
   /** The ids of each request that is on its way aside. */
   readonly background = new Set<readonly string[]>();
-  restsUntilMs = 0;
+  restEndMs = 0;
   #failures = 0;
 
   /** The entries of the next request in front, and of the next one aside. */
@@ -56,7 +56,7 @@ export class PushOutbox {
       if (!entry && !inFlight.has(id)) this.delays.delete(id);
       if (!entry || unsentRevisionsKey(entry) !== key) continue;
       fresh.delete(id);
-      if (!delay.isSuspect && ms < this.restsUntilMs) continue;
+      if (!delay.isSuspect && ms < this.restEndMs) continue;
       if (due.length < Math.min(rowsMax, delay.rowsMax)) {
         due.push(entry);
         rowsMax = Math.min(rowsMax, delay.rowsMax);
@@ -91,9 +91,9 @@ export class PushOutbox {
   /** A request has ended. A deletion in it may have made room in a full database. */
   ended(offers: readonly PushOffer[], ms: number): void {
     const hasFailed = offers.some(({ id }) => this.delays.get(id)?.isSuspect === false);
-    if (hasFailed && ms >= this.restsUntilMs) this.restsUntilMs = ms + syncBackOffMs(this.#failures++);
+    if (hasFailed && ms >= this.restEndMs) this.restEndMs = ms + syncBackOffMs(this.#failures++);
     const hasDeleted = !hasFailed && offers.some(({ revisions }) => revisions.some(({ deleted }) => deleted));
-    if (hasDeleted || this.delays.size === 0) this.restsUntilMs = this.#failures = 0;
+    if (hasDeleted || this.delays.size === 0) this.restEndMs = this.#failures = 0;
   }
 }
 

@@ -19,7 +19,7 @@ export interface SyncFailure {
 }
 
 interface Lane {
-  readonly isRequested: boolean;
+  readonly isDue: boolean;
   readonly isResting?: boolean;
   readonly failure?: SyncFailure | undefined;
 }
@@ -31,7 +31,7 @@ export interface SyncSchedule extends Readonly<Record<SyncDirection, Lane>> {
 }
 
 export type SyncScheduleEvent =
-  | { readonly kind: 'wish'; readonly work: SyncDirection }
+  | { readonly kind: 'due'; readonly work: SyncDirection }
   | {
       readonly kind: 'ended';
       readonly failure?: SyncFailure | undefined;
@@ -48,8 +48,8 @@ export interface SyncScheduleStep {
 }
 
 export const initialSyncSchedule: SyncSchedule = {
-  pull: { isRequested: true },
-  push: { isRequested: true },
+  pull: { isDue: true },
+  push: { isDue: true },
   failures: 0,
 };
 
@@ -69,7 +69,7 @@ export function stepSyncSchedule(before: SyncSchedule, event: SyncScheduleEvent)
   const start = nextWork(schedule);
   if (start === undefined) return { schedule, wakeAfterMs };
   return {
-    schedule: { ...schedule, running: start, [start]: { ...schedule[start], isRequested: false } },
+    schedule: { ...schedule, running: start, [start]: { ...schedule[start], isDue: false } },
     start,
     wakeAfterMs,
   };
@@ -77,20 +77,18 @@ export function stepSyncSchedule(before: SyncSchedule, event: SyncScheduleEvent)
 
 function applyEvent(schedule: SyncSchedule, event: SyncScheduleEvent): SyncSchedule {
   switch (event.kind) {
-    case 'wish':
-      return { ...schedule, [event.work]: { ...schedule[event.work], isRequested: true } };
+    case 'due':
+      return { ...schedule, [event.work]: { ...schedule[event.work], isDue: true } };
     case 'wake':
       return {
         ...schedule,
-        pull: { ...schedule.pull, isRequested: true, isResting: false },
+        pull: { ...schedule.pull, isDue: true, isResting: false },
         push: { ...schedule.push, isResting: false },
       };
     case 'ended': {
       const { failure } = event;
       const last = schedule.running!;
-      const lane = failure
-        ? { isRequested: true, isResting: true, failure }
-        : { isRequested: schedule[last].isRequested };
+      const lane = failure ? { isDue: true, isResting: true, failure } : { isDue: schedule[last].isDue };
       const next = { ...schedule, running: undefined, last, [last]: lane };
       const earlier = event.hasProgressed || !syncFailureOf(next) ? 0 : schedule.failures;
       return { ...next, failures: earlier + Number(Boolean(failure)) };
@@ -100,9 +98,9 @@ function applyEvent(schedule: SyncSchedule, event: SyncScheduleEvent): SyncSched
 
 function nextWork({ last, pull, push, running }: SyncSchedule): SyncDirection | undefined {
   if (running) return undefined;
-  const mayPull = pull.isRequested && !pull.isResting;
+  const mayPull = pull.isDue && !pull.isResting;
   // An offer seals the saves of drafts, so none is made while no node answers.
-  const mayPush = push.isRequested && !push.isResting && /full|syncing/.test(pull.failure?.state ?? 'full');
+  const mayPush = push.isDue && !push.isResting && /full|syncing/.test(pull.failure?.state ?? 'full');
   if (mayPush && (last === 'pull' || !mayPull)) return 'push';
   return mayPull ? 'pull' : undefined;
 }

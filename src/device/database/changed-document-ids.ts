@@ -12,7 +12,7 @@ export async function* watchChangedDocumentIds<Body>(
   call: Call,
 ): AsyncIterable<readonly [PagedReplicaState, Iterable<string>]> {
   checkCallOptions(call);
-  database.checkNotDisposed();
+  database.checkUsable();
   const { signal } = call;
   let changed: Set<string> | undefined;
   let wake = () => {};

@@ -60,7 +60,7 @@ export function createDeviceDatabase<Body extends object>(database: OpenDeviceDa
     };
     if (!isOver()) await abortableSleep(deadlineMs, signal, listen).finally(() => stop());
     if (hasHeld) return;
-    if (!isReplaced()) throw database.blockerError();
+    if (!isReplaced()) throw database.syncError();
     // Edits of nobody go to the person who signs in. Those of a person wait for that person.
     if (replica.options.user !== undefined && replica.pending().some(hasUnsentRevisions))
       throw signedOutError('unknown');
@@ -70,7 +70,7 @@ export function createDeviceDatabase<Body extends object>(database: OpenDeviceDa
   /** A call whose code comes on demand. */
   function lazyCall<Name extends keyof DatabaseSharingCalls>(name: Name): DatabaseSharingCalls[Name] {
     return (async (...given: never[]) => {
-      database.checkNotDisposed();
+      database.checkUsable();
       const call: (...given: never[]) => unknown = (await database.sharing()).callsOf(database as never)[name];
       return call(...given);
     }) as never;
@@ -101,19 +101,19 @@ export function createDeviceDatabase<Body extends object>(database: OpenDeviceDa
     sent: (call) => until(() => status.unsent === 0, call),
     synced: (call) => until(() => status.state === 'synced', call),
     async *liveConflicts(call = {}) {
-      yield* (await database.onDemand()).followDeviceConflicts(database, call);
+      yield* (await database.onDemand()).conflicts(database, call);
     },
 
     async mayWrite(document) {
-      database.checkNotDisposed();
+      database.checkUsable();
       return fetchWritePermission(database.link, document);
     },
 
     async adopt(revisions, options) {
       checkOptionNames(options, 'unsent');
       const store = database.writer();
-      const { importForeignRevisions } = await database.onDemand();
-      await store((replica) => importForeignRevisions(replica, revisions, options?.unsent ?? true));
+      const code = await database.onDemand();
+      await store((replica) => code.adopt(replica, revisions, options?.unsent ?? true));
     },
 
     draft(id) {
@@ -147,9 +147,9 @@ export function createDeviceDatabase<Body extends object>(database: OpenDeviceDa
     async retry(refused) {
       const { id, rev } = checkRefusedEditArgument(refused);
       const store = database.writer();
-      const { retryRefusedVersion } = await database.onDemand();
+      const code = await database.onDemand();
       await store((replica) =>
-        replica.changeEntry(id, (entry, context) => ({ entry: retryRefusedVersion(entry, rev as Revision, context) })),
+        replica.changeEntry(id, (entry, context) => ({ entry: code.retry(entry, rev as Revision, context) })),
       );
     },
 
@@ -159,7 +159,7 @@ export function createDeviceDatabase<Body extends object>(database: OpenDeviceDa
         .filter(hasUnsentRevisions)
         .map((entry) => {
           const { deleted, revision: rev } = parseRevisionHistory(entry.history).leaves[0]!;
-          return database.documentOrTombstoneOf(entry.id, {
+          return database.editOf(entry.id, {
             rev,
             body: '{}',
             ...findDocumentVersion(entry, rev),
@@ -208,7 +208,7 @@ async function fetchWritePermission({ nodes, path, replica }: DeviceSyncLink, do
   } catch (error) {
     if (hasHttpStatus(error, 403)) ({ reason } = error);
     // Edits can wait for a network, for a sign-in, and for the database.
-    else if (!isTransientError(error) && ![401, 404].some((status) => hasHttpStatus(error, status))) throw error;
+    else if (!isTransientError(error) && !hasHttpStatus(error, 401, 404)) throw error;
   }
   storage.notes.set(key, reason);
   return reason === undefined ? { allowed: true } : { allowed: false, reason };

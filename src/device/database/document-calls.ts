@@ -120,19 +120,18 @@ export function createDeviceDocumentCalls<Body extends object>(database: OpenDev
     find: (query, call = {}) => findDeviceDocuments(database, query as Query<Body>, call) as never,
     live: (query, call = {}) => followDeviceQuery(database, query as Query<Body>, call) as never,
     async *changes(options = {}) {
-      yield* (await database.onDemand()).followDeviceChanges(database, options as ChangesOptions);
+      yield* (await database.onDemand()).changes(database, options as ChangesOptions);
     },
     // Every query runs in memory, so an index has nothing to add.
     createIndex: async (_, options) => {
-      database.checkNotDisposed();
+      database.checkUsable();
       checkDeviceCallOptions(options);
     },
     transact: () => Promise.reject(unsupportedOnDeviceError('transact')),
     setAccess: () => Promise.reject(unsupportedOnDeviceError('setAccess')),
 
     async *conflicts(call = {}) {
-      for await (const conflicts of (await database.onDemand()).followDeviceConflicts(database, call))
-        return yield* conflicts;
+      for await (const conflicts of (await database.onDemand()).conflicts(database, call)) return yield* conflicts;
     },
 
     async settle({ id, sides }, choice, options) {

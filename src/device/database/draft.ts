@@ -38,7 +38,7 @@ export class DocumentDraft<Body> extends ChangeEmitter implements Draft<Body> {
 
   constructor(database: OpenDeviceDatabase<Body>, id: Id) {
     super();
-    database.checkNotDisposed();
+    database.checkUsable();
     this.#database = database;
     this.#id = id;
     this.#replica = database.link.replica;
@@ -59,7 +59,7 @@ export class DocumentDraft<Body> extends ChangeEmitter implements Draft<Body> {
   }
 
   change(fields: Partial<Body>): void {
-    this.#database.checkNotDisposed();
+    this.#database.checkUsable();
     serializeCheckedBody(fields);
     if (this.value === undefined) this.#replica = this.#database.link.replica;
     this.value = { ...this.value, ...fields, _id: this.#id } as this['value'];

@@ -39,14 +39,14 @@ export interface DeviceComponents extends Omit<DeviceReplicaOptions, 'database' 
   readonly sharing: () => Promise<DeviceDatabaseSharing>;
 }
 
-/** See on-demand.ts. */
+/** See on-demand.ts. The keys name the calls that need the code. They are short, because the first download has them. */
 export interface LazyDeviceCode extends LazySyncCode {
-  readonly importForeignRevisions: typeof importForeignRevisions;
-  readonly followDeviceChanges: typeof followDeviceChanges;
-  readonly followDeviceConflicts: typeof followDeviceConflicts;
-  readonly compileDeviceQuery: typeof compileDeviceQuery;
-  readonly retryRefusedVersion: typeof retryRefusedVersion;
-  readonly DeviceDatabaseSharing: typeof DeviceDatabaseSharing;
+  readonly adopt: typeof importForeignRevisions;
+  readonly changes: typeof followDeviceChanges;
+  readonly conflicts: typeof followDeviceConflicts;
+  readonly query: typeof compileDeviceQuery;
+  readonly retry: typeof retryRefusedVersion;
+  readonly Sharing: typeof DeviceDatabaseSharing;
 }
 
 export type DeviceWriteRunner = <Result>(write: (replica: DeviceReplica) => Promise<Result>) => Promise<Result>;
@@ -139,12 +139,12 @@ export class OpenDeviceDatabase<Body> extends ChangeEmitter<readonly string[]> {
   }
 
   /** @throws RequestError 400 `closed` */
-  checkNotDisposed(): void {
+  checkUsable(): void {
     if (this.#isDisposed) throw invalidCallError('The database is closed.', 'closed');
   }
 
   async forget(): Promise<void> {
-    this.checkNotDisposed();
+    this.checkUsable();
     const { replica } = this.link;
     const { notes } = this.#components.storage;
     this.dispose();
@@ -156,7 +156,7 @@ export class OpenDeviceDatabase<Body> extends ChangeEmitter<readonly string[]> {
 
   /** The present replica, once it is in memory. After a failure the next call tries again. */
   async loaded(): Promise<DeviceReplica> {
-    this.checkNotDisposed();
+    this.checkUsable();
     const { link } = this;
     this.#loading ??= this.#load(link).catch((error) => {
       this.#loading = undefined;
@@ -203,15 +203,13 @@ export class OpenDeviceDatabase<Body> extends ChangeEmitter<readonly string[]> {
     return this.#options.upgrade?.(document) ?? document;
   }
 
-  documentOrTombstoneOf(
-    id: string,
-    version: SyncedRevision & { readonly deleted: boolean },
-  ): Refused<Body>['document'] {
+  /** As {@link documentOf}, for an edit that may be a deletion. */
+  editOf(id: string, version: SyncedRevision & { readonly deleted: boolean }): Refused<Body>['document'] {
     return { ...this.documentOf(id, version), ...(version.deleted && { _deleted: true }) };
   }
 
   /** The reason why the sync has not come to its end. */
-  blockerError(): Error {
+  syncError(): Error {
     const {
       delayed: [edit],
       reason,
@@ -247,7 +245,7 @@ export class OpenDeviceDatabase<Body> extends ChangeEmitter<readonly string[]> {
         const publicRefused = this.#refused.get(version) ?? {
           id,
           rev,
-          document: this.documentOrTombstoneOf(id, version),
+          document: this.editOf(id, version),
           error,
           reason,
         };

@@ -89,7 +89,7 @@ async function* matchingRows<Body>(
 ): AsyncIterable<readonly Row<Body>[]> {
   checkOptionNames(query, 'selector sort limit after');
   const isPlain = query.selector === undefined && !query.sort && !query.after;
-  const { compare, keyOf } = isPlain ? byId : await (await database.onDemand()).compileDeviceQuery(query);
+  const { compare, keyOf } = isPlain ? byId : await (await database.onDemand()).query(query);
   const present = new Map<string, Row<Body>>();
   const outdated = new Set<Row<Body>>();
   const added: Row<Body>[] = [];

@@ -147,7 +147,7 @@ export class SharedDatabaseListSync extends ChangeEmitter {
       const chosen = { nothing: [], edits: replica.pending(), documents: [...entries.values()] }[kept];
       return { isFresh: true, entries: chosen.map((entry) => keptOf(entry, kept)).filter(hasOnlyCopyOfEdit) };
     });
-    await replica.files.trim(0, Number.POSITIVE_INFINITY);
+    await replica.files.trim(0, Infinity);
     if (hasCleared) await this.restart(name);
     return replica.pending().length > 0;
   }
@@ -252,7 +252,7 @@ export class SharedDatabaseListSync extends ChangeEmitter {
     const replica = this.#replicaOf(name);
     await replica.catchUp();
     if (replica.pending().some(hasOnlyCopyOfEdit)) return;
-    await replica.files.trim(0, Number.POSITIVE_INFINITY);
+    await replica.files.trim(0, Infinity);
     await readOrUpdateSharedListing(this.#options, ({ rights }) => rights[name] === 'none' && { [name]: undefined });
   }
 

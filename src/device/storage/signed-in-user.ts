@@ -29,7 +29,7 @@ export async function clearDeviceReplica(replica: DeviceReplica, isKept = hasOnl
   await replica.change(({ entries }) =>
     entries.size > 0 ? { isFresh: true, entries: replica.pending().filter(isKept) } : undefined,
   );
-  await replica.files.trim(0, Number.POSITIVE_INFINITY);
+  await replica.files.trim(0, Infinity);
 }
 
 /** Gives a person the edits that were made while nobody was signed in. After an interruption it can run again. */

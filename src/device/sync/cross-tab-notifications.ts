@@ -8,9 +8,7 @@ const connectionsByStream = new WeakMap<ChangeNotificationStream, Map<string, Cr
 /** The line of this name. It waits through `notifications` while this tab holds it. */
 export function getCrossTabConnection(notifications: ChangeNotificationStream, name: string): CrossTabConnection {
   const connections = connectionsByStream.get(notifications) ?? new Map<string, CrossTabConnection>();
-  const connection =
-    connections.get(name) ??
-    new CrossTabConnection(name, { listen: (database, notify) => notifications.listen(database, undefined, notify) });
+  const connection = connections.get(name) ?? new CrossTabConnection(name, notifications);
   connectionsByStream.set(notifications, connections.set(name, connection));
   return connection;
 }

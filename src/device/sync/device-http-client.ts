@@ -69,7 +69,7 @@ export class DeviceHttpClient {
         yield* read(...answer);
       });
     },
-    shouldReconnect: (error) => {
+    mayRetry: (error) => {
       this.#options.onFault?.(error);
       return true;
     },
@@ -108,7 +108,7 @@ export class DeviceHttpClient {
   }
 
   #join(database: string, listener: () => void): () => void {
-    if (this.#device === undefined) return this.#notifications.listen(database, undefined, listener);
+    if (this.#device === undefined) return this.#notifications.listen(database, listener);
     const name = JSON.stringify([this.#device, this.user, this.url]);
     const joining = import('./cross-tab-notifications.ts').then(
       ({ getCrossTabConnection }) => {
@@ -118,7 +118,7 @@ export class DeviceHttpClient {
       },
       (error) => {
         this.#options.onFault?.(error);
-        return this.#notifications.listen(database, undefined, listener);
+        return this.#notifications.listen(database, listener);
       },
     );
     return () => void joining.then((leave) => leave());

@@ -46,8 +46,7 @@ export async function pullFromNode(
     return end === 'more' || (!progress.lag && stale().some((entry) => !hasUnsentRevisions(entry)));
   } catch (error) {
     // A creation that broke off has left a closed database.
-    const mayBeNew = hasHttpStatus(error, 404) || hasHttpStatus(error, 403);
-    if (mayBeNew && (await link.createIfNew?.())) return true;
+    if (hasHttpStatus(error, 403, 404) && (await link.createIfNew?.())) return true;
     if (!create || !hasHttpStatus(error, 404)) throw error;
     await nodes.json(path, { method: 'PUT', body: databaseCreationBody(create) ?? {}, signal }).catch((cause) => {
       // A person who is signed in and may not create databases learns that this one is missing.

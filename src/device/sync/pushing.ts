@@ -151,7 +151,7 @@ export class UnsentEditPusher {
       const code = row?.error === 'missing_stub' && (await onDemand().catch(replica.options.onFault));
       if (!row) steps.set(offer, (entry) => applyPushAcknowledgement(entry, offer));
       else if (!permanentErrors.test(row.error)) outbox.failed([offer], row, false);
-      else if (code) steps.set(offer, await code.recoverFromLostAttachments(this.#link, url, offer, row));
+      else if (code) steps.set(offer, await code.missingStub(this.#link, url, offer, row));
       else if (!anonymousRefusal || row.error !== 'unauthorized')
         steps.set(offer, (entry) => applyPushRefusal(entry, offer, row));
     }
@@ -188,7 +188,7 @@ async function send(
     const body = await buildPushRequestBody(link, offers, withAllContents);
     failed.push(...(await link.nodes.json<Failed[]>(`${link.path}/_bulk_docs`, { body, url, signal: link.signal })));
   } catch (error) {
-    if (!hasHttpStatus(error, 400) && !hasHttpStatus(error, 413)) throw error;
+    if (!hasHttpStatus(error, 400, 413)) throw error;
     if (offers.length === 1)
       return [
         {

@@ -16,5 +16,5 @@ export interface DeviceSyncLink extends Pick<DatabaseOptions<unknown>, 'attachme
 }
 
 export interface LazySyncCode {
-  readonly recoverFromLostAttachments: typeof recoverFromLostAttachments;
+  readonly missingStub: typeof recoverFromLostAttachments;
 }

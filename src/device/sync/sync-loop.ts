@@ -53,10 +53,10 @@ export function startSyncLoop(link: DeviceSyncLink, onStatus: (loopStatus: SyncL
   let retrying: typeof timer;
   let listening: { readonly url: string | undefined; stop(): void } | undefined;
   const wake = () => step({ kind: 'wake' });
-  const requestPull = () => step({ kind: 'wish', work: 'pull' });
+  const requestPull = () => step({ kind: 'due', work: 'pull' });
   const requestPush = () =>
     (replica.pending().some(hasUnsentRevisions) || receipts.resend(pusher.receiver)) &&
-    step({ kind: 'wish', work: 'push' });
+    step({ kind: 'due', work: 'push' });
 
   function step(event: SyncScheduleEvent): void {
     if (signal.aborted) return;
@@ -105,7 +105,7 @@ export function startSyncLoop(link: DeviceSyncLink, onStatus: (loopStatus: SyncL
     if (work === 'push') {
       await pusher.push(progress.isResumed || node !== nodes.url);
       clearTimeout(retrying);
-      const restMs = outbox.restsUntilMs - Date.now();
+      const restMs = outbox.restEndMs - Date.now();
       if (outbox.delays.size > 0) retrying = setTimeout(requestPush, Math.max(restMs, retryMsMin));
       return undefined;
     }
@@ -128,15 +128,14 @@ export function startSyncLoop(link: DeviceSyncLink, onStatus: (loopStatus: SyncL
     if (signal.aborted) return;
     if (error) onFault(error);
     if (error || replica.pending().some(({ isStale }) => isStale)) requestPull();
-    step({ kind: 'wish', work: 'push' });
+    step({ kind: 'due', work: 'push' });
   }
 
   function fail(work: SyncDirection, error: unknown): void {
     if (!signal.aborted) onFault(error);
     const reached = work === 'pull' ? progress.reached : undefined;
     // The device sends no token before `signIn`, so the node's reason would mislead. A first sign-in may create the database.
-    const awaitsSignIn =
-      nodes.hasToken && nodes.user === undefined && (hasHttpStatus(error, 401) || hasHttpStatus(error, 404));
+    const awaitsSignIn = nodes.hasToken && nodes.user === undefined && hasHttpStatus(error, 401, 404);
     const failure = awaitsSignIn ? notSignedInFailure : failureFrom(error, reached !== undefined);
     if (failure.state === 'offline') outbox.delays.clear();
     // Another node may have to begin again.
