@@ -1,4 +1,7 @@
-/** Parses the `_attachments` member as a client writes it: stubs, inline base64, or content that follows in the same body. */
+/**
+ * Parses and validates the `_attachments` of a document that a client writes: stubs, inline base64, or parts of a
+ * multipart body. The document parser, the attachment endpoints and the replicator call it.
+ */
 
 import { failure, type TercetError } from '../errors/errors.ts';
 import type { AttachmentInput } from './document.ts';
@@ -10,10 +13,7 @@ export const attachmentContentTypeDefault = 'application/octet-stream';
 const contentTypePattern = /^[\t\x20-\x7e\x80-\xff]*$/;
 export const contentTypeLengthMax = 1_024;
 
-/**
- * Checks only the form. Sizes and digests are checked when the content is read.
- * @throws TercetError `doc_validation`, `bad_request`
- */
+/** Sizes and digests are checked later, with the content. @throws TercetError `doc_validation`, `bad_request` */
 export function parseAttachments(value: unknown, nameBytesMax: number): readonly AttachmentInput[] {
   if (!isJsonObject(value)) throw failure('doc_validation', '_attachments must be an object');
   return keysInSourceOrder(value).map((name) => {

@@ -1,6 +1,7 @@
 /**
- * Decodes text as people and tools save it: UTF-8 with or without a byte-order mark, UTF-16 with one. Other encodings
- * are decoded only when the sender names them. A wrong guess would silently change names and passwords.
+ * Decodes the bytes of request bodies, imported files, backups and configuration files into text: UTF-8, or UTF-16 with
+ * a byte-order mark. Other encodings must be named by the sender, because a wrong one would silently change names and
+ * passwords.
  */
 
 /** Windows-1252 from 0x80 to 0x9f, where Latin-1 has control characters. Some engines' decoders confuse the two. */
@@ -14,7 +15,6 @@ export class CharsetDecodingError extends Error {
 }
 
 export interface DecodedText {
-  /** The text without a byte-order mark. */
   readonly text: string;
   /** Whether the bytes are the UTF-8 of the text, possibly with a byte-order mark. */
   readonly isUtf8: boolean;
@@ -23,7 +23,7 @@ export interface DecodedText {
 /**
  * @param charset the encoding that the sender names. UTF-8 is tried first, because many tools name another encoding and
  * send UTF-8
- * @param place describes a position for the error message; needed when the text is a part of a longer one
+ * @param describePosition describes a position for the error message; needed when the text is a part of a longer one
  * @throws CharsetDecodingError which names the first byte that is not UTF-8
  */
 export function decodeTextWithCharset(
@@ -52,12 +52,11 @@ function asUtf8(bytes: Uint8Array): string | undefined {
   }
 }
 
-/** The encoding of a text that is not UTF-8, if its mark or its sender names one. */
+/** The encoding of a text that is not UTF-8, if its byte-order mark or its sender names one. */
 export function detectNonUtf8Charset(bytes: Uint8Array, charset: string | undefined): string | undefined {
   return detectUtf16ByBom(bytes) ?? (/^utf-?8$/i.test(charset ?? '') ? undefined : charset);
 }
 
-/** The encoding that a byte-order mark of UTF-16 at the start names. */
 export function detectUtf16ByBom([first, second]: Uint8Array): 'utf-16le' | 'utf-16be' | undefined {
   if (first === 0xff && second === 0xfe) return 'utf-16le';
   return first === 0xfe && second === 0xff ? 'utf-16be' : undefined;

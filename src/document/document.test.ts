@@ -34,7 +34,7 @@ function refusal(action: () => unknown): string {
 }
 
 describe('a document from a client', () => {
-  it('is taken apart into underscore members and a canonical body', () => {
+  it('is taken apart into underscore fields and a canonical body', () => {
     const parsed = parse('{"b":1,"_id":"x","_rev":"2-b","_deleted":true,"a":{"d":1,"c":"é"}}');
     expect(parsed).toMatchObject({
       id: 'x',
@@ -62,7 +62,7 @@ describe('a document from a client', () => {
     );
   });
 
-  it('keeps a member called __proto__ as any other', () => {
+  it('keeps a field called __proto__ as any other', () => {
     const hostile = '{"_id":"x","__proto__":{"admin":true},"constructor":1}';
     expect(refusal(() => parse(hostile))).toBe('400 doc_validation: Bad special document member: __proto__');
     expect(bodyOf('{"a":{"__proto__":{"admin":true}},"constructor":1}')).toBe(
@@ -219,7 +219,7 @@ describe('a document to a client', () => {
     return new TextDecoder('utf-8', { fatal: true }).decode(renderDocument(document, options));
   }
 
-  it('has its underscore members in front of its body', () => {
+  it('has its underscore fields in front of its body', () => {
     expect(render()).toBe('{"_id":"x","_rev":"2-b","a":1}');
     expect(render({}, '{}')).toBe('{"_id":"x","_rev":"2-b"}');
     expect(render({ deleted: true })).toBe('{"_id":"x","_rev":"2-b","_deleted":true,"a":1}');

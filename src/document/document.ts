@@ -1,11 +1,10 @@
 /**
- * Takes a document apart as clients write it: its underscore members on one side, its body on the other.
+ * Parses and validates the JSON document of a write, and renders a stored revision as JSON for a read. The HTTP
+ * endpoints, the database and the replicator call it. Parsing separates CouchDB's underscore fields from the body:
  *
  *     {"_id":"a","_rev":"1-…","n":1}   ⇄   id a, revision 1-…, body {"n":1}
  *
- * After that the body stays bytes: it is parsed once when it arrives, and in answers it is copied behind the underscore
- * members without being parsed. Left out: how attachments are stored. This file only knows what the client says about
- * them.
+ * After that the body stays bytes: rendering copies it behind the underscore fields without parsing it again.
  */
 
 import { failure } from '../errors/errors.ts';
@@ -20,7 +19,6 @@ import { isJsonObject, type JsonObject, keysInSourceOrder, utf8Length } from './
 export interface AttachmentStub {
   readonly name: string;
   readonly contentType: string;
-  /** The length of the content in bytes. */
   readonly length: number;
   /** `md5-<base64>`, the form that CouchDB's clients use. */
   readonly digest: string;
@@ -70,7 +68,7 @@ export interface ParsedDocument {
   readonly deleted: boolean;
   readonly path: RevisionPath | undefined;
   readonly stamp: HlcStamp | undefined;
-  /** Canonical JSON of the object without its underscore members, as UTF-8; `{}` when empty. */
+  /** Canonical JSON of the object without its underscore fields, as UTF-8; `{}` when empty. */
   readonly body: Uint8Array;
   readonly attachments: readonly AttachmentInput[];
 }
@@ -84,9 +82,9 @@ export interface DocumentLimits {
   readonly takesStamps?: boolean | undefined;
 }
 
-/** Members that answers contain and clients send back. They do not change the write. */
+/** Fields that responses contain and clients send back. They do not change the write. */
 export const ignoredUnderscoreFields = new Set(['_revs_info', '_conflicts', '_deleted_conflicts', '_local_seq']);
-/** Members that CouchDB's replicator writes into `_replicator` documents. They belong to the body in spite of their names. */
+/** Fields that CouchDB's replicator writes into `_replicator` documents. They belong to the body in spite of their names. */
 const bodyFields = new Set([
   '_replication_id',
   '_replication_state',
@@ -97,7 +95,6 @@ const bodyFields = new Set([
 const underscore = 95;
 const encoder = new TextEncoder();
 
-/** The names of the members that form the body of a document. */
 export function bodyFieldNamesOf(document: JsonObject): string[] {
   return keysInSourceOrder(document).filter(isOfBody);
 }
@@ -107,7 +104,7 @@ function isOfBody(name: string): boolean {
 }
 
 /**
- * Applies CouchDB's rules for members that start with an underscore.
+ * Applies CouchDB's rules for fields that start with an underscore.
  * @param madeBody the canonical body, if it was made already
  * @throws TercetError `bad_request`, `doc_validation`, `illegal_docid`
  */
@@ -154,11 +151,7 @@ function parseBodyOnly(value: JsonObject, depthMax: number, madeBody?: Uint8Arra
   };
 }
 
-/**
- * Checks a document id: a string that is not empty and, if it starts with an underscore, has the form `_design/x` or
- * `_local/x`.
- * @throws TercetError `illegal_docid`
- */
+/** @throws TercetError `illegal_docid` */
 export function checkDocumentId(id: unknown, bytesMax: number): string {
   if (typeof id !== 'string') throw failure('illegal_docid', 'Document id must be a string');
   if (id === '') throw failure('illegal_docid', 'Document id must not be empty');
@@ -207,13 +200,12 @@ function parseStampField(field: unknown): HlcStamp {
   throw failure('doc_validation', '_stamp must be {"ms": …, "counter": …, "node": …}, as a replica tells it.');
 }
 
-/** The members of a revision that {@link renderDocument} shows. */
 export interface RenderableDocument {
   readonly id: string;
   /** Undefined when the revision is not written yet. */
   readonly revision: Revision | string | undefined;
   readonly deleted: boolean;
-  /** A canonical JSON object without underscore members, UTF-8. */
+  /** A canonical JSON object without underscore fields, UTF-8. */
   readonly body: Uint8Array;
   readonly attachments: readonly AttachmentStub[];
   readonly path?: RevisionPath | undefined;
@@ -221,9 +213,7 @@ export interface RenderableDocument {
   readonly conflicts?: readonly Revision[] | undefined;
   readonly deletedConflicts?: readonly Revision[] | undefined;
   readonly localSequence?: number | undefined;
-  /** Shown only when {@link DocumentRenderOptions.stamp} is set. */
   readonly stamp?: HlcStamp | undefined;
-  /** Shown only when {@link DocumentRenderOptions.parents} is set. */
   readonly parents?: readonly Revision[] | undefined;
 }
 
@@ -240,7 +230,7 @@ export interface DocumentRenderOptions {
   readonly revisionsMax?: number;
 }
 
-/** A document as clients read it, in two parts: the underscore members, and the rest of the body, which is not copied. */
+/** A document as clients read it, in two parts: the underscore fields, and the rest of the body, which is not copied. */
 export interface RenderedDocumentParts {
   readonly head: string;
   readonly rest: Uint8Array;
@@ -279,7 +269,7 @@ export function renderDocumentParts(
   if (options.parents === true && document.parents !== undefined)
     head += `,"_parents":${JSON.stringify(document.parents)}`;
   if (document.localSequence !== undefined) head += `,"_local_seq":${document.localSequence}`;
-  // `head` is an object that is still open, and the body adds its members: `{"a":1` and `{"b":2}` give `{"a":1,"b":2}`.
+  // `head` is an object that is still open, and the body adds its fields: `{"a":1` and `{"b":2}` give `{"a":1,"b":2}`.
   const body = document.id.startsWith('_design/') ? restoreIndexFieldOrder(document.body) : document.body;
   return { head: body.length > 2 ? `${head},` : head, rest: body.subarray(1) };
 }

@@ -137,7 +137,7 @@ describe('the author that a stamp names', () => {
     expect(parseStampAuthor(stamp)).toEqual(brought);
   });
 
-  it('is the node alone where the name of the user has no room, or is no text', () => {
+  it('is the node alone where the name of the user does not fit, or is no text', () => {
     expect(parseStampAuthor(stampOf('n1', 'x'.repeat(300)))).toEqual({
       node: 'n1',
       user: undefined,

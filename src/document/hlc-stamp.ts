@@ -1,13 +1,12 @@
 /**
- * The time at which a revision was made, by a hybrid logical clock: wall-clock time, and a counter for when the clock
- * stands still or goes back.
+ * Hybrid logical clock (HLC) stamps, which say when and by whom a revision was made. The database stamps its writes
+ * with them. A time is wall-clock milliseconds, and a counter for when the clock stands still or goes back:
  *
  *     seen {1000, 0}   clock says  990  →  {1000, 1}      the clock went back: never below the highest time seen
  *     seen {1000, 1}   clock says 1005  →  {1005, 0}
  *
- * A stamp travels with its revision and is not part of the digest. A revision that arrives in two places gets the
- * lower of its two stamps. `last-write-wins` uses stamps, and they tell users who made each side
- * of a conflict.
+ * A stamp travels with its revision and is not part of the digest. A revision that arrives at two nodes keeps the lower
+ * stamp. The conflict rule `last-write-wins` compares stamps, and users see in them who made each side of a conflict.
  * Reference: Kulkarni et al., Logical Physical Clocks and Consistent Snapshots (2014), figure 5.
  */
 
@@ -35,7 +34,7 @@ export interface StampAuthor {
   /** Whether the stamp has the time at which the revision arrived, not the time at which it was made. */
   readonly isArrivalTime: boolean;
   /**
-   * What a deletion under the rule `last-write-wins` was meant for. CouchDB's way to settle a conflict is to delete the sides that
+   * What a deletion under the rule `last-write-wins` was meant for. CouchDB's way to resolve a conflict is to delete the sides that
    * lose. Such a deletion is later than the side that its author wants to keep, and only its author's replica can tell it from that
    * of a document: it had another live side.
    */
@@ -60,7 +59,6 @@ const skewMsMax = 60_000;
 
 export const earliestHlcTime: HlcTime = { ms: 0, counter: 0 };
 
-/** Negative when `a` is the earlier one. */
 export function compareHlcStamps(a: HlcStamp, b: HlcStamp): number {
   return compareHlcTimes(a, b) || (a.node < b.node ? -1 : a.node > b.node ? 1 : 0);
 }
@@ -77,7 +75,6 @@ export function mergeHlcStamps(a: HlcStamp | undefined, b: HlcStamp | undefined)
   return (order || compareHlcStamps(a, b)) <= 0 ? a : b;
 }
 
-/** The next time after the highest one seen, when the wall clock says `nowMs`. */
 export function nextHlcTime(seen: HlcTime, nowMs: number): HlcTime {
   const ms = Math.min(Math.max(Math.floor(nowMs), 0), hlcTimeMsMax);
   if (ms > seen.ms) return { ms, counter: 0 };
@@ -85,12 +82,11 @@ export function nextHlcTime(seen: HlcTime, nowMs: number): HlcTime {
   return { ms: seen.ms + 1, counter: 0 };
 }
 
-/** The higher of two times. */
 export function laterHlcTime(a: HlcTime, b: HlcTime): HlcTime {
   return compareHlcTimes(a, b) >= 0 ? a : b;
 }
 
-/** The author as a stamp names it. A user whose name is too long for a stamp is left out. */
+/** A user whose name is too long for a stamp is left out. */
 export function formatStampAuthor({ arrivedMs, deletes, isArrivalTime, node, user }: StampAuthor): string {
   const prefixed = isArrivalTime ? arrivalPrefix + node : node;
   const end = deletes === undefined ? '' : `#${deletes}${arrivedMs === undefined ? '' : `@${arrivedMs}`}`;
@@ -160,10 +156,7 @@ export function parseHlcStamp(value: unknown): HlcStamp | undefined {
   return isValidHlcStamp(stamp) ? stamp : undefined;
 }
 
-/**
- * Limits a client's stamp to the present time. With a future time, the client's revision would win every conflict until
- * then.
- */
+/** With a future time, a client's revision would win every conflict until then. */
 export function clampStampToNow(stamp: HlcStamp, nowMs: number): HlcStamp {
   return stamp.ms > nowMs ? { ms: Math.floor(nowMs), counter: 0, node: stamp.node } : stamp;
 }

@@ -1,6 +1,7 @@
 /**
- * The order of the fields in a Mango index. CouchDB sorts such an index by the fields in the order of the design
- * document. Stored documents have their members sorted by name, so the order comes from the definition beside them:
+ * Restores the order of a Mango index's fields when a design document is rendered or its indexes are read. CouchDB
+ * sorts an index by that order. Stored documents have their fields sorted by name, so the order comes from the
+ * definition beside them:
  *
  *     {"map":{"fields":{"title":"asc","year":"asc"}},"options":{"def":{"fields":["year","title"]}}}      as stored
  *     {"map":{"fields":{"year":"asc","title":"asc"}},"options":{"def":{"fields":["year","title"]}}}      as clients get it

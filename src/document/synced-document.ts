@@ -1,9 +1,10 @@
 /**
- * A document as it travels to a device and rests there: its graph as one text, and the versions that a reader or a merge needs.
+ * The format in which the `_sync` endpoint sends a document to an offline-capable device, and in which the device
+ * stores it: the revision graph as one text, and the bodies that a reader or a merge needs.
  *
  *     {"id":"tea","history":"3-d<2-c<2-b 2-c<1-a 2-b 1-a","sides":1,"versions":[{"rev":"3-d","body":"{\"cups\":2}"}]}
  *
- * In a history the next revision is the parent, unless `<` names the parents. `!` marks a tombstone. Bodies stay text, so long
+ * In a history the next revision is the parent, unless `<` names the parents. `!` flags a tombstone. Bodies stay text, so long
  * numbers survive, and a device stores thousands of documents without building their graphs.
  */
 
@@ -18,7 +19,6 @@ import {
   type RevisionNode,
 } from './graph/revision-graph.ts';
 
-/** A revision with its content. */
 export interface SyncedRevision {
   readonly rev: Revision;
   /** Canonical JSON. */
@@ -27,7 +27,7 @@ export interface SyncedRevision {
   readonly node?: string | undefined;
   readonly user?: string | undefined;
   readonly ms?: number | undefined;
-  /** Which edits the revision has seen, where a rule merges. JSON text. */
+  /** The encoded field versions, where a rule merges. The key is part of the sync protocol and of device storage. */
   readonly marks?: string | undefined;
 }
 
@@ -50,7 +50,7 @@ export interface RemovedDocumentInfo {
   readonly purged?: 'yes' | 'perhaps' | undefined;
 }
 
-/** The first line of an answer of `_sync`. */
+/** The first line of a response of `_sync`. */
 export interface SyncResponseHeader {
   /** The rule by which devices merge. The others need the clock of a node, or a person. */
   readonly rule?: 'merge' | 'text' | undefined;
@@ -68,7 +68,7 @@ export interface SyncResponseHeader {
   readonly lag?: string | undefined;
 }
 
-/** All changes up to `position` have been sent. The last line of an answer has `end`. */
+/** All changes up to `position` have been sent. The last line of a response has `end`. */
 export interface SyncCheckpointLine {
   readonly position: string;
   readonly end?: 'all' | 'more' | undefined;
@@ -103,7 +103,6 @@ export function liveLeafRevisionsOf({ leaves }: RevisionGraph): Revision[] {
   return leaves.filter(({ deleted }) => !deleted).map(({ revision }) => revision);
 }
 
-/** The common ancestor of a conflict, if there is one. */
 export function conflictAncestorOf(graph: RevisionGraph): [Revision] | [] {
   const sides = liveLeafRevisionsOf(graph);
   const base = sides.length < 2 ? 'none' : commonAncestor(graph, sides);

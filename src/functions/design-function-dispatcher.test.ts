@@ -62,7 +62,7 @@ describe('A validation', () => {
     ['time', 'for (;;);', 'it takes longer than 0.5 seconds'],
     ['time, where nothing stops it', native, 'it takes longer than 0.5 seconds'],
     ['memory', '"x".repeat(1e7);', 'it takes more than 8 MB of memory'],
-  ])('that takes too much %s refuses that write alone, while others are judged', async (_, code, why) => {
+  ])('that takes too much %s refuses that write alone, while others are validated', async (_, code, why) => {
     const hurting = designWith(`function (doc) { if (doc.hurts) { ${code} } }`);
     const other = designWith(`function (doc) { if (doc.no) throw { forbidden: 'no' }; }`, '_design/other');
     const [mixed, others] = await Promise.all([
@@ -131,7 +131,7 @@ describe('A validation', () => {
     expect(refusal).toMatch(/^function_failed: .{1,200}characters$/);
   });
 
-  it('is not tried again and again for the documents of a moment', async () => {
+  it('is not tried again and again for the documents of a batch', async () => {
     const hurting = designWith('function () { for (;;); }', '_design/always');
     const refusal = await validate(hurting, ...Array.from({ length: 50 }, () => ({})));
     const counts = ['was stopped', 'was not judged'].map(

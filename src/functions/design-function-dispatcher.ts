@@ -1,15 +1,17 @@
 /**
- * The node's side of functions in design documents. Only writes and feeds that need a function wait for its thread.
+ * Sends the JavaScript functions of design documents (`validate_doc_update` and changes filters) from the main thread
+ * to worker threads. The write validator and changes feeds call it. Only writes and feeds that need a function wait for
+ * its thread.
  *
- *     writes of one moment ──┐
- *     one batch of a feed ───┼──► the thread ──────────────► verdicts, rows that pass
+ *     one batch of writes ───┐
+ *     one batch of a feed ───┼──► the thread ──────────────► refusals, rows that pass
  *                            └──► the thread for slow ones
  *
  * 1. A function that was stopped once, or took long, runs in a second thread from then on, where it delays only other slow
  *    ones.
- * 2. If a thread ends, its waiting questions are asked again, except the one that it was working on.
- * 3. Databases take turns in each thread. The feeds of a database have one turn together, apart from its writes. A user who is no
- *    server admin has one question in a thread, whatever the number of his databases.
+ * 2. If a thread ends, its waiting requests are sent again, except the one that it was working on.
+ * 3. Databases take turns in each thread. The feeds of a database count as one tenant, and its writes as another. A user who is no
+ *    server admin has one request in a thread, whatever the number of their databases.
  */
 
 import { designFunctionRenderOptions, type ValidationFunctionRunner } from '../database/admission/write-validator.ts';
@@ -41,11 +43,10 @@ const writesAtOnce = 200;
 const textAtOnce = 1_000_000;
 /** A design document whose functions keep the thread busy for this long moves to the thread for slow ones. */
 const slowMs = 500;
-/** Most slow design documents that are remembered. */
 const slowMax = 10_000;
-/** After this many writes of one moment had to be stopped, the remaining ones are refused without a try. */
+/** After this many writes of one batch had to be stopped, the remaining ones are refused without a try. */
 const exhaustedMax = 3;
-/** How often a question is asked again if its thread ended for another reason. */
+/** How often a request is sent again if its thread ended for another reason. */
 const attemptsMax = 5;
 
 interface PendingWrite {
@@ -59,7 +60,7 @@ interface Lane {
   readonly queue: FairThreadQueue;
 }
 
-/** The design documents that a question needs, and the tenant in whose turn it is asked. */
+/** The design documents that a request needs, and the tenant whose share of the thread it uses. */
 interface RequestScope {
   readonly tenant: string;
   readonly user?: string | undefined;
@@ -199,7 +200,7 @@ export class DesignFunctionDispatcher implements DesignFunctionService {
 
   // --- threads
 
-  /** @throws ThreadEnded if this question ended the thread */
+  /** @throws ThreadEnded if this request ended the thread */
   async #request<Result>(
     threadRequest: DesignFunctionRequest,
     { designs, tenant, user }: RequestScope,
@@ -209,7 +210,7 @@ export class DesignFunctionDispatcher implements DesignFunctionService {
       const lane = this.#laneOf(designs);
       try {
         const send = async () => {
-          // The function may have proved slow while this question waited.
+          // The function may have proved slow while this request waited.
           if (this.#laneOf(designs) !== lane) return undefined;
           return this.#requestTimed<Result>(lane.thread, threadRequest, designs);
         };
@@ -217,7 +218,7 @@ export class DesignFunctionDispatcher implements DesignFunctionService {
         if (response !== undefined) return response.result;
       } catch (cause) {
         if (!(cause instanceof ThreadEnded)) throw cause;
-        // Other functions may have filled the memory, so a question that ran out of it gets a second try.
+        // Other functions may have filled the memory, so a request that ran out of it gets a second try.
         if (cause.isTooSlow || attempt >= (cause.cause === undefined ? attemptsMax : 2)) throw cause;
       }
     }
@@ -269,7 +270,6 @@ function toDesignSource({ digest, id, text }: DesignDocumentText): DesignDocumen
   return { digest, id, text };
 }
 
-/** The error for a function that did not stop at its limit. */
 function stoppedFunctionFailure(
   path: DesignFunctionPath,
   { cause, isTooSlow, lastSign }: ThreadEnded,

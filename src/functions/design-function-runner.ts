@@ -1,4 +1,4 @@
-/** Runs validations and filters of design documents inside of their thread. Each design document has its own sandbox. */
+/** Runs the validations and changes filters of design documents in the function thread, with one sandbox for each. */
 
 import type { JsonObject } from '../document/json/json-values.ts';
 import { describeDesignFunction, formatCompilationError } from './function-names.ts';
@@ -18,10 +18,10 @@ import {
 
 /** Most open sandboxes. */
 const designsMax = 64;
-/** After this time other questions have their turn. */
+/** After this time the thread returns the results so far, so that other requests can run. */
 const timeSliceMs = 50;
 
-/** A refusal goes to the main thread and into an answer, once for each write of a request. */
+/** A refusal goes to the main thread and into a response, once for each write of a request. */
 const outputLengthMax = 100_000;
 
 type ReportProgress = (sign: unknown) => void;
@@ -218,10 +218,7 @@ function faultOf<Result>(work: () => Result): Result | SandboxFault {
   }
 }
 
-/**
- * The source of a function. A replicated design document may have any value there, which is then reported as a compilation
- * error.
- */
+/** A replicated design document may have any value at the path, which then fails to compile. */
 function sourceAt(content: unknown, path: DesignFunctionPath): string {
   let value = content;
   for (const name of path) {

@@ -1,4 +1,4 @@
-/** The names of functions in messages for users. */
+/** Names a design document's function in the error messages of validations, changes filters and compile checks. */
 
 import type { DesignFunctionPath } from './thread-messages.ts';
 

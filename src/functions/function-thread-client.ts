@@ -1,4 +1,7 @@
-/** A thread for functions that remembers which design documents it has. It gets missing ones before a question about them. */
+/**
+ * The main thread's handle on one worker thread that runs the functions of design documents. The dispatcher sends its
+ * requests through it, and it first loads the design documents that the thread lacks.
+ */
 
 import { WorkerThread, type WorkerThreadOptions } from '../runtime/thread.ts';
 import {
@@ -14,9 +17,7 @@ const loadedMax = 1_000;
 export class DesignFunctionThreadClient {
   readonly #thread: WorkerThread<DesignFunctionRequest>;
   readonly #loaded = new Set<string>();
-  /**
-   * Whether the thread has answered before. A new one has to load its engine first, and that time does not count for limits.
-   */
+  /** False for a new thread. It has to load its engine first, and that time does not count for limits. */
   #isWarm = false;
 
   constructor(options: WorkerThreadOptions) {

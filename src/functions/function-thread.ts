@@ -1,4 +1,7 @@
-/** The thread for validations and filters. It runs users' functions, so the node may end it at any moment. */
+/**
+ * The entry of the worker thread that runs users' validation functions and changes filters in QuickJS. The dispatcher
+ * (design-function-dispatcher.ts) starts it, and ends it when a function does not stop.
+ */
 
 import { workerData } from 'node:worker_threads';
 import type { WorkerThreadData } from '../runtime/thread.ts';
@@ -13,8 +16,7 @@ const runner = loadQuickJsEngine(limits.engineBytesMax).then((engine) => new Des
 
 serveThreadRequests<DesignFunctionRequest>(
   async (request, reportProgress) => (await runner).handle(request, reportProgress),
-  // Errors of users' functions are answers. Any other error may have damaged the engine, so the thread ends and a new one
-  // starts.
+  // Errors of users' functions are responses. Any other error may have damaged the engine, so the thread is replaced.
   (error) => {
     throw error;
   },

@@ -1,7 +1,7 @@
 /**
- * The code in a sandbox beside users' functions. It provides CouchDB's functions (`emit`, `sum`, `log`, `isArray`, `toJSON`,
- * `require`), and calls users' functions for many documents at once, because every text that enters or leaves the sandbox costs
- * time.
+ * The JavaScript that sandbox.ts loads into QuickJS beside users' map, reduce, filter and validation functions. It
+ * provides CouchDB's globals (`emit`, `sum`, `log`, `isArray`, `toJSON`, `require`), and calls a function for many
+ * documents at once, because every text that enters or leaves the sandbox costs time.
  *
  * The code is a text, for the engine in the sandbox. It saves the built-in functions that it needs before users' code runs,
  * because that code may replace them. The host treats every returned text like any other untrusted input.

@@ -1,8 +1,9 @@
 /**
- * The parts of JavaScript that functions have in CouchDB (SpiderMonkey) and lack in the sandbox's engine. A sandbox gets a part
- * only if users' code names it, because each takes time to load, and one makes all regular expressions slower.
+ * Polyfills that sandbox.ts loads into QuickJS, so that the functions of design documents behave as in CouchDB
+ * (SpiderMonkey). A sandbox gets one only if users' code names it, because each takes time to load, and one makes all
+ * regular expressions slower.
  *
- * Each part is the text of a function for the engine in the sandbox. Its argument calls `localize` in sandbox-intl.ts.
+ * Each part is the text of a function for the engine in the sandbox. Its argument calls sandbox-intl.ts.
  */
 
 /** `RegExp.$1` and the other properties that show the last match. */

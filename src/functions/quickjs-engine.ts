@@ -1,4 +1,4 @@
-/** The QuickJS of a thread, which all its sandboxes share. */
+/** Loads the QuickJS engine (WebAssembly) that all sandboxes of an index thread or a function thread share. */
 
 import {
   newQuickJSWASMModuleFromVariant,

@@ -1,13 +1,13 @@
 /**
- * Compares and formats by the rules of a language, for users' functions: their engine has no tables of languages. Where a function
- * names no known language or no time zone, it gets American English and UTC, never those of the machine.
+ * Serves the `Intl` and `toLocaleString` calls of users' functions in the QuickJS sandbox, which has no locale data.
+ * sandbox.ts hands it in as a host function. The defaults are American English and UTC, never those of the machine.
  */
 
 type ToolName = 'collator' | 'case' | 'number' | 'moment' | 'date' | 'time' | 'date_and_time';
 type Options = Readonly<Record<string, unknown>>;
 type Tool = Readonly<Record<string, (one: string, other: string) => unknown>>;
 
-/** The question of polyfills.ts. Numbers come as texts, because JSON has no NaN. */
+/** A call from polyfills.ts. Numbers come as texts, because JSON has no NaN. */
 interface IntlRequest {
   readonly tool: ToolName;
   readonly locales?: string | string[];
@@ -27,7 +27,7 @@ const weightBytes = 131_072;
 const settingsLengthMax = 2_000;
 const tools = new Map<string, { readonly tool: Tool; readonly weight: Buffer }>();
 
-/** Takes and gives JSON. The answer has a `value`, or an `error` for the function that asked. */
+/** Takes and gives JSON. The response has a `value`, or an `error` for the function that asked. */
 export function handleSandboxIntlCall(request: string): string {
   try {
     const { method, texts, ...settings } = JSON.parse(request) as IntlRequest;

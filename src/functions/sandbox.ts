@@ -1,8 +1,9 @@
 /**
- * Runs users' functions in a separate engine (QuickJS as WebAssembly), with limits on time, memory and stack. The engine
- * reaches nothing of the node but sandbox-intl.ts.
+ * Runs the JavaScript functions of design documents in a separate engine (QuickJS as WebAssembly), with limits on time,
+ * memory and stack. The index threads and the function threads use it. The engine reaches nothing of the node but
+ * sandbox-intl.ts.
  *
- *     const sandbox = new Sandbox(engine, { limits: defaultSandboxLimits, library: design });
+ *     const sandbox = new JavaScriptSandbox(engine, { limits: defaultSandboxLimits, library: design });
  *     const map = sandbox.compile('function (doc) { emit(doc.year, 1); }');
  *     sandbox.call('map', map, '[{"_id":"a","year":2001}]', 10_000);            // '[[[2001,1]]]'
  *
@@ -40,7 +41,7 @@ export const defaultSandboxLimits: SandboxLimits = {
   stackBytesMax: 256 * 1024,
 };
 
-/** Functions choose the words of their errors, which the main thread gets. */
+/** Functions choose the messages of their errors, which the main thread gets. */
 export const functionErrorLengthMax = 2_000;
 
 export type SandboxFaultKind = 'compilation' | 'thrown' | 'time' | 'memory';

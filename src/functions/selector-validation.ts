@@ -1,5 +1,6 @@
 /**
- * A `validate_doc_update` that is a selector, in a design document of the language `query`. A write passes if it matches:
+ * Validates writes in the function thread when a design document's `validate_doc_update` is a Mango selector (language
+ * `query`) in place of JavaScript. A write passes if it matches:
  *
  *     {"newDoc": {"title": {"$type": "string"}}, "$or": [{"oldDoc": null}, {"oldDoc.locked": false}]}
  */

@@ -1,23 +1,23 @@
-/** The questions of the node to the threads that run functions of design documents. */
+/** The messages between the main thread and the worker threads that run validation functions and changes filters. */
 
 import type { ErrorCode } from '../errors/errors.ts';
 
-/** The place of a function in its design document: `['filters', 'mine']`. */
+/** The path of a function in its design document: `['filters', 'mine']`. */
 export type DesignFunctionPath = readonly string[];
 
 export type DesignFunctionRequest =
-  /** Stores design documents for later questions, which name them by their digests. */
+  /** Stores design documents for later requests, which name them by their digests. */
   | { readonly kind: 'learn'; readonly designs: readonly DesignDocumentSource[] }
-  /** Checks that functions compile. Answers the {@link ToldFailure} of the first that does not. */
+  /** Checks that functions compile. Answers the {@link DesignFunctionFailure} of the first that does not. */
   | { readonly kind: 'compile'; readonly text: string; readonly paths: readonly DesignFunctionPath[] }
-  /** Runs all `validate_doc_update` functions for each write. Answers {@link Verdicts}. */
+  /** Runs all `validate_doc_update` functions for each write. Answers {@link WriteValidationResults}. */
   | {
       readonly kind: 'judge';
       readonly digests: readonly string[];
       /** Each text is a JSON array with the arguments. */
       readonly texts: readonly string[];
     }
-  /** Answers {@link Passed}. */
+  /** Answers {@link ChangesFilterResult}. */
   | {
       readonly kind: 'filter';
       readonly digest: string;
@@ -35,7 +35,6 @@ export interface DesignDocumentSource {
   readonly text: string;
 }
 
-/** An answer, and the time that it took the thread. */
 export interface TimedResult<Result> {
   readonly result: Result;
   readonly tookMs: number;
@@ -44,10 +43,7 @@ export interface TimedResult<Result> {
 /** The thread does not have one of the design documents, because it is new or has dropped it. */
 export const unknownDesignDocResponse = 'unknown design document';
 
-/**
- * Verdicts on the first writes, where undefined accepts a write. The caller asks for the rest again, so that others have a
- * turn.
- */
+/** For the first writes only; undefined accepts one. The caller sends the rest again, so other requests get between. */
 export type WriteValidationResults = readonly (DesignFunctionFailure | undefined)[];
 
 export type ChangesFilterResult =

@@ -1,4 +1,4 @@
-/** The last events of this node, in memory. */
+/** Keeps a node's latest cluster events (roles, members, links, disks) in memory, for `GET /_cluster/events`. */
 
 import type { Clock, RandomSource } from '../runtime/ports.ts';
 import type { ClusterEventFeed } from '../services/monitoring.ts';
@@ -22,7 +22,7 @@ export class ClusterEventLog implements ClusterEventFeed {
   /** Ids name the run of the node, so an id from before a restart skips nothing. */
   readonly #run: string;
   readonly #events: ClusterEvent[] = [];
-  /** The last fact about each subject, unless that one is assumed. */
+  /** The last fact about each subject, unless that one is the default. */
   readonly #known = new Map<string, string>();
   readonly #listeners = new Set<() => void>();
   #count = 0;

@@ -1,4 +1,7 @@
-/** Looks at the parts of a node, and tells the event log their facts. It has no timer: other parts say when to look. */
+/**
+ * Polls a node's Raft roles, members, peer links, disk and conflicts, and records their changes in the cluster event
+ * log. It has no timer: wiring/monitoring.ts decides when it polls.
+ */
 
 import type { PeerTransport } from '../peers/peer-transport.ts';
 import type { NodeServices, RaftGroupStatus } from '../services/node-services.ts';
@@ -15,7 +18,7 @@ interface ClusterEventMonitorContext
 
 export class ClusterEventMonitor {
   readonly #context: ClusterEventMonitorContext;
-  /** Databases that have changed since the last look. */
+  /** Databases that have changed since the last poll. */
   readonly #changed = new Set<string>();
   #members: readonly string[] = [];
 

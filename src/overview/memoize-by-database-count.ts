@@ -1,11 +1,13 @@
+/** Caches monitoring statistics that scan all databases, for a node's health report and its replication metrics. */
+
 import type { Clock } from '../runtime/ports.ts';
 
 const databasesMin = 1_000;
 const cacheMsPerDatabase = 0.5;
 
 /**
- * Keeps a figure that takes time for each database, and keeps it longer the more databases there are. So open consoles take a small
- * share of the node's time, however many there are. A node with few databases computes the figure each time.
+ * The more databases there are, the longer a value is kept, so open consoles take a small share of the node's time. A
+ * node with few databases computes the value each time.
  */
 export function memoizeByDatabaseCount<Value>(
   { clock, databases }: { readonly clock: Clock; readonly databases: { names(): readonly string[] } },

@@ -1,4 +1,4 @@
-/** The figures of this node that the overview has beside its status. */
+/** Measures a node's health for `GET /_cluster/overview`: disk space, certificate, links, conflicts and replicas. */
 
 import type { ReplicationStrategyName } from '../config/strategies.ts';
 import { isLockedByRestore, listUnfinishedRestores } from '../database/unfinished-restores.ts';
@@ -47,7 +47,7 @@ export function createNodeHealthReader({ clock, services, transport }: NodeHealt
     space = measured ? { free_bytes: measured.freeBytes, size_bytes: measured.sizeBytes } : null;
   };
   return async () => {
-    // A silent disk keeps a thread for each question, so it gets only one.
+    // A silent disk keeps a thread for each request, so it gets only one.
     measuring ??= measure().finally(() => {
       measuring = undefined;
     });

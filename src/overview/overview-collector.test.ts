@@ -31,7 +31,7 @@ test('a far node shows with its last report, until that is old', async () => {
   expect(await ask(0)).toMatchObject({ answers: false, late: true });
 });
 
-test('a question for more ack policies does not make a far node late for the next one', async () => {
+test('a request for more ack policies does not make a far node late for the next one', async () => {
   const { ask } = farCluster();
   await ask(0);
   expect(await ask(8)).toMatchObject({ late: true });

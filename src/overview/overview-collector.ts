@@ -1,8 +1,8 @@
 /**
- * Gathers the reports of all nodes into an overview.
+ * Collects the status reports of all nodes over the peer links, to answer `GET /_cluster/overview`.
  *
- * The overview waits only a moment for each node. A question stays open after that, and its answer serves the next overview. So a
- * far or busy node shows with a report that is a moment old, and does not pass for a silent one.
+ * The overview waits only briefly for each node. A request stays open after that, and its response serves the next overview. So a
+ * far or busy node shows with a report that is slightly old, and does not pass for a silent one.
  */
 
 import type { PeerInbox } from '../peers/inbox.ts';
@@ -20,13 +20,13 @@ const reportAgeMsMax = 2_500;
 
 const reportMessage = declarePeerRequest('report', {
   request: json.objectOf<NodeReportOptions>({ limit: json.number.optional(), events: json.number.optional() }),
-  // Clients get these parts as they came. An odd figure must not hide a node from its operator.
+  // Clients get these parts as they came. An odd value must not hide a node from its operator.
   response: json.objectOf<NodeStatusReport>({
     cluster: json.partOf<NodeStatusReport['cluster']>({}),
     health: json.partOf<NodeHealth>({}).optional(),
     events: json.array(json.partOf<ClusterEvent>({})).optional(),
   }),
-  // A node counts as silent once it has left a question open for so long.
+  // A node counts as silent once it has left a request open for so long.
   timeoutMs: 1_200,
 });
 
@@ -37,7 +37,6 @@ interface OverviewCollectorContext extends Pick<NodeServices, 'node' | 'region'>
   readonly own: (options: NodeReportOptions) => Promise<NodeStatusReport>;
 }
 
-/** The end of a question. */
 interface ReportOutcome {
   readonly report: NodeStatusReport | undefined;
   readonly limit: NodeReportOptions['limit'];

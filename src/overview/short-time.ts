@@ -1,4 +1,4 @@
-/** The time of day, with the day unless that is today. */
+/** Formats a time of day for `tercet status` and the console's cluster page, with the date unless that is today. */
 export function formatShortTime(atMs: number, locale: string, second?: '2-digit'): string {
   const at = new Date(atMs);
   const day = at.toDateString() === new Date().toDateString() ? {} : ({ month: 'short', day: 'numeric' } as const);

@@ -1,6 +1,5 @@
 /**
- * CouchDB's built-in reduce functions: `_sum`, `_count`, `_stats` and others, with its rules for their input and its error
- * messages.
+ * CouchDB's built-in reduce functions (`_sum`, `_count`, `_stats` and others), which the index thread runs for views.
  */
 
 import { failure } from '../errors/errors.ts';
@@ -171,7 +170,7 @@ const stats: ViewReducer = {
   rereduce: (reductions) => (reductions as readonly (Stats | readonly Stats[])[]).reduce(joinStats),
 };
 
-/** Statistics of a number, or of each place of a list. An object that has the five members already is taken as it is. */
+/** Statistics of a number, or of each item of a list. An object that has the five fields already is taken as it is. */
 function statsOf(value: unknown): Stats | readonly Stats[] {
   if (typeof value === 'number') return { sum: value, count: 1, min: value, max: value, sumsqr: value * value };
   if (Array.isArray(value)) return value.map((item) => statsOf(item) as Stats);

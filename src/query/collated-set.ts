@@ -1,4 +1,4 @@
-/** Finds a value in a long list, where texts that collate alike count as equal, without comparing it with each item. */
+/** A fast lookup in the list of a Mango `$in` or `$nin` operator, where strings that collate alike count as equal. */
 
 import { isJsonPrimitive } from '../document/json/json-values.ts';
 import { compareCollated } from './collation.ts';

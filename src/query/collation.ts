@@ -1,9 +1,10 @@
 /**
- * CouchDB's order of JSON values: null, false, true, numbers, strings, arrays, objects.
+ * Compares JSON values in CouchDB's order, for views and for Mango queries on nodes and devices: null, false, true,
+ * numbers, strings, arrays, objects.
  *
  * Strings are in the order of Unicode's root collation (a < B < c), so every node sorts alike, whatever its language. Different
- * strings can be equal in that order, such as ü written as one character and as two. Objects are compared member by member, in
- * the order of their names. CouchDB uses the order in which members were written, which Tercet does not keep, because it stores
+ * strings can be equal in that order, such as ü written as one character and as two. Objects are compared field by field, in
+ * the order of their names. CouchDB uses the order in which fields were written, which Tercet does not keep, because it stores
  * canonical JSON.
  */
 

@@ -1,7 +1,8 @@
 /**
- * Compiles Mango selectors, such as `{"year":{"$gt":2000},"tags":{"$all":["sea"]}}`, and matches documents with them.
+ * Compiles a Mango selector, such as `{"year":{"$gt":2000}}`, into a function that tests a document. Nodes call it
+ * through selector.ts, and devices for their local queries.
  *
- * A selector is compiled once into a function of the document. Two rules of CouchDB shape that function:
+ * Two rules of CouchDB shape that function:
  *
  * - A field that is missing matches nothing but `{"$exists":false}`, under `$not` as well: `{"$not":{"a":1}}` finds the
  *   documents whose `a` is something else, not those without `a`. So negation is carried down to the operators.
@@ -21,7 +22,7 @@ export type DocumentMatcher = (document: unknown) => boolean;
 interface ConditionContext {
   readonly path: readonly string[];
   readonly negated: boolean;
-  /** It is an argument, so that a page loads it only for a selector with `$regex`. */
+  /** It is an argument, so that a browser loads it only for a selector with `$regex`. */
   readonly compileRegex: (pattern: string) => (text: string) => boolean;
 }
 

@@ -1,5 +1,6 @@
 /**
- * Parses the regular expressions of Mango's `$regex`: the part of PCRE that can be matched in linear time.
+ * Parses the pattern of Mango's `$regex` operator for the matcher in regex.ts: the part of PCRE that can be matched in
+ * linear time.
  *
  * In: literals, `.`, classes, POSIX classes, `\d \w \s \b \p{…}` and their opposites, `^ $ \A \Z \z`, groups with and without
  * names, look-around, alternatives, greedy and lazy repetition, and the options `i`, `m` and `s`. Out, and refused: back
@@ -123,7 +124,7 @@ export function parseRegex(pattern: string): RegexSyntaxNode {
 interface PatternReader {
   readonly pattern: string;
   offset: number;
-  /** The letters of the options that hold at this place. */
+  /** The letters of the options that hold at this offset. */
   options: readonly string[];
 }
 

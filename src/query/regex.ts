@@ -1,12 +1,12 @@
 /**
- * Matches regular expressions of clients in bounded time.
+ * Matches the regular expressions of Mango's `$regex` operator in linear time, for selectors on nodes and devices.
  *
  * A client's filter runs on a node that all clients share. JavaScript's own RegExp tries one path through the pattern after the
- * other, and `(a+)+$` can take years. So this code follows all paths at once (Ken Thompson's method): a set of places in the
- * program moves along the text, and contains no place twice. The work is at most length of the program × length of the text,
+ * other, and `(a+)+$` can take years. So this code follows all paths at once (Ken Thompson's method): a set of states (indexes of
+ * instructions) moves along the text, and contains no state twice. The work is at most length of the program × length of the text,
  * and both are limited. The result only tells whether there is a match, not where.
  *
- * A look-around is a program of its own, which passes over the text once and notes where it matches. For a look-ahead it is
+ * A look-around is a program of its own, which passes over the text once and records where it matches. For a look-ahead it is
  * written and run backwards, so that its matches end where the look-ahead begins.
  */
 
@@ -25,7 +25,7 @@ const programWeightMax = 1_000;
 /** A longer text is not searched, and never matches. */
 export const regexInputLengthMax = 65_536;
 
-/** The repetitions of a set share one test, which keeps its last answer. So a character is looked up once for each set. */
+/** The repetitions of a set share one test, which keeps its last result. So a character is looked up once for each set. */
 interface SetTest {
   readonly kind: 'set';
   readonly node: RegexCharacterClassNode;
@@ -37,9 +37,9 @@ type Instruction =
   | SetTest
   | { readonly kind: 'look'; readonly program: Program; readonly negated: boolean }
   | { readonly kind: 'assertion'; readonly assertion: RegexAssertion }
-  /** Continue at all of these places. */
+  /** Continue at all of these states. */
   | { readonly kind: 'fork'; readonly to: readonly number[] }
-  /** Continue at the next place and at `end`, a single place that is filled in later. */
+  /** Continue at the next state and at `end`, a single state that is filled in later. */
   | { readonly kind: 'option'; readonly end: readonly number[] }
   | { readonly kind: 'match' };
 
@@ -51,7 +51,7 @@ interface Program {
 }
 
 /**
- * Compiles a pattern into a function that tells whether a text contains a match.
+ * The result tells whether a text contains a match.
  * @param work gets the most steps for each character of a text added
  * @throws TercetError `bad_arg` when the pattern is malformed, too long or unsupported
  */
@@ -71,7 +71,7 @@ function programOf(root: RegexSyntaxNode, settings: Omit<Program, 'instructions'
   return program;
 }
 
-/** Returns the place of the instruction. */
+/** Returns the state of the instruction. */
 function push(program: Program, instruction: Instruction): number {
   program.total.weight += 1 + (instruction.kind === 'set' ? instruction.node.sets.length : 0);
   if (program.total.weight > programWeightMax) {
@@ -148,9 +148,9 @@ function emitRepeat(program: Program, { part, min, max }: RegexSyntaxNode & { re
 interface Pass {
   readonly instructions: readonly Instruction[];
   readonly text: string;
-  /** By place: the last index of the text at which the place was entered, so that it is entered once there. */
+  /** By state: the last index of the text at which the state was entered, so that it is entered once there. */
   readonly reached: Int32Array;
-  /** By place of a look-around: the result of {@link matchEnds}. */
+  /** By state of a look-around: the result of {@link matchEnds}. */
   readonly looks: (Uint8Array | undefined)[];
 }
 
@@ -184,7 +184,7 @@ function codePointBefore(text: string, index: number): number | undefined {
   return pair > 0xffff ? pair : text.codePointAt(index - 1);
 }
 
-/** Follows forks and assertions from the given places. Returns the places that wait for the next character. */
+/** Follows forks and assertions from the given states. Returns the states that wait for the next character. */
 function enterAll({ instructions, looks, reached, text }: Pass, stack: number[], index: number): readonly number[] {
   const waiting: number[] = [];
   while (stack.length > 0) {
@@ -240,7 +240,7 @@ function isWord(code: number | undefined): boolean {
   return code !== undefined && contains(regexWordCharacters, code);
 }
 
-/** The places behind those that accept a character, and the first place, because a match may begin anywhere. */
+/** The states behind those that accept a character, and the first state, because a match may begin anywhere. */
 function advanceStates(instructions: readonly Instruction[], waiting: readonly number[], code: number): number[] {
   const states = [0];
   for (const state of waiting) {

@@ -1,4 +1,4 @@
-/** The operators of Mango selectors that test a single value. */
+/** The Mango operators that test one value (`$eq`, `$in`, `$mod` and others), for the selector compiler. */
 
 import { isJsonObject } from '../document/json/json-values.ts';
 import { badRequestError, type TercetError } from '../errors/errors.ts';

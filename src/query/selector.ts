@@ -1,4 +1,7 @@
-/** Measures and compiles the Mango selector of a client, within the limits of a node. conditions.ts says what a selector means. */
+/**
+ * Estimates the cost of a client's Mango selector, enforces the node's limits on it, and compiles it. Queries, changes
+ * filters, partial indexes and validations get their matchers here. conditions.ts says what a selector means.
+ */
 
 import { limits } from '../config/config.ts';
 import { ExactNumber, exactNumbersToDoubles } from '../document/json/exact-number.ts';
@@ -39,7 +42,7 @@ export function estimateSelectorCost(selector: unknown): SelectorCostEstimate {
 }
 
 interface ValueContext {
-  /** The member that has the value. */
+  /** The field that has the value. */
   readonly name: string;
   readonly depth: number;
   /** Each condition gets a copy of all names above it. */

@@ -1,10 +1,11 @@
 /**
- * Encodes JSON values as bytes that sort as CouchDB sorts the values: null, false, true, numbers, texts, arrays, objects.
+ * Encodes the keys of view and Mango index rows for the index thread, as bytes that sort as CouchDB sorts the JSON
+ * values: null, false, true, numbers, texts, arrays, objects.
  *
  *     null 02   false 03   true 04   number 05 and 8 bytes   text 06 …   array 07 … 00   object 08 name value … 00
  *
  * The first elements of an array are a prefix of its bytes, so rows whose keys begin alike are neighbours, and a group of them
- * is a range. Members of an object count in the order in which they were written.
+ * is a range. Fields of an object count in the order in which they were written.
  *
  * A view with `"collation": "raw"` has Erlang's order: numbers, false, null, true, objects, arrays, and texts by their bytes.
  */
@@ -75,7 +76,7 @@ export class SortKeyEncoder {
     } else {
       this.#byte(this.#kinds.object);
       for (const [name, fieldValue] of Object.entries(value)) {
-        // A name ends with a 0 of its own, so that an object that ends here sorts before one with more members.
+        // A name ends with a 0 of its own, so that an object that ends here sorts before one with more fields.
         this.#byte(this.#kinds.text);
         this.#text(name);
         this.#write(fieldValue);
@@ -84,10 +85,7 @@ export class SortKeyEncoder {
     }
   }
 
-  /**
-   * The bits of a positive number sort correctly once its sign bit is flipped. Those of a negative number sort in reverse, so
-   * all are flipped.
-   */
+  /** A positive number sorts correctly with its sign bit flipped. Negative ones sort in reverse, so all bits flip. */
   #number(value: number): void {
     this.#reserve(9);
     numberView.setFloat64(0, value === 0 ? 0 : value);

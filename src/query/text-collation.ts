@@ -1,5 +1,6 @@
 /**
- * Encodes texts by Unicode's root collation, so that comparing the bytes gives CouchDB's order of the texts.
+ * Encodes the strings in index keys (sort-key.ts) by Unicode's root collation, so that comparing the bytes gives
+ * CouchDB's order.
  *
  *     a   6c 00                 B   6e 01 01 08 00        ä   6c 01 02 0d 00
  *
@@ -94,7 +95,7 @@ export class TextCollationEncoder {
 
   /**
    * Writes a text's bytes and returns their end.
-   * @param out must have room for {@link collationKeyBytesMax} the text
+   * @param out must have {@link collationKeyBytesMax} free bytes
    */
   write(out: Uint8Array, at: number, text: string): number {
     const start = at;
@@ -141,7 +142,7 @@ export class TextCollationEncoder {
     return at;
   }
 
-  /** The element of the longest run of characters that sort as one. Later marks that belong to it are removed from the text. */
+  /** The element of the longest run of characters that sort as one. Later combining marks that belong to it are removed from the text. */
   #elementAt(characters: string[], index: number): { readonly element: Element; readonly taken: number } {
     const first = characters[index]!;
     const longest = this.#longest.get(first) ?? 1;
@@ -156,7 +157,7 @@ export class TextCollationEncoder {
     return { element: this.#element(best) ?? this.#implicitElement(first), taken };
   }
 
-  /** A mark joins the character before it, even if other marks are in between, unless one of them has the same position. */
+  /** A combining mark joins the character before it, even if other marks are in between, unless one of them has the same position. */
   #withCombiningCharacters(characters: string, all: string[], from: number): string {
     let joined = characters;
     let before = '';
@@ -232,7 +233,7 @@ export function collationKeyBytesMax(text: string): number {
   return text.length * 4 * 8 + 4;
 }
 
-/** Whether normalisation may reorder this mark among others. Other characters start a new element. */
+/** Whether normalisation may reorder this combining mark among others. Other characters start a new element. */
 function isReorderedByNormalization(character: string): boolean {
   const [lowest, highest] = ['\u0334', '\u0345'];
   if (!isCombiningCharacter.test(character)) return false;
@@ -243,7 +244,7 @@ function levelOf(elements: readonly number[], level: 1 | 2): number[] {
   return elements.filter((weight, at) => at % 3 === level && weight !== 0);
 }
 
-/** The place from which a level has only common values. */
+/** The index from which a level has only common values. */
 function usualFrom(bytes: readonly number[]): number {
   return bytes.findLastIndex((byte) => byte !== usual) + 1;
 }

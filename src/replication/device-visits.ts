@@ -1,5 +1,6 @@
 /**
- * A device moves between replicas that copy from each other. It may then show data that its present replica lacks.
+ * Decides, for the `_sync` endpoint, what an offline-capable device does after it has moved to another replica. The
+ * device may then show data that its present replica lacks.
  *
  * So its position names its visits: how far each replica's feed was when the device read there. The present replica finds out where the
  * data of each other visit is:
@@ -16,7 +17,7 @@
 
 import type { SessionFeedPosition } from './session-positions.ts';
 
-/** A reader has seen the data up to this place of a feed, at this time. */
+/** A reader has seen the data up to the sequence `place` of a feed, at this time. */
 export interface DeviceReplicaVisit {
   readonly feed: string;
   readonly place: number;
@@ -48,7 +49,7 @@ export function sessionPositionOfVisit({ chapter, feed, place }: DeviceReplicaVi
   return { kind: 'place', feed, through: place, chapter };
 }
 
-/** @param locations the whereabouts of each visit of the trail, which has only those to other replicas */
+/** @param locations where the data of each visit is. The trail has only visits to other replicas */
 export function decideDeviceSync(
   trail: DeviceVisitHistory,
   locations: readonly SessionDataLocation[],
@@ -56,7 +57,7 @@ export function decideDeviceSync(
 ): DeviceSyncDecision {
   const visits = trail.visits.filter((_, at) => locations[at] !== 'here');
   if (visits.length === 0) return { kind: 'covered', trail: { visits } };
-  // The visit to this replica needs room, too (invariant 1).
+  // The visit to this replica needs a slot, too (invariant 1).
   if (visits.length < deviceVisitsMax) {
     if (locations.includes('coming')) return { kind: 'waits', trail: { visits } };
     // The clock of another node may be ahead.

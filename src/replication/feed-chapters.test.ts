@@ -25,7 +25,7 @@ const runs = fc.array(fc.record({ kept: fc.double({ min: 0, max: 1, noNaN: true 
   maxLength: 12,
 });
 
-test('whatever a disk forgets, a place counts only for those who have seen the first changes of the feed', () => {
+test('whatever a disk forgets, a sequence counts only for those who have seen the first changes of the feed', () => {
   fc.assert(
     fc.property(runs, (story) => {
       let change = 0;
@@ -53,7 +53,7 @@ test('whatever a disk forgets, a place counts only for those who have seen the f
   );
 });
 
-test('after very many runs the oldest places count no more, and later ones still do', () => {
+test('after very many runs the oldest sequences count no more, and later ones still do', () => {
   let chapters: readonly FeedChapter[] = [];
   const runsOfNode = feedChaptersMax + 10;
   for (let run = 0; run < runsOfNode; run += 1)

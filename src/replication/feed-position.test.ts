@@ -23,7 +23,7 @@ test.each([
 
 const [here, there] = ['5f1c'.repeat(4), '88aa'.repeat(4)] as const;
 
-test('a token says where its reader is in the feeds of several replicas, and each goes on from its own place', () => {
+test('a token says where its reader is in the feeds of several replicas, and each goes on from its own sequence', () => {
   const token = formatFeedPosition({ incarnation: here, place: 42 }, [{ incarnation: there, place: 40 }]);
   expect(token).toBe(`42-${here}~40-${there}`);
   const named = feedPositionsInToken(parseSinceToken(token));
@@ -31,7 +31,7 @@ test('a token says where its reader is in the feeds of several replicas, and eac
   expect(resumeSequenceOf(named, { incarnation: there, place: 50 })).toBe(40);
 });
 
-test('the chapter of a log belongs to the place before it, and stands where earlier releases pass over it', () => {
+test('the chapter of a log belongs to the sequence before it, and stands where earlier releases pass over it', () => {
   const named = [
     { incarnation: here, place: 42, logChapter: 'a1' },
     { incarnation: there, place: 40, logChapter: 'c2' },
@@ -44,11 +44,11 @@ test('the chapter of a log belongs to the place before it, and stands where earl
 test.each([
   ['of a replica that is not named', { incarnation: 'c3d0'.repeat(4), place: 50 }],
   ['past the end of the feed, as after a restored backup', { incarnation: here, place: 41 }],
-])('a place %s is the beginning', (_name, now) => {
+])('a position %s is the beginning', (_name, now) => {
   expect(resumeSequenceOf(feedPositionsInToken(parseSinceToken(`42-${here}`)), now)).toBe(0);
 });
 
-test.each(['23-g1AAAACReJzLYWBgYMpg', '23-g1AAAAC~7-x', '17'])('%s of another product names no place', (token) => {
+test.each(['23-g1AAAACReJzLYWBgYMpg', '23-g1AAAAC~7-x', '17'])('%s of another product names no position', (token) => {
   expect(parseSinceToken(token).kind).toBe('position');
   expect(feedPositionsInToken(parseSinceToken(token))).toEqual([]);
 });

@@ -1,32 +1,33 @@
 /**
- * Position tokens: with them a client says where in a changes feed it is.
+ * Formats and parses the sequence tokens (`seq`, `since`) with which clients and replications resume a database's
+ * changes feed.
  *
- * A token is `place-incarnation`, for example `42-5f1c…`. The incarnation is drawn at random when a database is
+ * A token is `sequence-incarnation`, for example `42-5f1c…`. The incarnation is drawn at random when a database is
  * created, so a token of another replica, or of a database deleted since, cannot be taken for one of ours. Such a
  * token rewinds to the beginning: a client then sees changes again, but can never skip one. Only URL-safe characters
  * occur, because some clients put tokens into URLs unencoded.
  *
- * If replicas count their changes each on its own, a token also has the reader's places in the feeds of the others:
+ * If replicas count their changes each on its own, a token also has the reader's positions in the feeds of the others:
  *
  *     42-5f1c…~40-88aa…~17-c3d0…
  *
  * This says: "42 here, and a reader that has come this far has also seen the first 40 changes of one replica and 17 of another".
- * A client that changes to another node goes on from that node's own place. These tokens also name the chapter of the feed in
- * which a place was given, as `42-5f1c…_a1b2c3d4`: see feed-chapters.ts.
+ * A client that changes to another node goes on from that node's own sequence. These tokens also name the chapter of the feed in
+ * which a sequence was given, as `42-5f1c…_a1b2c3d4`: see feed-chapters.ts.
  *
  * The chapter of a feed that a log writes is a part of its own, as in `42-5f1c…~ca1b2c3d4`. Releases before 0.5.0 pass over that part,
- * and go on at the place. They would take a chapter behind `_` for a foreign one.
+ * and go on at the sequence. They would take a chapter behind `_` for a foreign one.
  */
 
 import { type FeedChapter, isPositionInFeed } from './feed-chapters.ts';
 
 export interface FeedPosition {
   readonly incarnation: string;
-  /** The number of changes of that incarnation before this position. */
+  /** The sequence: the number of changes of that incarnation so far. The key is stored and sent. */
   readonly place: number;
   /** Undefined in feeds without chapters. */
   readonly chapter?: string | undefined;
-  /** In place of `chapter`, in a feed that a log writes: see database/feed/log-chapters.ts. */
+  /** Instead of `chapter`, in a feed that a log writes: see database/feed/log-chapters.ts. */
   readonly logChapter?: string | undefined;
 }
 
@@ -34,7 +35,7 @@ export type ParsedSinceToken =
   | {
       readonly kind: 'position';
       readonly position: FeedPosition;
-      /** The reader's places in the feeds of other replicas. */
+      /** The reader's positions in the feeds of other replicas. */
       readonly others: readonly FeedPosition[];
     }
   | { readonly kind: 'beginning' }
@@ -81,7 +82,7 @@ function parseFeedPart(feed: string, place: number): FeedPosition | undefined {
   return { place, incarnation, ...(chapter && { chapter }), ...(logChapter && { logChapter }) };
 }
 
-/** All places that a token names in feeds of this kind. A token from another product names none. */
+/** All positions that a token names in feeds of this kind. A token from another product names none. */
 export function feedPositionsInToken(token: ParsedSinceToken): readonly FeedPosition[] {
   if (token.kind !== 'position') return [];
   const { others, position } = token;
@@ -89,7 +90,7 @@ export function feedPositionsInToken(token: ParsedSinceToken): readonly FeedPosi
 }
 
 /**
- * The place to read on from. A token that names no place of this incarnation, or one that this feed does not have (the disk
+ * The sequence to read on from. A token that names no sequence of this incarnation, or one that this feed does not have (the disk
  * forgot it), rewinds to 0.
  * @param here the end of the feed
  */
@@ -103,10 +104,7 @@ export function resumeSequenceOf(
   return Math.max(0, ...counting.map(({ place }) => place));
 }
 
-/**
- * The later of two places in a group's log. After a forced membership the log may go on from an earlier index, but in a later
- * term.
- */
+/** The term counts first: after a forced membership a log may go on from an earlier index, in a later term. */
 export function laterLogPosition<LogPosition extends { readonly index: number; readonly term: number }>(
   left: LogPosition,
   right: LogPosition,

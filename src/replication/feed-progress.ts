@@ -1,4 +1,7 @@
-/** The questions with which nodes find out how far they have copied each other's multi-leader databases, and the answers. */
+/**
+ * The peer requests and responses with which nodes find out how far they have copied each other's multi-leader
+ * databases. The removal of a node and the tracker of copy progress send them.
+ */
 
 /** How far a database goes at a node, or how far another node has copied it from there. */
 export interface DatabaseFeedProgress {
@@ -13,7 +16,6 @@ export interface DatabaseFeedProgress {
   readonly isNeeded?: true;
 }
 
-/** The fate of documents that a copy passed over. */
 export interface SkippedDocumentsNotice {
   /** Continues a sentence that begins with the name of the node that passed over them. */
   readonly text: string;
@@ -32,7 +34,7 @@ export type CopyProgressRequest =
   /** How far have you applied the cluster's log? */
   | { readonly op: 'applied' };
 
-/** The questions to a node that shall leave. A node of release 0.3.0 neither sends nor reads an `attempt`. */
+/** The requests to a node that shall leave. A node of release 0.3.0 neither sends nor reads an `attempt`. */
 type LeavingNodeRequest =
   /** What would you take with you? With `attempt`: have you also refused all writes since that one closed you? */
   | { readonly op: 'extent'; readonly leaves: true; readonly attempt?: string | undefined }

@@ -1,6 +1,7 @@
 /**
- * Decides when a node may be removed. Single-leader databases are safe in the cluster's log. Other databases reach the remaining
- * nodes by the copying that runs anyway:
+ * The protocol by which the cluster's leader removes a node without losing writes; cluster/node-removal-driver.ts runs
+ * it. Single-leader databases are safe in the cluster's log. Other databases reach the remaining nodes by the copying
+ * that runs anyway:
  *
  *     leader                              n1, which goes              n4, which came lately
  *     what do you have? ───────────────►  calendar: 250,000
@@ -13,7 +14,7 @@
  * The law: a node is not let go while it has the only copy of an acknowledged write, and a removal ends once faults end.
  *
  * 1. Every member with documents must have everything. A member that does not answer may lack something, so it holds the removal up.
- * 2. The node takes no write from the moment at which it says what it has. Only the attempt that closed it opens it again, and
+ * 2. The node takes no write once it has said what it has. Only the attempt that closed it opens it again, and
  *    only when that attempt has certainly failed.
  * 3. A closed node opens by itself some time later, because the leader that closed it may be gone.
  * 4. A node stays while its region would have no majority without it.
@@ -34,13 +35,13 @@ import {
 } from './feed-progress.ts';
 import { majoritySizeOf } from './quorum.ts';
 
-/** A comparison of leaderless replicas reads all of their hash trees, and copies missing documents. */
+/** A comparison of leaderless replicas reads all of their Merkle trees, and copies missing documents. */
 const comparisonMsMax = 20_000;
 /** A link may fail for a moment on a busy machine. A node whose link is down for so long counts as gone. */
 const silenceMsMin = 5_000;
 /** After its last write the leaving node waits this long for the others to copy the few missing changes. */
 const lastChangesMsMax = 5_000;
-/** How long the leaving node refuses writes. This is longer than all steps up to the moment when it hears of its removal. */
+/** How long the leaving node refuses writes. This is longer than all steps until it learns of its removal. */
 export const leavingNodeWriteBlockMs = 60_000;
 
 export interface NodeRemovalClusterView {
@@ -76,7 +77,7 @@ export type NodeRemovalEffect =
 
 export interface NodeRemovalEffectResults {
   readonly look: NodeRemovalClusterView;
-  /** One answer for each node. */
+  /** One response for each node. */
   readonly ask: readonly FeedProgressResponse[];
   readonly survey: readonly OwnedLeaderlessDatabase[];
   readonly remove: 'removed' | 'refused' | 'unknown';
@@ -95,7 +96,6 @@ export interface ReplicaBacklog extends Pick<DatabaseFeedProgress, 'database' | 
   readonly of: number;
 }
 
-/** The reason why a node stays. */
 export type NodeRemovalBlocker =
   | { readonly kind: 'needed'; readonly reason: string }
   | {
@@ -108,7 +108,7 @@ export type NodeRemovalBlocker =
 /** `silent`: the node does not answer, so nobody can say what it alone has. */
 export type NodeRemovalDecision = { readonly kind: 'copied' | 'silent' } | NodeRemovalBlocker;
 
-/** Removes the node unless there is an obstacle. @param attempt a name that no other attempt has */
+/** Removes the node unless there is a blocker. @param attempt a name that no other attempt has */
 export function* removeNodeSafely(node: string, attempt: string): NodeRemovalSteps<NodeRemovalDecision> {
   let view = yield* observe(0);
   const silentAt = view.now + silenceMsMin;
@@ -154,7 +154,7 @@ function* drain(node: string, attempt: string): NodeRemovalSteps<NodeRemovalBloc
     const blocker = blockerOf(lacks);
     if (blocker.kind === 'missing' || view.now >= deadline) return blocker;
   }
-  // Invariant 2. Places cannot show new writes, because they also grow by the changes that the node copies from others.
+  // Invariant 2. Sequences cannot show new writes, because they also grow by the changes that the node copies from others.
   const [since] = yield* requestExtents([node], { op: 'extent', leaves: true, attempt });
   if (since === undefined) return noResponseBlocker(node);
   // Invariant 1. The members that were asked may be about to leave, too.

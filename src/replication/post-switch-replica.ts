@@ -1,8 +1,9 @@
 /**
- * What a node does with its replica when it applies a `succeed` that counts.
+ * Decides whether a node keeps, replaces or deletes its replica when a database completes a switch of its replication
+ * strategy. log/catalog/switch-cutover.ts calls it when the node applies the `succeed` command (switch-state.ts).
  *
- * The leader has made sure of most nodes. But a node may have been away, have joined a moment ago, or have lost its copy, so
- * each node judges by what is on its own disk.
+ * The leader has made sure of most nodes. But a node may have been away, have joined just now, or have lost its copy, so
+ * each node decides by what is on its own disk.
  *
  * 1. A replica of the new database begins exactly as the base was at `succeed`, or empty. Replicas that only had the same
  *    documents would count their changes differently.
@@ -16,7 +17,7 @@ export type PostSwitchReplicaPlan =
   /** The node's replica becomes one of the new database. */
   | { readonly takes: 'replica' }
   /**
-   * `nothing`: a holder begins empty and is filled; another node needs no documents.
+   * `nothing`: a holder begins empty and bootstraps; another node needs no documents.
    * `moves_in`: the old replica is set aside, and its documents reach the new database as late writes.
    */
   | { readonly takes: 'copy' | 'nothing'; readonly old: 'deleted' | 'moves_in' };

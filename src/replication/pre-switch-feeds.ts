@@ -1,13 +1,14 @@
 /**
- * The feeds that a database had before it switched its strategy. Their readers go on in the present feed.
+ * Translates positions in the changes feeds that a database had before it switched its replication strategy, so that
+ * their readers go on in the present feed. The switch records the mappings, and the changes feed applies them.
  *
- * The present feed begins with the changes of the base, at the same places. The other feeds had the changes in another order, so
- * their nodes have set landmarks:
+ * The present feed begins with the changes of the base (the replica that gathered all others), at the same sequences. The other
+ * feeds had the changes in another order, so their nodes have set landmarks, which map one sequence to the other:
  *
  *     base   1 a   2 b   3 c   4 d           landmarks of n2:  2 → 1   3 → 3   4 → 4
  *     n2     1 c   2 a   3 b   4 d           a reader at 2 of n2 goes on after 1, and sees c again
  *
- * 1. A reader that has passed a landmark has seen every change of the base up to the landmark's place there.
+ * 1. A reader that has passed a landmark has seen every change of the base up to the landmark's sequence there.
  * 2. The end of another feed is not the end of the base's: its reader may lack changes that the base gathered last.
  */
 
@@ -19,13 +20,13 @@ export type SwitchSequenceMapping = readonly [own: number, inBase: number];
 export interface PreSwitchFeed {
   readonly incarnation: string;
   readonly chapters: readonly FeedChapter[];
-  /** The last place of the base. Absent for another feed, which copies may have lengthened after its last write. */
+  /** The last sequence of the base. Absent for another feed, which copies may have lengthened after its last write. */
   readonly end?: number;
-  /** Absent for the base. Both places grow from one to the next. */
+  /** Absent for the base. Both sequences grow from one to the next. */
   readonly landmarks?: readonly SwitchSequenceMapping[];
 }
 
-/** Whether the present feed has all changes that a former one had up to this position. */
+/** The former feed of this position, if the present feed has all changes that it had up to there. */
 export function findPreSwitchFeed(feeds: readonly PreSwitchFeed[], position: FeedPosition): PreSwitchFeed | undefined {
   return feeds.find(
     ({ chapters, end = Number.POSITIVE_INFINITY, incarnation }) =>
@@ -33,7 +34,7 @@ export function findPreSwitchFeed(feeds: readonly PreSwitchFeed[], position: Fee
   );
 }
 
-/** The place of the present feed after which the reader of a former one goes on. Undefined: the position is of no such feed. */
+/** The sequence of the present feed after which the reader of a former one goes on. Undefined: the position is of no such feed. */
 export function translatePreSwitchPosition(
   feeds: readonly PreSwitchFeed[],
   position: FeedPosition,
@@ -43,7 +44,7 @@ export function translatePreSwitchPosition(
   return feed.landmarks.findLast(([own]) => own <= position.place)?.[1] ?? 0;
 }
 
-/** Notes the next change of the base, with its place in the own feed and in the base's. It keeps invariant 1. */
+/** Records the next change of the base, with its sequence in the own feed and in the base's. It keeps invariant 1. */
 export function addSequenceMapping(landmarks: SwitchSequenceMapping[], [own, inBase]: SwitchSequenceMapping): void {
   const seen = landmarks.at(-1)?.[0] ?? 0;
   if (own <= seen) landmarks.pop();

@@ -1,4 +1,4 @@
-/** Counts members: how many of them are a majority, and which value enough of them have reached. */
+/** Quorum arithmetic for Raft elections and commits, leaderless replication and the cluster's health checks. */
 
 import { assert } from '../errors/errors.ts';
 

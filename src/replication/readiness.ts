@@ -1,39 +1,40 @@
 /**
- * Decides whether a node may answer for a database, or has only a part of it.
+ * The state machine that decides whether a starting node has enough data to serve a database. The readiness gate
+ * (cluster/readiness/) advances it, and the routing of requests asks it. The last stage, `whole`, means that the node
+ * is ready.
  *
  *     empty disk ─► replaying ─► copying ─► whole          a restart goes on in the same stage
- *     whole disk ─► returning ────────────► whole          also without a leader, after a moment
+ *     whole disk ─► returning ────────────► whole          also without a leader, after a short wait
  *
  * A node that replays the cluster's log has the databases of long ago. At the end of the log it has the right ones, but the
  * multi-leader ones are empty until it has copied them, or has got them from its region.
  *
- * 1. A node with an empty disk never becomes whole by waiting. Only other nodes can tell what it lacks.
- * 2. A whole node needs no other node: it takes multi-leader writes while it is cut off. unconfirmed-writes.ts keeps those writes if
+ * 1. A node with an empty disk never becomes ready by waiting. Only other nodes can tell what it lacks.
+ * 2. A ready node needs no other node: it takes multi-leader writes while it is cut off. unconfirmed-writes.ts keeps those writes if
  *    their database was deleted meanwhile.
  * 3. A node takes no write with its one disk while its region has a group that could take it.
- * 4. Only a whole node founds the group of a region, unless all nodes are empty. So the state of a region makes a node whole.
+ * 4. Only a ready node founds the group of a region, unless all nodes are empty. So a region's snapshot makes a node ready.
  *
  * Left out: the content of leaderless replicas, which leaderless/core/bootstrap.ts decides on.
  */
 
 export type NodeReadinessStage = 'replaying' | 'copying' | 'returning' | 'whole';
 
-/** The reason why a node does not answer for a database. */
 export type NotReadyReason = Exclude<NodeReadinessStage, 'whole'> | 'entering' | 'moving';
 
 /**
  * `relayed`: a write that has passed these checks at the node of its client. `copy`: another node reads or writes for a
- * replication, which takes a part for a part.
+ * replication, which does not mind incomplete data.
  */
 export type DatabaseAccessKind = 'read' | 'write' | 'relayed' | 'copy';
 
-/** `outside`: a node of the region answers and has a group, whose state is not here. `alone`: no such node answers. */
+/** `outside`: a node of the region answers and has a group, whose snapshot is not here. `alone`: no such node answers. */
 export type RegionJoinState = 'inside' | 'outside' | 'alone';
 
 export interface ReplicaReadinessFacts {
   readonly stage: NodeReadinessStage;
   readonly place: RegionJoinState;
-  /** The way by which the content comes to a node. */
+  /** How the documents reach a node: by the cluster's log, from other leaders, or by comparing leaderless replicas. */
   readonly content: 'logged' | 'pulled' | 'compared';
   /** Whether documents of this node are still on their way into the replica that it got from its region. */
   readonly isMovingIn: boolean;
@@ -59,13 +60,13 @@ export function isBootstrapStage(stage: NodeReadinessStage): stage is 'replaying
   return stage === 'replaying' || stage === 'copying';
 }
 
-/** Whether the node copies from other leaders. An empty node that will get the state of its region would copy everything twice. */
+/** Whether the node copies from other leaders. An empty node that will get its region's snapshot would copy everything twice. */
 export function mayPullFromLeaders(stage: NodeReadinessStage, place: RegionJoinState): boolean {
   return stage !== 'replaying' && !(stage === 'copying' && place === 'outside');
 }
 
 export interface NodeStartupFacts {
-  /** The stage that the disk names. A disk names one only while it is being filled. */
+  /** The stage that the disk names. A disk names one only while the node bootstraps. */
   readonly stored: NodeReadinessStage | undefined;
   readonly hasAppliedLog: boolean;
   readonly hasPeers: boolean;
@@ -82,7 +83,7 @@ export const startupPeerWaitMsMax = 3_000;
 /** A leader that has lost its majority may be known and never confirm anything. */
 const returningMsMax = 30_000;
 
-/** Another member with documents, as a node sees it that is being filled. */
+/** Another member with documents, as a bootstrapping node sees it. */
 export interface BootstrapSource {
   readonly name: string;
   /** `copied`: everything is here that the member had at its first answer. `failing`: it answers, but gives no changes. */
@@ -100,7 +101,7 @@ export interface ReadinessProgressFacts {
   /** Whether the node has heard enough of the others to know its {@link RegionJoinState}. */
   readonly knowsPlace: boolean;
   readonly hasPulledDatabases: boolean;
-  /** Whether the node has the state of its region, and has applied the region's log to its end. */
+  /** Whether the node has its region's snapshot, and has applied the region's log to its end. */
   readonly isRegionCurrent: boolean;
   /** Undefined: the members were not asked. */
   readonly sources: readonly BootstrapSource[] | undefined;
@@ -126,8 +127,8 @@ export function nextReadinessStage(stage: NodeReadinessStage, facts: ReadinessPr
 }
 
 /**
- * A member for which a node outside a region's group has to wait; undefined: the node has copied enough. One whole member is
- * enough while the rest is away. Members that are being filled themselves are enough only if there is no other one.
+ * A member for which a node outside a region's group has to wait; undefined: the node has copied enough. One ready member is
+ * enough while the rest is away. Members that are bootstrapping themselves are enough only if there is no other one.
  */
 export function awaitedBootstrapSource<Member extends BootstrapSource>(sources: readonly Member[]): Member | undefined {
   const hasReadyCopy = sources.some(({ isWhole, progress }) => isWhole && progress === 'copied');

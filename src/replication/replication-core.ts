@@ -1,5 +1,6 @@
 /**
- * The shape of a replication core: events in, effects out.
+ * The interface between the pure Raft state machine (the core) and its driver in log/group/, which does the I/O: events
+ * in, effects out.
  *
  * A core never waits, looks at a clock, rolls dice or touches a disk. A driver tells it what happened, the core answers with
  * effects, and the driver carries them out. The same core therefore runs in production, in the simulator and in a browser page,
@@ -32,7 +33,7 @@ export type NodeId = string & { readonly [nodeIdBrand]: true };
 
 export interface ClockTickEvent {
   readonly kind: 'tick';
-  /** Ticks of monotonic time since any fixed moment; never less than before. */
+  /** Ticks of monotonic time since any fixed time; never less than before. */
   readonly now: number;
   /**
    * How many of the ticks since the last one passed while this process did nothing, as after a pause or under load. It heard no
@@ -60,7 +61,6 @@ export type ReplicationCoreEffect<Message, Write, Entry, Notice> =
   | { readonly kind: 'apply'; readonly entries: readonly Entry[] }
   | Notice;
 
-/** A core as a driver holds it. */
 export interface ReplicationCore<Event, Effect> {
   step(event: Event): readonly Effect[];
   /** Throws when the core broke a rule of its own. */

@@ -1,12 +1,14 @@
 /**
- * The text of `Tercet-Position` and `Tercet-After`: marks, separated by commas. Each stands for data that a client has seen.
+ * Parses and formats the HTTP headers `Tercet-Position` and `Tercet-After`, which give a client read-your-writes
+ * consistency across nodes. A header lists session positions, separated by commas. Each stands for data that the client
+ * has seen.
  *
  *     4-100                     the cluster's log through index 100, of term 4
- *     5f1c09aa.p.88aa…:42       of database 5f1c09aa…, the feed 88aa… through place 42
- *     5f1c09aa.e.88aa…:310      that feed through entry 310 of its region's log: a write is acknowledged before it has a place
+ *     5f1c09aa.p.88aa…:42       of database 5f1c09aa…, the feed 88aa… through sequence 42
+ *     5f1c09aa.e.88aa…:310      that feed through entry 310 of its region's log: a write is acknowledged before it has a sequence
  *     5f1c09aa.h.n1+n1+n3:17…   n1 said at the time 17… that each of n1 and n3 holds the data
  *
- * Of two marks that are equal up to the colon, the one with the greater number includes the other. Clients rely on that.
+ * Of two positions that are equal up to the colon, the one with the greater number includes the other. Clients rely on that.
  */
 
 export interface SessionFeedPosition {
@@ -14,7 +16,7 @@ export interface SessionFeedPosition {
   /** The incarnation of a replica, which the nodes of a region share. */
   readonly feed: string;
   readonly through: number;
-  /** Tells the place from the same one in a directory that was put back. The text of a mark leaves it out. */
+  /** Tells the sequence from the same one in a directory that was put back. The text of a position leaves it out. */
   readonly chapter?: string | undefined;
 }
 
@@ -30,7 +32,7 @@ export interface ClientSessionPositions {
   readonly positions: readonly SessionPosition[];
 }
 
-/** The database of marks, and the node that gives them out. Its `stamp` grows with each call. */
+/** The database of the positions, and the node that gives them out. Its `stamp` grows with each call. */
 export interface SessionPositionIssuer {
   readonly database: string;
   readonly node: string;
@@ -42,7 +44,7 @@ const holdersPositionsMax = 4;
 const inLogPattern = /^(\d{1,15})-(\d{1,15})$/;
 const positionPattern = /^(\w{1,8})\.([peh])\.([\w.+-]+):(\d{1,15})$/;
 
-/** Leaves out the marks of other databases, such as a deleted one of the same name. Undefined: the text is malformed. */
+/** Leaves out the positions of other databases, such as a deleted one of the same name. Undefined: the text is malformed. */
 export function parseSessionPositions(text: string, database?: string): ClientSessionPositions | undefined {
   const parts = text.split(',').map((part) => part.trim());
   if (parts.length > partsMax) return undefined;
@@ -82,7 +84,7 @@ function withoutImplied(positions: readonly SessionPosition[]): readonly Session
   return kept;
 }
 
-/** Whether a node that has reached the first mark has reached the second one, too. */
+/** Whether a node that has reached the first position has reached the second one, too. */
 function implies(one: SessionPosition, other: SessionPosition): boolean {
   if (one.kind === 'holders') return other.kind === 'holders' && one.nodes.every((node) => other.nodes.includes(node));
   return other.kind === one.kind && other.feed === one.feed && other.through <= one.through;

@@ -1,9 +1,8 @@
 /**
- * How far a leader has copied one database from a peer. The stream between leaders counts it, and the replicator lists it in
- * `/_scheduler` beside its own jobs.
+ * The statistics of multi-leader replication: how far a leader has copied one database from a peer. The stream between
+ * leaders counts them, and the replicator lists them in `/_scheduler` beside its own jobs.
  */
 
-/** Numbers of revisions. */
 export interface ReplicatedRevisionCounts {
   readonly checked: number;
   readonly missing: number;

@@ -1,5 +1,6 @@
 /**
- * What the cluster's log says about the switch of one database to another strategy.
+ * The state machine of a database's live switch to another replication strategy, as every node applies it from the
+ * cluster's Raft log.
  *
  *                 prepare              close              succeed
  *     no switch ──────────► copying ──────────► closed ──────────► a new database
@@ -10,7 +11,7 @@
  *
  * 1. A command names the entry that it builds on. It counts only while that entry is in force, so a deposed leader, or a
  *    request that was long on its way, changes nothing.
- * 2. The commit of a `succeed` that counts is the point of no return. Until then the old replicas are whole and in use.
+ * 2. The commit of a `succeed` that counts is the point of no return. Until then the old replicas are complete and in use.
  *
  * cluster/switching/core/switch-leader.ts decides when the commands are logged, and post-switch-replica.ts what a node does at `succeed`.
  */
@@ -44,7 +45,7 @@ export interface SwitchCutoverCommand {
   readonly closed: number;
   /** The end of the base's feed. The replicas of the new database begin as the base is here. */
   readonly at: FeedPosition;
-  /** The base has everything that the other feeds have up to these places. */
+  /** The base has everything that the other feeds have up to these positions. */
   readonly gathered: readonly FeedPosition[];
 }
 

@@ -1,5 +1,6 @@
 /**
- * Decides on a transaction: writes of several documents that count only if the documents that a client has read are unchanged.
+ * Decides whether an optimistic transaction on a single-leader database commits: its writes of several documents count
+ * only if the documents that the client has read are unchanged.
  *
  *     reads   lamp 4-a, order-7 absent        the leader has lamp 4-a, no order-7     commit
  *     writes  lamp 5-b, order-7 1-c           the leader has lamp 5-x, no order-7     conflict
@@ -13,7 +14,7 @@
  * 4. A refusal, and a check of reads alone, count only after a read barrier, because a deposed leader has old data.
  */
 
-/** The answer of a document's history to the question whether an earlier attempt has made a write. */
+/** Whether an earlier attempt has made a write, as far as the document's history tells. */
 export type RetriedWriteStatus = 'made' | 'not_made' | 'forgotten';
 
 export interface TransactionDecisionInput<Version> {

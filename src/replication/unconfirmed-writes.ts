@@ -1,26 +1,27 @@
 /**
- * Decides whether a node may delete its replica of a multi-leader or leaderless database that the cluster's log drops. Such a node
- * acknowledges writes without asking that log, so it may have done so after the drop.
+ * Tells the drop guard (cluster/readiness/drop-guard.ts) whether a node may delete its replica of a multi-leader or
+ * leaderless database that the cluster's log drops. Such a node acknowledges writes without asking that log, so it may
+ * have done so after the drop.
  *
- *     cluster   create notes ────────── drop notes ── create notes
- *     n1        write, note ── confirmed ── deletes its replica
- *     n2        cut off ──────────────────────────────── write, note ── hears of the drop, and keeps its replica aside
+ *     cluster   create todos ──────────── drop todos ── create todos
+ *     n1        write, marker ── confirmed ── deletes its replica
+ *     n2        cut off ────────────────────────────────── write, marker ── learns of the drop, keeps its replica
  *
  * 1. Applying a drop never deletes a write that was acknowledged after the drop was committed.
- * 2. A write is acknowledged only while its database has a note on the disk. A drop keeps a replica that has a note.
- * 3. A note goes only after a read barrier of the cluster that began after the last acknowledgement. A drop that was committed
+ * 2. A write is acknowledged only while its database has a marker on the disk. A drop keeps a replica that has a marker.
+ * 3. A marker goes only after a read barrier of the cluster that began after the last acknowledgement. A drop that was committed
  *    before that acknowledgement is applied by then. No clocks are compared.
  *
  * The leader announces a drop before it logs it. A node that hears this holds its acknowledgements back and confirms the earlier
- * ones, so it has no note when the drop comes. An announcement that is late or lost costs only a replica that stays.
+ * ones, so it has no marker when the drop comes. An announcement that is late or lost costs only a replica that stays.
  */
 
-/** `note`: store a note first. `wait`: a drop is announced. `refuse`: the database is dropped. */
+/** `note`: store a marker first. `wait`: a drop is announced. `refuse`: the database is dropped. */
 export type UnconfirmedWriteDecision = 'acknowledge' | 'note' | 'wait' | 'refuse';
 
 /** Databases are named by their identities. */
 export class UnconfirmedWriteTracker {
-  /** For each database with a note, the last round in which it took a write. */
+  /** For each database with a marker, the last round in which it took a write. */
   readonly #markers: Map<string, number>;
   readonly #announced = new Map<string, number>();
   readonly #dropping = new Set<string>();
@@ -42,7 +43,7 @@ export class UnconfirmedWriteTracker {
     return this.#announced.has(identity) || this.#dropping.has(identity);
   }
 
-  /** Decides on a write. After `note` the caller acknowledges no write of the database until the note is durable, and asks again. */
+  /** Decides on a write. After `note` the caller acknowledges no write of the database until the marker is durable, and asks again. */
   write(identity: string): UnconfirmedWriteDecision {
     if (this.#dropping.has(identity)) return 'refuse';
     if (this.#announced.has(identity)) return 'wait';
@@ -51,7 +52,7 @@ export class UnconfirmedWriteTracker {
     return hasMarker ? 'acknowledge' : 'note';
   }
 
-  /** Takes back a note that is not on the disk. */
+  /** Takes back a marker that is not on the disk. */
   withdraw(identity: string): void {
     this.#markers.delete(identity);
   }
@@ -62,12 +63,12 @@ export class UnconfirmedWriteTracker {
     return this.#round;
   }
 
-  /** The databases with a note that took no write since the round began. */
+  /** The databases with a marker that took no write since the round began. */
   quietSince(round: number): readonly string[] {
     return [...this.#markers].flatMap(([identity, last]) => (last < round ? [identity] : []));
   }
 
-  /** Call this when the read barrier has passed. Returns the databases whose notes go. */
+  /** Call this when the read barrier has passed. Returns the databases whose markers go. */
   confirm(round: number): readonly string[] {
     const confirmed = this.quietSince(round);
     for (const identity of confirmed) this.#markers.delete(identity);

@@ -1,4 +1,7 @@
-/** Everything that a node does with a client's selector. Inputs and results are plain data, so any thread can do the work. */
+/**
+ * Matches, projects and plans with a client's Mango selector. Inputs and results are plain data, so
+ * time-limited-selector.ts can run the work on the main thread or in the selector thread.
+ */
 
 import { projectDocumentFields } from '../document/json/field-paths.ts';
 import type { JsonObject } from '../document/json/json-values.ts';
@@ -28,7 +31,7 @@ interface PlanningInput {
   readonly indexes: readonly MangoIndex[];
 }
 
-/** The facts for `_explain`. An index is named by its place in the list. */
+/** The facts for `_explain`. An index is named by its position in the list. */
 export interface QueryExplainAnalysis {
   readonly indexable: readonly string[];
   readonly unindexable: readonly string[];

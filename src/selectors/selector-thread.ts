@@ -1,4 +1,4 @@
-/** The thread for selectors that may take long. The node ends it when one takes too long. */
+/** The worker thread for expensive Mango selectors. time-limited-selector.ts starts it, and ends it at a time limit. */
 
 import { limits } from '../config/config.ts';
 import { TercetError } from '../errors/errors.ts';

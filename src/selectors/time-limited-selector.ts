@@ -1,7 +1,8 @@
 /**
- * A client's selector on the main thread, which all clients share. Each piece of work has an upper bound that is known before it
- * begins: matching takes at most the steps of the selector times the bytes of the document. Small pieces run here, in the time slices
- * of their tenant. The others go to a thread, where tenants take turns and a time limit holds.
+ * Evaluates a client's Mango selector for `_find`, changes filters and device sync without blocking the main thread.
+ * The cost of each piece of work is bounded before it begins: matching takes at most the steps of the selector times
+ * the bytes of the document. Small pieces run here, in the time slices of their tenant. The others go to a thread,
+ * where tenants take turns and a time limit holds.
  *
  * The thread belongs to the module, like the time slices. It starts with the first large piece and does not keep a process alive.
  * Partial indexes and validations match in the threads of indexes and functions, under the limits of those.
@@ -35,7 +36,7 @@ const stepsOfValue = 80;
 const stepsOfPattern = 20_000;
 /** Planning may go through the whole selector for each condition and each field of an index. */
 const stepsOfPlanning = 50;
-/** For each byte of a document: reading it, and for each shown field a copy of the objects above that field. */
+/** For each byte of a document: reading it, and for each projected field a copy of the objects above that field. */
 const stepsOfProjection = { document: 8, field: 2 };
 const heapMegabytesMax = 512;
 
@@ -137,7 +138,7 @@ export class TimeLimitedSelector {
   async #runInThread(task: SelectorTaskName, input: unknown): Promise<unknown> {
     const number = this.#number;
     for (let isKnown = true; ; isKnown = false) {
-      // Loading the thread may take long on a slow machine, so a question without work waits for that.
+      // Loading the thread may take long on a slow machine, so a request without work waits for that.
       const timeMsMax = isKnown && !thread.isRunning ? undefined : limits.selectorTimeMsMax;
       if (!isKnown) await yieldIfTimeSliceOver(this.#tenant);
       const request = { number, task, input, ...(!isKnown && { selector: this.#selector }) };
@@ -167,7 +168,7 @@ function responseOfError(error: unknown): SelectorThreadResponse {
     const { code, reason } = error as { readonly code?: string; readonly reason?: string };
     throw code !== undefined && isErrorCode(code) ? failure(code, reason) : error;
   }
-  // Another question ended the thread.
+  // Another request ended the thread.
   if (!error.isTooSlow && error.cause === undefined) return { kind: 'unknown_selector' };
   const isFull = (error.cause as NodeJS.ErrnoException | undefined)?.code === 'ERR_WORKER_OUT_OF_MEMORY';
   if (!error.isTooSlow && !isFull) throw error;

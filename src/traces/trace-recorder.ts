@@ -1,4 +1,7 @@
-/** Keeps the recordings of this node. While one of them listens, it shows them the node's frames, its logs and its commits. */
+/**
+ * Keeps a node's recordings of traced writes, for write-tracer.ts. While a recording listens, it gets the node's peer
+ * frames, persisted log entries and commits.
+ */
 
 import type { Databases } from '../database/databases.ts';
 import type { LogPersistObserver } from '../log/group/replica.ts';

@@ -1,4 +1,4 @@
-/** The steps of one document that this node sees while a write of it is traced. */
+/** Records the steps of one traced write on one node, from the frames and commits that trace-recorder.ts passes in. */
 
 import { isLogReplicated } from '../config/strategies.ts';
 import type { Databases } from '../database/databases.ts';
@@ -9,7 +9,6 @@ import type { TracedFrameContents, TracedLogPosition, TracedWrite } from './trac
 /** A document that many clients write at once fills this within the time of a trace. */
 const stepsMax = 1_000;
 
-/** A frame passes this node. */
 interface ObservedFrame {
   readonly at: number;
   readonly way: 'sent' | 'arrived' | 'lost';
@@ -23,7 +22,7 @@ export class WriteTraceRecording {
   readonly #subject: TracedDocument;
   readonly #databases: Databases;
   readonly #steps: TimedTraceStep[] = [];
-  /** The place of each revision in a log, and the peers that were told of its progress or have told of it. */
+  /** The position of each revision in a log, and the peers that were told of its progress or have told of it. */
   readonly #logged = new Map<string, TracedLogPosition & { readonly told: Set<string> }>();
   /** The revision that each forwarded edit has made. */
   readonly #revisionByEdit = new Map<string | undefined, string>();
@@ -54,7 +53,7 @@ export class WriteTraceRecording {
     if (progress === undefined || way === 'lost') return;
     const { group, index, kind, term } = progress;
     for (const [write, place] of this.#logged) {
-      // Every later frame repeats the progress. A leader of another term may have another entry at that place.
+      // Every later frame repeats the progress. A leader of another term may have another entry at that index.
       if (place.told.has(kind + peer) || place.group !== group || place.term !== term || place.index > index) continue;
       place.told.add(kind + peer);
       this.addStep(at, { kind: way, peer, message: { kind, bytes, epoch: term } }, write);

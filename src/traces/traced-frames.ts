@@ -1,4 +1,4 @@
-/** Finds the writes in a frame between nodes, with the codecs of the parts that send and receive it. */
+/** Decodes peer frames and Raft log entries to find the document writes in them, for the recorder of write traces. */
 
 import type { DocumentEdit } from '../database/model.ts';
 import { TercetError } from '../errors/errors.ts';
@@ -26,7 +26,7 @@ export interface TracedWrite {
   /** A log names a database by its reference, and the others by its identity. */
   readonly database: DatabaseRef | string;
   readonly id: string;
-  /** See Sighting. */
+  /** See `write` of TimedTraceStep. */
   readonly write: string;
   /** The name of the edit that has made this revision. */
   readonly madeBy?: string;
@@ -37,7 +37,7 @@ export type TracedWriteInFrame = TracedWrite & { readonly kind: TracedMessageKin
 
 export interface TracedFrameContents {
   readonly writes: readonly TracedWriteInFrame[];
-  /** The frame confirms or commits all entries through this place. */
+  /** The frame confirms or commits all entries through this position. */
   readonly progress?: TracedLogPosition & { readonly kind: 'accepted' | 'commit' };
 }
 

@@ -1,6 +1,7 @@
 /**
- * Traces of writes. The node that gets the request first asks all others to watch the document, and compares their clocks with
- * its own. The write then takes its ordinary way, in frames that carry no mark.
+ * Traces one write through the cluster, for `GET /_cluster/traces/{id}`. The node that gets the write first asks all
+ * others to watch the document, and compares their clocks with its own. The write then takes its ordinary path, in
+ * frames that carry no trace id.
  */
 
 import type { PeerInbox } from '../peers/inbox.ts';

@@ -1,9 +1,9 @@
-/** Finds the revisions that others come from, by all parents. */
+/** Finds ancestors in a document's revision graph, for conflict explanations, text merges and device sync. */
 
 import { generationOf, type Revision } from './revision.ts';
 import type { RevisionGraph } from './revision-graph.ts';
 
-/** The latest revision from which all of these come. */
+/** The latest common ancestor, following all parents of merges. `stemmed`: the history that would tell is forgotten. */
 export function commonAncestor(graph: RevisionGraph, revisions: readonly Revision[]): Revision | 'none' | 'stemmed' {
   // One pass from the newest revision to the oldest. Each side has a bit, which a revision hands on to its parents.
   const reached = new Map<Revision, bigint>();
@@ -24,7 +24,6 @@ export function commonAncestor(graph: RevisionGraph, revisions: readonly Revisio
   return reached.size > 0 ? 'stemmed' : 'none';
 }
 
-/** A revision and all its ancestors that the graph has. */
 export function revisionWithAncestors({ nodes }: RevisionGraph, revision: Revision): ReadonlySet<Revision> {
   const wanted = new Set([revision]);
   const known = new Set<Revision>();

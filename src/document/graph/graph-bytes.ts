@@ -1,9 +1,9 @@
-/** Reads and writes the parts of graph-codec.ts: bytes, whole numbers in groups of seven bits (low first), digests. */
+/** The byte reader and writer with which graph-codec.ts stores a revision graph: varints, texts and hex digests. */
 
 import { assert } from '../../errors/errors.ts';
 import { parseRevision, type Revision } from './revision.ts';
 
-/** The bytes are no graph, so the disk changed them. */
+/** The stored bytes do not decode as a graph, so the disk has changed them. */
 export class DamagedGraphError extends Error {
   constructor(detail: string) {
     super(`damaged revision graph: ${detail}`);
@@ -34,7 +34,6 @@ export class RevisionGraphByteWriter {
     this.#bytes = bytesMax <= scratch.length ? scratch : new Uint8Array(bytesMax);
   }
 
-  /** The position of the next byte. */
   get offset(): number {
     return this.#length;
   }
@@ -43,12 +42,11 @@ export class RevisionGraphByteWriter {
     this.#bytes[this.#length++] = value;
   }
 
-  /** Sets bits of a byte that was written before. */
   addBits(offset: number, bits: number): void {
     this.#bytes[offset]! |= bits;
   }
 
-  /** Writes a whole number from 0 to 2^53; numbers below 128 take one byte. */
+  /** Writes an integer from 0 to 2^53 in groups of seven bits, the lowest first. */
   number(value: number): void {
     let rest = value;
     while (rest > 127) {
@@ -64,10 +62,7 @@ export class RevisionGraphByteWriter {
     for (let i = 0; i < value.length; i++) this.byte(value.charCodeAt(i));
   }
 
-  /**
-   * Writes the rest of `text` from `from` on as 16 bytes. Returns false and writes nothing unless the rest is 32
-   * lowercase hex digits.
-   */
+  /** Packs the 32 lowercase hex digits that end `text` into 16 bytes. For any other end it writes nothing. */
   tryHex(text: string, from: number): boolean {
     if (text.length !== from + 32) return false;
     const bytes = this.#bytes;
@@ -82,7 +77,6 @@ export class RevisionGraphByteWriter {
     return true;
   }
 
-  /** A copy of exactly what was written. */
   toBytes(): Uint8Array {
     assert(this.#length <= this.#bytes.length, 'a graph takes no more bytes than reckoned');
     return this.#bytes.slice(0, this.#length);
@@ -98,7 +92,6 @@ export class RevisionGraphByteReader {
     this.#offset = offset;
   }
 
-  /** The position of the next byte. */
   get offset(): number {
     return this.#offset;
   }
@@ -185,7 +178,6 @@ export class RevisionIdStringBuilder {
     this.#length = at;
   }
 
-  /** All revisions in the order in which they were begun. */
   strings(): string[] {
     const codes = this.#codes.subarray(0, this.#length);
     // Below about two hundred characters, starting the decoder costs more than it saves.

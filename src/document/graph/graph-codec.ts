@@ -1,5 +1,6 @@
 /**
- * A revision graph as bytes, in the order of its nodes, so that nothing needs sorting when it is read:
+ * The binary format of a document's revision graph, in the database's stored records and in messages between leaderless
+ * replicas. Nodes are written in the graph's order, so decoding needs no sorting:
  *
  *     version 1   number of nodes   node node node …
  *     version 2   node                                  one node, by far the commonest document
@@ -57,7 +58,7 @@ export function encodeGraphIncrementally({ nodes }: RevisionGraph, before: Uint8
   writer.byte(manyNodes);
   writer.number(nodes.length);
   const state: WriteState = { generation: 0, parent: undefined, parentIndex: -1 };
-  // The other graph's first node is written again, because only the first node of a graph has its whole generation.
+  // The other graph's first node is written again, because only the first node of a graph has an absolute generation.
   for (const index of [0, 1]) writeNode(writer, nodes, index, state);
   const start = writer.toBytes();
   const rest = before.subarray(endOfFirstNode(before));
@@ -127,16 +128,12 @@ function writeNode(
   }
 }
 
-/** The number of nodes in an encoded graph, without decoding it. */
 export function countEncodedRevisions(bytes: Uint8Array, offset = 0): number {
   const reader = new RevisionGraphByteReader(bytes, offset);
   return reader.byte() === oneNode ? 1 : reader.number();
 }
 
-/**
- * Reads a graph that takes all bytes from `offset` on.
- * @throws DamagedGraphError when the bytes are not a whole, well-formed graph
- */
+/** Reads a graph that takes all bytes from `offset` on. @throws DamagedGraphError */
 export function decodeRevisionGraph(bytes: Uint8Array, offset = 0): RevisionGraph {
   const reader = new RevisionGraphByteReader(bytes, offset);
   const version = reader.byte();

@@ -1,7 +1,7 @@
 /**
- * Removes parts of a graph. Stemming forgets ancestors that are too far back, a purge removes leaves as if they had
- * never existed, and compaction forgets bodies. None of this is replicated: a replica that still has the removed parts
- * brings them back by a union.
+ * Shrinks a document's revision graph, for the write path of a database and for devices. Stemming forgets distant
+ * ancestors, a purge removes leaves as if they had never existed, and compaction forgets bodies. None of this is
+ * replicated: a replica that still has the removed parts brings them back by a union.
  *
  * The children of a stemmed node still name it (invariant 3 of revision-graph.ts), so that the last forgotten ancestor
  * does not count as a conflict when it arrives again.
@@ -55,7 +55,7 @@ export function purgeLeafRevisions(graph: RevisionGraph, revisions: Iterable<Rev
   return buildRevisionGraph(kept);
 }
 
-/** Marks the bodies as removed, except those of leaves and of nodes that `keep` selects. */
+/** Leaves, and the nodes that `keep` selects, keep their bodies. */
 export function flagBodiesCompacted(graph: RevisionGraph, keep: (node: RevisionNode) => boolean): RevisionGraph {
   let changed = false;
   const nodes = graph.nodes.map((node) => {

@@ -1,8 +1,9 @@
 /**
- * Encodes and decodes large revision graphs without repeating all the work for each edit.
+ * Caches very large revision graphs with their encoded bytes, for the database's record storage
+ * (database/storage/records.ts).
  *
  * A document that ten thousand people edited at once has a graph of ten thousand revisions, even after the conflict is
- * settled. Each edit adds one revision. Reading and writing all the others again would take a hundred times as long as
+ * resolved. Each edit adds one revision. Reading and writing all the others again would take a hundred times as long as
  * an edit of an ordinary document. So the most recent large graphs are kept in memory with their bytes:
  *
  *     decode   when the bytes are equal, returns the known graph
@@ -14,7 +15,6 @@ import type { RevisionGraph } from './revision-graph.ts';
 
 /** For graphs with fewer nodes, keeping them costs more than it saves. */
 const nodesMin = 500;
-/** Graphs with more bytes are not kept in memory. */
 const bytesMax = 4_000_000;
 const graphsMax = 16;
 const allBytesMax = 16_000_000;

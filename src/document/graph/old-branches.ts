@@ -1,7 +1,8 @@
 /**
- * Keeps the graph of a busy document small. Where a rule settles conflicts, many writers leave a merged branch every moment,
- * and each of them ends in a derived tombstone that replicas store, name and compare. Stemming never removes a leaf, so it
- * does not help. Therefore merged branches are remembered only among the newest revisions, above the *horizon*:
+ * Prunes old merged branches from the revision graph of a busy document. Nodes and devices call it when they store a
+ * revision. Where conflicts are resolved automatically, many writers keep leaving merged branches, each ending in a
+ * derived tombstone that replicas store and compare. Stemming never removes a leaf, so merged branches are kept only
+ * above a generation, the *horizon*:
  *
  *     before   A ── B ── D ┊ E ── G ── H          after   A ── B ── D ┊ E ── G ── H
  *               ├── C ──┘  ┊  └── F ──┘                               ┊  └── F ──┘
@@ -20,7 +21,7 @@ import { looksLikeDerivedTombstone } from './tree-projection.ts';
 /** Branches of so many generations are remembered even where thousands have written at once. */
 export const keptBranchGenerationsMin = 32;
 
-/** The highest generation that is behind the newest `count` revisions; 0 when there is none. It never falls while a document grows. */
+/** The horizon: the highest generation behind the newest `count` revisions; 0 when there is none. It never falls while a document grows. */
 export function oldBranchCutoffGeneration({ leaves, nodes }: RevisionGraph, count: number): number {
   const last = nodes[count - 1];
   if (last === undefined) return 0;

@@ -1,10 +1,12 @@
 /**
- * The history of one document as a replica knows it: its revisions, and from which revisions each was made.
+ * The revision graph: the history of one document as a replica knows it, with each revision and its parents. The
+ * database, leaderless replicas and devices use it to add revisions, join histories, and find the winner and the
+ * conflicts.
  *
- * Two people edit revision A at the same time, one node hears of B, another of C; then somebody merges both into D:
+ * Two people edit revision A at the same time, on two nodes. Later somebody merges both edits:
  *
- *     A ── B ── D          A is the first edit; B and C are its branches, until D, made from both, they are leaves;
- *      └── C ──┘           D is the only leaf afterwards, so there is no conflict any more.
+ *     A ── B ── D          B and C are leaves in conflict, until D is made from both.
+ *      └── C ──┘           D is then the only leaf.
  *
  * A revision never changes, so joining the knowledge of two replicas is a union: commutative, associative, idempotent. A
  * replica may receive revisions in any order, twice or by any route, and still ends with the same graph.
@@ -15,9 +17,6 @@
  * 2. `leaves` are exactly the nodes that no node names as parent, best first.
  * 3. A node may name a parent that is not a node: it was stemmed. If it arrives again, it is an ancestor, not a leaf.
  * 4. Parents are normalized: the tree parent first, the others without repetition in falling order.
- *
- * Related files: revision-path.ts has paths back to the root, tree-projection.ts the view of CouchDB's clients,
- * graph-trimming.ts the ways to shrink a graph, graph-codec.ts its bytes. Bodies and authors are not part of the graph.
  */
 
 import { assert } from '../../errors/errors.ts';
@@ -39,7 +38,6 @@ export interface RevisionGraph {
   readonly leaves: readonly RevisionNode[];
 }
 
-/** Whether the document has more than one leaf that is not deleted. */
 export function isInConflict({ leaves }: RevisionGraph): boolean {
   return leaves.length > 1 && leaves.filter(({ deleted }) => !deleted).length > 1;
 }
@@ -62,7 +60,7 @@ export function graphLeavesOf(graph: RevisionGraph): readonly RevisionNode[] {
   return graph.leaves;
 }
 
-/** The leaf that the document shows; undefined only for the empty graph. */
+/** Undefined only for the empty graph. */
 export function winningLeafOf(graph: RevisionGraph): RevisionNode | undefined {
   return graph.leaves[0];
 }
@@ -107,10 +105,7 @@ export function addRevision(graph: RevisionGraph, added: RevisionNode): AddRevis
   return { graph: grown, outcome: rest === leaves ? 'new_branch' : 'new_leaf' };
 }
 
-/**
- * Adds revisions that the graph lacks, each the child of the next. The result is that of a {@link unionRevisionGraphs}, which would compare
- * all nodes of a large graph.
- */
+/** Adds new revisions, each the child of the next. It equals a union, without comparing all nodes of a large graph. */
 export function addRevisionBranch(
   graph: RevisionGraph,
   [newest, ...ancestors]: readonly RevisionNode[],
@@ -184,10 +179,7 @@ export function indexOfRevision(nodes: readonly RevisionNode[], revision: Revisi
   return nodes[low]?.revision === revision ? low : -1;
 }
 
-/**
- * Whether a node before `index` names the revision as parent. Only nodes of higher generations can, and they come before
- * it.
- */
+/** Only nodes of higher generations can name a revision as parent, and they come before `index`. */
 export function isParentOfAnyRevision(nodes: readonly RevisionNode[], index: number, revision: Revision): boolean {
   if (index === 0) return false;
   // The sides of a conflict often have one generation, so the search leaves that generation out.
@@ -197,7 +189,6 @@ export function isParentOfAnyRevision(nodes: readonly RevisionNode[], index: num
   return false;
 }
 
-/** The number of nodes that have a higher generation. */
 export function countNodesAboveGeneration(nodes: readonly RevisionNode[], generation: number): number {
   return lowerBound(nodes, generation, (node) => generation - generationOf(node.revision));
 }
@@ -206,7 +197,6 @@ function compareByRevision(a: RevisionNode, b: RevisionNode): number {
   return compareRevisions(b.revision, a.revision);
 }
 
-/** The position of a value in a list that is sorted by `compare`. */
 function lowerBound<Value>(
   sorted: readonly RevisionNode[],
   value: Value,
@@ -222,7 +212,6 @@ function lowerBound<Value>(
   return low;
 }
 
-/** Adds new knowledge about a revision to its node. */
 function completeNode(graph: RevisionGraph, index: number, node: RevisionNode): AddRevisionResult {
   const present = graph.nodes[index]!;
   const merged = mergedNode(present, node);
@@ -244,7 +233,7 @@ function leavesWithout(graph: RevisionGraph, parents: readonly Revision[]): read
 
 /**
  * The knowledge of two replicas about one revision. Both have the same facts, except that one may have fewer: only an
- * ancestor's id, or only the tree parent. Each member is joined by a commutative operation, so the order of arrival does
+ * ancestor's id, or only the tree parent. Each field is joined by a commutative operation, so the order of arrival does
  * not matter. If two systems name different tree parents, the higher one becomes the tree parent and the other stays a
  * parent.
  */

@@ -1,10 +1,9 @@
 /**
- * Paths through a revision graph: back to the root, as CouchDB's clients write them (`_revisions`), and forward to the
- * leaves that came from a revision. Also the question that begins every replication: which of these revisions are
- * missing here?
+ * Converts between a revision graph and CouchDB's revision paths (`_revisions`), and finds the revisions that a replica
+ * lacks (`_revs_diff`). The database, leaderless replicas and devices call it to read and to store replicated
+ * revisions.
  *
- * A path names one parent for each revision, so for a merge it has only the tree parent. The graph keeps the other
- * parents.
+ * A path names one parent for each revision, so for a merge it has only the tree parent.
  */
 
 import { assert } from '../../errors/errors.ts';
@@ -165,10 +164,7 @@ function outcomeOf(before: RevisionGraph, after: RevisionGraph, path: readonly R
   return path.some((node) => isLeafRevision(before, node.revision)) ? 'new_leaf' : 'new_branch';
 }
 
-/**
- * The leaves that came from a revision, best first; the revision itself when it is a leaf. Empty when the graph does not
- * have it.
- */
+/** Best first. A leaf gives itself, and a revision that the graph lacks gives none. */
 export function descendantLeavesOf(graph: RevisionGraph, revision: Revision): readonly RevisionNode[] {
   if (graph.leaves[0]?.revision === revision) return [graph.leaves[0]];
   const start = indexOfRevision(graph.nodes, revision);
@@ -189,7 +185,6 @@ export interface MissingRevisions {
   readonly possibleAncestors: readonly Revision[];
 }
 
-/** Whether the revision is the derived tombstone of a merged parent that is a node of the graph. */
 function isKnownTombstone(graph: RevisionGraph, revision: Revision, digest: DigestFunction): boolean {
   const parent = parentOfDerivedTombstone(graph, revision, digest);
   return parent !== undefined && indexOfRevision(graph.nodes, parent) >= 0;

@@ -1,5 +1,6 @@
 /**
- * A revision id is `generation-digest`, for example `3-9c65296036141e575d32ba9c034dd3ee`: the number of edits that led
+ * Parses, orders and computes the revision ids of documents, for all code on nodes and devices that reads, writes or
+ * replicates them. An id is `generation-digest`, as `3-9c65296036141e575d32ba9c034dd3ee`: the number of edits that led
  * to it, and a digest of its content. The same edit made on two leaders has the same id, so it *is* the same revision.
  *
  * The digest covers the parents, whether the revision is a tombstone, its attachments and its canonical body. It leaves
@@ -10,7 +11,6 @@ import { assert, badRequestError } from '../../errors/errors.ts';
 
 declare const revisionBrand: unique symbol;
 
-/** `generation-digest`; see {@link parseRevision}. */
 export type Revision = string & { readonly [revisionBrand]: true };
 
 /** Maps bytes, and the bytes behind them, to 32 lowercase hex digits. Node and browsers have different implementations. */
@@ -24,10 +24,7 @@ const encoder = new TextEncoder();
 const dash = 45;
 const zero = 48;
 
-/**
- * The revision in a text, or undefined when the text is none. Tercet's own digests are 32 lowercase hex digits. Digests
- * of other systems (`1-abc`) are accepted unchanged.
- */
+/** Undefined for a malformed id. Digests of other systems (`1-abc`) are accepted unchanged. */
 export function parseRevision(text: string): Revision | undefined {
   if (!revisionPattern.test(text)) return undefined;
   if (text.indexOf('-') === 16 && text.slice(0, 16) > String(revisionGenerationMax)) return undefined;
@@ -66,9 +63,7 @@ export function compareRevisions(a: Revision, b: Revision): number {
   }
 }
 
-/**
- * The parents in the form that every node writes: the tree parent first, the others without repetition in falling order.
- */
+/** The tree parent first, the others without repetition in falling order. Every node writes this order. */
 export function normalizeRevisionParents(parents: readonly Revision[]): readonly Revision[] {
   const first = parents[0];
   if (first === undefined || parents.length === 1) return parents;
@@ -92,10 +87,7 @@ export interface RevisionDigestInput {
   readonly idempotencyKey?: string | undefined;
 }
 
-/**
- * The id of a revision, computed from its content.
- * @throws TercetError `bad_request` when a parent has the highest possible generation
- */
+/** @throws TercetError `bad_request` when a parent has the highest possible generation */
 export function deriveRevisionId(content: RevisionDigestInput, digest: DigestFunction): Revision {
   const parents = normalizeRevisionParents(content.parents);
   let generation = 0;

@@ -1,5 +1,6 @@
 /**
- * The graph as CouchDB's clients see it. They know only trees, so a merge has one parent there:
+ * Shows a document's revision graph as the revision tree that CouchDB's clients expect. Reads, changes feeds and
+ * replication use it. In a tree, a merge revision has only one parent:
  *
  *     graph:  A ── B ── D        tree:  A ── B ── D
  *              └── C ──┘                 └── C ── tombstone
@@ -27,18 +28,16 @@ export interface RevisionTreeLeaf {
 const derivedPrefix = '0'.repeat(16);
 const encoder = new TextEncoder();
 
-/** The tombstone that ends the branch of a merged parent. */
 export function derivedTombstoneIdOf(parent: Revision, digest: DigestFunction): Revision {
   const tail = digest(encoder.encode(`merged\n${parent}`)).slice(0, 32 - derivedPrefix.length);
   return formatRevisionId(generationOf(parent) + 1, derivedPrefix + tail);
 }
 
-/** Whether a revision has the form of a derived tombstone. */
 export function looksLikeDerivedTombstone(revision: Revision): boolean {
   return revision.startsWith(derivedPrefix, revision.indexOf('-') + 1);
 }
 
-/** Leaves of the tree, best first. */
+/** Best first. */
 export function revisionTreeLeavesOf(graph: RevisionGraph, digest: DigestFunction): readonly RevisionTreeLeaf[] {
   const merged = new Map<Revision, Revision>();
   for (const { parents } of graph.nodes) {
@@ -63,7 +62,6 @@ export function mayExceedLeafCount({ leaves, nodes }: RevisionGraph, count: numb
   return most > count;
 }
 
-/** Whether the revision is the derived tombstone of a parent that was merged in this graph. */
 export function isDerivedTombstone(graph: RevisionGraph, revision: Revision, digest: DigestFunction): boolean {
   return parentOfDerivedTombstone(graph, revision, digest) !== undefined;
 }

@@ -1,6 +1,6 @@
 /**
- * Chooses the leaf that a document shows when the client names none. Every node and every CouchDB client must make the
- * same choice without communication, so no other code in Tercet may choose.
+ * CouchDB's rule for the winning revision among the leaves of a document. The revision graph, the conflict rules and
+ * leaderless reads all sort by it, because every replica must choose the same winner without communication.
  */
 
 import { compareRevisions, type Revision } from './revision.ts';

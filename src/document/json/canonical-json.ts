@@ -1,7 +1,8 @@
 /**
- * Writes equal values as equal texts: members in code-unit order of their names, no spaces, numbers and strings as
- * JSON.stringify writes them. A number that JavaScript would change keeps its original text. Revision digests cover this
- * text, so two nodes that got the same edit must write the same bytes.
+ * Serializes JSON canonically, for the stored body of every document and for code that compares values: fields in
+ * code-unit order, no spaces, numbers and strings as JSON.stringify writes them. A number that JavaScript would change
+ * keeps its original text. Revision digests cover this text, so two nodes that got the same edit must write the same
+ * bytes.
  *
  * Most documents are small, flat and already in order, and the engine's own JSON.stringify is many times faster than any
  * code here. So a value is first checked, and written by this code only when something is out of order. That includes
@@ -12,11 +13,7 @@ import { badRequestError } from '../../errors/errors.ts';
 import { ExactNumber } from './exact-number.ts';
 import { keysInSourceOrder } from './json-values.ts';
 
-/**
- * The canonical text of a value of parseLosslessJson.
- * @param depthMax how many arrays and objects may be nested
- * @throws TercetError `bad_request` when there are more
- */
+/** @param depthMax how many arrays and objects may be nested. @throws TercetError `bad_request` for more */
 export function canonicalJson(value: unknown, depthMax: number): string {
   return isInOrder(value, depthMax) ? JSON.stringify(value) : stringifyCanonical(value);
 }
@@ -26,10 +23,7 @@ export function canonicalStoredJson(value: unknown): string {
   return canonicalJson(value, Number.MAX_SAFE_INTEGER);
 }
 
-/**
- * Like {@link canonicalJson}, for an object with only the given members. `names` are names of its own members, in its
- * order.
- */
+/** Like {@link canonicalJson}, with only the fields `names`. They are the object's own ones, in its order. */
 export function canonicalJsonOfFields(
   object: Readonly<Record<string, unknown>>,
   names: readonly string[],
@@ -38,7 +32,7 @@ export function canonicalJsonOfFields(
   const all = Object.keys(object);
   const left = all.length - names.length;
   const first = all.slice(0, left);
-  // This writes the whole object and cuts the first members off again, which is only worth it when they are short.
+  // This writes the whole object and cuts the first fields off again, which is only worth it when they are short.
   const areLast = all[left] === names[0] && first.every((name) => typeof object[name] !== 'object');
   if (names.length > 0 && areLast && areInOrder(object, names, depthMax)) return withoutFirst(object, first);
   let text = '';
@@ -51,7 +45,6 @@ export function canonicalJsonOfFields(
 
 /** The approximate number of characters that are written at once, which takes a few milliseconds. */
 const partLength = 65_536;
-/** Names that are sorted at once. */
 const sortedAtOnce = 4_096;
 
 /** Whether the canonical text of a value should be made in parts, or is longer than about `length`. */
@@ -183,15 +176,15 @@ function areInOrder(object: Readonly<Record<string, unknown>>, names: readonly s
   return inOrder;
 }
 
-/** Writes the whole object and cuts off its first members `first`: `{"_id":"a","n":1}` gives `{"n":1}`. */
+/** Writes the whole object and cuts off its first fields `first`: `{"_id":"a","n":1}` gives `{"n":1}`. */
 function withoutFirst(object: Readonly<Record<string, unknown>>, first: readonly string[]): string {
-  // The opening brace, and a colon and a comma for each member.
+  // The opening brace, and a colon and a comma for each field.
   let cut = 1;
   for (const name of first) cut += JSON.stringify(name).length + JSON.stringify(object[name]).length + 2;
   return `{${JSON.stringify(object).slice(cut)}`;
 }
 
-/** Writes the canonical text. The depth was checked before. */
+/** The caller has checked the depth. */
 function stringifyCanonical(value: unknown): string {
   if (typeof value !== 'object' || value === null) return JSON.stringify(value);
   if (value instanceof ExactNumber) return value.text;

@@ -1,7 +1,7 @@
 /**
- * Numbers that JavaScript would change. It reads `12345678901234567890` as a number that it prints as
- * `12345678901234567000`, so the stored document would differ from the one that was written. An ExactNumber keeps the
- * original text of such a number.
+ * Keeps the original text of JSON numbers that a double cannot hold, so that a document is stored as it was written.
+ * The JSON parsers of the node and of the client create an ExactNumber for them, and the serializers write its text
+ * back.
  *
  *     1.0   1E2   0.1   100000000000000000000      held: JavaScript prints the same value, perhaps in another form
  *     12345678901234567890   0.10000000000000001   not held: an ExactNumber stands in their place
@@ -46,7 +46,6 @@ export function exactNumbersToDoubles(value: unknown): unknown {
   return Object.fromEntries(Object.entries(value).map(([name, inner]) => [name, exactNumbersToDoubles(inner)]));
 }
 
-/** The number as error messages show it, shortened when it is long. */
 export function abbreviateNumberText(text: string): string {
   return text.length <= abbreviatedLengthMax ? text : `${text.slice(0, abbreviatedLengthMax)}…`;
 }

@@ -1,4 +1,4 @@
-/** Paths to members of a document, as Mango writes them: `a.b` is member b of member a. */
+/** Parses dotted field paths (`a.b`) and reads or projects their values, for Mango queries, indexes and imports. */
 
 import { badRequestError } from '../../errors/errors.ts';
 import { isJsonObject, type JsonObject } from './json-values.ts';
@@ -6,7 +6,7 @@ import { isJsonObject, type JsonObject } from './json-values.ts';
 const arrayIndex = /^(?:0|[1-9][0-9]{0,8})$/;
 
 /**
- * Splits a field name at its points. With a backslash before it, a point belongs to the name, and a `$` at the beginning
+ * Splits a field name at its dots. With a backslash before it, a dot belongs to the name, and a `$` at the beginning
  * does not mean an operator. @throws TercetError `bad_request`
  */
 export function parseFieldPath(field: string): readonly string[] {
@@ -15,12 +15,11 @@ export function parseFieldPath(field: string): readonly string[] {
   return parts;
 }
 
-/** The text that {@link parseFieldPath} reads as this path. */
 export function formatFieldPath(path: readonly string[]): string {
   return path.map((part) => part.replaceAll('.', '\\.')).join('.');
 }
 
-/** The member at the path; undefined when it is missing. A number selects an item of an array. */
+/** The field at the path; undefined when it is missing. A number selects an item of an array. */
 export function valueAtFieldPath(document: unknown, path: readonly string[]): unknown {
   let value = document;
   for (const part of path) {
@@ -31,7 +30,7 @@ export function valueAtFieldPath(document: unknown, path: readonly string[]): un
   return value;
 }
 
-/** The document with only the fields at these paths. Fields that it lacks are left out. */
+/** Fields that the document lacks are left out. */
 export function projectDocumentFields(document: JsonObject, paths: readonly (readonly string[])[]): JsonObject {
   const fields = paths.map((path) => [path, valueAtFieldPath(document, path)] as const);
   return buildDocumentFromPaths(fields.filter(([, value]) => value !== undefined));

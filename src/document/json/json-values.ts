@@ -1,4 +1,4 @@
-/** Checks on values that parseLosslessJson returns. */
+/** Type guards, key order and UTF-8 length of parsed JSON values, for all code that inspects documents or requests. */
 
 import { ExactNumber } from './exact-number.ts';
 
@@ -17,7 +17,6 @@ export function isJsonPrimitive(value: unknown): boolean {
   return typeof value !== 'object' || value === null;
 }
 
-/** The length of a text in UTF-8 bytes. */
 export function utf8Length(text: string): number {
   return nonAscii.test(text) ? encoder.encode(text).length : text.length;
 }
@@ -26,7 +25,7 @@ export function utf8Length(text: string): number {
 const orders = new WeakMap<object, readonly string[]>();
 
 /**
- * The names of an object's members in the order of the text, if a `LosslessJsonParser` read it. The contents of
+ * The names of an object's fields in the order of the text, if a `LosslessJsonParser` read it. The contents of
  * attachments follow a document in the order in which it names them, but JavaScript lists `2` before `10`, and both
  * before `a`.
  */

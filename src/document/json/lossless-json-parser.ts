@@ -1,7 +1,7 @@
 /**
- * Reads JSON where JSON.parse is not exact enough. It keeps numbers that JavaScript would change, remembers the order in
- * which members were written, and reports what is wrong and where. That takes several times as long, so it reads only
- * texts that need it; see lossless-json.ts.
+ * A slow but exact JSON parser for request bodies and imported files. It keeps numbers that JavaScript would change,
+ * remembers the order of fields, and explains a syntax error with its position. lossless-json.ts falls back to it where
+ * JSON.parse is not enough.
  *
  * It accepts any white space of Unicode, because a space that was copied from a web page does not change the meaning.
  */
@@ -10,7 +10,6 @@ import { formatLineAndColumn } from '../charsets.ts';
 import { abbreviateNumberText, ExactNumber, fitsDoubleExactly } from './exact-number.ts';
 import { rememberKeyOrder } from './json-values.ts';
 
-/** Says why a text cannot be read, and where the fault is. */
 export class JsonParseError extends Error {
   override readonly name = 'JsonParseError';
   /** `syntax`: the text is not JSON; `limit`: it is JSON, but more than a node can store. */
@@ -65,7 +64,7 @@ const wordFaults: readonly (readonly [RegExp, (word: string) => string])[] = [
   [/[\p{L}\p{N}]/u, () => 'a text stands in double quotes'],
 ];
 
-/** JavaScript lists members with such names before all others, sorted as numbers. */
+/** JavaScript lists fields with such names before all others, sorted as numbers. */
 export function isArrayIndexKey(name: string): boolean {
   return name.charCodeAt(0) <= nine && indexName.test(name);
 }
@@ -125,7 +124,7 @@ export class LosslessJsonParser {
       this.#skipSpace();
     } while (this.#take(','));
     if (!this.#take('}')) throw this.#unexpected('where a comma or } should follow', start);
-    // V8 turns an object that grows member by member into a hash table. Its copy needs a fraction of that memory.
+    // V8 turns an object that grows field by field into a hash table. Its copy needs a fraction of that memory.
     const compact = names.length > 16 && names.length < 128 ? Object.fromEntries(Object.entries(object)) : object;
     if (isReordered) rememberKeyOrder(compact, [...new Set(names)]);
     return compact;
@@ -145,7 +144,7 @@ export class LosslessJsonParser {
       this.#skipSpace();
     } while (this.#take(','));
     if (!this.#take(']')) throw this.#unexpected('where a comma or ] should follow', start);
-    // An array that has grown keeps room for more items, and its copy does not.
+    // An array that has grown keeps capacity for more items, and its copy does not.
     return items.slice();
   }
 
@@ -275,7 +274,7 @@ function escapeSequenceOf(code: number): string {
 }
 
 export function setOwnProperty(object: object, name: string, value: unknown): void {
-  // An assignment to `__proto__` would set the prototype instead of a member.
+  // An assignment to `__proto__` would set the prototype instead of a field.
   if (name === '__proto__') {
     Object.defineProperty(object, name, { value, configurable: true, enumerable: true, writable: true });
   } else (object as Record<string, unknown>)[name] = value;
@@ -285,7 +284,6 @@ function quoted(found: string): string {
   return JSON.stringify(found.slice(0, 40));
 }
 
-/** The character as error messages show it. */
 function formatCharacter(code: number): string {
   const name = `U+${code.toString(16).toUpperCase().padStart(4, '0')}`;
   return code > 0x20 && code < 0x7f ? String.fromCodePoint(code) : name;

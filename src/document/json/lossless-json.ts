@@ -1,7 +1,7 @@
 /**
- * Reads and writes JSON without changing its content. A quick scan of the bytes looks for numbers that JavaScript would
- * change. When there are none, JSON.parse reads the text. When there may be some, or when JSON.parse fails,
- * lossless-json-parser.ts reads it instead.
+ * Parses and serializes JSON without rounding long numbers, for HTTP bodies, stored documents, imports and the
+ * replicator. A quick scan of the bytes looks for such numbers. Without any, JSON.parse reads the text. Otherwise, or
+ * when JSON.parse fails, lossless-json-parser.ts reads it.
  */
 
 import { decodeTextWithCharset } from '../charsets.ts';
@@ -29,16 +29,13 @@ export interface JsonParseOptions {
   readonly depthMax?: number;
   /** The name that the sender gives the encoding, if it is not UTF-8. */
   readonly charset?: string | undefined;
-  /** The name of a member, an object, whose names {@link keysInSourceOrder} must give in their original order. */
+  /** The name of a field, an object, whose names {@link keysInSourceOrder} must give in their original order. */
   readonly ordered?: string;
-  /** See {@link LosslessJsonParser}. */
+  /** Describes a position for error messages, when the text is a part of a longer one. */
   readonly place?: (index: number) => string;
 }
 
-/**
- * The value of a JSON text. Numbers that JavaScript would change become {@link ExactNumber}.
- * @throws JsonParseError, CharsetDecodingError with the cause and its place
- */
+/** Long numbers become {@link ExactNumber}. @throws JsonParseError, CharsetDecodingError with cause and position */
 export function parseLosslessJson(
   bytes: Uint8Array,
   { charset, depthMax, ordered, place }: JsonParseOptions = {},
@@ -50,7 +47,7 @@ export function parseLosslessJson(
   try {
     value = JSON.parse(text);
   } catch {
-    // Only some versions of JSON.parse report the place of a fault, and none the cause.
+    // Only some versions of JSON.parse report the position of a fault, and none the cause.
     return new LosslessJsonParser(text, place).read();
   }
   return ordered !== undefined && isReordered(value, ordered) ? new LosslessJsonParser(text, place).read() : value;
@@ -98,10 +95,7 @@ function needsLosslessParser(bytes: Uint8Array, text: string, depthMax = Number.
   return found;
 }
 
-/**
- * The position of the quote that ends the string whose first byte is at `from`. Without an end, the result is at or
- * behind the end of the text.
- */
+/** The closing quote of the string that begins at `from`; at or behind the end of the bytes if there is none. */
 export function findJsonStringEnd(bytes: Uint8Array, from: number): number {
   const near = Math.min(bytes.length, from + scannedStringBytesMax);
   let index = from;

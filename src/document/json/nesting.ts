@@ -1,4 +1,7 @@
-/** Measures the nesting of a JSON text without parsing it. */
+/**
+ * Checks the nesting depth of JSON bytes without parsing them. Merges, live editors, the stream between leaders and the
+ * embedded API use it to keep documents within the depth limit.
+ */
 
 const [quote, backslash, openArray, closeArray, openObject, closeObject] = [0x22, 0x5c, 0x5b, 0x5d, 0x7b, 0x7d];
 

@@ -1,4 +1,7 @@
-/** Reads JSON with exact numbers. The reader of requests also explains faults and encodings, which makes it too large for a page. */
+/**
+ * A small JSON parser that keeps long numbers exact, for text that Tercet itself has written. The client, devices and
+ * field merges use it, because the parser of requests (lossless-json.ts) is too large for a browser's download.
+ */
 
 import { ExactNumber, fitsDoubleExactly } from './exact-number.ts';
 import type { JsonObject } from './json-values.ts';
@@ -6,10 +9,7 @@ import type { JsonObject } from './json-values.ts';
 /** JavaScript holds every number with fewer digits and without an exponent. */
 const mayHaveLongNumber = /(?:^|[:,[])\s*-?(?:[\d.]{16}|[\d.]+[eE])/;
 
-/**
- * A JSON object that a node or a device has written. If it has numbers that JavaScript would change, it is read a second time
- * with these numbers in quotes. The two results differ exactly there.
- */
+/** Reads a text with long numbers a second time, with those in quotes. The two results differ exactly there. */
 export function parseStoredJson(text: string): JsonObject {
   const rounded = JSON.parse(text);
   if (!mayHaveLongNumber.test(text)) return rounded;

@@ -1,16 +1,15 @@
 /**
- * What the rules for conflicts have in common. They settle without a central decision, by pure functions of a document's leaves. Every
- * replica that knows the same leaves makes the same merge, byte for byte, so it does not matter which one settles first.
+ * The types and the merge revision that all rules of automatic conflict resolution share. The database's conflict
+ * resolvers and devices run the rules (merge-leaves.ts, last-write-wins.ts). A rule is a pure function of a document's
+ * leaves: all replicas that know the same leaves make the same merge, byte for byte, so none has to coordinate.
  *
- * A merge has the leaves that it settles as parents, so it supersedes them everywhere. Replicas that settle different leaves at the
- * same time make merges that conflict with each other. These are settled like any other leaves. That comes to an end, because a
+ * A merge has the leaves that it resolves as parents, so it supersedes them everywhere. Replicas that resolve different leaves at the
+ * same time make merges that conflict with each other. These are resolved like any other leaves. That comes to an end, because a
  * leaf that adds nothing to a better one is ended without a new revision:
  *
  *     n1  A, B → M1     n2  B, C → M2     n3  A, C → M3          each receives another node's merge
  *     M1, M2 → N1       M2, M3 → N2       M3, M1 → N3            all three have the content of A, B and C together
  *     N1, N2, N3: the best one stays
- *
- * The rules are in merge-leaves.ts and last-write-wins.ts.
  */
 
 import {
@@ -36,15 +35,16 @@ export interface ResolvableLeaf extends RevisionBodyAndAttachments {
 export interface MergeRevision extends ResolvableLeaf {
   /** The tree parent first. */
   readonly parents: readonly Revision[];
+  /** The encoded field versions (field-versions.ts). The key is part of the stored and the synced format. */
   readonly marks?: string | undefined;
 }
 
 export type LeafMergeResult =
   /** There is no conflict. */
   | { readonly kind: 'settled' }
-  /** The rule cannot settle the conflict, so the leaves stay. */
+  /** The rule cannot resolve the conflict, so the leaves stay. */
   | { readonly kind: 'kept' }
-  /** With `further` revisions, a member stays contested. Each revision stands behind its parents. */
+  /** With `further` revisions, a field stays contested. Each revision stands behind its parents. */
   | {
       readonly kind: 'merged';
       readonly revision: MergeRevision;

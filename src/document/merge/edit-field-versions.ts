@@ -1,4 +1,7 @@
-/** Makes the marks of a revision (field-versions.ts) by comparing it with its parents. Each member that differs gets a new write. */
+/**
+ * Computes the per-field version vectors (field-versions.ts) of a new revision: each field that differs from the
+ * parents gets a new write id. Nodes and devices do so for each edit in a database that merges conflicts by field.
+ */
 
 import type { DigestFunction, Revision } from '../graph/revision.ts';
 import { isJsonObject, type JsonObject } from '../json/json-values.ts';
@@ -38,7 +41,7 @@ export class FieldWriteIdAllocator {
     this.#writer = writer;
   }
 
-  /** The mark for a write of the member at `path`, which has seen the writes `seen`. */
+  /** The id for a write of the field at `path`, which has seen the writes `seen`. */
   next(path: string, seen: readonly FieldWriteId[], { digest, writeId, replaced }: EditContext): FieldWriteId {
     const all = this.#latest;
     const pathHash = digestOfString(path, digest);
@@ -62,7 +65,7 @@ export class FieldWriteIdAllocator {
 
 export interface FieldWriterOptions {
   readonly digest: DigestFunction;
-  /** Without runs, all replicas make the same marks, but remember fewer writes. */
+  /** Without runs, all replicas make the same field versions, but remember fewer writes. */
   readonly runs?: FieldWriteIdAllocator | undefined;
   /** A revision that this one takes the place of, and that no other replica has seen. */
   readonly replaces?: Revision | undefined;

@@ -1,9 +1,8 @@
-/** Finds the differences between several versions of a document, field by field. */
+/** Compares versions of a document field by field, to show conflicts in the HTTP API, on devices and in the console. */
 
 import { canonicalStoredJson } from '../json/canonical-json.ts';
 import { isJsonObject, type JsonObject } from '../json/json-values.ts';
 
-/** The value of a field in one version; `missing` when the version lacks the field. */
 export type FieldValueOrMissing = { readonly kind: 'value'; readonly value: unknown } | { readonly kind: 'missing' };
 
 export interface FieldDifference {
@@ -16,7 +15,7 @@ export interface FieldDifference {
 const missing: FieldValueOrMissing = { kind: 'missing' };
 
 /**
- * Compares objects member by member. Every other value, including an array, counts as one value.
+ * Compares objects field by field. Every other value, including an array, counts as one value.
  * @param before the common ancestor of the versions; empty when it is unknown
  */
 export function* diffDocumentFields(

@@ -1,11 +1,12 @@
 /**
- * Joins the members of several revisions by their marks (field-versions.ts). A value stays unless all its writes have been seen by writes of
- * other values. If several values stay, the member is contested, and each revision goes on with its own one.
+ * Merges conflicting revisions of a document field by field, by their version vectors (field-versions.ts).
+ * merge-leaves.ts calls it for automatic conflict resolution. A value stays unless writes of other values have seen all
+ * its writes. If several values stay, the field is contested, and each revision goes on with its own one.
  *
  *     {a:1, b:0, c:1}   wrote a and c      →   {a:1, b:1, c:1}
  *     {a:0, b:1, c:2}   wrote b and c      →   {a:1, b:1, c:2}
  *
- * Objects are joined member by member. Every other value, including an array, counts as one value.
+ * Objects are joined field by field. Every other value, including an array, counts as one value.
  */
 
 import { canonicalStoredJson } from '../json/canonical-json.ts';
@@ -25,7 +26,7 @@ import {
   writeIdsOfVersionVector,
 } from './field-versions.ts';
 
-/** The revisions in which a member has one value. All objects count as one value. */
+/** The revisions in which a field has one value. All objects count as one value. */
 export interface FieldValueGroup {
   readonly key: string;
   readonly fields: readonly VersionedField[];
@@ -33,9 +34,9 @@ export interface FieldValueGroup {
 }
 
 type JoinedField = Pick<VersionedField, 'vector' | 'value'>;
-/** Stands for a revision, whose members all share this function. */
+/** Stands for a revision, whose fields all share this function. */
 type RevisionKey = VersionedField['descendsFrom'];
-/** The member for one revision. Its contested values are added to `visible`. */
+/** The field for one revision. Its contested values are added to `visible`. */
 type Choice = (revisionKey: RevisionKey, visible: Set<unknown>) => JoinedField;
 
 export function fieldValueComparisonKey(value: unknown): string {
@@ -44,7 +45,7 @@ export function fieldValueComparisonKey(value: unknown): string {
 }
 
 /**
- * The values that stay, at least one, in the order of the members.
+ * The values that stay, at least one, in the order of the fields.
  * @param dropped writes whose side a person has deleted. They lose to a value that they are in conflict with
  */
 export function survivingFieldValues(
@@ -64,9 +65,9 @@ export function survivingFieldValues(
   if (groups.length === 1) return groups;
   const views = groups.map((group) => ({ group, heads: group.vector.heads, knows: createHasSeenPredicate(group) }));
   const stays = ({ heads, knows }: (typeof views)[number]) => {
-    // A value that was replaced itself replaces nothing. So marks that contradict each other make a conflict.
+    // A value that was replaced itself replaces nothing. So vectors that contradict each other make a conflict.
     const newer = views.filter((other) => other.heads.length === 0 || !other.heads.every(knows));
-    // A member without heads was never there, or its removal is forgotten.
+    // A field without heads was never there, or its removal is forgotten.
     if (heads.length === 0) return views.every((other) => other.heads.every(knows));
     return heads.some((head) => !newer.some((other) => other.knows(head)));
   };
@@ -79,7 +80,7 @@ export function survivingFieldValues(
   return live.map((group) => ({ ...group, vector: mergeVersionVectors([group.vector], replaced) }));
 }
 
-/** Marks keep only the latest writes. The history of the revision tells of older ones. */
+/** Version vectors keep only the latest writes. The history of the revision tells of older ones. */
 function createHasSeenPredicate({ vector, fields }: Omit<FieldValueGroup, 'key'>): (writeId: FieldWriteId) => boolean {
   const covers = createSeenWritePredicate(writeIdsOfVersionVector(vector));
   return (writeId) => covers(writeId) || fields.some(({ descendsFrom }) => descendsFrom(writeId));
@@ -124,13 +125,13 @@ export function findUnseenFieldWrites(
 }
 
 export interface MergedConflictSide extends JoinedField {
-  /** The places of the documents that become this side, the first of them first. */
+  /** The indexes of the documents that become this side, the first of them first. */
   readonly indexes: number[];
 }
 
 /**
  * The sides that stay of some documents. A document goes into the first side that has all its contested values. If it needs several
- * of the first `sidesMax` for that, it goes into none: to a replica without marks, that side would seem to have replaced the others.
+ * of the first `sidesMax` for that, it goes into none: to a replica without field versions, that side would seem to replace the others.
  *
  * Five documents, the best first, come from {a:0, b:0, c:0}. Each has written the fields that are not 0, so `a` and `b` are contested:
  *
@@ -140,7 +141,7 @@ export interface MergedConflictSide extends JoinedField {
  *     3  {a:0, b:0, c:5}    has no contested value, so it goes into the first side
  *     4  {a:1, b:2, c:0}    goes into none: its a:1 is in the first side, and its b:2 in the second
  *
- * The result has these two sides, with the places [0, 3] and [1, 2].
+ * The result has these two sides, with the indexes [0, 3] and [1, 2].
  * @param ownValues for each document one more value that must stay, such as a text that could not be merged
  */
 export function mergeDocumentsByField(
@@ -162,7 +163,7 @@ export function mergeDocumentsByField(
   return sides;
 }
 
-/** Gets the contested values of each revision. */
+/** Collects the contested values of each revision. */
 type Contested = ReadonlyMap<RevisionKey, unknown[]>;
 
 function choiceOf(

@@ -1,15 +1,16 @@
 /**
- * Marks say which edit wrote each member of a document, and which earlier writes of that member it had seen. They are a version
- * vector for each member. So two revisions can be merged without their ancestors, which a replica may never have had.
+ * Field versions: a version vector for each field of a document, which says which edit wrote the field and which
+ * earlier writes it had seen. With them nodes and devices merge two conflicting revisions without their ancestors,
+ * which a replica may never have had.
  *
- *     1-a  {a:0, b:0}    born 1-a                                        members that are not listed are as they were born
+ *     1-a  {a:0, b:0}    born 1-a                                        fields that are not listed are as they were born
  *     2-b  {a:1, b:0}    born 1-a   a: heads 2-b, past 1-a
  *     3-c  {a:2}         born 1-a   a: heads 3-c, past 2-b 1-a           b: heads 3-c, past 1-a        a removal is a write
  *
  * A write inside an object is a write of that object, too. So it meets a removal of the whole object.
  *
- * Marks travel beside a revision, and not in its body. edit-field-versions.ts makes them, traced-field-versions.ts finds those of revisions
- * that came without any, and field-merge.ts compares them.
+ * Field versions travel beside a revision, not in its body. edit-field-versions.ts computes them, traced-field-versions.ts
+ * derives those of revisions that came without any, and field-merge.ts compares them.
  */
 
 import type { AttachmentStub } from '../document.ts';
@@ -20,22 +21,23 @@ import { parseStoredJson } from '../json/stored-json.ts';
 
 /**
  * One write: `12-9c65296036~3fa1b2c4d5e6` names its revision, and after `~` its run. Each write of a run has seen the one before it.
- * So the latest mark of a run stands for all earlier ones, however many they are.
+ * So the latest write of a run stands for all earlier ones, however many they are.
  */
 export type FieldWriteId = string;
 
 export interface FieldVersionVector {
-  /** The writes that gave the member its value. There are several when people wrote the same value apart from each other. */
+  /** The writes that gave the field its value. There are several when people wrote the same value apart from each other. */
   readonly heads: readonly FieldWriteId[];
   /** Writes that were replaced, the latest first. */
   readonly past: readonly FieldWriteId[];
   /** The write that made this object. */
   readonly born?: FieldWriteId | undefined;
+  /** The vectors of an object's fields. The key is part of the stored format. */
   readonly members?: Readonly<Record<string, FieldVersionVector>> | undefined;
 }
 
 export interface FieldVersions extends FieldVersionVector {
-  /** The revision with which the marks began, unless it is the document's first. Marks of two origins cannot be compared. */
+  /** The revision with which the field versions began, unless it is the document's first. Those of two origins cannot be compared. */
   readonly origin?: FieldWriteId | undefined;
   /** The revision deleted the whole document, and not one side of a conflict. */
   readonly isDeletion?: boolean | undefined;
@@ -45,11 +47,11 @@ export interface FieldVersions extends FieldVersionVector {
   readonly outline?: JsonObject | undefined;
 }
 
-/** A member as one revision has it. The value of a missing member is undefined. */
+/** A field as one revision has it. The value of a missing field is undefined. */
 export interface VersionedField<Of extends FieldVersionVector = FieldVersionVector> {
   readonly value: unknown;
   readonly vector: Of;
-  /** Whether the revision comes from the revision of this mark. */
+  /** Whether the revision comes from the revision of this write. */
   readonly descendsFrom: (writeId: FieldWriteId) => boolean;
 }
 
@@ -59,12 +61,12 @@ export interface RevisionBodyAndAttachments {
   readonly attachments: readonly AttachmentStub[];
 }
 
-/** A revision whose marks would be longer goes without them. */
+/** A revision whose field versions would be longer goes without them. */
 export const fieldVersionsLengthMax = 65_536;
-/** The latest marks stay even if their run has a later one, because two replicas may put one revision into two runs. */
+/** The latest writes stay even if their run has a later one, because two replicas may put one revision into two runs. */
 const recentWritesKept = 6;
 const pastWritesMax = 32;
-/** The marks of so many removed members stay in each object. */
+/** The vectors of so many removed fields stay in each object. */
 const removedFieldsMax = 250;
 const depthMax = 300;
 const writeIdPattern = /^\d{1,16}-\w{10}(~\w{12})?$/;
@@ -88,19 +90,19 @@ const generationOfWrite = (writeId: FieldWriteId) => Number.parseInt(writeId, 10
 const latestFirst = (a: FieldWriteId, b: FieldWriteId) =>
   generationOfWrite(b) - generationOfWrite(a) || (a < b ? -1 : Number(a > b));
 
-/** The marks of a revision that is taken to have written all its members. */
+/** The field versions of a revision that is taken to have written all its fields. */
 export function initialFieldVersions(revision: Revision, digest: DigestFunction): FieldVersions {
   const born = writeIdOfRevision(revision, digest);
   return { ...emptyVersionVector, born, origin: generationOf(revision) > 1 ? born : undefined };
 }
 
 /**
- * Holds the members `text` and `yjs`. An array is one value, so no merge gives a text the state of another text. Editors would
- * have to guess the difference, and would replace words while somebody types them.
+ * Holds the fields `text` and `yjs`. An array is one value, so no merge gives a text the Yjs state of another text. Editors would
+ * have to infer the difference, and would replace words while somebody types them.
  */
 class TextWithState extends Array<JsonObject> {}
 
-/** The members of a revision as marks count them, with its attachments as one more object. */
+/** The fields of a revision as a merge counts them, with its attachments as one more object. */
 export function mergeableFieldsOf(content: RevisionBodyAndAttachments): JsonObject {
   const { yjs, ...fields } = parseRevisionBody(content);
   const { text } = fields;
@@ -150,7 +152,7 @@ export function versionedSubfieldOf(
   return { value, descendsFrom, vector: listed ?? implicitVector(vector.born, value) };
 }
 
-/** The names of the members that any of these objects has or had. */
+/** The names of the fields that any of these objects has or had. */
 export function versionedFieldNamesOf(objects: readonly Pick<VersionedField, 'vector' | 'value'>[]): Set<string> {
   const names = new Set<string>();
   for (const { vector, value } of objects)
@@ -185,7 +187,7 @@ export function mergeVersionVectors(
   const isReplaced = createSeenWritePredicate(earlier);
   const latest = firstOfRuns(all);
   const live = all.filter((writeId) => latest.has(writeId) && !isReplaced(writeId));
-  // Only marks that contradict each other leave no head.
+  // Only vectors that contradict each other leave no head.
   const heads = new Set(live.length > 0 ? live : all);
   return {
     heads: [...heads],
@@ -211,8 +213,8 @@ function firstOfRuns(writes: readonly FieldWriteId[]): ReadonlySet<FieldWriteId>
 }
 
 /**
- * Lists the marks of an object's members, except those that follow from its birth and those of the oldest removals.
- * @param sources the marks of the object in the revisions that it comes from
+ * Lists the vectors of an object's fields, except those that follow from its birth and those of the oldest removals.
+ * @param sources the vectors of the object in the revisions that it comes from
  */
 export function buildObjectVersionVector(
   { heads, past }: FieldVersionVector,
@@ -248,7 +250,7 @@ export function encodeFieldVersions(fieldVersions: FieldVersions): string | unde
   return text.length > fieldVersionsLengthMax ? undefined : text;
 }
 
-/** Malformed marks, which any device may send, count as none. */
+/** Malformed field versions, which any device may send, count as none. */
 export function decodeFieldVersions(text: string): FieldVersions | undefined {
   try {
     const fieldVersions: unknown = JSON.parse(text);

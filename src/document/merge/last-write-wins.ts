@@ -1,6 +1,6 @@
 /**
- * The rule `last-write-wins`. Its law: of edits whose times are known, the latest one stays, and an edit whose time is not known
- * stays beside it.
+ * The conflict rule `last-write-wins`, which the database's conflict resolvers apply to the leaves of a document. Its
+ * law: of edits whose times are known, the latest one stays, and an edit whose time is not known stays beside it.
  *
  *     leaves           stamps
  *     {"n":2}          10.0.n1

@@ -1,8 +1,10 @@
 /**
- * The rules `merge` and `text`. Their law: a member has the values of those of its writes that no other write of it had seen.
+ * The conflict rules `merge` and `text`: turns the conflicting leaves of a document into merge revisions, for the
+ * conflict resolvers of nodes and devices. Their law: a field has the values of those of its writes that no other write
+ * of it had seen.
  *
- * With one value for each member, the leaves become one merge. Otherwise as many sides stay as the contested values need, and each
- * of them takes all other changes. So the sides differ only in contested members:
+ * With one value for each field, the leaves become one merge. Otherwise as many sides stay as the contested values need, and each
+ * of them takes all other changes. So the sides differ only in contested fields:
  *
  *     {a:0, b:0, c:0} ── {a:1, b:0, c:1} ── {a:1, b:1, c:1}
  *                    └── {a:0, b:1, c:2} ── {a:1, b:1, c:2}
@@ -11,8 +13,8 @@
  * 1. A leaf is merged or ended only in favour of better leaves. So two replicas never end each other's last holder of a value.
  * 2. A side goes on with its own contested values, and the winner's side goes on winning.
  * 3. An edit that a deletion had not seen keeps the document alive.
- * 4. The deletion of a side settles its contested values, also where that side has taken further changes meanwhile.
- * 5. Where marks are stored, one id stands for one set of writes. A replica never fetches a revision that it has, so it would miss any others.
+ * 4. The deletion of a side resolves its contested values, also where that side has taken further changes meanwhile.
+ * 5. Where field versions are stored, one id stands for one set of writes, because a replica never fetches a revision that it has.
  */
 
 import { type DigestFunction, generationOf, revisionGenerationMax } from '../graph/revision.ts';
@@ -64,7 +66,7 @@ export interface LeafMergeInput {
 
 interface Side extends RevisionWithFieldVersions {
   readonly leaf: ResolvableLeaf;
-  /** It has the marks of another leaf that says the same. */
+  /** It has the field versions of another leaf that says the same. */
   readonly isTwin: boolean;
   readonly stored: FieldVersions | undefined;
 }
@@ -111,7 +113,7 @@ function deletionOfAll(
     if (!leaf.deleted || readStoredFieldVersions(history, leaf.revision)?.isDeletion !== true) continue;
     const deletion = traceFieldVersions(history, leaf.revision)!;
     const isSeen = ({ attachments, body, revision }: ResolvableLeaf) => {
-      // Marks tell nothing of a document without members, which may have been made again.
+      // Field versions tell nothing of a document without fields, which may have been made again.
       const side = body.length > 2 || attachments.length > 0 ? traceFieldVersions(history, revision) : undefined;
       return side && side.vector.origin === deletion.vector.origin && !findUnseenFieldWrites([deletion], side);
     };
@@ -122,7 +124,7 @@ function deletionOfAll(
   return undefined;
 }
 
-/** The leaves whose marks can be compared, the best first. The others wait for a replica that knows more, or for a person. */
+/** The leaves whose field versions can be compared, the best first. The others wait for a replica that knows more, or for a person. */
 function comparableSides(
   live: readonly ResolvableLeaf[],
   history: DocumentHistory,
@@ -151,7 +153,7 @@ function comparableSides(
   const comparable = plain.flatMap((side, at) =>
     fieldVersions[at] && fieldVersions[at].origin === first?.origin ? [{ ...side, vector: fieldVersions[at] }] : [],
   );
-  // A leaf that says the same as another one needs no marks of its own.
+  // A leaf that says the same as another one needs no field versions of its own.
   const twins = new Map(
     (comparable.length > 0 ? comparable : [{ ...plain[0]!, vector: emptyVersionVector }]).map((s) => [s.text, s]),
   );
@@ -171,13 +173,13 @@ interface Goal {
   /** It is the first merge of a text on its branch (text/text-merge-flag.ts). */
   readonly isFlagged: boolean;
   readonly isBehind: boolean;
-  /** Sides that get marks of a new origin get them together, or the next merge could not compare them. */
+  /** Sides that get field versions of a new origin get them together, or the next merge could not compare them. */
   readonly hasNewOrigin: boolean;
 }
 
 type Next = Omit<MergeRevision, 'parents' | 'revision'>;
 
-/** @param texts the members that hold the text of each side, if the rule merges them */
+/** @param texts the fields that hold the text of each side, if the rule merges them */
 function goalsOf(
   sides: readonly Side[],
   texts: readonly JsonObject[],
@@ -191,16 +193,16 @@ function goalsOf(
     .flatMap(({ leaf }) => leaf.attachments)
     .sort((a, b) => (a.revpos || revisionGenerationMax) - (b.revpos || revisionGenerationMax));
   const stubs = new Map(all.map((stub) => [stub.blob + stub.name, stub]));
-  // Borrowed marks do not tell of their side's text.
+  // Borrowed field versions do not tell of their side's text.
   const areVersionsComplete = sides.every(
     ({ isTwin, vector: fieldVersions }) => fieldVersions !== emptyVersionVector && !(isTwin && texts.length > 0),
   );
-  // Marks alone are worth a revision only if they are kept, or each such revision would call for another one. Those of texts are not.
-  // Nor are marks that the history has replaced under their own origin, as it does beside a leaf that cannot be compared.
+  // Field versions alone are worth a revision only if they are kept, or each revision would call for another. Those of texts are not.
+  // Nor are field versions that the history has replaced under their own origin, as it does beside a leaf that cannot be compared.
   const isKept = ({ vector: fieldVersions, stored }: Side) =>
     stored && (stored === fieldVersions || stored.origin !== fieldVersions.origin);
   const areVersionsWanted = sides.every(isKept) && new Set(ownTexts).size === 1;
-  // Traced marks depend on the history that a replica knows, and the id of a merge must not.
+  // Traced field versions depend on the history that a replica knows, and the id of a merge must not.
   const areStored = sides.every(({ vector: fieldVersions, stored }) => stored === fieldVersions);
   return joined.map((result, rank) => {
     const [side, ...others] = result.indexes.map((at) => sides[at]!) as [Side, ...Side[]];

@@ -1,4 +1,7 @@
-/** The part of the rule `text` in a merge: the members that hold the text merge as one, by their characters and not by marks. */
+/**
+ * Merges the collaborative text of conflicting revisions by its characters. merge-leaves.ts calls it under the conflict
+ * rule `text`, and merges all other fields by their version vectors.
+ */
 
 import type { JsonObject } from '../json/json-values.ts';
 import type { TextMergeRule } from '../text/text-merge-rule.ts';
@@ -7,7 +10,7 @@ import { parseRevisionBody } from './field-versions.ts';
 import type { DocumentHistory } from './traced-field-versions.ts';
 
 /**
- * Reads the ancestors that the texts need. The result then gives the text's members for each leaf: the merged ones, or its own ones
+ * Reads the ancestors that the texts need. The result then gives the text's fields for each leaf: the merged ones, or its own ones
  * where the conflict stays.
  * @param bodies those of the leaves
  */

@@ -1,8 +1,9 @@
 /**
- * Finds the marks of revisions that have none: PouchDB, CouchDB and earlier releases bring such revisions. The contents of their
- * ancestors tell what they changed. Compaction leaves an outline of a content for this, with a short hash in place of each value.
+ * Finds the per-field version vectors of a revision when a node or a device stores, compacts or merges it. Revisions
+ * from PouchDB, CouchDB and earlier releases come without any, so the contents of their ancestors tell what they
+ * changed. Compaction leaves an outline of a content for this, with a short hash in place of each value.
  *
- * Nothing is guessed. If the content of a revision from which two branches start is missing, there are no marks. Another replica
+ * Nothing is assumed. If the content of a revision from which two branches start is missing, there are no field versions. Another replica
  * may have that content, and then merges.
  */
 
@@ -45,7 +46,7 @@ export interface RevisionWithFieldVersions extends VersionedField<FieldVersions>
   readonly isOutline?: boolean;
 }
 
-/** The contents that are compared one after the other. */
+/** The most contents that are compared in a row. */
 const pathLengthMax = 8;
 const comparedSidesMax = 16;
 const noFields = { _attachments: {} };
@@ -62,11 +63,11 @@ export function readStoredFieldVersions(
 ): FieldVersions | undefined {
   const text = fieldVersionsOf(revision);
   const stored = text === undefined ? undefined : decodeFieldVersions(text);
-  // A first revision needs no stored marks.
+  // A first revision needs no stored field versions.
   return stored ?? (generationOf(revision) === 1 ? initialFieldVersions(revision, digest) : undefined);
 }
 
-/** A revision as the first one that has marks. Undefined when neither its content nor its outline is here. */
+/** A revision as the first one that has field versions. Undefined when neither its content nor its outline is here. */
 export function asFieldVersionOrigin(
   history: DocumentHistory,
   revision: Revision,
@@ -82,9 +83,9 @@ export function asFieldVersionOrigin(
 }
 
 /**
- * A further parent that is not known, or whose marks have another origin, is left out. The revision then counts as the writer of what
- * it took from there.
- * @param own the revision, whose marks do not count
+ * Leaves out a further parent that is unknown or has another origin. The revision then counts as the writer of what it
+ * took from there.
+ * @param own the revision, whose own field versions do not count
  */
 function deriveFromParents(
   [first, ...others]: readonly [RevisionWithFieldVersions, ...(RevisionWithFieldVersions | undefined)[]],
@@ -101,7 +102,7 @@ function deriveFromParents(
   return { ...own, vector: computeEditFieldVersions(before, revision, compared(own), author) };
 }
 
-/** The tree path from a revision back to the nearest one that has marks. Empty when none is near. */
+/** The tree path from a revision back to the nearest one that has field versions. Empty when none is near. */
 export function pathToVersionedAncestor(
   { graph, fieldVersionsOf }: Pick<DocumentHistory, 'graph' | 'fieldVersionsOf'>,
   revision: Revision,
@@ -118,7 +119,7 @@ export function pathToVersionedAncestor(
   return [];
 }
 
-/** A revision with its own marks, or with those that follow from the nearest ancestor that has some. */
+/** A revision with its own field versions, or with those that follow from the nearest ancestor that has some. */
 export function traceFieldVersions(
   history: DocumentHistory,
   revision: Revision,
@@ -162,7 +163,7 @@ function forksOf({ nodes }: RevisionGraph): ReadonlySet<Revision> {
 }
 
 /**
- * Gives new marks to leaves whose own ones cannot be compared. It uses the revisions where their histories part, back to one from
+ * Gives new field versions to leaves whose own ones cannot be compared. It uses the revisions where their histories part, back to one from
  * which all come. Merges that crossed have several of them:
  *
  *     O ── A1 ── A2 ── M1        M1 merges A2 and B1        O is the origin, A1 and B1 are made from it,
@@ -206,9 +207,7 @@ function sourcesOf(graph: RevisionGraph, leaves: readonly Revision[]): Map<Revis
   return descendants.size === 0 ? sources : undefined;
 }
 
-/**
- * The marks of a revision that was made on this replica, and is in the history already. A parent without marks becomes their origin.
- */
+/** The revision is in the history already. A parent without field versions becomes their origin. */
 export function fieldVersionsForLocalEdit(
   history: DocumentHistory,
   revision: Revision,
@@ -225,7 +224,7 @@ export function fieldVersionsForLocalEdit(
   return encodeFieldVersions({ ...fieldVersions, isDeletion, dropped: droppedBy(history, revision) });
 }
 
-/** The marks of a revision that a client has brought without any. */
+/** For a revision that a client has brought without field versions. */
 export function fieldVersionsForReplicated(
   history: DocumentHistory,
   revision: Revision,
@@ -235,7 +234,7 @@ export function fieldVersionsForReplicated(
   return versioned && encodeFieldVersions({ ...versioned.vector, dropped: droppedBy(history, revision) });
 }
 
-/** The writes that a deletion settles, if it ends one side of a conflict. */
+/** The writes that a deletion resolves, if it ends one side of a conflict. */
 function droppedBy(history: DocumentHistory, revision: Revision): FieldVersionVector | undefined {
   const { digest, graph } = history;
   const { deleted, parents } = findRevisionNode(graph, revision)!;

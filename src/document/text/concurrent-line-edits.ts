@@ -1,10 +1,11 @@
 /**
- * Notes for the people who edited the same lines of a text while they were apart. The merge keeps the words of both, which may make
- * no sense together. So the text says where that happened, and shows the lines of each side, until somebody removes the note.
+ * Records in a collaborative (Yjs) text which lines several people edited concurrently. A text merge keeps the words of
+ * both, which may make no sense together, so it writes such a record. Editors and the text's history show the record
+ * until somebody removes it.
  *
  *     before   Lunch at noon
  *     sides    Lunch at one │ Lunch at two          merged   Lunch at one two
- *     note     {"sides": ["Lunch at one", "Lunch at two"]}
+ *     record   {"sides": ["Lunch at one", "Lunch at two"]}
  */
 
 import type { Doc } from 'yjs';
@@ -12,10 +13,10 @@ import type { DigestFunction } from '../graph/revision.ts';
 import { applyTextDiff, diffTextByLines, splitTextIntoLines, type TextDiffHunk } from './text-diff.ts';
 import { writeAsDeterministicClient } from './yjs-snapshots.ts';
 
-/** The name of the map in Yjs. Its keys follow from the notes, so two nodes that find the same clash note it once. */
+/** The name of the map in Yjs. Its keys follow from the records, so two nodes that find the same clash record it once. */
 const clashesName = 'clashes';
 
-/** A text with more notes is not compared any more. */
+/** A text with more records is not compared any more. */
 const recordsMax = 100;
 const excerptLengthMax = 2_000;
 const keyLength = 16;
@@ -26,7 +27,7 @@ export interface ConcurrentLineEdit {
   readonly sides: readonly string[];
 }
 
-/** The notes that nobody has removed yet, by their keys. */
+/** The records that nobody has removed yet, by their keys. */
 export function listConcurrentLineEdits(doc: Doc): ReadonlyMap<string, ConcurrentLineEdit> {
   const records = [...doc.getMap<Partial<ConcurrentLineEdit> | null>(clashesName).entries()];
   // Editors can write into the map, too.
@@ -37,7 +38,6 @@ function isClash(record: Partial<ConcurrentLineEdit> | null): record is Concurre
   return Array.isArray(record?.sides) && record.sides.every((side) => typeof side === 'string');
 }
 
-/** Notes the lines that several sides have changed. */
 export function recordConcurrentLineEdits(
   doc: Doc,
   before: string,

@@ -1,7 +1,8 @@
 /**
- * The text that open editors get when their document changes. It reads as the document does, with `\n` for `\r\n`.
+ * Brings the Yjs text of open editors up to date when their stored document changes. The live documents of nodes and
+ * devices call it. The result reads as the document does, with `\n` for `\r\n`.
  *
- * Editors can only take further edits. Usually the new state of the document continues the one that they have. But a plain text
+ * Editors can only take further edits. Usually the new Yjs state of the document continues the one that they have. But a plain text
  * can become edits in several ways, for example in two steps for the editors and in one step for a merge:
  *
  *     editors    milk, +eggs, +ham        document   milk, +(eggs, ham)         both   milk, eggs, ham, eggs, ham
@@ -45,7 +46,7 @@ export function reconcileEditorText(former: Doc, { states, text }: StoredNow, di
   return editYjsTextAsNewAuthor(both, wanted, digest);
 }
 
-/** Editors count a line end as one place, and Yjs counts `\r\n` as two. Nodes that delete the same characters make the same edit. */
+/** Editors count a line end as one position, and Yjs counts `\r\n` as two. Nodes that delete the same characters make the same edit. */
 export function normalizeLineEndings(doc: Doc): void {
   const found = plainTextOfYjsDoc(doc).matchAll(returnsOfLineEnds);
   const returns = Array.from(found, ({ 0: remove, index }) => ({ index, insert: '', remove }));

@@ -1,6 +1,7 @@
 /**
- * Releases before 0.3.0 guessed edits without a note (text-provenance.ts), and their states do not say who wrote them. So a state counts
- * as one of theirs unless it has a mark: the edit of an author that only a later release can have.
+ * Tells the merge of collaborative texts (text-merge.ts) when Yjs states of old releases cannot be joined safely.
+ * Releases before 0.3.0 inferred edits from plain text without recording that (text-provenance.ts). A state counts as
+ * one of theirs unless it has a marker: the edit of an author that only a later release can have.
  *
  * Release 0.3.0 also turned a whole text into edits that may cut words, or write them anew. Their authors look like editors, so they
  * are known only in a text that has had no editor.
@@ -19,7 +20,7 @@ import { intersectYjsSnapshots, yjsClientKindOf } from './yjs-snapshots.ts';
 const twoLetters = new RegExp(`${wordCharacterPattern}{2}`, 'u');
 const noLetter = new RegExp(`(?!${wordCharacterPattern}).`, 'su');
 
-/** Whether a state may have a guess without a note, beyond the edits that it shares with another one. */
+/** Whether a state may have an unrecorded inferred edit, beyond the edits that it shares with another one. */
 export function mayHaveLegacyInferredEdit(doc: Doc, state: Snapshot, shared: Snapshot): boolean {
   const markerAuthors = [
     ...[...doc.store.clients.keys()].filter((author) => yjsClientKindOf(author) !== 'editor'),
@@ -27,9 +28,9 @@ export function mayHaveLegacyInferredEdit(doc: Doc, state: Snapshot, shared: Sna
     ...textMetadataAuthorsOf(doc),
   ];
   if (markerAuthors.some((author) => shared.sv.has(author))) return false;
-  // A guess that only deletes has no author.
+  // An inferred edit that only deletes has no author.
   if (!markerAuthors.some((author) => state.sv.has(author))) return !yjsSnapshotIncludes(shared, state);
-  // Editors may begin a page on two nodes.
+  // Editors may begin a live document on two nodes.
   if (shared.sv.size === 0 && wasEditedLive(doc)) return false;
   const truthful = new Set([...markerAuthors, ...[...authorNamesByYjsClient(doc).keys()].map(Number)]);
   return listYjsTextPieces(doc, [state, shared]).some(
@@ -38,7 +39,7 @@ export function mayHaveLegacyInferredEdit(doc: Doc, state: Snapshot, shared: Sna
 }
 
 /**
- * Whether both sides may have one change from different guesses, or a guess of single letters has broken a word.
+ * Whether both sides may have one change from different inferred edits, or an inferred edit of single letters has broken a word.
  * @param doc is their join
  * @param ancestor the text from which both come, if it is known
  */

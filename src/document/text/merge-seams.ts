@@ -1,8 +1,9 @@
 /**
- * Mends the places at which the edits of two sides meet. Yjs has joined them: it keeps every character, in an order that depends
- * on the edits alone. But it knows nothing of words.
+ * Repairs a collaborative text where the concurrent edits of two sides meet. Text merges and live documents call it
+ * after Yjs has joined the edits: Yjs keeps every character, in an order that depends on the edits alone, but it knows
+ * nothing of words.
  *
- *     before   one side   other side   by Yjs        mended
+ *     before   one side   other side   by Yjs        repaired
  *     six      seven      eight        seveneight    seven eight
  *     [ ]      [x]        [x]          [xx]          [x]            the same correction counts once
  *     tea      tea⏎       tea⏎         tea⏎⏎         tea⏎⏎          new text of both is kept
@@ -49,7 +50,7 @@ export function repairTextMergeSeams(doc: Doc, sides: Sides, digest: DigestFunct
   return mergePreservesLines(listYjsTextPieces(doc, sides), sides);
 }
 
-/** Pieces between two characters that no side has changed. A stretch does not end within a word that goes on in further pieces. */
+/** Pieces between two characters that no side has changed. A span does not end within a word that goes on in further pieces. */
 interface Span {
   readonly before: string;
   readonly pieces: YjsTextPiece[];
@@ -113,7 +114,7 @@ function isCorrection({ after, before, pieces }: Span, added: readonly YjsTextPi
   return added.some(isPieceFromPlainTextWrite) || (isInWord && !/\s/.test(written)) || replaces();
 }
 
-/** Whether the sides have deleted shared pieces. Yjs does not say when a piece was deleted, but a signature does. */
+/** Whether the sides have deleted shared pieces. Yjs does not say when a piece was deleted, but an authorship record does. */
 function isReplaced(
   shared: readonly YjsTextPiece[],
   views: readonly { readonly added: readonly YjsTextPiece[] }[],

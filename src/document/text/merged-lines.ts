@@ -1,6 +1,7 @@
 /**
- * Whether a join has left new words in their lines. A writer of whole texts does not say to which side of a line end its words
- * belong, so its edits may tear a line of the other side apart, or tie two lines together.
+ * Checks for merge-seams.ts that a Yjs merge of two texts has left new words in their lines. A client that writes plain
+ * text does not say to which side of a line end its words belong, so its edits may tear a line of the other side apart,
+ * or tie two lines together.
  *
  *     before   one side   other side   by Yjs
  *     tea      tea hot    tea⏎toast    tea⏎toast hot

@@ -1,6 +1,7 @@
 /**
- * The text of a document that people edit together. The body has it twice: as plain text for readers, and as the state of Yjs,
- * which knows where each character came from and so merges edits that were made apart.
+ * Converts between a document's body and the Yjs text (a CRDT) that people edit together. The write path, live editing
+ * and text merges use it. The body has the text twice: plain for readers, and as the *state* of Yjs, which knows where
+ * each character came from.
  *
  *     {"text": "Hello", "yjs": "AAEC…"}
  *
@@ -63,23 +64,21 @@ export interface TextRevisionLookup {
   readonly digest: DigestFunction;
 }
 
-/** The plain text of a body. A member that is no text counts as empty. Yjs cannot store half of a surrogate pair. */
+/** The plain text of a body. A field that is no text counts as empty. Yjs cannot store half of a surrogate pair. */
 export function plainTextOfBody({ text }: JsonObject): string {
   return typeof text === 'string' ? text.toWellFormed() : '';
 }
 
-/** The text that editors see. */
 export function plainTextOfYjsDoc(doc: Doc): string {
   return doc.getText(yjsTextKey).toString();
 }
 
-/** A document for Yjs. It keeps deleted text, because the history shows it. */
+/** It keeps deleted text, because the history shows it. */
 export function createEmptyYjsDoc(): Doc {
   // Only documents within documents need a name of their own, and drawing it takes longer than opening a short text.
   return new Doc({ gc: false, guid: yjsTextKey });
 }
 
-/** A copy of the text, with the edits of this state. */
 export function cloneYjsDoc(doc: Doc, state = snapshot(doc)): Doc {
   return createDocFromSnapshot(doc, state, createEmptyYjsDoc());
 }
@@ -152,7 +151,7 @@ function mentions(body: Uint8Array, name: Uint8Array): boolean {
   return false;
 }
 
-/** The shared text of a body, without a look at earlier revisions. */
+/** The shared text of a body, without reading earlier revisions. */
 export function yjsDocOfBody(body: JsonObject, digest: DigestFunction): Doc {
   return editYjsTextToMatch(decodeStoredYjsState(body) ?? createEmptyYjsDoc(), plainTextOfBody(body), digest);
 }
@@ -198,7 +197,6 @@ function isWrittenByNode(body: JsonObject, own: Doc, former: OpenedBody | undefi
   return body.yjs !== former.body.yjs && yjsDocIncludes(own, former.doc);
 }
 
-/** Whether the first text has every edit of the second one. */
 export function yjsDocIncludes(doc: Doc, other: Doc): boolean {
   return yjsSnapshotIncludes(snapshot(doc), snapshot(other));
 }
@@ -213,12 +211,12 @@ export function decodeStoredYjsState({ yjs }: JsonObject): Doc | undefined {
   const doc = createEmptyYjsDoc();
   try {
     const edits = fromBase64(yjs);
-    // Yjs makes room for as many edits as the bytes announce, before it looks whether they are there. This looks first.
+    // Yjs allocates memory for as many edits as the bytes announce, before it checks that they are there. This checks first.
     parseUpdateMeta(edits);
     applyUpdate(doc, edits);
     return doc;
   } catch {
-    // Any client may write any text into this member. The plain text is still there.
+    // Any client may write any text into this field. The plain text is still there.
     return undefined;
   }
 }
@@ -272,7 +270,6 @@ export function editYjsTextAsNewAuthor(doc: Doc, wanted: string, digest: DigestF
   return editYjsTextToMatch(doc, wanted, digest, toBase64(encodeStateVector(doc)));
 }
 
-/** The text as it was with only the edits of this state. */
 export function textAtYjsSnapshot(doc: Doc, state: Snapshot): string {
   const parts: readonly { readonly insert?: unknown }[] = doc.getText(yjsTextKey).toDelta(state);
   return parts.map(({ insert }) => (typeof insert === 'string' ? insert : '')).join('');

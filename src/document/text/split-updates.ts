@@ -1,6 +1,7 @@
 /**
- * Cuts an update of Yjs into its smallest updates: one for each piece that it inserts, and one for each range that it deletes. Yjs
- * cannot pause within an update, and a crafted one takes minutes. A single step passes over the text once at most.
+ * Splits a Yjs update from an editor into its smallest updates, one for each inserted piece and each deleted range, so
+ * that a live document can apply it in time slices. Yjs cannot pause within an update, and a crafted one takes minutes.
+ * One step passes over the text once at most.
  */
 
 import { createDecoder, hasContent, readVarUint, readVarUint8Array } from 'lib0/decoding';
@@ -26,7 +27,7 @@ const depthMax = 256;
 /** Yjs makes several objects for each embedded map or list, and many for an embedded document. */
 const valuesOfType = 3;
 const valuesOfDocument = 50;
-/** The members of a large object take much longer to read and to write. */
+/** The fields of a large object take much longer to read and to write. */
 const [largeObjectFieldsMin, valuesOfField] = [1_000, 10];
 
 export interface YjsUpdateStep {
@@ -100,7 +101,7 @@ function split(encoded: readonly Uint8Array[]): SplitYjsUpdate {
 }
 
 function* inOrder(pieces: readonly AbstractStruct[]): Generator<AbstractStruct> {
-  /** The pieces of each author that have no place yet, the earliest last. */
+  /** The pieces of each author that are not yielded yet, the earliest last. */
   const left = new Map<number, AbstractStruct[]>(pieces.map(({ id }) => [id.client, []]));
   for (const piece of pieces.toReversed()) left.get(piece.id.client)!.push(piece);
   const isLeft = (id: unknown): id is ID =>

@@ -1,9 +1,11 @@
 /**
- * An editor returns with a guess that the page lacks (text-provenance.ts), and the page has the same words from other edits.
+ * Removes doubled words when an offline editor reconnects to a live document (database/text/live-document-jobs.ts). The
+ * editor has Yjs edits that a node inferred from plain text (text-provenance.ts), and the live document has the same
+ * words from other edits.
  *
- *     editor   milk, +eggs, and "!" typed offline     page   (milk, eggs)     both   milk, eggs!, milk, eggs
+ *     editor   milk, +eggs, and "!" typed offline     live   (milk, eggs)     both   milk, eggs!, milk, eggs
  *
- * The page takes that guess back, and keeps what people have typed. It must have the revisions of the guess, or their words are lost.
+ * The live document reverts the inferred edits and keeps what people typed. It must have their revisions, or those words are lost.
  */
 
 import { type Doc, type Snapshot, snapshot } from 'yjs';
@@ -15,7 +17,7 @@ import { deleteYjsTextRanges, isPieceInSnapshot, listYjsTextPieces } from './tex
 import { broadcastInferredEditsSince, recordInferredEdit } from './text-provenance.ts';
 import { intersectYjsSnapshots, subtractYjsSnapshot, unionYjsSnapshots } from './yjs-snapshots.ts';
 
-/** Returns whether there was such a guess. @param doc has the edits of the page and of the editor */
+/** Returns whether there was any. @param doc has the edits of the live document and of the editor */
 export function revertStaleInferredEdits(doc: Doc, live: Snapshot, editor: Snapshot, digest: DigestFunction): boolean {
   const inferred = subtractYjsSnapshot(
     unionYjsSnapshots(broadcastInferredEditsSince(doc, live).map(({ edits }) => edits)),

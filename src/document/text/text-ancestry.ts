@@ -1,9 +1,11 @@
 /**
- * What the sides of a conflict have in common. Merges may have several nearest common ancestors, and each has a part of it.
+ * Finds the base for a three-way merge of a collaborative text: what the conflicting revisions have in common. The
+ * conflict rule `text` and live documents call it. There may be several nearest common ancestors, each with a part of
+ * the base.
  *
  *     A, B1 → M1     A, B2 → M2     B2 follows B1, so M1 and M2 share the merge of A and B1
  *
- * Replication hides that an earlier revision was a merge, and only the state tells (text-provenance.ts). A client that drops the state
+ * Replication hides that an earlier revision was a merge, and only the Yjs state tells (text-provenance.ts). A client that drops the state
  * may have pulled a merge with a word of the other side, and deleted that word. So the node has to have every revision of such a side.
  * The exception is a plain text on a branch without a merge (text-merge-flag.ts), or PouchDB alone could not edit twice offline.
  */
@@ -74,7 +76,7 @@ export function findTextMergeAncestry(
         sources.push(...named);
         const isKnown = named.every((source) => ancestorSets.get(side)!.has(source));
         hasGap ||= body === undefined;
-        // An editor may have brought words of another side into its page.
+        // An editor may have brought words of another side into its live document.
         isCertain &&= isKnown && !(state && wasEditedLive(state));
       }
       if (state && continues(state)) continue;
@@ -86,7 +88,7 @@ export function findTextMergeAncestry(
   return isCertain ? { bodies, text, sources } : { bodies };
 }
 
-/** A merge by hand, by an open page or by release 0.3.0 has no flag. Only the end of the merged side tells of it. */
+/** A merge by hand, by a live document or by release 0.3.0 has no flag. Only the end of the merged side tells of it. */
 function mayHideMerge(graph: RevisionGraph, side: Revision): boolean {
   return descendsFromTextMerge(graph, side) || graph.leaves.some(({ revision }) => looksLikeDerivedTombstone(revision));
 }

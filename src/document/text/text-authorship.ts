@@ -1,6 +1,7 @@
 /**
- * Says who made the edits of a shared text. Yjs knows the author of a character by a number, and does not know who deleted one.
- * So an editor signs its edits, in the list that also has the versions. Nodes do not check a signature.
+ * Records who made the edits of a collaborative text, for its version history and its merges. Yjs knows the author of a
+ * character by a number, and not who deleted one. So a device's editor adds a record to the list that also has the
+ * versions. Nodes do not verify it.
  *
  *     {"by": "Ben", "client": 7, "clock": 40, "deleted": [[3, 5, 6]]}       7 is Ben. He deleted six characters of author 3
  */
@@ -16,7 +17,7 @@ export type YjsClockRange = readonly [client: number, clock: number, length: num
 
 export interface TextAuthorshipRecord {
   readonly by: string;
-  /** The editor's number, and the count of its edits before the signature. */
+  /** The editor's number, and the count of its edits before the record. */
   readonly client: number;
   readonly clock: number;
   readonly timeMs: number;

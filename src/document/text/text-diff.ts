@@ -1,5 +1,6 @@
 /**
- * The differences between two texts, small enough that the edits of other people keep their places.
+ * Diffs two texts by lines and words. Collaborative texts use it to turn a write of plain text into Yjs edits, and to
+ * merge. The differences are small enough that the edits of other people keep their positions.
  *
  *     before   Monday: call Ann⏎Friday: bake⏎
  *     after    Monday: call Ben⏎Friday: bake⏎Sunday: rest⏎         Ann → Ben, and one line more
@@ -12,7 +13,7 @@
 import { simpleDiffString } from 'lib0/diff';
 
 export interface TextDiffHunk {
-  /** The place in the first text. */
+  /** The offset in the first text. */
   readonly index: number;
   readonly remove: string;
   readonly insert: string;
@@ -37,7 +38,6 @@ export function diffTextByWords(before: string, after: string): readonly TextDif
   return found.length > differencesMax ? [trimmed({ index: 0, insert: after, remove: before })] : found;
 }
 
-/** Differences that split no line. */
 export function diffTextByLines(before: string, after: string): readonly TextDiffHunk[] {
   return splitBy(lines, { index: 0, insert: after, remove: before });
 }
@@ -136,7 +136,7 @@ export function findDiffAnchors(before: readonly string[], after: readonly strin
   return row.reverse();
 }
 
-/** The place of each unit; undefined for a unit that has several. */
+/** The index of each unit; undefined for a unit that has several. */
 function uniqueIndexes(units: readonly string[]): ReadonlyMap<string, number | undefined> {
   const indexes = new Map<string, number | undefined>();
   for (const [index, unit] of units.entries()) indexes.set(unit, indexes.has(unit) ? undefined : index);

@@ -1,6 +1,7 @@
 /**
- * The first merge of a text on each branch is flagged in a revision id. Ids are all that a replicating client is sure to pass on of
- * earlier revisions, so the flag tells of the merge even when the client has dropped the state (text-ancestry.ts).
+ * Flags the first merge of a collaborative text on each branch in its revision id. merge-leaves.ts sets the flag and
+ * text-ancestry.ts reads it. A replicating client passes on only the ids of earlier revisions, so the flag survives
+ * where the Yjs state is dropped.
  */
 
 import type { DigestFunction, Revision } from '../graph/revision.ts';

@@ -1,4 +1,7 @@
-/** The parts of the rule `text` that need Yjs. They stand apart, so that a page loads them only for a database with texts. */
+/**
+ * Bundles the functions of the conflict rule `text` that need Yjs. The conflict resolvers of nodes and devices get them
+ * as one object, so that a browser downloads Yjs only for a database with collaborative texts.
+ */
 
 import type { ConflictResolverName, FieldMergeRule } from '../merge/conflict-resolution.ts';
 import { attachCrdtState } from './shared-text.ts';

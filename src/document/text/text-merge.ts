@@ -1,13 +1,14 @@
 /**
- * Merges the texts of conflicting revisions. The law: a merge has each word once that somebody wrote and nobody deleted, apart from
- * its neighbours. Where that is not certain, the conflict stays.
+ * Merges the collaborative (Yjs) texts of conflicting revisions, for the conflict rule `text` and for live documents.
+ * The law: a merge has each word once that somebody wrote and nobody deleted, apart from its neighbours. Where that is
+ * not certain, the conflict stays.
  *
  *     before   Hello world
  *     sides    Hello brave world │ Hello world!     merged   Hello brave world!
  *
- * 1. States that have each change in the same edits are joined (merge-seams.ts). That needs no ancestor, and never fails.
- * 2. A guess (text-provenance.ts) may hold a change that another side has in other edits. So sides with different guesses, and sides
- *    whose edits would have to be guessed, are merged from the text of their ancestors (word-merge.ts).
+ * 1. Yjs states that have each change in the same edits are joined (merge-seams.ts). That needs no ancestor, and never fails.
+ * 2. An inferred edit (text-provenance.ts) may hold a change that another side has in other edits. So sides with different inferred
+ *    edits, and sides whose edits would have to be inferred, are merged from the text of their ancestors (word-merge.ts).
  * 3. The text of a merge follows from the sides and their common ancestors. Nodes do not always know the same revisions in between.
  * 4. Merges in a row are counted. Two nodes may put the same lines in different orders, and each then takes the merge of the other
  *    one for a change. Without a limit they could go on for ever.
@@ -61,7 +62,7 @@ export interface TextMergeAncestry {
   readonly areApart?: boolean | undefined;
 }
 
-/** The members of a merge that hold its text. */
+/** The fields of a merge that hold its text. */
 export function mergeTextFields(
   sides: readonly JsonObject[],
   ancestry: TextMergeAncestry,
@@ -100,7 +101,7 @@ export function tryMergeSharedTexts(
     recordInferredEdit(editYjsTextAsNewAuthor(doc, outcome.text, digest), known, digest);
   }
   if (join.textsDiffer && join.inferredSides > 1) recordConcurrentLineEdits(doc, ancestry.text!, texts, digest);
-  // An earlier merge with this text brings no change. A note of it would call for one more merge, and so on for ever.
+  // An earlier merge with this text brings no change. A record of it would call for one more merge, and so on for ever.
   const merged = revisions.filter((_, at) => texts[at] !== outcome.text || roundsOfSides[at] === 0);
   const sources = sides.flatMap(({ state }) => textSourceRevisionsOf(state));
   recordTextSourceRevisions(doc, [...merged, ...sources, ...(ancestry.sources ?? [])], digest);
@@ -165,7 +166,7 @@ interface Side {
   readonly text: string;
   /** The state as the body has it; an empty one if it has none. */
   readonly state: Doc;
-  /** Whether the state is old or missing, so that the edits would have to be guessed. */
+  /** Whether the state is old or missing, so that the edits would have to be inferred. */
   readonly isPlain: boolean;
 }
 
@@ -185,7 +186,7 @@ interface Join {
   readonly textsDiffer: boolean;
   /** Has the edits of all states. */
   readonly doc: Doc;
-  /** The number of sides with a guess that another one lacks; infinite if the states do not tell what the sides have changed. */
+  /** The number of sides with an inferred edit that another one lacks; infinite if the states do not tell what the sides have changed. */
   readonly inferredSides: number;
 }
 
@@ -196,7 +197,7 @@ function joinOf(sides: readonly Side[], ancestry: TextMergeAncestry, digest: Dig
   const inferredSides = inferredEdits.filter(({ size }) => size > shared.length).length;
   let areTrue =
     sides.every((side) => !side.isPlain && ancestors.every(({ state }) => yjsDocIncludes(side.state, state))) &&
-    // A plain text that no side has guessed was taken back, or guessed without a note.
+    // A plain text that no side has inferred was taken back, or inferred without a record.
     (shared.length > 0 || ancestors.every(({ state, text }) => plainTextOfYjsDoc(state) === text)) &&
     !areCopies(sides, ancestors);
   const doc = createEmptyYjsDoc();
@@ -227,7 +228,7 @@ function mergedWords(join: Join, { text: before }: TextMergeAncestry) {
   const texts = sides.map(({ text }) => text);
   const [merge, joined] = [threeWayMergeByWords(before, texts), plainTextOfYjsDoc(doc)];
   if (inferredSides > 1 || !wasEditedLive(doc)) return merge;
-  // A single guess seldom touches what people have typed, and their edits tell more than their texts.
+  // A single inferred edit seldom touches what people have typed, and their edits tell more than their texts.
   const unspaced = (text: string) => text.trim().split(/\s+/).join(' ');
   const isRight =
     merge === undefined ? areMergedWordCountsValid(before, texts, joined) : unspaced(merge) === unspaced(joined);
@@ -272,12 +273,11 @@ function sizeOf(doc: Doc): string {
   return `${written} ${doc.getText(yjsTextKey).length}`;
 }
 
-/** A member `text` that is a number or an object is merged like any other member. */
+/** A field `text` that is a number or an object is merged like any other field. */
 export function isTextFieldMergeable(body: JsonObject): boolean {
   return typeof (body.text ?? '') === 'string';
 }
 
-/** Whether two bodies have the same text with the same edits. */
 export function haveSameTextAndEdits(a: JsonObject, b: JsonObject): boolean {
   if (a.text !== b.text) return false;
   const [one, other] = [decodeStoredYjsState(a), decodeStoredYjsState(b)];

@@ -1,9 +1,10 @@
 /**
- * A shared text as Yjs keeps it: a row of pieces, each by one author, the deleted ones among them. Yjs counts a picture as one place,
- * and the plain text does not have it.
+ * Lists, inserts and deletes the pieces of a Yjs text: runs of characters by one author, deleted ones included. The
+ * code that edits and merges collaborative texts builds on it. Yjs counts an embedded picture as one position, and the
+ * plain text does not have it.
  *
- *     plain text   a b   c          index   0 1   2
- *     shared text  a b ▣ c          place   0 1 2 3
+ *     plain text   a b   c          index      0 1   2
+ *     shared text  a b ▣ c          position   0 1 2 3
  */
 
 import {
@@ -70,8 +71,8 @@ export interface TextInsertion {
 
 /**
  * Each insertion gets the format of the character before it. `insert` and `delete` of Yjs do not serve here: they either pass over the
- * whole text for each call, or jump to a remembered place, where they do not know the format.
- * @param insertions in the order of their places
+ * whole text for each call, or jump to a remembered position, where they do not know the format.
+ * @param insertions in the order of their positions
  */
 export function insertIntoYjsText(doc: Doc, insertions: readonly TextInsertion[]): void {
   const text = doc.getText(yjsTextKey);
@@ -90,7 +91,7 @@ export function insertIntoYjsText(doc: Doc, insertions: readonly TextInsertion[]
       const item = new Item(id, left, left?.lastId ?? null, right, right?.id ?? null, text, null, content);
       item.integrate(transaction, 0);
     }
-    // The places that Yjs remembers have moved.
+    // The positions that Yjs remembers have moved.
     text._searchMarker?.splice(0);
   });
 }
@@ -108,7 +109,7 @@ export function deleteYjsTextRanges(doc: Doc, ranges: readonly TextRange[]): voi
   doc.getText(yjsTextKey).applyDelta(steps);
 }
 
-/** Moves differences of the plain text to their places. A writer of plain text does not see the pictures, so they stay. */
+/** Moves differences of the plain text to their positions. A writer of plain text does not see the pictures, so they stay. */
 export function shiftDiffAroundEmbeds(doc: Doc, differences: readonly TextDiffHunk[]): readonly TextDiffHunk[] {
   const embeds = listYjsTextPieces(doc)
     .filter((piece) => piece.isVisible && piece.text === '')

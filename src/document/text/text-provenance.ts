@@ -1,10 +1,12 @@
 /**
- * Notes in a state that say where its edits come from. They travel with the text, so compaction and replication do not lose them.
+ * Records inside the Yjs state of a collaborative text where its edits come from. Text merges and live documents read
+ * the records to decide whether two states can be joined. The records travel with the text, so compaction and
+ * replication do not lose them.
  *
- * A **guess** is the edits that a node made up for a plain text. Two guesses of one change may each insert its words, or each keep
- * a letter that the other one deletes. All other edits exist once, so states with the same guesses fit together.
+ * An **inferred edit** is what a node makes up for a write of plain text. Two inferred edits of one change may each insert its words,
+ * or each keep a letter that the other one deletes. All other edits exist once, so states with the same inferred edits fit together.
  *
- *     before      one guess     other guess   both
+ *     before      one edit      other edit    both
  *     tea⏎toast   [tea⏎]toast   t[ea⏎t]oast   oast
  *
  * A **source** is a revision that was merged into the text. Replication tells only the tree parent of an earlier merge.
@@ -35,14 +37,14 @@ const keyLength = 16;
 const latestRevisionsMax = 8;
 const encoder = new TextEncoder();
 
-/** Notes all edits as one guess that are not in the known state. Nodes that guess alike write the same note. */
+/** Records all edits beyond the known state as one inferred edit. Nodes that infer the same write the same record. */
 export function recordInferredEdit(doc: Doc, known: Snapshot, digest: DigestFunction): void {
   const inferredEdit = subtractYjsSnapshot(snapshot(doc), known);
   if (inferredEdit !== undefined && (inferredEdit.sv.size > 0 || deletesLetters(doc, inferredEdit)))
     writeTextMetadata(doc, inferredEditsName, [digest(encodeSnapshot(inferredEdit)).slice(0, keyLength)], true, digest);
 }
 
-/** Where two states have written the same note, their join deletes one of the two. That is no guess. */
+/** Where two states have written the same record, their join deletes one of the two. That is no inferred edit. */
 function deletesLetters({ store }: Doc, { ds }: Snapshot): boolean {
   const isRecord = (piece: object) => 'parentSub' in piece && piece.parentSub !== null;
   return [...ds.clients].some(([author, ranges]) => {
@@ -60,14 +62,14 @@ export function hasInferredEditSince(doc: Doc, known: Snapshot): boolean {
   return recordsSince(doc, inferredEditsName, known).length > 0;
 }
 
-/** A guess that a page gave to its editors. It is stored only if somebody types. */
+/** An inferred edit that a live document sent to its editors. It is stored only if somebody types. */
 export interface BroadcastInferredEdit {
   readonly edits: Snapshot;
-  /** The revisions whose text the page showed. */
+  /** The revisions whose text the live document showed. */
   readonly revisions: readonly Revision[];
 }
 
-/** @param inferredEdits the keys under which these edits are noted */
+/** @param inferredEdits the keys under which these edits are recorded */
 export function recordBroadcastInferredEdit(
   doc: Doc,
   { edits, revisions }: BroadcastInferredEdit,
@@ -86,18 +88,18 @@ export function broadcastInferredEditsSince(doc: Doc, known: Snapshot): readonly
   }));
 }
 
-/** What the notes among some edits say of their origin. */
+/** What the records among some edits say of their origin. */
 export interface TextEditProvenance {
   readonly hasInferredEdit: boolean;
-  /** The latest revisions for which pages have made the guesses. Undefined when a guess has another origin. */
+  /** The latest revisions for which live documents have inferred edits. Undefined when an inferred edit has another origin. */
   readonly inferredFor: readonly Revision[] | undefined;
-  /** Whether the guesses have all their letters. An editor forgets those that its person deletes. */
+  /** Whether the inferred edits have all their letters. An editor forgets those that its person deletes. */
   readonly isComplete: boolean;
   /** Whether the edits come from a stored state. */
   readonly wasStored: boolean;
 }
 
-/** @throws Error of any kind when an editor has written other bytes into a note */
+/** @throws Error of any kind when an editor has written other bytes into a record */
 export function textEditProvenanceOf(pieces: readonly Item[]): TextEditProvenance {
   const recordsIn = (name: string) => pieces.filter(({ parent }) => (parent as unknown) === name);
   const [inferredEdits, broadcast] = [recordsIn(inferredEditsName), recordsIn(broadcastName)];
@@ -117,7 +119,7 @@ export function textEditProvenanceOf(pieces: readonly Item[]): TextEditProvenanc
   };
 }
 
-/** Tells the first state of a text from one of a release that named no guesses. */
+/** Tells the first state of a text from one of a release that named no inferred edits. */
 export function recordInitialTextState(doc: Doc, digest: DigestFunction): void {
   if (doc.store.clients.size > 0) writeTextMetadata(doc, beginningName, [''], true, digest);
 }
@@ -152,7 +154,7 @@ function isRevision(text: string): text is Revision {
   return parseRevision(text) !== undefined;
 }
 
-/** Writes keys into a map of the state, alike on every node. @param value follows from the keys, because these choose the author */
+/** Writes keys into a map of the state, the same on every node. @param value follows from the keys, because these choose the author */
 export function writeTextMetadata(
   doc: Doc,
   name: string,

@@ -1,6 +1,7 @@
 /**
- * The history of a shared text: who changed what, and when. It is a part of the text's own state, so it is merged like the text,
- * travels with the document, and stays when old revisions are compacted.
+ * The version history of a collaborative text: who changed what, and when. Live documents and devices add versions, and
+ * their history APIs list and diff them. The history is part of the text's Yjs state, so it merges with the text and
+ * outlives compaction.
  *
  *     version 1   14:02   Ann        Hello
  *     version 2   14:05   Ben        Hello world
@@ -74,7 +75,7 @@ export function addTextHistoryVersion(
   doc.getArray<Entry>(textHistoryKey).push([entry]);
 }
 
-/** Only editors that hold the state add versions and signatures. */
+/** Only editors that hold the state add versions and authorship records. */
 export function wasEditedLive(doc: Doc): boolean {
   return doc.getArray(textHistoryKey).length > 0;
 }
@@ -96,7 +97,7 @@ export function listTextVersions(doc: Doc): readonly Version[] {
   });
 }
 
-/** The names behind the numbers of authors. A name that a node has noted counts before a signature. */
+/** The names behind the numbers of authors. A name that a node has recorded counts before an authorship record. */
 export function authorNamesByYjsClient(doc: Doc): ReadonlyMap<string, string> {
   return new Map([
     ...textAuthorshipRecordsOf(doc).map(({ client, by }) => [String(client), by] as const),

@@ -1,6 +1,7 @@
 /**
- * Merges plain texts from their ancestor, without a state of Yjs: line by line, and word by word in a line that several sides
- * changed. It gives an answer only where the changes stay clear of each other.
+ * A three-way merge of plain texts: line by line, and word by word in a line that several sides changed. text-merge.ts
+ * falls back to it for conflicting revisions whose Yjs states cannot be joined. It succeeds only where the changes stay
+ * clear of each other.
  *
  *     before      one side          other side       merged
  *     tea⏎toast   green tea⏎toast   tea hot⏎eggs     green tea hot⏎eggs
@@ -44,7 +45,7 @@ export function threeWayMergeByWords(before: string, sides: readonly string[]): 
     offset += line.length;
   }
   const merge = text.endsWith(end) ? text.slice(0, -end.length) : text;
-  // A new line of two sides may be one line, whose place each side has told by other neighbours.
+  // A new line of two sides may be one line, whose position each side has told by other neighbours.
   const [old, ...own] = [before, ...sides].map((each) => new Set(splitTextIntoLines(ended(each))));
   const isOfSeveral = (line: string) => !old!.has(line) && own.filter((lines) => lines.has(line)).length > 1;
   if (haveLineInCommon(additions.map((lines) => splitTextIntoLines(lines).filter(isOfSeveral).join(''))))
@@ -54,7 +55,7 @@ export function threeWayMergeByWords(before: string, sides: readonly string[]): 
 
 /**
  * Whether the merge has each word as often as the changes of the sides allow. Changes in the same direction may be one change.
- * Counts do not depend on a guess where a change was made, so they show a word that one side moved and the other one deleted.
+ * Counts do not depend on where a diff locates a change, so they show a word that one side moved and the other one deleted.
  */
 export function areMergedWordCountsValid(before: string, sides: readonly string[], merge: string): boolean {
   return changesOfCounts(before, [merge, ...sides]).every(([merged, ...changes]) => {

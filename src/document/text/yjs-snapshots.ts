@@ -1,11 +1,14 @@
-/** States of Yjs as sets of edits: what two of them share, what one has more, and edits that are the same on every node. */
+/**
+ * Set operations on Yjs snapshots, and Yjs author ids that are the same on every node. The code that edits and merges
+ * collaborative texts uses them to compare states, and to make one edit identically on several replicas.
+ */
 
 import { createDeleteSet, createSnapshot, type Doc, mergeDeleteSets, type Snapshot } from 'yjs';
 
 const hexDigitsOfClient = 8;
 /**
- * The number of an author tells its kind. Editors draw numbers of the first range, which also has guesses and notes. A writer has sent
- * a whole text. Yjs orders the edits at one place by these numbers.
+ * An author's number tells its kind, and orders the edits at one position. Editors, inferred edits and metadata use the
+ * first range. A writer has sent a whole plain text.
  */
 const authorKinds = ['editor', 'writer', 'separator'] as const;
 export const yjsClientIdsPerKind = 2 ** 32;
@@ -19,7 +22,6 @@ interface Range {
   readonly len: number;
 }
 
-/** The edits that both states have. */
 export function intersectYjsSnapshots(one: Snapshot, other: Snapshot): Snapshot {
   const clocks = new Map<number, number>();
   for (const [client, clock] of one.sv) {
@@ -29,7 +31,6 @@ export function intersectYjsSnapshots(one: Snapshot, other: Snapshot): Snapshot 
   return createSnapshot(subtractDeletions(one.ds, subtractDeletions(one.ds, other.ds)), clocks);
 }
 
-/** The edits that any of these states has. */
 export function unionYjsSnapshots(states: readonly Snapshot[]): Snapshot {
   const clocks = new Map<number, number>();
   for (const { sv } of states)

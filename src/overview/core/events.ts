@@ -1,4 +1,7 @@
-/** The events of `GET /_cluster/events`. An event is a fact that differs from the last one about the same subject. */
+/**
+ * The events of `GET /_cluster/events`, such as a new leader or a broken link, and the keys by which a node's event log
+ * detects them. An event is a fact that differs from the last one about the same subject.
+ */
 
 export type ClusterEventPayload =
   /** The node's role in the cluster's group, or with `region` in that of its region. */

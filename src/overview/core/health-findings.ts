@@ -1,6 +1,7 @@
 /**
- * Everything that is wrong with a cluster, the most urgent first. A cause stands before its consequences: two full disks come
- * before the majority that they cost. health-messages.ts has the words.
+ * Diagnoses a cluster from the status reports of its nodes, for the health summary of the console and of `tercet
+ * status`. It lists all problems, the most urgent first, and a cause before its consequences: two full disks come
+ * before the majority that they cost.
  */
 
 import { diskErrorCodeFromMessage } from '../../errors/error-messages.ts';
@@ -103,6 +104,7 @@ const rules = {
   diskForgot: diskRule('lost_writes'),
   damaged: nodesWhere(({ health }) => health?.damaged_values),
   certificateExpired: nodesWhere(({ health }) => health?.certificate === 'expired'),
+  // A status has no code for this cause, only the advice that cluster/readiness/readiness-gate.ts puts into `filling`.
   ownerRemoved: nodesWhere(({ cluster }) => cluster.filling?.includes('takes the place of')),
   filling: nodesWhere(({ cluster }) => cluster.filling),
   idle: nodesWhere(({ cluster }) => cluster.kind === null && !cluster.disk),

@@ -1,4 +1,7 @@
-/** The words of health-summary.ts in Korean. A noun follows each name, because the particle after a name would depend on its sound. */
+/**
+ * The Korean texts of the cluster health summary in the console. A noun follows each name, because the particle after a
+ * name would depend on its sound.
+ */
 
 import type { HealthMessages } from './health-messages.ts';
 

@@ -1,4 +1,4 @@
-/** The words of health-summary.ts in English. */
+/** The English texts of the cluster health summary in the console and `tercet status`: each problem and its remedy. */
 
 import type { HealthProblemCause } from './health-findings.ts';
 

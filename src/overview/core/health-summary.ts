@@ -1,5 +1,6 @@
 /**
- * The sentence on top of the console and of `tercet status`: the most urgent cause, its effect, and one action.
+ * Builds the summary of a cluster's health on top of the console and of `tercet status`: the most urgent problem, its
+ * effect on reads and writes, and one action.
  *
  *     n2 has not answered since 09:12.   All databases take writes.   Start it, or check its network.
  *

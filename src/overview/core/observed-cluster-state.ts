@@ -1,7 +1,8 @@
 /**
- * Reads an overview: who leads, who can vote, and which databases take writes.
+ * Derives from the status reports of all nodes who leads, who can vote, and which databases take writes. The health
+ * summary of the console and of `tercet status` rests on it.
  *
- * Nodes answer at different moments, and each says only what it believes. A leader believes in its quorum for a second after its
+ * Nodes answer at different times, and each says only what it believes. A leader believes in its quorum for a second after its
  * followers have died. So a group counts as led only if its leader and a majority have answered this very overview.
  */
 

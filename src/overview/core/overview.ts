@@ -1,4 +1,6 @@
-/** The answer of `GET /_cluster/overview`: all nodes, as far as the asked one reaches them. */
+/**
+ * The types of `GET /_cluster/overview`: status and health of all nodes, as the console and `tercet status` read it.
+ */
 
 import type { ReplicationStrategyName } from '../../config/strategies.ts';
 import type { ClusterEvent } from './events.ts';
@@ -34,7 +36,7 @@ export interface ClusterOverviewNode extends Partial<NodeStatusReport> {
 }
 
 export interface NodeHealth {
-  /** Null for a node in memory, and for a disk that does not tell. */
+  /** Disk space; null for a node in memory, or when unknown. This key, `filling` and `stand_ins` are public. */
   readonly room: { readonly free_bytes: number; readonly size_bytes: number } | null;
   readonly damaged_values: number;
   readonly certificate: 'valid' | 'ending' | 'expired' | null;
@@ -51,7 +53,7 @@ export interface NodeHealth {
     readonly to: ReplicationStrategyName;
     readonly state: 'copying' | 'closed';
   }[];
-  /** The time of the figures below. A node with thousands of databases counts them only every few seconds. */
+  /** The time of the counts below. A node with thousands of databases counts them only every few seconds. */
   readonly counted_at: string;
   readonly open_conflicts: number;
   /** The changes that all present databases have had here. */
@@ -59,7 +61,7 @@ export interface NodeHealth {
   /** The number of databases, without those of the system. */
   readonly databases: Readonly<Partial<Record<ReplicationStrategyName, number>>>;
   readonly needs: readonly CountedAckRequirement[];
-  /** Where the leaderless databases are. Nodes before 0.5.0 send neither this nor the members below. */
+  /** Where the leaderless databases are. Nodes before 0.5.0 send neither this nor the fields below. */
   readonly placements?: readonly DatabasesWithSameOwners[];
   /** The databases that this node has outside of the cluster's catalog. */
   readonly local?: DatabaseCountAndNames;
@@ -69,7 +71,6 @@ export interface NodeHealth {
   readonly lost?: DatabaseCountAndNames;
 }
 
-/** A number of databases, and the first few of their names. */
 export interface DatabaseCountAndNames {
   readonly databases: number;
   readonly names: readonly string[];

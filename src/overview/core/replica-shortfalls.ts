@@ -1,6 +1,6 @@
 /**
- * Finds the databases that cannot be read, lack data, or have too few copies. Status, the console, the metrics and the plan
- * of a forced promotion all ask here, so they agree.
+ * Finds in a cluster overview the databases that cannot be read, lack data, or have too few replicas. `tercet status`,
+ * the console, the metrics and the plan of a forced promotion all call it, so they agree.
  *
  * The cluster's log brings single-leader and multi-leader databases to every node, so the findings about nodes cover those.
  * A silent member keeps its disk: its copy exists, and is only out of reach.
@@ -94,7 +94,7 @@ export function formatDatabaseNames(
   return names.join(', ') + (databases > names.length ? more(databases - names.length) : '');
 }
 
-/** As the node has it that has applied most of the cluster's log. A node that catches up passes through states that have long ended. */
+/** From the node that has applied most of the log, because a node that catches up passes through outdated states. */
 function latestOf<Key extends keyof NodeHealth>(answering: readonly RespondingNode[], key: Key) {
   const [best] = answering
     .filter(({ cluster, health }) => health?.[key] && cluster.kind !== 'witness')
@@ -113,7 +113,7 @@ function bootstrappingOn(
 }
 
 /**
- * The databases that have fewer whole copies than needed. Nodes name only the first databases that they fill, so the names are
+ * The databases that have fewer complete copies than needed. Nodes name only the first databases that they bootstrap, so the names are
  * certain, and a larger number is an estimate.
  * @param bootstrapping for each owner that counts, the databases of which it has only a part
  */

@@ -1,13 +1,16 @@
-/** The status that each node tells, and whether that is well. */
+/**
+ * The types of a node's status (`GET /_cluster`), and functions that find the leader and check health from the statuses
+ * of several nodes. The admin commands, `tercet status` and the overview use them.
+ */
 
 import type { DiskErrorCode } from '../../errors/errors.ts';
 
-/** The answer of `GET /_cluster`. */
+/** The response of `GET /_cluster`. */
 export interface ClusterStatusResponse {
   readonly node: string;
   readonly version: string;
   readonly region_name: string | null;
-  /** Why the node is being filled, in a sentence that begins with "this node". */
+  /** Why the node is bootstrapping, in a sentence that begins with "this node". The key is public. */
   readonly filling: string | null;
   /** Why no leader is elected, and what to do. */
   readonly missing_votes: string | null;
@@ -27,7 +30,7 @@ export interface ClusterStatusResponse {
   } | null;
   /** What is wrong with the node's disk. */
   readonly disk: string | null;
-  /** The code of that trouble. Nodes of 0.3.0 do not send it. */
+  /** The code of that fault. Nodes of 0.3.0 do not send it. */
   readonly disk_code?: DiskErrorCode;
   readonly role: string;
   readonly term: number;
@@ -92,7 +95,7 @@ export interface ReplicationLinkJson {
   readonly error: string | null;
 }
 
-/** The answer of `GET /_cluster/nodes/{name}/removal`. */
+/** The response of `GET /_cluster/nodes/{name}/removal`. */
 export interface RemovalPlanResponse {
   readonly refused?: string;
   readonly warning?: string;
@@ -116,7 +119,7 @@ export function findLeaderStatus(polled: readonly PolledNodeStatus[]): ClusterSt
     .toSorted((left, right) => right.term - left.term)[0];
 }
 
-/** Each region with several nodes, as the node of it says that has heard of the latest leader. */
+/** Each region with several nodes, as reported by its node that knows the latest leader. */
 export function latestRegionStatuses(polled: readonly PolledNodeStatus[]): readonly RegionStatusJson[] {
   const rank = ({ leader }: RegionStatusJson) => (leader === null ? 0 : 1);
   const views = polled

@@ -1,5 +1,5 @@
 /**
- * Decides from the fields of an index alone whether a document matches, without reading the document:
+ * Lets a Mango query (`_find`) test its selector against the keys of a covering index, without reading the documents:
  *
  *     selector {"kind":"novel","year":{"$gt":1800}}      index of kind and year      key ["novel",1851]      matches
  */
@@ -8,7 +8,7 @@ import { buildDocumentFromPaths, parseFieldPath } from '../../document/json/fiel
 import type { JsonObject } from '../../document/json/json-values.ts';
 import { fieldsReadBySelector } from './normal-selector.ts';
 
-/** The fields that a selector reads, each with its place in the keys of an index. */
+/** The fields that a selector reads, each with its position in the keys of an index. */
 export type CoveringIndexFields = readonly { readonly path: readonly string[]; readonly place: number }[];
 
 /**

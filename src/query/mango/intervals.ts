@@ -1,5 +1,6 @@
 /**
- * The values of one field that a selector accepts, as intervals in the order of an index:
+ * Computes for the Mango query planner which values of one field a selector accepts, as intervals in the order of an
+ * index:
  *
  *     {"year":{"$gt":2000,"$lte":2010}}     2000 … 2010
  *     {"tag":{"$in":["sea","lake"]}}        "lake", "sea" and all arrays, since any may contain one of them
@@ -72,7 +73,6 @@ export function selectorIntervalsForField(
   }
 }
 
-/** Whether the intervals accept every value. */
 export function areIntervalsUnbounded([first, ...others]: FieldValueIntervals): boolean {
   return others.length === 0 && first?.low === null && first.high === undefined;
 }
@@ -144,7 +144,7 @@ function includedIn(list: readonly unknown[], order: CollationMode): FieldValueI
   return mergeIntervals([...points, arrays, ...(list.some(isJsonObject) ? [objects] : [])], order);
 }
 
-/** Sorts the members of objects as stored documents have them. */
+/** Sorts the fields of objects as stored documents have them. */
 function asStored(value: unknown): unknown {
   return isJsonPrimitive(value) ? value : JSON.parse(canonicalJson(value, Number.POSITIVE_INFINITY));
 }

@@ -1,5 +1,5 @@
 /**
- * The ranges to read of an index with several fields, from the accepted values of each field:
+ * Computes for the Mango query planner the key ranges to scan in a compound index, from the intervals of each field:
  *
  *     fields      kind     year             ranges      ["book",2000] … ["book"]
  *     intervals   "book"   2000 …                       ["map",2000] … ["map"]

@@ -1,6 +1,6 @@
 /**
- * Normalises selectors to the form that CouchDB stores in indexes and shows in `_explain`. Every object has one member, and
- * negation is moved into the operators:
+ * Normalizes Mango selectors for the query planner, to the form that CouchDB stores in indexes and shows in `_explain`.
+ * Every object has one field, and negation is moved into the operators:
  *
  *     {"author":{"name":"Ann"},"$not":{"year":{"$lt":2000}}}
  *     {"$and":[{"author.name":{"$eq":"Ann"}},{"year":{"$gte":2000}}]}
@@ -77,7 +77,6 @@ function operation(name: string, argument: unknown, { field, negated }: FieldCon
   return { [field]: opposite === undefined ? { $not: { [name]: argument } } : { [opposite]: argument } };
 }
 
-/** A parsed normal selector. */
 export type SelectorCondition =
   | { readonly kind: 'anything' }
   | { readonly kind: 'all' | 'any'; readonly of: readonly JsonObject[] }
@@ -105,7 +104,6 @@ export function selectorConjuncts(normal: JsonObject): readonly JsonObject[] {
   return condition.kind === 'all' ? condition.of.flatMap(selectorConjuncts) : [normal];
 }
 
-/** All fields that a selector reads. */
 export function fieldsReadBySelector(normal: JsonObject): readonly string[] {
   const condition = selectorConditionOf(normal);
   switch (condition.kind) {

@@ -1,12 +1,12 @@
 /**
- * Plans a query: chooses an index and the ranges to read of it.
+ * The query planner of Mango's `_find` and `_explain`: chooses an index and the key ranges to scan.
  *
  *     {"year":{"$gt":2000}}                with an index of year      the index from 2000 on
- *     {"year":{"$in":[1999,2001]}}         with an index of year      two places of it, not all between them
+ *     {"year":{"$in":[1999,2001]}}         with an index of year      two keys of it, not all between them
  *     {"$or":[{"year":1999},{"tag":"a"}]}  with an index of each      both, joined by id
  *     {"pages":{"$ne":3}}                  without one                all documents
  *
- * The rules for choosing an index are CouchDB's, so that answers come in the same order. Among equals the index with the
+ * The rules for choosing an index are CouchDB's, so that results come in the same order. Among equals the index with the
  * narrower ranges wins. A plan may find too many documents but never too few, because each one is compared with the selector
  * again.
  *
@@ -29,7 +29,6 @@ import {
   selectorRequiresField,
 } from './normal-selector.ts';
 
-/** An index of a database. */
 export interface MangoIndex {
   /** `_design/…` */
   readonly design: string;
@@ -213,10 +212,7 @@ function boundedScan(selector: JsonObject, indexes: readonly MangoIndex[]): Inde
   return best === undefined || best.bounded === 0 ? undefined : { index: best.index, ranges: best.ranges };
 }
 
-/**
- * Fields of the indexes that would help a query without one; several if each alternative needs its own. Empty: no index would
- * help.
- */
+/** The fields of each index that would help: several if each alternative needs its own, none if no index helps. */
 export function findMissingIndexFields({
   selector,
   sort,
@@ -238,7 +234,7 @@ export function findMissingIndexFields({
   return each.some((found) => found.length === 0) ? [] : each.flat();
 }
 
-/** For each field the conditions that read it, so that a question about one field does not go through all others. */
+/** For each field the conditions that read it, so that checking one field does not go through all others. */
 function partsByField(selector: JsonObject): ReadonlyMap<string, readonly JsonObject[]> {
   const byField = new Map<string, JsonObject[]>();
   for (const part of selectorConjuncts(selector)) {

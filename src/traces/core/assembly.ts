@@ -1,10 +1,11 @@
 /**
- * Joins the records of all nodes into one trace.
+ * Joins what each node recorded of a traced write into one timeline, correcting for the offsets of their clocks.
+ * write-tracer.ts calls it to answer `GET /_cluster/traces/{id}`.
  *
  *     n1, by its clock    5,000 sent append to n2        ─┐    0 sent
  *     n2, 70,000 ahead   75,300 arrived append from n1   ─┘  300 arrived
  *
- * 1. Every event is a sighting. A message of which one end is missing keeps only the other.
+ * 1. Every event is a step that a node has recorded. A message of which one end is missing keeps only the other.
  * 2. All events of a node move by one amount, so the times between them stay as they were measured.
  * 3. Steps of other writes to the same document are left out.
  */
@@ -70,7 +71,7 @@ export function assembleWriteTrace(all: readonly NodeTraceRecord[]): WriteTrace 
   };
 }
 
-/** Invariant 3. An answer names its revision. When the outcome is unknown, steps count only if no other write was seen. */
+/** Invariant 3. A response names its revision. When the outcome is unknown, steps count only if no other write was seen. */
 function ownWrite(seen: readonly NodeStep[]): Partial<Record<'edit' | 'revision', string | undefined>> {
   const answer = seen.find((step) => step.kind === 'answered');
   if (answer === undefined || answer.revision !== undefined) return { revision: answer?.revision };

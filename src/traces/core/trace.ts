@@ -1,4 +1,4 @@
-/** What each node records of a traced write, and the answer of `GET /_cluster/traces/{id}`. Times are microseconds. */
+/** The types of write tracing: each node's record, and the response of `GET /_cluster/traces/{id}`. Times are in µs. */
 
 export type TracedMessageKind =
   /** A node passes the client's request on, and gets the answer for the client. */
@@ -60,7 +60,7 @@ export interface NodeTraceRecord extends TracedDocument {
   readonly clocks: readonly (readonly [node: string, ClockOffset | null])[] | undefined;
 }
 
-/** Members have the names of the laboratory's happenings. */
+/** The fields are named like those of the events that the console's laboratory shows. */
 export interface WriteTraceEvent {
   /** The index in the list, which is ordered by time. */
   readonly id: number;
