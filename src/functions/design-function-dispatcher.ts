@@ -133,7 +133,7 @@ export class DesignFunctionDispatcher implements DesignFunctionService {
       while (left.length > 0) {
         const texts = left.slice(0, atOnce).map(({ text }) => text);
         try {
-          resolveWrites(await this.#request<WriteValidationResults>({ kind: 'judge', digests, texts }, scope));
+          resolveWrites(await this.#request<WriteValidationResults>({ kind: 'validate', digests, texts }, scope));
         } catch (cause) {
           if (!(cause instanceof ThreadEnded) || this.#isClosed) throw cause;
           // One of these writes ended the thread. Asking one by one finds it, and names the function.
@@ -170,7 +170,7 @@ export class DesignFunctionDispatcher implements DesignFunctionService {
       Buffer.from(renderDocument(document, designFunctionRenderOptions)).toString(),
     );
     const result = await this.#runFilter(filter, `[${texts.join()}]`);
-    if (result.kind === 'told') return result.passed.map((one) => one === 1);
+    if (result.kind === 'filtered') return result.passed.map((one) => one === 1);
     // Several documents together may have taken too long although each alone does not.
     if (result.failure.isExhausted === true && documents.length > 1) {
       const passed: boolean[] = [];

@@ -48,11 +48,11 @@ export class DesignFunctionRunner {
 
   handle(request: DesignFunctionRequest, reportProgress: ReportProgress): unknown {
     switch (request.kind) {
-      case 'learn':
+      case 'load':
         return this.#load(request.designs);
       case 'compile':
         return timed(() => this.#compile(request.text, request.paths));
-      case 'judge': {
+      case 'validate': {
         const designs = request.digests.map((digest) => this.#findDesign(digest));
         if (designs.includes(undefined)) return unknownDesignDocResponse;
         return timed(() => this.#validateAll(designs as readonly Design[], request.texts, reportProgress));
@@ -166,7 +166,7 @@ export class DesignFunctionRunner {
       const reason = `The ${describeDesignFunction(path)} of ${design.id} failed: ${parsed.error}`;
       return { kind: 'failed', at: parsed.at, failure: { code: 'function_failed', reason } };
     }
-    return { kind: 'told', passed: parsed as readonly (0 | 1)[] };
+    return { kind: 'filtered', passed: parsed as readonly (0 | 1)[] };
   }
 
   #call(

@@ -52,7 +52,7 @@ export class DesignFunctionThreadClient {
   }
 
   async #load(designs: readonly DesignDocumentSource[]): Promise<void> {
-    await this.#thread.ask({ kind: 'learn', designs });
+    await this.#thread.ask({ kind: 'load', designs });
     this.#isWarm = true;
     if (this.#loaded.size > loadedMax) this.#loaded.clear();
     for (const { digest } of designs) this.#loaded.add(digest);

@@ -7,12 +7,12 @@ export type DesignFunctionPath = readonly string[];
 
 export type DesignFunctionRequest =
   /** Stores design documents for later requests, which name them by their digests. */
-  | { readonly kind: 'learn'; readonly designs: readonly DesignDocumentSource[] }
+  | { readonly kind: 'load'; readonly designs: readonly DesignDocumentSource[] }
   /** Checks that functions compile. Answers the {@link DesignFunctionFailure} of the first that does not. */
   | { readonly kind: 'compile'; readonly text: string; readonly paths: readonly DesignFunctionPath[] }
   /** Runs all `validate_doc_update` functions for each write. Answers {@link WriteValidationResults}. */
   | {
-      readonly kind: 'judge';
+      readonly kind: 'validate';
       readonly digests: readonly string[];
       /** Each text is a JSON array with the arguments. */
       readonly texts: readonly string[];
@@ -47,7 +47,7 @@ export const unknownDesignDocResponse = 'unknown design document';
 export type WriteValidationResults = readonly (DesignFunctionFailure | undefined)[];
 
 export type ChangesFilterResult =
-  | { readonly kind: 'told'; readonly passed: readonly (0 | 1)[] }
+  | { readonly kind: 'filtered'; readonly passed: readonly (0 | 1)[] }
   /** Concerns the document at `at`, or all documents if that is undefined. */
   | { readonly kind: 'failed'; readonly at: number | undefined; readonly failure: DesignFunctionFailure };
 

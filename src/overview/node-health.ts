@@ -28,19 +28,19 @@ interface NodeHealthContext {
 
 export function createNodeHealthReader({ clock, services, transport }: NodeHealthContext): () => Promise<NodeHealth> {
   const { leaderless, node, replications } = services;
-  let restoreNotes: ReadonlySet<string> = new Set();
+  let unfinishedRestores: ReadonlySet<string> = new Set();
   const counted = memoizeByDatabaseCount({ clock, databases: services.databases }, () => ({
     ...countDatabases(services),
     ...copiesOf(services),
-    ...incompleteIn(services, restoreNotes),
+    ...incompleteIn(services, unfinishedRestores),
     counted_at: new Date(clock.now()).toISOString(),
   }));
   let space: NodeHealth['room'] = null;
   let measuring: Promise<void> | undefined;
   const measure = async () => {
-    restoreNotes = await listUnfinishedRestores(services.databases).catch((error: unknown) => {
+    unfinishedRestores = await listUnfinishedRestores(services.databases).catch((error: unknown) => {
       // The status reports a failing disk by itself, and has to answer then.
-      if (error instanceof TercetError) return restoreNotes;
+      if (error instanceof TercetError) return unfinishedRestores;
       throw error;
     });
     const measured = await node.diskSpace?.();
@@ -128,7 +128,7 @@ function copiesOf({ databases, leaderless, owners }: NodeServices): Pick<NodeHea
 
 function incompleteIn(
   { databases }: NodeServices,
-  restoreNotes: ReadonlySet<string>,
+  unfinishedRestores: ReadonlySet<string>,
 ): Pick<NodeHealth, 'lost' | 'restoring'> {
   const open = databases
     .names()
@@ -136,7 +136,10 @@ function incompleteIn(
     .filter(({ needsBootstrap, isRetired }) => !needsBootstrap && !isRetired);
   const namesWhere = (predicate: (database: (typeof open)[number]) => boolean) =>
     open.filter(predicate).map(({ name }) => name);
-  const restoring = new Set([...restoreNotes, ...namesWhere((database) => isLockedByRestore(database.security()))]);
+  const restoring = new Set([
+    ...unfinishedRestores,
+    ...namesWhere((database) => isLockedByRestore(database.security())),
+  ]);
   return {
     lost: namesWhere(({ hasLostData }) => hasLostData).reduce(withDatabase, noDatabases),
     restoring: [...restoring].reduce(withDatabase, noDatabases),
@@ -157,6 +160,6 @@ function ackRequirementOf({ databases, leaderless }: NodeServices, name: string)
   const placement = leaderless?.placementOf(name);
   if (placement === undefined) return undefined;
   const { pw, quorum, w } = placement.settings;
-  const standIns = quorum === 'sloppy' ? placement.fallbackNodes.toSorted() : [];
-  return { owners: placement.owners.toSorted(), stand_ins: standIns, w, pw };
+  const fallbackNodes = quorum === 'sloppy' ? placement.fallbackNodes.toSorted() : [];
+  return { owners: placement.owners.toSorted(), stand_ins: fallbackNodes, w, pw };
 }

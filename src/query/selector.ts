@@ -36,9 +36,9 @@ export interface SelectorCostEstimate {
  */
 export function estimateSelectorCost(selector: unknown): SelectorCostEstimate {
   if (!isJsonObject(selector)) throw badRequestError('Selector error: expected a JSON object');
-  const measures = { conditions: 0, size: 0, patterns: 0, steps: 0 };
-  measure(measures, selector, { name: '', depth: 0, pathLength: 0 });
-  return measures;
+  const cost = { conditions: 0, size: 0, patterns: 0, steps: 0 };
+  measure(cost, selector, { name: '', depth: 0, pathLength: 0 });
+  return cost;
 }
 
 interface ValueContext {
@@ -49,22 +49,22 @@ interface ValueContext {
   readonly pathLength: number;
 }
 
-function measure(measures: SelectorCostEstimate, value: unknown, { depth, name, pathLength }: ValueContext): void {
+function measure(cost: SelectorCostEstimate, value: unknown, { depth, name, pathLength }: ValueContext): void {
   const size = sizeOf(value) + pathLength / charactersOfValue;
-  measures.conditions += 1;
-  measures.steps += stepsOfCondition + size - 1;
-  grow(measures, size);
-  if (measures.conditions > limits.selectorConditionsMax) {
+  cost.conditions += 1;
+  cost.steps += stepsOfCondition + size - 1;
+  grow(cost, size);
+  if (cost.conditions > limits.selectorConditionsMax) {
     const reason = `Selector error: more than ${limits.selectorConditionsMax} conditions`;
     throw failure('bad_request', reason, { limit: 'selectorConditionsMax' });
   }
   if (name === '$regex' && typeof value === 'string')
-    measures.patterns += value.slice(0, regexPatternLengthMax).split(/\\p/i).length;
+    cost.patterns += value.slice(0, regexPatternLengthMax).split(/\\p/i).length;
   if (isLeaf(value)) return;
   if (depth === selectorDepthMax) throw badRequestError(`Selector error: nested deeper than ${selectorDepthMax}`);
   if (isJsonObject(value)) {
     for (const inner of keysInSourceOrder(value))
-      measure(measures, value[inner], {
+      measure(cost, value[inner], {
         name: inner,
         depth: depth + 1,
         pathLength: pathLength + inner.length,
@@ -76,10 +76,10 @@ function measure(measures: SelectorCostEstimate, value: unknown, { depth, name, 
   for (const item of value as readonly unknown[]) {
     if (isLookup && isLeaf(item)) {
       largest = Math.max(largest, sizeOf(item));
-      grow(measures, sizeOf(item));
-    } else measure(measures, item, { name: '', depth: depth + 1, pathLength });
+      grow(cost, sizeOf(item));
+    } else measure(cost, item, { name: '', depth: depth + 1, pathLength });
   }
-  measures.steps += largest * stepsOfLookup;
+  cost.steps += largest * stepsOfLookup;
 }
 
 function isLeaf(value: unknown): boolean {
@@ -90,9 +90,9 @@ function sizeOf(value: unknown): number {
   return typeof value === 'string' ? 1 + value.length / charactersOfValue : 1;
 }
 
-function grow(measures: SelectorCostEstimate, size: number): void {
-  measures.size += size;
-  if (measures.size <= limits.selectorSizeMax) return;
+function grow(cost: SelectorCostEstimate, size: number): void {
+  cost.size += size;
+  if (cost.size <= limits.selectorSizeMax) return;
   const reason = `Selector error: larger than ${limits.selectorSizeMax} values (selectorSizeMax)`;
   throw failure('bad_request', reason, { limit: 'selectorSizeMax' });
 }

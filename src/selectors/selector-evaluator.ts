@@ -61,7 +61,7 @@ export class SelectorEvaluator {
     return this.#compiled.matches(JSON.parse(typeof json === 'string' ? json : decoder.decode(json)));
   }
 
-  shown({ json, paths }: { readonly json: Uint8Array; readonly paths: ProjectedFieldPaths }): string {
+  project({ json, paths }: { readonly json: Uint8Array; readonly paths: ProjectedFieldPaths }): string {
     return stringifyLosslessJson(projectDocumentFields(parseLosslessJson(json) as JsonObject, paths));
   }
 

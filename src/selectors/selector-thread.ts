@@ -25,7 +25,7 @@ serveThreadRequests<SelectorThreadRequest>(
     const result = runSelectorTask(evaluator, task, input);
     // The normal form of a selector has a few more values than the selector itself.
     const sizeMax = limits.selectorSizeMax + 3 * limits.selectorConditionsMax;
-    const isSmall = task === 'shown' || isJsonWithinSize(result, sizeMax);
+    const isSmall = task === 'project' || isJsonWithinSize(result, sizeMax);
     return isSmall ? { kind: 'done', result } : { kind: 'too_large' };
   },
   (error) => (error instanceof TercetError ? { code: error.code, reason: error.reason } : error),

@@ -53,16 +53,16 @@ export class TimeLimitedSelector {
   readonly #number = ++lastNumber;
   readonly #tenant: Tenant;
   readonly #selector: JsonObject;
-  readonly #measures: SelectorCostEstimate;
+  readonly #cost: SelectorCostEstimate;
   /** Undefined: compiling alone is too much for the main thread. */
   readonly #localEvaluator: SelectorEvaluator | undefined;
 
   private constructor(tenant: Tenant, selector: unknown) {
     this.#tenant = tenant;
-    this.#measures = estimateSelectorCost(selector);
+    this.#cost = estimateSelectorCost(selector);
     // Documents are parsed by JavaScript, which rounds long numbers, so the selector's numbers are rounded too.
     this.#selector = exactNumbersToDoubles(selector) as JsonObject;
-    const { patterns, size } = this.#measures;
+    const { patterns, size } = this.#cost;
     const isSmall = size * stepsOfValue + patterns * stepsOfPattern <= mainThreadStepsMax;
     this.#localEvaluator = isSmall ? new SelectorEvaluator(this.#selector) : undefined;
   }
@@ -72,19 +72,19 @@ export class TimeLimitedSelector {
     await yieldIfTimeSliceOver(tenant);
     const compiled = new TimeLimitedSelector(tenant, selector);
     const patternSteps = await compiled.#run('patternSteps', undefined, { steps: 0 });
-    compiled.#measures.steps += patternSteps;
+    compiled.#cost.steps += patternSteps;
     return compiled;
   }
 
   /** @param json the document in the form that clients see */
   matches(json: string | Uint8Array): Promise<boolean> {
-    return this.#run('matches', json, { steps: this.#measures.steps * json.length, bytes: json.length });
+    return this.#run('matches', json, { steps: this.#cost.steps * json.length, bytes: json.length });
   }
 
   /** The text of a document with only the fields that a query asks for beside its selector. */
   project(json: Uint8Array, paths: ProjectedFieldPaths): Promise<string> {
     const steps = (stepsOfProjection.document + stepsOfProjection.field * paths.length) * json.length;
-    return this.#run('shown', { json, paths }, { steps, bytes: json.length });
+    return this.#run('project', { json, paths }, { steps, bytes: json.length });
   }
 
   /** @throws TercetError `invalid_selector` */
@@ -117,7 +117,7 @@ export class TimeLimitedSelector {
   }
 
   #planningCost(fields: readonly string[], indexes: readonly MangoIndex[]): Cost {
-    const { conditions, size } = this.#measures;
+    const { conditions, size } = this.#cost;
     const count = indexes.reduce((sum, index) => sum + index.fields.length, 1 + fields.length);
     return { steps: stepsOfPlanning * size * conditions * count };
   }

@@ -81,7 +81,7 @@ export class WriteTraceRecorder {
     const { peer, direction } = frame;
     const contents = once(() => decodeTracedFrame(frame));
     this.#notifyRecordings((recording, at) =>
-      recording.onFrame({ at, peer, way: direction, bytes: messageByteLength(frame.bytes) }, contents()),
+      recording.onFrame({ at, peer, direction, bytes: messageByteLength(frame.bytes) }, contents()),
     );
   };
 

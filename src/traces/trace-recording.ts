@@ -11,7 +11,7 @@ const stepsMax = 1_000;
 
 interface ObservedFrame {
   readonly at: number;
-  readonly way: 'sent' | 'arrived' | 'lost';
+  readonly direction: 'sent' | 'arrived' | 'lost';
   readonly peer: string;
   readonly bytes: number;
 }
@@ -23,7 +23,7 @@ export class WriteTraceRecording {
   readonly #databases: Databases;
   readonly #steps: TimedTraceStep[] = [];
   /** The position of each revision in a log, and the peers that were told of its progress or have told of it. */
-  readonly #logged = new Map<string, TracedLogPosition & { readonly told: Set<string> }>();
+  readonly #logged = new Map<string, TracedLogPosition & { readonly notified: Set<string> }>();
   /** The revision that each forwarded edit has made. */
   readonly #revisionByEdit = new Map<string | undefined, string>();
   #present: ReadonlySet<string>;
@@ -47,16 +47,26 @@ export class WriteTraceRecording {
     else this.#steps.push({ ...step, at, write });
   }
 
-  onFrame({ at, bytes, peer, way }: ObservedFrame, { progress, writes }: TracedFrameContents): void {
-    for (const { kind, place, write } of this.#ownWrites(writes))
-      this.addStep(at, { kind: way, peer, message: { kind, bytes, ...(place && { epoch: place.term }) } }, write);
-    if (progress === undefined || way === 'lost') return;
+  onFrame({ at, bytes, peer, direction }: ObservedFrame, { progress, writes }: TracedFrameContents): void {
+    for (const { kind, position, write } of this.#ownWrites(writes))
+      this.addStep(
+        at,
+        { kind: direction, peer, message: { kind, bytes, ...(position && { epoch: position.term }) } },
+        write,
+      );
+    if (progress === undefined || direction === 'lost') return;
     const { group, index, kind, term } = progress;
-    for (const [write, place] of this.#logged) {
+    for (const [write, position] of this.#logged) {
       // Every later frame repeats the progress. A leader of another term may have another entry at that index.
-      if (place.told.has(kind + peer) || place.group !== group || place.term !== term || place.index > index) continue;
-      place.told.add(kind + peer);
-      this.addStep(at, { kind: way, peer, message: { kind, bytes, epoch: term } }, write);
+      if (
+        position.notified.has(kind + peer) ||
+        position.group !== group ||
+        position.term !== term ||
+        position.index > index
+      )
+        continue;
+      position.notified.add(kind + peer);
+      this.addStep(at, { kind: direction, peer, message: { kind, bytes, epoch: term } }, write);
     }
   }
 
@@ -79,9 +89,9 @@ export class WriteTraceRecording {
     const replication = this.#databases.replication(this.#subject.database);
     const names = [replication.reference, 'identity' in replication && replication.identity];
     const own = writes.filter(({ database, id }) => id === this.#subject.document && names.includes(database));
-    for (const { madeBy, place, write } of own) {
+    for (const { madeBy, position, write } of own) {
       if (madeBy !== undefined && madeBy !== write) this.#revisionByEdit.set(madeBy, write);
-      if (place && !this.#logged.has(write)) this.#logged.set(write, { ...place, told: new Set() });
+      if (position && !this.#logged.has(write)) this.#logged.set(write, { ...position, notified: new Set() });
     }
     return own;
   }

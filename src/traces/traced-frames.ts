@@ -30,7 +30,7 @@ export interface TracedWrite {
   readonly write: string;
   /** The name of the edit that has made this revision. */
   readonly madeBy?: string;
-  readonly place?: TracedLogPosition;
+  readonly position?: TracedLogPosition;
 }
 
 export type TracedWriteInFrame = TracedWrite & { readonly kind: TracedMessageKind };
@@ -89,7 +89,7 @@ export function writesInLogEntries(group: number, entries: readonly RaftLogEntry
       database,
       id,
       write: revision,
-      place: { group, index, term },
+      position: { group, index, term },
     }));
   });
 }

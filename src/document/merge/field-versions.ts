@@ -220,7 +220,7 @@ export function buildObjectVersionVector(
   { heads, past }: FieldVersionVector,
   sources: readonly FieldVersionVector[],
   value: unknown,
-  fields: readonly (readonly [name: string, marks: FieldVersionVector])[],
+  fields: readonly (readonly [name: string, vector: FieldVersionVector])[],
 ): FieldVersionVector {
   const born = isJsonObject(value) ? sources.find((vector) => vector.born)?.born : undefined;
   const listed = fields.filter(([name, vector]) => !isSame(vector, implicitVector(born, ownFieldValueOf(value, name))));
@@ -241,8 +241,8 @@ function isSame(vector: FieldVersionVector, { born, heads, past }: FieldVersionV
   return !vector.members && vector.born === born && `${vector.heads} ${vector.past}` === `${heads} ${past}`;
 }
 
-function sizeOf({ members: fields = {} }: FieldVersionVector): number {
-  return Object.values(fields).reduce((sum, vector) => sum + sizeOf(vector), 1);
+function sizeOf({ members = {} }: FieldVersionVector): number {
+  return Object.values(members).reduce((sum, vector) => sum + sizeOf(vector), 1);
 }
 
 export function encodeFieldVersions(fieldVersions: FieldVersions): string | undefined {

@@ -195,15 +195,14 @@ function goalsOf(
   const stubs = new Map(all.map((stub) => [stub.blob + stub.name, stub]));
   // Borrowed field versions do not tell of their side's text.
   const areVersionsComplete = sides.every(
-    ({ isTwin, vector: fieldVersions }) => fieldVersions !== emptyVersionVector && !(isTwin && texts.length > 0),
+    ({ isTwin, vector }) => vector !== emptyVersionVector && !(isTwin && texts.length > 0),
   );
   // Field versions alone are worth a revision only if they are kept, or each revision would call for another. Those of texts are not.
   // Nor are field versions that the history has replaced under their own origin, as it does beside a leaf that cannot be compared.
-  const isKept = ({ vector: fieldVersions, stored }: Side) =>
-    stored && (stored === fieldVersions || stored.origin !== fieldVersions.origin);
+  const isKept = ({ vector, stored }: Side) => stored && (stored === vector || stored.origin !== vector.origin);
   const areVersionsWanted = sides.every(isKept) && new Set(ownTexts).size === 1;
   // Traced field versions depend on the history that a replica knows, and the id of a merge must not.
-  const areStored = sides.every(({ vector: fieldVersions, stored }) => stored === fieldVersions);
+  const areStored = sides.every(({ vector, stored }) => stored === vector);
   return joined.map((result, rank) => {
     const [side, ...others] = result.indexes.map((at) => sides[at]!) as [Side, ...Side[]];
     const { leaf, stored } = side;

@@ -219,9 +219,9 @@ export function fieldVersionsForLocalEdit(
   );
   const own = first && asFieldVersionOrigin(history, revision);
   if (!own) return undefined;
-  const { vector: fieldVersions } = deriveFromParents([first, ...others], [revision, own], author);
+  const { vector } = deriveFromParents([first, ...others], [revision, own], author);
   const isDeletion = graph.leaves[0]!.deleted || undefined;
-  return encodeFieldVersions({ ...fieldVersions, isDeletion, dropped: droppedBy(history, revision) });
+  return encodeFieldVersions({ ...vector, isDeletion, dropped: droppedBy(history, revision) });
 }
 
 /** For a revision that a client has brought without field versions. */

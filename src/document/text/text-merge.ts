@@ -261,9 +261,9 @@ function bestStateOf(sides: readonly Side[]): Doc {
 
 /** The number of merges since somebody has edited the text. */
 function roundsOf(doc: Doc): number {
-  const [notes, size] = [doc.getMap(roundsName), sizeOf(doc)];
+  const [records, size] = [doc.getMap(roundsName), sizeOf(doc)];
   let rounds = roundsMax;
-  while (rounds > 0 && !notes.has(`${size} ${rounds}`)) rounds--;
+  while (rounds > 0 && !records.has(`${size} ${rounds}`)) rounds--;
   return rounds;
 }
 
