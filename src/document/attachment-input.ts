@@ -5,7 +5,7 @@
 
 import { failure, type TercetError } from '../errors/errors.ts';
 import type { AttachmentInput } from './document.ts';
-import { isJsonObject, keysInSourceOrder, utf8Length } from './json/json-values.ts';
+import { isJsonObject, type JsonObject, keysInSourceOrder, utf8Length } from './json/json-values.ts';
 
 const base64Pattern = /^[A-Za-z0-9+/]*={0,2}$/;
 export const attachmentContentTypeDefault = 'application/octet-stream';
@@ -45,7 +45,7 @@ export function isValidContentType(text: string): boolean {
   return text.length <= contentTypeLengthMax && contentTypePattern.test(text);
 }
 
-function parseAttachment(name: string, attachment: Readonly<Record<string, unknown>>): AttachmentInput {
+function parseAttachment(name: string, attachment: JsonObject): AttachmentInput {
   const revpos = wholeNumber(name, attachment, 'revpos');
   const digest = text(name, attachment, 'digest');
   const origin = revpos === undefined ? {} : { revpos };
@@ -78,20 +78,20 @@ function base64(name: string, data: unknown): string {
   throw failure('bad_request', `Invalid attachment data for ${name}`);
 }
 
-function contentEncoding(name: string, attachment: Readonly<Record<string, unknown>>): 'gzip' | undefined {
+function contentEncoding(name: string, attachment: JsonObject): 'gzip' | undefined {
   const encoding = text(name, attachment, 'encoding');
   if (encoding === undefined || encoding === 'identity') return undefined;
   if (encoding !== 'gzip') throw invalid(name, 'has an unknown encoding');
   return encoding;
 }
 
-function text(name: string, attachment: Readonly<Record<string, unknown>>, field: string): string | undefined {
+function text(name: string, attachment: JsonObject, field: string): string | undefined {
   const value = attachment[field];
   if (value === undefined || typeof value === 'string') return value;
   throw invalid(name, `has a ${field} that is not a string`);
 }
 
-function wholeNumber(name: string, attachment: Readonly<Record<string, unknown>>, field: string): number | undefined {
+function wholeNumber(name: string, attachment: JsonObject, field: string): number | undefined {
   const value = attachment[field];
   if (value === undefined) return undefined;
   if (typeof value === 'number' && Number.isSafeInteger(value) && value >= 0) return value;

@@ -28,30 +28,26 @@ export interface AttachmentStub {
   readonly blob: string;
 }
 
+interface AttachmentWithContent {
+  readonly name: string;
+  readonly contentType: string;
+  readonly encoding?: 'gzip';
+  readonly revpos?: number;
+}
+
 /** An attachment as it arrives in a document's `_attachments`. */
 export type AttachmentInput =
   | { readonly kind: 'stub'; readonly name: string; readonly digest?: string; readonly revpos?: number }
-  | {
-      readonly kind: 'inline';
-      readonly name: string;
-      readonly contentType: string;
-      /** Base64 text, not yet decoded. */
-      readonly data: string;
-      readonly encoding?: 'gzip';
-      readonly revpos?: number;
-    }
+  /** `data` is Base64 text, not yet decoded. */
+  | (AttachmentWithContent & { readonly kind: 'inline'; readonly data: string })
   /** The content comes in a later part of the same multipart body. */
-  | {
+  | (AttachmentWithContent & {
       readonly kind: 'follows';
-      readonly name: string;
-      readonly contentType: string;
       readonly length?: number;
       /** The length of the part on the wire in bytes, when `encoding` is given. */
       readonly encodedLength?: number;
-      readonly encoding?: 'gzip';
       readonly digest?: string;
-      readonly revpos?: number;
-    };
+    });
 
 /** `_revisions`: the path from a revision back to its oldest known ancestor, newest first. */
 export interface RevisionPath {
@@ -113,7 +109,6 @@ export function parseDocument(value: unknown, limits: DocumentLimits, madeBody?:
   // A long document may have a million names, which its reader has listed already.
   const names = madeBody === undefined ? Object.keys(value) : keysInSourceOrder(value);
   const special = names.filter((name) => !isOfBody(name));
-  if (special.length === 0) return parseBodyOnly(value, limits.depthMax, madeBody);
   let id: string | undefined;
   let deleted = false;
   let namedRevision: Revision | undefined;
@@ -134,21 +129,14 @@ export function parseDocument(value: unknown, limits: DocumentLimits, madeBody?:
   }
   // As in CouchDB, `_revisions` counts when it names another revision than `_rev`.
   const revision = path === undefined ? namedRevision : formatRevisionId(path.start, path.ids[0]!);
-  const body = madeBody ?? encoder.encode(canonicalJsonOfFields(value, names.filter(isOfBody), limits.depthMax));
+  const body =
+    madeBody ??
+    encoder.encode(
+      special.length === 0
+        ? canonicalJson(value, limits.depthMax)
+        : canonicalJsonOfFields(value, names.filter(isOfBody), limits.depthMax),
+    );
   return { id, revision, deleted, path, stamp, body, attachments };
-}
-
-function parseBodyOnly(value: JsonObject, depthMax: number, madeBody?: Uint8Array): ParsedDocument {
-  const body = madeBody ?? encoder.encode(canonicalJson(value, depthMax));
-  return {
-    id: undefined,
-    revision: undefined,
-    deleted: false,
-    path: undefined,
-    stamp: undefined,
-    body,
-    attachments: [],
-  };
 }
 
 /** @throws TercetError `illegal_docid` */

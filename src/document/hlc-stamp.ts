@@ -143,7 +143,7 @@ export function isValidHlcStamp({ ms, counter, node }: HlcStamp): boolean {
     isIntegerUpTo(ms, hlcTimeMsMax) &&
     isIntegerUpTo(counter, hlcCounterMax) &&
     node.length <= stampNodeLengthMax &&
-    isAscii(node)
+    /^\p{ASCII}*$/u.test(node)
   );
 }
 
@@ -163,9 +163,4 @@ export function clampStampToNow(stamp: HlcStamp, nowMs: number): HlcStamp {
 
 function isIntegerUpTo(value: number, max: number): boolean {
   return Number.isInteger(value) && value >= 0 && value <= max;
-}
-
-function isAscii(text: string): boolean {
-  for (let index = 0; index < text.length; index++) if (text.charCodeAt(index) > 0x7f) return false;
-  return true;
 }

@@ -21,9 +21,8 @@ export function restoreIndexFieldOrder(body: Uint8Array): Uint8Array {
   if (!isJsonObject(views)) return body;
   let rewritten = '';
   let end = 0;
-  for (const view of Object.keys(views)
-    .sort()
-    .map((name) => views[name])) {
+  for (const viewName of Object.keys(views).sort()) {
+    const view = views[viewName];
     const map = fieldOf(view, 'map');
     const fields = fieldOf(map, 'fields');
     if (!isJsonObject(map) || !isJsonObject(fields)) continue;

@@ -27,13 +27,14 @@ import type { ChangesFilterName, DesignFunctionService } from '../services/desig
 import { describeDesignFunction } from './function-names.ts';
 import { DesignFunctionThreadClient } from './function-thread-client.ts';
 import { defaultSandboxLimits, type SandboxLimits } from './sandbox.ts';
-import type {
-  ChangesFilterResult,
-  DesignDocumentSource,
-  DesignFunctionFailure,
-  DesignFunctionPath,
-  DesignFunctionRequest,
-  WriteValidationResults,
+import {
+  type ChangesFilterResult,
+  type DesignDocumentSource,
+  type DesignFunctionFailure,
+  type DesignFunctionPath,
+  type DesignFunctionRequest,
+  validationFunctionPath,
+  type WriteValidationResults,
 } from './thread-messages.ts';
 
 /** A function stops itself at its limit. If it does not, the thread is ended after this extra time. */
@@ -138,7 +139,7 @@ export class DesignFunctionDispatcher implements DesignFunctionService {
           if (!(cause instanceof ThreadEnded) || this.#isClosed) throw cause;
           // One of these writes ended the thread. Asking one by one finds it, and names the function.
           if (atOnce > 1) atOnce = 1;
-          else resolveWrites([stoppedFunctionFailure(validationPath, cause, this.#timeoutMs)]);
+          else resolveWrites([stoppedFunctionFailure(validationFunctionPath, cause, this.#timeoutMs)]);
         }
         if (exhausted >= exhaustedMax) resolveWrites(left.map(() => stoppedTooOftenFailure));
       }
@@ -189,12 +190,8 @@ export class DesignFunctionDispatcher implements DesignFunctionService {
       return await this.#request<ChangesFilterResult>(threadRequest, { tenant, user, designs: [design] });
     } catch (cause) {
       if (!(cause instanceof ThreadEnded) || this.#isClosed) throw cause;
-      const stoppedFailure = stoppedFunctionFailure(
-        path,
-        new ThreadEnded(cause.isTooSlow, { cause: cause.cause, lastSign: design.id }),
-        this.#timeoutMs,
-      );
-      return { kind: 'failed', at: undefined, failure: stoppedFailure };
+      const stopped = stoppedFunctionFailure(path, cause, this.#timeoutMs, design.id);
+      return { kind: 'failed', at: undefined, failure: stopped };
     }
   }
 
@@ -249,15 +246,11 @@ export class DesignFunctionDispatcher implements DesignFunctionService {
   }
 }
 
-interface Filter {
+interface Filter extends Omit<RequestScope, 'designs'> {
   readonly design: DesignDocumentSource;
   readonly path: DesignFunctionPath;
   readonly request: string;
-  readonly tenant: string;
-  readonly user: string | undefined;
 }
-
-const validationPath = ['validate_doc_update'];
 
 const stoppedTooOftenFailure: DesignFunctionFailure = {
   code: 'function_failed',
@@ -274,11 +267,12 @@ function stoppedFunctionFailure(
   path: DesignFunctionPath,
   { cause, isTooSlow, lastSign }: ThreadEnded,
   timeoutMs: number,
+  designId = lastSign,
 ): DesignFunctionFailure {
   const why = isTooSlow
     ? `it takes longer than ${(timeoutMs - graceMs) / 1_000} seconds`
     : `its thread ended (${String(cause)})`;
-  const reason = `The ${describeDesignFunction(path)} of ${String(lastSign)} was stopped: ${why}`;
+  const reason = `The ${describeDesignFunction(path)} of ${String(designId)} was stopped: ${why}`;
   return { code: 'function_failed', reason, isExhausted: true };
 }
 
@@ -297,7 +291,7 @@ function functionPaths(design: object): readonly DesignFunctionPath[] {
     if (typeof reduce === 'string' && !reduce.startsWith('_')) paths.push(['views', name, 'reduce']);
   }
   for (const [name, filter] of Object.entries(filters ?? {})) paths.push(pathOfFilter(name, filter));
-  if (validation !== undefined) paths.push(validationPath);
+  if (validation !== undefined) paths.push(validationFunctionPath);
   return paths;
 }
 

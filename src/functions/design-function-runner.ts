@@ -13,6 +13,7 @@ import {
   type DesignFunctionRequest,
   type TimedResult,
   unknownDesignDocResponse,
+  validationFunctionPath,
   type WriteValidationResults,
 } from './thread-messages.ts';
 
@@ -26,7 +27,8 @@ const outputLengthMax = 100_000;
 
 type ReportProgress = (sign: unknown) => void;
 
-interface Design extends DesignDocumentSource {
+interface Design {
+  readonly id: string;
   readonly content: unknown;
   readonly bySelector: SelectorWriteValidator | undefined;
   /** Opened by the first call. */
@@ -69,15 +71,7 @@ export class DesignFunctionRunner {
       if (this.#designs.has(digest)) continue;
       const content = JSON.parse(text) as JsonObject;
       const bySelector = createSelectorValidator(id, content);
-      this.#designs.set(digest, {
-        digest,
-        id,
-        text,
-        content,
-        bySelector,
-        sandbox: undefined,
-        functions: new Map(),
-      });
+      this.#designs.set(digest, { id, content, bySelector, sandbox: undefined, functions: new Map() });
     }
     const needed = new Set(designs.map(({ digest }) => digest));
     for (const [digest, design] of this.#designs) {
@@ -146,7 +140,9 @@ export class DesignFunctionRunner {
   }
 
   #validateByFunction(design: Design, text: string): DesignFunctionFailure | undefined {
-    const output = this.#call(design, validationPath, (sandbox, number) => sandbox.call('validate', number, text));
+    const output = this.#call(design, validationFunctionPath, (sandbox, number) =>
+      sandbox.call('validate', number, text),
+    );
     if (typeof output !== 'string') return output;
     return output === '' ? undefined : refusalOf(design, output);
   }
@@ -195,8 +191,6 @@ export class DesignFunctionRunner {
     return { code: 'function_failed', reason, isExhausted };
   }
 }
-
-const validationPath = ['validate_doc_update'];
 
 function timed<Result>(work: () => Result): TimedResult<Result> {
   const startedAt = performance.now();

@@ -11,6 +11,8 @@ import {
   unknownDesignDocResponse,
 } from './thread-messages.ts';
 
+type ThreadResponse<Result> = TimedResult<Result> | typeof unknownDesignDocResponse;
+
 /** Most digests that are remembered; the thread itself keeps fewer documents. */
 const loadedMax = 1_000;
 
@@ -33,10 +35,7 @@ export class DesignFunctionThreadClient {
     try {
       for (;;) {
         if (!this.#isWarm || !designs.every(({ digest }) => this.#loaded.has(digest))) await this.#load(designs);
-        const response = await this.#thread.ask<TimedResult<Result> | typeof unknownDesignDocResponse>(
-          request,
-          timeMsMax,
-        );
+        const response = await this.#thread.ask<ThreadResponse<Result>>(request, timeMsMax);
         if (response !== unknownDesignDocResponse) return response;
         this.#loaded.clear();
       }

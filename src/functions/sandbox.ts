@@ -17,6 +17,7 @@ import {
   type QuickJSHandle,
   type QuickJSRuntime,
 } from 'quickjs-emscripten-core';
+import type { JsonObject } from '../document/json/json-values.ts';
 import { sandboxLimitFromMessage } from '../errors/error-messages.ts';
 import { runInterruptibly } from '../runtime/safepoints.ts';
 import { sandboxHarnessSource } from './harness.ts';
@@ -136,9 +137,7 @@ export class JavaScriptSandbox {
   #faultOf(error: QuickJSHandle, kind: SandboxFaultKind): SandboxFault {
     const thrown = this.#context.dump(error) as unknown;
     error.dispose();
-    const { lineNumber, message, name } = (typeof thrown === 'object' && thrown !== null ? thrown : {}) as {
-      readonly [field: string]: unknown;
-    };
+    const { lineNumber, message, name } = (typeof thrown === 'object' && thrown !== null ? thrown : {}) as JsonObject;
     const fullText = message === undefined ? String(thrown) : `${String(name)}: ${String(message)}`;
     const text = fullText.slice(0, functionErrorLengthMax);
     const limit = sandboxLimitFromMessage(message);

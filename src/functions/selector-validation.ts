@@ -9,7 +9,7 @@ import type { JsonObject } from '../document/json/json-values.ts';
 import { TercetError } from '../errors/errors.ts';
 import { compileSelector } from '../query/selector.ts';
 import { formatCompilationError } from './function-names.ts';
-import type { DesignFunctionFailure } from './thread-messages.ts';
+import { type DesignFunctionFailure, validationFunctionPath } from './thread-messages.ts';
 
 /** Takes the arguments of a validation as a JSON array. Undefined accepts the write. */
 export type SelectorWriteValidator = (text: string) => DesignFunctionFailure | undefined;
@@ -36,7 +36,7 @@ function compileValidator(id: string, selector: unknown): SelectorWriteValidator
   } catch (error) {
     if (!(error instanceof TercetError)) throw error;
     // A replicated design document is stored without a check.
-    const reason = `${formatCompilationError(['validate_doc_update'], error.reason)} (${id})`;
+    const reason = `${formatCompilationError(validationFunctionPath, error.reason)} (${id})`;
     return () => ({ code: 'compilation_error', reason });
   }
 }

@@ -5,6 +5,8 @@ import type { ErrorCode } from '../errors/errors.ts';
 /** The path of a function in its design document: `['filters', 'mine']`. */
 export type DesignFunctionPath = readonly string[];
 
+export const validationFunctionPath: DesignFunctionPath = ['validate_doc_update'];
+
 export type DesignFunctionRequest =
   /** Stores design documents for later requests, which name them by their digests. */
   | { readonly kind: 'load'; readonly designs: readonly DesignDocumentSource[] }

@@ -2,6 +2,7 @@
  * CouchDB's built-in reduce functions (`_sum`, `_count`, `_stats` and others), which the index thread runs for views.
  */
 
+import type { JsonObject } from '../document/json/json-values.ts';
 import { failure } from '../errors/errors.ts';
 import { compareCollatedStrictly } from './collation.ts';
 
@@ -108,7 +109,7 @@ function sumOf(subtotal: Summable, value: unknown): Summable {
   } else if (isList(value)) {
     return sumOfLists(isList(subtotal) ? subtotal : typeof subtotal === 'number' ? [subtotal] : refuse(value), value);
   } else if (typeof value === 'object' && value !== null) {
-    const fields = value as { readonly [name: string]: unknown };
+    const fields = value as JsonObject;
     if (fields.error === 'builtin_reduce_error') throw new SumFault(fields);
     if (subtotal === 0) return fields as Summable;
     if (typeof subtotal === 'object' && !isList(subtotal)) return sumOfObjects(subtotal, fields);
@@ -124,10 +125,7 @@ function sumOfLists(subtotal: readonly number[], values: readonly unknown[]): re
   });
 }
 
-function sumOfObjects(
-  subtotal: { readonly [name: string]: Summable },
-  values: { readonly [name: string]: unknown },
-): Summable {
+function sumOfObjects(subtotal: { readonly [name: string]: Summable }, values: JsonObject): Summable {
   const names = [...new Set([...Object.keys(subtotal), ...Object.keys(values)])].sort();
   return Object.fromEntries(
     names.map((name) => [name, name in values ? sumOf(subtotal[name] ?? 0, values[name]) : subtotal[name]!]),
@@ -176,7 +174,7 @@ function statsOf(value: unknown): Stats | readonly Stats[] {
   if (Array.isArray(value)) return value.map((item) => statsOf(item) as Stats);
   if (typeof value !== 'object' || value === null)
     throw invalidStatsInput(`non-numeric _stats input: ${JSON.stringify(value)}`);
-  const fields = value as { readonly [name: string]: unknown };
+  const fields = value as JsonObject;
   for (const name of statNames) {
     if (!(name in fields)) {
       throw invalidStatsInput(`user _stats input missing required field ${name} (${JSON.stringify(value)})`);

@@ -13,7 +13,7 @@
 
 import { parseFieldPath, valueAtFieldPath } from '../document/json/field-paths.ts';
 import { isJsonObject } from '../document/json/json-values.ts';
-import { badRequestError, type TercetError } from '../errors/errors.ts';
+import { badRequestError } from '../errors/errors.ts';
 import { badOperatorArgumentError, compileValueOperator, type FieldValueMatcher } from './selector-operators.ts';
 
 export type DocumentMatcher = (document: unknown) => boolean;
@@ -82,7 +82,7 @@ function compileOperator(name: string, argument: unknown, context: ConditionCont
     quantifier(name, argument, context) ??
     pattern(name, argument, context) ??
     compileValueOperator(name, argument, isId ? 'code_units' : 'collated');
-  if (holds === undefined) throw unknownOperator(name);
+  if (holds === undefined) throw badRequestError(`Invalid operator: ${name}`, 'invalid_operator');
   return (document) => {
     const value = valueAtFieldPath(document, path);
     return value !== undefined && holds(value) !== negated;
@@ -120,8 +120,4 @@ function pattern(name: string, argument: unknown, { compileRegex }: ConditionCon
   if (typeof argument !== 'string') throw badOperatorArgumentError(name, argument);
   const matches = compileRegex(argument);
   return (value) => typeof value === 'string' && matches(value);
-}
-
-function unknownOperator(name: string): TercetError {
-  return badRequestError(`Invalid operator: ${name}`, 'invalid_operator');
 }

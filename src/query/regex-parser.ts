@@ -45,23 +45,9 @@ export type RegexSyntaxNode =
 export const regexPatternLengthMax = 512;
 const repeatMax = 1_000;
 
-const digits: RegexCharacterSet = { negated: false, ranges: [[48, 57]] };
-export const regexWordCharacters: RegexCharacterSet = {
-  negated: false,
-  ranges: [
-    [48, 57],
-    [65, 90],
-    [95, 95],
-    [97, 122],
-  ],
-};
-const spaces: RegexCharacterSet = {
-  negated: false,
-  ranges: [
-    [9, 13],
-    [32, 32],
-  ],
-};
+const digits = setOfRanges([48, 57]);
+export const regexWordCharacters = setOfRanges([48, 57], [65, 90], [95, 95], [97, 122]);
+const spaces = setOfRanges([9, 13], [32, 32]);
 const classEscapes: ReadonlyMap<string, RegexCharacterSet> = new Map([
   ['d', digits],
   ['w', regexWordCharacters],
@@ -189,9 +175,8 @@ function readRange(reader: PatternReader): { min: number; max: number } | undefi
     reader.offset++;
     return { min: sign === '+' ? 1 : 0, max: sign === '?' ? 1 : Number.POSITIVE_INFINITY };
   }
-  const match = sign === '{' ? repeatPattern.exec(reader.pattern.slice(reader.offset)) : null;
-  if (match === null) return undefined;
-  reader.offset += match[0].length;
+  const match = sign === '{' ? take(reader, repeatPattern) : undefined;
+  if (match === undefined) return undefined;
   const min = Number(match[1]);
   const max = match[2] === undefined ? min : match[3] === '' ? Number.POSITIVE_INFINITY : Number(match[3]);
   if (min > repeatMax || (max > repeatMax && max !== Number.POSITIVE_INFINITY)) {
@@ -227,8 +212,12 @@ function readAtom(reader: PatternReader): RegexSyntaxNode {
   }
 }
 
+function setOfRanges(...ranges: RegexCharacterSet['ranges']): RegexCharacterSet {
+  return { negated: false, ranges };
+}
+
 function character(code: number): RegexCharacterSet {
-  return { negated: false, ranges: [[code, code]] };
+  return setOfRanges([code, code]);
 }
 
 function setNode(
@@ -251,11 +240,8 @@ function readGroup(reader: PatternReader): RegexSyntaxNode {
   const look = take(reader, lookPattern);
   if (look === undefined && peek(reader) === '?') {
     const isKnown = take(reader, groupNamePattern) !== undefined || takeOptions(reader, groupOptionsPattern);
-    if (!isKnown)
-      throw badPatternError(
-        reader.pattern,
-        `(${reader.pattern.slice(reader.offset, reader.offset + 2)} is not offered`,
-      );
+    const start = reader.pattern.slice(reader.offset, reader.offset + 2);
+    if (!isKnown) throw badPatternError(reader.pattern, `(${start} is not offered`);
   }
   const inner = readAlternatives(reader);
   if (peek(reader) !== ')') throw badPatternError(reader.pattern, 'a parenthesis is not closed');
@@ -332,7 +318,7 @@ function readClass(reader: PatternReader): RegexSyntaxNode {
     const to = isRange ? readClassItem(reader) : from;
     if (typeof to !== 'number' || to < from)
       throw badPatternError(reader.pattern, 'a range of characters is out of order');
-    sets.push({ negated: false, ranges: [[from, to]] });
+    sets.push(setOfRanges([from, to]));
   }
   reader.offset++;
   return setNode(reader, sets, negated);

@@ -71,7 +71,7 @@ function programOf(root: RegexSyntaxNode, settings: Omit<Program, 'instructions'
   return program;
 }
 
-/** Returns the state of the instruction. */
+/** Returns the index of the instruction. */
 function push(program: Program, instruction: Instruction): number {
   program.total.weight += 1 + (instruction.kind === 'set' ? instruction.node.sets.length : 0);
   if (program.total.weight > programWeightMax) {

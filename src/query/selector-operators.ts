@@ -1,6 +1,5 @@
 /** The Mango operators that test one value (`$eq`, `$in`, `$mod` and others), for the selector compiler. */
 
-import { isJsonObject } from '../document/json/json-values.ts';
 import { badRequestError, type TercetError } from '../errors/errors.ts';
 import { compareCodeUnits } from './code-units.ts';
 import { createCollatedSetLookup } from './collated-set.ts';
@@ -8,8 +7,6 @@ import { type CollationMode, compareCollated, compareCollatedStrictly } from './
 
 /** Called only for fields that exist. */
 export type FieldValueMatcher = (value: unknown) => boolean;
-
-type Compare = (a: unknown, b: unknown) => number;
 
 /**
  * Compiles an operator with its argument. Undefined: there is no such operator.
@@ -21,7 +18,7 @@ export function compileValueOperator(
   argument: unknown,
   order: CollationMode,
 ): FieldValueMatcher | undefined {
-  const compare: Compare = order === 'collated' ? compareCollated : compareIds;
+  const compare = order === 'collated' ? compareCollated : compareIds;
   switch (name) {
     case '$eq':
       return (value) => compare(value, argument) === 0;
@@ -43,22 +40,12 @@ export function compileValueOperator(
     }
     case '$all':
       return containingAll(listArgument(name, argument));
-    default:
-      return formOperator(name, argument);
-  }
-}
-
-/** Operators that test the form of a value and do not compare it. */
-function formOperator(name: string, argument: unknown): FieldValueMatcher | undefined {
-  switch (name) {
-    case '$type': {
-      const type = textArgument(name, argument);
-      return (value) => typeOf(value) === type;
-    }
-    case '$size': {
-      const size = wholeNumberArgument(name, argument);
-      return (value) => Array.isArray(value) && value.length === size;
-    }
+    case '$type':
+      if (typeof argument !== 'string') throw badOperatorArgumentError(name, argument);
+      return (value) => typeOf(value) === argument;
+    case '$size':
+      if (!Number.isSafeInteger(argument) || (argument as number) < 0) throw badOperatorArgumentError(name, argument);
+      return (value) => Array.isArray(value) && value.length === argument;
     case '$mod':
       return remainder(argument);
     case '$beginsWith': {
@@ -114,20 +101,7 @@ function listArgument(name: string, argument: unknown): readonly unknown[] {
   return argument;
 }
 
-function textArgument(name: string, argument: unknown): string {
-  if (typeof argument !== 'string') throw badOperatorArgumentError(name, argument);
-  return argument;
-}
-
-function wholeNumberArgument(name: string, argument: unknown): number {
-  if (typeof argument !== 'number' || !Number.isSafeInteger(argument) || argument < 0) {
-    throw badOperatorArgumentError(name, argument);
-  }
-  return argument;
-}
-
 function typeOf(value: unknown): string {
   if (value === null) return 'null';
-  if (Array.isArray(value)) return 'array';
-  return isJsonObject(value) ? 'object' : typeof value;
+  return Array.isArray(value) ? 'array' : typeof value;
 }

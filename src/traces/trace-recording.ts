@@ -2,6 +2,7 @@
 
 import { isLogReplicated } from '../config/strategies.ts';
 import type { Databases } from '../database/databases.ts';
+import type { TappedPeerFrame } from '../peers/wiretap.ts';
 import { readUnlessDamaged } from '../store/damaged-values.ts';
 import type { NodeTraceRecord, TimedTraceStep, TracedDocument, WriteTraceStep } from './core/trace.ts';
 import type { TracedFrameContents, TracedLogPosition, TracedWrite } from './traced-frames.ts';
@@ -9,12 +10,7 @@ import type { TracedFrameContents, TracedLogPosition, TracedWrite } from './trac
 /** A document that many clients write at once fills this within the time of a trace. */
 const stepsMax = 1_000;
 
-interface ObservedFrame {
-  readonly at: number;
-  readonly direction: 'sent' | 'arrived' | 'lost';
-  readonly peer: string;
-  readonly bytes: number;
-}
+type ObservedFrame = Pick<TappedPeerFrame, 'direction' | 'peer'> & { readonly at: number; readonly bytes: number };
 
 export class WriteTraceRecording {
   state: NodeTraceRecord['state'] = 'listening';

@@ -45,34 +45,26 @@ const nothing: TracedFrameContents = { writes: [] };
 
 /** @throws MalformedMessageError */
 export function decodeTracedFrame({ bytes, kind, peer, requestBytes }: TappedPeerFrame): TracedFrameContents {
+  // Most frames carry no write, so the buffers are joined only on demand.
+  const request = () => concatMessageBuffers(requestBytes ?? bytes);
+  const response = () => requestBytes && concatMessageBuffers(bytes);
   switch (kind) {
     case peerMessages.raftMessage.kind:
     case peerMessages.numberedGroupNotice.kind:
-      return requestBytes === undefined ? contentsOfGroupMessage(kind, concatMessageBuffers(bytes), peer) : nothing;
+      return requestBytes === undefined ? contentsOfGroupMessage(kind, request(), peer) : nothing;
     case peerMessages.clusterEdits.kind:
     case peerMessages.regionEdits.kind:
-      return {
-        writes: writesInEdits(concatMessageBuffers(requestBytes ?? bytes), requestBytes && concatMessageBuffers(bytes)),
-      };
+      return { writes: writesInEdits(request(), response()) };
     case peerMessages.replicaInsert.kind:
-      return {
-        writes: writesInInserts(
-          concatMessageBuffers(requestBytes ?? bytes),
-          requestBytes && concatMessageBuffers(bytes),
-        ),
-      };
+      return { writes: writesInInserts(request(), response()) };
     case peerMessages.streamUpdates.kind:
-      return requestBytes === undefined ? nothing : { writes: writesInStreamUpdates(concatMessageBuffers(bytes)) };
+      return requestBytes === undefined ? nothing : { writes: writesInStreamUpdates(response()!) };
     case peerMessages.streamBatch.kind:
     case peerMessages.streamRevisions.kind: {
       if (requestBytes === undefined) return nothing;
-      const { request, response } =
-        leaderStreamMessages[kind === peerMessages.streamBatch.kind ? 'streamBatch' : 'streamRevisions'];
+      const codec = leaderStreamMessages[kind === peerMessages.streamBatch.kind ? 'streamBatch' : 'streamRevisions'];
       return {
-        writes: writesInRows(
-          request.decode(concatMessageBuffers(requestBytes)).database,
-          response.decode(concatMessageBuffers(bytes)).parts,
-        ),
+        writes: writesInRows(codec.request.decode(request()).database, codec.response.decode(response()!).parts),
       };
     }
     default:

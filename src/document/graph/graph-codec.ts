@@ -23,7 +23,7 @@ import { indexOfRevision, type RevisionGraph, type RevisionNode } from './revisi
 
 const manyNodes = 1;
 const oneNode = 2;
-const digestBytes = 16;
+export const packedDigestBytes = 16;
 
 const flag = {
   deleted: 1,
@@ -73,7 +73,7 @@ function endOfFirstNode(bytes: Uint8Array): number {
   reader.number();
   const flags = reader.byte();
   reader.number();
-  reader.take(flags & flag.text ? reader.number() : digestBytes);
+  reader.take(flags & flag.text ? reader.number() : packedDigestBytes);
   readParents(reader, flags);
   return reader.offset;
 }

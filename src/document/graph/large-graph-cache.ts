@@ -10,7 +10,12 @@
  *     encode   writes only the added revision anew, in front of the bytes of the known graph
  */
 
-import { decodeRevisionGraph, encodeGraphIncrementally, encodeRevisionGraph } from './graph-codec.ts';
+import {
+  decodeRevisionGraph,
+  encodeGraphIncrementally,
+  encodeRevisionGraph,
+  packedDigestBytes,
+} from './graph-codec.ts';
 import type { RevisionGraph } from './revision-graph.ts';
 
 /** For graphs with fewer nodes, keeping them costs more than it saves. */
@@ -41,7 +46,7 @@ export class LargeRevisionGraphCache {
   /** @throws DamagedGraphError */
   decode(bytes: Uint8Array): RevisionGraph {
     // A large graph with ordinary digests has more bytes than this.
-    if (bytes.length < nodesMin * digestBytes) return decodeRevisionGraph(bytes);
+    if (bytes.length < nodesMin * packedDigestBytes) return decodeRevisionGraph(bytes);
     const same = this.#known.find((known) => isEqual(known.bytes, bytes));
     if (same !== undefined) return same.graph;
     const graph = decodeRevisionGraph(bytes);
@@ -60,8 +65,6 @@ export class LargeRevisionGraphCache {
     });
   }
 }
-
-const digestBytes = 16;
 
 /** Whether a graph equals the other one with one more revision in front. */
 function isGrownFrom({ nodes }: RevisionGraph, { nodes: before }: RevisionGraph): boolean {

@@ -15,12 +15,12 @@ import {
 } from 'pouchdb-merge';
 import { describe, expect, it } from 'vitest';
 import { histories } from '../../../test/arbitraries/revision-graphs.ts';
+import { conflictingLeavesOf } from '../../../test/support/short-revisions.ts';
 import { sha256Digest128 } from '../../runtime/digest.ts';
 import type { RevisionPath } from '../document.ts';
 import { stemRevisionGraph } from './graph-trimming.ts';
 import { generationOf, revisionDigestOf } from './revision.ts';
 import {
-  conflictingLeavesOf,
   emptyRevisionGraph,
   graphLeavesOf,
   type RevisionGraph,

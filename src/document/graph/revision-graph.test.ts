@@ -1,10 +1,10 @@
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { graphOfAll, graphs, histories, threeReplicas } from '../../../test/arbitraries/revision-graphs.ts';
+import { conflictingLeavesOf } from '../../../test/support/short-revisions.ts';
 import { compareRevisions, generationOf, normalizeRevisionParents, type Revision } from './revision.ts';
 import {
   addRevision,
-  conflictingLeavesOf,
   emptyRevisionGraph,
   findRevisionNode,
   graphLeavesOf,

@@ -65,11 +65,6 @@ export function winningLeafOf(graph: RevisionGraph): RevisionNode | undefined {
   return graph.leaves[0];
 }
 
-/** Live leaves other than the winner, best first. */
-export function conflictingLeavesOf(graph: RevisionGraph): readonly RevisionNode[] {
-  return graph.leaves.length < 2 ? [] : graph.leaves.slice(1).filter((leaf) => !leaf.deleted);
-}
-
 export function findRevisionNode(graph: RevisionGraph, revision: Revision): RevisionNode | undefined {
   return graph.nodes[indexOfRevision(graph.nodes, revision)];
 }

@@ -11,7 +11,7 @@
 
 import { badRequestError } from '../../errors/errors.ts';
 import { ExactNumber } from './exact-number.ts';
-import { keysInSourceOrder } from './json-values.ts';
+import { type JsonObject, keysInSourceOrder } from './json-values.ts';
 
 /** @param depthMax how many arrays and objects may be nested. @throws TercetError `bad_request` for more */
 export function canonicalJson(value: unknown, depthMax: number): string {
@@ -24,11 +24,7 @@ export function canonicalStoredJson(value: unknown): string {
 }
 
 /** Like {@link canonicalJson}, with only the fields `names`. They are the object's own ones, in its order. */
-export function canonicalJsonOfFields(
-  object: Readonly<Record<string, unknown>>,
-  names: readonly string[],
-  depthMax: number,
-): string {
+export function canonicalJsonOfFields(object: JsonObject, names: readonly string[], depthMax: number): string {
   const all = Object.keys(object);
   const left = all.length - names.length;
   const first = all.slice(0, left);
@@ -57,7 +53,7 @@ export function isLargeJsonValue(value: unknown, length = partLength): boolean {
  * @throws TercetError as canonicalJson, possibly after some parts
  */
 export function* canonicalJsonChunks(
-  object: Readonly<Record<string, unknown>>,
+  object: JsonObject,
   names: readonly string[],
   depthMax: number,
 ): Generator<string, void, void> {
@@ -85,7 +81,7 @@ function* partsOf(value: unknown, depthLeft: number): Generator<string, void, vo
   else if (typeof value === 'string') yield* stringParts(value);
   else if (depthLeft <= 0) throw nestedTooDeeply();
   else if (Array.isArray(value)) yield* arrayParts(value, depthLeft);
-  else yield* canonicalJsonChunks(value as Record<string, unknown>, keysInSourceOrder(value as object), depthLeft);
+  else yield* canonicalJsonChunks(value as JsonObject, keysInSourceOrder(value as object), depthLeft);
 }
 
 function* stringParts(text: string): Generator<string, void, void> {
@@ -143,7 +139,7 @@ function lengthLeft(value: unknown, length: number): number {
     return left;
   }
   for (const name of keysInSourceOrder(value)) {
-    left = lengthLeft((value as Record<string, unknown>)[name], left - name.length - 4);
+    left = lengthLeft((value as JsonObject)[name], left - name.length - 4);
     if (left < 0) return left;
   }
   return left;
@@ -155,7 +151,7 @@ function isInOrder(value: unknown, depthLeft: number): boolean {
   if (value instanceof ExactNumber) return false;
   if (depthLeft <= 0) throw nestedTooDeeply();
   if (!Array.isArray(value)) {
-    return areInOrder(value as Record<string, unknown>, Object.keys(value), depthLeft);
+    return areInOrder(value as JsonObject, Object.keys(value), depthLeft);
   }
   let inOrder = true;
   for (const item of value) {
@@ -164,7 +160,7 @@ function isInOrder(value: unknown, depthLeft: number): boolean {
   return inOrder;
 }
 
-function areInOrder(object: Readonly<Record<string, unknown>>, names: readonly string[], depthLeft: number): boolean {
+function areInOrder(object: JsonObject, names: readonly string[], depthLeft: number): boolean {
   let inOrder = true;
   let before: string | undefined;
   for (const name of names) {
@@ -177,7 +173,7 @@ function areInOrder(object: Readonly<Record<string, unknown>>, names: readonly s
 }
 
 /** Writes the whole object and cuts off its first fields `first`: `{"_id":"a","n":1}` gives `{"n":1}`. */
-function withoutFirst(object: Readonly<Record<string, unknown>>, first: readonly string[]): string {
+function withoutFirst(object: JsonObject, first: readonly string[]): string {
   // The opening brace, and a colon and a comma for each field.
   let cut = 1;
   for (const name of first) cut += JSON.stringify(name).length + JSON.stringify(object[name]).length + 2;
@@ -189,7 +185,7 @@ function stringifyCanonical(value: unknown): string {
   if (typeof value !== 'object' || value === null) return JSON.stringify(value);
   if (value instanceof ExactNumber) return value.text;
   if (Array.isArray(value)) return `[${value.map(stringifyCanonical).join(',')}]`;
-  const object = value as Record<string, unknown>;
+  const object = value as JsonObject;
   const fields = sorted(Object.keys(object)).map(
     (name) => `${JSON.stringify(name)}:${stringifyCanonical(object[name])}`,
   );

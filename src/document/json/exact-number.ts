@@ -11,6 +11,8 @@ import { badRequestError } from '../../errors/errors.ts';
 
 const zero = 0x30;
 const abbreviatedLengthMax = 40;
+/** JavaScript represents every decimal number with this many digits exactly, if it has no exponent. */
+export const exactDigitsMax = 15;
 
 /** A JSON number that JavaScript would round, kept as its text. A client with `exactNumbers` reads such numbers, and writes them back unchanged. */
 export class ExactNumber {
@@ -35,7 +37,7 @@ export class ExactNumber {
 export function fitsDoubleExactly(text: string): boolean {
   const number = Number(text);
   const printed = String(number);
-  return printed === text || (Number.isFinite(number) && isSameDecimal(text, printed));
+  return printed === text || (Number.isFinite(number) && normalizeDecimal(text) === normalizeDecimal(printed));
 }
 
 /** Replaces each exact number by the nearest JavaScript number. The result is for comparing, not for writing back. */
@@ -50,24 +52,8 @@ export function abbreviateNumberText(text: string): string {
   return text.length <= abbreviatedLengthMax ? text : `${text.slice(0, abbreviatedLengthMax)}…`;
 }
 
-function isSameDecimal(a: string, b: string): boolean {
-  const one = decimalOf(a);
-  const other = decimalOf(b);
-  // Zero is the same with any sign or exponent.
-  if (one.digits === '' || other.digits === '') return one.digits === other.digits;
-  return one.digits === other.digits && one.exponent === other.exponent && one.isNegative === other.isNegative;
-}
-
-interface Decimal {
-  readonly isNegative: boolean;
-  /** The digits without zeros at either end. */
-  readonly digits: string;
-  /** The power of ten of the last digit. */
-  readonly exponent: number;
-}
-
-/** `-12.50e3` is -125 times ten to the power of 2. */
-function decimalOf(text: string): Decimal {
+/** One text for all spellings of a value: `-12.50e3` gives `-125e2`. */
+function normalizeDecimal(text: string): string {
   const [mantissa = '', exponent = '0'] = text.split(/[eE]/);
   const isNegative = mantissa.startsWith('-');
   const [whole = '', fraction = ''] = mantissa.slice(isNegative ? 1 : 0).split('.');
@@ -76,9 +62,7 @@ function decimalOf(text: string): Decimal {
   while (start < all.length && all.charCodeAt(start) === zero) start += 1;
   let end = all.length;
   while (end > start && all.charCodeAt(end - 1) === zero) end -= 1;
-  return {
-    isNegative,
-    digits: all.slice(start, end),
-    exponent: Number(exponent) - fraction.length + (all.length - end),
-  };
+  // Zero is the same with any sign or exponent.
+  if (start === end) return '0';
+  return `${isNegative ? '-' : ''}${all.slice(start, end)}e${Number(exponent) - fraction.length + (all.length - end)}`;
 }

@@ -7,7 +7,7 @@
  */
 
 import { formatLineAndColumn } from '../charsets.ts';
-import { abbreviateNumberText, ExactNumber, fitsDoubleExactly } from './exact-number.ts';
+import { abbreviateNumberText, ExactNumber, exactDigitsMax, fitsDoubleExactly } from './exact-number.ts';
 import { rememberKeyOrder } from './json-values.ts';
 
 export class JsonParseError extends Error {
@@ -30,8 +30,6 @@ const quote = 0x22;
 const nine = 0x39;
 const backslash = 0x5c;
 const lastOfAscii = 0x7f;
-/** JavaScript represents every decimal number with this many digits exactly, if it has no exponent. */
-const exactDigitsMax = 15;
 const number = /-?(?:0|[1-9][0-9]*)(?:\.[0-9]+)?(?:[eE][+-]?[0-9]+)?/y;
 const word = /[\p{L}\p{N}_$.+-]+/uy;
 const indexName = /^(?:0|[1-9][0-9]{0,9})$/;
@@ -161,10 +159,7 @@ export class LosslessJsonParser {
       if (code === backslash) this.#at += this.#escapeLength();
       else if (code >= space) this.#at += 1;
       else if (Number.isNaN(code)) throw this.#fault('the string that begins here has no end', start);
-      else
-        throw this.#fault(
-          `${controls.get(code) ?? formatCharacter(code)} in a string is written ${escapeSequenceOf(code)}`,
-        );
+      else throw this.#fault(describeControlCharacter(code));
     }
     this.#at += 1;
     return JSON.parse(this.#text.slice(start, this.#at)) as string;
@@ -209,7 +204,8 @@ export class LosslessJsonParser {
     const at = this.#at;
     const found = this.#match(word);
     this.#at = at;
-    if (found !== '') return this.#fault(`the name of a field stands in double quotes: ${quoted(found)}`);
+    if (found !== '')
+      return this.#fault(`the name of a field stands in double quotes: ${JSON.stringify(found.slice(0, 40))}`);
     return this.#unexpected('where the name of a field should be');
   }
 
@@ -268,9 +264,9 @@ export class LosslessJsonParser {
   }
 }
 
-/** The escape of a control character, for example `\\n` or `\\u0000`. */
-function escapeSequenceOf(code: number): string {
-  return JSON.stringify(String.fromCharCode(code)).slice(1, -1);
+function describeControlCharacter(code: number): string {
+  const escaped = JSON.stringify(String.fromCharCode(code)).slice(1, -1);
+  return `${controls.get(code) ?? formatCharacter(code)} in a string is written ${escaped}`;
 }
 
 export function setOwnProperty(object: object, name: string, value: unknown): void {
@@ -278,10 +274,6 @@ export function setOwnProperty(object: object, name: string, value: unknown): vo
   if (name === '__proto__') {
     Object.defineProperty(object, name, { value, configurable: true, enumerable: true, writable: true });
   } else (object as Record<string, unknown>)[name] = value;
-}
-
-function quoted(found: string): string {
-  return JSON.stringify(found.slice(0, 40));
 }
 
 function formatCharacter(code: number): string {

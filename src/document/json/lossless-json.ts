@@ -5,7 +5,7 @@
  */
 
 import { decodeTextWithCharset } from '../charsets.ts';
-import { ExactNumber, fitsDoubleExactly } from './exact-number.ts';
+import { ExactNumber, exactDigitsMax, fitsDoubleExactly } from './exact-number.ts';
 import { isJsonObject } from './json-values.ts';
 import { isArrayIndexKey, JsonParseError, LosslessJsonParser } from './lossless-json-parser.ts';
 
@@ -16,8 +16,6 @@ const nine = 0x39;
 const point = 0x2e;
 /** The letter `e`. The same bit turns `E` into it. */
 const exponentSign = 0x65;
-/** JavaScript represents every decimal number with this many digits exactly, if it has no exponent. */
-const exactDigitsMax = 15;
 /** Longer numbers are always left to lossless-json-parser.ts. */
 const scannedDigitsMax = 64;
 /** In a longer string, the engine's search for a quote is many times faster than a loop. */

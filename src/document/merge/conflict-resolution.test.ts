@@ -1,15 +1,10 @@
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
+import { conflictingLeavesOf } from '../../../test/support/short-revisions.ts';
 import { sha256Digest128 } from '../../runtime/digest.ts';
 import { commonAncestor } from '../graph/ancestors.ts';
 import { deriveRevisionId, type Revision } from '../graph/revision.ts';
-import {
-  addRevision,
-  conflictingLeavesOf,
-  emptyRevisionGraph,
-  type RevisionGraph,
-  unionRevisionGraphs,
-} from '../graph/revision-graph.ts';
+import { addRevision, emptyRevisionGraph, type RevisionGraph, unionRevisionGraphs } from '../graph/revision-graph.ts';
 import type { HlcStamp } from '../hlc-stamp.ts';
 import { mergeRuleByName } from '../text/text-merge-rule.ts';
 import type { ConflictResolverName, ResolvableLeaf } from './conflict-resolution.ts';

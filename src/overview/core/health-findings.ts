@@ -68,10 +68,8 @@ const rules = {
     const partitions = answering.map(({ cluster, health, name }) => {
       // A node that has just returned is linked, and still counts as silent for a second.
       const unheard = nodeNamesOf(cluster.silent_nodes).filter((peer) => !health?.linked.includes(peer));
-      return detailsOfNodes(
-        answering.filter((node) => unheard.includes(node.name)),
-        name,
-      );
+      const unreached = answering.filter((node) => unheard.includes(node.name));
+      return detailsOfNodes(unreached, name);
     });
     return detailsOfNodes(silent.filter(isReachedByOthers), asked.name) ?? partitions.find(Boolean);
   },
@@ -88,13 +86,8 @@ const rules = {
   },
   regionSilent: ({ answering, silent }) => {
     const lost = silent.find(({ region }) => region && answering.every((node) => node.region !== region));
-    return (
-      lost &&
-      detailsOfSilence(
-        silent.filter(({ region }) => region === lost.region),
-        lost.region ?? '',
-      )
-    );
+    const ofRegion = silent.filter(({ region }) => region === lost?.region);
+    return lost && detailsOfSilence(ofRegion, lost.region ?? '');
   },
   silent: ({ silent }) => detailsOfSilence(silent),
   regionElecting: ({ regions }) => {

@@ -54,6 +54,7 @@ export function observedClusterStateOf({ node, nodes }: ClusterOverview): Observ
   const isMember = (name: string) => view.nodes.length === 0 || nodeNamesOf(view.nodes).includes(name);
   const withHealthyDisk = answering.filter(({ cluster }) => !cluster.disk);
   const voting = withHealthyDisk.filter(({ cluster }) => cluster.kind === 'voter' || cluster.kind === 'witness');
+  const votingInRegions = withHealthyDisk.filter(({ cluster }) => cluster.region?.nodes.length);
   return {
     asked,
     answering,
@@ -64,11 +65,7 @@ export function observedClusterStateOf({ node, nodes }: ClusterOverview): Observ
       .toSorted((left, right) => totalDatabaseCount(right) - totalDatabaseCount(left))[0],
     group: groupOf(view.nodes, leading?.has_quorum ? leading.node : null, voting),
     regions: latestRegionStatuses(answering).map(({ leader, name, nodes: members, term }) => ({
-      ...groupOf(
-        members,
-        leader,
-        withHealthyDisk.filter(({ cluster }) => cluster.region?.nodes.length),
-      ),
+      ...groupOf(members, leader, votingInRegions),
       name: name ?? '',
       term,
     })),

@@ -76,14 +76,9 @@ export function findReplicaShortfalls(state: ObservedClusterState): ReplicaShort
 }
 
 /** Whether a database is in a state that nobody has asked for. */
-export function hasReplicaShortfallFault({
-  few_copies,
-  lost,
-  restoring,
-  unreachable,
-  unreadable,
-}: ReplicaShortfalls): boolean {
-  return [few_copies, lost, restoring, unreachable, unreadable].some(({ databases }) => databases > 0);
+export function hasReplicaShortfallFault(shortfalls: ReplicaShortfalls): boolean {
+  const faults = ['few_copies', 'lost', 'restoring', 'unreachable', 'unreadable'] as const;
+  return faults.some((kind) => shortfalls[kind].databases > 0);
 }
 
 /** `a, b`, or `a, b, c, d, e and 9995 more`. */

@@ -15,7 +15,7 @@ import { canonicalJson } from '../../document/json/canonical-json.ts';
 import { isJsonObject, isJsonPrimitive, type JsonObject } from '../../document/json/json-values.ts';
 import { compareCodeUnits } from '../code-units.ts';
 import { type CollationMode, compareCollated, compareCollatedStrictly } from '../collation.ts';
-import { selectorConditionOf } from './normal-selector.ts';
+import { type SelectorCondition, selectorConditionOf } from './normal-selector.ts';
 
 /** Both ends are JSON values. Without `high` the interval has no upper end. */
 export interface FieldValueInterval {
@@ -25,8 +25,6 @@ export interface FieldValueInterval {
 
 /** In order, without overlaps. Empty: no value fits. */
 export type FieldValueIntervals = readonly FieldValueInterval[];
-
-type Compare = (a: unknown, b: unknown) => number;
 
 /** Sorts after every string with the same beginning. */
 const last: Readonly<Record<CollationMode, string>> = { collated: '\uffff', code_units: '\u{10ffff}' };
@@ -82,7 +80,7 @@ export function isPointInterval({ high, low }: FieldValueInterval): boolean {
 }
 
 function operatorIntervals(
-  { argument, field, operator }: { readonly argument: unknown; readonly field: string; readonly operator: string },
+  { argument, field, operator }: Extract<SelectorCondition, { kind: 'field' }>,
   order: CollationMode,
 ): FieldValueIntervals {
   switch (operator) {
@@ -149,7 +147,7 @@ function asStored(value: unknown): unknown {
   return isJsonPrimitive(value) ? value : JSON.parse(canonicalJson(value, Number.POSITIVE_INFINITY));
 }
 
-function comparatorFor(order: CollationMode): Compare {
+function comparatorFor(order: CollationMode): (a: unknown, b: unknown) => number {
   if (order === 'collated') return compareCollated;
   return (a, b) =>
     typeof a === 'string' && typeof b === 'string' ? compareCodeUnits(a, b) : compareCollatedStrictly(a, b);

@@ -111,14 +111,14 @@ function isInOrder(selector: JsonObject, fields: readonly string[], sort: readon
   if (sort.length === 0) return true;
   if (first === undefined) return false;
   if (first === sort[0]) return sort.every((field, at) => fields[at] === field);
-  return constantFields(selector).includes(first) && isInOrder(selector, others, sort);
+  return fieldsWithOperator(selector, ['$eq']).includes(first) && isInOrder(selector, others, sort);
 }
 
-/** The fields that must equal a value. */
-function constantFields(selector: JsonObject): readonly string[] {
+/** The fields of the conditions that must all hold and have one of these operators. */
+function fieldsWithOperator(selector: JsonObject, operators: readonly string[]): readonly string[] {
   return selectorConjuncts(selector).flatMap((part) => {
     const condition = selectorConditionOf(part);
-    return condition.kind === 'field' && condition.operator === '$eq' ? [condition.field] : [];
+    return condition.kind === 'field' && operators.includes(condition.operator) ? [condition.field] : [];
   });
 }
 
@@ -128,23 +128,9 @@ function asksForNothing(selector: JsonObject): boolean {
   return (condition.kind === 'all' || condition.kind === 'any') && condition.of.length === 0;
 }
 
-const indexableOperators: ReadonlySet<string> = new Set([
-  '$lt',
-  '$lte',
-  '$eq',
-  '$gt',
-  '$gte',
-  '$beginsWith',
-  '$exists',
-]);
-
 /** The fields that CouchDB considers when it chooses an index. */
 export function indexableFields(selector: JsonObject): readonly string[] {
-  const fields = selectorConjuncts(selector).flatMap((part) => {
-    const condition = selectorConditionOf(part);
-    return condition.kind === 'field' && indexableOperators.has(condition.operator) ? [condition.field] : [];
-  });
-  return [...new Set(fields)];
+  return [...new Set(fieldsWithOperator(selector, ['$lt', '$lte', '$eq', '$gt', '$gte', '$beginsWith', '$exists']))];
 }
 
 /** Each alternative is planned like a separate query, so their number is limited. */
@@ -217,7 +203,7 @@ export function findMissingIndexFields({
   selector,
   sort,
 }: Pick<QueryPlannerInput, 'selector' | 'sort'>): readonly (readonly string[])[] {
-  const constant = constantFields(selector).filter((field) => !sort.includes(field));
+  const constant = fieldsWithOperator(selector, ['$eq']).filter((field) => !sort.includes(field));
   const isRanged = ([field, parts]: readonly [string, readonly JsonObject[]]) =>
     !constant.includes(field) &&
     selectorRequiresField({ $and: parts }, field) &&
