@@ -82,10 +82,7 @@ function formatting(format: Intl.NumberFormat | Intl.DateTimeFormat): Tool {
 /** The fields that the methods of `Date` show when the options choose none of their kind (ECMA-402). */
 function fieldsDefault(tool: ToolName, options: Options): Options {
   const date = { shown: ['year', 'month', 'day'], others: ['weekday', 'dateStyle'] };
-  const time = {
-    shown: ['hour', 'minute', 'second'],
-    others: ['dayPeriod', 'fractionalSecondDigits', 'timeStyle'],
-  };
+  const time = { shown: ['hour', 'minute', 'second'], others: ['dayPeriod', 'fractionalSecondDigits', 'timeStyle'] };
   const byTool: Partial<Record<ToolName, readonly (typeof date)[]>> = {
     date: [date],
     time: [time],

@@ -61,13 +61,7 @@ export class ClusterOverviewCollector {
     const urls = new Map(listed.map(({ name, url }) => [name, url]));
     urls.delete(node.name);
     const others = await Promise.all([...urls].map(([name, url]) => this.#peerEntry(name, url, options)));
-    const self = {
-      name: node.name,
-      url: node.url ?? null,
-      region: node.region ?? null,
-      answers: true,
-      ...report,
-    };
+    const self = { name: node.name, url: node.url ?? null, region: node.region ?? null, answers: true, ...report };
     return {
       node: node.name,
       at: new Date(clock.now()).toISOString(),

@@ -86,11 +86,7 @@ class SumFault extends Error {
   }
 }
 
-const sum: ViewReducer = {
-  name: '_sum',
-  reduce: (rows) => total(rows.map(({ value }) => value)),
-  rereduce: total,
-};
+const sum: ViewReducer = { name: '_sum', reduce: (rows) => total(rows.map(({ value }) => value)), rereduce: total };
 
 function total(values: readonly unknown[]): unknown {
   try {

@@ -283,11 +283,7 @@ function propertySet({ pattern }: PatternReader, [, sign, letter, not, word]: Re
   const name = (letter ?? word)!;
   const kind = /^[CLMNPSZ][a-z]?$/.test(name) ? 'General_Category' : 'Script';
   try {
-    return {
-      negated: (sign === 'P') !== (not === '^'),
-      ranges: [],
-      property: new RegExp(`\\p{${kind}=${name}}`, 'u'),
-    };
+    return { negated: (sign === 'P') !== (not === '^'), ranges: [], property: new RegExp(`\\p{${kind}=${name}}`, 'u') };
   } catch {
     throw badPatternError(pattern, `${name} is no category or script of Unicode`);
   }

@@ -56,10 +56,7 @@ interface Program {
  * @throws TercetError `bad_arg` when the pattern is malformed, too long or unsupported
  */
 export function compileRegex(pattern: string, work = { steps: 0 }): (text: string) => boolean {
-  const program = programOf(parseRegex(pattern), {
-    isBackwards: false,
-    total: { weight: 0, tests: new Map() },
-  });
+  const program = programOf(parseRegex(pattern), { isBackwards: false, total: { weight: 0, tests: new Map() } });
   work.steps += program.total.weight;
   return (text) => text.length <= regexInputLengthMax && search(program, text, () => true);
 }

@@ -64,11 +64,7 @@ function measure(cost: SelectorCostEstimate, value: unknown, { depth, name, path
   if (depth === selectorDepthMax) throw badRequestError(`Selector error: nested deeper than ${selectorDepthMax}`);
   if (isJsonObject(value)) {
     for (const inner of keysInSourceOrder(value))
-      measure(cost, value[inner], {
-        name: inner,
-        depth: depth + 1,
-        pathLength: pathLength + inner.length,
-      });
+      measure(cost, value[inner], { name: inner, depth: depth + 1, pathLength: pathLength + inner.length });
     return;
   }
   const isLookup = name === '$in' || name === '$nin';

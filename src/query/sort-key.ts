@@ -15,15 +15,7 @@ import { collationKeyBytesMax, type TextCollationEncoder } from './text-collatio
 const end = 0;
 const kinds = { null: 2, false: 3, true: 4, number: 5, text: 6, array: 7, object: 8 } as const;
 /** No byte has two meanings, so a key can be taken apart without knowing its order. */
-const rawKinds = {
-  number: kinds.number,
-  false: 9,
-  null: 10,
-  true: 11,
-  object: 12,
-  array: 13,
-  text: 14,
-} as const;
+const rawKinds = { number: kinds.number, false: 9, null: 10, true: 11, object: 12, array: 13, text: 14 } as const;
 
 const rawTexts: Pick<TextCollationEncoder, 'write'> = {
   write(out, at, text) {

@@ -77,12 +77,7 @@ export function writesInLogEntries(group: number, entries: readonly RaftLogEntry
     const command = body.kind === 'data' ? decodeRaftCommand(body.data) : undefined;
     if (command?.kind !== 'write') return [];
     const { database, revisions } = command;
-    return revisions.map(({ id, revision }) => ({
-      database,
-      id,
-      write: revision,
-      position: { group, index, term },
-    }));
+    return revisions.map(({ id, revision }) => ({ database, id, write: revision, position: { group, index, term } }));
   });
 }
 

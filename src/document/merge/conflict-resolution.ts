@@ -45,11 +45,7 @@ export type LeafMergeResult =
   /** The rule cannot resolve the conflict, so the leaves stay. */
   | { readonly kind: 'kept' }
   /** With `further` revisions, a field stays contested. Each revision stands behind its parents. */
-  | {
-      readonly kind: 'merged';
-      readonly revision: MergeRevision;
-      readonly further?: readonly MergeRevision[];
-    };
+  | { readonly kind: 'merged'; readonly revision: MergeRevision; readonly further?: readonly MergeRevision[] };
 
 export type ConflictResolution =
   | LeafMergeResult

@@ -106,9 +106,7 @@ class TextWithState extends Array<JsonObject> {}
 export function mergeableFieldsOf(content: RevisionBodyAndAttachments): JsonObject {
   const { yjs, ...fields } = parseRevisionBody(content);
   const { text } = fields;
-  const joined = yjs !== undefined && {
-    text: new TextWithState({ ...(text !== undefined && { text }), yjs }),
-  };
+  const joined = yjs !== undefined && { text: new TextWithState({ ...(text !== undefined && { text }), yjs }) };
   const blobs = content.attachments.map(({ blob, name }) => [name, blob]);
   return { ...fields, ...joined, _attachments: Object.fromEntries(blobs) };
 }

@@ -37,17 +37,9 @@ export interface ClusterStatusResponse {
   readonly leader: string | null;
   readonly leader_choice: string;
   readonly has_quorum: boolean | null;
-  readonly quorum: {
-    readonly voters: number;
-    readonly needed: number;
-    readonly in_touch: number | null;
-  } | null;
+  readonly quorum: { readonly voters: number; readonly needed: number; readonly in_touch: number | null } | null;
   /** The epochs, oldest first. */
-  readonly epochs: readonly {
-    readonly term: number;
-    readonly leader: string;
-    readonly first_index: number;
-  }[];
+  readonly epochs: readonly { readonly term: number; readonly leader: string; readonly first_index: number }[];
   /** How writes are acknowledged, by database. */
   readonly acknowledgement: Readonly<
     Record<string, { readonly ack: string; readonly followers?: number | string; readonly on_timeout: string }>
@@ -76,11 +68,7 @@ interface RegionStatusJson {
   readonly term: number;
   readonly leader: string | null;
   readonly missing_votes?: string | null;
-  readonly nodes: readonly {
-    readonly name: string;
-    readonly kind?: string;
-    readonly lag_ms?: number | null;
-  }[];
+  readonly nodes: readonly { readonly name: string; readonly kind?: string; readonly lag_ms?: number | null }[];
 }
 
 export interface SilentPeerJson {

@@ -80,12 +80,7 @@ function operation(name: string, argument: unknown, { field, negated }: FieldCon
 export type SelectorCondition =
   | { readonly kind: 'anything' }
   | { readonly kind: 'all' | 'any'; readonly of: readonly JsonObject[] }
-  | {
-      readonly kind: 'field';
-      readonly field: string;
-      readonly operator: string;
-      readonly argument: unknown;
-    };
+  | { readonly kind: 'field'; readonly field: string; readonly operator: string; readonly argument: unknown };
 
 export function selectorConditionOf(normal: JsonObject): SelectorCondition {
   const [entry] = Object.entries(normal);
