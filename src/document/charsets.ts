@@ -1,7 +1,6 @@
 /**
- * Decodes the bytes of request bodies, imported files, backups and configuration files into text: UTF-8, or UTF-16 with
- * a byte-order mark. Other encodings must be named by the sender, because a wrong one would silently change names and
- * passwords.
+ * Decodes request bodies, imported files, backups and configuration files as UTF-8, or as UTF-16 with a byte-order
+ * mark. The sender must name any other encoding, because a wrong one would silently change names and passwords.
  */
 
 /** Windows-1252 from 0x80 to 0x9f, where Latin-1 has control characters. Some engines' decoders confuse the two. */

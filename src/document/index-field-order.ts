@@ -1,7 +1,6 @@
 /**
- * Restores the order of a Mango index's fields when a design document is rendered or its indexes are read. CouchDB
- * sorts an index by that order. Stored documents have their fields sorted by name, so the order comes from the
- * definition beside them:
+ * Restores the field order of a Mango index when its design document is rendered or read, because CouchDB sorts by that
+ * order. Stored documents have their fields sorted by name, so the order comes from the definition beside them:
  *
  *     {"map":{"fields":{"title":"asc","year":"asc"}},"options":{"def":{"fields":["year","title"]}}}      as stored
  *     {"map":{"fields":{"year":"asc","title":"asc"}},"options":{"def":{"fields":["year","title"]}}}      as clients get it

@@ -1,7 +1,6 @@
 /**
- * Sends the JavaScript functions of design documents (`validate_doc_update` and changes filters) from the main thread
- * to worker threads. The write validator and changes feeds call it. Only writes and feeds that need a function wait for
- * its thread.
+ * Sends calls of design documents' JavaScript (`validate_doc_update`, changes filters) from the main thread to worker
+ * threads, for the write validator and changes feeds. Only writes and feeds that need a function wait for its thread.
  *
  *     one batch of writes ───┐
  *     one batch of a feed ───┼──► the thread ──────────────► refusals, rows that pass

@@ -1,7 +1,6 @@
 /**
- * Runs the JavaScript functions of design documents in a separate engine (QuickJS as WebAssembly), with limits on time,
- * memory and stack. The index threads and the function threads use it. The engine reaches nothing of the node but
- * sandbox-intl.ts.
+ * Runs the JavaScript of design documents for the index and function threads, in a separate engine (QuickJS as
+ * WebAssembly) with limits on time, memory and stack. The engine reaches nothing of the node but sandbox-intl.ts.
  *
  *     const sandbox = new JavaScriptSandbox(engine, { limits: defaultSandboxLimits, library: design });
  *     const map = sandbox.compile('function (doc) { emit(doc.year, 1); }');

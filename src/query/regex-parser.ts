@@ -1,6 +1,5 @@
 /**
- * Parses the pattern of Mango's `$regex` operator for the matcher in regex.ts: the part of PCRE that can be matched in
- * linear time.
+ * Parses the pattern of Mango's `$regex` for the matcher in regex.ts: the part of PCRE that runs in linear time.
  *
  * In: literals, `.`, classes, POSIX classes, `\d \w \s \b \p{…}` and their opposites, `^ $ \A \Z \z`, groups with and without
  * names, look-around, alternatives, greedy and lazy repetition, and the options `i`, `m` and `s`. Out, and refused: back

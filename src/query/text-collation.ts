@@ -1,6 +1,5 @@
 /**
- * Encodes the strings in index keys (sort-key.ts) by Unicode's root collation, so that comparing the bytes gives
- * CouchDB's order.
+ * Encodes the strings in index keys (sort-key.ts) by Unicode's root collation, as bytes that sort in CouchDB's order.
  *
  *     a   6c 00                 B   6e 01 01 08 00        ä   6c 01 02 0d 00
  *

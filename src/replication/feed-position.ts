@@ -1,6 +1,5 @@
 /**
- * Formats and parses the sequence tokens (`seq`, `since`) with which clients and replications resume a database's
- * changes feed.
+ * Formats and parses the sequence tokens (`seq`, `since`) with which clients and replications resume a changes feed.
  *
  * A token is `sequence-incarnation`, for example `42-5f1c…`. The incarnation is drawn at random when a database is
  * created, so a token of another replica, or of a database deleted since, cannot be taken for one of ours. Such a

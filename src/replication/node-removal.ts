@@ -1,7 +1,6 @@
 /**
- * The protocol by which the cluster's leader removes a node without losing writes; cluster/node-removal-driver.ts runs
- * it. Single-leader databases are safe in the cluster's log. Other databases reach the remaining nodes by the copying
- * that runs anyway:
+ * The protocol by which the leader removes a node without losing writes; cluster/node-removal-driver.ts runs it.
+ * Single-leader databases are safe in the cluster's log. Others reach the remaining nodes by the usual copying:
  *
  *     leader                              n1, which goes              n4, which came lately
  *     what do you have? ───────────────►  calendar: 250,000

@@ -1,7 +1,6 @@
 /**
  * The state machine that decides whether a starting node has enough data to serve a database. The readiness gate
- * (cluster/readiness/) advances it, and the routing of requests asks it. The last stage, `whole`, means that the node
- * is ready.
+ * (cluster/readiness/) advances it, and request routing asks it. The last stage, `whole`, means ready.
  *
  *     empty disk ─► replaying ─► copying ─► whole          a restart goes on in the same stage
  *     whole disk ─► returning ────────────► whole          also without a leader, after a short wait

@@ -1,6 +1,6 @@
 /**
- * The interface between the pure Raft state machine (the core) and its driver in log/group/, which does the I/O: events
- * in, effects out.
+ * The interface between the pure Raft state machine (the core) and its I/O driver in log/group/: events in, effects
+ * out.
  *
  * A core never waits, looks at a clock, rolls dice or touches a disk. A driver tells it what happened, the core answers with
  * effects, and the driver carries them out. The same core therefore runs in production, in the simulator and in a browser page,

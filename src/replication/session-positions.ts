@@ -1,7 +1,6 @@
 /**
- * Parses and formats the HTTP headers `Tercet-Position` and `Tercet-After`, which give a client read-your-writes
- * consistency across nodes. A header lists session positions, separated by commas. Each stands for data that the client
- * has seen.
+ * Parses and formats the HTTP headers `Tercet-Position` and `Tercet-After`, which give clients read-your-writes across
+ * nodes. A header lists positions, separated by commas. Each stands for data that the client has seen.
  *
  *     4-100                     the cluster's log through index 100, of term 4
  *     5f1c09aa.p.88aa…:42       of database 5f1c09aa…, the feed 88aa… through sequence 42

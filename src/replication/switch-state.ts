@@ -1,6 +1,5 @@
 /**
- * The state machine of a database's live switch to another replication strategy, as every node applies it from the
- * cluster's Raft log.
+ * The state machine of a database's live switch to another replication strategy, which nodes apply from the Raft log.
  *
  *                 prepare              close              succeed
  *     no switch ──────────► copying ──────────► closed ──────────► a new database

@@ -1,6 +1,5 @@
 /**
- * Keeps a node's recordings of traced writes, for write-tracer.ts. While a recording listens, it gets the node's peer
- * frames, persisted log entries and commits.
+ * Keeps a node's recordings of traced writes for write-tracer.ts, and feeds them peer frames, log writes and commits.
  */
 
 import type { Databases } from '../database/databases.ts';

@@ -1,7 +1,6 @@
 /**
- * The revision graph: the history of one document as a replica knows it, with each revision and its parents. The
- * database, leaderless replicas and devices use it to add revisions, join histories, and find the winner and the
- * conflicts.
+ * The revision graph: one document's history as a replica knows it, each revision with its parents. The database,
+ * leaderless replicas and devices use it to add revisions, join histories, and find the winner and the conflicts.
  *
  * Two people edit revision A at the same time, on two nodes. Later somebody merges both edits:
  *

@@ -1,7 +1,6 @@
 /**
  * Converts between a revision graph and CouchDB's revision paths (`_revisions`), and finds the revisions that a replica
- * lacks (`_revs_diff`). The database, leaderless replicas and devices call it to read and to store replicated
- * revisions.
+ * lacks (`_revs_diff`). Nodes and devices call it when they send and store replicated revisions.
  *
  * A path names one parent for each revision, so for a merge it has only the tree parent.
  */

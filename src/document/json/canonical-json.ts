@@ -1,8 +1,7 @@
 /**
- * Serializes JSON canonically, for the stored body of every document and for code that compares values: fields in
- * code-unit order, no spaces, numbers and strings as JSON.stringify writes them. A number that JavaScript would change
- * keeps its original text. Revision digests cover this text, so two nodes that got the same edit must write the same
- * bytes.
+ * Serializes JSON canonically, for every stored document body and for code that compares values: fields in code-unit
+ * order, no spaces, numbers and strings as JSON.stringify writes them. A number that JavaScript would change keeps its
+ * text. Revision digests cover this form, so two nodes that got the same edit must write the same bytes.
  *
  * Most documents are small, flat and already in order, and the engine's own JSON.stringify is many times faster than any
  * code here. So a value is first checked, and written by this code only when something is out of order. That includes

@@ -1,7 +1,6 @@
 /**
- * Keeps the original text of JSON numbers that a double cannot hold, so that a document is stored as it was written.
- * The JSON parsers of the node and of the client create an ExactNumber for them, and the serializers write its text
- * back.
+ * Keeps the text of JSON numbers that a double cannot hold, so that a document is stored as it was written. The JSON
+ * parsers of the node and of the client create an ExactNumber for them, and the serializers write its text back.
  *
  *     1.0   1E2   0.1   100000000000000000000      held: JavaScript prints the same value, perhaps in another form
  *     12345678901234567890   0.10000000000000001   not held: an ExactNumber stands in their place

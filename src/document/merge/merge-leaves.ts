@@ -1,7 +1,6 @@
 /**
- * The conflict rules `merge` and `text`: turns the conflicting leaves of a document into merge revisions, for the
- * conflict resolvers of nodes and devices. Their law: a field has the values of those of its writes that no other write
- * of it had seen.
+ * The conflict rules `merge` and `text`, by which nodes and devices turn a document's conflicting leaves into merge
+ * revisions. Their law: a field has the values of those of its writes that no other write of it had seen.
  *
  * With one value for each field, the leaves become one merge. Otherwise as many sides stay as the contested values need, and each
  * of them takes all other changes. So the sides differ only in contested fields:

@@ -1,7 +1,6 @@
 /**
- * Repairs a collaborative text where the concurrent edits of two sides meet. Text merges and live documents call it
- * after Yjs has joined the edits: Yjs keeps every character, in an order that depends on the edits alone, but it knows
- * nothing of words.
+ * Repairs a collaborative text where two sides' concurrent edits meet, for text merges and live documents. Yjs has
+ * joined the edits: it keeps every character, in an order that depends on the edits alone, but knows nothing of words.
  *
  *     before   one side   other side   by Yjs        repaired
  *     six      seven      eight        seveneight    seven eight

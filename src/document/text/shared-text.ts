@@ -1,7 +1,6 @@
 /**
- * Converts between a document's body and the Yjs text (a CRDT) that people edit together. The write path, live editing
- * and text merges use it. The body has the text twice: plain for readers, and as the *state* of Yjs, which knows where
- * each character came from.
+ * Converts between a document's body and the Yjs text (a CRDT) that people edit together, for writes, live editing and
+ * merges. The body has it twice: as plain text, and as the *state* of Yjs, which knows each character's origin.
  *
  *     {"text": "Hello", "yjs": "AAEC…"}
  *

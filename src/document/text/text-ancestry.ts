@@ -1,7 +1,6 @@
 /**
- * Finds the base for a three-way merge of a collaborative text: what the conflicting revisions have in common. The
- * conflict rule `text` and live documents call it. There may be several nearest common ancestors, each with a part of
- * the base.
+ * Finds the base for a three-way merge of a collaborative text, for the conflict rule `text` and for live documents.
+ * The conflicting revisions may have several nearest common ancestors, each with a part of that base.
  *
  *     A, B1 → M1     A, B2 → M2     B2 follows B1, so M1 and M2 share the merge of A and B1
  *

@@ -1,7 +1,6 @@
 /**
- * The version history of a collaborative text: who changed what, and when. Live documents and devices add versions, and
- * their history APIs list and diff them. The history is part of the text's Yjs state, so it merges with the text and
- * outlives compaction.
+ * The version history of a collaborative text: who changed what, and when. Live documents and devices add, list and
+ * diff the versions. The history is part of the text's Yjs state, so it merges with the text and outlives compaction.
  *
  *     version 1   14:02   Ann        Hello
  *     version 2   14:05   Ben        Hello world

@@ -1,7 +1,6 @@
 /**
- * A three-way merge of plain texts: line by line, and word by word in a line that several sides changed. text-merge.ts
- * falls back to it for conflicting revisions whose Yjs states cannot be joined. It succeeds only where the changes stay
- * clear of each other.
+ * A three-way merge of plain texts, by lines and then by words, which succeeds only where the changes stay clear of
+ * each other. text-merge.ts falls back to it for conflicting revisions whose Yjs states cannot be joined.
  *
  *     before      one side          other side       merged
  *     tea⏎toast   green tea⏎toast   tea hot⏎eggs     green tea hot⏎eggs

@@ -1,7 +1,4 @@
-/**
- * The Korean texts of the cluster health summary in the console. A noun follows each name, because the particle after a
- * name would depend on its sound.
- */
+/** The console's cluster health summary in Korean. A noun follows each name, whose sound would decide the particle. */
 
 import type { HealthMessages } from './health-messages.ts';
 

@@ -1,6 +1,5 @@
 /**
- * Computes for the Mango query planner which values of one field a selector accepts, as intervals in the order of an
- * index:
+ * Computes for the Mango query planner which values of one field a selector accepts, as intervals in index order:
  *
  *     {"year":{"$gt":2000,"$lte":2010}}     2000 … 2010
  *     {"tag":{"$in":["sea","lake"]}}        "lake", "sea" and all arrays, since any may contain one of them
