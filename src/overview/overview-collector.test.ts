@@ -10,7 +10,7 @@ const nextTick = () => new Promise((resolve) => setImmediate(resolve));
 function farCluster() {
   const clock = new TestClock();
   const request = () => new Promise((resolve) => clock.after(500, () => resolve(Buffer.from(JSON.stringify(report)))));
-  const context = { clock, node: { name: 'near' }, inbox: { answer() {} }, transport: { request } };
+  const context = { clock, node: { name: 'near' }, inbox: { handleRequest() {} }, transport: { request } };
   const reports = new ClusterOverviewCollector({ ...context, own: async () => report } as never);
   async function ask(limit: number) {
     const asking = reports.overview({ limit });
