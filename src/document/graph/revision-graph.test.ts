@@ -106,7 +106,7 @@ describe('what replicas know together', () => {
     );
   });
 
-  it('settles two systems that contradict each other about the parent alike in any order', () => {
+  it('resolves two systems that contradict each other about the parent alike in any order', () => {
     const lists = [['1-a'], ['1-b'], ['1-c', '1-d'], ['2-a', '1-b', '1-e'], []];
     const subject = lists.map((parents) => graphOfAll([node('3-x', parents)]));
     const forwards = subject.reduce(unionRevisionGraphs);

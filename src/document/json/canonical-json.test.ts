@@ -15,13 +15,13 @@ const values = fc.letrec<{ value: unknown }>((tie) => ({
   ),
 })).value;
 
-/** An object with the members in the given order, as JSON.parse makes it. */
+/** An object with the fields in the given order, as JSON.parse makes it. */
 function asJson(fields: readonly (readonly [string, unknown])[]): unknown {
   const texts = fields.map(([name, value]) => `${JSON.stringify(name)}:${JSON.stringify(value)}`);
   return JSON.parse(`{${texts.join(',')}}`);
 }
 
-/** The same value with the members of every object in the opposite order. */
+/** The same value with the fields of every object in the opposite order. */
 function reversed(value: unknown): unknown {
   if (Array.isArray(value)) return value.map(reversed);
   if (typeof value !== 'object' || value === null) return value;
@@ -33,7 +33,7 @@ function reversed(value: unknown): unknown {
 }
 
 describe('canonical JSON', () => {
-  it('does not depend on the order of members', () => {
+  it('does not depend on the order of fields', () => {
     fc.assert(
       fc.property(values, (value) => {
         expect(canonicalJson(reversed(value), depthMax)).toBe(canonicalJson(value, depthMax));
@@ -41,7 +41,7 @@ describe('canonical JSON', () => {
     );
   });
 
-  it('of some members is that of an object with these alone', () => {
+  it('of some fields is that of an object with these alone', () => {
     const fields = fc.uniqueArray(fc.tuple(names, values), { maxLength: 6, selector: ([name]) => name });
     fc.assert(
       fc.property(fields, fc.boolean(), fc.array(fc.boolean()), (all, isLast, choices) => {
@@ -80,7 +80,7 @@ describe('canonical JSON', () => {
     expect(canonicalJson({ '\u{1f600}': 1, '\uffff': 2 }, depthMax)).toBe('{"\u{1f600}":1,"\uffff":2}');
   });
 
-  it('leaves out the members that are not asked for', () => {
+  it('leaves out the fields that are not asked for', () => {
     const object = JSON.parse('{"_id":"x","b":{"d":1,"c":2},"__proto__":1}');
     expect(canonicalJsonOfFields(object, ['b', '__proto__'], depthMax)).toBe('{"__proto__":1,"b":{"c":2,"d":1}}');
     expect(canonicalJsonOfFields(object, [], depthMax)).toBe('{}');

@@ -112,7 +112,7 @@ describe('a text', () => {
     );
   });
 
-  it('may have members of any name, and the last one of a name counts', () => {
+  it('may have fields of any name, and the last one of a name counts', () => {
     const text = '{"__proto__":{"a":1},"constructor":2,"a":1,"a":3,"big":12345678901234567890}';
     const value = read(text) as JsonObject;
     expect(Object.keys(value)).toEqual(['__proto__', 'constructor', 'a', 'big']);

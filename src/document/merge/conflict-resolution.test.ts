@@ -43,7 +43,7 @@ function resolveIn(
   return mergeConflictingLeaves({ rule: mergeRuleByName(rule), leaves, history, neverEnds: true });
 }
 
-/** Settles leaves without marks, whose only ancestor has the content `base`. */
+/** Resolves leaves without field versions, whose only ancestor has the content `base`. */
 function resolve(rule: ConflictResolverName, leaves: readonly ResolvableLeaf[], base?: RevisionBodyAndAttachments) {
   const root = '1-root' as Revision;
   let graph = emptyRevisionGraph;
@@ -192,7 +192,7 @@ describe('the common ancestor', () => {
   });
 });
 
-/** A replica that settles its conflicts when it is told to. */
+/** A replica that resolves its conflicts when it is told to. */
 class Replica {
   graph = emptyRevisionGraph;
   readonly revisions = new Map<Revision, ResolvableLeaf>();
@@ -254,7 +254,7 @@ const happenings = fc.array(
   { maxLength: 25 },
 );
 
-describe.each<ConflictResolverName>(['last-write-wins', 'merge'])('replicas that settle by %s', (rule) => {
+describe.each<ConflictResolverName>(['last-write-wins', 'merge'])('replicas that resolve by %s', (rule) => {
   const root = leaf('1-root', { a: 0, b: 0 }, { stamp: at(0) });
 
   function leavesOfEdits(list: readonly { field: string; value: number; ms: number; deleted: number }[]) {
@@ -266,7 +266,7 @@ describe.each<ConflictResolverName>(['last-write-wins', 'merge'])('replicas that
     });
   }
 
-  it('end equal, whatever they heard of in which order and whenever they settled', () => {
+  it('end equal, whatever they heard of in which order and whenever they resolved', () => {
     fc.assert(
       fc.property(edits, happenings, (list, events) => {
         const leaves = leavesOfEdits(list);

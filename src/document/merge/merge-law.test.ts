@@ -8,7 +8,7 @@ const numRuns = Number(process.env.TERCET_MERGE_SEEDS ?? 20);
 /** Shrinking a story takes a quarter of an hour, in which the run seems to hang. */
 const endOnFailure = true;
 
-/** The model: a replica is the set of writes that it has heard of. A write names those of its member that its author had seen. */
+/** The model: a replica is the set of writes that it has heard of. A write names those of its field that its author had seen. */
 interface Write {
   /** The same edit of the same revision is one write, wherever it is made. */
   readonly revision: Revision;
@@ -38,7 +38,7 @@ function valuesOf(known: Writes, path: string): string[] {
   return values.length === 0 ? ['missing'] : [...new Set(values)].sort();
 }
 
-/** A person sees only one side's value of a contested member, unless he settles the conflict. */
+/** A person sees only one side's value of a contested field, unless he resolves the conflict. */
 function writesOf(known: Writes, before: JsonObject, after: JsonObject, resolves = false): Omit<Write, 'revision'>[] {
   const differs = (path: string) =>
     resolves
@@ -63,7 +63,7 @@ function expectLaw({ sides }: MergingTestReplica, known: Writes): void {
     .filter((path) => !places.some((object) => isInside(path, object) && valuesOf(known, object).join() !== 'object'))
     .map((path) => ({ path, values: valuesOf(known, path) }));
   const needed = judged.reduce((sum, { values }) => sum + values.length - 1, 1);
-  // The manual's limit: at most eight sides receive the changes of other members.
+  // The manual's limit: at most eight sides receive the changes of other fields.
   fc.pre(Math.min(needed, sides.length) <= 8);
   for (const { path, values } of judged) {
     const shown = [...new Set(sides.map((side) => nameOf(valueAt(side, path))))].sort();
@@ -87,7 +87,7 @@ function isAnyObjectContested(known: Writes): boolean {
   return places.some((path) => valuesOf(known, path).length > 1 && valuesOf(known, path).includes('object'));
 }
 
-/** Undefined for an edit that the law says nothing of: one of an object that is contested, or the removal of a contested member with its object. */
+/** Undefined for an edit that the law says nothing of: one of an object that is contested, or the removal of a contested field with its object. */
 function edited(known: Writes, before: JsonObject, path: string, value: unknown): JsonObject | undefined {
   const isContested = (each: string) => valuesOf(known, each).length > 1;
   const isObject = (each: string) => valuesOf(known, each).includes('object');
@@ -199,7 +199,7 @@ function tellAll(all: fc.Arbitrary<Story>, count: number, revisionsLimit?: numbe
   console.info(`${drawn - count} of ${drawn} stories were discarded at a limit of the manual`);
 }
 
-it('gives each member the values of the writes that no other write of it had seen, however replicas copy, merge and compact', () => {
+it('gives each field the values of the writes that no other write of it had seen, however replicas copy, merge and compact', () => {
   tellAll(stories({}), numRuns);
 }, 600_000);
 
@@ -215,7 +215,7 @@ it('does so for replicas that were away for longer than the history is kept', ()
   tellAll(stories({ many: 1 }), Math.ceil(numRuns / 5), 10);
 }, 600_000);
 
-it('comes to rest and loses no last write where marks are dropped on the way, as between two clusters', () => {
+it('comes to rest and loses no last write where field versions are dropped on the way, as between two clusters', () => {
   const steps = fc.array(fc.tuple(who, who, fc.constantFrom('a', 'b', 'c', 'copy', 'copy', 'copy', 'compact')), {
     maxLength: 50,
     size: 'max',

@@ -30,7 +30,7 @@ describe('merges that cross', () => {
     expect(a.compact({ keepsOutlines: false }).pull(b).resolveConflicts().sides).toEqual([{ a: 2, b: 2 }]);
   });
 
-  it('are merged by their stored ancestors when they have no marks', () => {
+  it('are merged by their stored ancestors when they have no field versions', () => {
     const [a, b] = crossed({ keepsFieldVersions: false });
     expect(a.pull(b, true).resolveConflicts().sides).toEqual([{ a: 2, b: 2 }]);
   });
@@ -42,7 +42,7 @@ describe('merges that cross', () => {
 });
 
 describe('a text and its state of Yjs', () => {
-  it('stay together, so that no editor has to guess the edits of another one', () => {
+  it('stay together, so that no editor has to infer the edits of another one', () => {
     const [a, b] = pair({ text: 'tea', yjs: 'A', n: 0 });
     cross(a.change({ yjs: 'B', n: 1 }), b.change({ text: 'green tea', yjs: 'C' }));
     expect(a.sides).toHaveLength(2);
@@ -60,7 +60,7 @@ describe('a text and its state of Yjs', () => {
   );
 });
 
-describe('a contested member', () => {
+describe('a contested field', () => {
   function contested(): [MergingTestReplica, MergingTestReplica] {
     const [a, b] = pair({ a: 0, b: 0, c: 0 });
     cross(a.change({ a: 1, c: 1 }), b.change({ b: 1, c: 2 }));
@@ -106,7 +106,7 @@ describe('a contested member', () => {
     expect(b.live).toEqual(a.live);
   });
 
-  it('keeps its two sides and its winner while people edit other members', () => {
+  it('keeps its two sides and its winner while people edit other fields', () => {
     const [a, b] = contested();
     const values = a.sides.map(({ c }) => c);
     for (let n = 2; n < 30; n++) {
@@ -115,19 +115,19 @@ describe('a contested member', () => {
     }
   });
 
-  it('comes to rest beside a side that was created apart and has no marks', () => {
+  it('comes to rest beside a side that was created apart and has no field versions', () => {
     const [a] = contested();
     const unrelated = new MergingTestReplica({ keepsFieldVersions: false }).change({ d: 0 }).change({ d: 1 });
     expect(a.pull(unrelated).resolveConflicts().sides).toHaveLength(3);
   });
 
-  it('stays settled when an edit of another member arrives late', () => {
+  it('stays resolved when an edit of another field arrives late', () => {
     const [a, b] = contested();
     a.put({ a: 1, b: 1, c: 3 }, [...a.live]);
     expect(a.pull(b.change({ b: 2 }).resolveConflicts()).resolveConflicts().sides).toEqual([{ a: 1, b: 2, c: 3 }]);
   });
 
-  it('is settled by deleting the side that loses', () => {
+  it('is resolved by deleting the side that loses', () => {
     const [a, b] = contested();
     const [kept] = a.sides;
     a.put(undefined, [a.live[1]!]);
@@ -147,7 +147,7 @@ describe('a contested member', () => {
     },
   );
 
-  it('is not settled by the deletion of a side that only shared its value', () => {
+  it('is not resolved by the deletion of a side that only shared its value', () => {
     const [a, b] = pair({ c: 0, m: 0 });
     const late = new MergingTestReplica().pull(a).change({ m: 2 });
     cross(a.change({ c: 1, m: 1 }), b.change({ c: 2 }));
@@ -192,7 +192,7 @@ describe('a deletion', () => {
     expect([a.sides, b.sides]).toEqual([[], []]);
   });
 
-  it('does not take away a document without members that somebody has made again', () => {
+  it('does not take away a document without fields that somebody has made again', () => {
     const [a, b] = pair({});
     b.put({});
     b.put(undefined);
@@ -209,8 +209,8 @@ describe('a deletion', () => {
   });
 });
 
-describe('marks', () => {
-  it('stay short, however often a member is written and however many are removed', () => {
+describe('field versions', () => {
+  it('stay short, however often a field is written and however many are removed', () => {
     const [a] = pair({ n: 0 });
     const lengths = Array.from({ length: 600 }, (_, n) => {
       a.put({ n, [`item${n}`]: true });
@@ -219,7 +219,7 @@ describe('marks', () => {
     expect(lengths[599]).toBeLessThan(lengths[299]! * 1.05);
   });
 
-  it('take members with the names of built-in ones', () => {
+  it('take fields with the names of built-in ones', () => {
     const [a, b] = pair(JSON.parse('{"o":{"__proto__":1,"constructor":1}}'));
     a.put(JSON.parse('{"o":{"__proto__":2,"constructor":1}}'));
     b.put(JSON.parse('{"o":{"__proto__":1,"toString":1}}'));

@@ -22,7 +22,7 @@ function meet(before: string, ...changes: readonly ((text: Text) => void)[]) {
   return { clashes: [...listConcurrentLineEdits(merged).values()], text: plainTextOfYjsDoc(merged) };
 }
 
-it('notes the lines that both have changed, once, and keeps the words of both', () => {
+it('records the lines that both have changed, once, and keeps the words of both', () => {
   const { clashes, text } = meet(
     'Monday\nLunch at noon\nHome',
     (one) => {
@@ -51,7 +51,7 @@ it.each([
   expect(clashes).toEqual([]);
 });
 
-it('notes a clash in a text of very many lines', () => {
+it('records a clash in a text of very many lines', () => {
   const before = Array.from({ length: 25_000 }, (_, line) => `line ${line}`).join('\n');
   const { clashes } = meet(
     before,

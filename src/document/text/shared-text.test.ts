@@ -35,7 +35,7 @@ function typed(text: string, before = createEmptyYjsDoc()) {
   return before;
 }
 
-/** What a page shows that got both texts. */
+/** What a live document shows that got both texts. */
 function union(...texts: readonly ReturnType<typeof createEmptyYjsDoc>[]): string {
   const all = createEmptyYjsDoc();
   for (const text of texts) applyUpdate(all, encodeStateAsUpdate(text));
@@ -78,7 +78,7 @@ describe('a text that was stored', () => {
     expect(union(open([restored]), editor)).toBe('good');
   });
 
-  it('keeps other members and their edits as they are', () => {
+  it('keeps other fields and their edits as they are', () => {
     const before = bytes({ ...yjsDocToBodyFields(typed('Hello')), title: 'a' });
     const edited = bytes({ ...parsed(before), title: 'b' });
     expect(attachCrdtState(edited, before, kept)).toBe(edited);

@@ -119,7 +119,7 @@ it.each([
   expect(mergeTextFields([{ text: one }, { text: other }], from({ text }), sha256Digest128)).toBe('conflict');
 });
 
-it('notes a line in which two plain texts have changed different words', () => {
+it('records a line in which two plain texts have changed different words', () => {
   const merge = merged({ text: 'tea at six' }, { text: 'milk at six' }, { text: 'tea at ten' });
   expect(merge.text).toBe('milk at ten');
   expect([...listConcurrentLineEdits(decodeStoredYjsState(merge)!).values()]).toEqual([
@@ -258,7 +258,7 @@ it('gets no word back that an editor has brought to both sides, and that a clien
   expect([merge('hot tea'), merge('hot tea\nham')]).toEqual(['conflict', 'hot tea\nham']);
 });
 
-describe('states that name no guesses, as before release 0.3.0', () => {
+describe('states that name no inferred edits, as before release 0.3.0', () => {
   const gone = { bodies: [] };
   const base = yjsDocToBodyFields(yjsDocOfBody({ text: 'tea\ntoast' }, sha256Digest128));
   const inferred = (...edits: readonly (readonly [place: number, deleted: number, written: string])[]) => {

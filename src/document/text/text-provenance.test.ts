@@ -6,7 +6,7 @@ import { cloneYjsDoc, mergeYjsDocInto, yjsDocOfBody } from './shared-text.ts';
 import { inferredEditKeysOf, recordInferredEdit, recordTextSourceRevisions } from './text-provenance.ts';
 import { unionYjsSnapshots } from './yjs-snapshots.ts';
 
-it('takes a deleted letter for a guess, but not the join of two states that name the same source', () => {
+it('takes a deleted letter for an inferred edit, but not the join of two states that name the same source', () => {
   const doc = yjsDocOfBody({ text: 'tea' }, sha256Digest128);
   const other = cloneYjsDoc(doc);
   recordTextSourceRevisions(doc, ['2-a', '2-b'] as Revision[], sha256Digest128);
