@@ -1,4 +1,4 @@
-/** A clock that can cancel all its timers at once, so that no timer outlives the node. */
+/** Wraps the clock of a node's leaderless subsystem, so that its shutdown can cancel all timers at once. */
 
 import type { Clock } from '../runtime/ports.ts';
 

@@ -1,4 +1,4 @@
-/** The leaderless databases of a node, as its databases and its HTTP server see them. */
+/** The entry to leaderless (Dynamo-style) replication on a node: HTTP and the databases read and write through it. */
 
 import type { Database } from '../database/database.ts';
 import type { WritePathFactory } from '../database/databases.ts';
@@ -98,7 +98,7 @@ export class LeaderlessStrategy implements LeaderlessServices, ReplicationStrate
     return { isOwner, isCaughtUp, owners, settings, fallbackNodes };
   }
 
-  /** The replicas here that are being filled: after a lost disk, or because this node is a new owner. */
+  /** The replicas here that are bootstrapping: after a lost disk, or because this node is a new owner. */
   bootstrappingReplicas(): readonly BootstrappingReplica[] {
     const sets = this.sets.bootstrapping();
     return sets.map(({ database: { name }, owners }) => ({
@@ -130,7 +130,6 @@ export class LeaderlessStrategy implements LeaderlessServices, ReplicationStrate
     return fetchCopiesFromOwners(this.#requireOpen(this.#parts), this.#setOf(name), ids);
   };
 
-  /** Fetches these documents from the other replicas and joins them. */
   fetchMissing({ name }: Database, missing: ReadonlyMap<string, readonly string[]>): Promise<void> {
     return this.#requireOpen(this.#parts).applier.catchUp(this.#setOf(name), [...missing.keys()]);
   }

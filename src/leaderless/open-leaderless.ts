@@ -1,7 +1,7 @@
 /**
- * Wires the parts of a node's leaderless databases together: questions to peers and their answers, writes, reads, hints, and
- * the failure detector. {@link LeaderlessStrategy} exists before anything is opened, because databases get their write path from it;
- * {@link openLeaderlessStrategy} then supplies its parts.
+ * Builds and starts the parts of leaderless replication when a node starts: RPCs, hints, anti-entropy and the failure
+ * detector. `LeaderlessStrategy` exists earlier, because databases get their write path from it, and gets its parts
+ * here.
  */
 
 import type { Databases } from '../database/databases.ts';
@@ -40,7 +40,7 @@ import { reportLocalReplicaReadiness } from './owners/replica-status.ts';
 export interface LeaderlessNodeSettings {
   readonly detector: FailureDetectorOptions;
   readonly hints: HintedHandoffLimits;
-  /** Time between two attempts to fill a replica whose disk was lost. */
+  /** Time between two attempts to bootstrap a replica whose disk was lost. */
   readonly bootstrapRetryMs: number;
   /** See AntiEntropySchedulerOptions. */
   readonly antiEntropy: {
@@ -212,7 +212,7 @@ async function openComponents({ sets }: LeaderlessStrategy, options: OpenLeaderl
   return { ...messaging, self, clock, liveness, hints, handoff, antiEntropy, bootstrapper };
 }
 
-/** Stores hints for the owners of these revisions: a stand-in counts only once they are durable. */
+/** Stores hints for the owners of these revisions: a fallback node counts only once they are durable. */
 function storeFallbackHints(
   arrivals: readonly ReceivedReplicaInsert[],
   sets: ReplicaSetRegistry,

@@ -1,6 +1,6 @@
 /**
- * Purging removes a revision as if it had never existed. Every replica has to purge it at once: a replica that still has the
- * revision would bring it back to the others.
+ * Carries out `_purge` on a leaderless database, for its write path. Every replica has to purge the revision at once: a
+ * replica that still has it would bring it back to the others.
  */
 
 import type { PurgeOutcome } from '../database/model.ts';
@@ -14,7 +14,7 @@ export interface ReplicaPurgeOptions {
   readonly identity: string;
   /** All owners but this node. */
   readonly others: readonly string[];
-  /** They keep what they once took for an owner, and a switch of strategy would gather it from there. */
+  /** Fallback nodes keep what they took for an owner, and a switch of strategy would gather it from there. */
   readonly fallbackNodes: readonly string[];
   readonly request: ReadonlyMap<string, readonly string[]>;
   readonly purgeLocally: () => Promise<PurgeOutcome>;
@@ -35,7 +35,7 @@ export async function purgeOnAllReplicas(options: ReplicaPurgeOptions): Promise<
       `A purge needs every replica, and ${unreachable.join(', ')} cannot be reached; nothing was purged.`,
     );
   }
-  // No read asks a stand-in, so the purge does not depend on one.
+  // No read asks a fallback node, so the purge does not depend on one.
   const fallbackNodes = options.fallbackNodes.filter((node) => !liveness.isSuspected(node));
   const outcomes = await Promise.all([...others, ...fallbackNodes].map((node) => purgeOn(node, options)));
   const purged = [await purgeLocally(), ...outcomes.flatMap((outcome) => (outcome === undefined ? [] : [outcome]))];

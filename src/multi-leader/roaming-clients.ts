@@ -1,10 +1,11 @@
 /**
- * Clients whose requests reach different nodes, for example behind a load balancer.
+ * Lets a replicating client, such as PouchDB behind a load balancer, change between nodes. The HTTP endpoints for local
+ * documents and revisions call it.
  *
  * Each replica of a multi-leader or leaderless database counts its changes and keeps its local documents by itself.
  * Three things let such a client still see one database:
  *
- * - **Places** in other nodes' feeds go with every sequence; see database/feed/peer-feed-positions.ts.
+ * - **Positions** in other nodes' feeds go with every sequence; see database/feed/peer-feed-positions.ts.
  * - **Checkpoints.** A client records in `_local` documents how far it has replicated. The node that writes one sends it
  *   to the others. Before a node reads one, it asks the others for a later version.
  * - **Revisions.** A client may have read of a revision in one node's feed and ask another node for it. If that node
@@ -33,9 +34,8 @@ type Version = NonNullable<Message['version']>;
 const messageShape = json.object({
   /** The identity that the database has on all nodes; its name when no group created it. */
   identity: json.string,
-  /** The id of a local document. */
   id: json.string.optional(),
-  /** The sender's version of the document; absent in a question. It has no body when the document is deleted. */
+  /** The sender's version of the document; absent in a request. It has no body when the document is deleted. */
   version: json.object({ revision: json.string, body: json.string.optional() }).optional(),
   /** The sequence of the sender's feed up to which the receiver has everything. */
   caughtUp: json.string.optional(),

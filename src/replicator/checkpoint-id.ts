@@ -1,7 +1,8 @@
 /**
- * Names the checkpoints of a replication. A checkpoint claims that the target has every wanted change up to a sequence. That is
- * true only for the filter function that chose the changes, for the users whose rights let them through, and from the sequence
- * at which the replication began. So a replication that differs in one of these has checkpoints of its own.
+ * Computes the id under which a job of the CouchDB-style replicator stores its checkpoints; the scheduler hands it to
+ * each job. A checkpoint is true only for the filter function that chose the changes, for the users whose rights let
+ * them through, and from the sequence at which the replication began. So a replication that differs in one of these has
+ * checkpoints of its own.
  */
 
 import { limits } from '../config/config.ts';
@@ -66,7 +67,7 @@ async function readFilterCode(
   const path = kind === 'view' ? ['views', name, 'map'] : ['filters', name];
   const code = path.reduce<unknown>((value, field) => (isJsonObject(value) ? value[field] : undefined), document);
   if (typeof code === 'string' && !/\b(?:require|this)\b/.test(code)) return code;
-  // The function may read any other member of its design document.
+  // The function may read any other field of its design document.
   const fields = Object.entries(document).filter(([field]) => !field.startsWith('_'));
   return canonicalJson(Object.fromEntries(fields), limits.jsonDepthMax);
 }

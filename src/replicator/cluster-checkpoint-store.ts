@@ -1,5 +1,5 @@
 /**
- * The checkpoints that a replication of the cluster has for one of the cluster's own databases.
+ * Stores the checkpoints of a `_replicator` job for a database of this cluster, so that the next leader can resume the job.
  *
  * Each replica of a multi-leader or leaderless database has its own local documents, and the next node would not find them. So these
  * checkpoints are local documents of `_replicator`. The cluster's log brings them to every node, and only the leader can write them.

@@ -1,4 +1,4 @@
-/** Makes the two ends of a replication from its request, and decides where a database of this node takes its writes. */
+/** Creates the source and target of a replication, each local or over HTTP, for the replicator's scheduler. */
 
 import { isPullReplicated } from '../config/strategies.ts';
 import type { Databases } from '../database/databases.ts';
@@ -37,9 +37,9 @@ export interface ReplicationEndpointsContext {
 export interface ReplicationEndpoints {
   readonly source: ReplicationEndpoint;
   readonly target: ReplicationEndpoint;
-  /** Where the checkpoints of each end are kept. */
+  /** Where the checkpoints of each endpoint are kept. */
   readonly checkpoints: { readonly source: ReplicationCheckpointStore; readonly target: ReplicationCheckpointStore };
-  /** Resolves when this node has the whole of its own databases among the two. @throws TercetError `service_unavailable` */
+  /** Resolves when the local ones of the two databases are ready. @throws TercetError `service_unavailable` */
   admit?(): Promise<void>;
   close(): void;
 }
@@ -81,7 +81,7 @@ async function admit(
   { source, target }: ReplicationRequest,
   { databases, readiness }: ReplicationEndpointsContext,
 ): Promise<void> {
-  // A move into a region makes the node whole, so it cannot wait for that.
+  // A move into a region makes the node ready, so it cannot wait for that.
   if (source.kind === 'local' && 'movesInto' in databases.replication(source.name)) return;
   if (source.kind === 'local') await readiness?.admit(source.name, 'read');
   if (target.kind === 'local') await readiness?.admit(target.name, 'write');

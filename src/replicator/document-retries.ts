@@ -1,5 +1,5 @@
 /**
- * Handles documents that one end does not read or write while it handles others.
+ * Retries single documents that a replication fails to read or write, for `ReplicationJob` and the multi-leader stream.
  *
  * One document must never stop the replication of a whole database, because everybody who may write a document could
  * then stop it. A document that is refused for good is logged, counted and skipped. When reading or writing it merely
@@ -17,7 +17,6 @@ import type {
 
 const triesMax = 4;
 
-/** The two ends of a batch, and the pauses between tries. */
 export interface DocumentRetryContext {
   readonly source: Pick<ReplicationEndpoint, 'fetchDocuments'>;
   readonly target: Pick<ReplicationEndpoint, 'writeDocuments'>;

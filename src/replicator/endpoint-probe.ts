@@ -1,4 +1,4 @@
-/** Opens both ends of a replication, and copies and creates nothing. So a person learns of a wrong name or password at once. */
+/** Tests the names and passwords of a replication's source and target, for `POST /_scheduler/trial`. */
 
 import type { Clock } from '../runtime/ports.ts';
 import { withTimeoutSignal } from '../runtime/timeouts.ts';
@@ -8,7 +8,7 @@ import type { ReplicationRequest } from './replication-request.ts';
 
 export const endpointProbeMsMax = 10_000;
 
-/** The answer of `POST /_scheduler/trial`. It has the error of each end that cannot be opened. */
+/** Copies and creates nothing. The result has the error of each endpoint that cannot be opened. */
 export async function probeReplicationEndpoints(
   request: ReplicationRequest,
   context: ReplicationEndpointsContext & { readonly clock: Clock },

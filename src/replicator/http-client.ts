@@ -1,5 +1,6 @@
 /**
- * A small HTTP client for one remote database: kept-alive connections, idle time-outs, bounded replies.
+ * The HTTP client by which the replicator talks to one remote database: kept-alive connections, idle timeouts, bounded
+ * responses.
  *
  * It uses node:http instead of fetch for two reasons: replication makes many small requests, for which fetch needs
  * several times the CPU, and an idle time-out (instead of a total one) needs access to the socket.
@@ -18,7 +19,6 @@ import { explainTlsError } from '../runtime/tls-errors.ts';
 import { httpRedirectStatuses, joinUrlPath, redirectedDatabaseUrl } from './redirects.ts';
 import { AttachmentReadError, malformedResponseError, ReplicationEndpointError } from './replication-endpoint.ts';
 
-/** The address of a remote database, and the credentials for it. */
 export interface RemoteDatabaseAddress {
   /** The URL without credentials, query and closing slash. */
   readonly url: string;
@@ -67,7 +67,7 @@ export class ResponseTooLargeError extends ReplicationEndpointError {
   }
 }
 
-/** The other side closed a kept connection at the moment when it was used again. That is no fault of either side. */
+/** The other side closed a kept connection just when it was used again. That is no fault of either side. */
 class StaleConnectionError extends ReplicationEndpointError {
   constructor(url: string) {
     super('transient', 'unreachable', `${url}: the connection was closed`);
@@ -123,8 +123,8 @@ export class ReplicatorHttpClient {
   }
 
   /**
-   * Sends a request and streams a reply with status 200. Other replies go to `refuse`, which must throw. Throws a AttachmentReadError
-   * when the reply has another encoding.
+   * Sends a request and streams a reply with status 200. Other replies go to `refuse`, which must throw. Throws an
+   * AttachmentReadError when the reply has another encoding.
    */
   async *stream(
     request: RemoteDatabaseRequest,

@@ -1,7 +1,4 @@
-/**
- * A database of any Tercet, CouchDB or PouchDB server, over HTTP. Replies come from another system, so the
- * form of each one is checked.
- */
+/** A remote Tercet, CouchDB or PouchDB database as the source or target of a `ReplicationJob`, over HTTP. */
 
 import { limits } from '../config/config.ts';
 import { parseRevision } from '../document/graph/revision.ts';
@@ -151,7 +148,7 @@ export class HttpReplicationEndpoint implements ReplicationEndpoint {
   }
 
   async missingRevisions(named: RevisionsByDocumentId, signal: AbortSignal): Promise<RevisionsByDocumentId> {
-    // Built member by member, because JavaScript is slow to build and write an object with a thousand different names.
+    // Built field by field, because JavaScript is slow to build and write an object with a thousand different names.
     const fields = [...named].map(([id, revisions]) => `${JSON.stringify(id)}:${JSON.stringify(revisions)}`);
     const body = Buffer.from(`{${fields.join(',')}}`);
     const response = await this.#client.json({ method: 'POST', path: '/_revs_diff', body, signal });
@@ -160,15 +157,13 @@ export class HttpReplicationEndpoint implements ReplicationEndpoint {
     return readRevsDiff(response.body, named);
   }
 
-  /**
-   * Finds the document whose name the target refuses. It counts as missing, so that the later write refuses it by name.
-   */
+  /** Finds the document whose name the target refuses. It counts as missing, so that the later write refuses it. */
   async #findMissingByBisection(
     named: RevisionsByDocumentId,
     refusal: RemoteJsonResponse,
     signal: AbortSignal,
   ): Promise<RevisionsByDocumentId> {
-    // A target that also refuses an empty question does not refuse because of the names.
+    // A target that also refuses an empty request does not refuse because of the names.
     const probe = { method: 'POST', path: '/_revs_diff', body: Buffer.from('{}'), signal } as const;
     if ((await this.#client.json(probe)).status === refusal.status)
       this.#client.requireSuccess(refusal, 'comparing revisions');
@@ -260,10 +255,7 @@ function readChangesPage(body: unknown, limit: number): SourceChangesPage {
   };
 }
 
-/**
- * Revisions whose names are out of range go to `refused`. A text that does not look like a revision makes the whole page
- * invalid.
- */
+/** Revisions whose names are out of range go to `refused`. A text that is no revision makes the page invalid. */
 function readRow(row: unknown, refused: SkippedRevision[]): SourceChangeRow {
   if (!isJsonObject(row) || typeof row.id !== 'string' || !Array.isArray(row.changes))
     throw malformedResponseError('a row is malformed');
@@ -299,7 +291,7 @@ function readRevsDiff(body: unknown, named: RevisionsByDocumentId): RevisionsByD
     const requested = named.get(id);
     if (requested === undefined || !Array.isArray(revisions))
       throw malformedResponseError('_revs_diff is answered by a malformed row');
-    // Only revisions of the question count, so that the source is never asked for revisions that its own feed did not name.
+    // Only revisions of the request count, so that the source is never asked for revisions that its own feed did not name.
     missing.set(
       id,
       requested.filter((revision) => revisions.includes(revision)),

@@ -1,6 +1,6 @@
 /**
- * Fetches revisions from a remote source: by `_bulk_get`, in chunks that adapt to the size of the documents, or by one
- * GET for each document when the source has no `_bulk_get`.
+ * Fetches revisions from the remote source of a replication, for `HttpReplicationEndpoint`: by `_bulk_get`, in chunks
+ * that adapt to the size of the documents, or by one GET for each document when the source has no `_bulk_get`.
  */
 
 import { isJsonObject } from '../document/json/json-values.ts';
@@ -29,7 +29,6 @@ const chunkRevisionsMax = 2_000;
 /** The number of GETs at the same time to a source without `_bulk_get`. */
 const getsAtOnceMax = 8;
 
-/** Statuses of sources that do not know `_bulk_get`. */
 const bulkGetUnsupportedStatuses: ReadonlySet<number> = new Set([404, 405, 400, 501]);
 
 type WantedRevision = { readonly id: string; readonly rev: string };
@@ -192,10 +191,7 @@ function readBulkGet(body: unknown, openAttachment: OpenSourceAttachmentStream):
   return throwIfAllFailed({ ...read, refused: [...read.refused, ...refused], failed });
 }
 
-/**
- * Sorts an error of a `_bulk_get` reply into the lists. A revision that is gone since the changes feed named it goes
- * into neither.
- */
+/** Sorts an error of `_bulk_get` into the lists. A revision that is gone since the feed named it goes into neither. */
 function readErrorRow(
   id: unknown,
   error: unknown,

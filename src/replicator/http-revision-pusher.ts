@@ -1,6 +1,6 @@
 /**
- * Writes revisions to a remote target with `new_edits: false`. Many go into one `_bulk_docs`. A document with large
- * attachments gets a PUT of its own with a streamed body, so that memory does not grow with the attachments.
+ * Writes revisions to the remote target of a replication, for `HttpReplicationEndpoint`. Many go into one `_bulk_docs` with
+ * `new_edits: false`. A document with large attachments gets a streamed PUT of its own, so that memory stays bounded.
  */
 
 import { randomUUID } from 'node:crypto';

@@ -1,7 +1,4 @@
-/**
- * Replications in the forms for clients: /_scheduler/jobs, /_scheduler/docs, /_active_tasks and the statistics in
- * `_replicator` documents.
- */
+/** Formats the replicator's jobs for `/_scheduler/jobs`, `/_scheduler/docs`, `/_active_tasks` and the metrics. */
 
 import type { DatabaseCopyProgress } from '../replication/stream-progress.ts';
 import type { ReplicationLinkMetrics, ReplicationMetrics } from '../services/node-services.ts';
@@ -33,7 +30,6 @@ export function endpointDisplayName(endpoint: ReplicationEndpointSpec): string {
   return endpoint.kind === 'local' ? endpoint.name : `${endpoint.url}/`;
 }
 
-/** One row of /_scheduler/jobs. */
 export function toSchedulerJobRow(job: ListedReplication, node: string): object {
   return {
     database: job.origin.kind === 'document' ? '_replicator' : null,
@@ -150,7 +146,7 @@ function pidOf(job: ListedReplication): string | null {
   return 'job' in job && job.job === undefined ? null : `<${process.pid}.${job.startedAt % 1_000_000}.0>`;
 }
 
-/** The metrics of replications. @param stranded the number of replications whose node is missing */
+/** @param stranded the number of replications whose node is missing */
 export function computeReplicationMetrics(jobs: readonly ListedReplication[], stranded = 0): ReplicationMetrics {
   const states = { pending: 0, running: 0, crashing: stranded };
   const links: ReplicationLinkMetrics[] = [];

@@ -1,4 +1,4 @@
-/** A database of this node as one end of a replication. It uses direct calls, not HTTP. */
+/** A database of this node as the source or target of a `ReplicationJob`, by direct calls instead of HTTP. */
 
 import { setImmediate as nextTick } from 'node:timers/promises';
 import { limits } from '../config/config.ts';
@@ -42,13 +42,10 @@ import {
 } from './replication-endpoint.ts';
 import { WriteResultCollector } from './write-result-collector.ts';
 
-/** After this many documents, other work of the node gets a turn. */
+/** After this many documents, other work of the node may run. */
 const chunkDocuments = 100;
 const chunkBytesMax = 4_000_000;
-/**
- * The bytes of attachment contents that are read at the same time; each content counts for at least {@link
- * contentBytesMin}.
- */
+/** The bytes of attachment contents that are read at once; each counts for at least {@link contentBytesMin}. */
 const readTogetherBytes = 8_000_000;
 const contentBytesMin = 500_000;
 
@@ -192,7 +189,6 @@ function withoutFieldVersions(document: RevisionInTransit): RevisionInTransit {
   return document.marks === undefined ? document : { ...document, marks: undefined };
 }
 
-/** The revisions that a replica does not have. */
 export function revisionsMissingInReplica(
   database: Database,
   wanted: RevisionsByDocumentId,
@@ -245,7 +241,7 @@ async function localFilter(
   }
 }
 
-/** A selector may use underscore members too, so it gets the document as clients see it. */
+/** A selector may use underscore fields too, so it gets the document as clients see it. */
 async function selectorFilter({ name }: Database, selector: object): Promise<ChangesFilter> {
   const shared = await TimeLimitedSelector.compile(`database:${name}`, selector);
   return {
@@ -279,7 +275,7 @@ function toRevisionInTransit(source: Database, document: DocumentRevision): Revi
 interface InsertOptions {
   /** The author that functions see. Undefined for copies from another node, where functions have decided already. */
   readonly author: WriteAuthor | undefined;
-  /** See WriteOptions. */
+  /** See DatabaseWriteOptions. */
   readonly isGathered?: true | undefined;
   readonly results: WriteResultCollector;
   readonly signal: AbortSignal;
@@ -287,7 +283,7 @@ interface InsertOptions {
   readonly reuse: boolean;
 }
 
-/** Joins revisions into a replica, with the contents of their attachments. */
+/** Joins revisions into a replica, with their attachments. The multi-leader stream writes through this too. */
 export async function writeRevisionsToReplica(
   target: Database,
   documents: readonly RevisionInTransit[],
@@ -342,10 +338,7 @@ async function insertAll(
   return missing;
 }
 
-/**
- * The revision with its attachments stored. Undefined, with a row in the tally, when an attachment cannot be read or is
- * refused.
- */
+/** Stores the attachments first. Undefined, with an entry in `results`, when one cannot be read or is refused. */
 async function toRevision(
   target: Database,
   document: RevisionInTransit,

@@ -1,4 +1,4 @@
-/** All replications that a node shows behind one interface: its own requests, the documents of the cluster, and their forms for clients. */
+/** The replicator service of a node, behind the HTTP routes `/_replicate`, `/_scheduler` and `/_active_tasks`. */
 
 import { isJsonObject } from '../document/json/json-values.ts';
 import { failure } from '../errors/errors.ts';
@@ -53,7 +53,7 @@ interface ReplicationLists {
 }
 
 const replicationsMessage = declarePeerRequest('replications', {
-  /** Has either `list` and `withEnded`, or the document of a replication whose ends the node is to try. */
+  /** Has either `list` and `withEnded`, or the document of a replication whose endpoints the node is to try. */
   request: json.object({
     list: json.oneOf('documents', 'jobs', 'tasks').optional(),
     withEnded: json.boolean.optional(),
@@ -77,7 +77,7 @@ export interface NodeReplicator extends ReplicatorService {
   close(): Promise<void>;
 }
 
-/** Starts the replications that the `_replicator` database requests, as far as they are this node's duty. */
+/** Starts the replications that the `_replicator` database requests, as far as they are assigned to this node. */
 export function createNodeReplicator(options: NodeReplicatorOptions): NodeReplicator {
   const { cluster, databases, inbox, isInTouch, self, transport } = options;
   const localIdentity = globalNodeIdentity(options.clusterUuid, self);

@@ -1,4 +1,4 @@
-/** Decides where a replication goes on when a remote database answers with a redirect. */
+/** Decides whether and where the replicator's HTTP client follows a redirect of a remote database. */
 
 import { ReplicationEndpointError } from './replication-endpoint.ts';
 

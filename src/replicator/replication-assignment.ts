@@ -1,5 +1,6 @@
 /**
- * Decides which node runs the replication of a document in `_replicator`: the node that the document names, or else the leader.
+ * Decides which node runs the replication of a document in `_replicator`: the node that the document names, or else the
+ * leader. The watcher of that database asks on every node.
  *
  * The cluster's log brings the documents to all nodes, and a term has one leader. So the nodes agree without a further protocol.
  * A leader that is cut off steps down, and its replications stop. Until then it may copy what the next leader copies too. That does
@@ -11,7 +12,7 @@ import type { Databases } from '../database/databases.ts';
 import type { ClusterServices } from '../services/node-services.ts';
 
 export const replicatorDatabaseName = '_replicator';
-/** The member of a document that ties its replication to one node. */
+/** The field of a document that ties its replication to one node. */
 export const pinnedNodeField = 'tercet_node';
 
 export type ReplicatorDocumentBody = Readonly<Record<string, unknown>>;
@@ -25,7 +26,6 @@ export interface ReplicationAssignmentContext {
   readonly isInTouch: (peer: string) => boolean;
 }
 
-/** The part of a node in one replication. */
 export type ReplicationRunnerRole =
   /** The node runs it for the cluster, and the next leader goes on with it. */
   | 'for_cluster'

@@ -1,4 +1,4 @@
-/** One end of a replication: a database of this node or of another server. The job treats both in the same way. */
+/** The interface and errors of a replication's source or target, local or remote, as `ReplicationJob` uses it. */
 
 import type { RevisionPath } from '../document/document.ts';
 import type { Revision } from '../document/graph/revision.ts';
@@ -6,20 +6,19 @@ import type { HlcStamp } from '../document/hlc-stamp.ts';
 import { TercetError } from '../errors/errors.ts';
 import type { ReplicationCheckpoint } from './core/checkpoint.ts';
 
-/** A revision on its way from a source to a target. */
 export interface RevisionInTransit {
   readonly id: string;
   readonly revision: Revision;
   readonly path: RevisionPath;
   readonly deleted: boolean;
-  /** A canonical JSON object without underscore members, in UTF-8. */
+  /** A canonical JSON object without underscore fields, in UTF-8. */
   readonly body: Uint8Array;
   readonly attachments: readonly AttachmentInTransit[];
   /** The time and the author of the revision, if the source reports them. */
   readonly stamp?: HlcStamp | undefined;
   /** All parents of a merge, if the source reports them; `path` names only one. */
   readonly parents?: readonly Revision[] | undefined;
-  /** Only a replica of this cluster reports them; see database/storage/stored-field-versions.ts. */
+  /** The field versions, under their key in messages. Only a replica of this cluster reports them. */
   readonly marks?: string | undefined;
 }
 
@@ -29,18 +28,12 @@ export interface AttachmentInTransit {
   readonly contentType: string;
   /** The length of the content in bytes; undefined when the source knows only the compressed length. */
   readonly length: number | undefined;
-  /**
-   * The digest as the source reports it. CouchDB computes it from the compressed bytes if it stores the content
-   * compressed.
-   */
+  /** As the source reports it. CouchDB computes it from the compressed bytes if it stores the content compressed. */
   readonly digest: string;
   readonly revpos: number;
   /** Streams the content from the source. Throws a {@link AttachmentReadError} when only this content cannot be read. */
   readonly open: OpenAttachmentStream;
-  /**
-   * The compressed content, if a client of CouchDB sent it compressed. CouchDB keeps that form, and its digest is that
-   * of these bytes.
-   */
+  /** The compressed content, if a client of CouchDB sent it so. CouchDB keeps that form, and `digest` is of it. */
   readonly gzip?: { readonly length: number; readonly open: OpenAttachmentStream };
 }
 
@@ -62,13 +55,12 @@ export interface SourceChangesPage {
 
 export interface SourceChangesRequest {
   readonly since: string;
-  /** The greatest number of rows. */
   readonly limit: number;
   /** Whether to answer only when there is a change, or with an empty page after a while. */
   readonly wait: boolean;
 }
 
-/** Selects the wanted changes of the source. At most one member is given. */
+/** Selects the wanted changes of the source. At most one field is given. */
 export interface ReplicationFilterOptions {
   readonly documentIds?: readonly string[];
   readonly selector?: Readonly<Record<string, unknown>>;
@@ -76,7 +68,7 @@ export interface ReplicationFilterOptions {
   readonly winningRevisionsOnly?: boolean;
 }
 
-/** A revision that one end cannot read or the other does not accept, with a reason for people. */
+/** A revision that one endpoint cannot read or the other does not accept, with a reason for people. */
 export interface SkippedRevision {
   readonly id: string;
   readonly revision: string;
@@ -91,7 +83,6 @@ export interface TargetWriteReport {
   readonly failed: readonly SkippedRevision[];
 }
 
-/** Some of the requested revisions. */
 export interface FetchedRevisionsChunk {
   readonly documents: readonly RevisionInTransit[];
   /** Revisions that break a rule or limit for documents of this node, and can never be stored. */
@@ -100,12 +91,11 @@ export interface FetchedRevisionsChunk {
   readonly failed: readonly SkippedRevision[];
 }
 
-/** Missing revisions, by document id. */
 export type RevisionsByDocumentId = ReadonlyMap<string, readonly string[]>;
 
 /**
- * Every method rejects with an {@link ReplicationEndpointError}, or with a TercetError of the local database. A method that takes a
- * signal ends soon after it aborts, with or without a result.
+ * Every method rejects with a {@link ReplicationEndpointError}, or with a TercetError of the local database. A method
+ * that takes a signal ends soon after it aborts, with or without a result.
  */
 export interface ReplicationEndpoint {
   /** A name for people: a database name, or a URL without credentials. */
@@ -116,21 +106,21 @@ export interface ReplicationEndpoint {
   open(signal: AbortSignal): Promise<void>;
   readCheckpoint(id: string, signal: AbortSignal): Promise<ReplicationCheckpoint | undefined>;
   /**
-   * Replaces the checkpoint that this end last read or wrote. Rejects with {@link checkpointChangedError} when there is
-   * another one, or none: then the database has been replaced, and a checkpoint in it would make false claims about its
-   * content.
+   * Replaces the checkpoint that this endpoint last read or wrote. Rejects with {@link checkpointChangedError} when
+   * there is another one, or none: then the database has been replaced, and a checkpoint in it would make false claims
+   * about its content.
    */
   writeCheckpoint(id: string, checkpoint: ReplicationCheckpoint, signal: AbortSignal): Promise<void>;
   /** Rejects with {@link checkpointChangedError} under the same conditions as writing. */
   verifyCheckpoint(id: string, signal: AbortSignal): Promise<void>;
-  /** The sequence of the newest change, if this end reports it. */
+  /** The sequence of the newest change, if this endpoint reports it. */
   newestSequence(signal: AbortSignal): Promise<string | undefined>;
-  /** The design document `_design/{name}` as a JSON value; undefined when this end does not show one. */
+  /** The design document `_design/{name}` as a JSON value; undefined when this endpoint does not show one. */
   readDesign(name: string, signal: AbortSignal): Promise<unknown>;
   readChanges(request: SourceChangesRequest, signal: AbortSignal): Promise<SourceChangesPage>;
-  /** The given revisions that this end lacks. Documents that lack none are left out. */
+  /** The given revisions that this endpoint lacks. Documents that lack none are left out. */
   missingRevisions(named: RevisionsByDocumentId, signal: AbortSignal): Promise<RevisionsByDocumentId>;
-  /** Gives the documents in chunks of bounded size. Revisions that this end has lost since are left out. */
+  /** Gives the documents in chunks of bounded size. Revisions that this endpoint has lost since are left out. */
   fetchDocuments(wanted: RevisionsByDocumentId, signal: AbortSignal): AsyncIterable<FetchedRevisionsChunk>;
   writeDocuments(documents: readonly RevisionInTransit[], signal: AbortSignal): Promise<TargetWriteReport>;
   ensureFullCommit(signal: AbortSignal): Promise<void>;
@@ -142,7 +132,7 @@ export type ReplicationCheckpointStore = Pick<
   'readCheckpoint' | 'writeCheckpoint' | 'verifyCheckpoint'
 >;
 
-/** A fault of one end. `fatal`: the same request cannot succeed until somebody changes something. */
+/** A fault of one endpoint. `fatal`: the same request cannot succeed until somebody changes something. */
 export class ReplicationEndpointError extends Error {
   readonly fault: 'fatal' | 'transient';
   /** CouchDB's name for the fault, as clients see it. */
@@ -164,10 +154,7 @@ export class ReplicationEndpointError extends Error {
   }
 }
 
-/**
- * The database was created again or restored, or another replicator uses the same checkpoint. So the histories must be
- * compared again.
- */
+/** The database was created again or restored, or another replicator uses the same checkpoint: compare again. */
 export function checkpointChangedError(displayName: string): ReplicationEndpointError {
   return new ReplicationEndpointError(
     'transient',
@@ -181,7 +168,6 @@ export function malformedResponseError(reason: string): ReplicationEndpointError
   return new ReplicationEndpointError('transient', 'bad_reply', reason);
 }
 
-/** The source does not have the filter function that the replication names. */
 export function missingFilterError(displayName: string, filter: string): ReplicationEndpointError {
   return new ReplicationEndpointError('fatal', 'bad_request', `${displayName} has no filter ${filter}`);
 }
@@ -189,10 +175,7 @@ export function missingFilterError(displayName: string, filter: string): Replica
 /** The content of one attachment cannot be read, although its source works otherwise. */
 export class AttachmentReadError extends Error {}
 
-/**
- * Checks that a content has exactly the announced length. Otherwise a source that ends early would leave a shorter
- * attachment.
- */
+/** Without the check, a source that ends early would leave a shorter attachment. */
 export async function* readAttachmentCheckingLength(
   {
     name,
@@ -249,12 +232,12 @@ const endpointWideErrors: ReadonlySet<string> = new Set([
   'write_outcome_unknown',
 ]);
 
-/** Whether an error for one document is caused by a problem of the whole end, not of the document. */
+/** Whether an error for one document is caused by a problem of the whole endpoint, not of the document. */
 export function isEndpointWideError(error: string): boolean {
   return endpointWideErrors.has(error);
 }
 
-/** An error of an end, in the form that the job uses. `isDefect`: the error is a mistake of this program. */
+/** `isDefect`: the error is a mistake of this program. */
 export interface ClassifiedReplicationError {
   readonly fault: 'fatal' | 'transient';
   readonly error: string;

@@ -1,4 +1,4 @@
-/** Drives one replication. The pure core decides, two endpoints do the work, and the clock gives ticks. */
+/** Runs one CouchDB-style replication for the scheduler: performs the core's effects on the source and the target. */
 
 import type { Clock, RandomSource } from '../runtime/ports.ts';
 import { TimerGroup } from '../runtime/timer-group.ts';
@@ -78,7 +78,7 @@ export class ReplicationJob {
   readonly #batches = new Map<number, BatchContent>();
   readonly #timers = new TimerGroup();
   #state: ReplicatorState;
-  /** The ends of the present attempt, or of the last one. */
+  /** The endpoints of the present attempt, or of the last one. */
   #endpoints: ReplicationEndpoints | undefined;
   /** The id under which the present attempt has read its checkpoints. */
   #checkpointId = '';
@@ -323,9 +323,7 @@ export class ReplicationJob {
     return { source, target, clock, onRefused, pauses: replicator.backOff, signal };
   }
 
-  /**
-   * The target comes first. After a crash in between, the target is ahead, and the next comparison uses the lower entry.
-   */
+  /** The target comes first. After a crash in between it is ahead, and the next comparison uses the lower entry. */
   async #writeCheckpoint(checkpoint: ReplicationCheckpoint, signal: AbortSignal): Promise<ReplicatorEffectResult> {
     const { checkpoints, source, target } = this.#openEndpoints;
     const checkpointId = this.#checkpointId;
@@ -337,7 +335,7 @@ export class ReplicationJob {
     return { kind: 'checkpoint_written' };
   }
 
-  /** Every attempt begins by opening the ends. */
+  /** Every attempt begins by opening the endpoints. */
   get #openEndpoints(): ReplicationEndpoints {
     if (this.#endpoints === undefined) throw new Error('invariant broken: an attempt has its ends');
     return this.#endpoints;

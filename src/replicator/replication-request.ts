@@ -1,4 +1,4 @@
-/** Checks the request for a replication: the JSON of POST /_replicate and of `_replicator` documents. */
+/** Parses and checks the JSON of `POST /_replicate` and of `_replicator` documents, for the node's replicator. */
 
 import { validateHeaderName, validateHeaderValue } from 'node:http';
 import { limits } from '../config/config.ts';
@@ -60,7 +60,7 @@ const documentIdsMax = 100_000;
 /** Headers that belong to the connection, so a request may not set them. */
 const refusedHeaders: ReadonlySet<string> = new Set(['connection', 'content-length', 'transfer-encoding', 'upgrade']);
 
-/** @throws TercetError `bad_request`, which names the wrong member */
+/** @throws TercetError `bad_request`, which names the wrong field */
 export function parseReplicationRequest(value: unknown): ReplicationRequest {
   if (!isJsonObject(value)) throw failure('bad_request', 'A replication must be a JSON object.');
   if (value.source_proxy !== undefined || value.target_proxy !== undefined || value.proxy !== undefined) {
@@ -111,7 +111,7 @@ export function tryParseReplicationRequest(value: unknown): ReplicationRequest |
   }
 }
 
-/** Names the local ends after the cluster, so that the replication has the same id at every node. */
+/** Names the local endpoints after the cluster, so that the replication has the same id at every node. */
 export function toClusterReplicationRequest(
   request: ReplicationRequest,
   clusterUuid: string,
@@ -155,7 +155,7 @@ export function replicationIdOf(
   );
 }
 
-/** The stable name of an end in replication ids. */
+/** The stable name of an endpoint in replication ids. */
 export function endpointIdentityOf(endpoint: ReplicationEndpointSpec, localIdentity: string): string {
   if (endpoint.identity !== undefined) return endpoint.identity;
   return endpoint.kind === 'local' ? `${localIdentity}/${endpoint.name}` : endpoint.url;

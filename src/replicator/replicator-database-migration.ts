@@ -1,5 +1,5 @@
 /**
- * Moves the replications that this node has stored by itself into the cluster's `_replicator`.
+ * A background task for upgrades: moves the documents of a node's own `_replicator` database into the cluster-wide one.
  *
  * When the cluster's `_replicator` arrives, the catalog renames the node's own to `replicator-local-…`, and its replications stop.
  * Each of its documents is then written anew, and at last the renamed database is deleted.
@@ -34,7 +34,7 @@ import {
 import { type ReplicationEndpointSpec, tryParseReplicationRequest } from './replication-request.ts';
 
 const renamedPrefix = 'replicator-local-';
-/** Marks a renamed database that stays after its move. */
+/** The marker of a renamed database that stays after its move. */
 const movedMarkerId = '_local/moved';
 const retryMs = 500;
 
@@ -143,7 +143,7 @@ export class ReplicatorDatabaseMigration extends BackgroundTask {
     return false;
   }
 
-  /** A replication stays on this node if one of its ends would be missing, or another one, at the other nodes. */
+  /** A replication stays on this node if one of its endpoints would be missing, or another one, at the other nodes. */
   #pinToNodeIfNeeded(stored: Uint8Array): Uint8Array {
     const { peers, self } = this.#context;
     const body = parseLosslessJson(stored) as ReplicatorDocumentBody;

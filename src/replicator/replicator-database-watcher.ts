@@ -1,14 +1,14 @@
 /**
- * Follows the documents of the `_replicator` database. Each requests a replication, which runs as long as the document
- * exists. Every node follows all documents, and runs the replications that are its duty (replication-assignment.ts).
+ * Follows the `_replicator` database for the node's replicator, and starts and stops a job in the scheduler for each document.
+ * Every node follows all documents, and runs the replications that are assigned to it (replication-assignment.ts).
  *
  * As in CouchDB 3, only the end of a replication is written into its document, as `_replication_state` `completed` or
- * `failed`. /_scheduler/docs shows running states, which change too often for documents. The written members start with
+ * `failed`. /_scheduler/docs shows running states, which change too often for documents. The written fields start with
  * an underscore but belong to the body, so they are replicated, and clients may send them back. A document that says
- * `completed` or `failed` is not run again, even after a restart, until somebody removes that member. While the disk
+ * `completed` or `failed` is not run again, even after a restart, until somebody removes that field. While the disk
  * fails, reading the documents and writing the state are repeated every few seconds.
  *
- * A user who writes `paused` into that member stops the replication in the same way, and keeps its checkpoints.
+ * A user who writes `paused` into that field stops the replication in the same way, and keeps its checkpoints.
  */
 
 import { limits } from '../config/config.ts';
@@ -56,7 +56,7 @@ type FinalState =
 /** The state of one document, from one edit of a user to the next. */
 interface TrackedDocument {
   readonly id: string;
-  /** The requested replication without the members that nodes write. It shows whether a change is a user's edit. */
+  /** The requested replication without the fields that nodes write. It shows whether a change is a user's edit. */
   readonly requestJson: string;
   /** Undefined when the document makes no sense. */
   readonly request: ReplicationRequest | undefined;
@@ -107,7 +107,7 @@ export class ReplicatorDatabaseWatcher {
     return [...this.#tracked.values()].map((tracked) => this.#row(tracked));
   }
 
-  /** The rows of the replications that are this node's duty. */
+  /** The rows of the replications that are assigned to this node. */
   ownRows({ withEnded }: { readonly withEnded: boolean }): readonly SchedulerDocsRow[] {
     return [...this.#tracked.values()]
       .filter(({ role, ended }) => role !== 'none' && (withEnded || ended?.isWritten !== true))
@@ -248,7 +248,7 @@ export class ReplicatorDatabaseWatcher {
     }
   }
 
-  /** Starts the replication if that is this node's duty. */
+  /** Starts the replication if it is assigned to this node. */
   async #begin(tracked: TrackedDocument): Promise<void> {
     const { cluster, clusterUuid, scheduler } = this.#options;
     const { requestJson, role, ended, id } = tracked;
@@ -261,7 +261,7 @@ export class ReplicatorDatabaseWatcher {
       const other = scheduler.find(jobId);
       if (other?.origin.kind === 'document')
         throw failure('conflict', `The same replication is already asked for by the document ${other.origin.id}.`);
-      // A document takes the place of an equal request. Otherwise it would fail for good when its duty passes to this node.
+      // A document takes the place of an equal request. Otherwise it would fail for good when it is assigned to this node.
       await scheduler.remove(jobId);
       scheduler.add(request, { kind: 'document', id }, (end) => {
         if (end.outcome.kind !== 'stopped' && tracked.jobId === jobId) this.#end(tracked, finalStateOf(end));

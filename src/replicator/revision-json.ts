@@ -1,7 +1,4 @@
-/**
- * The form in which documents travel between two ends of a replication: read from another system's JSON, written as JSON
- * bytes.
- */
+/** Parses and writes revisions as CouchDB's JSON, for the replicator's fetches from and pushes to remote servers. */
 
 import { limits } from '../config/config.ts';
 import { checkContentType } from '../document/attachment-input.ts';
@@ -38,13 +35,12 @@ export type OpenSourceAttachmentStream = (
   signal: AbortSignal,
 ) => AsyncIterable<Uint8Array>;
 
-/** Gives the JSON of an attachment in its document. */
 export type AttachmentJsonFormatter = (attachment: AttachmentInTransit) => Readonly<Record<string, unknown>>;
 
 /**
  * Reads a document from a reply to `_bulk_get?revs=true`.
  * @throws TercetError when it breaks a rule for documents
- * @throws ReplicationEndpointError when it lacks members that replication needs
+ * @throws ReplicationEndpointError when it lacks fields that replication needs
  */
 function parseRevisionInTransit(value: unknown, openAttachment: OpenSourceAttachmentStream): RevisionInTransit {
   const parsed = parseDocument(value, documentLimits);
@@ -93,7 +89,7 @@ function readStubs(
 }
 
 /**
- * For a content that its client sent compressed, CouchDB reports the compressed length in both members. For text that it
+ * For a content that its client sent compressed, CouchDB reports the compressed length in both fields. For text that it
  * compressed itself, the two lengths differ.
  */
 function wasSentCompressed(stub: Readonly<Record<string, unknown>>): boolean {

@@ -1,5 +1,6 @@
 /**
- * Runs the replications of a node: as many at once as allowed, in turns when there are more, and again after a crash.
+ * Schedules the jobs that `POST /_replicate` and `_replicator` documents ask for: as many at once as allowed, in time
+ * slices when there are more, and again after a crash.
  *
  * After a transient fault, a job waits and continues by itself (the core does that). The scheduler handles faults that
  * end a job: a one-shot replication is over, and a continuous one is started again later.
@@ -12,7 +13,6 @@ import type { ClassifiedReplicationError, SkippedRevision } from './replication-
 import { ReplicationJob, type ReplicationJobResult } from './replication-job.ts';
 import { type ReplicationRequest, replicationIdOf } from './replication-request.ts';
 
-/** The origin of a replication. */
 export type ReplicationJobOrigin = { readonly kind: 'request' } | { readonly kind: 'document'; readonly id: string };
 
 export interface ReplicationJobEvent {
@@ -65,7 +65,7 @@ const eventsMax = 20;
 const listedRefusalsMax = 20;
 /** The number of lines that one job may write into the log about skipped revisions. */
 const loggedRefusalsMax = 100;
-/** The number of jobs that stop for waiting ones in one turn. */
+/** The number of jobs that stop for waiting ones in one time slice. */
 const preemptedJobsMax = 20;
 
 const backOffOf = {
@@ -75,7 +75,6 @@ const backOffOf = {
 /** A client waits for the end of a one-shot request, so such a job does not wait through long pauses. */
 const requestFailuresMax = 4;
 
-/** The skipped revisions of one replication. */
 export type RecentSkippedRevisions = Pick<MutableJob, 'refusals' | 'refusalCount'>;
 
 /** Records a skipped revision, and returns whether the log should name it. A repeated attempt may report the same one again. */
@@ -116,9 +115,9 @@ export class ReplicationScheduler {
   }
 
   /**
-   * Adds a replication and starts it as soon as there is room. `onEnd` is called once, when the replication has ended
+   * Adds a replication and starts it as soon as a slot is free. `onEnd` is called once, when the replication has ended
    * for good.
-   * @throws TercetError when an end cannot be made from the request
+   * @throws TercetError when an endpoint cannot be made from the request
    */
   add(
     request: ReplicationRequest,
@@ -184,7 +183,6 @@ export class ReplicationScheduler {
     }
   }
 
-  /** The number of further jobs that may run. */
   #freeSlots(): number {
     const running = [...this.#jobs.values()].filter((job) => job.state === 'running');
     return this.#options.jobsMax - running.length;

@@ -1,5 +1,5 @@
 /**
- * Compares sequences of a source, as far as that is safe.
+ * Compares the update sequences of a replication's source, so that a one-shot `ReplicationJob` knows when it has read enough.
  *
  * Sequences are opaque in general. But those of PouchDB and CouchDB 1 are plain numbers, and Tercet's contain a number
  * that counts within one incarnation. The number at the start of a CouchDB cluster's sequence is the sum over its
@@ -13,7 +13,7 @@ const plainNumber = /^\d{1,15}$/;
 /** Whether `sequence` includes all changes that `goal` includes; false when that cannot be determined. */
 export function hasSequenceReached(sequence: string, goal: string): boolean {
   if (plainNumber.test(sequence) && plainNumber.test(goal)) return Number(sequence) >= Number(goal);
-  // The first place is in the feed that gave the goal. The others only say how far its reader is in other feeds.
+  // The first position is in the feed that gave the goal. The others only say how far its reader is in other feeds.
   const [wanted] = feedPositionsInToken(parseSinceToken(goal));
   if (wanted === undefined) return false;
   return feedPositionsInToken(parseSinceToken(sequence)).some(

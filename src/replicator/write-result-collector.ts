@@ -1,4 +1,4 @@
-/** Counts and collects the results for the documents of one write to a target. */
+/** Collects which documents the target of a replication refused or failed to write, for local and HTTP endpoints. */
 
 import {
   AttachmentReadError,

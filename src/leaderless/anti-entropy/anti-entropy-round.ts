@@ -1,6 +1,6 @@
 /**
- * One round of anti-entropy with another replica. The core (leaderless/core/anti-entropy.ts) says what to compare and what to
- * exchange; this driver asks the questions, reads buckets, and fetches and sends documents, at a pace that clients do not feel.
+ * Runs one round of anti-entropy between two replicas of a leaderless database, for `AntiEntropyScheduler`. The core
+ * (core/anti-entropy.ts) decides what to compare; this driver reads Merkle trees and copies documents, at a limited rate.
  */
 
 import { leaderlessReadContextOf } from '../../database/leaderless/leaderless-replica.ts';
@@ -53,7 +53,6 @@ export interface AntiEntropyRoundContext {
 
 export interface AntiEntropyRoundResult extends AntiEntropyRoundCounts {
   readonly outcome: 'equal' | 'repaired' | 'failed';
-  /** The reason of a failure. */
   readonly error?: string;
   /** Bytes on the wire, without the documents. */
   readonly comparedBytes: number;
@@ -63,7 +62,7 @@ export interface AntiEntropyRoundResult extends AntiEntropyRoundCounts {
 
 const responseTimeoutMs = 15_000;
 const documentsPerRequest = 100;
-/** Reading a bucket takes several turns of the event loop, and each turn of a busy node is long. */
+/** Reading a bucket takes several ticks of the event loop, and each tick of a busy node is long. */
 const bucketsAtOnce = 16;
 const batchLimits = { itemsMax: 100, bytesMax: replicaBatchBytesMax };
 
@@ -227,7 +226,7 @@ export class AntiEntropyRound {
   }
 }
 
-/** Answers the question of a replica that compares itself with this one. */
+/** The other side of a round, which the router of replica requests calls. */
 export async function handleMerkleTreeRequest(
   set: Pick<ReplicaSet, 'database'>,
   request: MerkleTreeRequest,

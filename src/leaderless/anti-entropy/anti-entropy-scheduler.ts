@@ -1,6 +1,6 @@
 /**
- * Schedules when replicas are compared: regularly with one peer after the other, soon after a peer came back, and on request.
- * Regular rounds are only for databases that changed (due-rounds.ts).
+ * Schedules anti-entropy for the leaderless databases of a node: regularly with one peer after the other (changed
+ * databases only), soon after a peer came back, and when `LeaderlessStrategy` or the bootstrapper asks for a round.
  *
  *     hundreds of databases at once: are the roots equal? (merkle-roots.ts) ─► no: a few at once find and copy the differences (anti-entropy-round.ts)
  */
@@ -37,7 +37,6 @@ export interface AntiEntropySchedulerOptions {
   readonly onCaughtUp: (database: Database, peer: string, sequence: string) => void;
 }
 
-/** A round that ended. */
 export interface FinishedAntiEntropyRound extends AntiEntropyRoundResult {
   readonly peer: string;
   /** Wall-clock milliseconds. */
@@ -45,7 +44,6 @@ export interface FinishedAntiEntropyRound extends AntiEntropyRoundResult {
   readonly elapsedMs: number;
 }
 
-/** A round that is under way. */
 export interface ActiveAntiEntropyRound extends AntiEntropyRoundCounts {
   readonly database: string;
   readonly peer: string;
@@ -130,7 +128,7 @@ export class AntiEntropyScheduler extends BackgroundTask {
     return rounds;
   }
 
-  /** Does the same as {@link runNow} for many databases, and leaves out those that are deleted before their turn. @throws TercetError */
+  /** {@link runNow} for many databases. Leaves out those that are deleted meanwhile. @throws TercetError */
   async runAll(names: readonly string[]): Promise<ReadonlyMap<string, readonly FinishedAntiEntropyRound[]>> {
     const rounds = new Map<string, readonly FinishedAntiEntropyRound[]>();
     await forEachConcurrently(names, comparedAtOnce, async (name) => {

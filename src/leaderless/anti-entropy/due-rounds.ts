@@ -1,5 +1,6 @@
 /**
- * Knows which databases have to be compared with which peer, so that a database that nobody uses needs no round.
+ * Tracks which leaderless databases have to be compared with which peer. `AntiEntropyScheduler` takes its work from
+ * here, so a database that nobody uses needs no round.
  *
  * Two replicas that were equal stay equal until one of them changes. The node of that replica knows of the change, and
  * compares. A node that starts knows of no earlier rounds, so it also finds what its disk has forgotten.

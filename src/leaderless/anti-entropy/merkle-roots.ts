@@ -1,9 +1,10 @@
 /**
- * The first question of a round of anti-entropy: is the root of the other replica's hash tree the same as this one? For most
- * databases that is the whole round, so the questions about many of them share a frame.
+ * The first step of anti-entropy between leaderless replicas: are the roots of their Merkle trees equal?
+ * `AntiEntropyScheduler` asks this before it starts a full round. Most roots are equal, so the requests for many
+ * databases share a frame.
  *
- *   question   for each database: utf8 identity │ 16 bytes of root │ utf8 sequence at which the asker had that root
- *   answer     for each database: u8 1 if the roots are equal, otherwise 0
+ *   request    for each database: utf8 identity │ 16 bytes of root │ utf8 sequence at which the requester had that root
+ *   response   for each database: u8 1 if the roots are equal, otherwise 0
  */
 
 import type { Database } from '../../database/database.ts';
@@ -78,7 +79,7 @@ async function requestRootComparison(
   return Array.from(answer, (byte) => byte === 1);
 }
 
-/** Answers the question of another node. @throws MalformedMessageError */
+/** @throws MalformedMessageError */
 export async function handleMerkleRootsRequest(
   bytes: Uint8Array,
   databaseOf: (identity: string) => Database | undefined,
@@ -91,7 +92,7 @@ export async function handleMerkleRootsRequest(
   return Uint8Array.from(answers, Number);
 }
 
-/** Whether the roots are equal. Readers of this replica's feed can then continue in that of the asker. */
+/** Whether the roots are equal. Readers of this replica's feed can then continue in that of the requester. */
 async function confirmEqualRoot(database: Database | undefined, { root, sequence }: RootRequest): Promise<boolean> {
   if (database === undefined || database.leaderless?.isTreeStale === true || rootOf(database) !== root) return false;
   try {

@@ -1,4 +1,4 @@
-/** Fetches documents that the disk damaged here from the other owners: all leaves, with their stamps, and graves. */
+/** Fetches documents that the disk damaged from the other owners of a leaderless database, for the repair task. */
 
 import type { ReplicatedRevision } from '../../database/model.ts';
 import type { PeerDocumentCopies } from '../../database/repair/replica-repairer.ts';

@@ -1,7 +1,7 @@
 /**
- * Fills replicas whose disk was lost: compares them with the other owners until they may count for reads again
- * (leaderless/core/bootstrap.ts), even where anti-entropy is switched off. Progress is kept in memory only, so a restart begins
- * again.
+ * The background task that bootstraps a leaderless replica after a lost disk or on a new owner. It runs anti-entropy
+ * with the other owners, even where that is switched off, until the replica may count for reads (core/bootstrap.ts).
+ * `openLeaderlessStrategy` starts it. Progress is kept in memory only, so a restart begins again.
  */
 
 import { TercetError } from '../../errors/errors.ts';
@@ -37,10 +37,9 @@ export interface ReplicaBootstrapperOptions {
   readonly retryMs: number;
 }
 
-/** Small databases that are filled at the same time share their frames and fsyncs. */
+/** Small databases that bootstrap at the same time share their frames and fsyncs. */
 const bootstrappedAtOnce = 32;
 
-/** See ReplicaBootstrapProgress. */
 interface Bootstrap {
   readonly startedAtMs: number;
   readonly state: ReplicaBootstrapState;

@@ -1,11 +1,11 @@
 /**
- * Forgets tombstones that are no longer needed, after a successful round of anti-entropy. The core
- * (leaderless/core/tombstone-horizon.ts) chooses them. Each replica forgets by itself: graves keep the replicas equal.
+ * Garbage collection of tombstones in a leaderless database, which `AntiEntropyScheduler` calls after a successful round. The
+ * core (core/tombstone-horizon.ts) chooses them. Each replica forgets by itself: graves keep the replicas equal.
  *
- * Registered checkpoints are all local documents in which a reader notes its place in this replica's feed. A deletion that a
- * client replicated to this node has no time, so its tombstone stays.
+ * Registered checkpoints are all local documents in which a reader records its position in this replica's feed. A
+ * deletion that a client replicated to this node has no time, so its tombstone stays.
  *
- * The places of other owners are kept in memory only: after a restart a comparison has to find them again.
+ * The positions of other owners are kept in memory only: after a restart a comparison has to find them again.
  */
 
 import type { Database } from '../../database/database.ts';
@@ -19,10 +19,10 @@ import {
 import type { ReplicaSet } from '../owners/replica-sets.ts';
 
 interface CollectionState {
-  /** By owner: the place in this node's feed up to which that owner has everything. */
+  /** By owner: the position in this node's feed up to which that owner has everything. */
   readonly owners: Map<string, number>;
   readonly checkpoints: Map<string, FeedReaderCheckpoint>;
-  /** No tombstone before this place is left to forget. */
+  /** No tombstone before this position is left to forget. */
   scanned: number;
 }
 
@@ -42,7 +42,7 @@ export class TombstoneCollector {
     this.#clock = clock;
   }
 
-  /** Notes that `peer` has everything up to `position` of this feed. Resolves with the number of documents that were forgotten. */
+  /** `peer` has everything up to `position` of this feed. Resolves with the number of forgotten documents. */
   async collectAfterRound(set: ReplicaSet, peer: string, position: number): Promise<number> {
     const { database } = set;
     if (database.tombstoneCount() === 0 && !this.#states.has(database)) return 0;

@@ -1,6 +1,6 @@
 /**
- * One round of anti-entropy with another replica, as the side that asks: compare, descend where there is a difference,
- * exchange what differs (Dynamo, §4.7). The tree is that of leaderless/core/merkle-buckets.ts.
+ * The pure state machine of one anti-entropy round between leaderless replicas: compare Merkle trees (merkle-buckets.ts),
+ * descend where they differ, exchange the differences (Dynamo, §4.7). `AntiEntropyRound` and the simulator drive it.
  *
  *     we                                       the other
  *     root 4a…                        ──►      equal                         the end, mostly: one message each way
@@ -8,20 +8,20 @@
  *     children of 1/3, 1/9            ──►
  *                                     ◄──      their sums …                  depth first, so little is remembered
  *     buckets 40,112 and 40,117,      ──►
- *     with the marks of what we have
- *                                     ◄──      entries that we lack, marks that it lacks
+ *     with fingerprints of our entries
+ *                                     ◄──      entries that we lack, fingerprints that it lacks
  *     dig, fetch, send, bury
  *
- * The other side only answers questions ({@link buildMerkleTreeResponse}) and remembers nothing, so a round may end at any moment and leaves
- * nothing behind. Revisions are joined by unions: a tree that changes meanwhile costs another comparison, but causes no error.
- * Below the root only 64 bits of each sum are compared. Two different sums agree in those by an accident of 1 in 2^64; the next
- * change to any document below them shows the difference.
+ * The other side only answers requests ({@link buildMerkleTreeResponse}) and remembers nothing, so a round may end at
+ * any time and leaves nothing behind. Revisions are joined by unions: a tree that changes meanwhile costs another
+ * comparison, but causes no error. Below the root only 64 bits of each sum are compared. Two different sums agree in
+ * those by an accident of 1 in 2^64; the next change to any document below them shows the difference.
  *
  * Invariants:
  * 1. One effect is under way at a time, and every one but `end` is answered by one event.
  * 2. After a successful round the other replica has everything that was here when the round began, and this replica has
  *    everything that was there: each difference was fetched and sent. The horizon of tombstone-horizon.ts depends on it.
- * 3. The options bound each question and each exchange.
+ * 3. The options bound each request and each exchange.
  *
  * Left out: reading the tree and its buckets, bodies, the wire, and the times of rounds. Their pace is in token-bucket.ts.
  */
@@ -47,7 +47,7 @@ export type MerkleTreeRequest =
 
 export type MerkleTreeResponse =
   | { readonly kind: 'equal' }
-  /** The sums of the question's {@link nodesOf}, 16 hex digits each. */
+  /** The sums of the request's {@link requestedMerkleNodes}, 16 hex digits each. */
   | { readonly kind: 'sums'; readonly sums: readonly string[] }
   | {
       readonly kind: 'buckets';
@@ -88,12 +88,12 @@ export type AntiEntropyEffect =
     };
 
 /**
- * The effects for differences, in this order: graves come first, because they judge the documents that are fetched, and a
- * fetched revision may supersede one that was to be sent. The driver answers each effect once it is durable on the side that
- * receives it.
+ * The effects for differences, in this order: graves come first, because they apply to the documents that are fetched,
+ * and a fetched revision may supersede one that was to be sent. The driver answers each effect once it is durable on
+ * the side that receives it.
  */
 type TransferEffect =
-  /** Take over graves, and judge this replica's documents by them. */
+  /** Take over graves, and check this replica's documents against them. */
   | { readonly kind: 'dig'; readonly graves: readonly DeletedDocumentGrave[] }
   /** Join the revisions that the other replica has of these documents. */
   | { readonly kind: 'fetch'; readonly documents: readonly DocumentRevisionIds[] }
@@ -103,7 +103,7 @@ type TransferEffect =
   | { readonly kind: 'bury'; readonly graves: readonly DeletedDocumentGrave[] };
 
 export type AntiEntropyEvent =
-  /** `own`: this replica's sums of the question's {@link requestedMerkleNodes}, as 32 or 16 hex digits. */
+  /** `own`: this replica's sums of the request's {@link requestedMerkleNodes}, as 32 or 16 hex digits. */
   | { readonly kind: 'answered'; readonly response: MerkleTreeResponse; readonly own: readonly string[] }
   | { readonly kind: 'read'; readonly entries: readonly MerkleBucketEntry[] }
   | { readonly kind: 'exchanged'; readonly isRejected?: boolean }
@@ -122,7 +122,7 @@ export interface AntiEntropyRoundState {
   readonly frontiers: readonly Frontier[];
   readonly buckets: readonly number[];
   readonly underWay: AntiEntropyEffect;
-  /** This replica's entries of the buckets that the last question named. */
+  /** This replica's entries of the buckets that the last request named. */
   readonly entries: readonly MerkleBucketEntry[];
   /** Exchanges that are still to be made for the buckets that were compared last. */
   readonly transfers: readonly TransferEffect[];
@@ -164,7 +164,7 @@ export function stepAntiEntropyRound(state: AntiEntropyRoundState, event: AntiEn
   }
 }
 
-/** The nodes whose sums a question is about, in the order of the answer; both sides read them from their trees. */
+/** The nodes whose sums a request is about, in the order of the answer; both sides read them from their trees. */
 export function requestedMerkleNodes(request: MerkleTreeRequest): Frontier {
   if (request.kind === 'buckets') return { level: bucketLevel, indexes: [] };
   const { level, indexes } = request.kind === 'root' ? { level: 0, indexes: [0] } : request;

@@ -1,4 +1,4 @@
-/** How many items go to another replica at once: a frame has a limit, and its receiver reads all of it in one step. */
+/** Cuts what leaderless replicas send each other (writes, hints, anti-entropy) into batches that fit a frame. */
 
 export interface ReplicaBatchLimits {
   readonly itemsMax: number;

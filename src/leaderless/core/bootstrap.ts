@@ -1,18 +1,19 @@
 /**
- * Decides when a replica that lost its disk may answer reads again.
+ * Decides when a leaderless replica that lost its disk may answer reads again. `ReplicaBootstrapper` copies the data
+ * and asks here.
  *
  *     N = 3, W = 2     a write is on n1 and n2, acknowledged       n2's disk is replaced
  *     R = 2 asks       n2 and n3: neither has it                   R + W > N, and still the read misses it
  *
- * So an empty replica takes writes, and counts towards W with them, but refuses reads at first. It counts towards R again when
- * it has taken everything from enough other replicas. Of the N - 1 others at most N - W lack an acknowledged write, so one more
- * than that is enough. Others that are being filled themselves do not count.
+ * So an empty replica takes writes, and counts towards W with them, but refuses reads at first. It counts towards R
+ * again when it has taken everything from enough other replicas. Of the N - 1 others at most N - W lack an acknowledged
+ * write, so one more than that is enough. Others that are bootstrapping themselves do not count.
  *
- * If no replica is left, the database goes on without its documents. The replicas then note the loss, and pass the note on to those
- * that they fill, so that status and backups can tell the operator.
+ * If no replica is left, the database goes on without its documents. The replicas then record the loss, and pass the
+ * record on to those that bootstrap from them, so that status and backups can tell the operator.
  */
 
-/** Number of whole replicas from which an empty one must have taken everything. */
+/** Number of caught-up replicas from which an empty one must have taken everything. */
 export function bootstrapSourcesNeeded({ n, w }: { readonly n: number; readonly w: number }): number {
   return Math.min(n - 1, n - w + 1);
 }
@@ -36,27 +37,26 @@ export function hasEnoughBootstrapSources(
 /** The answer of an owner before everything is taken from it. */
 export interface BootstrapSourceReport {
   readonly node: string;
-  /** Whether it has everything that it once acknowledged. */
+  /** Whether it has caught up: it has everything that it once acknowledged. The key is part of a message. */
   readonly isWhole: boolean;
-  /** Whether it has noted that all copies were lost. */
+  /** Whether it has recorded that all copies were lost. */
   readonly hasLostData?: boolean;
   /** The nodes that it counts as owners. */
   readonly owners: readonly string[];
 }
 
-/** The place for which a replica is filled. */
+/** The ownership for which a replica bootstraps. */
 export interface BootstrapOwnerSet {
   readonly owners: readonly string[];
   /** See ReplicaSet: changes whenever the replica becomes an owner again, or loses its disk. */
   readonly since: string;
 }
 
-/** How an empty replica is filled, for as long as its place and the other owners stay the same. */
+/** The progress of an empty replica, for as long as its ownership and the other owners stay the same. */
 export class ReplicaBootstrapState {
   readonly #ownership: BootstrapOwnerSet;
-  /** By owner from which everything was taken: whether that owner was whole. */
+  /** By owner from which everything was taken: whether that owner had caught up. */
   readonly #copied = new Map<string, boolean>();
-  /** Those of these owners that have noted a loss. */
   readonly #sourcesWithLoss = new Set<string>();
 
   constructor({ owners, since }: BootstrapOwnerSet) {
@@ -76,7 +76,7 @@ export class ReplicaBootstrapState {
     return this.#copied.get(from) !== true;
   }
 
-  /** Notes that everything was taken from an owner, after it gave this answer. */
+  /** Records that everything was taken from an owner, after it gave this answer. */
   recordCopied({ hasLostData, isWhole, node }: Omit<BootstrapSourceReport, 'owners'>): void {
     this.#copied.set(node, isWhole);
     if (hasLostData === true) this.#sourcesWithLoss.add(node);
@@ -99,10 +99,7 @@ export class ReplicaBootstrapState {
   }
 }
 
-/**
- * Whether a replica may be filled from this owner. An owner that does not know `self` as one may still confirm writes without
- * it.
- */
+/** An owner that does not know `self` as one may still confirm writes without it. */
 export function canBootstrapFromOwner({ owners }: Pick<BootstrapSourceReport, 'owners'>, self: string): boolean {
   return owners.includes(self);
 }

@@ -1,12 +1,13 @@
 /**
- * Two replicas exchange the entries of a bucket in which they differ, and derive what to fetch and what to send.
+ * Compares the documents in a Merkle tree bucket in which two leaderless replicas differ. The core of anti-entropy
+ * learns from it which revisions to fetch and which to send.
  *
- * First they exchange only marks, 64 bits of each document's contribution, so a document that is equal costs eight bytes. For
- * all others they compare ids and leaves:
+ * First they exchange only fingerprints, 64 bits of each document's contribution, so a document that is equal costs
+ * eight bytes. For all others they compare ids and leaves:
  *
  *     ours    a: 2-x          b: 3-y   c: grave of 4-d
  *     theirs  a: 2-x  2-z     b: 4-w   c: 3-c          d: 1-q
- *     fetch   a 2-z, b 4-w, c 3-c, d 1-q               c is judged when it arrives (leaderless/core/graves.ts)
+ *     fetch   a 2-z, b 4-w, c 3-c, d 1-q               c is checked when it arrives (leaderless/core/graves.ts)
  *     send    b 3-y, unless 4-w was made from it       known once it is fetched: fetch first, then send
  *     bury    c: the other replica gets the grave
  */
@@ -20,7 +21,6 @@ export type MerkleBucketEntry =
   | { readonly kind: 'document'; readonly id: string; readonly leaves: readonly Revision[] }
   | ({ readonly kind: 'grave' } & DeletedDocumentGrave);
 
-/** Revisions of one document. */
 export interface DocumentRevisionIds {
   readonly id: string;
   readonly revisions: readonly Revision[];
@@ -34,13 +34,13 @@ export interface MerkleBucketDifferences {
    * ended meanwhile.
    */
   readonly send: readonly DocumentRevisionIds[];
-  /** Graves of the other replica that differ: they are joined with this one's, and judge its documents. */
+  /** Graves of the other replica that differ: they are joined with this one's, and apply to its documents. */
   readonly dig: readonly DeletedDocumentGrave[];
   /** Graves of this replica that differ. */
   readonly bury: readonly DeletedDocumentGrave[];
 }
 
-/** A mark has 16 hex digits. */
+/** 16 hex digits. */
 export function bucketEntryFingerprint(entry: MerkleBucketEntry, digest: DigestFunction): string {
   const idDigest = entry.kind === 'grave' ? entry.idDigest : hashDocumentId(entry.id, digest);
   return documentMerkleHash(idDigest, entry.leaves, digest).slice(0, 16);

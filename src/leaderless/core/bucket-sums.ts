@@ -1,5 +1,6 @@
 /**
- * The sums of all buckets of one hash tree (merkle-buckets.ts), in memory that grows with the documents.
+ * Holds the bucket sums of a leaderless replica's Merkle tree, for database/leaderless/merkle-tree.ts, in memory that
+ * grows with the documents.
  *
  * A sum for every bucket takes 1 MB, and a node may have a hundred thousand small databases. So a small tree lists only the
  * buckets that were ever used, in ascending order:
@@ -20,7 +21,7 @@ const zero = new MerkleSumArray(1);
 const noBuckets = new Uint16Array(0);
 
 export class MerkleBucketSums {
-  /** The bucket of each place in `#sums`. Undefined: every bucket has the place of its number. */
+  /** The bucket of each slot in `#sums`. Undefined: every bucket has the slot of its number. */
   #buckets: Uint16Array | undefined = noBuckets;
   #sums = zero;
   #listed = 0;
@@ -51,7 +52,7 @@ export class MerkleBucketSums {
     return sum.hex(0);
   }
 
-  /** A copy in which every bucket has the place of its number. */
+  /** A copy in which every bucket has the slot of its number. */
   all(): MerkleSumArray {
     const all = new MerkleSumArray(merkleBucketCount);
     const end = this.#slotFrom(merkleBucketCount);
@@ -63,7 +64,7 @@ export class MerkleBucketSums {
     return this.#buckets === undefined || (slot < this.#listed && this.#buckets[slot] === bucket);
   }
 
-  /** The place of this bucket, or of the next one that is listed. */
+  /** The slot of this bucket, or of the next one that is listed. */
   #slotFrom(bucket: number): number {
     const buckets = this.#buckets;
     if (buckets === undefined) return bucket;
@@ -76,7 +77,7 @@ export class MerkleBucketSums {
     return low;
   }
 
-  /** Makes room for a bucket that belongs at this place of the list. Returns the place of its sum. */
+  /** Lists a bucket that belongs at this slot. Returns the slot of its sum. */
   #insert(listed: Uint16Array, slot: number, bucket: number): number {
     if (this.#listed === listedMax) {
       this.#sums = this.all();

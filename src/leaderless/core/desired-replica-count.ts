@@ -1,13 +1,14 @@
 /**
- * How many owners a leaderless database should have. A small `n` is a choice only if the cluster could have given more.
+ * Decides how many owners a leaderless database should have, for the owner reconciler and the parser of its settings. A
+ * small `n` is a choice only if the cluster could have given more.
  *
  *     voters   n           wanted
  *     1        none, or 1  3         no other n was possible, so the database grows with the cluster
  *     3        1           1
  *     5        4           4
  *
- * Releases before 0.5.0 noted no wish. Their `n` is a choice if some voter is older than the database and was passed over. Without
- * that evidence the database grows, because a copy too many costs room, and a copy too few may cost the data.
+ * Releases before 0.5.0 recorded no `nWanted`. Their `n` is a choice if some voter is older than the database and was passed
+ * over. Without that evidence the database grows, because a copy too many costs space, and a copy too few may cost the data.
  */
 
 import type { LeaderlessSettings } from './leaderless-settings.ts';
@@ -29,7 +30,7 @@ interface OwnedDatabase {
   readonly reference: number;
 }
 
-/** The wish behind an `n` that was set in a cluster with so many voters. */
+/** The desired count behind an `n` that was set in a cluster with so many voters. */
 export function inferDesiredReplicaCount({ n, voters }: { readonly n: number; readonly voters: number }): number {
   return n < voters ? n : Math.max(n, defaultReplicationFactor);
 }

@@ -1,6 +1,6 @@
 /**
- * Judges which peers are alive, slow or probably dead, by the times at which they were heard: the phi accrual failure detector
- * (Hayashibara, Défago, Yared and Katayama, 2004).
+ * The phi accrual failure detector (Hayashibara, Défago, Yared and Katayama, 2004): it tells from heartbeats which peers are
+ * alive, slow or probably dead. `PeerLivenessMonitor` feeds it, for the reads and writes of leaderless databases.
  *
  * The detector learns how regularly a peer's heartbeats come, and says how surprising the present silence is:
  * phi = -log10(probability that a heartbeat comes this late or later). At phi 1 every tenth such silence is a mistake, at
@@ -87,7 +87,6 @@ export class FailureDetector {
     history.heardAt = nowMs;
   }
 
-  /** The peer answered a request, after so long. */
   recordResponse(peer: string, latencyMs: number, nowMs: number): void {
     const history = this.#peers.get(peer);
     if (history === undefined) return;
@@ -113,7 +112,7 @@ export class FailureDetector {
   }
 
   statusOf(peer: string, nowMs: number): PeerLivenessStatus {
-    // Engines may round logarithms differently, so the verdict uses none. At phi 8 that moves the limit by less than 1e-8.
+    // Engines may round logarithms differently, so the decision uses none. At phi 8 that moves the limit by less than 1e-8.
     if (this.#exponent(peer, nowMs) >= this.#options.phiMax * Math.LN10) return 'suspected';
     const { slowFactor, slowMsMin } = this.#options;
     const own = this.latencyMs(peer);

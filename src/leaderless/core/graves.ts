@@ -1,8 +1,8 @@
 /**
- * Graves: the memory of forgotten documents. A replica forgets a document that was deleted everywhere, and keeps a grave: a
- * digest of its id, and its revision graph without contents. The grave's tombstones keep the document's place in the hash tree
- * (merkle-buckets.ts), so replicas that forget at different times stay equal there. The grave also judges revisions that arrive
- * later:
+ * A grave is what a leaderless replica keeps of a deleted document after it has collected the tombstone: a digest of
+ * the id, and the revision graph without contents. Writes, quorum reads and anti-entropy apply the rules here, so that
+ * the document does not come back. The grave's tombstones stay in the Merkle tree, so replicas that forget at different
+ * times stay equal there. The grave also decides on revisions that arrive later:
  *
  *     grave: 4-d from 3-c from 2-b
  *     arrives 3-c     the tombstone was made from it                                  known, nothing new
@@ -66,14 +66,13 @@ export function mergeGraveGraphs(known: RevisionGraph, other: RevisionGraph): Re
   return merged.nodes.length === known.nodes.length && unionRevisionGraphs(known, merged) === known ? known : merged;
 }
 
-/** The properties of a revision that decide its judgement. */
 export interface RevisionAncestry {
   readonly deleted: boolean;
   readonly path: RevisionPath;
   readonly parents?: readonly Revision[] | undefined;
 }
 
-/** Judges a revision that the grave does not know; `tombstones` are those of the grave. */
+/** For a revision that the grave does not know; `tombstones` are those of the grave. */
 export function decideApplyOrQuarantine(
   arrival: RevisionAncestry,
   tombstones: readonly Revision[],
@@ -94,12 +93,9 @@ export function dropResurrectedLeaves<Leaf extends RevisionAncestry>(
   return isRecreated ? leaves : leaves.filter((leaf) => leaf.deleted);
 }
 
-/** The judgement of this replica's document by the grave of another replica. */
+/** What the grave of another replica means for this replica's document. */
 export type KeepOrBuryDecision =
-  /**
-   * The document was written anew after the deletion, or is dead here too. It stays, and its graph takes over the grave's
-   * ancestors.
-   */
+  /** The document was written anew, or is dead here too. It stays, and its graph takes over the grave's ancestors. */
   | { readonly kind: 'keep'; readonly graph: RevisionGraph }
   /** The document is dead. `live` are the revisions that go to quarantine; it is empty when none is left alive. */
   | { readonly kind: 'bury'; readonly live: readonly RevisionNode[]; readonly grave: RevisionGraph };

@@ -1,13 +1,14 @@
 /**
- * Hinted handoff: how much is kept for owners that were away, for how long, and when to try again to bring it.
+ * The pure rules of hinted handoff in leaderless databases: how much is kept for owners that were away, for how long,
+ * and when to try the next delivery. `HintStore` and `HintedHandoff` ask it.
  *
  *     n2 is away          kept for n2: a 2-x, b 1-y, c 4-z       oldest first
  *     n2 is due           begin: a batch of them                 one batch at a time
  *     n2 has them         delivered: removed, next batch is due  only n2 itself can say so
  *     n2 fails            the next try comes later               the delay doubles, with jitter
  *
- * Where the quorum is strict, no promise depends on a hint alone. Read repair and anti-entropy replace a hint that was dropped,
- * because it was too old or there was no more room. So the book is bounded, and says when it is full.
+ * Where the quorum is strict, no promise depends on a hint alone. Read repair and anti-entropy replace a hint that was
+ * dropped, because it was too old or there was no more space. So the scheduler is bounded, and says when it is full.
  *
  * Ages are measured by wall clocks, because hints outlive the process. A clock that jumps drops hints early or late, which is
  * harmless for the reason above. The limit in bytes holds in any case.
@@ -17,14 +18,13 @@
  * 2. At most one batch for an owner is under way.
  * 3. Each owner with hints has a time for the next try, or a batch under way: no hint is forgotten.
  *
- * Left out: the hints themselves, their order and their storage. The book only counts them, and the hint store reports each one
- * that it adds or removes.
+ * Left out: the hints themselves, their order and their storage. The scheduler only counts them, and the hint store
+ * reports each one that it adds or removes.
  */
 
 import { assert } from '../../errors/errors.ts';
 import { countItemsInNextBatch, type ReplicaBatchLimits, replicaBatchBytesMax } from './batches.ts';
 
-/** The properties of a hint that the book counts. */
 export interface HintSize {
   /** Name of the node that missed the write. */
   readonly owner: string;
@@ -48,7 +48,6 @@ export const defaultHintedHandoffLimits: HintedHandoffLimits = {
   backOffMsMax: 60_000,
 };
 
-/** The hints that are kept for one owner. */
 export interface HintBacklog {
   readonly hints: number;
   readonly bytes: number;
@@ -80,10 +79,7 @@ export class HintDeliveryScheduler {
     this.#limits = limits;
   }
 
-  /**
-   * `full`: there is not enough room for all of them, and none is kept. The first try waits a little, because the owner has
-   * just failed.
-   */
+  /** `full`: they do not all fit, and none is kept. The first try waits a little, because the owner has just failed. */
   reserve(hints: readonly HintSize[], timing: HintRetryTimeAndJitter): 'kept' | 'full' {
     const bytes = hints.reduce((sum, hint) => sum + hint.bytes, 0);
     if (this.#bytes + bytes > this.#limits.bytesMax) return 'full'; // Invariant 1.

@@ -1,5 +1,6 @@
 /**
- * The buckets and sums of a hash tree over the documents of a database.
+ * The hash functions and sums of the Merkle tree over a leaderless database. The replica updates its tree with them at
+ * each write, and anti-entropy and digest reads compare the results.
  *
  * Every document belongs to one of 65,536 buckets, by the digest of its id, and contributes 128 bits to it: a digest of
  * its id and its leaves. A bucket's value is the sum of its contributions modulo 2^128, so a document that changes is
@@ -20,7 +21,6 @@ import type { DigestFunction, Revision } from '../../document/graph/revision.ts'
 import { looksLikeDerivedTombstone } from '../../document/graph/tree-projection.ts';
 
 export const merkleBucketCount = 65_536;
-/** Children of an inner node. */
 export const merkleTreeFanOut = 16;
 /** Bytes of a sum as {@link MerkleSumArray.write} lays it out. */
 export const merkleSumBytes = 16;
@@ -52,8 +52,8 @@ export function documentMerkleHash(idDigest: string, leaves: readonly Revision[]
 }
 
 /**
- * Digest of a document's leaves on one replica, 32 hex digits, which digest reads compare. Unlike a contribution it does not
- * cover the id: the question has named the document.
+ * Digest of a document's leaves on one replica, 32 hex digits, which digest reads compare. Unlike a contribution it
+ * does not cover the id: the request has named the document.
  */
 export function hashLeafRevisions(leaves: readonly Revision[], digest: DigestFunction): string {
   return digest(bytesOf(textOf(leaves)));
@@ -122,7 +122,7 @@ export class MerkleSumArray {
     this.#words.copyWithin((start + 1) * 4, start * 4, end * 4);
   }
 
-  /** A copy with room for more sums. */
+  /** A copy with capacity for more sums. */
   grownTo(count: number): MerkleSumArray {
     const grown = new MerkleSumArray(count);
     grown.#words.set(this.#words);

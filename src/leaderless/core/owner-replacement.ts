@@ -1,6 +1,6 @@
 /**
- * Decides when another node may take the place of a removed owner: once every other owner knows of the removal
- * (docs/internals/decisions/0029).
+ * Decides when a node may replace a removed owner of a leaderless database: once every other owner knows of the removal
+ * (docs/internals/decisions/0029). `LeaderlessStrategy.confirmRemoved` asks before the owners are changed.
  *
  *     owners n1 n2 n3, n2 was removed        n1: members n1 n3 n4        n3: members n1 n2 n3 n4
  *                                            n3 may still count what n2 confirms: wait for it
@@ -17,7 +17,6 @@ export interface OwnerReplacementBlocker {
   readonly node: string;
 }
 
-/** The report of a node about itself. */
 interface OwnershipReport {
   /** The nodes that it counts as members of the cluster. */
   readonly members?: readonly string[] | undefined;

@@ -1,4 +1,4 @@
-/** Work that yields wherever its driver may turn to something else. A node runs it in time slices. */
+/** Long computations as generators. A node runs leaderless reads so in time slices, and the client in one go. */
 export type PausableWork<Result> = Generator<void, Result, void>;
 
 /** Runs the work to its end, for a driver that has its thread to itself. */

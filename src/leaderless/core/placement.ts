@@ -1,11 +1,12 @@
 /**
- * Chooses the nodes that hold a database. Each node computes the same result by itself.
+ * Chooses the nodes that own a leaderless database, and their fallback nodes. The cluster calls it for a new database,
+ * and `ReplicaSetRegistry` on each node.
  *
  * Rendezvous hashing (Thaler and Ravishankar, 1998): every node's name is hashed together with the database's, and the hashes
  * give the order of the nodes.
  *
  *     carts:  n3 (07…)  n1 (5c…)  n5 (91…) │ n2 (b0…)  n4 (e8…)
- *             └──────── owners, N = 3 ────┘   └ stand-ins, first n2
+ *             └──────── owners, N = 3 ────┘   └ fallback nodes, first n2
  *
  * All nodes compute the same order, and each database has an order of its own. When a node comes or goes, only its own place
  * changes, so at most one owner changes. Names decide the placement, so a node with a wiped disk still owns the same databases.

@@ -1,5 +1,6 @@
 /**
- * Settings of a leaderless database: four presets after known systems, and checks of the values that a user asks for.
+ * The presets of leaderless databases, named after known systems, and the check of the R and W that one request asks
+ * for. The HTTP parser of settings, restores, and quorum reads and writes use them.
  *
  *     preset      siblings          quorum  read repair  anti-entropy
  *     dynamo      kept              sloppy  async        yes
@@ -7,8 +8,8 @@
  *     cassandra   last write wins   strict  blocking     yes
  *     voldemort   kept              strict  async        no: documents that are never read stay unrepaired
  *
- * All of them keep three copies and ask for a majority of reads and writes, and all keep hints. Where a quorum is sloppy, hints
- * on stand-ins count for W; where it is strict they never do.
+ * All of them keep three copies and ask for a majority of reads and writes, and all keep hints. Where a quorum is
+ * sloppy, hints on fallback nodes count for W; where it is strict they never do.
  */
 
 import { failure } from '../../errors/errors.ts';

@@ -1,6 +1,6 @@
 /**
- * Changes the counts of a leaderless database that gets one owner more or fewer, so that every read still meets every
- * acknowledged write, also while some nodes still use the old counts.
+ * Computes R and W of a leaderless database that gets one owner more or fewer, for the owner reconciler and for
+ * restores. Every read must still meet every acknowledged write, also while some nodes use the old counts.
  *
  *     n=1 r=1 w=1  ─► n=2 r=1 w=2    the new owner is empty and answers no read, so r stays; from then on both take each write
  *     n=2 r=1 w=2  ─► r=2 first  ─► n=3 r=2 w=2

@@ -1,6 +1,6 @@
 /**
- * One leaderless read, as an accumulator: it takes the answers of replicas, and says which others to ask, what the document is,
- * and which replicas need a repair.
+ * The pure state machine of a leaderless quorum read, which `QuorumReadRound` on a node and the coordinating client drive. It
+ * takes the answers of replicas, and says which others to ask, what the document is, and which replicas need read repair.
  *
  *     R = 2 of n1 n2 n3
  *     asks                 n1: all it has         n2: a digest of its leaves
@@ -57,9 +57,9 @@ export type ReplicaReadReply<Leaf extends RevisionWithPath> =
       readonly held: readonly Leaf[];
       readonly grave?: readonly Revision[] | undefined;
     }
-  /** See digestOfLeaves. Undefined: the replica does not know the document. */
+  /** See hashLeafRevisions. Undefined: the replica does not know the document. */
   | { readonly kind: 'digest'; readonly from: string; readonly digest: string | undefined }
-  /** The replica cannot answer: it is away, or is still being filled after it lost its disk. */
+  /** The replica cannot answer: it is away, or is still bootstrapping after it lost its disk. */
   | { readonly kind: 'refused'; readonly from: string }
   /** The replica has stored a repair: these leaves, and these tombstones as a grave. */
   | ({ readonly kind: 'repaired'; readonly from: string } & Omit<ReadRepair<Leaf>, 'to'>);
@@ -69,7 +69,6 @@ export interface ReplicaReadRequest {
   readonly want: 'full' | 'digest';
 }
 
-/** The state of the document on one replica. */
 interface DocumentState<Leaf> {
   readonly held: readonly Leaf[];
   readonly grave: readonly Revision[];
@@ -100,8 +99,8 @@ export interface QuorumReadStep<Leaf extends RevisionWithPath> {
 export type QuorumReadOutcome<Leaf> =
   | { readonly kind: 'open' }
   /**
-   * `leaves` are in order, best first, and empty when no replica knows the document. `grave` has the tombstones of all its
-   * graves, `from` the owners and stand-ins that counted.
+   * `leaves` are in order, best first, and empty when no replica knows the document. `grave` has the tombstones of all
+   * its graves, `from` the owners and fallback nodes that counted.
    */
   | {
       readonly kind: 'answered';
@@ -179,10 +178,7 @@ export function onReplicaReadLate<Leaf extends RevisionWithPath>(
   return resolveDigestMismatch(withProgress(state, node, { ...before, status: 'late' }));
 }
 
-/**
- * Voids the answer of a node that was removed from the cluster, and asks another one: the node that takes its place need not
- * have that answer.
- */
+/** Voids the answer of a removed node, and asks another one: the node's successor need not have that answer. */
 export function discardReplicaReadReply<Leaf extends RevisionWithPath>(
   state: QuorumReadState<Leaf>,
   node: string,

@@ -1,6 +1,6 @@
 /**
- * Leaves of one document as replicas send them to each other, and their union. A leaf comes with its path back to the root, so
- * its receiver knows which revisions it supersedes, without their bodies.
+ * Joins the leaf revisions that leaderless replicas hold of one document, and finds those that a replica lacks. Quorum
+ * reads and read repair use it. A leaf comes with its path to the root, which shows the revisions that it supersedes.
  *
  * Leaves are those that CouchDB's clients see (document/graph/tree-projection.ts). A path names one parent of each revision, so the
  * branch of a merge's other parent ends in a derived tombstone.

@@ -1,6 +1,6 @@
 /**
- * Limits the pace of background work, so that clients do not feel it. Tokens arrive steadily, up to a burst, and work takes as
- * many as it costs. Expensive work may begin as soon as there is any token; the next work then waits until the debt is paid.
+ * A token bucket, with which anti-entropy limits its bytes per second so that clients do not feel it. Tokens arrive steadily,
+ * up to a burst. Work may begin as soon as there is any token; the next work then waits until the debt is paid.
  */
 
 export interface TokenBucketRate {
@@ -20,7 +20,6 @@ export function createFullTokenBucket(pace: TokenBucketRate, nowMs: number): Tok
   return { pace, tokens: pace.burst, atMs: nowMs };
 }
 
-/** Takes the cost of finished work. */
 export function spendTokens(bucket: TokenBucket, cost: number, nowMs: number): TokenBucket {
   const { pace, tokens, atMs } = bucket;
   const earned = (Math.max(0, nowMs - atMs) * pace.tokensPerSecond) / 1_000;

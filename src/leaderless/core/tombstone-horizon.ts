@@ -1,26 +1,25 @@
 /**
- * Decides when a replica may forget a deletion.
+ * Decides which tombstones a leaderless replica may forget. `TombstoneCollector` asks after each round of anti-entropy.
  *
  * A tombstone protects against a replica or client that was away during the deletion and still has the document: without the
  * tombstone its copy would look new to everyone. So a tombstone is forgotten only when it is old, and when every replica and
- * every registered checkpoint is known to be past it. The last such place in the feed is the horizon.
+ * every registered checkpoint is known to be past it. The last such position in the feed is the horizon.
  *
  *     own sequence      40 ─────── 57 ───────── 73 ──────── 80
  *     n2 has all of it  ───────────────────────── 73
  *     n3                ─────────── 57                          horizon 57: deletions up to here may go
  *     checkpoint phone  ───────────────────────── 73
  *
- * Another replica has everything up to the sequence at which a successful round of anti-entropy with it began. Sequences are
- * places in this replica's changes feed, so no clock decides. A clock matters only for checkpoints that have not moved for
- * `horizonMs`, which are not waited for any more, and for readers without a checkpoint: tombstones are kept for `horizonMs` for
- * them. A live revision from a reader that comes back later goes to quarantine.
+ * Another replica has everything up to the sequence at which a successful round of anti-entropy with it began.
+ * Sequences are positions in this replica's changes feed, so no clock decides. A clock matters only for checkpoints
+ * that have not moved for `horizonMs`, which are not waited for any more, and for readers without a checkpoint:
+ * tombstones are kept for `horizonMs` for them. A live revision from a reader that comes back later goes to quarantine.
  *
- * A forgotten document leaves a grave, which judges revisions that arrive afterwards: leaderless/core/graves.ts.
+ * A forgotten document leaves a grave, which decides on revisions that arrive afterwards: leaderless/core/graves.ts.
  */
 
-/** The known progress of a reader of this replica's changes feed. */
 export interface FeedReaderCheckpoint {
-  /** Place in the feed up to which the reader has everything. */
+  /** Position in the feed up to which the reader has everything. */
   readonly through: number;
   /** Wall-clock milliseconds of its last movement. */
   readonly movedAtMs: number;
@@ -33,17 +32,17 @@ export interface TombstoneExpiryTimes {
 }
 
 export interface TombstoneHorizonInput extends TombstoneExpiryTimes {
-  /** The last place in this replica's changes feed. */
+  /** The last position in this replica's changes feed. */
   readonly sequence: number;
   /**
-   * For every other owner the place up to which it has everything; undefined until it was compared. Owners are few and known,
-   * so there is no limit to how long they are waited for.
+   * For every other owner the position up to which it has everything; undefined until it was compared. Owners are few
+   * and known, so there is no limit to how long they are waited for.
    */
   readonly owners: readonly (number | undefined)[];
   readonly checkpoints: readonly FeedReaderCheckpoint[];
 }
 
-/** The last place in the feed up to which tombstones may be forgotten. */
+/** The last position in the feed up to which tombstones may be forgotten. */
 export function computeTombstoneHorizon({
   checkpoints,
   horizonMs,
@@ -57,7 +56,7 @@ export function computeTombstoneHorizon({
 }
 
 export interface TombstoneFeedEntry {
-  /** Its place in this replica's changes feed. */
+  /** Its position in this replica's changes feed. */
   readonly sequence: number;
   /**
    * Wall-clock milliseconds of the last deletion, by the clock of the node that made it. Undefined: the time is unknown, so the
@@ -67,8 +66,8 @@ export interface TombstoneFeedEntry {
 }
 
 /**
- * Chooses the tombstones that are old enough, and the place from which the next round has to look again. `found` are the
- * tombstones below the horizon, in the order of the feed.
+ * Chooses the tombstones that are old enough, and the position from which the next round has to look again. `found` are
+ * the tombstones below the horizon, in the order of the feed.
  */
 export function selectExpiredTombstones<Found extends TombstoneFeedEntry>(
   found: { readonly dead: readonly Found[]; readonly through: number },

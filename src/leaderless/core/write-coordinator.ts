@@ -1,6 +1,6 @@
 /**
- * One leaderless write, as an accumulator: it takes the answers of replicas, and says which others to ask, what the client may
- * be told, and which owners need a hint.
+ * The pure state machine of a leaderless quorum write, which `QuorumWriteRound` on a node and the coordinating client drive.
+ * It takes the answers of replicas, and says which others to ask, what the client may be told, and which owners need a hint.
  *
  *     N = 3, W = 2, sloppy           n1 durable   n2 late         n3 durable
  *     sends at once                  n1  n2  n3
@@ -12,8 +12,8 @@
  * other owners.
  *
  * Invariants:
- * 1. An owner and its stand-ins are one of the N: together they count once.
- * 2. Only a `durable` answer counts. A stand-in's counts where the quorum is sloppy, and never for PW.
+ * 1. An owner and its fallback nodes are one of the N: together they count once.
+ * 2. Only a `durable` answer counts. A fallback node's counts where the quorum is sloppy, and never for PW.
  * 3. The outcome is `failed` only when every node that was asked has said that it does not have the write.
  * 4. The confirmation of a node that is removed from the cluster is void, unless the client has its answer already.
  * 5. Only a write that is stored somewhere gets hints: a write that failed must not appear later.
@@ -32,7 +32,7 @@ export interface QuorumWritePlan {
   readonly w: number;
   readonly pw: number;
   readonly quorum: QuorumKind;
-  /** Owners that probably do not answer. They are asked all the same, and their stand-ins at once. */
+  /** Owners that probably do not answer. They are asked all the same, and their fallback nodes at once. */
   readonly suspected: readonly string[];
 }
 
@@ -114,7 +114,7 @@ export function addQuorumWriteReply(state: QuorumWriteState, reply: ReplicaWrite
   return reply.kind === 'durable' ? { state: next, sends: [] } : sendToFallback(next, before.owner);
 }
 
-/** The node answers later than it usually does: its answer still counts, but a stand-in is asked too. */
+/** The node answers later than it usually does: its answer still counts, but a fallback node is asked too. */
 export function onReplicaWriteLate(state: QuorumWriteState, node: string): QuorumWriteStep {
   const before = progressOf(state, node);
   if (before?.status !== 'waiting') return { state, sends: [] };
@@ -122,14 +122,14 @@ export function onReplicaWriteLate(state: QuorumWriteState, node: string): Quoru
 }
 
 /**
- * Voids the confirmation of a node that was removed from the cluster. The other owners may already have filled the node that
- * takes its place, and that node does not hear of writes that they take afterwards.
+ * Voids the confirmation of a node that was removed from the cluster. The other owners may already have bootstrapped
+ * the node that takes its place, and that node does not hear of writes that they take afterwards.
  */
 export function discardReplicaWriteAck(state: QuorumWriteState, node: string): QuorumWriteState {
   return progressOf(state, node)?.status === 'durable' ? withStatus(state, node, 'unknown') : state;
 }
 
-/** Ends the write: owners that do not have it now get hints. Later answers are still taken, and settle hints. */
+/** Ends the write: owners that do not have it now get hints. Later answers are still taken, and make hints needless. */
 export function closeQuorumWrite(state: QuorumWriteState): QuorumWriteState {
   return { ...state, closed: true };
 }
@@ -168,7 +168,7 @@ export function ownersNeedingHints(state: QuorumWriteState): readonly string[] {
 function receiptOf(state: QuorumWriteState): QuorumWriteAcks {
   const { asked, plan } = state;
   const owners = plan.owners.filter((owner) => progressOf(state, owner)?.status === 'durable');
-  // Most writes have no stand-ins.
+  // Most writes have no fallback nodes.
   if (asked.length === plan.owners.length) return { owners, fallbackNodes: nobody, reached: owners.length };
   const fallbackNodes = plan.owners.flatMap((owner) => durableFallbacksOf(state, owner));
   const coveredOwners = plan.owners.filter(
@@ -179,7 +179,6 @@ function receiptOf(state: QuorumWriteState): QuorumWriteAcks {
   return { owners, fallbackNodes, reached };
 }
 
-/** Stand-ins that have stored the write for this owner. */
 function durableFallbacksOf({ asked }: QuorumWriteState, owner: string): readonly string[] {
   return asked.flatMap(({ node, owner: of, status }) =>
     of === owner && node !== owner && status === 'durable' ? [node] : [],
@@ -201,7 +200,7 @@ function mayStillAnswer(status: RequestStatus): boolean {
   return status === 'waiting' || status === 'late';
 }
 
-/** Asks the next stand-in for an owner, unless one has been asked already or none is left. */
+/** Asks the next fallback node for an owner, unless one has been asked already or none is left. */
 function sendToFallback(state: QuorumWriteState, owner: string): QuorumWriteStep {
   const { asked, plan } = state;
   if (plan.quorum === 'strict' || state.closed) return { state, sends: [] };

@@ -1,6 +1,6 @@
 /**
- * Stores hints: writes that a replica missed, and that it is sent once it is back (hinted handoff; DeCandia et al., Dynamo:
- * Amazon's Highly Available Key-value Store, 2007, section 4.6).
+ * Stores hints on disk: writes that a leaderless replica missed, which `HintedHandoff` sends once the replica is back
+ * (DeCandia et al., Dynamo: Amazon's Highly Available Key-value Store, 2007, section 4.6).
  *
  *     write, owner is away   add()      durable here, beside the document or instead of it
  *     owner is back          ofOwner()  oldest first, told one after the other
@@ -8,8 +8,8 @@
  *
  * A hint names a revision; its content is read from the database when the hint is delivered.
  *
- * Hints are bounded in bytes and age. Dropping one loses no write that enough replicas hold: anti-entropy brings it to the
- * owner later. When there is no room for a hint, `add` refuses it, and the caller must not count it as a copy.
+ * Hints are bounded in bytes and age. Dropping one loses no write that enough replicas hold: anti-entropy brings it to
+ * the owner later. When there is no space for a hint, `add` refuses it, and the caller must not count it as a copy.
  *
  * Left out: the limit in bytes, the times of deliveries and the back-off. The core (leaderless/core/hint-scheduler.ts) decides those.
  */
@@ -26,7 +26,6 @@ import {
 import type { KeyValueStore, StoreEntry, StoreOperation } from '../../store/store.ts';
 import { type HintBacklog, type HintDeliveryScheduler, type HintSize, isHintExpired } from '../core/hint-scheduler.ts';
 
-/** Most hints in one batch of removals. */
 const REMOVED_PER_BATCH = 1_000;
 /** Approximate bytes of an entry beside its key and value. */
 const ENTRY_BYTES = 16;
@@ -62,7 +61,6 @@ export interface HintStoreOptions {
   readonly scheduler: HintDeliveryScheduler;
 }
 
-/** How long hints are kept. */
 export interface HintRetentionWindows {
   /** How long a database keeps hints, by its identity. Undefined: the database is gone, and the hint is void. */
   readonly windowMsOf: (identity: string) => number | undefined;
@@ -101,7 +99,7 @@ export class HintStore {
     try {
       await store.commit(operations);
     } catch (cause) {
-      // If the outcome of the write is unknown, its room stays reserved until the next start.
+      // If the outcome of the write is unknown, its space stays reserved until the next start.
       const mayBeStored = cause instanceof TercetError && cause.error === 'write_outcome_unknown';
       if (!mayBeStored) scheduler.removed(sizes);
       throw cause;
@@ -115,9 +113,7 @@ export class HintStore {
     for await (const entries of this.#options.store.scan(hintKeyRangeOfOwner(owner))) yield entries.map(decodeHint);
   }
 
-  /**
-   * Removes hints that were delivered, have expired or are void. Skips hints that are already gone.
-   */
+  /** Skips hints that are already gone. */
   async remove(hints: readonly StoredHandoffHint[], reason: HintRemovalReason): Promise<void> {
     const keys = hints.map(({ owner, number }) => handoffHintKey(owner, number));
     for (let at = 0; at < keys.length; at += REMOVED_PER_BATCH) {
@@ -135,7 +131,6 @@ export class HintStore {
     return isHintExpired(storedAtMs, windowMs, this.#options.clock.now()) ? 'expired' : undefined;
   }
 
-  /** Removes those of these hints that have expired or are void. */
   async removeInvalid(hints: readonly StoredHandoffHint[], windows: HintRetentionWindows): Promise<void> {
     for (const reason of ['expired', 'discarded'] as const) {
       const ended = hints.filter((hint) => this.dropReasonOf(hint, windows) === reason);
@@ -148,7 +143,6 @@ export class HintStore {
     for (const owner of this.#options.scheduler.backlogs().keys()) await this.#expireOwner(owner, windows);
   }
 
-  /** Hints and bytes for each owner. */
   backlogs(): ReadonlyMap<string, HintBacklog> {
     return this.#options.scheduler.backlogs();
   }

@@ -1,8 +1,8 @@
 /**
- * Hinted handoff: keeps the writes that owners missed (hint-store.ts), and brings them once the owners answer again. The core
- * (leaderless/core/hint-scheduler.ts) decides how much is kept and when to try; this driver sets the timers and sends the batches.
+ * Hinted handoff for leaderless databases: a quorum write hands over the revisions that an owner missed, and this driver
+ * stores them and delivers them once the owner answers again. core/hint-scheduler.ts decides how much is kept and when to try.
  *
- *     write, n3 does not answer  ──► keep        hints of one moment in one commit
+ *     write, n3 does not answer  ──► keep        hints of one tick in one commit
  *     n3 is due, or heard again  ──► bring       oldest first, a batch at a time, each revision as it has become since
  *     n3 has a batch durable     ──► forget      if it fails, each further try comes later
  */
@@ -32,7 +32,6 @@ export interface HintedHandoffOptions {
   readonly random: Pick<RandomSource, 'next'>;
   readonly log: Logger;
   readonly sets: Pick<ReplicaSetRegistry, 'byIdentity' | 'hintWindowMsMin' | 'mayBeReplaced' | 'self' | 'successorOf'>;
-  /** Whether a node is probably reachable. */
   readonly isReachable: (node: string) => boolean;
 }
 
@@ -69,7 +68,7 @@ export class HintedHandoff {
     await Promise.all([expiring, this.#work]);
   }
 
-  /** Stores the hints a moment later, in one commit with others. No write waits for this. */
+  /** Stores the hints at the end of the tick, in one commit with others. No write waits for this. */
   enqueueHints(owner: string, set: ReplicaSet, revisions: readonly FullRevision[]): void {
     // The store closes next. Anti-entropy brings the owner a write that was still open.
     if (this.#expiry.isClosed) return;
@@ -132,9 +131,7 @@ export class HintedHandoff {
     }).finally(() => this.#scheduleDelivery(owner));
   }
 
-  /**
-   * Moves hints to the node that took the owner's place. If that is this node, they are dropped: it has the revisions already.
-   */
+  /** If the owner's successor is this node, the hints are dropped: it has the revisions already. */
   async #moveToSuccessor(owner: string): Promise<void> {
     const { sets, store } = this.#options;
     const successorOf = ({ identity }: Pick<HandoffHint, 'identity'>) => sets.successorOf(identity, owner);
@@ -144,13 +141,13 @@ export class HintedHandoff {
       const others = moving
         .map((hint): HandoffHint => ({ ...hint, owner: successorOf(hint) ?? owner }))
         .filter((hint) => hint.owner !== sets.self);
-      // Hints for which there is no room stay under the old owner, and the next try moves them.
+      // Hints for which there is no space stay under the old owner, and the next try moves them.
       if (others.length > 0 && (await this.storeHints(others)) === 'refused') return;
       await store.remove(moving, 'handed_on');
     }
   }
 
-  /** Expects a batch under way in the book, and keeps one under way at every `await`. */
+  /** Expects a batch under way in the scheduler, and keeps one under way at every `await`. */
   async #deliverAll(owner: string): Promise<void> {
     const { scheduler, clock, store } = this.#options;
     let isAny = false;
@@ -165,8 +162,8 @@ export class HintedHandoff {
         if (!scheduler.begin(owner, clock.monotonic())) return;
       }
     }
-    // Hints that were stored meanwhile are due at once. If the store has no hint although the book counts some, the next try
-    // waits.
+    // Hints that were stored meanwhile are due at once. If the store has no hint although the scheduler counts some,
+    // the next try waits.
     if (isAny) scheduler.delivered(owner);
     else scheduler.failed(owner, this.#backoffTiming());
   }
@@ -187,7 +184,7 @@ export class HintedHandoff {
         const revisions = loaded.flatMap((its, at) => (batch[at]?.identity === identity ? its : []));
         const kind = await new Promise<RevisionDeliveryOutcome>((resolve) => {
           if (set === undefined || revisions.length === 0) resolve('durable');
-          // The parcel names the owner it is for, because the sender of a hint may be no owner itself.
+          // The request names the owner it is for, because the sender of a hint may be no owner itself.
           else delivery.send({ to: owner, set, revisions, owner }, resolve);
         });
         if (kind !== 'durable' && kind !== 'rejected') return false;
@@ -223,7 +220,6 @@ export class HintedHandoff {
     return { nowMs: clock.monotonic(), random: random.next() };
   }
 
-  /** Runs work in the background and logs its errors for the operator. */
   #runInBackground(work: () => Promise<void>): Promise<void> {
     const guarded = work().catch((error: unknown) => this.#report(error));
     this.#work = Promise.all([this.#work, guarded]).then(() => undefined);

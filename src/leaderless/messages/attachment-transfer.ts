@@ -1,6 +1,6 @@
 /**
- * Sends attachment contents from replica to replica, in the chunks in which the sender stores them. A receiver needs the
- * contents before a revision that names them counts as kept.
+ * Sends attachment contents between leaderless replicas, in the chunks in which the sender stores them. The revision
+ * sender and the request router call it, because a receiver stores a revision only when it has the contents.
  *
  *   u8 0: a chunk   utf8 identity │ utf8 chunk set │ u32 index │ bytes
  *   u8 1: the end   utf8 identity │ utf8 chunk set │ utf8 blob │ utf8 digest │ f64 length
@@ -23,7 +23,6 @@ const chunkPart = 0;
 const endPart = 1;
 const nothing = new Uint8Array(0);
 
-/** The properties of a replica set that contents need. */
 interface Source {
   readonly identity: string;
   readonly database: Database;

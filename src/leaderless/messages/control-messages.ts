@@ -1,4 +1,4 @@
-/** The rare requests between leaderless replicas, as JSON. replica-request-router.ts answers them. */
+/** Declares the rare JSON requests between leaderless replicas, which bootstrap, purge and anti-entropy send. */
 
 import { DamagedGraphError } from '../../document/graph/graph-bytes.ts';
 import { decodeRevisionGraph, encodeRevisionGraph } from '../../document/graph/graph-codec.ts';
@@ -32,9 +32,9 @@ export const replicaControlMessage = declarePeerRequest('replicaControl', {
   request: json.union('op', {
     /** Asks for attachment contents: their chunks come as frames of their own, before the answer. */
     contents: { identity, blobs: json.strings },
-    /** Tells of documents that are deleted and forgotten; the receiver judges its own copies by these graves. */
+    /** Tells of documents that are deleted and forgotten; the receiver checks its own copies against these graves. */
     bury: { identity, graves: json.array(grave) },
-    /** Asks whether the replica has everything that it once acknowledged. */
+    /** Asks for the replica's readiness. This key, `isWhole` (caught up) and `fill` (bootstrap) are part of the format. */
     standing: { identity },
     /** Asks to remove these revisions of these documents as if they had never existed. */
     purge: { identity, request: json.array(json.tuple(json.string, json.strings)) },
@@ -47,7 +47,7 @@ export const replicaControlMessage = declarePeerRequest('replicaControl', {
       fill: bootstrapProgress.optional(),
       /** Number of live documents on the replica. */
       documents: json.number.optional(),
-      /** Whether it has noted that all copies were lost. Nodes before 0.5.0 never say so. */
+      /** Whether it has recorded that all copies were lost. Nodes before 0.5.0 never say so. */
       hasLostData: json.boolean.optional(),
       /** The nodes that it counts as members of the cluster. */
       members: json.strings,

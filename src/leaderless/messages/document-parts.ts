@@ -1,5 +1,6 @@
 /**
- * A document whose leaves do not fit into one frame is sent in parts. Each part has its own question:
+ * The messages by which `ReplicaRpcClient` fetches a document from another leaderless replica when its leaves do not
+ * fit into one frame. Each part has its own request:
  *
  *   n1  what do you have of c1?        ─► n2: it comes in parts
  *   n1  c1; I know no leaf             ─► n2: its leaves are a b c; here are a b
@@ -8,8 +9,8 @@
  * The document may change meanwhile. Only the leaves that the last answer names count: here d has superseded c, so c is no
  * leaf.
  *
- *   question  utf8 identity │ utf8 id │ u8 1: for a read │ leaves that the asker knows: utf8 each
- *   answer    u8 0: it is not here; 1: more parts follow; 2: the last part │ u32 leaves: utf8 each │ documents of a
+ *   request   utf8 identity │ utf8 id │ u8 1: for a read │ leaves that the requester knows: utf8 each
+ *   response  u8 0: it is not here; 1: more parts follow; 2: the last part │ u32 leaves: utf8 each │ documents of a
  *             revision each, as revision-codec.ts writes them
  */
 
@@ -21,7 +22,7 @@ import type { QualifiedDocumentId } from './response-codec.ts';
 import { decodeDocumentResponses, encodeDocumentResponses, type ReplicaDocumentLeaves } from './revision-codec.ts';
 
 export interface DocumentPartRequest extends QualifiedDocumentId {
-  /** Only a replica that may count for a read answers such a question. */
+  /** Only a replica that may count for a read answers such a request. */
   readonly isRead: boolean;
   readonly known: readonly Revision[];
 }
@@ -30,7 +31,7 @@ export interface DocumentPartResponse {
   readonly isLast: boolean;
   /** All leaves of the document. */
   readonly leaves: readonly Revision[];
-  /** Some of the leaves that the asker does not know. */
+  /** Some of the leaves that the requester does not know. */
   readonly revisions: readonly FullRevision[];
 }
 

@@ -1,7 +1,4 @@
-/**
- * The state of a document on this node's replica, for other replicas and for reads: its leaves, or the grave that is left of
- * it.
- */
+/** Reads a document's leaves or digest from the local leaderless replica, for quorum reads and for peers. */
 
 import type { Database } from '../../database/database.ts';
 import { leaderlessReadContextOf } from '../../database/leaderless/leaderless-replica.ts';
@@ -48,7 +45,7 @@ export function* readLocalReplicaDocument(database: Database, id: string): Pausa
   }
 }
 
-/** The next part of a document: leaves that the asker does not know, as many as fit together, and at least one. */
+/** The next part of a document: leaves that the requester does not know, as many as fit together, and at least one. */
 export function readLocalDocumentPart(
   database: Database,
   id: string,

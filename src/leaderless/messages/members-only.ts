@@ -1,6 +1,7 @@
 /**
- * Replicas speak with members of the cluster only. A removed node may still run, and `--peers` may still name it. Another node
- * may have its place by then (docs/internals/decisions/0029), so its answers would count twice.
+ * Restricts the messages of leaderless replicas to members of the cluster: it wraps their transport, and the request
+ * router checks senders. A removed node may still run after it was replaced, and its answers would count twice
+ * (docs/internals/decisions/0029).
  */
 
 import { PeerRefusal } from '../../peers/peer-acceptor.ts';

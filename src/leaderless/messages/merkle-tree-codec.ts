@@ -1,10 +1,11 @@
 /**
- * The messages of two replicas that compare their hash trees (leaderless/core/anti-entropy.ts), as bytes.
+ * The wire format in which two leaderless replicas compare their Merkle trees. `AntiEntropyRound` and the request
+ * router use it.
  *
- *   question   utf8 identity │ u8 0: 16 bytes of root
+ *   request    utf8 identity │ u8 0: 16 bytes of root
  *                            │ u8 1: u8 level, u32 count, u32 index each
- *                            │ u8 2: u32 count, u32 bucket each │ u32 count, 8 bytes of mark each
- *   answer     u8 0: equal │ u8 1: 8 bytes of sum each │ u8 2: u32 count, 8 bytes of mark each │ entries
+ *                            │ u8 2: u32 count, u32 bucket each │ u32 count, 8 bytes of fingerprint each
+ *   response   u8 0: equal │ u8 1: 8 bytes of sum each │ u8 2: u32 count, 8 bytes of fingerprint each │ entries
  *   entry      u8 0: utf8 id │ u16 leaves, utf8 each
  *              u8 1: 16 bytes of digest of the id │ u32 graph, as document/graph/graph-codec.ts writes it
  */

@@ -1,6 +1,6 @@
 /**
- * A client may use a database as soon as the leader has created it. The other owners hear of the creation a moment later, so
- * the first writes and reads can reach them before it. Such an owner waits for the cluster's log before it answers.
+ * Lets `ReplicaRpcServer` wait for the cluster's log when a request names a leaderless database that this node does not
+ * know. A client may use a database as soon as the leader has created it, before the other owners hear of it.
  */
 
 import { TercetError } from '../../errors/errors.ts';
@@ -8,7 +8,7 @@ import type { Clock } from '../../runtime/ports.ts';
 import { awaitWithTimeout } from '../../runtime/timeouts.ts';
 import type { ClusterServices } from '../../services/node-services.ts';
 
-/** Questions about other databases may share the frame, and have to wait, too. */
+/** Requests about other databases may share the frame, and have to wait, too. */
 const waitMsMax = 2_000;
 
 /** Resolves when this node has all databases that existed at the call, or cannot get them soon. */
@@ -20,7 +20,7 @@ export async function waitForNewDatabases(
     if ((await cluster.leader(0)).kind === 'none') return;
     await awaitWithTimeout(clock, waitMsMax, cluster.readBarrier());
   } catch (error) {
-    // Leaderless databases work without a leader. The asker then hears that the database is not here.
+    // Leaderless databases work without a leader. The requester then hears that the database is not here.
     if (!(error instanceof TercetError)) throw error;
   }
 }

@@ -1,22 +1,22 @@
 /**
- * Gathers the questions that several requests ask one peer at the same moment into one frame: a frame with a hundred documents
- * costs as much as a frame with one, and so does waiting for its answer.
+ * Batches concurrent calls to one peer into one frame. Leaderless writes, reads and comparisons of Merkle roots use it:
+ * a frame with a hundred documents costs as much as a frame with one, and so does waiting for its answer.
  *
  *   PUT a ─┐
  *   PUT b ─┼─► [a b c] ─► n2 ─► [kept, kept, lacks_path] ─► each is told its part
  *   PUT c ─┘
  *
- * Small questions are gathered further: while `framesMax` frames are on their way to a peer, new questions wait for the next
- * answer and leave together. A single question leaves at once.
+ * Small calls are batched further: while `framesMax` frames are on their way to a peer, new calls wait for the next
+ * answer and leave together. A single call leaves at once.
  *
- * Questions have callbacks, not promises of their own: each caller gets the answers to its own items, in order.
+ * Calls have callbacks, not promises of their own: each caller gets the answers to its own items, in order.
  */
 
 import { MalformedMessageError } from '../../peers/peer-frames.ts';
 import { PeerRequestError } from '../../peers/peer-link.ts';
 import { runAtEndOfTick } from '../../runtime/tick-end.ts';
 
-/** A question without an answer. `not_delivered`: the peer certainly did not begin it. */
+/** A call without an answer. `not_delivered`: the peer certainly did not begin it. */
 export interface PeerCallFailure {
   readonly delivery: 'not_delivered' | 'unknown';
   readonly reason: string;
@@ -30,10 +30,7 @@ export interface PeerCallBatcherOptions<Item, Answer> {
   /** Resolves with as many answers as there are items. Rejects with PeerRequestError. */
   readonly send: (peer: string, items: readonly Item[]) => Promise<readonly Answer[]>;
   readonly bytesOf: (item: Item) => number;
-  /**
-   * When a frame is closed: at the end of the callback that asks, or at the end of the event loop's turn, in which other
-   * connections may ask too.
-   */
+  /** When a frame is closed: after the callback that calls, or after the tick, in which other connections may call too. */
   readonly flushAfter: 'callback' | 'turn';
   /** Most frames on their way to one peer at a time, for peers that answer one after the other anyway. Default: no limit. */
   readonly framesMax?: number;
@@ -80,7 +77,7 @@ export class PeerCallBatcher<Item, Answer> {
     for (const peer of [...this.#waiting.keys()]) this.#sendWaiting(peer);
   }
 
-  /** Sends the waiting questions to a peer, unless enough frames are on their way there. */
+  /** Sends the waiting calls to a peer, unless enough frames are on their way there. */
   #sendWaiting(peer: string): void {
     const { framesMax = Number.POSITIVE_INFINITY } = this.#options;
     const queue = this.#waiting.get(peer);
@@ -89,7 +86,7 @@ export class PeerCallBatcher<Item, Answer> {
     for (const frame of this.#splitIntoFrames(queue)) void this.#send(peer, frame);
   }
 
-  /** The items of one question stay together. */
+  /** The items of one call stay together. */
   #splitIntoFrames(queue: readonly PendingCall<Item, Answer>[]): PendingCall<Item, Answer>[][] {
     const frames: PendingCall<Item, Answer>[][] = [];
     let bytes = 0;

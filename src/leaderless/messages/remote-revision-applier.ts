@@ -1,4 +1,4 @@
-/** Joins revisions of other replicas into this node's replica, contents of attachments first. */
+/** Writes revisions and graves of other leaderless replicas into the local one, for read repair and anti-entropy. */
 
 import { takeDocumentsUntilBatchFull } from '../../database/conflicts/in-batch-resolution.ts';
 import { leaderlessReadContextOf } from '../../database/leaderless/leaderless-replica.ts';
@@ -84,10 +84,7 @@ export class RemoteRevisionApplier {
     }
   }
 
-  /**
-   * Tells a replica, this one or another, that a document is forgotten elsewhere. Resolves with whether the replica knows that
-   * now.
-   */
+  /** Tells a replica, this one or another, that a document is forgotten. Resolves with whether it knows that now. */
   async sendGrave(
     to: string,
     { database, identity }: ReplicaTarget,

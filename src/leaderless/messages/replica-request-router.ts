@@ -1,4 +1,4 @@
-/** Handles the questions of other nodes about leaderless databases. */
+/** Registers the handlers for all peer requests about leaderless databases, when the node opens that strategy. */
 
 import type { Database } from '../../database/database.ts';
 import { merkleTreeNotReadyMessage } from '../../database/leaderless/leaderless-replica.ts';

@@ -1,6 +1,6 @@
 /**
- * Asks replicas on other nodes, many questions in one frame; replica-rpc-server.ts answers them. Questions and answers that do not
- * fit into one frame go in several, one after the other.
+ * The client side of the RPCs between leaderless replicas: quorum reads and writes, hints and anti-entropy call other
+ * nodes through it. Many calls share a frame, and large ones go in several. replica-rpc-server.ts answers them.
  */
 
 import { peerMessages } from '../../peers/messages.ts';
@@ -33,10 +33,10 @@ export interface ReplicaRpcClientOptions {
   readonly onDefect: (error: unknown) => void;
 }
 
-/** No question waits longer than this for its answer, whatever the settings of a database. */
+/** No request waits longer than this for its answer, whatever the settings of a database. */
 const responseTimeoutMs = 10_000;
 const revisionBytes = 64;
-/** Digests are answered at once: waiting for the frame before costs less than sending one frame for each question. */
+/** Digests are answered at once: waiting for the frame before costs less than sending one frame for each request. */
 const digestFramesMax = 1;
 
 export class ReplicaRpcClient {
@@ -54,7 +54,7 @@ export class ReplicaRpcClient {
     this.#onDefect = rest.onDefect;
     this.#inserts = new PeerCallBatcher({
       ...rest,
-      // One turn of a database makes all its questions in one callback, so waiting longer would gather nothing more.
+      // One write batch makes all its calls in one callback, so waiting longer would add nothing to the frame.
       flushAfter: 'callback',
       bytesOf: ({ revision }) => revisionBytes + revision.body.length + (revision.marks?.length ?? 0),
       send: async (peer, items) => {
@@ -85,7 +85,7 @@ export class ReplicaRpcClient {
     this.#reads = documents(peerMessages.replicaRead.kind);
   }
 
-  /** Sends revisions to be joined. The verdict `kept` means that the revision is durable there. */
+  /** Sends revisions to be joined. The result `kept` means that the revision is durable there. */
   insert(
     peer: string,
     items: readonly ReplicaInsertItem[],
@@ -113,7 +113,6 @@ export class ReplicaRpcClient {
     this.#reads.call(peer, [name], (reply) => this.#fetchParts({ peer, names: [name], isRead: true }, reply, done));
   }
 
-  /** Asks for all leaves of documents. */
   documents(
     peer: string,
     names: readonly QualifiedDocumentId[],

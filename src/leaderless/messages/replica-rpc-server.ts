@@ -1,7 +1,8 @@
 /**
- * Serves other replicas: joins the revisions that they send, and answers their questions about documents.
+ * The server side of the RPCs between leaderless replicas, behind the request router: it stores the revisions that
+ * coordinators send, and answers their reads of documents and digests.
  *
- * The revisions of one frame go into as few turns of their database as their cost allows. The answer leaves when these are
+ * The revisions of one frame go into as few write batches as their cost allows. The answer leaves when these are
  * durable.
  */
 
@@ -40,13 +41,10 @@ import { estimateRevisionEncodingCost } from './revision-sender.ts';
 export interface ReplicaRpcServerContext {
   /** This node's replica of a database. Undefined: the node does not know the database, or has dropped it. */
   readonly databaseOf: (identity: string) => Database | undefined;
-  /** See new-databases.ts. */
   readonly waitForNewDatabases: () => Promise<void>;
-  /** See ReplicaSetRegistry. */
   readonly mayRead: (identity: string, node: string) => boolean;
-  /** See ReplicaSetRegistry. */
   readonly isOwner: (identity: string, node: string) => boolean;
-  /** Stores revisions durably for an absent owner. `refused`: there is no room. */
+  /** Stores revisions durably for an absent owner. `refused`: there is no space. */
   readonly storeFallbackHints: (arrivals: readonly ReceivedReplicaInsert[]) => Promise<'stored' | 'refused'>;
 }
 
@@ -112,7 +110,7 @@ export class ReplicaRpcServer {
     );
   }
 
-  /** Answers at once, unless the question names a database that may be new. */
+  /** Answers at once, unless the request names a database that may be new. */
   #whenDatabasesKnown(
     bytes: Uint8Array,
     respond: (names: readonly QualifiedDocumentId[]) => Uint8Array,

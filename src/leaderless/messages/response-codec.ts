@@ -1,8 +1,8 @@
 /**
- * The questions that replicas ask by document id, and their answers, as bytes.
+ * The wire format of document ids, write results and digests between the RPC client and server of leaderless replicas.
  *
  *   ids       u16 databases: utf8 identity each │ u16 database, utf8 id …
- *   verdicts  u8 kind each; 2 (lacks contents), 3 and 4 (refused), 5 (rejected): utf8 details
+ *   results   u8 kind each; 2 (lacks contents), 3 and 4 (refused), 5 (rejected): utf8 details
  *   digests   u8 1: 16 bytes; 0: the replica knows nothing of the document; 2: the database is not here
  */
 
@@ -15,11 +15,10 @@ export interface QualifiedDocumentId {
   readonly id: string;
 }
 
-/** The answer of a replica to one revision that it was sent. */
 export type ReplicaInsertResult =
   /** The revision is durable there, from now on or since earlier. */
   | { readonly kind: 'kept' }
-  /** The replica knows no revision of the path, and the path was not sent whole. */
+  /** The replica knows no revision of the path, and only a part of the path was sent. */
   | { readonly kind: 'lacks_path' }
   /** The replica needs these attachment contents first, named by their SHA-256. */
   | { readonly kind: 'lacks_contents'; readonly blobs: readonly string[] }
@@ -32,7 +31,7 @@ export type ReplicaInsertResult =
 export type DigestReadResponse =
   | { readonly kind: 'digest'; readonly digest: string }
   | { readonly kind: 'no_document' }
-  /** The database is not here, or is not filled yet: see leaderless/core/bootstrap.ts. */
+  /** The database is not here, or is still bootstrapping: see leaderless/core/bootstrap.ts. */
   | { readonly kind: 'no_database' };
 
 const kept = 0;

@@ -1,12 +1,13 @@
 /**
- * Revisions between replicas, as bytes. One frame carries many of them, of several databases.
+ * The wire format of revisions between the RPC client and server of leaderless replicas. A frame carries many, of
+ * several databases.
  *
  *   insert    u16 databases: utf8 identity each │ revisions: u16 database │ u8 has an owner [utf8 owner] │ revision
  *   revision  see cluster/revision-codec.ts
  *
- * A path is sent only as far back as a receiver probably needs it. A receiver that knows no revision of it asks for the whole
- * path: otherwise the new revision would stand beside its own ancestor. `owner` names the node for which a stand-in keeps the
- * revision.
+ * A path is sent only as far back as a receiver probably needs it. A receiver that knows no revision of it asks for the
+ * whole path: otherwise the new revision would stand beside its own ancestor. `owner` names the node for which a
+ * fallback node keeps the revision.
  */
 
 import {
@@ -75,13 +76,12 @@ export interface ReplicaDocumentLeaves<Leaf = FullRevision> {
   readonly grave: readonly Revision[];
 }
 
-/** `not_now`: the answer was full, ask again. `no_database`: the database is not here or, for a read, not filled yet. */
+/** `not_now`: the answer was full, ask again. `no_database`: the database is not here or, for a read, still bootstrapping. */
 export type ReplicaDocumentResponse<Leaf = FullRevision> = ReplicaDocumentLeaves<Leaf> | 'not_now' | 'no_database';
 
-/** A document as it is sent. `in_parts`: it does not fit into one answer, so the asker fetches it as document-parts.ts says. */
+/** `in_parts`: the document does not fit into one response, so the requester fetches it as document-parts.ts says. */
 export type WireDocumentResponse = ReplicaDocumentResponse | 'in_parts';
 
-/** Each document with all of its leaves. */
 export function encodeDocumentResponses(documents: readonly WireDocumentResponse[], isOldest = false): Uint8Array {
   const prepared = documents.map((response) =>
     typeof response === 'string'

@@ -1,6 +1,6 @@
 /**
- * Brings revisions to another replica and finds out whether it stored them: for writes, repairs and hints alike. When the
- * receiver lacks a path or contents, the sender supplies them and asks again.
+ * Sends revisions to another leaderless replica and finds out whether it stored them: for quorum writes, read repair, hints
+ * and anti-entropy. When the receiver lacks a path or attachment contents, the sender supplies them and asks again.
  */
 
 import type { Database } from '../../database/database.ts';
@@ -38,7 +38,6 @@ export type SendRevisionsToReplica<Leaf = FullRevision, Own extends LeaderlessDa
 const revisionBytes = 200;
 const idBytes = 17;
 
-/** Approximate bytes on the wire. */
 export function estimateRevisionWireBytes(revisions: readonly FullRevision[]): number {
   return revisions.reduce((sum, { attachments, body, id, marks: fieldVersions, path }) => {
     const overhead = revisionBytes * (1 + attachments.length) + id.length + idBytes * path.ids.length;

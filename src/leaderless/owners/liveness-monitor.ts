@@ -1,6 +1,6 @@
 /**
- * The health of the other nodes, as this node sees it: the failure detector (leaderless/core/failure-detector.ts), fed by
- * heartbeats and by every answer. It orders which peers to ask first, and says when an answer is late. No node is refused
+ * Sends heartbeats to the other nodes, and feeds theirs and every response to the failure detector. Leaderless reads,
+ * writes, hints and anti-entropy ask it which peers to try first, and when a response is late. No node is refused
  * because of it.
  */
 
@@ -73,12 +73,10 @@ export class PeerLivenessMonitor {
     return this.#assessments.get(peer)?.health.status === 'suspected';
   }
 
-  /** Time after which an answer of this peer counts as late. */
   hedgeDelayMs(peer: string): number {
     return this.#assessments.get(peer)?.hedgeDelayMs ?? hedgeDelayBounds.msMax;
   }
 
-  /** Sorts nodes by which one to ask first. */
   sortByPreference(nodes: readonly string[]): readonly string[] {
     if (nodes.length < 2) return nodes;
     const ranks = this.#ranks;
@@ -91,7 +89,7 @@ export class PeerLivenessMonitor {
     return [...this.#assessments.values()].map(({ health }) => health);
   }
 
-  /** Judges all peers once per heartbeat, for all requests until the next one: the detector has to sort its samples. */
+  /** Runs once per heartbeat, for all requests until the next one, because the detector has to sort its samples. */
   #assessPeers(): void {
     const { clock, onPeerReturned, peers, transport } = this.#options;
     const nowMs = clock.monotonic();

@@ -1,6 +1,7 @@
 /**
- * Leaderless databases follow the cluster: the leader compares the owners of each with the voters, replaces owners that were
- * removed, and adds owners up to the wanted number. It remembers nothing, so any leader goes on where another one stopped.
+ * The background task by which the cluster's leader keeps the owners of leaderless databases in line with the voters.
+ * It replaces removed owners, and adds owners up to the wanted number. It remembers nothing, so any leader goes on
+ * where another stopped.
  *
  *     carts: n1           n4 becomes a voter             carts: n1 n4       three owners are wanted
  *     carts: n1 n2 n3     n1 is removed, n4 has none     carts: n4 n2 n3    another voter takes the place
@@ -63,7 +64,7 @@ interface DatabaseOwners {
   readonly basis: DatabaseReplicationConfig;
 }
 
-/** The facts that all databases of one look share. The status of the cluster costs too much to read it for each of them. */
+/** The facts that all databases of one pass share. The status of the cluster costs too much to read it for each of them. */
 interface ReconcilePass extends VoterSeniority {
   readonly members: readonly string[];
   readonly isHeard: () => Promise<boolean>;
@@ -71,11 +72,11 @@ interface ReconcilePass extends VoterSeniority {
 
 export class ReplicaOwnerReconciler extends BackgroundTask implements ReplicaOwnersService {
   readonly #context: ReplicaOwnerReconcilerContext;
-  /** Names of the databases that the next look covers. */
+  /** Names of the databases that the next pass covers. */
   readonly #due = new Set<string>();
   readonly #stopFollowing: () => void;
   readonly #log: Logger;
-  /** The members at the last look; undefined while this node does not lead. */
+  /** The members at the last pass; undefined while this node does not lead. */
   #members: string | undefined;
 
   constructor(context: ReplicaOwnerReconcilerContext) {
@@ -151,7 +152,7 @@ export class ReplicaOwnerReconciler extends BackgroundTask implements ReplicaOwn
     const { members, voters } = pass;
     const spare = voters.filter((node) => !owners.includes(node));
     const staying = owners.filter((node) => members.includes(node));
-    // If all owners are gone, no node could fill a new one, and a disk of theirs may still come back.
+    // If all owners are gone, no node could bootstrap a new one, and a disk of theirs may still come back.
     if (staying.length === 0) return 'settled';
     const removedOwner = owners.find((node) => !staying.includes(node));
     if (removedOwner !== undefined) {
@@ -164,24 +165,23 @@ export class ReplicaOwnerReconciler extends BackgroundTask implements ReplicaOwn
         const nodes = owners.filter((node) => node !== removedOwner);
         return this.#change(owned, nodes, quorumsAfterRemovingOwner(settings));
       }
-      // A new voter becomes a stand-in a moment later.
+      // A new voter becomes a fallback node a moment later.
       return spare.length > 0 ? 'again' : 'settled';
     }
     // A switch chooses the owners anew, and its end makes the database due again.
     if (spare.length === 0 || owned.basis.switching !== undefined) return 'settled';
     if (settings.n < desiredReplicaCountOf(owned, pass)) return this.#addOwnerStep(owned, pass);
-    // The evidence of a choice under an earlier release fades when members change, so the choice is noted.
+    // The evidence of a choice under an earlier release fades when members change, so the choice is recorded.
     if (settings.nWanted === undefined && settings.n < defaultReplicationFactor)
       return this.#change(owned, owners, { ...settings, nWanted: settings.n });
     return 'settled';
   }
 
-  /** Takes one step towards a further owner. */
   async #addOwnerStep(owned: DatabaseOwners, pass: ReconcilePass): Promise<'settled' | 'again'> {
     const { leaderless } = this.#context;
     const { name, owners, settings } = owned;
     await requireAppliedEverywhere(pass);
-    // The next counts may need an answer of each present owner, and an owner that is being filled answers no read.
+    // The next counts may need an answer of each present owner, and an owner that is bootstrapping answers no read.
     const readinessByNode = await leaderless.readinessOfOwners(name);
     if (!owners.every((node) => readinessByNode.get(node)?.isWhole)) return 'again';
     const newcomer = leaderless.placementOf(name)?.fallbackNodes.find((node) => pass.voters.includes(node));
@@ -192,7 +192,7 @@ export class ReplicaOwnerReconciler extends BackgroundTask implements ReplicaOwn
     return this.#change(owned, [...owners, newcomer], quorumsAfterAddingOwner(settings));
   }
 
-  /** Changes nothing if the members are not those with which the look began. */
+  /** Changes nothing if the members are not those with which the pass began. */
   async #change(owned: DatabaseOwners, nodes: readonly string[], settings: LeaderlessSettings): Promise<'again'> {
     if (this.#membersNow() === this.#members)
       await this.#context.cluster.changeOwners(owned.name, { nodes, settings }, owned.basis);

@@ -1,4 +1,4 @@
-/** The leaderless databases of this node, by name and by identity, and their owners. */
+/** Knows the owners and readiness of each leaderless database, for quorum reads, writes, hints and anti-entropy. */
 
 import type { Database } from '../../database/database.ts';
 import type { Databases } from '../../database/databases.ts';
@@ -26,25 +26,18 @@ export interface ReplicaSet<Own extends LeaderlessDatabaseHandle = Database> ext
   /** Names the database on all nodes, for as long as it exists. */
   readonly identity: string;
   readonly settings: LeaderlessSettings;
-  /** Whether this node is an owner. */
   readonly isOwner: boolean;
-  /**
-   * Whether this node is an owner that has everything it once acknowledged. False while a lost disk is being filled again, and
-   * for a new owner until it is filled or as long as it has not heard that it is one.
-   */
+  /** Whether this node is an owner that has everything it once acknowledged. False while it bootstraps. */
   readonly isCaughtUp: boolean;
-  /**
-   * Names the moment at which this node took another owner's place, and its disk if that was replaced since; empty for a
-   * founding owner.
-   */
+  /** Names the time when this node replaced an owner, and its disk if that is new since. Empty for a founding owner. */
   readonly since: string;
 }
 
 export interface ReplicaSetRegistryOptions {
   readonly self: string;
-  /** Id of this node's disk, as the list of owners notes it. */
+  /** Id of this node's disk, as the list of owners records it. */
   readonly disk: string;
-  /** A new id for the disk after it was found to have forgotten writes: its replicas then have to be filled too. */
+  /** A new id for the disk after it was found to have forgotten writes: its replicas then have to bootstrap too. */
   readonly renewedDisk?: () => string | undefined;
   /** Names of all nodes, this one included. */
   readonly nodes: () => readonly string[];
@@ -68,7 +61,7 @@ export class ReplicaSetRegistry<Own extends LeaderlessDatabaseHandle = Database>
   readonly #sets = new Map<string, CachedSet<Own>>();
   /** Names of the databases that changed since {@link takeChanged} was called. */
   readonly #changed = new Set<string>();
-  /** Names of all databases whose replica has to be filled, and of those for which that is not known yet. */
+  /** Names of all databases whose replica has to bootstrap, and of those for which that is not known yet. */
   readonly #maybeBootstrapping = new Set<string>();
   readonly #replacedNodes = new Set<string>();
   #hintWindowMsMin = Number.POSITIVE_INFINITY;
@@ -136,7 +129,7 @@ export class ReplicaSetRegistry<Own extends LeaderlessDatabaseHandle = Database>
     return database?.leaderless === undefined ? undefined : database;
   }
 
-  /** Rereads the database after the note that it is whole became durable: from now on it counts for reads. */
+  /** Rereads the database after the record that it has caught up became durable: from now on it counts for reads. */
   onCaughtUp({ database }: ReplicaSet<Own>): void {
     this.#sets.delete(database.name);
   }
@@ -168,7 +161,7 @@ export class ReplicaSetRegistry<Own extends LeaderlessDatabaseHandle = Database>
     return own !== undefined && own.disk !== (this.#options.renewedDisk?.() ?? this.#options.disk);
   }
 
-  /** For a replica that is being filled. It keeps most of its documents if its disk forgot writes, or if it missed a switch. */
+  /** A bootstrapping replica keeps most of its documents if its disk forgot writes, or if it missed a switch. */
   beganEmpty({ database, identity, since }: ReplicaSet<Own>): boolean {
     if (this.#options.renewedDisk?.() !== undefined) return false;
     return since !== identity || this.isDiskLost(database.name);
@@ -206,7 +199,7 @@ export class ReplicaSetRegistry<Own extends LeaderlessDatabaseHandle = Database>
     return names.flatMap((name) => this.of(name) ?? []);
   }
 
-  /** The databases of which this node is an owner whose replica is not whole. */
+  /** The databases of which this node is an owner whose replica has not caught up. */
   bootstrapping(): readonly ReplicaSet<Own>[] {
     this.#checkNodesAndDisk();
     const bootstrapping: ReplicaSet<Own>[] = [];
@@ -237,7 +230,7 @@ export class ReplicaSetRegistry<Own extends LeaderlessDatabaseHandle = Database>
     for (const name of this.#databases?.names() ?? []) this.#invalidate(name);
   }
 
-  /** Chosen owners stay; only the stand-ins follow the nodes. */
+  /** Chosen owners stay; only the fallback nodes follow the nodes. */
   #placementOf(
     { identity, owners, settings: { n } }: LeaderlessReplication,
     nodes: readonly string[],
@@ -248,7 +241,7 @@ export class ReplicaSetRegistry<Own extends LeaderlessDatabaseHandle = Database>
       : placementWithFixedOwners(owners, { database: identity, nodes, n: 0 }, digest);
   }
 
-  /** A replica on its founding disk is whole. On any other disk it is whole once it was filled. */
+  /** A replica on its founding disk has caught up. On any other disk it has to bootstrap first. */
   #isCaughtUp(own: LeaderlessReplicaOwner | undefined, { leaderless }: Own, since: string): boolean {
     const disk = this.#options.renewedDisk?.() ?? this.#options.disk;
     if (own === undefined || (own.joined === undefined && own.disk === disk)) return true;

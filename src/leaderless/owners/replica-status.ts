@@ -1,4 +1,4 @@
-/** The state of a leaderless database's replicas, as far as this node knows it. */
+/** Reports the health and readiness of leaderless replicas, for `GET /{db}/_replication` and `/_active_tasks`. */
 
 import { TercetError } from '../../errors/errors.ts';
 import { PeerRequestError } from '../../peers/peer-link.ts';
@@ -79,7 +79,6 @@ export async function collectReplicaReadiness(
   return new Map(reports.flatMap(([node, report]) => (report === undefined ? [] : [[node, report]])));
 }
 
-/** The properties that `/_active_tasks` shows of every task. */
 interface TaskOrigin {
   readonly node: string;
   readonly nowMs: number;
@@ -106,7 +105,6 @@ export function bootstrapToActiveTask(
   };
 }
 
-/** As `/_active_tasks` lists it. */
 export function antiEntropyToActiveTask(round: ActiveAntiEntropyRound, { node, nowMs }: TaskOrigin): ActiveTask {
   const { buckets, database, fetched, peer, questions: requests, sent, startedAtMs } = round;
   return {

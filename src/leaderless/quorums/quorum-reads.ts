@@ -1,4 +1,4 @@
-/** Reads of leaderless databases: the union of what R of N replicas know of a document. */
+/** Reads a document of a leaderless database from R of N replicas and joins the answers, for `LeaderlessStrategy`. */
 
 import { leaderlessReadContextOf } from '../../database/leaderless/leaderless-replica.ts';
 import { type FullRevision, readTreeLeafRevisionIds } from '../../database/reading/full-revisions.ts';

@@ -1,12 +1,12 @@
 /**
- * The write path of a leaderless database: a write goes into this node's replica and to the others at once, and the client gets
- * an answer when W of N replicas have it.
+ * The write path that a `Database` uses when it is leaderless: a write goes into this node's replica and to the others
+ * at once, and the client gets an answer when W of N replicas have it.
  *
  * An edit is checked against this replica. If the replica does not know the edit's base revision, it asks the other owners
  * before it reports a conflict. The others are sent finished revisions, made by the edit or replicated by a client, and join
  * them to what they have.
  *
- * The turn of this node's database with its fsync, and the round trip to the others, run at the same time.
+ * The write batch of this node with its fsync, and the round trip to the others, run at the same time.
  */
 
 import { takeDocumentsUntilBatchFull } from '../../database/conflicts/in-batch-resolution.ts';
@@ -65,7 +65,7 @@ type PurgeRequest = Parameters<DatabaseWritePath['purge']>[0];
 
 export class QuorumWritePath implements DatabaseWritePath {
   readonly #context: QuorumWritePathContext;
-  /** Turns of this replica that change design documents: other replicas may acknowledge such a write before this one has it. */
+  /** Write batches that change design documents: other replicas may acknowledge such a write before this one has it. */
   readonly #designBatches = new Set<Promise<unknown>>();
 
   constructor(context: QuorumWritePathContext) {
@@ -170,7 +170,7 @@ export class QuorumWritePath implements DatabaseWritePath {
       if (isMet && ended.length >= partsUnderWayMax) await ended.shift();
       const offered = writes.slice(at, at + writesPerPart);
       starts.push(at);
-      // Only the turn knows how many of the writes fit into it, and so where the next part begins.
+      // Only the write batch knows how many of the writes fit into it, and so where the next part begins.
       at += await new Promise<number>((onTaken) => {
         const part = this.#write(request, offered, apply, onTaken);
         parts.push(part);
@@ -194,7 +194,7 @@ export class QuorumWritePath implements DatabaseWritePath {
     });
   }
 
-  /** Makes the first of the writes that fit into a turn, and tells their number before they are durable. */
+  /** Makes the first of the writes that fit into a write batch, and tells their number before they are durable. */
   #write<Write extends { readonly id: string }>(
     request: WriteRequest,
     writes: readonly Write[],

@@ -1,6 +1,6 @@
 /**
- * One leaderless read. The core (leaderless/core/read-coordinator.ts) decides which replicas to ask and what the answer is;
- * this driver sends the questions, sets the timers and repairs stale replicas.
+ * Drives one leaderless quorum read, for `runQuorumRead` and the simulator. The core (core/read-coordinator.ts) decides which
+ * replicas to ask and what the answer is; this driver sends the requests, sets the timers and repairs stale replicas.
  *
  * Replicas nearly always agree. So the core gets this replica's content only when another replica disagrees, is late or
  * refuses. As long as R replicas report the same digest, a plain local read gives the answer.
@@ -39,7 +39,7 @@ import type { SendRevisionsToReplica } from '../messages/revision-sender.ts';
 import type { PeerLivenessMonitor } from '../owners/liveness-monitor.ts';
 import type { LeaderlessDatabaseHandle, ReplicaSet } from '../owners/replica-sets.ts';
 
-/** Questions to other replicas. Each calls `done` once, never before it returns. */
+/** Requests to other replicas. Each calls `done` once, never before it returns. */
 export interface ReplicaReadClient<Leaf extends RevisionWithPath> {
   digest(to: string, name: QualifiedDocumentId, done: (reply: BatchedPeerReply<DigestReadResponse>) => void): void;
   /** Asks for a document as an owner: only a replica that may count for the read answers. */
@@ -74,7 +74,6 @@ export interface QuorumReadPorts<
   readonly localDocument: (database: Own, id: string) => PausableWork<ReplicaDocumentLeaves<Leaf>>;
   readonly caller: ReplicaReadClient<Leaf>;
   readonly send: SendRevisionsToReplica<Leaf, Own>;
-  /** Joins revisions into this node's replica. */
   readonly applyLocally: (
     set: ReplicaSet<Own>,
     revisions: readonly Leaf[],
@@ -102,7 +101,6 @@ export interface QuorumReadRequest<Own extends LeaderlessDatabaseHandle = Databa
   readonly id: string;
 }
 
-/** Whether this replica can answer the read alone, without a round. */
 export function canReadFromLocalReplica(
   { isCaughtUp }: Pick<ReplicaSet, 'isCaughtUp'>,
   { r }: Pick<LeaderlessSettings, 'r'>,
@@ -178,8 +176,8 @@ export class QuorumReadRound<
     const name = { identity: this.#set.identity, id: this.#id };
     if (to === self) {
       if (!this.#isAgreed) this.#enqueue(this.#addLocalReply());
-      // Stand-ins are asked with `documents`: only owners answer `read` and `digest`, and one that has not heard yet that it is
-      // an owner refuses.
+      // Fallback nodes are asked with `documents`: only owners answer `read` and `digest`, and one that has not heard
+      // yet that it is an owner refuses.
     } else if (!this.#set.owners.includes(to)) {
       caller.documents(to, [name], (reply) => this.#onDocument(to, reply));
     } else if (want === 'digest') caller.digest(to, name, (reply) => this.#onDigest(to, reply));
@@ -309,7 +307,7 @@ export class QuorumReadRound<
     return { kind: 'full', from, digest, held: revisions, grave };
   }
 
-  /** One timer serves all nodes that were asked: it runs for the longest of their patience times. */
+  /** One timer serves all nodes that were asked: it runs for the longest of their hedge delays. */
   #setTimer(): void {
     const { clock, liveness, self } = this.#ports;
     const waiting = [...this.#state.asked].filter(([node, request]) => node !== self && request.status === 'waiting');

@@ -1,4 +1,4 @@
-/** Connects write-round.ts and read-round.ts to the services of a real node. */
+/** Gives leaderless quorum reads and writes the network, clock and replica of a real node, not a simulated one. */
 
 import type { DigestFunction } from '../../document/graph/revision.ts';
 import type { Clock } from '../../runtime/ports.ts';

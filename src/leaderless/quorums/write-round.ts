@@ -1,8 +1,8 @@
 /**
- * One leaderless write. The core (leaderless/core/write-coordinator.ts) decides which nodes get it and when enough have it;
- * this driver sends the revisions, sets the timers and stores hints for owners that missed it.
+ * Drives one leaderless quorum write, for `QuorumWritePath` and the simulator. The core (core/write-coordinator.ts) decides
+ * which nodes get it and when enough have it; this driver sends the revisions, sets the timers and stores hints.
  *
- *     turn of the own database ──► revisions ──┬─► own disk ──────────┐
+ *     batch of the own replica ──► revisions ──┬─► own disk ──────────┐
  *                                              ├─► n2 ── kept ────────┼─► core: met ──► the client is answered
  *                                              └─► n3 ── (no answer) ─┘          └──► deadline: a hint for n3
  *
@@ -31,7 +31,6 @@ import type { SendRevisionsToReplica } from '../messages/revision-sender.ts';
 import type { PeerLivenessMonitor } from '../owners/liveness-monitor.ts';
 import type { LeaderlessDatabaseHandle, ReplicaSet } from '../owners/replica-sets.ts';
 
-/** The services of the node that a round needs. */
 export interface QuorumWritePorts<Leaf = FullRevision, Own extends LeaderlessDatabaseHandle = Database> {
   readonly self: string;
   readonly clock: Clock;
@@ -78,7 +77,7 @@ export class QuorumWriteRound<Leaf = FullRevision, Own extends LeaderlessDatabas
   }
 
   /**
-   * Sends the revisions of a database's turn to the others. {@link onLocalWriteResult} is told how the turn itself ended.
+   * Sends the revisions of a write batch to the others. {@link onLocalWriteResult} is told how the batch itself ended.
    * @param transferMs time for the bytes of a large write, beside the timeout
    */
   begin(revisions: readonly Leaf[], transferMs = 0): void {
@@ -101,7 +100,7 @@ export class QuorumWriteRound<Leaf = FullRevision, Own extends LeaderlessDatabas
       const kind = outcome !== 'rejected' ? outcome : isSome ? 'unknown' : 'refused';
       this.#onReply({ from: to, kind });
     });
-    // A late answer matters only when a stand-in could be asked.
+    // A late answer matters only when a fallback node could be asked.
     if (fallbackFor !== undefined || this.#set.fallbackNodes.length === 0) return;
     clock.after(liveness.hedgeDelayMs(to), () => this.#applyStep(onReplicaWriteLate(this.#state, to)));
   }
@@ -150,9 +149,7 @@ export class QuorumWriteRound<Leaf = FullRevision, Own extends LeaderlessDatabas
     }
   }
 
-  /**
-   * Asks a replica that has the write to keep the hint: this node's disk refused the write, so it would refuse the hint too.
-   */
+  /** This node's disk refused the write and would refuse the hint too, so a replica that has the write keeps it. */
   #delegateHint(owner: string): void {
     const keeper = this.#state.asked.find(({ node, status }) => status === 'durable' && node !== owner);
     if (keeper === undefined) return;

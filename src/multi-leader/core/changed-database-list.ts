@@ -1,5 +1,6 @@
 /**
- * The source's end of a stream: which databases have changed since a position. The list is in memory, and knows nothing of its readers.
+ * Lists in memory which multi-leader databases of this node have changed since a position. `LeaderStreamServer` answers
+ * from it when another leader asks for updates. The list knows nothing of its readers.
  *
  *     number     1   2   3   4   5   6   7
  *     database   a   b   c   d   b   e   b
@@ -45,7 +46,7 @@ export class ChangedDatabaseList {
     this.#recentMax = recentMax;
   }
 
-  /** Notes that a database has appeared or changed. Its feed now ends at `place`. */
+  /** Records that a database has appeared or changed. Its feed now ends at `place`. */
   recordChange(database: string, place: number): void {
     this.#newest += 1;
     const after = this.#latest.get(database)?.place ?? place;

@@ -1,5 +1,6 @@
 /**
- * The copy of one database within a stream: how far it is, and what it needs next.
+ * Tracks how far one multi-leader database has been copied from another leader, and what it needs next.
+ * `LeaderStreamReader` keeps one for each database of its stream.
  *
  *     the source's feed   ───────┬─────────────┬─────────────┬─────────────┤
  *                              saved       committed      received        end
@@ -42,7 +43,7 @@ export class DatabaseCopyState<Rows> {
   wantsBodies = true;
   error: string | undefined;
   behindSince: number | undefined;
-  /** The last news, until it is compared with `received`. */
+  /** The last update, until it is compared with `received`. */
   #update: DatabaseFeedUpdate<Rows> | undefined;
   /** The end of the source's feed, as last heard. */
   #end: FeedPosition | undefined;
@@ -87,8 +88,8 @@ export class DatabaseCopyState<Rows> {
   }
 
   /**
-   * Compares the last news with the changes that were received. Returns its batch if that continues them (invariant 1). News waits
-   * while a batch is being read, because that batch may be older than the news.
+   * Compares the last update with the changes that were received. Returns its batch if that continues them (invariant
+   * 1). An update waits while a batch is being read, because that batch may be older than the update.
    */
   takeUpdateBatch(): ChangeFeedBatch<Rows> | undefined {
     if (this.#update === undefined || this.reading !== undefined) return undefined;

@@ -1,6 +1,6 @@
 /**
- * How the nodes of one region find together. Each node starts as a region of its own. When there is another node of its region, it
- * joins that one's group, or founds one.
+ * Decides how the nodes of one region of a multi-leader cluster form their Raft group; `RegionManager` asks after each poll.
+ * Each node starts as a region of its own. When there is another node of its region, it joins that one's group, or founds one.
  *
  *     n1 seoul, no group      founds a group with itself alone, because it is the first of two by name
  *     n2 seoul, no group      joins the group of n1

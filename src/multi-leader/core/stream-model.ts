@@ -1,12 +1,12 @@
 /**
- * The messages, events and effects of the stream between two leaders; stream-reader.ts has the story. A `database` is always the
- * identity of one. `Rows` is the driver's form of changes, which the core passes on unread.
+ * Types of the replication stream between multi-leader nodes, shared by its reader (stream-reader.ts), driver and server. A
+ * `database` is always the identity of one. `Rows` is the driver's form of changes, which the core passes on unread.
  */
 
 import type { FeedPosition } from '../../replication/feed-position.ts';
 import type { ReplicatedRevisionCounts } from '../../replication/stream-progress.ts';
 
-/** The stretch of a source's list of changed databases that a reader has been told; see changed-database-list.ts. */
+/** The range of a source's list of changed databases that a reader has been told; see changed-database-list.ts. */
 export interface ChangedDatabasesCursor {
   readonly run: string;
   readonly after: number;
@@ -27,7 +27,7 @@ export interface SourceFeedCursor {
   readonly entry?: number | undefined;
 }
 
-/** The note in a replica that says how much of a source's replica it has. */
+/** The record in a replica that says how much of a source's replica it has. */
 export interface LeaderStreamCheckpoint {
   /** Undefined: nothing has been copied. */
   readonly reach: SourceFeedCursor | undefined;
@@ -68,7 +68,7 @@ export interface FeedUpdatesResponse<Rows> {
 
 export interface FeedUpdatesRequest {
   readonly position: ChangedDatabasesCursor | undefined;
-  /** Whether the source may keep the question until it has news. */
+  /** Whether the source may keep the request open until it has updates. */
   readonly mayWait: boolean;
 }
 
@@ -76,7 +76,7 @@ export interface ChangeBatchRequest {
   readonly database: string;
   readonly since: SourceFeedCursor | undefined;
   readonly size: 'short' | 'long';
-  /** Whether small revisions should come whole, and not only by name. */
+  /** Whether small revisions should come with their bodies, and not only by name. */
   readonly wantsBodies: boolean;
 }
 
@@ -116,7 +116,7 @@ export type LeaderStreamEffect<Rows> =
       readonly entry: number | undefined;
     };
 
-/** A batch came along with news, or was read in one of two sizes. */
+/** A batch came along with updates, or was read in one of two sizes. */
 export type ChangeBatchKind = 'carried' | ChangeBatchRequest['size'];
 
 export interface LeaderStreamPacing {
@@ -124,9 +124,9 @@ export interface LeaderStreamPacing {
   readonly batchesMax: Readonly<Record<ChangeBatchKind, number>>;
   readonly batchesOfOneMax: number;
   readonly savesMax: number;
-  /** The pause after news, in which writes gather that then share a message and an fsync. */
+  /** The pause after updates, in which writes collect that then share a message and an fsync. */
   readonly restMs: number;
-  /** The pause after news without bodies. */
+  /** The pause after updates without bodies. */
   readonly longRestMs: number;
   readonly saveMs: number;
   readonly retryMs: number;

@@ -1,8 +1,9 @@
 /**
- * The copying end of the stream between two leaders. One question is open at the source, however many databases there are:
+ * The pure state machine by which a multi-leader node pulls the changes of all databases from another leader.
+ * `LeaderReplicationStream` and the simulator drive it. One request is open at the source, however many databases there are:
  *
  *     reader                                      source
- *     news since my position? ──────────────────► waits until a database changes
+ *     updates since my position? ───────────────► waits until a database changes
  *     writes 42 to notes      ◄────────────────── notes ends at 42, with the change after 41; photos ends at 9,000
  *     photos since 200?       ──────────────────►
  *     writes, reads on        ◄────────────────── a batch: 201 to 700
@@ -11,10 +12,10 @@
  * together with the replica. So a reader without a position hears of all databases once, and a replica without a checkpoint compares
  * all revisions once.
  *
- * 1. A database of which the source has told more than is committed here is at work, waits for its turn, or waits for a retry.
+ * 1. A database of which the source has told more than is committed here is at work, waits for a slot, or waits for a retry.
  * 2. Results of work for a replica never count for the replica that replaced it.
- * 3. Databases take turns, and each holds only a few batches. The next question for news waits for none of them.
- * 4. A database without changes causes no effect after its first news.
+ * 3. Databases take turns, and each holds only a few batches. The next request for updates waits for none of them.
+ * 4. A database without changes causes no effect after its first update.
  *
  * Left out: the places of one database (database-copy-state.ts), the source's end (changed-database-list.ts), and revisions (../stream/).
  */
@@ -54,7 +55,7 @@ export class LeaderStreamReader<Rows> {
   readonly #tasks = new Map<number, Task<Rows>>();
   readonly #batchSlotsUsed: Record<ChangeBatchKind, number> = { carried: 0, short: 0, long: 0 };
   readonly #timers = new Set<LeaderStreamTimer>();
-  /** Queues: a set keeps the order in which its members came. */
+  /** Queues: a set keeps the order in which its items came. */
   readonly #toRead = new Set<DatabaseCopyState<Rows>>();
   readonly #toRetry = new Set<DatabaseCopyState<Rows>>();
   readonly #toSaveLater = new Set<DatabaseCopyState<Rows>>();
@@ -62,7 +63,7 @@ export class LeaderStreamReader<Rows> {
   #saves = 0;
   #lastTask = 0;
   #position: ChangedDatabasesCursor | undefined;
-  /** Why the last question for news failed, and how many failed in a row. */
+  /** Why the last request for updates failed, and how many failed in a row. */
   #updatesFailure: { readonly reason: string; readonly count: number } | undefined;
   /** Since when the source may have changes of which it has not told. */
   #unsureSince: number | undefined;
@@ -256,7 +257,7 @@ export class LeaderStreamReader<Rows> {
     this.#toRetry.add(copy);
   }
 
-  /** The task that writes the first batch gives the room of that one back. */
+  /** The task that writes the first batch gives the slot of that one back. */
   #abandon(copy: DatabaseCopyState<Rows>): void {
     for (const { kind } of copy.batches.slice(1)) this.#batchSlotsUsed[kind] -= 1;
     copy.abandon();

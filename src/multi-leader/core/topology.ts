@@ -1,5 +1,6 @@
 /**
- * Which regions copy from which. All of them get every change, on different ways:
+ * Chooses from which other regions a region pulls multi-leader databases (`--topology`), for `RegionLinkPlanner`. All
+ * regions get every change, on different paths:
  *
  *     all (default)      ring               star:b
  *
@@ -19,7 +20,6 @@ import type { ReplicationTopology } from '../../config/config.ts';
 
 const defaultFallbackDelayMs = 10_000;
 
-/** What is known of another region. */
 export interface PeerRegionConnectivity {
   readonly name: string;
   /** What it was told; undefined: its nodes do not answer, or were told different ones. */
@@ -34,7 +34,6 @@ export interface ChosenSourceRegions {
   readonly reason: string | undefined;
 }
 
-/** Chooses from which regions one copies. */
 export class SourceRegionSelector {
   readonly #topology: ReplicationTopology;
   readonly #fallbackDelayMs: number;

@@ -1,12 +1,13 @@
 /**
- * Brings the base of a switch everything that the other replicas of its database have: revisions, contents of attachments, and
- * local documents. It serves leaderless databases too, whose stand-ins have revisions that no comparison of owners finds.
+ * When a multi-leader or leaderless database switches its replication strategy, the switch uses this to copy everything
+ * that the other replicas have into one base replica: revisions, attachment contents and local documents. That includes
+ * revisions on fallback nodes, which no comparison of owners finds.
  *
  * The law: when `through` resolves with true, the base has every revision that the feeds had up to these ends.
  *
- * It asks the stream's questions, but reads each feed from its start and passes nothing over. The links cannot promise that: they
- * skip a document that fails, and follow the topology. Its writes are the only ones that a closed database takes, so the base is
- * still once it has everything.
+ * It sends the stream's requests, but reads each feed from its start and passes nothing over. The links cannot promise
+ * that: they skip a document that fails, and follow the topology. Its writes are the only ones that a closed database
+ * takes, so the base is still once it has everything.
  */
 
 import type { Database } from '../../database/database.ts';

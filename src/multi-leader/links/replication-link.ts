@@ -1,4 +1,4 @@
-/** The link to one peer: its stream, and the progress of that stream for people and for the removal of a node. */
+/** One multi-leader replication link, as `ReplicationLinks` keeps them: the stream from a peer, and its progress. */
 
 import type { Database } from '../../database/database.ts';
 import { endpointDisplayName, type StreamedDatabaseStatus } from '../../replicator/job-views.ts';

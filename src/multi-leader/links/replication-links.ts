@@ -1,6 +1,6 @@
 /**
- * Keeps the nodes of a cluster equal: each node has a link to each peer that regions/region-link-planner.ts names, and copies all
- * multi-leader databases over it.
+ * Opens and closes the replication links of a multi-leader node: one to each peer that the region manager names, each
+ * for all databases. Status pages and the removal of a node read their progress here.
  *
  * A revision that arrives a second time is known, and goes no further. The nodes of a region count as one: its leader copies, and
  * others copy from one of its nodes.

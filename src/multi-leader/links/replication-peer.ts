@@ -1,4 +1,4 @@
-/** A node from which this one copies multi-leader databases. */
+/** Describes a peer from which multi-leader replication links pull, and names their checkpoints and progress. */
 
 import { type ReplicationRequest, replicationDefaults } from '../../replicator/replication-request.ts';
 
@@ -10,7 +10,6 @@ export interface ReplicationPeer {
   readonly region?: { readonly name: string; readonly group: string } | undefined;
 }
 
-/** The name of the link to a peer: that of its region, if it has one. */
 export function replicationLinkNameOf({ name, region }: ReplicationPeer): string {
   return region?.name ?? name;
 }
@@ -38,19 +37,15 @@ export function buildPullReplicationRequest(
       name: database,
       ...(into !== undefined && { identity: `region:${into}/${database}` }),
     },
-    // V8 is slow to add members to a literal that begins with a spread, and a stream calls this for each checkpoint.
+    // V8 is slow to add fields to a literal that begins with a spread, and a stream calls this for each checkpoint.
     ...replicationDefaults,
     continuous: true,
   };
 }
 
-/** The progress of copying one multi-leader database from a peer. */
 export interface DatabasePullProgress {
   readonly database: string;
-  /**
-   * The sequence of the peer's feed up to which everything is durable here. Undefined when the peer has not been reached
-   * yet.
-   */
+  /** The sequence of the peer's feed up to which everything is durable here. Undefined: the peer was not reached yet. */
   readonly through: string | undefined;
   /** The number of changes that the peer has and this node has not read, if the peer reported it. */
   readonly pending: number | undefined;

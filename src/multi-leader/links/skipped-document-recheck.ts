@@ -1,10 +1,11 @@
 /**
- * Checks, before a peer leaves the cluster, whether this node now has the documents of that peer that it once skipped.
+ * Checks whether this node now has the multi-leader documents that its replication link to a peer once skipped. The
+ * removal of that peer from the cluster waits for the result.
  *
- * The link to a peer skips a document that cannot be read there or written here (document-retries.ts), and does not return to
- * it. In the meantime the document may have arrived from another node, or the hindrance may be gone. So everything is
- * compared once more from the beginning, and missing documents are fetched. Documents that are still missing after that
- * would be lost with the peer.
+ * The link to a peer skips a document that cannot be read there or written here (document-retries.ts), and does not
+ * return to it. In the meantime the document may have arrived from another node, or the cause may be gone. So
+ * everything is compared once more from the beginning, and missing documents are fetched. Documents that are still
+ * missing after that would be lost with the peer.
  */
 
 import type { Database } from '../../database/database.ts';

@@ -1,7 +1,8 @@
 /**
- * A region that was away as a whole while a database became multi-leader. Each member marks its replica as lacking, and would wait for
- * ever to fetch it from another member. So the leader asks all members. If each lacks the database, the leader's empty replica becomes
- * the region's. The members fetch that one, and the region copies the other regions.
+ * Unblocks a region whose nodes were all away while a database became multi-leader; the leader of the region's Raft
+ * group runs it. Each member would wait for ever to fetch its missing replica from another member. So the leader asks
+ * all members. If each lacks the database, the leader's empty replica becomes the region's. The members fetch that one,
+ * and the region copies the other regions.
  *
  * 1. Every member must answer. A silent one may have the replica on which entries of the region's log were applied.
  * 2. The answers count only in the term in which they were asked. A later leader may have begun the replica, and logged entries that

@@ -1,4 +1,4 @@
-/** Opens the log of a region with its content: the documents of multi-leader databases. */
+/** Opens the Raft group that replicates multi-leader writes within a region, when `RegionManager` enters it. */
 
 import { AppliedLogIndexTracker } from '../../log/catalog/applied-index-tracker.ts';
 import type { CatalogStateMachine } from '../../log/catalog/catalog-state-machine.ts';
@@ -23,13 +23,13 @@ interface RegionGroupHooks extends Pick<RaftGroupOptions, 'fetchMembership'> {
   readonly replicated: ReplicatedLog;
   /** The nodes that name this group as theirs. Its leader may have entered after this node wrote its record. */
   readonly contacts: () => readonly string[];
-  /** Whether the node stands in the region, so that the group takes it in. */
+  /** Whether the node is in the region, so that the group takes it in. */
   readonly isExpected: (node: string) => boolean;
   /** The nodes of the region that answer. A second voter waits for no other, because writes have one disk meanwhile. */
   readonly arriving: () => readonly string[];
   /** Resolves once the cluster's log is applied here through this index. */
   readonly clusterApplied: (index: number) => Promise<void>;
-  /** Called when another node leads, when the members change, and when a state was fetched. */
+  /** Called when another node leads, when the members change, and when a snapshot was installed. */
   readonly onChange: () => void;
 }
 

@@ -1,6 +1,6 @@
 /**
- * From which nodes this one pulls multi-leader databases: one node of each other region, or of those that the topology names. Each
- * node that is a region of its own counts as one.
+ * Chooses the nodes from which this one pulls multi-leader databases, for `RegionManager`: one node of each other
+ * region, or of those that the topology names. Each node that is a region of its own counts as one.
  */
 
 import type { PeerNode, ReplicationTopology } from '../../config/config.ts';
@@ -65,7 +65,6 @@ export class RegionLinkPlanner {
     return this.#detour;
   }
 
-  /** The nodes from which the region pulls. */
   sources(own: LocalRegionIdentity): readonly ReplicationPeer[] {
     const { clock, log, others, self, topology } = this.#context;
     const neighbours = this.#neighbours(own);

@@ -1,5 +1,6 @@
 /**
- * A node's part in its region. The nodes of a region share one log, whose leader takes the writes of all multi-leader databases
+ * Manages a node's membership in its region of a multi-leader cluster; node.ts creates it, and writes and replication
+ * links ask it. The nodes of a region share one Raft log, whose leader takes the writes of all multi-leader databases
  * there. A majority of the region acknowledges a write, and another node leads when the leader fails.
  *
  *     --region seoul     ask the others ─► found a group, or join one ─► one set of replicas for the whole region
@@ -133,7 +134,7 @@ export class RegionManager implements RegionServices {
    */
   id(): string | undefined {
     const { store } = this.#context;
-    // A node that waits for the region's state has its own replicas still.
+    // A node that waits for the region's snapshot has its own replicas still.
     return createRegionAppliedLog(store).index > 0 ? readRegionRecord(store)?.group : undefined;
   }
 
@@ -224,7 +225,7 @@ export class RegionManager implements RegionServices {
     return this.#statusPoller.silentMs(node);
   }
 
-  /** Calls back when this node enters or leaves a region, when another node leads it, and after each round of questions. */
+  /** Calls back when this node enters or leaves a region, when another node leads it, and after each poll. */
   onChange(listener: () => void): () => void {
     this.#listeners.add(listener);
     return () => this.#listeners.delete(listener);
@@ -252,12 +253,10 @@ export class RegionManager implements RegionServices {
     };
   }
 
-  /** The region as its links see it. */
   get #own(): LocalRegionIdentity {
     return { name: this.#context.name, group: this.id() };
   }
 
-  /** See {@link RegionLinkPlanner.want}. */
   wantLink(node: string): void {
     this.#linkPlanner.want(node);
   }
@@ -311,7 +310,7 @@ export class RegionManager implements RegionServices {
     const members = this.#opened?.group.status().members ?? [];
     const voters = members.filter(({ kind }) => kind === 'voter');
     const others = this.others();
-    // A link tells of a stopped process sooner than the next round of questions.
+    // A link tells of a stopped process sooner than the next poll.
     const isResponding = (name: string) =>
       this.isPresent(name) && this.#context.transport.linkState(name).kind === 'up';
     return {
@@ -340,7 +339,6 @@ export class RegionManager implements RegionServices {
     else await this.#leave();
   }
 
-  /** Begins to ask the other nodes. */
   start(): void {
     if (this.#context.transport.takesPeers) this.#statusPoller.wake();
   }

@@ -1,4 +1,4 @@
-/** What a node remembers of the region whose group it belongs to. */
+/** Stores on disk which region's Raft group a node has joined, so that `RegionManager` resumes after a restart. */
 
 import { regionRecordKey } from '../../store/keys.ts';
 import type { KeyValueStore, StoreOperation } from '../../store/store.ts';

@@ -1,5 +1,6 @@
 /**
- * Turns a node's own replicas of multi-leader databases into those of its region, and back.
+ * Converts a node's own replicas of multi-leader databases into those of its region's Raft group, and back.
+ * `RegionManager` and the group call it when the node founds, joins or leaves a region.
  *
  *     founds the region   n1's replicas become those of the region, as they are
  *     joins it            n2 gets the region's replicas. Its own ones stay aside until their documents are in the region, too
@@ -184,9 +185,9 @@ async function readUnappliedEntries(
 }
 
 /**
- * Arranges a fetched state of the region. Databases of the cluster that the other node did not offer are new ones there or here,
- * and nobody has written to them.
- * @throws Error when the state has databases that the cluster's log has not brought here yet: the caller tries again
+ * Arranges a fetched snapshot of the region. Databases of the cluster that the other node did not offer are new ones
+ * there or here, and nobody has written to them.
+ * @throws Error when the snapshot has databases that the cluster's log has not brought here yet: the caller tries again
  */
 export async function planRegionSnapshotInstall(
   context: RegionReplicasContext,
@@ -236,8 +237,8 @@ function renameOwnReplica(databases: Databases, name: string, identity: string):
 }
 
 /**
- * The cluster's log says the settings, and this node may have heard more of it than the one that sent the state.
- * @param isOffered whether the state has settings, which count if the disk damaged those that are here
+ * The cluster's log says the settings, and this node may have heard more of it than the one that sent the snapshot.
+ * @param isOffered whether the snapshot has settings, which count if the disk damaged those that are here
  */
 function copySettingsOperations(
   store: KeyValueStore,

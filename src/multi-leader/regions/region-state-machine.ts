@@ -1,6 +1,6 @@
 /**
- * Applies the log of a region: the writes of all multi-leader databases in it. Which databases there are, and their settings, the
- * cluster's log says.
+ * The state machine of a region's Raft group: it applies the committed writes of all multi-leader databases. The
+ * cluster's log says which databases there are, and their settings.
  *
  *     cluster   12: create "calendar"        20: create "notes"
  *     region     8: write to 12     9: write to 12     10: write to 20      waits until entry 20 of the cluster is applied here

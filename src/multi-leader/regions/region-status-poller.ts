@@ -1,4 +1,4 @@
-/** What the other nodes say of their regions. Each node asks all others again and again. */
+/** Polls all other nodes each second for their region, Raft group and leader. `RegionManager` acts on the answers. */
 
 import { type CommittedMembership, committedMembershipShape } from '../../log/group/removal.ts';
 import type { PeerInbox } from '../../peers/inbox.ts';
@@ -14,7 +14,7 @@ const pollMs = 1_000;
 const [text, flag] = [json.string.optional(), json.boolean.optional()];
 const regionStatusMessage = declarePeerRequest('regionStatus', {
   request: json.object({ op: json.oneOf('standing', 'membership') }),
-  /** The response to `status` has the fields of a RegionStatus, and the other one only `membership`. */
+  /** The response to `standing` (a key of the format) is a RegionStatus, and the other one has only `membership`. */
   response: json.object({
     region: text,
     group: text,
@@ -36,7 +36,7 @@ export interface RegionStatusPollerContext {
   readonly own: () => RegionStatus;
   readonly membership: () => CommittedMembership | undefined;
   readonly clock: Clock;
-  /** Called after each round of questions. */
+  /** Called after each poll. */
   readonly onRound: () => Promise<void>;
   readonly onDefect: (error: unknown) => void;
 }
@@ -54,7 +54,8 @@ export class RegionStatusPoller extends BackgroundTask {
     const { clock, onDefect } = context;
     super({ clock, run: () => this.#pollAll(), onFailure: onDefect, pace: { beatMs: pollMs } });
     this.#context = context;
-    // A node of release 0.3.0 uses the marks of sessions, and `_revs_limit`, only if its whole region says that it reads them.
+    // A node of release 0.3.0 uses session positions (`readsMarks`), and `_revs_limit`, only if its whole region says
+    // that it reads them.
     context.inbox.handleRequest(regionStatusMessage, (_, { op }) =>
       op === 'standing'
         ? { ...context.own(), readsMarks: true, readsLimit: true }
@@ -71,7 +72,7 @@ export class RegionStatusPoller extends BackgroundTask {
     return this.#present.has(name);
   }
 
-  /** For how long the node has left questions unanswered; 0 if it answered the last one. */
+  /** For how long the node has left requests unanswered; 0 if it answered the last one. */
   silentMs(name: string): number {
     const since = this.#silentSince.get(name);
     return since === undefined ? 0 : this.#context.clock.monotonic() - since;

@@ -1,6 +1,6 @@
 /**
- * Brings the documents of a node's own replicas into those of its region, which took their place. Each replica is deleted when the
- * region has everything that it had.
+ * A background task of the node that merges its former multi-leader replicas into those that replaced them, when it joins a
+ * region or after a switch of strategy. Each former replica is deleted when its successor has all its documents.
  *
  *     calendar            the region's
  *     calendar-local-7f…  this node's own, of before: what the region lacks goes there, through its leader

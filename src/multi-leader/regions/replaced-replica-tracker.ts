@@ -1,4 +1,7 @@
-/** The own replicas of a node that its region's ones, or the successors of a switch, have replaced. replaced-replica-merger.ts brings their documents there. */
+/**
+ * Tracks the local replicas that a region's replicas or a switch of strategy have replaced, and whose documents are not
+ * merged yet. `ReplacedReplicaMerger` works through them, and the readiness gate holds requests back meanwhile.
+ */
 
 import type { Databases } from '../../database/databases.ts';
 import { originalDatabaseIdentityOf } from '../../log/catalog/feed-lineage.ts';
@@ -65,7 +68,7 @@ export class ReplacedReplicaTracker {
     return [...(this.#unmergedByTarget.get(database) ?? [])].filter((name) => this.targetOf(name) === undefined);
   }
 
-  /** Notes that the region has taken or refused every document of the replica. */
+  /** Records that the region has taken or refused every document of the replica. */
   recordOffered(name: string): void {
     const into = this.#moves.get(name)?.into ?? '';
     const names = this.#unmergedByTarget.get(into);

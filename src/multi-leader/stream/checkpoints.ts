@@ -1,6 +1,7 @@
 /**
- * The checkpoint of a stream in a replica. It is a local document, so the log of a region brings it to the next leader. Data of a
- * release without streams has the checkpoint of a replication over HTTP under the same id, and a stream goes on from that one.
+ * Reads and writes the checkpoint up to which `LeaderReplicationStream` has copied a multi-leader database from a peer.
+ * It is a local document, so the log of a region brings it to the next leader. Data of a release without streams has
+ * the checkpoint of a replication over HTTP under the same id, and a stream goes on from that one.
  */
 
 import type { Database } from '../../database/database.ts';
@@ -40,7 +41,7 @@ export async function writeLeaderStreamCheckpoint(
   id: string,
   { passedOver, reach }: LeaderStreamCheckpoint,
 ): Promise<void> {
-  // A backup knows a checkpoint by CouchDB's names for these members, and leaves it out.
+  // A backup knows a checkpoint by CouchDB's names for these fields, and leaves it out.
   const stored = {
     doc_write_failures: passedOver,
     session_id: replica.incarnation,

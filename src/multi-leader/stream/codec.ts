@@ -1,9 +1,10 @@
 /**
- * The bytes of the stream between leaders. A question is JSON. An answer is JSON, too, followed by the binary parts that it refers to:
+ * The wire format of the replication stream between multi-leader nodes, for its client and server. A request is JSON. A
+ * response is JSON, too, followed by the binary parts that it refers to:
  *
- *   answer   u32 length │ JSON │ parts: u32 length │ bytes
+ *   response u32 length │ JSON │ parts: u32 length │ bytes
  *   rows     leaves: u8 0 │ utf8 id │ utf8 revision      the leaf is only named
- *                    u8 1 │ revision                     the leaf comes whole; see cluster/revision-codec.ts
+ *                    u8 1 │ revision                     the leaf comes with its body; see cluster/revision-codec.ts
  */
 
 import { feedPositionJsonFields } from '../../cluster/feed-position-fields.ts';
@@ -111,7 +112,6 @@ function withParts<Json>(
 
 const [referenceTag, revisionTag] = [0, 1];
 
-/** Gathers leaves into {@link EncodedChangeRows}. */
 export class ChangeRowsEncoder {
   hasBodies = false;
   readonly #isOldest: boolean;

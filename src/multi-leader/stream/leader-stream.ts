@@ -1,4 +1,4 @@
-/** Drives the stream from one peer. The pure reader (core/stream-reader.ts) decides, and this file asks, writes and waits. */
+/** Drives multi-leader replication from one peer, for a `ReplicationLink`: requests changes, writes them, retries. */
 
 import { setMaxListeners } from 'node:events';
 import type { Database } from '../../database/database.ts';
@@ -28,7 +28,7 @@ export interface LeaderStreamContext {
   readonly transport: Pick<PeerTransport, 'request' | 'reportMalformed' | 'linkState'>;
   readonly clock: Clock;
   readonly checkpointIdOf: (replica: Database) => string;
-  /** The nodes whose writes come here on another way than through this peer. */
+  /** The nodes whose writes come here on another path than through this peer. */
   readonly heardElsewhere: () => readonly string[];
   /** Called for every revision that is passed over. */
   readonly onRefused: (replica: Database, refusal: SkippedRevision) => void;
@@ -118,7 +118,7 @@ export class LeaderReplicationStream {
         this.#replica(effect.database)
           .feed.hasCaughtUpWith(effect.sequence, effect.entry)
           .catch((error: unknown) => {
-            // Without this note a roaming client only sees some changes again.
+            // Without this record a roaming client only sees some changes again.
             if (!(error instanceof TercetError)) onDefect(error);
           });
         return;

@@ -1,6 +1,6 @@
 /**
- * The multi-leader databases of a node. It writes into its own replicas, and peers copy them. When a few documents cannot wait for
- * the stream, the node asks its peers for them with the stream's questions.
+ * What a multi-leader node fetches from its peers on demand, beside the replication stream: copies of damaged documents
+ * for the repair task, revisions that a roaming client asks for, and all changes for a caller that must catch up.
  */
 
 import type { Database } from '../../database/database.ts';
@@ -111,7 +111,7 @@ async function fetchMissingFrom(
   }: { readonly replica: Database; readonly missing: RevisionsByDocumentId; readonly signal: AbortSignal },
 ): Promise<void> {
   const { database, source } = remote;
-  // A question for revisions has to name the end of the peer's feed, which any batch tells.
+  // A request for revisions has to name the end of the peer's feed, which any batch tells.
   const batch = await source.batch({
     database,
     ids: [],

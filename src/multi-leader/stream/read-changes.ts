@@ -1,4 +1,4 @@
-/** Reads a replica for another leader: batches of its feed, single revisions, and contents of attachments. */
+/** Reads changes, revisions and attachments from a replica, for the server of the multi-leader replication stream. */
 
 import type { Database } from '../../database/database.ts';
 import type { ChangeRow, OpenRevisionOutcome } from '../../database/model.ts';

@@ -1,4 +1,4 @@
-/** Reads documents that this node's disk damaged from a peer, with all leaves and the contents of their attachments. */
+/** Fetches documents that the disk damaged from a multi-leader peer, with attachments, for the repair task. */
 
 import { limits } from '../../config/config.ts';
 import type { Database } from '../../database/database.ts';

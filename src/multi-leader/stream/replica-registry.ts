@@ -1,4 +1,4 @@
-/** The databases that leaders copy from each other, by the identity under which all nodes know them. */
+/** Finds a node's multi-leader replicas by identity, and tells both ends of the replication stream of changes. */
 
 import { isPullReplicated } from '../../config/strategies.ts';
 import type { Database } from '../../database/database.ts';

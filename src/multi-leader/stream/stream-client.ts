@@ -1,4 +1,4 @@
-/** The source of a stream as its reader sees it: asks another node the questions of codec.ts. */
+/** Requests changes, revisions and attachments from a peer, for multi-leader replication, repairs and switches. */
 
 import type { BlobReference } from '../../database/model.ts';
 import type { FullRevision } from '../../database/reading/full-revisions.ts';

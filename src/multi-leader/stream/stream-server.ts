@@ -1,4 +1,4 @@
-/** Answers the leaders that copy from this node. It keeps nothing about them but their open questions. */
+/** The server of the multi-leader replication stream: answers peers that pull changes, and keeps no state of them. */
 
 import { setImmediate as nextTick } from 'node:timers/promises';
 import type { Database } from '../../database/database.ts';
@@ -26,7 +26,7 @@ const waitMsMax = 10_000;
 const databasesPerUpdateMax = 256;
 /** The reader asks for the changes of a database that has more. */
 const carriedRowsMax = 256;
-/** News and short batches are small enough to overtake long frames; see peers/peer-frames.ts. */
+/** Updates and short batches are small enough to overtake long frames; see peers/peer-frames.ts. */
 const bytesMax = { carried: 64_000, short: 100_000, long: 4_000_000 } as const;
 
 export interface LeaderStreamServerContext {
@@ -134,7 +134,7 @@ export class LeaderStreamServer implements LifecycleComponent {
     const replica = this.#context.copied.readable(database);
     if (replica === undefined) return { json: { batch: undefined }, parts: [] };
     const known = since !== undefined && (await feedContainsPosition(replica, since.end)) ? since.place : 0;
-    // A question for no document only asks where the feed ends.
+    // A request for no document only asks where the feed ends.
     const after = ids?.length === 0 ? replica.place : known;
     const bodiesExceptOf = wantsBodies ? [] : undefined;
     const { batch, parts } = await readChangeBatch(replica, {
@@ -169,13 +169,13 @@ export class LeaderStreamServer implements LifecycleComponent {
   }
 }
 
-/** The batch that goes along with news, if the changes are few. */
+/** The batch that goes along with an update, if the changes are few. */
 async function lastChanges(
   replica: Database,
   options: ChangeBatchReadOptions,
 ): Promise<EncodedChangeBatch | undefined> {
   const count = replica.place - options.after;
   if (count <= 0 || count > carriedRowsMax || options.bytesMax <= 0) return undefined;
-  // A fault of one database must not end the news of all. The reader asks for the batch by itself, and then gets the error.
+  // A fault of one database must not end the updates of all. The reader asks for the batch by itself, and then gets the error.
   return readChangeBatch(replica, options).catch(() => undefined);
 }

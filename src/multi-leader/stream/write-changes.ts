@@ -1,6 +1,6 @@
 /**
- * Writes a batch of a stream into a replica: compares its leaves, takes those that came along, and fetches the others. Functions
- * of design documents are not asked, because they have decided where the revisions were first written.
+ * Writes a batch of another leader's changes into a replica, for the multi-leader stream and for switches of strategy.
+ * It takes the revisions that came along and fetches the other missing ones. Validation functions do not run again.
  */
 
 import { limits } from '../../config/config.ts';
@@ -31,7 +31,6 @@ import type { LeaderStreamClient } from './stream-client.ts';
 const partsAtOnce = 3;
 const pauses = { firstMs: 500, maxMs: 5_000 } as const;
 
-/** A database at another node. */
 export interface PeerDatabaseHandle {
   readonly source: LeaderStreamClient;
   /** The identity of the database. */
@@ -43,7 +42,7 @@ export interface ChangeBatchWriteOptions
     Pick<DocumentRetryContext, 'clock' | 'onRefused' | 'signal'> {
   readonly replica: Database;
   readonly batch: ChangeFeedBatch<EncodedChangeRows>;
-  /** See WriteOptions. */
+  /** See DatabaseWriteOptions. */
   readonly isGathered?: true;
 }
 

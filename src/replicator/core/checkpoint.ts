@@ -1,5 +1,6 @@
 /**
- * Checkpoints record how far a replication has come, on both sides.
+ * Builds, parses and compares the checkpoints of CouchDB's replication protocol. The replicator's core finds with them
+ * where a replication resumes.
  *
  * Both the source and the target keep a `_local/<replication id>` document. Each names sessions (one run of a
  * replicator) and the source's sequence up to which everything is on the target. The next run compares the two:
@@ -20,7 +21,7 @@ import { isJsonObject } from '../../document/json/json-values.ts';
 /** The number of sessions that a checkpoint keeps; older ones are dropped. */
 export const checkpointHistoryEntriesMax = 50;
 
-/** One session in a checkpoint's history. The member names are CouchDB's, and the sequences are the source's. */
+/** One session in a checkpoint's history. The field names are CouchDB's, and the sequences are the source's. */
 export interface CheckpointHistoryEntry {
   readonly session_id: string;
   readonly start_time: string;
@@ -93,7 +94,6 @@ export type CheckpointComparison =
     }
   | { readonly kind: 'nothing_shared' };
 
-/** Finds the latest session that both sides have recorded. */
 export function compareCheckpoints(
   source: ReplicationCheckpoint | undefined,
   target: ReplicationCheckpoint | undefined,
@@ -149,7 +149,7 @@ export function buildReplicationCheckpoint(
   };
 }
 
-/** Reads a checkpoint from another system's JSON. Undefined unless all members that are needed have the right form. */
+/** Reads a checkpoint from another system's JSON. Undefined unless all fields that are needed have the right form. */
 export function parseReplicationCheckpoint(value: unknown): ReplicationCheckpoint | undefined {
   if (!isJsonObject(value) || typeof value.session_id !== 'string') return undefined;
   if (typeof value.source_last_seq !== 'string' || !Array.isArray(value.history)) return undefined;

@@ -1,4 +1,4 @@
-/** The attempts of a replication: how one begins, where it resumes, and what follows when it fails. */
+/** The steps of the replicator's state machine that begin an attempt, resume from checkpoints, and back off. */
 
 import { assert } from '../../errors/errors.ts';
 import { compareCheckpoints, sharedCheckpointHistory } from './checkpoint.ts';
@@ -66,8 +66,8 @@ export function failReplicationAttempt(
   }
   assert(event.random >= 0 && event.random < 1, 'jitter is a number in [0, 1)');
   const longest = Math.min(backOff.maxMs, backOff.firstMs * 2 ** Math.min(failures - 1, 30));
-  // The pause is random within the upper half of its length. So nodes that lost the same peer do not return to it all at
-  // the same moment.
+  // The pause is random within the upper half of its length. So nodes that lost the same peer do not return to it all
+  // at the same time.
   const delayMs = Math.ceil(longest * (0.5 + event.random / 2));
   effects.push({ kind: 'tick_after', delayMs });
   // The attempt is over, so replies to it that still arrive must be ignored (invariant 5).

@@ -1,4 +1,4 @@
-/** The events, effects and state of the replicator core; replicator.ts explains them. */
+/** The options, events, effects and state of the CouchDB-style replicator's core, which `ReplicationJob` drives. */
 
 import type { CheckpointHistoryEntry, ReplicationCheckpoint } from './checkpoint.ts';
 
@@ -40,7 +40,6 @@ export type ReplicatorEvent =
   | { readonly kind: 'tick'; readonly now: number }
   | (ReplicatorEffectResult & { readonly attempt: number; readonly now: number });
 
-/** The result of an effect. */
 export type ReplicatorEffectResult =
   | {
       readonly kind: 'checkpoints_read';
@@ -94,10 +93,7 @@ export type ReplicationOutcome =
   | { readonly kind: 'stopped' }
   | { readonly kind: 'failed'; readonly fault: 'fatal' | 'transient'; readonly reason: string };
 
-/**
- * The work for the driver. It answers every effect that has an `attempt` by one event with the same attempt, or by
- * `failed`.
- */
+/** The driver answers every effect that has an `attempt` by one event with the same attempt, or by `failed`. */
 export type ReplicatorEffect =
   /** Check that both databases exist (and create the target if that was requested), then read both checkpoints. */
   | { readonly kind: 'read_checkpoints'; readonly attempt: number }

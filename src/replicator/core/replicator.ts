@@ -1,8 +1,9 @@
 /**
- * One replication, as a pure core: it takes events and returns the effects that should happen next.
+ * The pure state machine of one replication by CouchDB's protocol. `ReplicationJob` and the simulator feed it events,
+ * and carry out the effects that it returns.
  *
- * A replication copies changes that a source has and a target lacks. It reads the source's changes feed in batches. Each
- * batch passes four stations, and several batches are under way at once, each at another station:
+ * A replication copies changes that a source has and a target lacks. It reads the source's changes feed in batches.
+ * Each batch passes four stages, and several batches are under way at once, each at another stage:
  *
  *     reading → comparing → fetching → writing → finished
  *     (changes) (what is missing on the target) (from the source) (to the target)
@@ -10,8 +11,8 @@
  *     time →   b1 read  b1 compare  b1 fetch    b1 write
  *                       b2 read     b2 compare  b2 fetch   b2 write
  *
- * Batches may finish in any order, but a checkpoint names only the end of the finished *prefix*: if b2 is written and b1
- * is not, the checkpoint stays before b1. So a crash at any moment repeats work and never skips any.
+ * Batches may finish in any order, but a checkpoint names only the end of the finished *prefix*: if b2 is written and
+ * b1 is not, the checkpoint stays before b1. So a crash at any time repeats work and never skips any.
  *
  * After a fault the whole attempt is abandoned. The core waits (exponentially longer, with jitter), reads the
  * checkpoints again and continues from there. Repeated work is cheap, because the target is first asked which revisions
@@ -20,7 +21,7 @@
  * Invariants:
  * 1. A checkpoint never names a sequence beyond the finished prefix.
  * 2. Batches are numbered without gaps in the order of the feed, and each begins where the one before it ended.
- * 3. At most `batchesInFlightMax` batches exist, and at most `atWorkMax` of them at one station.
+ * 3. At most `batchesInFlightMax` batches exist, and at most `atWorkMax` of them at one stage.
  * 4. At most one checkpoint is being written, and checkpoints only advance.
  * 5. A reply to an abandoned attempt changes nothing.
  * 6. After the end there are no more effects.
