@@ -9,7 +9,7 @@ test('a purge also removes the revision from a stand-in, and needs none', async 
   const revision = replicatedRevision('a', 1, ['a'.repeat(32)]);
   for (const node of [owner!, standIn!]) await node.database.insert([revision], { coordinator: 'client' });
   await gone!.close();
-  // A stand-in is left out while it is suspected, which a busy machine may cause for a moment.
+  // A fallback node is left out while it is suspected, which a busy machine may cause for a moment.
   await vi.waitUntil(
     async () => {
       await owner!.database.purge(new Map([['a', [revision.revision]]]));

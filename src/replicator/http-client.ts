@@ -62,8 +62,8 @@ export function describeErrorResponse({ status, body }: RemoteJsonResponse, acti
 }
 
 export class ResponseTooLargeError extends ReplicationEndpointError {
-  constructor(shownName: string) {
-    super('transient', 'bad_reply', `a reply of ${shownName} is larger than ${responseBytesMax} bytes`);
+  constructor(displayName: string) {
+    super('transient', 'bad_reply', `a reply of ${displayName} is larger than ${responseBytesMax} bytes`);
   }
 }
 

@@ -152,9 +152,9 @@ export function computeReplicationMetrics(jobs: readonly ListedReplication[], st
   const links: ReplicationLinkMetrics[] = [];
   for (const scheduled of jobs) {
     if ('progress' in scheduled) {
-      const { error, lagMs: lag, pending } = scheduled.progress;
+      const { error, lagMs, pending } = scheduled.progress;
       const database = endpointDisplayName(scheduled.request.target);
-      links.push({ database, peer: scheduled.origin.name, pending, lagMs: Math.ceil(lag), error });
+      links.push({ database, peer: scheduled.origin.name, pending, lagMs: Math.ceil(lagMs), error });
     } else states[schedulerDocStateOf(scheduled)] += 1;
   }
   // A peer that cannot be asked may have more changes than all others, and must not be left out of a long list.

@@ -15,7 +15,7 @@ let databases: Databases;
 let scheduler: ReplicationScheduler;
 const defects: unknown[] = [];
 
-/** Real time, except that turns and checks of quiet targets come when the test says so. */
+/** Real time, except that time slices and checks of quiet targets come when the test says so. */
 const timeSliceMs = 123_456;
 const targetCheckMs = 30_000;
 let endTimeSlice: (() => void) | undefined;

@@ -14,6 +14,6 @@ test('reads the buckets of a question side by side', async () => {
       return [];
     });
   });
-  await handleMerkleTreeRequest({ database }, { kind: 'buckets', buckets: [1, 2, 3], marks: [] });
+  await handleMerkleTreeRequest({ database }, { kind: 'buckets', buckets: [1, 2, 3], fingerprints: [] });
   expect(await begunAtFirstEnd).toBe(3);
 });

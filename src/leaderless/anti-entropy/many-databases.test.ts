@@ -30,7 +30,7 @@ function create({ databases }: LeaderlessTestNode, name: string) {
   return databases.create(name, { incarnation: systemRandom.hex(8), replication });
 }
 
-/** A clock on which the test decides when anti-entropy takes a turn. The rounds after the return of a peer never begin. */
+/** A clock on which the test decides when anti-entropy runs. The rounds after the return of a peer never begin. */
 function steppedClock() {
   let aheadMs = 0;
   let dueRound: (() => void) | undefined;
@@ -56,7 +56,7 @@ function steppedClock() {
   return { clock, runRound, hourPasses };
 }
 
-/** Two nodes with a database for each person. Only n1 takes turns, and `asked` has the kinds of its requests. */
+/** Two nodes with a database for each person. Only n1 runs anti-entropy, and `asked` has the kinds of its requests. */
 async function started() {
   const { clock, hourPasses, runRound } = steppedClock();
   const asked: number[] = [];

@@ -44,7 +44,7 @@ export class MerkleRootComparer {
     this.#batches = new PeerCallBatcher({
       send: (peer, roots) => requestRootComparison(transport, peer, roots),
       bytesOf,
-      flushAfter: 'turn',
+      flushAfter: 'tick',
       now: () => clock.monotonic(),
       onReply: () => {},
       onDefect,

@@ -48,7 +48,7 @@ it('counts for no read with a disk that was lost, also after a restart, until it
   expect(isCaughtUp(await startLeaderlessNode('n2', lost))).toBe(true);
 });
 
-it('is whole with what all others have, where too few of them know their own state', async () => {
+it('has caught up with what all others have, where too few of them know their own state', async () => {
   const [n1, n2, n3] = await startLeaderlessNodes(3, { hints: false, antiEntropy: false });
   const names = ['n1', 'n2', 'n3'];
   const { settings } = n1!.replicas.placementOf('carts')!;
@@ -86,7 +86,7 @@ it('is whole with what all others have, where too few of them know their own sta
   expect([second, third].map(({ database }) => database.hasLostData)).toEqual([false, false]);
 });
 
-it('notes the loss of all copies, and passes the note on to a replica that it fills', async () => {
+it('records the loss of all copies, and passes the record on to a replica that bootstraps from it', async () => {
   const founders = await startLeaderlessNodes(2, { hints: false, antiEntropy: false });
   const { settings } = founders[0]!.replicas.placementOf('carts')!;
   for (const node of founders) await node.close();
@@ -114,7 +114,7 @@ it('does not trust a single owner while it replays the log, which may name more 
   await retryUntilPassing(() => expect([isCaughtUp(empty), empty.database.hasLostData]).toEqual([true, true]));
 });
 
-it('notes no loss when the only disk has forgotten some writes', async () => {
+it('records no loss when the only disk has forgotten some writes', async () => {
   const [n1] = await startLeaderlessNodes(1, { hints: false, antiEntropy: false });
   const { settings } = n1!.replicas.placementOf('carts')!;
   await n1!.close();
@@ -149,7 +149,7 @@ it('does not take for new what its lost disk has forgotten', async () => {
   expect(fresh).toMatchObject({ kind: 'written' });
 });
 
-it('is filled again, and counts for no read until then, once its disk is found to have forgotten writes', async () => {
+it('bootstraps again, and counts for no read until then, once its disk is found to have forgotten writes', async () => {
   const [n1, n2, n3] = await startLeaderlessNodes(3, { hints: false, antiEntropy: false, readRepair: 'off' });
   const names = ['n1', 'n2', 'n3'];
   const { settings } = n1!.replicas.placementOf('carts')!;

@@ -120,7 +120,7 @@ function round(ours: Replica, theirs: Replica, options: AntiEntropyRequestLimits
 }
 
 describe('a round of anti-entropy', () => {
-  it('costs one question where both hold the same', () => {
+  it('costs one request where both hold the same', () => {
     const [ours, theirs] = [new Replica(), new Replica()];
     for (const replica of [ours, theirs]) replica.write('a', '2-b', '1-a');
     expect(round(ours, theirs)).toMatchObject({ outcome: 'equal', counts: { questions: 1, buckets: 0 } });
@@ -148,7 +148,7 @@ describe('a round of anti-entropy', () => {
     expect(revisionTreeLeavesOf(ours.graphs.get('a')!, sha256Digest128).map((leaf) => leaf.revision)).toEqual(['2-b']);
   });
 
-  it('makes any two replicas equal, in questions of any size', () => {
+  it('makes any two replicas equal, in requests of any size', () => {
     const edit = fc.record({
       side: fc.constantFrom('ours', 'theirs', 'both'),
       id: fc.constantFrom('a', 'b', 'c', 'd', 'e'),
@@ -198,7 +198,7 @@ describe('a round of anti-entropy', () => {
     const { state } = startAntiEntropyRound(ours.sums(0, [0])[0]!, defaultAntiEntropyLimits, sha256Digest128);
     expect(stepAntiEntropyRound(state, { kind: 'failed' }).effect).toMatchObject({ kind: 'end', outcome: 'failed' });
     const nonsense: MerkleTreeResponse[] = [
-      { kind: 'buckets', entries: [], lacking: [] },
+      { kind: 'buckets', entries: [], missing: [] },
       { kind: 'sums', sums: [] },
     ];
     for (const response of nonsense) {

@@ -43,7 +43,7 @@ export type MerkleTreeRequest =
   | { readonly kind: 'root'; readonly root: string }
   /** Asks for the sums below these nodes. */
   | { readonly kind: 'children'; readonly level: number; readonly indexes: readonly number[] }
-  | { readonly kind: 'buckets'; readonly buckets: readonly number[]; readonly marks: readonly string[] };
+  | { readonly kind: 'buckets'; readonly buckets: readonly number[]; readonly fingerprints: readonly string[] };
 
 export type MerkleTreeResponse =
   | { readonly kind: 'equal' }
@@ -52,7 +52,7 @@ export type MerkleTreeResponse =
   | {
       readonly kind: 'buckets';
       readonly entries: readonly MerkleBucketEntry[];
-      readonly lacking: readonly string[];
+      readonly missing: readonly string[];
     };
 
 export interface AntiEntropyRequestLimits {
@@ -66,6 +66,7 @@ export const defaultAntiEntropyLimits: AntiEntropyRequestLimits = {
 };
 
 export interface AntiEntropyRoundCounts {
+  /** Number of requests. The key is part of the logs and of `/_active_tasks`. */
   readonly questions: number;
   /** Number of buckets with a difference. */
   readonly buckets: number;
@@ -187,7 +188,7 @@ export function buildMerkleTreeResponse(
   digest: DigestFunction,
 ): MerkleTreeResponse {
   if (request.kind === 'buckets')
-    return { kind: 'buckets', ...findUnmatchedBucketEntries(entries, request.marks, digest) };
+    return { kind: 'buckets', ...findUnmatchedBucketEntries(entries, request.fingerprints, digest) };
   if (request.kind === 'root' && request.root === root) return { kind: 'equal' };
   return { kind: 'sums', sums: sums.map(truncateSum) };
 }
@@ -215,14 +216,14 @@ function onEntriesRead(state: AntiEntropyRoundState, entries: readonly MerkleBuc
   assert(state.underWay.kind === 'read', 'entries were asked for');
   const { buckets } = state.underWay;
   const fingerprints = entries.map((entry) => bucketEntryFingerprint(entry, state.digest));
-  return sendRequest({ ...state, entries }, { kind: 'buckets', buckets, marks: fingerprints });
+  return sendRequest({ ...state, entries }, { kind: 'buckets', buckets, fingerprints });
 }
 
 function onBucketsResponse(
   state: AntiEntropyRoundState,
   response: Extract<MerkleTreeResponse, { kind: 'buckets' }>,
 ): AntiEntropyStep {
-  const missing = new Set(response.lacking);
+  const missing = new Set(response.missing);
   const ours = state.entries.filter((entry) => missing.has(bucketEntryFingerprint(entry, state.digest)));
   const transfers = transfersOf(diffMerkleBucketEntries(ours, response.entries));
   const counts = { ...state.counts };

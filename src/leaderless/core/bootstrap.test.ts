@@ -58,7 +58,7 @@ describe('an empty replica', () => {
     expect(isEnough({ ...ownership, since: '12' })).toBe(false);
   });
 
-  it('is not filled by an owner that does not know of it yet', () => {
+  it('does not bootstrap from an owner that does not know of it yet', () => {
     expect(canBootstrapFromOwner({ owners: ['n2', 'n3', 'n4'] }, 'n1')).toBe(false);
     expect(canBootstrapFromOwner({ owners: ['n1', 'n2', 'n3'] }, 'n1')).toBe(true);
   });

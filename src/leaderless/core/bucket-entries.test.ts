@@ -29,12 +29,12 @@ const fingerprintsOf = (...entries: readonly MerkleBucketEntry[]) =>
   entries.map((entry) => bucketEntryFingerprint(entry, sha256Digest128));
 
 describe('a bucket of two replicas', () => {
-  it('is told by marks of what is equal, and in full of what is not', () => {
+  it('is told by fingerprints of what is equal, and in full of what is not', () => {
     const ours = [document('a', '1-a'), document('b', '2-b')];
     const fingerprints = fingerprintsOf(document('a', '1-a'), document('b', '2-x'));
     expect(findUnmatchedBucketEntries(ours, fingerprints, sha256Digest128)).toEqual({
       entries: [ours[1]],
-      lacking: [fingerprints[1]],
+      missing: [fingerprints[1]],
     });
   });
 
@@ -59,7 +59,7 @@ describe('a bucket of two replicas', () => {
       fingerprintsOf(document('c', '4-d')),
       sha256Digest128,
     );
-    expect(result).toEqual({ entries: [], lacking: [] });
+    expect(result).toEqual({ entries: [], missing: [] });
   });
 
   it('tells graves that the other lacks, and takes over those that are lacking here', () => {

@@ -51,13 +51,13 @@ export function findUnmatchedBucketEntries(
   entries: readonly MerkleBucketEntry[],
   fingerprints: readonly string[],
   digest: DigestFunction,
-): { readonly entries: readonly MerkleBucketEntry[]; readonly lacking: readonly string[] } {
+): { readonly entries: readonly MerkleBucketEntry[]; readonly missing: readonly string[] } {
   const theirs = new Set(fingerprints);
   const ours = entries.map((entry) => bucketEntryFingerprint(entry, digest));
   const known = new Set(ours);
   return {
     entries: entries.filter((_, index) => !theirs.has(ours[index]!)),
-    lacking: fingerprints.filter((fingerprint) => !known.has(fingerprint)),
+    missing: fingerprints.filter((fingerprint) => !known.has(fingerprint)),
   };
 }
 

@@ -26,7 +26,7 @@ function schedulerWith(...hints: readonly ReturnType<typeof hint>[]): HintDelive
   return scheduler;
 }
 
-describe('a book of hints', () => {
+describe('the scheduler of hints', () => {
   it('lets one batch for an owner leave at a time, until nothing is left', () => {
     const scheduler = schedulerWith(hint(), hint(), hint('n3'));
     expect([scheduler.begin('n2', 0), scheduler.begin('n2', 0), scheduler.begin('n3', 0)]).toEqual([true, false, true]);
@@ -39,7 +39,7 @@ describe('a book of hints', () => {
     expect([...scheduler.backlogs()]).toEqual([['n3', { hints: 1, bytes: 10, failures: 0 }]]);
   });
 
-  it('refuses all of what there is no room for, and has room again once something went', () => {
+  it('refuses all of what there is no space for, and has space again once something went', () => {
     const scheduler = schedulerWith(hint('n2', 990));
     expect(scheduler.reserve([hint('n2', 5), hint('n3', 6)], start)).toBe('full');
     expect(scheduler.reserve([hint('n2', 5), hint('n3', 5)], start)).toBe('kept');

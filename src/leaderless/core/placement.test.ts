@@ -16,7 +16,7 @@ describe('placement', () => {
     );
   });
 
-  it('keeps all owners but the one that went, whose place the first stand-in takes', () => {
+  it('keeps all owners but the one that went, whose place the first fallback node takes', () => {
     fc.assert(
       fc.property(names, fc.string(), (nodes, database) => {
         const { owners, fallbackNodes } = computeReplicaPlacement({ database, nodes, n: 3 }, sha256Digest128);

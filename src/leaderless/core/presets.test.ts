@@ -32,7 +32,7 @@ describe('settings of a database', () => {
     expect(buildLeaderlessSettings({ n: 5 }, 7)).toMatchObject({ n: 5, r: 3, w: 3 });
   });
 
-  it('take every wish over the preset, and nothing for a wish that is undefined', () => {
+  it('take every requested value over the preset, and nothing for one that is undefined', () => {
     const requested = { preset: 'cassandra', readRepair: 'off', hintWindowMs: 1, pw: 2 } as const;
     expect(buildLeaderlessSettings(requested, 3)).toMatchObject({ ...requested, resolver: 'last-write-wins' });
   });

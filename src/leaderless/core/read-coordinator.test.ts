@@ -132,7 +132,7 @@ describe('a read whose replicas do not answer', () => {
     expect(readOutcome(toldOf({}, fullReadReply('n1', v7), ...refused)).kind).toBe('unreached');
   });
 
-  it('asks stand-ins where the quorum is sloppy, and counts them for R and not for PR', () => {
+  it('asks fallback nodes where the quorum is sloppy, and counts them for R and not for PR', () => {
     const refused = ['n2', 'n3'].map((from) => ({ kind: 'refused' as const, from }));
     const sloppy = { quorum: 'sloppy' } as const;
     expect(readOutcome(toldOf(sloppy, fullReadReply('n1', v7), ...refused, digestFrom('n4', v7)))).toMatchObject({

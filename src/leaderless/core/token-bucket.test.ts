@@ -12,7 +12,7 @@ describe('a pace', () => {
     expect(tokenBucketWaitMs(spendTokens(begun, 2_000, 0), 1_500)).toBe(500);
   });
 
-  it('is kept over any stretch of time, but for one burst and the last thing', () => {
+  it('is kept over any span of time, but for one burst and the last thing', () => {
     const works = fc.array(fc.record({ cost: fc.nat(2_000), pauseMs: fc.nat(3_000) }), { minLength: 1 });
     fc.assert(
       fc.property(works, (list) => {

@@ -55,7 +55,7 @@ describe('a write with a strict quorum', () => {
     expect(decideQuorumWrite(toldOf({}, ['n1', 'durable'], ['n4', 'durable'])).kind).toBe('open');
   });
 
-  it('never asks a stand-in', () => {
+  it('never asks a fallback node', () => {
     const late = onReplicaWriteLate(startQuorumWrite({ ...plan, suspected: ['n3'] }).state, 'n2');
     expect(late.sends).toEqual([]);
     expect(addQuorumWriteReply(late.state, { from: 'n1', kind: 'refused' }).sends).toEqual([]);
@@ -107,7 +107,7 @@ describe('hints', () => {
     expect(ownersNeedingHints(closeQuorumWrite(toldOf({}, ['n1', 'durable'])))).toEqual(['n2', 'n3']);
   });
 
-  it('are settled by an owner that answers after all', () => {
+  it('are made needless by an owner that answers after all', () => {
     const closed = closeQuorumWrite(toldOf({}, ['n1', 'durable'], ['n2', 'durable']));
     expect(ownersNeedingHints(addQuorumWriteReply(closed, { from: 'n3', kind: 'durable' }).state)).toEqual([]);
   });
@@ -116,7 +116,7 @@ describe('hints', () => {
 describe('a write with a sloppy quorum', () => {
   const sloppy = { quorum: 'sloppy' } as const;
 
-  it('asks the next stand-in for an owner that is late, and for a stand-in that fails too', () => {
+  it('asks the next fallback node for an owner that is late, and for a fallback node that fails too', () => {
     const late = onReplicaWriteLate(toldOf(sloppy), 'n2');
     expect(late.sends).toEqual([{ to: 'n4', fallbackFor: 'n2' }]);
     const refused = addQuorumWriteReply(late.state, { from: 'n4', kind: 'refused' });
@@ -128,7 +128,7 @@ describe('a write with a sloppy quorum', () => {
     expect(sends.map(({ to }) => to)).toEqual(['n1', 'n2', 'n3', 'n4']);
   });
 
-  it('counts a stand-in towards W and not towards PW', () => {
+  it('counts a fallback node towards W and not towards PW', () => {
     const held = (pw: number) => {
       const late = onReplicaWriteLate(toldOf({ ...sloppy, pw }, ['n1', 'durable']), 'n2').state;
       return addQuorumWriteReply(late, { from: 'n4', kind: 'durable' }).state;
@@ -141,7 +141,7 @@ describe('a write with a sloppy quorum', () => {
     expect(ownersNeedingHints(closeQuorumWrite(held(2)))).toEqual(['n3']);
   });
 
-  it('counts an owner and its stand-in once', () => {
+  it('counts an owner and its fallback node once', () => {
     const late = onReplicaWriteLate(toldOf({ ...sloppy, w: 3 }, ['n1', 'durable']), 'n2').state;
     const both = addQuorumWriteReply(addQuorumWriteReply(late, { from: 'n4', kind: 'durable' }).state, {
       from: 'n2',

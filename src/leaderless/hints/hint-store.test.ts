@@ -64,7 +64,7 @@ describe('the hint store', () => {
     expect(scheduler.backlogs().get('n3')?.hints).toBe(1);
   });
 
-  it('refuses what does not fit, and takes it once there is room', async () => {
+  it('refuses what does not fit, and takes it once there is space', async () => {
     const { scheduler, hints } = await open({ bytesMax: 300 });
     expect(await hints.add([hint('n3', 'a'), hint('n3', 'b')])).toBe('stored');
     expect(await hints.add([hint('n2', 'b'), hint('n2', 'c')])).toBe('refused');
@@ -95,7 +95,7 @@ describe('the hint store', () => {
     expect(await idsOf(hints, 'n3')).toEqual(['patient']);
   });
 
-  it('gives room back for hints that the disk refused', async () => {
+  it('gives space back for hints that the disk refused', async () => {
     let isFull = true;
     const store = createMemoryStore({
       sync: async () => {

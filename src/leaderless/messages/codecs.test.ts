@@ -60,22 +60,22 @@ const revision: fc.Arbitrary<FullRevision> = fc
 const item = fc.record({
   identity: fc.constantFrom('carts-1', 'orders-ü'),
   revision,
-  isWhole: fc.boolean(),
+  hasFullPath: fc.boolean(),
   owner: fc.option(fc.constantFrom('n1', 'ñ2'), { nil: undefined }),
 });
 
 describe('frames between replicas', () => {
-  it('carry revisions as they are, long paths cut off unless they are to be whole', () => {
+  it('carry revisions as they are, long paths cut off unless they are to be sent in full', () => {
     fc.assert(
       fc.property(fc.array(item, { maxLength: 6 }), (items) => {
         const arrived = decodeReplicaInserts(encodeReplicaInserts(items));
-        for (const [index, { identity, owner, isWhole, revision: sent }] of items.entries()) {
+        for (const [index, { identity, owner, hasFullPath, revision: sent }] of items.entries()) {
           const got = arrived[index]!;
-          const ids = isWhole || sent.path.ids.length <= 16 ? sent.path.ids : sent.path.ids.slice(0, 8);
+          const ids = hasFullPath || sent.path.ids.length <= 16 ? sent.path.ids : sent.path.ids.slice(0, 8);
           expect(got).toEqual({
             identity,
             owner,
-            isWhole: ids.length === sent.path.ids.length,
+            hasFullPath: ids.length === sent.path.ids.length,
             revision: { ...sent, path: { start: sent.path.start, ids } },
           });
         }
@@ -85,7 +85,7 @@ describe('frames between replicas', () => {
     );
   });
 
-  it('leave the marks out for a peer of the oldest version', () => {
+  it('leave the field versions out for a peer of the oldest version', () => {
     fc.assert(
       fc.property(item, (sent) => {
         const bare = { ...sent, revision: { ...sent.revision, marks: undefined } };
@@ -121,13 +121,13 @@ describe('frames between replicas', () => {
       { kind: 'grave', ...grave },
       { kind: 'document', id: 'ü', leaves: chain },
     ] as const;
-    const answer = { kind: 'buckets', entries, lacking: ['0b'.repeat(8)] } as const;
+    const answer = { kind: 'buckets', entries, missing: ['0b'.repeat(8)] } as const;
     expect(decodeMerkleTreeResponse(encodeMerkleTreeResponse(answer))).toEqual(answer);
     expect(graveFromJson(graveToJson(grave))).toEqual(grave);
     expect(() => graveFromJson({ idDigest: grave.idDigest, graph: 'AAAA' })).toThrow(MalformedMessageError);
   });
 
-  it('carry names, digests and verdicts', () => {
+  it('carry names, digests and results', () => {
     const names = [
       { identity: 'a', id: 'x' },
       { identity: 'b', id: 'ü'.repeat(300) },

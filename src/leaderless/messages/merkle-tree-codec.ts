@@ -41,7 +41,7 @@ export function encodeMerkleTreeRequest(identity: string, request: MerkleTreeReq
     case 'buckets':
       writer.u8(bucketsPart);
       writeIndexes(writer, request.buckets);
-      writeFingerprints(writer, request.marks);
+      writeFingerprints(writer, request.fingerprints);
       return writer.written();
   }
 }
@@ -59,7 +59,10 @@ export function decodeMerkleTreeRequest(bytes: Uint8Array): {
     return { identity, request: { kind: 'children', level: reader.u8(), indexes: readIndexes(reader) } };
   }
   if (part !== bucketsPart) throw new MalformedMessageError(`a comparison of kind ${part}`);
-  return { identity, request: { kind: 'buckets', buckets: readIndexes(reader), marks: readFingerprints(reader) } };
+  return {
+    identity,
+    request: { kind: 'buckets', buckets: readIndexes(reader), fingerprints: readFingerprints(reader) },
+  };
 }
 
 export function encodeMerkleTreeResponse(response: MerkleTreeResponse): Uint8Array {
@@ -72,7 +75,7 @@ export function encodeMerkleTreeResponse(response: MerkleTreeResponse): Uint8Arr
       return writer.written();
     }
     case 'buckets': {
-      const { entries, lacking: missing } = response;
+      const { entries, missing } = response;
       const bytesMax = entries.reduce((sum, entry) => sum + bytesOf(entry), 5 + fingerprintBytes * missing.length);
       const writer = new ByteWriter(bytesMax).u8(bucketsPart);
       writeFingerprints(writer, missing);
@@ -96,13 +99,13 @@ export function decodeMerkleTreeResponse(bytes: Uint8Array): MerkleTreeResponse 
   const missing = readFingerprints(reader);
   const entries: MerkleBucketEntry[] = [];
   while (!reader.isAtEnd) entries.push(readEntry(reader));
-  return { kind: 'buckets', entries, lacking: missing };
+  return { kind: 'buckets', entries, missing };
 }
 
 function payloadBytesOf(request: MerkleTreeRequest): number {
   if (request.kind === 'root') return rootBytes;
   if (request.kind === 'children') return 4 * request.indexes.length;
-  return 4 * request.buckets.length + fingerprintBytes * request.marks.length;
+  return 4 * request.buckets.length + fingerprintBytes * request.fingerprints.length;
 }
 
 function writeIndexes(writer: ByteWriter, indexes: readonly number[]): void {

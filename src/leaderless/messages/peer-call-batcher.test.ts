@@ -13,7 +13,7 @@ function batches(framesMax?: number) {
   const sent: Sent[] = [];
   const replies: string[] = [];
   const calls = new PeerCallBatcher<string, string>({
-    flushAfter: 'turn',
+    flushAfter: 'tick',
     bytesOf: () => 1,
     now: () => 0,
     onReply: () => {},
@@ -34,7 +34,7 @@ function batches(framesMax?: number) {
 
 const nextTick = () => new Promise((resolve) => setImmediate(resolve));
 
-it('lets questions wait for the answer to the frame before, and sends them together, whatever that was', async () => {
+it('lets calls wait for the answer to the frame before, and sends them together, whatever that was', async () => {
   const { ask, frames, sent, told: replies } = batches(1);
   ask('n2', 'a');
   ask('n2', 'b');
@@ -56,7 +56,7 @@ it('lets questions wait for the answer to the frame before, and sends them toget
   expect(replies).toEqual(['A', 'B', 'c', 'd']);
 });
 
-it('sends a frame in every turn where nothing bounds them', async () => {
+it('sends a frame in every tick where nothing bounds them', async () => {
   const { ask, frames } = batches();
   for (const item of ['a', 'b']) {
     ask('n2', item);

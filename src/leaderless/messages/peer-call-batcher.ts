@@ -31,7 +31,7 @@ export interface PeerCallBatcherOptions<Item, Answer> {
   readonly send: (peer: string, items: readonly Item[]) => Promise<readonly Answer[]>;
   readonly bytesOf: (item: Item) => number;
   /** When a frame is closed: after the callback that calls, or after the tick, in which other connections may call too. */
-  readonly flushAfter: 'callback' | 'turn';
+  readonly flushAfter: 'callback' | 'tick';
   /** Most frames on their way to one peer at a time, for peers that answer one after the other anyway. Default: no limit. */
   readonly framesMax?: number;
   readonly now: () => number;

@@ -65,7 +65,7 @@ export class ReplicaRpcClient {
     });
     this.#digests = new PeerCallBatcher({
       ...rest,
-      flushAfter: 'turn',
+      flushAfter: 'tick',
       framesMax: digestFramesMax,
       bytesOf: () => revisionBytes,
       send: async (peer, names) =>
@@ -76,7 +76,7 @@ export class ReplicaRpcClient {
     const documents = (kind: number) =>
       new PeerCallBatcher<QualifiedDocumentId, WireDocumentResponse>({
         ...rest,
-        flushAfter: 'turn',
+        flushAfter: 'tick',
         bytesOf: () => revisionBytes,
         send: async (peer, names) =>
           decodeDocumentResponses(await request(peer, kind, encodeQualifiedDocumentIds(names))),
@@ -159,8 +159,8 @@ interface DocumentsRequest {
 
 const insertLimits = { itemsMax: Number.POSITIVE_INFINITY, bytesMax: 2 * replicaBatchBytesMax };
 
-function insertBytesOf({ isWhole, revision }: ReplicaInsertItem): number {
-  return isWhole ? estimateRevisionEncodingCost([revision]) : estimateRevisionWireBytes([revision]);
+function insertBytesOf({ hasFullPath, revision }: ReplicaInsertItem): number {
+  return hasFullPath ? estimateRevisionEncodingCost([revision]) : estimateRevisionWireBytes([revision]);
 }
 
 /** The first revisions stay stored, whatever happens to the rest, so a missing second answer means `unknown`. */

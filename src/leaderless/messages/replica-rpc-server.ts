@@ -202,10 +202,10 @@ export class ReplicaRpcServer {
 
 function joinRevision(
   batch: WriteBatch,
-  { isWhole, revision }: ReceivedReplicaInsert,
+  { hasFullPath, revision }: ReceivedReplicaInsert,
   settings: Parameters<typeof applyReplicatedRevision>[2],
 ): ReplicaInsertResult {
-  if (!isWhole && !knowsPath(batch, revision)) return lacksPath;
+  if (!hasFullPath && !knowsPath(batch, revision)) return lacksPath;
   const blobs = missingBlobs(batch, revision);
   if (blobs.length > 0) return { kind: 'lacks_contents', blobs };
   const outcome = applyReplicatedRevision(batch, revision, settings);

@@ -25,13 +25,12 @@ export interface ReplicaInsertItem {
   /** See ClusterDatabaseIdentity in database/model.ts. */
   readonly identity: string;
   readonly revision: FullRevision;
-  /** Whether the whole path is sent, not only its newest part. */
-  readonly isWhole?: boolean;
+  readonly hasFullPath?: boolean;
   readonly owner?: string | undefined;
 }
 
 export interface ReceivedReplicaInsert extends ReplicaInsertItem {
-  readonly isWhole: boolean;
+  readonly hasFullPath: boolean;
 }
 
 /** Number of ids that are sent at first of a longer path. */
@@ -65,7 +64,7 @@ export function decodeReplicaInserts(bytes: Uint8Array): ReceivedReplicaInsert[]
     if (identity === undefined) throw new MalformedMessageError('a revision of a database that was not named');
     const owner = reader.u8() === 0 ? undefined : reader.utf8();
     const { hasFullPath, revision } = decodeWireRevision(reader);
-    items.push({ identity, revision, isWhole: hasFullPath, owner });
+    items.push({ identity, revision, hasFullPath, owner });
   }
   return items;
 }
@@ -86,7 +85,7 @@ export function encodeDocumentResponses(documents: readonly WireDocumentResponse
   const prepared = documents.map((response) =>
     typeof response === 'string'
       ? []
-      : response.revisions.map((revision) => prepare({ identity: '', revision, isWhole: true }, isOldest)),
+      : response.revisions.map((revision) => prepare({ identity: '', revision, hasFullPath: true }, isOldest)),
   );
   const graves = documents.flatMap((response) => (typeof response === 'string' ? [] : response.grave));
   const graveBytes = graves.reduce((sum, { length }) => sum + 2 + 3 * length, 6 * documents.length);
@@ -130,8 +129,8 @@ function readLeaves(reader: ByteReader, count: number): ReplicaDocumentLeaves {
   return { revisions, grave };
 }
 
-function prepare({ revision, isWhole = false }: ReplicaInsertItem, isOldest: boolean): RevisionReadyToEncode {
+function prepare({ revision, hasFullPath = false }: ReplicaInsertItem, isOldest: boolean): RevisionReadyToEncode {
   const { ids } = revision.path;
-  const sent = isWhole || ids.length <= 2 * shortPathLength ? ids : ids.slice(0, shortPathLength);
+  const sent = hasFullPath || ids.length <= 2 * shortPathLength ? ids : ids.slice(0, shortPathLength);
   return prepareRevisionForEncoding(revision, sent, isOldest);
 }

@@ -69,8 +69,8 @@ export class ReplicaRevisionSender {
 
   #send(request: RevisionDeliveryRequest, resendsLeft: number, done: (outcome: RevisionDeliveryOutcome) => void): void {
     const { owner, revisions, set, to } = request;
-    const isWhole = resendsLeft < resendsMax;
-    const items = revisions.map((revision) => ({ identity: set.identity, revision, isWhole, owner }));
+    const hasFullPath = resendsLeft < resendsMax;
+    const items = revisions.map((revision) => ({ identity: set.identity, revision, hasFullPath, owner }));
     this.#caller.insert(to, items, (reply) => {
       const outcome = outcomeOf(reply, resendsLeft);
       if (outcome !== 'supply') return done(outcome);

@@ -146,14 +146,14 @@ export class ReplicaOwnerReconciler extends BackgroundTask implements ReplicaOwn
   }
 
   /** Makes at most one change. */
-  async #reconcile(owned: DatabaseOwners, pass: ReconcilePass): Promise<'settled' | 'again'> {
+  async #reconcile(owned: DatabaseOwners, pass: ReconcilePass): Promise<'done' | 'again'> {
     const { cluster, leaderless } = this.#context;
     const { name, owners, settings } = owned;
     const { members, voters } = pass;
     const spare = voters.filter((node) => !owners.includes(node));
     const staying = owners.filter((node) => members.includes(node));
     // If all owners are gone, no node could bootstrap a new one, and a disk of theirs may still come back.
-    if (staying.length === 0) return 'settled';
+    if (staying.length === 0) return 'done';
     const removedOwner = owners.find((node) => !staying.includes(node));
     if (removedOwner !== undefined) {
       const by = leaderless.placementOf(name)?.fallbackNodes.find((node) => spare.includes(node));
@@ -166,18 +166,18 @@ export class ReplicaOwnerReconciler extends BackgroundTask implements ReplicaOwn
         return this.#change(owned, nodes, quorumsAfterRemovingOwner(settings));
       }
       // A new voter becomes a fallback node a moment later.
-      return spare.length > 0 ? 'again' : 'settled';
+      return spare.length > 0 ? 'again' : 'done';
     }
     // A switch chooses the owners anew, and its end makes the database due again.
-    if (spare.length === 0 || owned.basis.switching !== undefined) return 'settled';
+    if (spare.length === 0 || owned.basis.switching !== undefined) return 'done';
     if (settings.n < desiredReplicaCountOf(owned, pass)) return this.#addOwnerStep(owned, pass);
     // The evidence of a choice under an earlier release fades when members change, so the choice is recorded.
     if (settings.nWanted === undefined && settings.n < defaultReplicationFactor)
       return this.#change(owned, owners, { ...settings, nWanted: settings.n });
-    return 'settled';
+    return 'done';
   }
 
-  async #addOwnerStep(owned: DatabaseOwners, pass: ReconcilePass): Promise<'settled' | 'again'> {
+  async #addOwnerStep(owned: DatabaseOwners, pass: ReconcilePass): Promise<'done' | 'again'> {
     const { leaderless } = this.#context;
     const { name, owners, settings } = owned;
     await requireAppliedEverywhere(pass);

@@ -44,7 +44,7 @@ async function receiptOf({ database }: LeaderlessTestNode, id: string): Promise<
   return receipts[0]!;
 }
 
-it('is filled before it counts for reads, and gets the hints of the one that is gone', async () => {
+it('bootstraps before it counts for reads, and gets the hints of the one that is gone', async () => {
   const [n1, n2, n3, n4] = await started();
   await n1.database.edit([documentEdit('old', { n: 1 })], { quorum: { w: 3 } });
   await n2.close();
@@ -69,7 +69,7 @@ it('is filled before it counts for reads, and gets the hints of the one that is 
   expect(again.replicas.placementOf('carts')!.isCaughtUp).toBe(true);
 });
 
-it('is no owner where nobody is left who could fill it', async () => {
+it('is no owner where nobody is left from whom it could bootstrap', async () => {
   const alone = buildLeaderlessSettings(quiet, 1);
   const n1 = await startLeaderlessNode('n1', { names, settings: alone, members: () => ['n2', 'n3', 'n4'] });
   const owner = n1.replicas.placementOf('carts')!.owners[0]!;
@@ -82,7 +82,7 @@ it('is no owner where nobody is left who could fill it', async () => {
   });
 });
 
-it('is filled again when it becomes an owner another time, whatever it was filled with before', async () => {
+it('bootstraps again when it becomes an owner another time, whatever it copied before', async () => {
   const [n1, n2, n3, n4] = await started();
   await replace([n1, n2, n3, n4], 'T1');
   await retryUntilPassing(() => expect(n4.replicas.placementOf('carts')!.isCaughtUp).toBe(true));
@@ -106,7 +106,7 @@ it("one that has not heard that its place is another's gets no answer that count
   expect(await receiptOf(n1, 'c3')).toMatchObject({ met: true });
 });
 
-it('one that has not heard that it is an owner now has no answer that counts, and is not what others are filled from', async () => {
+it('one that has not heard that it is an owner now has no answer that counts, and is not what others bootstrap from', async () => {
   const [n1, n2, n3, n4] = await started();
   // Writes that a client coordinates stay on the replica that gets them.
   for (const { database } of [n2, n3]) await database.edit([documentEdit('c1', { n: 1 })], { coordinator: 'client' });

@@ -32,7 +32,7 @@ async function setsOf(replication: DatabaseReplicationConfig) {
 }
 
 describe('the replicas of a database', () => {
-  it('stay where they were placed while nodes come and go, and only the stand-ins are others', async () => {
+  it('stay where they were placed while nodes come and go, and only the fallback nodes are others', async () => {
     const { become, sets } = await setsOf({ ...inLog, owners });
     expect(sets.of('carts')).toMatchObject({ owners: ['n2', 'n4', 'n1'], fallbackNodes: ['n3'], isOwner: true });
     for (let count = 5; count < 12; count += 1) {

@@ -106,13 +106,13 @@ export function bootstrapToActiveTask(
 }
 
 export function antiEntropyToActiveTask(round: ActiveAntiEntropyRound, { node, nowMs }: TaskOrigin): ActiveTask {
-  const { buckets, database, fetched, peer, questions: requests, sent, startedAtMs } = round;
+  const { buckets, database, fetched, peer, questions, sent, startedAtMs } = round;
   return {
     type: 'anti_entropy',
     node,
     database,
     peer,
-    questions: requests,
+    questions,
     buckets_compared: buckets,
     documents_fetched: fetched,
     documents_sent: sent,

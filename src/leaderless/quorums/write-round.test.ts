@@ -54,7 +54,7 @@ it('does not count what one confirmed that was taken out of the cluster before t
   const out = new Set<string>();
   const { decided, durableOn, hinted } = begun((node) => !out.has(node));
   durableOn('n2');
-  // From here on a new owner may be filled in place of n2, from n3, n4 and n5, before those take the write.
+  // From here on a new owner may bootstrap in place of n2, from n3, n4 and n5, before those take the write.
   out.add('n2');
   durableOn('n3');
   expect(decided).toEqual([]);

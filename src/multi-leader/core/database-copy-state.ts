@@ -49,10 +49,10 @@ export class DatabaseCopyState<Rows> {
   #end: FeedPosition | undefined;
   #pendingAfterReceived = 0;
 
-  constructor(database: string, { passedOver, reach: cursor }: LeaderStreamCheckpoint) {
+  constructor(database: string, { passedOver, reach }: LeaderStreamCheckpoint) {
     this.database = database;
-    this.saved = cursor;
-    this.committed = cursor;
+    this.saved = reach;
+    this.committed = reach;
     this.tally = passedOver === 0 ? zeroRevisionCounts : { ...zeroRevisionCounts, passedOver };
   }
 
@@ -101,11 +101,11 @@ export class DatabaseCopyState<Rows> {
   }
 
   receive(buffered: BufferedChangeBatch<Rows>): void {
-    const { after, pending, reach: cursor } = buffered.batch;
+    const { after, pending, reach } = buffered.batch;
     assert(after <= (this.received?.place ?? 0), 'batches leave no gap (1)');
     this.batches = [...this.batches, buffered];
-    this.mustRead = cursor.place < cursor.end.place;
-    this.#end = this.#update?.end ?? cursor.end;
+    this.mustRead = reach.place < reach.end.place;
+    this.#end = this.#update?.end ?? reach.end;
     this.#pendingAfterReceived = pending;
   }
 
@@ -139,13 +139,10 @@ function isAtEnd(cursor: SourceFeedCursor | undefined, end: FeedPosition): boole
   return areComparable(cursor.end, end) && cursor.place === end.place && cursor.end.place === end.place;
 }
 
-function continues(
-  { after, reach: cursor }: ChangeFeedBatch<unknown>,
-  received: SourceFeedCursor | undefined,
-): boolean {
+function continues({ after, reach }: ChangeFeedBatch<unknown>, received: SourceFeedCursor | undefined): boolean {
   if (received === undefined || received.place === 0) return after === 0;
-  const isLater = areComparable(received.end, cursor.end) && received.end.place <= cursor.end.place;
-  return isLater && after <= received.place && received.place < cursor.place;
+  const isLater = areComparable(received.end, reach.end) && received.end.place <= reach.end.place;
+  return isLater && after <= received.place && received.place < reach.place;
 }
 
 /** Only the source can compare places of different chapters. */

@@ -48,7 +48,7 @@ function isReplicaMissing(databases: Databases, identity: string): boolean {
 export async function initReplicasAfterMissedSwitch(
   { databases, log, self, store, transport }: ReplicatedLogContext,
   group: Pick<RaftGroup, 'status'>,
-  alone: AppliedLogIndexTracker['runExclusive'],
+  runExclusive: AppliedLogIndexTracker['runExclusive'],
 ): Promise<boolean> {
   const missingHere = () =>
     [...databases.namesNeedingBootstrap].filter((name) => databases.replication(name).region !== undefined);
@@ -62,7 +62,7 @@ export async function initReplicasAfterMissedSwitch(
   );
   // Invariant 1.
   const missed = identities.filter((each) => responses.every((response) => response?.identities.includes(each)));
-  return alone(async () => {
+  return runExclusive(async () => {
     const names = missingHere().filter((name) => missed.includes(clusterWideDatabaseIdentityOf(databases, name)));
     if (names.length === 0 || group.status().term !== term) return false; // Invariant 2.
     const placed = names.map((name) => ({

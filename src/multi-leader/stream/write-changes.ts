@@ -77,16 +77,19 @@ export async function writeChangeBatch(options: ChangeBatchWriteOptions): Promis
   }
   await forEachConcurrently(batch.rows, partsAtOnce, async (part) => {
     signal.throwIfAborted();
-    const { all, carried, lacking } = await runInTimeSlices(`database:${replica.name}`, compareLeaves(replica, part));
+    const { all, carried, missingById } = await runInTimeSlices(
+      `database:${replica.name}`,
+      compareLeaves(replica, part),
+    );
     signal.throwIfAborted();
     for (const leaves of all.values()) counts.checked += leaves.length;
-    for (const missing of lacking.values()) counts.missing += missing.size;
-    const taken = carried.filter(({ id, revision }) => lacking.get(id)?.has(revision));
-    for (const { id } of taken) lacking.delete(id);
+    for (const missing of missingById.values()) counts.missing += missing.size;
+    const taken = carried.filter(({ id, revision }) => missingById.get(id)?.has(revision));
+    for (const { id } of taken) missingById.delete(id);
     const { documents, refused } = toFetchedChunk(taken, [], options);
     for (const refusal of refused) retryContext.onRefused(refusal);
     await write(documents);
-    await fetch(new Map([...lacking].map(([id, missing]) => [id, [...missing]])));
+    await fetch(new Map([...missingById].map(([id, missing]) => [id, [...missing]])));
   });
   return counts;
 }
@@ -94,13 +97,13 @@ export async function writeChangeBatch(options: ChangeBatchWriteOptions): Promis
 /** The leaves of a part, and those that the replica lacks. Each document is a step, because its graph may be large. */
 function* compareLeaves(replica: Database, part: EncodedChangeRows[number]) {
   const { all, carried } = decodeLeafRevisions(part);
-  const lacking = new Map<string, ReadonlySet<string>>();
+  const missingById = new Map<string, ReadonlySet<string>>();
   for (const [id, leaves] of all) {
     const difference = replica.revisionsDifference(new Map([[id, leaves]]), { waysBack: true }).get(id);
-    if (difference !== undefined) lacking.set(id, new Set(difference.missing));
+    if (difference !== undefined) missingById.set(id, new Set(difference.missing));
     yield;
   }
-  return { all, carried, lacking };
+  return { all, carried, missingById };
 }
 
 /** @param end that of the feed which named the revisions */
@@ -122,27 +125,18 @@ function toFetchedChunk(
 ): FetchedRevisionsChunk {
   const documents: RevisionInTransit[] = [];
   const refused: SkippedRevision[] = [];
-  for (const {
-    attachments: stored,
-    body,
-    deleted,
-    id,
-    marks: fieldVersions,
-    parents,
-    path,
-    revision,
-    stamp,
-  } of revisions) {
+  for (const full of revisions) {
+    const { body, deleted, id, parents, path, revision, stamp } = full;
     // An operator may have raised this limit on the other node. Every replication keeps the default.
     if (exceedsJsonDepth(body, limits.jsonDepthMax)) {
       refused.push({ id, revision, reason: 'The JSON is nested too deeply.' });
       continue;
     }
-    const attachments = stored.map(({ blob, contentType, name, revpos = 1 }) => {
+    const attachments = full.attachments.map(({ blob, contentType, name, revpos = 1 }) => {
       const open = () => source.content(database, blob);
       return { name, contentType, revpos, length: blob.length, digest: blob.digest, open };
     });
-    documents.push({ id, revision, path, deleted, body, stamp, parents, marks: fieldVersions, attachments });
+    documents.push({ id, revision, path, deleted, body, stamp, parents, marks: full.marks, attachments });
   }
   return { documents, refused, failed };
 }

@@ -248,7 +248,7 @@ describe('invariants', () => {
     [
       'a finished batch that is kept',
       {
-        batches: [{ number: 1, since: '0', through: '20', rows: 1, stage: 'finished' as const, endSeenAt: 0 }],
+        batches: [{ number: 1, since: '0', through: '20', rows: 1, stage: 'finished' as const }],
       },
       'dropped at once',
     ],
