@@ -4,13 +4,13 @@
  */
 
 import { join } from 'node:path';
+import { buildLeaderlessSettings } from '../simulation/leaderless/settings.ts';
 import { createAccessControl } from '../src/access/access-control.ts';
 import { limits } from '../src/config/config.ts';
 import type { CreateDatabaseOptions, Databases } from '../src/database/databases.ts';
 import { openDatabases } from '../src/database/databases.ts';
 import { LeaderlessWriteBatch } from '../src/database/leaderless/leaderless-write-batch.ts';
 import { createHttpApp } from '../src/http/app.ts';
-import { buildLeaderlessSettings } from '../src/leaderless/core/presets.ts';
 import { sha256Digest128 } from '../src/runtime/digest.ts';
 import { systemClock } from '../src/runtime/system-clock.ts';
 import { systemRandom } from '../src/runtime/system-random.ts';

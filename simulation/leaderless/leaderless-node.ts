@@ -10,7 +10,6 @@ import { findRevisionNode } from '../../src/document/graph/revision-graph.ts';
 import { revisionPathOf } from '../../src/document/graph/revision-path.ts';
 import { mergeByLastWriteWins } from '../../src/document/merge/last-write-wins.ts';
 import { mergeConflictingLeaves } from '../../src/document/merge/merge-leaves.ts';
-import { failureDetectorDefaults } from '../../src/leaderless/core/failure-detector.ts';
 import type { LeaderlessSettings } from '../../src/leaderless/core/leaderless-settings.ts';
 import { hashDocumentId } from '../../src/leaderless/core/merkle-buckets.ts';
 import { findOwnerReplacementBlocker } from '../../src/leaderless/core/owner-replacement.ts';
@@ -44,6 +43,7 @@ import { type LeaderlessProcess, replicaSetOf, type SimulatedDatabase } from './
 import { QuorumReadHandler } from './quorum-read-handler.ts';
 import { QuorumWriteHandler } from './quorum-write-handler.ts';
 import { ReplicaStore } from './replica-store.ts';
+import { failureDetectorDefaults } from './settings.ts';
 
 const heartbeatMs = 100;
 const readinessTimeoutMs = 1_000;

@@ -1,10 +1,10 @@
 import { describe, expect, it } from 'vitest';
 import type { LeaderlessSettings } from '../../src/leaderless/core/leaderless-settings.ts';
-import { buildLeaderlessSettings } from '../../src/leaderless/core/presets.ts';
 import { microsecondsOf, SimulatedWorld } from '../world.ts';
 import { noLeaderlessCanary } from './canaries.ts';
 import { LeaderlessCluster } from './cluster.ts';
 import type { ReadAnswer, WriteAnswer } from './messages.ts';
+import { buildLeaderlessSettings } from './settings.ts';
 
 /** Three replicas that all have version 6, and a write of version 7 while the third one is cut off. */
 function afterCut(overrides: Partial<LeaderlessSettings>) {

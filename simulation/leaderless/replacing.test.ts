@@ -1,10 +1,10 @@
 import { expect, it } from 'vitest';
-import { buildLeaderlessSettings } from '../../src/leaderless/core/presets.ts';
 import { calmLink } from '../network.ts';
 import { microsecondsOf, SimulatedWorld } from '../world.ts';
 import { noLeaderlessCanary } from './canaries.ts';
 import { LeaderlessCluster } from './cluster.ts';
 import type { ReadAnswer, WriteAnswer } from './messages.ts';
+import { buildLeaderlessSettings } from './settings.ts';
 
 const settings = buildLeaderlessSettings(
   {

@@ -4,7 +4,6 @@
  */
 
 import type { LeaderlessSettings } from '../../src/leaderless/core/leaderless-settings.ts';
-import { buildLeaderlessSettings } from '../../src/leaderless/core/presets.ts';
 import { findFailure } from '../failure.ts';
 import type { Violation } from '../history.ts';
 import type { RunSummary } from '../run.ts';
@@ -26,6 +25,7 @@ import { withoutStrays } from './losses.ts';
 import { LeaderlessNemesis } from './nemesis.ts';
 import { LeaderlessOperator } from './operator.ts';
 import { hintsSuffice, type LeaderlessProfile } from './profiles.ts';
+import { buildLeaderlessSettings } from './settings.ts';
 import { LeaderlessWorkload } from './workload.ts';
 
 export interface LeaderlessRunOptions {

@@ -1,9 +1,9 @@
 import { expect, onTestFinished, test } from 'vitest';
+import { buildLeaderlessSettings } from '../../simulation/leaderless/settings.ts';
 import { closeLeaderlessNodes, startLeaderlessNode } from '../../test/support/leaderless-nodes.ts';
 import { openTestDatabases, writeDocument } from '../../test/support/memory-database.ts';
 import { NodeReadinessGate } from '../cluster/readiness/readiness-gate.ts';
 import { openReadinessStageTracker, ReadinessStageTracker } from '../cluster/readiness/stage-tracker.ts';
-import { buildLeaderlessSettings } from '../leaderless/core/presets.ts';
 import { clusterRaftGroupNumber } from '../log/group/group-numbers.ts';
 import { ReplacedReplicaTracker } from '../multi-leader/regions/replaced-replica-tracker.ts';
 import { systemClock } from '../runtime/system-clock.ts';

@@ -1,7 +1,7 @@
 /** A leaderless database and the dead over HTTP: who was away does not bring them back, an admin may. */
 
 import { afterAll, beforeAll, beforeEach, expect, test } from 'vitest';
-import { buildLeaderlessSettings } from '../../src/leaderless/core/presets.ts';
+import { buildLeaderlessSettings } from '../../simulation/leaderless/settings.ts';
 import { startTestApp, type TestApp } from './http-app.ts';
 
 const admin = { authorization: `Basic ${btoa('root:secret')}` };

@@ -4,13 +4,13 @@
  */
 
 import { setImmediate as nextTick } from 'node:timers/promises';
+import { buildLeaderlessSettings } from '../../simulation/leaderless/settings.ts';
 import type { SeededRandom } from '../../simulation/random.ts';
 import type { Cluster } from '../../src/cluster/cluster.ts';
 import type { Database } from '../../src/database/database.ts';
 import { type Databases, openDatabases } from '../../src/database/databases.ts';
 import type { AckSettings, DatabaseReplicationConfig } from '../../src/database/model.ts';
 import type { Revision } from '../../src/document/graph/revision.ts';
-import { buildLeaderlessSettings } from '../../src/leaderless/core/presets.ts';
 import { asLogIndex, asRaftTerm } from '../../src/log/group/raft/log-entry.ts';
 import { sha256Digest128 } from '../../src/runtime/digest.ts';
 import { systemClock } from '../../src/runtime/system-clock.ts';

@@ -1,10 +1,10 @@
 /** Nodes with leaderless databases for tests: real links, memory stores that outlive a node, and no leader. */
 
+import { buildLeaderlessSettings } from '../../simulation/leaderless/settings.ts';
 import type { Database } from '../../src/database/database.ts';
 import { type Databases, openDatabases } from '../../src/database/databases.ts';
 import { defaultHintedHandoffLimits } from '../../src/leaderless/core/hint-scheduler.ts';
 import type { LeaderlessSettings } from '../../src/leaderless/core/leaderless-settings.ts';
-import { buildLeaderlessSettings } from '../../src/leaderless/core/presets.ts';
 import { LeaderlessStrategy } from '../../src/leaderless/leaderless-strategy.ts';
 import { type OpenLeaderlessOptions, openLeaderlessStrategy } from '../../src/leaderless/open-leaderless.ts';
 import { PeerInbox } from '../../src/peers/inbox.ts';

@@ -1,4 +1,5 @@
 import { afterEach, expect, it, vi } from 'vitest';
+import { buildLeaderlessSettings } from '../../../simulation/leaderless/settings.ts';
 import {
   closeLeaderlessNodes,
   type LeaderlessTestNode,
@@ -10,7 +11,6 @@ import { PeerRefusal } from '../../peers/peer-acceptor.ts';
 import type { Clock } from '../../runtime/ports.ts';
 import { systemClock } from '../../runtime/system-clock.ts';
 import { systemRandom } from '../../runtime/system-random.ts';
-import { buildLeaderlessSettings } from '../core/presets.ts';
 
 afterEach(closeLeaderlessNodes);
 

@@ -1,6 +1,7 @@
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
-import { FailureDetector, failureDetectorDefaults } from './failure-detector.ts';
+import { failureDetectorDefaults } from '../../../simulation/leaderless/settings.ts';
+import { FailureDetector } from './failure-detector.ts';
 
 /** Sends heartbeats of n1 at these intervals. Gives the time of the last one. */
 function beating(detector: FailureDetector, intervals: readonly number[]): number {

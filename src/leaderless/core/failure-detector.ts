@@ -30,15 +30,6 @@ export interface FailureDetectorOptions {
   readonly slowMsMin: number;
 }
 
-export const failureDetectorDefaults: FailureDetectorOptions = {
-  heartbeatMs: 1_000,
-  intervalMsMax: 10_000,
-  phiMax: 8,
-  samplesMax: 100,
-  slowFactor: 4,
-  slowMsMin: 20,
-};
-
 export type PeerLivenessStatus = 'alive' | 'slow' | 'suspected';
 
 interface PeerHistory {

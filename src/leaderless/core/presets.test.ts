@@ -1,11 +1,7 @@
 import { describe, expect, it } from 'vitest';
+import { buildLeaderlessSettings } from '../../../simulation/leaderless/settings.ts';
 import type { LeaderlessPreset } from './leaderless-settings.ts';
-import {
-  applyQuorumOverrides,
-  buildLeaderlessSettings,
-  doReadWriteQuorumsOverlap,
-  leaderlessPresets,
-} from './presets.ts';
+import { applyQuorumOverrides, doReadWriteQuorumsOverlap, leaderlessPresets } from './presets.ts';
 
 describe('leaderlessPresets', () => {
   it.each(Object.keys(leaderlessPresets) as LeaderlessPreset[])('%s keeps three copies and asks for two', (preset) => {

@@ -13,7 +13,6 @@
  */
 
 import { failure } from '../../errors/errors.ts';
-import { majoritySizeOf } from '../../replication/quorum.ts';
 import type { LeaderlessPreset, LeaderlessSettings } from './leaderless-settings.ts';
 
 type PresetSettings = Pick<LeaderlessSettings, 'quorum' | 'resolver' | 'hints' | 'readRepair' | 'antiEntropy'>;
@@ -40,37 +39,8 @@ export const defaultLeaderlessTimeouts = {
   tombstoneHorizonMs: 30 * 24 * hourMs,
 };
 
-/**
- * The settings of a new database in a cluster with `nodes` nodes: the values that the user named, and the preset's for all
- * others. By default `n` is the number of nodes, three at most, and `r` and `w` are majorities of `n`.
- * @throws TercetError `bad_request` when the counts contradict each other
- */
-export function buildLeaderlessSettings(requested: Partial<LeaderlessSettings>, nodes: number): LeaderlessSettings {
-  const preset = requested.preset ?? 'dynamo';
-  const n = requested.n ?? Math.min(defaultReplicationFactor, nodes);
-  const majority = majoritySizeOf(n);
-  const counts = {
-    n,
-    r: requested.r ?? majority,
-    w: requested.w ?? majority,
-    pr: requested.pr ?? 0,
-    pw: requested.pw ?? 0,
-  };
-  const given = Object.fromEntries(Object.entries(requested).filter(([, value]) => value !== undefined));
-  const settings: LeaderlessSettings = {
-    preset,
-    ...leaderlessPresets[preset],
-    ...defaultLeaderlessTimeouts,
-    ...given,
-    ...counts,
-  };
-  if (n > nodes) throw failure('bad_request', `n=${n} replicas need as many nodes; the cluster has ${nodes}.`);
-  checkSettings(settings);
-  return settings;
-}
-
 /** @throws TercetError `bad_request` */
-function checkSettings(settings: LeaderlessSettings): void {
+export function checkLeaderlessSettings(settings: LeaderlessSettings): void {
   const { n } = settings;
   if (!isCount(n, 1)) throw failure('bad_request', 'n must be a whole number from 1 on.');
   for (const name of ['r', 'w', 'pr', 'pw'] as const) {
@@ -109,7 +79,7 @@ export function applyQuorumOverrides(settings: LeaderlessSettings, overrides: Qu
   // Most requests name no counts.
   if (r === settings.r && w === settings.w && pr === settings.pr && pw === settings.pw) return settings;
   const changed = { ...settings, r, w, pr, pw };
-  checkSettings(changed);
+  checkLeaderlessSettings(changed);
   return changed;
 }
 

@@ -1,11 +1,11 @@
 import { afterEach, describe, expect, it } from 'vitest';
+import { buildLeaderlessSettings } from '../../../simulation/leaderless/settings.ts';
 import { closeLeaderlessNodes, startLeaderlessNode } from '../../../test/support/leaderless-nodes.ts';
 import { replicatedRevision } from '../../../test/support/memory-database.ts';
 import { retryUntilPassing } from '../../../test/support/peer-nodes.ts';
 import type { Database } from '../../database/database.ts';
 import type { QuorumWriteReceipt } from '../../database/writing/write-path.ts';
 import type { LeaderlessSettings } from '../core/leaderless-settings.ts';
-import { buildLeaderlessSettings } from '../core/presets.ts';
 import { fetchDocumentInParts } from './document-parts.ts';
 
 afterEach(closeLeaderlessNodes);

@@ -1,6 +1,7 @@
 /** Another node takes the place of a removed owner: what it needs to know first, and which answers no longer count. */
 
 import { afterEach, expect, it } from 'vitest';
+import { buildLeaderlessSettings } from '../../../simulation/leaderless/settings.ts';
 import {
   closeLeaderlessNodes,
   type LeaderlessTestNode,
@@ -10,7 +11,6 @@ import { documentEdit, readBodyValue } from '../../../test/support/memory-databa
 import { retryUntilPassing } from '../../../test/support/peer-nodes.ts';
 import type { DatabaseReplicationConfig } from '../../database/model.ts';
 import type { QuorumWriteReceipt } from '../../database/writing/write-path.ts';
-import { buildLeaderlessSettings } from '../core/presets.ts';
 
 afterEach(closeLeaderlessNodes);
 

@@ -1,10 +1,10 @@
 import { describe, expect, it } from 'vitest';
+import { buildLeaderlessSettings } from '../../../simulation/leaderless/settings.ts';
 import { openTestDatabases } from '../../../test/support/memory-database.ts';
 import type { DatabaseReplicationConfig } from '../../database/model.ts';
 import { sha256Digest128 } from '../../runtime/digest.ts';
 import { createMemoryStore } from '../../store/memory-store.ts';
 import { computeReplicaPlacement } from '../core/placement.ts';
-import { buildLeaderlessSettings } from '../core/presets.ts';
 import { ReplicaSetRegistry } from './replica-sets.ts';
 
 const settings = buildLeaderlessSettings({}, 3);

@@ -1,13 +1,13 @@
 /** Reads that repair before they answer, while the replica that reads takes a write that no other has yet. */
 
 import { expect, it } from 'vitest';
+import { buildLeaderlessSettings } from '../../../simulation/leaderless/settings.ts';
 import { openLeaderlessDatabase, writeDocument } from '../../../test/support/memory-database.ts';
 import type { Database } from '../../database/database.ts';
 import type { Revision } from '../../document/graph/revision.ts';
 import { sha256Digest128 } from '../../runtime/digest.ts';
 import { systemClock } from '../../runtime/system-clock.ts';
 import { runWithoutPausing } from '../core/pausable-work.ts';
-import { buildLeaderlessSettings } from '../core/presets.ts';
 import { localDocumentDigest, readLocalReplicaDocument } from '../messages/local-replica-reads.ts';
 import { runQuorumRead } from './quorum-reads.ts';
 import type { QuorumReadPorts } from './read-round.ts';

@@ -2,6 +2,7 @@
 
 import { performance } from 'node:perf_hooks';
 import { expect, it, onTestFinished, vi } from 'vitest';
+import { buildLeaderlessSettings } from '../../../simulation/leaderless/settings.ts';
 import { openLeaderlessDatabase, replicatedRevision } from '../../../test/support/memory-database.ts';
 import type { Database } from '../../database/database.ts';
 import type { FullRevision } from '../../database/reading/full-revisions.ts';
@@ -9,7 +10,6 @@ import { sha256Digest128 } from '../../runtime/digest.ts';
 import { systemClock } from '../../runtime/system-clock.ts';
 import { createMemoryStore } from '../../store/memory-store.ts';
 import type { LeaderlessSettings } from '../core/leaderless-settings.ts';
-import { buildLeaderlessSettings } from '../core/presets.ts';
 import { localDocumentDigest, readLocalReplicaDocument } from '../messages/local-replica-reads.ts';
 import { runQuorumRead } from './quorum-reads.ts';
 import type { QuorumReadPorts } from './read-round.ts';

@@ -1,4 +1,5 @@
 import { afterEach, describe, expect, it } from 'vitest';
+import { buildLeaderlessSettings } from '../../../simulation/leaderless/settings.ts';
 import {
   closeLeaderlessNodes,
   startLeaderlessNode,
@@ -12,7 +13,6 @@ import {
 } from '../../../test/support/memory-database.ts';
 import { retryUntilPassing } from '../../../test/support/peer-nodes.ts';
 import type { QuorumWriteReceipt } from '../../database/writing/write-path.ts';
-import { buildLeaderlessSettings } from '../core/presets.ts';
 
 afterEach(closeLeaderlessNodes);
 

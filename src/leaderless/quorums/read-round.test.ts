@@ -1,7 +1,7 @@
 import { expect, it } from 'vitest';
+import { buildLeaderlessSettings } from '../../../simulation/leaderless/settings.ts';
 import { sha256Digest128 } from '../../runtime/digest.ts';
 import { systemClock } from '../../runtime/system-clock.ts';
-import { buildLeaderlessSettings } from '../core/presets.ts';
 import type { RevisionWithPath } from '../core/replica-leaves.ts';
 import type { BatchedPeerReply } from '../messages/peer-call-batcher.ts';
 import type { DigestReadResponse } from '../messages/response-codec.ts';

@@ -1,6 +1,6 @@
 import { expect, it } from 'vitest';
+import { buildLeaderlessSettings } from '../../../simulation/leaderless/settings.ts';
 import { systemClock } from '../../runtime/system-clock.ts';
-import { buildLeaderlessSettings } from '../core/presets.ts';
 import type { RevisionDeliveryOutcome } from '../messages/revision-sender.ts';
 import type { LeaderlessDatabaseHandle, ReplicaSet } from '../owners/replica-sets.ts';
 import { type QuorumWritePorts, QuorumWriteRound } from './write-round.ts';

@@ -1,10 +1,10 @@
 /** Replicas with the production rounds of reads and writes. The first N nodes are owners, and the others forward requests. */
 
 import type { Revision } from '../../../../src/document/graph/revision.ts';
-import { buildLeaderlessSettings } from '../../../../src/leaderless/core/presets.ts';
 import { LeaderlessCluster } from '../../../leaderless/cluster.ts';
 import type { LeaderlessNode } from '../../../leaderless/leaderless-node.ts';
 import type { ToldRevision } from '../../../leaderless/messages.ts';
+import { buildLeaderlessSettings } from '../../../leaderless/settings.ts';
 import {
   type LabMachine,
   type LabReplyCallback,
