@@ -156,9 +156,7 @@ async function openComponents({ sets }: LeaderlessStrategy, options: OpenLeaderl
     transport,
     onDefect,
     now: () => clock.monotonic(),
-    onReply: (peer, reply, elapsedMs) => {
-      if (reply === 'answered') liveness.recordResponse(peer, elapsedMs);
-    },
+    onAnswered: (peer, elapsedMs) => liveness.recordResponse(peer, elapsedMs),
   });
   const attachments = new AttachmentSender(transport, onDefect);
   const delivery = new ReplicaRevisionSender(caller, attachments);

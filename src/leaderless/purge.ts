@@ -60,12 +60,7 @@ async function purgeOn(
 
 function union(outcomes: readonly PurgeOutcome[]): PurgeOutcome {
   const all = new Map<string, Set<Revision>>();
-  for (const outcome of outcomes) {
-    for (const [id, revisions] of outcome) {
-      const known = all.get(id) ?? new Set();
-      for (const revision of revisions) known.add(revision);
-      all.set(id, known);
-    }
-  }
+  for (const [id, revisions] of outcomes.flatMap((outcome) => [...outcome]))
+    all.set(id, new Set([...(all.get(id) ?? []), ...revisions]));
   return new Map([...all].map(([id, revisions]) => [id, [...revisions]]));
 }

@@ -23,10 +23,7 @@ export interface ReplicationEndpointsContext {
   /** The name of this node among all clusters. It is part of every replication id. */
   readonly localIdentity: string;
   /** Headers that prove this node to its cluster, for one request. Only requests to {@link led} databases get them. */
-  readonly peerHeaders: (request: {
-    readonly method: string;
-    readonly target: string;
-  }) => Readonly<Record<string, string>>;
+  readonly peerHeaders: NonNullable<RemoteDatabaseAddress['prove']>;
   /** The authorities whose certificates remote servers may have. Default: those of the system. */
   readonly trust?: TlsConnectOptionsSource;
   /** Databases that the group leads. Absent: this node writes all its databases itself. */

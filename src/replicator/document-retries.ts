@@ -78,7 +78,7 @@ export async function* fetchDocumentsWithRetries(
   }
 }
 
-function toRevisionsByDocument(named: readonly SkippedRevision[]): RevisionsByDocumentId {
+export function toRevisionsByDocument(named: readonly Omit<SkippedRevision, 'reason'>[]): RevisionsByDocumentId {
   const wanted = new Map<string, string[]>();
   for (const { id, revision } of named) wanted.set(id, [...(wanted.get(id) ?? []), revision]);
   return wanted;

@@ -33,8 +33,8 @@ import {
 /** Changes feeds send heartbeats three times within `idleMs`. */
 export interface HttpReplicationEndpointOptions extends ReplicatorHttpClientOptions {
   readonly address: RemoteDatabaseAddress;
-  /** A stable name for the replication id. Default: the URL. */
-  readonly identity?: string;
+  /** A stable name for the replication id. */
+  readonly identity: string;
   readonly selection: ReplicationFilterOptions;
   /** Whether to create the database when it does not exist. */
   readonly create: boolean;
@@ -51,9 +51,8 @@ export class HttpReplicationEndpoint implements ReplicationEndpoint {
   readonly #knownCheckpoints = new Map<string, KnownCheckpoint | undefined>();
 
   constructor(options: HttpReplicationEndpointOptions) {
-    const { url } = options.address;
-    this.displayName = `${url}/`;
-    this.identity = options.identity ?? url;
+    this.displayName = `${options.address.url}/`;
+    this.identity = options.identity;
     this.#options = options;
     this.#client = new ReplicatorHttpClient(options.address, options);
     this.#fetcher = new HttpRevisionFetcher(this.#client);
@@ -292,10 +291,8 @@ function readRevsDiff(body: unknown, named: RevisionsByDocumentId): RevisionsByD
     if (requested === undefined || !Array.isArray(revisions))
       throw malformedResponseError('_revs_diff is answered by a malformed row');
     // Only revisions of the request count, so that the source is never asked for revisions that its own feed did not name.
-    missing.set(
-      id,
-      requested.filter((revision) => revisions.includes(revision)),
-    );
+    const confirmed = requested.filter((revision) => revisions.includes(revision));
+    missing.set(id, confirmed);
   }
   return missing;
 }

@@ -4,6 +4,7 @@
  */
 
 import { isJsonObject } from '../document/json/json-values.ts';
+import { toRevisionsByDocument } from './document-retries.ts';
 import {
   describeErrorResponse,
   type RemoteJsonResponse,
@@ -89,7 +90,7 @@ export class HttpRevisionFetcher {
 
   async #getEach(chunk: readonly WantedRevision[], signal: AbortSignal): Promise<FetchedRevisionsChunk> {
     const chunks: FetchedRevisionsChunk[] = [];
-    const groups = [...groupById(chunk)];
+    const groups = [...toRevisionsByDocument(chunk.map(({ id, rev }) => ({ id, revision: rev })))];
     for (let at = 0; at < groups.length; at += getsAtOnceMax) {
       const some = groups.slice(at, at + getsAtOnceMax);
       chunks.push(...(await Promise.all(some.map(([id, revs]) => this.#openRevisions(id, revs, signal)))));
@@ -203,14 +204,4 @@ function readErrorRow(
   const isNamed = typeof id === 'string' && typeof rev === 'string';
   if (!isNamed || typeof code !== 'string' || isEndpointWideError(code)) throw malformedResponseError(message);
   (isPermanentDocumentError(code) ? lists.refused : lists.failed).push({ id, revision: rev, reason: message });
-}
-
-function groupById(pairs: readonly WantedRevision[]): Map<string, string[]> {
-  const groups = new Map<string, string[]>();
-  for (const { id, rev } of pairs) {
-    const group = groups.get(id);
-    if (group === undefined) groups.set(id, [rev]);
-    else group.push(rev);
-  }
-  return groups;
 }

@@ -380,7 +380,7 @@ async function storeAttachments(
     return leaf.document.attachments.map((stub) => ({ ...stub, isAncestor }));
   });
   const edits: AttachmentEdit[] = new Array(document.attachments.length);
-  const wanted: { readonly one: AttachmentInTransit; readonly place: number }[] = [];
+  const wanted: { readonly one: AttachmentInTransit; readonly index: number }[] = [];
   const storing = new BoundedTaskGroup(readTogetherBytes);
   const store = async (one: AttachmentInTransit, index: number): Promise<void> => {
     const { name, contentType, revpos } = one;
@@ -400,10 +400,10 @@ async function storeAttachments(
         stub.revpos === revpos,
     );
     if (isHere) edits[index] = { kind: 'keep', name, digest, revpos };
-    else wanted.push({ one, place: index });
+    else wanted.push({ one, index });
   }
   try {
-    for (const { one, place: index } of wanted) await storing.begin(heldBytes(one), () => store(one, index));
+    for (const { one, index } of wanted) await storing.begin(heldBytes(one), () => store(one, index));
   } finally {
     await storing.allDone();
   }

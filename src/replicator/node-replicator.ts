@@ -35,10 +35,6 @@ export interface NodeReplicatorOptions
     Omit<ReplicatorDatabaseWatcherOptions, 'scheduler'> {
   readonly inbox: PeerInbox;
   readonly transport: PeerRequester;
-  /** The number of jobs that run at once. Default 500. */
-  readonly jobsMax?: number;
-  /** The time that a continuous job may run while others wait. Default one minute. */
-  readonly timeSliceMs?: number;
   /** Called for every revision that is skipped, for the log. */
   readonly onRefused: (skipped: SkippedRevision & { readonly source: string; readonly target: string }) => void;
 }
@@ -84,8 +80,8 @@ export function createNodeReplicator(options: NodeReplicatorOptions): NodeReplic
   const scheduler = new ReplicationScheduler({
     ...options,
     localIdentity,
-    jobsMax: options.jobsMax ?? 500,
-    timeSliceMs: options.timeSliceMs ?? 60_000,
+    jobsMax: 500,
+    timeSliceMs: 60_000,
     onRefused: ({ request }, refusal) =>
       options.onRefused({
         source: endpointDisplayName(request.source),

@@ -177,11 +177,7 @@ export class AttachmentReadError extends Error {}
 
 /** Without the check, a source that ends early would leave a shorter attachment. */
 export async function* readAttachmentCheckingLength(
-  {
-    name,
-    length,
-    open,
-  }: { readonly name: string; readonly length: number | undefined; readonly open: OpenAttachmentStream },
+  { name, length, open }: Pick<AttachmentInTransit, 'name' | 'length' | 'open'>,
   signal: AbortSignal,
 ): AsyncIterable<Uint8Array> {
   let bytes = 0;

@@ -56,6 +56,13 @@ export const replicationDefaults = {
   idleMs: 30_000,
 } as const;
 
+const countFields = {
+  checkpointIntervalMs: { name: 'checkpoint_interval', min: 100, max: 3_600_000 },
+  batchRows: { name: 'worker_batch_size', min: 1, max: 5_000 },
+  connectionsMax: { name: 'http_connections', min: 1, max: 100 },
+  idleMs: { name: 'connection_timeout', min: 3_000, max: 600_000 },
+} as const;
+
 const documentIdsMax = 100_000;
 /** Headers that belong to the connection, so a request may not set them. */
 const refusedHeaders: ReadonlySet<string> = new Set(['connection', 'content-length', 'transfer-encoding', 'upgrade']);
@@ -78,26 +85,10 @@ export function parseReplicationRequest(value: unknown): ReplicationRequest {
     selection: parseSelection(value),
     since: since === undefined ? undefined : String(since),
     useCheckpoints: parseBooleanField(value, 'use_checkpoints', replicationDefaults.useCheckpoints),
-    checkpointIntervalMs: parseCountField(value, 'checkpoint_interval', {
-      otherwise: replicationDefaults.checkpointIntervalMs,
-      min: 100,
-      max: 3_600_000,
-    }),
-    batchRows: parseCountField(value, 'worker_batch_size', {
-      otherwise: replicationDefaults.batchRows,
-      min: 1,
-      max: 5_000,
-    }),
-    connectionsMax: parseCountField(value, 'http_connections', {
-      otherwise: replicationDefaults.connectionsMax,
-      min: 1,
-      max: 100,
-    }),
-    idleMs: parseCountField(value, 'connection_timeout', {
-      otherwise: replicationDefaults.idleMs,
-      min: 3_000,
-      max: 600_000,
-    }),
+    checkpointIntervalMs: parseCountField(value, 'checkpointIntervalMs'),
+    batchRows: parseCountField(value, 'batchRows'),
+    connectionsMax: parseCountField(value, 'connectionsMax'),
+    idleMs: parseCountField(value, 'idleMs'),
   };
 }
 
@@ -276,15 +267,12 @@ function parseBooleanField(value: Readonly<Record<string, unknown>>, name: strin
   return field;
 }
 
-function parseCountField(
-  value: Readonly<Record<string, unknown>>,
-  name: string,
-  bounds: { readonly otherwise: number; readonly min: number; readonly max: number },
-): number {
+function parseCountField(value: Readonly<Record<string, unknown>>, option: keyof typeof countFields): number {
+  const { name, min, max } = countFields[option];
   const field = value[name];
-  if (field === undefined || field === null) return bounds.otherwise;
+  if (field === undefined || field === null) return replicationDefaults[option];
   if (!Number.isSafeInteger(field) || (field as number) < 1) {
     throw failure('bad_request', `\`${name}\` must be a whole number above 0.`);
   }
-  return Math.min(Math.max(field as number, bounds.min), bounds.max);
+  return Math.min(Math.max(field as number, min), max);
 }

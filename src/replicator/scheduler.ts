@@ -247,7 +247,7 @@ export class ReplicationScheduler {
 
   #ended(job: MutableJob, result: ReplicationJobResult): void {
     job.job = undefined;
-    if (!this.#jobs.has(job.id) || this.#jobs.get(job.id) !== job) {
+    if (this.#jobs.get(job.id) !== job) {
       job.onEnd(result);
       return;
     }

@@ -86,7 +86,7 @@ export class AntiEntropyRound {
 
   /** Does not reject when a peer or a disk fails. Calls `onProgress` after every step. */
   async run(onProgress: (counts: AntiEntropyRoundCounts) => void): Promise<AntiEntropyRoundResult> {
-    const { tree, committed } = this.#leaderless();
+    const { tree, committed } = leaderlessStateOf(this.#set);
     const [root] = await tree.sums(0, [0]);
     let step = startAntiEntropyRound(root!, defaultAntiEntropyLimits, committed.digest);
     while (step.effect.kind !== 'end') {
@@ -108,7 +108,7 @@ export class AntiEntropyRound {
         case 'read':
           return { kind: 'read', entries: await entriesOf(this.#set, effect.buckets) };
         case 'dig':
-          await this.#leaderless().bury(effect.graves);
+          await leaderlessStateOf(this.#set).bury(effect.graves);
           return { kind: 'exchanged' };
         case 'fetch':
           for (const part of splitIntoRequests(effect.documents)) await this.#fetch(part);
@@ -137,7 +137,7 @@ export class AntiEntropyRound {
     this.#comparedBytes += bytes.length + responseBytes.length;
     this.#spendTokens(bytes.length + responseBytes.length);
     const { level, indexes } = requestedMerkleNodes(request);
-    const own = indexes.length === 0 ? [] : await this.#leaderless().tree.sums(level, indexes);
+    const own = indexes.length === 0 ? [] : await leaderlessStateOf(this.#set).tree.sums(level, indexes);
     return { kind: 'answered', response: decodeMerkleTreeResponse(responseBytes), own };
   }
 
@@ -218,12 +218,11 @@ export class AntiEntropyRound {
     const delayMs = tokenBucketWaitMs(pace.bucket, clock.monotonic());
     if (delayMs > 0) await sleepOnClock(clock, delayMs);
   }
+}
 
-  #leaderless() {
-    const { leaderless } = this.#set.database;
-    assert(leaderless !== undefined, 'the database is leaderless');
-    return leaderless;
-  }
+function leaderlessStateOf({ database: { leaderless } }: Pick<ReplicaSet, 'database'>) {
+  assert(leaderless !== undefined, 'the database is leaderless');
+  return leaderless;
 }
 
 /** The other side of a round, which the router of replica requests calls. */
@@ -231,9 +230,7 @@ export async function handleMerkleTreeRequest(
   set: Pick<ReplicaSet, 'database'>,
   request: MerkleTreeRequest,
 ): Promise<MerkleTreeResponse> {
-  const { leaderless } = set.database;
-  assert(leaderless !== undefined, 'the database is leaderless');
-  const { tree, committed } = leaderless;
+  const { tree, committed } = leaderlessStateOf(set);
   const { level, indexes } = requestedMerkleNodes(request);
   const [root] = await tree.sums(0, [0]);
   const isEqual = request.kind === 'root' && request.root === root;

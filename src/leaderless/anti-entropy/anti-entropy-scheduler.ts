@@ -105,12 +105,8 @@ export class AntiEntropyScheduler extends BackgroundTask {
     const result = await this.#run(set, peer);
     const round = { peer, startedAtMs, elapsedMs: clock.monotonic() - beganMs, ...result };
     this.#counts[result.outcome] += 1;
-    this.#lastRounds.set(
-      database,
-      this.lastRounds(database)
-        .filter((other) => other.peer !== peer)
-        .concat(round),
-    );
+    const withOthers = this.lastRounds(database).filter((other) => other.peer !== peer);
+    this.#lastRounds.set(database, [...withOthers, round]);
     if (result.outcome !== 'equal') log.info({ database: name, ...round }, 'compared with a replica');
     if (!isPeerCaughtUp(result)) return round;
     const forgotten = await tombstoneCollector.collectAfterRound(set, peer, place);

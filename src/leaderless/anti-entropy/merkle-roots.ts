@@ -46,7 +46,6 @@ export class MerkleRootComparer {
       bytesOf,
       flushAfter: 'tick',
       now: () => clock.monotonic(),
-      onReply: () => {},
       onDefect,
     });
   }

@@ -79,13 +79,8 @@ export class TombstoneCollector {
     const checkpoints = await this.#checkpoints(database, state);
     const through = computeTombstoneHorizon({ sequence, owners: compared, checkpoints, ...times });
     const behind = checkpoints.filter((checkpoint) => checkpoint.through < sequence);
-    this.#scheduleCheck(
-      database,
-      nextTombstoneCheckAtMs(
-        behind.map(({ movedAtMs }) => movedAtMs),
-        times,
-      ),
-    );
+    const movementsMs = behind.map(({ movedAtMs }) => movedAtMs);
+    this.#scheduleCheck(database, nextTombstoneCheckAtMs(movementsMs, times));
     if (through <= state.scanned || database.leaderless === undefined) return 0;
     const query = { after: state.scanned, through, limit: entriesPerRound };
     const found = await database.leaderless.tombstones(query);

@@ -16,7 +16,6 @@ function batches(framesMax?: number) {
     flushAfter: 'tick',
     bytesOf: () => 1,
     now: () => 0,
-    onReply: () => {},
     ...(framesMax !== undefined && { framesMax }),
     send: (peer, items) =>
       new Promise((answer, fail) => {

@@ -35,8 +35,7 @@ export interface PeerCallBatcherOptions<Item, Answer> {
   /** Most frames on their way to one peer at a time, for peers that answer one after the other anyway. Default: no limit. */
   readonly framesMax?: number;
   readonly now: () => number;
-  /** Called for every frame, with or without an answer. */
-  readonly onReply: (peer: string, reply: 'answered' | 'unanswered', elapsedMs: number) => void;
+  readonly onAnswered?: (peer: string, elapsedMs: number) => void;
   readonly onDefect: (error: unknown) => void;
 }
 
@@ -123,17 +122,16 @@ export class PeerCallBatcher<Item, Answer> {
   }
 
   async #request(peer: string, items: readonly Item[]): Promise<BatchedPeerReply<Answer>> {
-    const { now, onReply, onDefect, send } = this.#options;
+    const { now, onAnswered, onDefect, send } = this.#options;
     const beganMs = now();
     try {
       const answers = await send(peer, items);
       const elapsedMs = now() - beganMs;
       if (answers.length !== items.length) throw new MalformedMessageError('an answer to other questions');
-      onReply(peer, 'answered', elapsedMs);
+      onAnswered?.(peer, elapsedMs);
       return { kind: 'answered', answers, elapsedMs };
     } catch (error) {
       if (!(error instanceof PeerRequestError)) onDefect(error);
-      onReply(peer, 'unanswered', now() - beganMs);
       const delivery = error instanceof PeerRequestError ? error.delivery : 'unknown';
       return { kind: 'unanswered', delivery, reason: String(error) };
     }

@@ -29,7 +29,7 @@ import { estimateRevisionEncodingCost, estimateRevisionWireBytes } from './revis
 export interface ReplicaRpcClientOptions {
   readonly transport: Pick<PeerTransport, 'request' | 'linkState'>;
   readonly now: () => number;
-  readonly onReply: (peer: string, reply: 'answered' | 'unanswered', elapsedMs: number) => void;
+  readonly onAnswered: (peer: string, elapsedMs: number) => void;
   readonly onDefect: (error: unknown) => void;
 }
 

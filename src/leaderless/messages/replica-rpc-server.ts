@@ -168,12 +168,9 @@ export class ReplicaRpcServer {
   #digestOf(from: string, { identity, id }: QualifiedDocumentId): DigestReadResponse {
     const database = this.#readableDatabase(from, identity);
     if (database === undefined) return { kind: 'no_database' };
-    const [digest, isHere] = readUnlessDamaged(() => [localDocumentDigest(database, id), true] as const) ?? [
-      undefined,
-      false,
-    ];
-    if (!isHere) return { kind: 'no_database' };
-    return digest === undefined ? { kind: 'no_document' } : { kind: 'digest', digest };
+    const found = readUnlessDamaged(() => ({ digest: localDocumentDigest(database, id) }));
+    if (found === undefined) return { kind: 'no_database' };
+    return found.digest === undefined ? { kind: 'no_document' } : { kind: 'digest', digest: found.digest };
   }
 
   async #join(database: Database, arrivals: readonly ReceivedReplicaInsert[]): Promise<readonly ReplicaInsertResult[]> {

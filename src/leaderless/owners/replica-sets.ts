@@ -6,7 +6,7 @@ import type { LeaderlessReplicaState } from '../../database/leaderless/leaderles
 import type { DatabaseReplicationConfig, LeaderlessReplicaOwner } from '../../database/model.ts';
 import type { DigestFunction } from '../../document/graph/revision.ts';
 import type { LeaderlessSettings } from '../core/leaderless-settings.ts';
-import { computeReplicaPlacement, type ReplicaPlacement, type ReplicaPlacementInput } from '../core/placement.ts';
+import { computeReplicaPlacement, type ReplicaPlacement } from '../core/placement.ts';
 
 /** The properties of a database that decide what its replica may answer. */
 export interface LeaderlessDatabaseHandle {
@@ -236,9 +236,10 @@ export class ReplicaSetRegistry<Own extends LeaderlessDatabaseHandle = Database>
     nodes: readonly string[],
   ): ReplicaPlacement {
     const { digest } = this.#options;
-    return owners === undefined
-      ? computeReplicaPlacement({ database: identity, nodes, n }, digest)
-      : placementWithFixedOwners(owners, { database: identity, nodes, n: 0 }, digest);
+    if (owners === undefined) return computeReplicaPlacement({ database: identity, nodes, n }, digest);
+    const chosen = owners.map(({ node }) => node);
+    const { fallbackNodes } = computeReplicaPlacement({ database: identity, nodes, n: 0 }, digest);
+    return { owners: chosen, fallbackNodes: fallbackNodes.filter((node) => !chosen.includes(node)) };
   }
 
   /** A replica on its founding disk has caught up. On any other disk it has to bootstrap first. */
@@ -251,14 +252,4 @@ export class ReplicaSetRegistry<Own extends LeaderlessDatabaseHandle = Database>
 
 function areSame(nodes: readonly string[], others: readonly string[]): boolean {
   return nodes.length === others.length && nodes.every((node, at) => node === others[at]);
-}
-
-function placementWithFixedOwners(
-  chosen: NonNullable<LeaderlessReplication['owners']>,
-  input: ReplicaPlacementInput,
-  digest: DigestFunction,
-): ReplicaPlacement {
-  const owners = chosen.map(({ node }) => node);
-  const { fallbackNodes } = computeReplicaPlacement(input, digest);
-  return { owners, fallbackNodes: fallbackNodes.filter((node) => !owners.includes(node)) };
 }

@@ -5,7 +5,7 @@ import { PeerRequestError } from '../../peers/peer-link.ts';
 import type { LeaderlessReplicaStatus, ReplicaBootstrapProgress } from '../../services/leaderless-services.ts';
 import type { ActiveTask } from '../../services/node-services.ts';
 import type { ActiveAntiEntropyRound } from '../anti-entropy/anti-entropy-scheduler.ts';
-import { type ReplicaBootstrapper, requestReplicaReadiness } from '../anti-entropy/replica-bootstrapper.ts';
+import { requestReplicaReadiness } from '../anti-entropy/replica-bootstrapper.ts';
 import type { LeaderlessComponents } from '../leaderless-strategy.ts';
 import type { ReplicaReadinessReport } from '../messages/control-messages.ts';
 import type { ReplicaSet } from './replica-sets.ts';
@@ -42,10 +42,7 @@ export function listReplicaStatuses(
  */
 export async function reportLocalReplicaReadiness(
   set: ReplicaSet | undefined,
-  {
-    bootstrapper,
-    members,
-  }: { readonly bootstrapper: Pick<ReplicaBootstrapper, 'progress'>; readonly members: readonly string[] },
+  { bootstrapper, members }: Pick<ReadinessComponents, 'bootstrapper' | 'members'>,
 ): Promise<ReplicaReadinessReport> {
   if (set === undefined) return { isWhole: false, members };
   await set.database.ensureFullCommit();

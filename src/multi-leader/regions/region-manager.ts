@@ -13,19 +13,16 @@ import type { NodeAddressBook } from '../../cluster/address-book.ts';
 import type { RegionOfNode } from '../../cluster/copy-progress-tracker.ts';
 import { tryAwaitOperation } from '../../cluster/readiness/node-bootstrapper.ts';
 import type { ReadinessStageTracker } from '../../cluster/readiness/stage-tracker.ts';
-import type { ReplicationTopology } from '../../config/config.ts';
-import { limits } from '../../config/config.ts';
+import { limits, type ReplicationTopology } from '../../config/config.ts';
 import type { WritePathFactory } from '../../database/databases.ts';
 import type { DatabaseSettings } from '../../database/settings.ts';
 import type { DatabaseWritePath } from '../../database/writing/write-path.ts';
 import { failure, TercetError } from '../../errors/errors.ts';
-import { regionRaftGroupNumber } from '../../log/group/group-numbers.ts';
 import { buildNodeId } from '../../log/group/node-id.ts';
 import { RaftLeaderTracker } from '../../log/leader-tracker.ts';
 import { toPublicClusterStatus } from '../../log/public-status.ts';
 import { ReplicatedLog, type ReplicatedLogContext } from '../../log/replicated-log.ts';
-import type { RaftCommandProposer } from '../../log/writes/command-proposer.ts';
-import { catalogAckSettings } from '../../log/writes/command-proposer.ts';
+import { catalogAckSettings, type RaftCommandProposer } from '../../log/writes/command-proposer.ts';
 import { RaftLogWritePath } from '../../log/writes/raft-log-write-path.ts';
 import { isBootstrapStage, mayPullFromLeaders, type RegionJoinState } from '../../replication/readiness.ts';
 import type {
@@ -446,7 +443,7 @@ export class RegionManager implements RegionServices {
     await this.#replicated.leave();
     this.#opened = undefined;
     if (!(await this.#canApplyLogTail())) return;
-    await leaveRegion(this.#replicasContext, { group: regionRaftGroupNumber, random });
+    await leaveRegion(this.#replicasContext, random);
     log.info({ region }, 'left the group of a region, with all that it had');
     this.#changed();
   }
@@ -456,10 +453,7 @@ export class RegionManager implements RegionServices {
    * cluster's log may have to bring some of them first, and for that the node needs the others.
    */
   async #canApplyLogTail(): Promise<boolean> {
-    if (
-      !this.#context.transport.takesPeers ||
-      !(await regionLogHasUnknownDatabases(this.#replicasContext, regionRaftGroupNumber))
-    )
+    if (!this.#context.transport.takesPeers || !(await regionLogHasUnknownDatabases(this.#replicasContext)))
       return true;
     if (await tryAwaitOperation(this.#clusterParts.group.readBarrier())) return true;
     this.#logWaitReason('the node has writes of its former region to databases that the cluster has to name first');

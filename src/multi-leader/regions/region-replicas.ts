@@ -86,12 +86,10 @@ export function foundRegionFromOwnReplicas(
 }
 
 /** Lets the replicas go on by themselves. The group must be closed. */
-export async function leaveRegion(
-  context: RegionReplicasContext,
-  { group, random }: { readonly group: number; readonly random: RandomSource },
-): Promise<void> {
+export async function leaveRegion(context: RegionReplicasContext, random: RandomSource): Promise<void> {
   const { catalog, databases, store } = context;
-  await applyRegionLogTail(context, group);
+  const group = regionRaftGroupNumber;
+  await applyRegionLogTail(context);
   return catalog.log.runExclusive(async () => {
     const placed = replicasHere(context)
       .filter(({ replication }) => replication.region !== undefined)
@@ -120,11 +118,8 @@ export async function leaveRegion(
  * Whether entries that the node has in its log only write to a database that is not here. Either it was deleted, or the cluster's log
  * has not brought it here yet.
  */
-export async function regionLogHasUnknownDatabases(
-  { catalog, store }: RegionReplicasContext,
-  group: number,
-): Promise<boolean> {
-  const tail = await readUnappliedEntries(store, new AppliedLogIndexTracker({ store, group }));
+export async function regionLogHasUnknownDatabases({ catalog, store }: RegionReplicasContext): Promise<boolean> {
+  const tail = await readUnappliedEntries(store, new AppliedLogIndexTracker({ store, group: regionRaftGroupNumber }));
   return tail.flatMap(toStateMachineEntries).some(({ data }) => {
     const command = decodeRaftCommand(data);
     return isDatabaseContentCommand(command) && !catalog.names().has(command.database);
@@ -135,8 +130,8 @@ export async function regionLogHasUnknownDatabases(
  * Applies the entries that the node has in its log only. Their writes may have been acknowledged, and the log goes with the region.
  * Entries that were not committed do no harm: other replicas take them as changes of this one.
  */
-async function applyRegionLogTail({ catalog, databases, store }: RegionReplicasContext, group: number): Promise<void> {
-  const log = new AppliedLogIndexTracker({ store, group });
+async function applyRegionLogTail({ catalog, databases, store }: RegionReplicasContext): Promise<void> {
+  const log = new AppliedLogIndexTracker({ store, group: regionRaftGroupNumber });
   const tail = await readUnappliedEntries(store, log);
   const last = tail.at(-1);
   if (last === undefined) return;

@@ -86,7 +86,7 @@ export class MultiLeaderStrategy implements ReplicationStrategy {
           if (missing.size === 0) return;
           const source = new LeaderStreamClient(transport, peer, signal, fetchMsMax);
           // The next peer may have revisions that this one cannot give. Revisions that no peer gives are reported as missing.
-          await fetchMissingFrom({ source, database }, { replica, missing, signal }).catch((error: unknown) => {
+          await fetchMissingFrom({ source, database }, replica, missing, signal).catch((error: unknown) => {
             if (isDefect(error, signal)) throw error;
           });
         }
@@ -104,11 +104,9 @@ export class MultiLeaderStrategy implements ReplicationStrategy {
 
 async function fetchMissingFrom(
   remote: PeerDatabaseHandle,
-  {
-    missing,
-    replica,
-    signal,
-  }: { readonly replica: Database; readonly missing: RevisionsByDocumentId; readonly signal: AbortSignal },
+  replica: Database,
+  missing: RevisionsByDocumentId,
+  signal: AbortSignal,
 ): Promise<void> {
   const { database, source } = remote;
   // A request for revisions has to name the end of the peer's feed, which any batch tells.

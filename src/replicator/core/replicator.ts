@@ -31,8 +31,7 @@
  */
 
 import { assert } from '../../errors/errors.ts';
-import type { CheckpointHistoryEntry, ReplicationCheckpoint } from './checkpoint.ts';
-import { buildReplicationCheckpoint } from './checkpoint.ts';
+import { buildReplicationCheckpoint, type CheckpointHistoryEntry, type ReplicationCheckpoint } from './checkpoint.ts';
 import {
   beginReplicationAttempt,
   failReplicationAttempt,
