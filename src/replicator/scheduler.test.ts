@@ -148,7 +148,7 @@ describe('a job that ends', () => {
   });
 });
 
-test('a target that was made again is filled although its source is quiet', async () => {
+test('a target that was made again gets all documents although its source is quiet', async () => {
   await writeDocument(databases.get('a'), 'one', {});
   const options = { ...request('a', 'b'), checkpointIntervalMs: 100 };
   scheduler.add(options, { kind: 'request' }, () => undefined);

@@ -148,7 +148,7 @@ async function openRegion(second: MemoryStore) {
   return { n1, n2, voters };
 }
 
-test('the members of a region keep the same marks, and forget old branches only when all of them can', async () => {
+test('the members of a region keep the same field versions, and forget old branches only when all of them can', async () => {
   const { n1, n2 } = await openRegion(createStore());
   const [leader, follower] = [n1.databases.get('notes'), n2.databases.get('notes')];
   for (const database of [leader, follower]) {
