@@ -1,5 +1,5 @@
 #!/usr/bin/env node
-/** The `tercet` command: finds the subcommand, and turns its errors into one line and an exit code. */
+/** The entry of the `tercet` command: runs a subcommand of cli/, and turns its errors into a line and an exit code. */
 
 import { unknownNameError } from './cli/input/flags.ts';
 import { OptionsError } from './config/config.ts';

@@ -1,5 +1,6 @@
 /**
- * A node of Tercet, as the list of its parts. This file and wiring/ are the only places that name real implementations.
+ * The entry of the package: `openNode` builds a database node from its parts and starts it, for `tercet serve` and for
+ * programs that embed a node. This file and wiring/ are the only places that name real implementations.
  *
  *   import { openNode } from 'tercet';
  *
@@ -93,7 +94,7 @@ export interface TercetNode {
   readonly name: string;
   /**
    * Where the node listens, without a slash at the end. If the options ask for port 0, this has the port that the system chose.
-   * With `listenOnHttpPort: false` it is `http://localhost`, which only {@link fetch} understands.
+   * With `listen: false` it is `http://localhost`, which only {@link fetch} understands.
    */
   readonly url: string;
   /**
@@ -158,7 +159,7 @@ async function assemble(settings: NodeSettings, machine: HostMachine, parts: Nod
   const peerNames = () => peers().map((peer) => peer.name);
   const isInTouch = (peer: string) => transport.linkState(peer).kind === 'up';
 
-  // The three ways of a write: the cluster's log, the region's log, a quorum.
+  // The three paths of a write: the cluster's log, the region's log, a quorum.
   const traces: WriteTracer = parts.add(new WriteTracer({ ...base, members: () => members() }));
   const groups = new RaftGroupRouter(transport, inbox);
   const logContext = {
@@ -252,7 +253,7 @@ async function assemble(settings: NodeSettings, machine: HostMachine, parts: Nod
   parts.add(
     new DocumentRepairTask({
       ...base,
-      // The replicas of a region are equal, so a damaged one comes whole from another node.
+      // The replicas of a region are equal, so a damaged one is fetched in full from another node.
       copiesFor: ({ region, strategy }) => (region === undefined ? strategies[strategy].copies : undefined),
       catchUpLocal: async (database, id) => {
         await roamingClients.catchUp(database, id);
@@ -341,7 +342,7 @@ async function assemble(settings: NodeSettings, machine: HostMachine, parts: Nod
   parts.add(new ReplicatorDatabaseMigration({ ...replicatorContext, peers }));
   parts.add(drops);
 
-  // A node that closes first stores its open pages, while there is a leader. Then it hands over, and answers its last requests.
+  // A node that closes first stores its live documents, while there is a leader. Then it hands over, and answers its last requests.
   parts.add({ close: () => app.leave(() => parts.handOver()) });
   parts.add(readiness);
   parts.add(collaboration);

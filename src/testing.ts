@@ -1,4 +1,4 @@
-/** A whole cluster in the process of a test: `import { openTestCluster } from 'tercet/testing'`. */
+/** The entry `tercet/testing`: gives the tests of an application an in-memory cluster and an identity provider. */
 
 import { generateKeyPairSync, randomUUID, sign } from 'node:crypto';
 import { setTimeout as sleep } from 'node:timers/promises';

@@ -223,7 +223,7 @@ describe('guessing', () => {
     expect(all.map(({ name }) => name)).toEqual(names);
   });
 
-  test('sign-ups that fill their line leave room for a first login from their address', async () => {
+  test('sign-ups that fill their queue leave a slot for a first login from their address', async () => {
     const { access, login } = await openAccess();
     const flood = Array.from({ length: 300 }, (_, index) => {
       const user = { name: `n${index}`, type: 'user', roles: [], password: 'y' };
@@ -328,7 +328,7 @@ describe('peers', () => {
     });
   });
 
-  test('others are refused with what to mend', async () => {
+  test('others are refused with what to correct', async () => {
     const { access, login, clock } = await openAccess();
     const other = { ...nothing, peerProof: signPeerRequest('another secret', 'n2', nothing, clock.now()) };
     await expect(login(other)).rejects.toMatchObject({

@@ -1,5 +1,5 @@
 /**
- * Finds out who sends a request, and checks it.
+ * Authenticates HTTP requests, and handles logins and sign-ups. wiring/access.ts creates it for the HTTP server.
  *
  * A request may carry a peer's proof, a provider's token (Bearer), a session cookie, or a name and password (Basic), looked at in
  * this order. A request without any is anonymous, or an admin while the node has no admins at all. Wrong credentials are refused,
@@ -39,9 +39,8 @@ export interface AccessControlContext extends Omit<AccountLookupContext, 'admins
   readonly tooOldPeers?: ReadonlyMap<string, string>;
   readonly clock: Clock;
   /**
-   * Waits until this node can read the writes that other nodes acknowledged before the call. It never rejects: when
-   * the node cannot catch up, it resolves with the data that is there. Absent on a node that has nothing to catch up
-   * with.
+   * Waits until this node can read the writes that other nodes acknowledged before the call. It never rejects: a node
+   * that cannot catch up goes on with the data that it has.
    */
   readonly catchUp?: () => Promise<void>;
   readonly beforeCreation?: UserDocumentHooksContext['beforeCreation'];
@@ -70,7 +69,7 @@ const adminParty: Principal = {
   by: 'admin-party',
 };
 
-/** Takes a moment, because it hashes the admins' passwords. */
+/** Slow, because it hashes the admins' passwords. */
 export async function createAccessControl(context: AccessControlContext): Promise<AccessControl> {
   const { clock, tokens } = context;
   const hashIterations = context.hashIterations ?? pbkdf2IterationsDefault;

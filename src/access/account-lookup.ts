@@ -1,4 +1,4 @@
-/** Finds accounts by name: server admins, and the users of the `_users` database as it is now. */
+/** Finds the account of a login name among server admins and in `_users`, for authentication (access-control.ts). */
 
 import type { DocumentRevision } from '../database/model.ts';
 import { BoundedMap } from '../runtime/bounded-map.ts';
@@ -45,10 +45,7 @@ function userAccount(name: string, stored: DocumentRevision, cookieSecret: Uint8
   return { name, roles: roles.filter(isGrantable), isAdmin: false, hash, state: stored.revision, sessionTag };
 }
 
-/**
- * A replicated user document may name the role `_admin`. It has no effect: only the node's options and settings make
- * admins.
- */
+/** A replicated user document may name the role `_admin`, but only the node's options and settings make admins. */
 function isGrantable(role: unknown): role is string {
   return typeof role === 'string' && (!role.startsWith('_') || role === metricsRole);
 }

@@ -1,6 +1,6 @@
 /**
- * Keeps a node from opening its data to everybody because its admin got lost, as by an empty variable. A data directory that has
- * had an admin holds an empty file that says so.
+ * Refuses to start a node without an admin if its data directory has had one, as after an empty variable: everybody
+ * could then use the data. An empty marker file records the fact. wiring/disk.ts checks it at every start.
  */
 
 import { existsSync } from 'node:fs';

@@ -1,10 +1,11 @@
 /**
- * Hashing a password takes memory and a thread of the pool that the store needs too. So only a few hashes run at
- * once, a bounded number waits, and the rest is refused: a flood of logins makes logins slow, not the node.
+ * Limits the password hashes and token signatures that authentication computes at once (access-control.ts,
+ * jwt-verifier.ts). Each takes a thread of the pool that the store needs too. So a few run, a bounded number waits, and
+ * the rest is refused: a flood of logins makes logins slow, not the node.
  *
- * A flood must not shut out other users either. So there are three lines, which take turns, and a flood fills only one. Within
- * a line the askers take turns, and each has a bounded number of places. When all places of a line are taken, the asker with
- * the most gives one up for an asker with fewer.
+ * A flood must not shut out other users either. So there are three queues, which take turns, and a flood fills only one. Within
+ * a queue the requesters take turns, and each has a bounded number of slots. In a full queue, the requester with
+ * the most gives one up for a requester with fewer.
  *
  *   familiar       anna     a1         → a1 x1 s1 y1 s2 x2 s3 x3
  *   stranger       10.0.0.1 x1 x2 x3
@@ -30,7 +31,7 @@ export interface AuthWorkRequester {
 
 export interface AuthWorkQueueLimits {
   readonly runningMax: number;
-  /** In each of the lines. */
+  /** In each of the queues. */
   readonly waitingMax: number;
   readonly waitingPerRequesterMax: number;
   /** The limit that a refusal names. Default `passwordsWaitingMax`. */
@@ -52,7 +53,7 @@ const retryAfterSeconds = 2;
 export function createAuthWorkQueue(limits: AuthWorkQueueLimits): AuthWorkQueue {
   const newQueue = () => new FairQueue<Waiter>();
   const queues = { familiar: newQueue(), stranger: newQueue(), new_password: newQueue() };
-  /** The line that was served last is at the end. */
+  /** The queue that was served last is at the end. */
   const order = new Set(Object.values(queues));
   let running = 0;
   const nextWaiter = (): Waiter | undefined => {
@@ -66,7 +67,7 @@ export function createAuthWorkQueue(limits: AuthWorkQueueLimits): AuthWorkQueue 
     async run({ kind, who }, work) {
       if (running < limits.runningMax) running += 1;
       else if (!makeSlot(queues[kind], who, limits)) throw tooManyLoginsError(limits);
-      // The work that ends hands its place over, so `running` stays as it is.
+      // The work that ends hands its slot over, so `running` stays as it is.
       else await new Promise<void>((start, refuse) => queues[kind].add(who, { start, refuse }));
       try {
         return await work();
@@ -79,7 +80,7 @@ export function createAuthWorkQueue(limits: AuthWorkQueueLimits): AuthWorkQueue 
   };
 }
 
-/** Whether `who` may wait. A full line refuses the newest work of the one who has the most, if that is clearly more than `who` has. */
+/** Whether `who` may wait. A full queue refuses the newest work of the one who has the most, if that is clearly more than `who` has. */
 function makeSlot(queue: FairQueue<Waiter>, who: string, limits: AuthWorkQueueLimits): boolean {
   const countOf = (each: string) => queue.itemsOf(each).size;
   if (countOf(who) >= limits.waitingPerRequesterMax) return false;

@@ -1,5 +1,6 @@
 /**
- * Decides who may use a database, by its `_security` object, with CouchDB's rules and words.
+ * Decides who may read, write or administer a database, by its `_security` object and CouchDB's rules. HTTP handlers,
+ * live editing and shared databases check rights with it.
  *
  *   { admins: { names: ['anna'], roles: [] }, members: { names: [], roles: ['staff'] } }
  *

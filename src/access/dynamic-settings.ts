@@ -1,6 +1,6 @@
 /**
- * Settings that admins write over HTTP, as CouchDB's clients do: admins and their passwords, and the origins of web
- * pages that may use the node.
+ * Stores the configuration that admins change at run time through CouchDB's `_config` API, such as admins and CORS
+ * origins. Authentication and the HTTP server read it for every request.
  *
  * They are one local document of `_users`. The group's log takes it to every node, it outlasts a deletion of `_users`,
  * and no replication copies it to another cluster.
@@ -26,12 +26,9 @@ interface CachedSettings {
   readonly sections: ConfigSections;
 }
 
-/**
- * Every request asks for settings, so they are read at most this often. A change made at another node counts after
- * this time.
- */
+/** Every request needs the settings, so they are read at most this often. A change at another node lags as long. */
 const rereadMs = 100;
-/** Enough for this many writes at the same moment; Fauxton sends five. */
+/** Enough for this many concurrent writes; Fauxton sends five. */
 const attemptsMax = 50;
 
 export class DynamicSettings implements ClusterConfigService {
@@ -52,10 +49,7 @@ export class DynamicSettings implements ClusterConfigService {
     return this.#cached.sections;
   }
 
-  /**
-   * Every answer needs the settings, even the answer that reports a failing disk. So the last known settings count
-   * when reading fails.
-   */
+  /** If reading fails, the last known settings count: even the response that reports a failing disk needs them. */
   #read(cached: CachedSettings | undefined): CachedSettings {
     try {
       const { store } = this.#context;

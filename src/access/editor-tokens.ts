@@ -1,5 +1,6 @@
 /**
- * A token lets an editor in whose browser can send neither a cookie nor a header with its WebSocket.
+ * Issues and checks short-lived tokens for live editing, whose WebSocket may carry neither a cookie nor a header. The
+ * HTTP server gets them through access-control.ts.
  *
  *   tercet.<name in base64url>.<end of its life, ms in base 36>.<signature>
  *   tercet-person.<[name, roles, end of the provider's token] in base64url>.<end of its life>.<signature>

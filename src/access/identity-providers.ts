@@ -1,4 +1,7 @@
-/** Checks the option `providers` before the node opens its data. A slip there would lock everybody out, or let strangers in. */
+/**
+ * Validates the option `providers`, the issuers of the JWTs that sign people in. wiring/access.ts calls it before the
+ * node opens its data, because a mistake there would lock everybody out, or let strangers in.
+ */
 
 import { OptionsError, type ProviderOptions, refuseUnknownOptions } from '../config/config.ts';
 import { isJsonObject } from '../document/json/json-values.ts';

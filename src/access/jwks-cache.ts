@@ -1,5 +1,5 @@
 /**
- * Keeps the key set of one identity provider current.
+ * Caches and renews the public keys (JWKS) of one identity provider. JwtVerifier checks bearer tokens with them.
  *
  * 1. The node fetches the set at its start and every five minutes, so a withdrawn key stops counting.
  * 2. A token with an unknown key or a wrong signature causes a fetch, at most one in ten seconds. So invented keys cannot flood the provider.

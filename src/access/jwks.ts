@@ -1,4 +1,4 @@
-/** The public keys of an identity provider as a JSON Web Key Set: which keys count, and one download of the set. */
+/** Downloads and parses the public signing keys (JWKS) of an identity provider, for the key cache of JWT logins. */
 
 import { createPublicKey } from 'node:crypto';
 import { createLocalJWKSet } from 'jose/jwks/local';
@@ -40,7 +40,7 @@ export function parseJwks(value: unknown): ParsedJwks {
   return { text: texts.join(), find: createLocalJWKSet({ keys: texts.map((text) => JSON.parse(text)) }) };
 }
 
-/** The key with only the members that a check needs, so that no other member can make its import fail. */
+/** The key with only the fields that a check needs, so that no other field can make its import fail. */
 function publicSigningKey(key: unknown): object | undefined {
   if (!isJsonObject(key) || key.d !== undefined || (key.use ?? 'sig') !== 'sig') return undefined;
   if (![key.key_ops ?? 'verify'].flat().includes('verify')) return undefined;

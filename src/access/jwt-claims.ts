@@ -1,6 +1,6 @@
 /**
- * Reads who a provider's token says that its bearer is, and for how long. The signature is checked elsewhere (jwt-verifier.ts).
- * A reason names the claim that is wrong, and never quotes the token.
+ * Validates the claims of a JWT, and derives the user's name, roles and expiry from them. JwtVerifier calls it, and
+ * checks the signature itself. An error names the claim that is wrong, and never quotes the token.
  */
 
 import type { JWSHeaderParameters } from 'jose';

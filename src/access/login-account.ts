@@ -1,4 +1,4 @@
-/** An admin or a user who can sign in. */
+/** The account of an admin or user, with its principal and session tag. Logins by password and cookie share it. */
 
 import { createHmac } from 'node:crypto';
 import { failure } from '../errors/errors.ts';
@@ -12,10 +12,7 @@ export interface LoginAccount {
   readonly hash: PasswordHash;
   /** A text that changes whenever anything about the account does. */
   readonly state: string;
-  /**
-   * The part of a session cookie that belongs to the password: it changes with the password, and is the same on every
-   * node.
-   */
+  /** The part of a session cookie that changes with the password. It is the same on every node. */
   readonly sessionTag: string;
 }
 
@@ -34,7 +31,7 @@ export function principalOfAccount(account: LoginAccount, by: 'basic' | 'cookie'
   return principal;
 }
 
-/** See `Access.present`. */
+/** See `AccessControl.refreshPrincipal`. */
 export function refreshPrincipal(principal: Principal, find: (name: string) => LoginAccount | undefined): Principal {
   const origin = origins.get(principal);
   if (origin === undefined) return principal;
@@ -44,12 +41,11 @@ export function refreshPrincipal(principal: Principal, find: (name: string) => L
   return account.state === origin.account.state ? principal : principalOfAccount(account, origin.by);
 }
 
-/** Derives the session tag from a text that contains the password or its hash. */
+/** @param text contains the password or its hash */
 export function sessionCookieTagOf(secret: Uint8Array, text: string): string {
   return createHmac('sha256', secret).update(text).digest('base64url').slice(0, 22);
 }
 
-/** Derives the session tag of an account whose password is known only as a hash. */
 export function sessionCookieTagOfHash(secret: Uint8Array, { salt, derivedKey }: PasswordHash): string {
   return sessionCookieTagOf(secret, `user ${salt} ${derivedKey.toString('hex')}`);
 }

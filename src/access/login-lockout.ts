@@ -1,6 +1,6 @@
 /**
- * Makes guessing passwords slower the longer it goes on, and does not let strangers lock a user out: failures count
- * per name and address. A few are free, then each one doubles the time to wait.
+ * Slows down password guessing for password-authenticator.ts: a few failed logins are free, then each one doubles the
+ * wait. Failures count per name and address, so that strangers cannot lock a user out.
  *
  *   failures      1–5    6     7     8    …   15 and more
  *   then wait     0      1 s   2 s   4 s  …   5 min

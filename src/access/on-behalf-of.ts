@@ -1,6 +1,6 @@
 /**
- * The header by which a node that forwards a request names the user whom it has authenticated. The header counts only
- * beside a peer's proof, which covers it. Without such a proof the node ignores it.
+ * Formats and parses `Tercet-On-Behalf-Of`, by which a node that forwards a request, a write or a live edit names the
+ * user whom it has authenticated. The receiving node ignores the header unless a peer's proof covers it.
  */
 
 import type { Principal } from '../services/node-services.ts';
@@ -23,7 +23,7 @@ export function formatOnBehalfOfHeader(principal: Principal): string {
   const known = formatted.get(principal);
   if (known !== undefined) return known;
   const { name, roles, isAdmin, isPeer, untilMs } = principal;
-  // Earlier releases refuse a way that they do not know. `untilMs` tells the others that it was a token.
+  // Earlier releases refuse an authentication method that they do not know. `untilMs` tells the others that it was a token.
   const by = principal.by === 'token' ? 'basic' : principal.by;
   const text = Buffer.from(JSON.stringify({ name, roles, isAdmin, isPeer, by, untilMs })).toString('base64url');
   formatted.set(principal, text);

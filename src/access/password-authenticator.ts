@@ -1,9 +1,9 @@
 /**
- * Checks names and passwords.
+ * Checks the name and password of Basic auth and of `POST /_session`, for access-control.ts.
  *
  * Checking a password is slow on purpose, and Basic auth repeats the password with every request. Five measures keep that
  * from becoming a weapon against the node: it remembers right passwords, checks equal ones that arrive together once,
- * checks few at a time, keeps a line for users who signed in from the same address before, and delays the next attempt
+ * checks few at a time, keeps a queue for users who signed in from the same address before, and delays the next attempt
  * after wrong ones.
  */
 

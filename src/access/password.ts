@@ -1,11 +1,11 @@
 /**
- * Passwords are kept as the result of a slow, salted function, so that a thief of the data cannot read them.
+ * Hashes and verifies passwords in CouchDB's formats, for logins, user documents and server admins.
  *
  *   { password_scheme: 'pbkdf2', pbkdf2_prf: 'sha256', salt: '…', derived_key: '…', iterations: 600000 }
  *
  * New hashes have the form that CouchDB makes by default, so a copied user document lets its user sign in to both
  * products. The parameters stand in the document, so a later default can be slower without locking anybody out. Every
- * scheme of CouchDB is checked, `simpleHash` (one round of SHA-1) included, and so is `scrypt`, which older documents of
+ * scheme of CouchDB is checked, `simple` (one round of SHA-1) included, and so is `scrypt`, which older documents of
  * Tercet may have.
  */
 
@@ -36,10 +36,7 @@ export type PasswordHash =
     })
   | (Derived & { readonly kind: 'simple' });
 
-/**
- * OWASP's recommendation for PBKDF2 with SHA-256. It takes about a quarter of a second: slow for guessing, quick
- * enough for logging in.
- */
+/** OWASP's recommendation for PBKDF2 with SHA-256. It takes about a quarter of a second. */
 export const pbkdf2IterationsDefault = 600_000;
 
 export const passwordBytesMax = 4_096;
@@ -98,7 +95,7 @@ export function isFastPasswordHash(hash: PasswordHash): boolean {
   return hash.kind === 'simple' || (hash.kind !== 'scrypt' && hash.iterations < pbkdf2IterationsDefault / 2);
 }
 
-/** The members of a user document that hold a password, in any scheme: only admins and other nodes see them. */
+/** The fields of a user document that hold a password, in any scheme: only admins and other nodes see them. */
 export const passwordHashFields: readonly string[] = [
   'password_scheme',
   'salt',
@@ -111,7 +108,7 @@ export const passwordHashFields: readonly string[] = [
   'scrypt_parallelization',
 ];
 
-/** The members of a new hash, as CouchDB writes them. */
+/** The fields of a new hash, as CouchDB writes them. */
 export function passwordHashToFields({ salt, derivedKey, ...hash }: PasswordHash): ClientJsonDocument {
   assert(hash.kind === 'pbkdf2', 'new hashes are made by PBKDF2');
   const prf = Object.entries(digestOfPrf).find(([, digest]) => digest === hash.digest)?.[0];

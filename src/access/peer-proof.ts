@@ -1,5 +1,6 @@
 /**
- * How nodes prove themselves to each other with a shared secret, over connections that may be plain HTTP.
+ * Signs and verifies requests between nodes with the cluster's shared secret, also over plain HTTP. The authentication
+ * of HTTP requests and the handshake of the peer transport use it.
  *
  *   Tercet-Peer: <node> <time, ms> <nonce> <HMAC-SHA256 of node, time, nonce, method, target and on whose behalf>
  *
@@ -39,7 +40,6 @@ export type PeerAuthOutcome =
   /** The proof is genuine, but its time is too far from this node's: the clocks of the two nodes differ. */
   | { readonly kind: 'clocks_differ'; readonly differenceMs: number };
 
-/** Makes the value of the `Tercet-Peer` header for one request. */
 export function signPeerRequest(secret: string, node: string, request: SignedPeerRequest, nowMs: number): string {
   const claim = `${node} ${nowMs} ${randomBytes(12).toString('base64url')}`;
   return `${claim} ${sign(secret, claim, request).toString('base64url')}`;
@@ -52,7 +52,7 @@ export interface PeerProofVerifier {
 export function createPeerProofVerifier(secret: string, clock: Clock, noncesMax = noncesMaxDefault): PeerProofVerifier {
   const nonces = createNonceCache(noncesMax);
   const startedAtMonotonic = clock.monotonic();
-  // The start is computed back from today's wall clock. A start noted from a clock that was ahead, and was corrected
+  // The start is computed back from today's wall clock. A start time from a clock that was ahead, and was corrected
   // later, would refuse proofs until the clock reaches that time again.
   const startedAt = () => Math.floor(clock.now() - (clock.monotonic() - startedAtMonotonic));
   return {

@@ -1,5 +1,6 @@
 /**
- * Server admins: those of the node's options, and those that were written over HTTP for all nodes.
+ * Keeps the accounts of server admins for authentication (access-control.ts): those of the node's options, and those
+ * that were written over HTTP for all nodes.
  *
  * An admin of the options can get a new password over HTTP. The options still name the old one, so the settings keep
  * the hash of that old password beside the new one. When a node starts with an option that does not match this hash,

@@ -1,6 +1,6 @@
 /**
- * A session is a signed cookie. Nodes do not store sessions, so every node of a cluster with the same secret accepts
- * the cookie.
+ * Issues and verifies the signed login cookie of CouchDB's `/_session`, for access-control.ts. Nodes store no sessions,
+ * so every node with the same secret accepts the cookie.
  *
  *   AuthSession=<name in base64url>.<issued, ms in base 36>.<tag>.<signature>
  *
@@ -31,10 +31,7 @@ export interface SessionCookieSigner {
   read(cookieHeader: string | undefined, now: number): SessionCookiePayload | undefined;
   /** Ends the session in the browser. */
   expiredCookie(): string;
-  /**
-   * Whether an active client should get a new cookie. This is soon true, so that a client that stops making requests
-   * keeps nearly the whole session time.
-   */
+  /** This is soon true, so that a client that stops making requests keeps nearly the whole session time. */
   needsRenewal(session: SessionCookiePayload, now: number): boolean;
 }
 

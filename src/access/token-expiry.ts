@@ -1,4 +1,4 @@
-/** Ends feeds and editors after the token with which they began, so that a provider can block a person who stays connected. */
+/** Ends a changes feed or a live editor's connection once its JWT has expired, so a provider can block a person. */
 
 import type { Clock } from '../runtime/ports.ts';
 import type { Principal } from '../services/node-services.ts';

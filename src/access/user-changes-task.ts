@@ -1,6 +1,7 @@
 /**
- * Background work of the cluster's leader that follows the feed of `_users`. With it, per-user/ gives users their databases, and
- * sharing/ takes deleted accounts out of shared databases. Only a commit of `_users`, a change of the leader or a failure starts a run.
+ * The base class of background tasks that follow the changes feed of `_users` on the cluster's leader. With it,
+ * per-user/ gives users their databases, and sharing/ takes deleted accounts out of shared databases. Only a commit of
+ * `_users`, a change of the leader or a failure starts a run.
  */
 
 import type { Database } from '../database/database.ts';

@@ -1,5 +1,6 @@
 /**
- * The rules of the `_users` database: who may write and see a user document, and how its password is stored.
+ * The rules of the `_users` database: who may write and see a user document, and how its password is stored. HTTP
+ * handlers run them as hooks on every read and write of such a document.
  *
  *   PUT /_users/org.couchdb.user:anna   { "name": "anna", "type": "user", "roles": ["staff"], "password": "…" }
  *   GET by anna                         { "name": "anna", "type": "user", "roles": ["staff"] }
@@ -148,7 +149,7 @@ async function withHash(
     return { ...bare, ...passwordHashToFields(await hash(password, principal)) };
   }
   // An admin may write a hash, for example when moving users from CouchDB or restoring a backup. Other users may not,
-  // because the hash decides how costly a login is. The hash members stay as they came: other nodes may know the
+  // because the hash decides how costly a login is. The hash fields stay as they came: other nodes may know the
   // revision by its digest.
   if (principal.isAdmin && (edit.derived_key ?? edit.password_sha ?? null) !== null) {
     if (passwordHashFromFields(edit) !== undefined) return omitFields(edit, ['password']);

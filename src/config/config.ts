@@ -1,5 +1,6 @@
 /**
- * Limits, and the options of a node: their defaults, and the rules between them.
+ * The limits of the whole product, and the options of a node with their defaults and their validation. `openNode`
+ * resolves the options here, and every subsystem reads `limits`.
  *
  * Units are in the names; docs/reference/options.md explains each. src/cli/ reads flags, environment and files. The rules here are the same
  * for the command and for programs that embed a node.
@@ -12,25 +13,17 @@ export const limits = {
   documentBytesMax: 8_000_000,
   /** The size of a JSON body without its larger attachments, which are not held in memory. */
   requestBodyBytesMax: 64_000_000,
-  /**
-   * The size of a JSON body with the attachments inside: a hundred documents, as PouchDB sends them, with photos of 4 MB as
-   * base64.
-   */
+  /** A JSON body with its attachments: a hundred documents, as PouchDB sends them, with photos of 4 MB as base64. */
   attachedBodyBytesMax: 640_000_000,
-  /**
-   * The memory for the bodies of all requests together. At least one body of the largest size fits; small bodies are not counted.
-   */
+  /** The bodies of all requests together, without small ones. At least one body of the largest size fits. */
   bodyMemoryBytesMax: 128_000_000,
   /** The memory for the values that all JSON bodies become when they are parsed. A node gives at most half of its heap. */
   parsedMemoryBytesMax: 1_000_000_000,
   /** The size of a body, also after decompression, whose sender is not known to have the right to the route. */
   strangerBodyBytesMax: 65_536,
-  /**
-   * The memory for answers that wait for clients to read them, all together. Beyond it, the client that has read nothing for
-   * longest is cut off.
-   */
+  /** All responses that wait for their clients. Beyond it, the client that has read nothing for longest is cut off. */
   answerMemoryBytesMax: 256_000_000,
-  /** A client that reads nothing of its answer for so long is cut off. */
+  /** A client that reads nothing of its response for so long is cut off. */
   answerTimeMsMax: 120_000,
   attachmentBytesMax: 1_073_741_824,
   documentIdBytesMax: 7_168,
@@ -76,13 +69,13 @@ export const limits = {
   selectorSizeMax: 500_000,
   /** The time for compiling a selector, for planning its query, or for matching one document. */
   selectorTimeMsMax: 5_000,
-  /** The work of one user or database that waits for one thread. Each question counts as 4,000 bytes at least. */
+  /** The work of one user or database that waits for one thread. Each request counts as 4,000 bytes at least. */
   threadQueueBytesMax: 128_000_000,
   /** Names in `fields` or in `sort` of a query. */
   shownFieldsMax: 1_000,
   /** Values in a design document, a user or a `_security`, unless a server admin writes it. Names and long texts count as several. */
   definitionSizeMax: 50_000,
-  /** Members of one object in a document, unless a server admin writes it. V8 enlarges the table of an object in one step. */
+  /** Fields of one object in a document, unless a server admin writes it. V8 enlarges the table of an object in one step. */
   objectMembersMax: 200_000,
   /** The indexes among which a query chooses, unless a server admin asks. */
   databaseIndexesMax: 2_000,
@@ -97,7 +90,7 @@ export const limits = {
   liveMessageBytesMax: 4_000_000,
   /** The state of one document in Yjs, which includes the text that was deleted. */
   liveStateBytesMax: 4_000_000,
-  /** The runs of characters in that state. The main thread passes over all of them at a stretch. */
+  /** The runs of characters in that state. The main thread passes over all of them without a pause. */
   livePiecesMax: 100_000,
   /** The time of the main thread for one message of an editor, in all slices together. */
   liveEditTimeMsMax: 10_000,
@@ -384,10 +377,7 @@ export function refuseUnknownOptions(what: string, given: object, known: readonl
   if (name !== undefined) throw new OptionsError(formatUnknownNameMessage(what, name, known));
 }
 
-/**
- * Fills in the defaults, and checks the rules between options.
- * @throws OptionsError
- */
+/** Adds the defaults, and checks the rules between options. @throws OptionsError */
 export function resolveNodeOptions(options: OpenOptions): NodeSettings {
   const perUserNames = Object.values(perUserSettingDefinitions).map(({ option }) => option);
   refuseUnknownOptions('option', options, [...Object.keys(optionNames), ...perUserNames]);
@@ -490,10 +480,7 @@ export function parseListenAddress(text: string): ListenAddress {
   return { host: pinLocalhost(match[1] ?? match[2] ?? '127.0.0.1'), port };
 }
 
-/**
- * A hosts file may point the name `localhost` elsewhere. Code that relies on this machine uses the address that the name stands
- * for.
- */
+/** A hosts file may point the name `localhost` elsewhere, so code that relies on this machine uses the address. */
 function pinLocalhost(host: string): string {
   return host.toLowerCase() === 'localhost' ? '127.0.0.1' : host;
 }

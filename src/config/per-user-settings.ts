@@ -1,4 +1,7 @@
-/** The settings of databases for users: CouchDB's section `couch_peruser`, and the options of a node that fix its values. */
+/**
+ * Defines the settings for one private database per user (CouchDB's `couch_peruser`), with flags and defaults. Node
+ * options and the `_config` API are validated against them, and src/per-user reads the values in force.
+ */
 
 import { type ReplicationStrategyName, replicationStrategyNames } from './strategies.ts';
 

@@ -1,5 +1,6 @@
 /**
- * The strategies of replication by name, with the traits that other parts need to know.
+ * Names the three replication strategies (single-leader, multi-leader, leaderless) and their traits, for all code that
+ * treats databases differently by strategy.
  *
  * The folder with its name says how a strategy replicates. Other code does not compare names: it asks for a trait from here, or
  * for the settings that it needs (`replication.ack`, `replication.settings`). So it also fits a strategy that comes later.

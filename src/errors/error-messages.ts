@@ -1,6 +1,6 @@
 /**
- * The only file that reads the words of an error. Each function turns the words of a party that sends no code into a code.
- * We cannot reword these sentences, so a better sentence elsewhere breaks nothing here.
+ * Derives error codes from the message texts of parties that send no code: CouchDB, old nodes, LevelDB and QuickJS. The
+ * client, the health overview, the store and the sandbox call it. No other file reads the text of an error.
  */
 
 import type { DiskErrorCode, ErrorSubcode } from './errors.ts';
@@ -14,7 +14,7 @@ export function errorSubcodeFromReason(status: number, reason: string): ErrorSub
   return status === 503 && reason.includes('Tercet-After') ? 'session_not_reached' : undefined;
 }
 
-/** The member `disk` in the status of a node of 0.3.0, which has no `disk_code`. */
+/** The field `disk` in the status of a node of 0.3.0, which has no `disk_code`. */
 export function diskErrorCodeFromMessage(message: string): DiskErrorCode | undefined {
   if (message.includes('not answered')) return 'disk_silent';
   if (message.includes('lost writes')) return 'lost_writes';

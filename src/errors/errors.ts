@@ -1,5 +1,6 @@
 /**
- * The one table of all errors that a client can get.
+ * The table of all errors that a client can get, with `TercetError`, `failure` and `assert`. Every subsystem throws
+ * these, and the HTTP server turns them into responses.
  *
  * Statuses, `error` words and default reasons are CouchDB's, because its clients act on them. A failed write also
  * says whether it definitely did not happen, so that a caller knows if a plain retry is safe.
@@ -224,7 +225,7 @@ export type ErrorSubcode =
   | 'learner_lags'
   | 'switched';
 
-/** The trouble with a node's disk, as `disk_code` in the node's status. */
+/** The fault of a node's disk, as `disk_code` in the node's status. */
 export type DiskErrorCode = 'disk_full' | 'disk_failure' | 'disk_silent' | 'too_many_open_files' | 'lost_writes';
 
 export interface TercetErrorDetails {
@@ -241,7 +242,7 @@ export class TercetError extends Error {
   readonly error: string;
   readonly reason: string;
   readonly writeOutcome: FailedWriteOutcome;
-  /** After this time another attempt may help. It becomes the answer's `Retry-After`. */
+  /** After this time another attempt may help. It becomes the response's `Retry-After`. */
   readonly retryAfterSeconds: number | undefined;
   /** The limit that refused the request. The metrics count refusals by it. */
   declare readonly limit: string | undefined;
@@ -261,7 +262,7 @@ export class TercetError extends Error {
   }
 }
 
-/** Makes an error from the table; `reason` replaces the default sentence. */
+/** `reason` replaces the default sentence of the table. */
 export function failure(code: ErrorCode, reason?: string, details?: TercetErrorDetails): TercetError {
   return new TercetError(code, table[code], reason, details);
 }

@@ -1,6 +1,5 @@
-/** Finds the name that a person probably meant, for the messages about unknown flags, options and limits. */
+/** Builds "did you mean …?" hints by edit distance, for errors about unknown flags, options and database settings. */
 
-/** The sentence for a name that is not in a closed list; it suggests the most similar known name. */
 export function formatUnknownNameMessage(what: string, name: string, known: readonly string[]): string {
   const near =
     findMostSimilarName(name, known) ??

@@ -1,7 +1,4 @@
-/**
- * Chooses the address at which a node dials a peer: the configured one, or the one that the peer reports, which may only be
- * reachable for others.
- */
+/** Chooses the URL at which PeerLink dials another node: the configured one, or the one that the node reports. */
 
 export interface PeerDialCandidates {
   readonly url: string;
@@ -11,7 +8,7 @@ export interface PeerDialCandidates {
   readonly failures: number;
 }
 
-/** Alternates between both addresses. */
+/** Alternates between both addresses, because the reported one may be reachable only for other nodes. */
 export function choosePeerUrlToDial({ failures, reportedUrl, url }: PeerDialCandidates): string {
   return failures % 2 === 1 ? (reportedUrl ?? url) : url;
 }

@@ -1,4 +1,4 @@
-/** Gives each message of another node to the one part that has registered for its kind. messages.ts lists the kinds. */
+/** Dispatches each message that the peer transport receives to the subsystem that has registered for its kind. */
 
 import { assert } from '../errors/errors.ts';
 import { type PeerMessageSpec, peerMessages } from './messages.ts';
@@ -55,7 +55,7 @@ export class PeerInbox {
     this.#handlers.notice.set(kind, handler);
   }
 
-  /** Calls back when a peer is probably gone: its address refuses connections, or its pulse has stopped. */
+  /** Calls back when a peer is probably gone: its address refuses connections, or its heartbeats have stopped. */
   onGone(listener: (peer: string) => void): void {
     this.#goneListeners.push(listener);
   }

@@ -1,7 +1,8 @@
 /**
- * Schemas for the JSON that nodes send each other. The parts that declare a message (typed-requests.ts) build its shapes from `json`:
+ * Runtime schemas that validate the JSON between nodes. Each subsystem that declares a peer request (typed-requests.ts)
+ * builds its shapes from `json`:
  *
- *     const rowShape = json.object({ id: json.string, place: json.number.optional() });
+ *     const rowShape = json.object({ id: json.string, count: json.number.optional() });
  *     type Row = DecodedValueOf<typeof rowShape>;
  *     rowShape.decode(Buffer.from('{"id":7}'));          // throws "body.id is not a string"
  *

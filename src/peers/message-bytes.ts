@@ -1,4 +1,4 @@
-/** Writes and reads numbers, texts and bytes, big-endian. A reader never reads beyond the end of its bytes. */
+/** A big-endian writer and a bounds-checked reader, for the binary codecs of Raft and replication between nodes. */
 
 import { MalformedMessageError } from './peer-frames.ts';
 
@@ -71,9 +71,7 @@ export class ByteWriter {
     return this.#buffer.subarray(0, this.#at);
   }
 
-  /**
-   * Adds the value as a separate piece, without a copy. Its bytes must not change afterwards. Only {@link pieces} returns it.
-   */
+  /** Adds the value as a piece without a copy, so it must not change afterwards. Only {@link pieces} returns it. */
   reference(value: Uint8Array): this {
     this.#pieces.push(this.#buffer.subarray(this.#from, this.#at), value);
     this.#from = this.#at;
@@ -128,7 +126,6 @@ export class ByteReader {
     return this.#buffer.toString('utf8', at, at + length);
   }
 
-  /** Reads `count` texts as {@link utf8} does. */
   utf8s(count: number): string[] {
     const texts: string[] = [];
     while (texts.length < count) texts.push(this.utf8());

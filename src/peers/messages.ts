@@ -1,5 +1,6 @@
 /**
- * Every kind of message between nodes: its number, its meaning, its encoding, and the file that answers it.
+ * The registry of all kinds of messages between nodes: number, meaning, encoding, and the file that handles each.
+ * Senders look up their kind here, and PeerInbox checks at the start that each kind has a handler.
  *
  * To add one, give it a row here, declare its shapes beside its users (typed-requests.ts), and register its handler with the node's
  * inbox (inbox.ts). A binary message needs no declaration: it is sent with `peerMessages.NAME.kind`, and its codec checks it.
@@ -10,7 +11,7 @@
 
 export interface PeerMessageSpec {
   readonly kind: number;
-  /** A request gets an answer. A notice gets none, and may be lost. */
+  /** A request gets a response. A notice gets none, and may be lost. */
   readonly form: 'notice' | 'request';
   /** `mixed`: the request or the response has binary parts beside JSON. */
   readonly body: 'json' | 'mixed' | 'binary';
@@ -21,7 +22,7 @@ export interface PeerMessageSpec {
 export const peerMessages = {
   /** A message between the Raft cores of the cluster's group: votes, entries, heartbeats. */
   raftMessage: { kind: 16, form: 'notice', body: 'binary', by: 'log/group/group-router.ts' },
-  /** A question beside Raft: a greeting, a wish to join, a change of members or of the leader. */
+  /** A request beside Raft: a greeting, a request to join, a change of members or of the leader. */
   raftGroupRpc: { kind: 17, form: 'request', body: 'json', by: 'log/group/group-router.ts' },
   /** The leader tells through which index all members have the log. */
   groupTruncate: { kind: 18, form: 'notice', body: 'binary', by: 'log/group/group-router.ts' },
@@ -42,72 +43,72 @@ export const peerMessages = {
   personDatabase: { kind: 38, form: 'request', body: 'binary', by: 'per-user/per-user-databases.ts' },
   /** Nodes find out whether they have all data of a node that leaves. */
   feedProgress: { kind: 40, form: 'request', body: 'json', by: 'cluster/node-removal-driver.ts' },
-  /** A node that is being filled asks whether another one is whole, and which regions it knows. */
+  /** A bootstrapping node asks whether another one is ready, and which regions it knows. */
   readiness: { kind: 44, form: 'request', body: 'json', by: 'cluster/readiness/bootstrap-source-poller.ts' },
   /** The leader is about to drop a multi-leader or leaderless database. */
   dropAnnouncement: { kind: 45, form: 'request', body: 'binary', by: 'cluster/readiness/drop-guard.ts' },
-  /** A node whose disk takes no note of a write asks whether the database still exists at the end of the cluster's log. */
+  /** A node that cannot record a write on its disk asks whether the database exists at the end of the cluster's log. */
   dropCheck: { kind: 46, form: 'request', body: 'binary', by: 'cluster/readiness/drop-guard.ts' },
 
   /** Revisions that a leaderless replica joins into its documents. */
   replicaInsert: { kind: 48, form: 'request', body: 'binary', by: 'leaderless/messages/replica-request-router.ts' },
-  /** A question for digests of documents. */
+  /** Asks for digests of documents. */
   replicaDigests: { kind: 49, form: 'request', body: 'binary', by: 'leaderless/messages/replica-request-router.ts' },
-  /** A question for all leaves of documents. */
+  /** Asks for all leaves of documents. */
   replicaDocuments: { kind: 50, form: 'request', body: 'binary', by: 'leaderless/messages/replica-request-router.ts' },
-  /** A rare question to a replica, as JSON: graves, purges, whether it is whole. */
+  /** A rare request to a replica, as JSON: graves, purges, whether it is caught up. */
   replicaControl: { kind: 51, form: 'request', body: 'json', by: 'leaderless/messages/replica-request-router.ts' },
   /** A chunk of an attachment's content. */
   replicaContent: { kind: 52, form: 'request', body: 'binary', by: 'leaderless/messages/replica-request-router.ts' },
   /** A sign of life, for the failure detector. */
   replicaHeartbeat: { kind: 53, form: 'notice', body: 'binary', by: 'leaderless/open-leaderless.ts' },
-  /** A question of a round of anti-entropy. */
+  /** One step of a round of anti-entropy. */
   replicaCompare: { kind: 54, form: 'request', body: 'binary', by: 'leaderless/messages/replica-request-router.ts' },
-  /** A question for all leaves of documents, which only a replica answers that has everything that it once acknowledged. */
+  /** Asks for all leaves of documents, which only a replica answers that has everything that it once acknowledged. */
   replicaRead: { kind: 55, form: 'request', body: 'binary', by: 'leaderless/messages/replica-request-router.ts' },
-  /** A question for a part of a document that does not fit into one frame. */
+  /** Asks for a part of a document that does not fit into one frame. */
   replicaPart: { kind: 56, form: 'request', body: 'binary', by: 'leaderless/messages/replica-request-router.ts' },
-  /** A question whether the hash trees of many databases have these roots. */
+  /** Asks whether the Merkle trees of many databases have these roots. */
   replicaRoots: { kind: 57, form: 'request', body: 'binary', by: 'leaderless/messages/replica-request-router.ts' },
 
   /** The checkpoint of a client whose requests reach different nodes. */
   checkpoint: { kind: 64, form: 'request', body: 'json', by: 'multi-leader/roaming-clients.ts' },
-  /** A question for the region of a node, with its members and its leader. */
+  /** Asks for the region of a node, with its members and its leader. */
   regionStatus: { kind: 65, form: 'request', body: 'json', by: 'multi-leader/regions/region-status-poller.ts' },
   /** A node that its region's log does not reach fetches the multi-leader databases. */
   regionSnapshot: { kind: 66, form: 'request', body: 'mixed', by: 'log/replicated-log.ts' },
   /** A follower brings edits of multi-leader databases to the leader of its region. */
   regionEdits: { kind: 67, form: 'request', body: 'binary', by: 'log/replicated-log.ts' },
-  /** A question for the lasting replications that a node runs, or to try the ends of one that it would run. */
+  /** Asks for the lasting replications that a node runs, or to try the endpoints of one that it would run. */
   replications: { kind: 70, form: 'request', body: 'json', by: 'replicator/node-replicator.ts' },
 
   /** Keystrokes and cursors in a document that people edit live at several nodes. */
   liveEditing: { kind: 72, form: 'request', body: 'binary', by: 'collaborate/live-document-registry.ts' },
 
-  /** A leader asks another one which multi-leader databases have changed. The answer waits until some have. */
+  /** A leader asks another one which multi-leader databases have changed. The response waits until some have. */
   streamUpdates: { kind: 80, form: 'request', body: 'mixed', by: 'multi-leader/stream/stream-server.ts' },
-  /** A question for the next changes of one of these databases. */
+  /** Asks for the next changes of one of these databases. */
   streamBatch: { kind: 81, form: 'request', body: 'mixed', by: 'multi-leader/stream/stream-server.ts' },
-  /** A question for revisions that did not come along with their changes. */
+  /** Asks for revisions that did not come along with their changes. */
   streamRevisions: { kind: 82, form: 'request', body: 'mixed', by: 'multi-leader/stream/stream-server.ts' },
-  /** A question for a piece of an attachment's content. */
+  /** Asks for a piece of an attachment's content. */
   streamContent: { kind: 83, form: 'request', body: 'mixed', by: 'multi-leader/stream/stream-server.ts' },
 
-  /** A question whether a replica has the data that the session of a client has seen. */
+  /** Asks whether a replica has the data that the session of a client has seen. */
   sessionPositions: { kind: 90, form: 'request', body: 'json', by: 'sessions/session-peer-requests.ts' },
-  /** A question for the leaves of documents, before a write that may be a repetition is refused. */
+  /** Asks for the leaves of documents, before a write that may be a repetition is refused. */
   sessionLeafRevisions: { kind: 91, form: 'request', body: 'json', by: 'sessions/session-peer-requests.ts' },
 
-  /** A question for the status and the health of a node, for the overview. */
+  /** Asks for the status and the health of a node, for the overview. */
   report: { kind: 110, form: 'request', body: 'json', by: 'overview/overview-collector.ts' },
   /** A node asks another one to record the steps of a document, and later for that record. */
   trace: { kind: 111, form: 'request', body: 'json', by: 'traces/write-tracer.ts' },
 
-  /** A question for the next records of a replica whose database changes its strategy. */
+  /** Asks for the next records of a replica whose database changes its strategy. */
   replicaStream: { kind: 120, form: 'request', body: 'mixed', by: 'wiring/switch-copying.ts' },
-  /** The leader of a switch asks a node to take a step, and how it stands. */
+  /** The leader of a switch asks a node to take a step, and for its progress. */
   strategySwitchStep: { kind: 124, form: 'request', body: 'json', by: 'cluster/switching/switch-participant.ts' },
-  /** A question for the ids and leaves in the feed of a switch's base. */
+  /** Asks for the ids and leaves in the feed of a switch's base. */
   switchBaseFeedPage: { kind: 125, form: 'request', body: 'json', by: 'cluster/switching/switch-participant.ts' },
   /** The leader of a region asks a member which of these switched databases it lacks, too. */
   regionLacks: { kind: 126, form: 'request', body: 'json', by: 'multi-leader/regions/missed-switches.ts' },

@@ -1,5 +1,6 @@
 /**
- * The accepting end of links between nodes: accepts streams, passes their messages on, and answers their requests.
+ * The server side of the transport between nodes: accepts the streams that peers dial, passes their messages to
+ * handlers, and sends the responses. peer-transport.ts gives it the upgraded HTTP connections.
  *
  * A peer has one stream. A second one that it dials replaces the first, which the peer must have lost, so messages of an old
  * stream never arrive after those of a new one. Another process with the same name is refused as long as the first one is
@@ -70,7 +71,7 @@ export interface PeerAcceptorOptions {
   readonly onPeerDialled: (peer: string, at: string | undefined) => void;
   /** Calls back with the state of this node's own link to the peer, when no dial is under way. */
   readonly afterDial: (peer: string, callback: (state: PeerLinkStateAfterDial) => void) => void;
-  /** Called when the pulse of a peer has stopped: its machine is probably gone. */
+  /** Called when the heartbeats of a peer have stopped: its machine is probably gone. */
   readonly onHeartbeatStopped?: (peer: string) => void;
   readonly onDefect: (error: unknown) => void;
 }
@@ -150,7 +151,7 @@ export class PeerAcceptor {
     socket.end(formatHandshakeRefusal(decision));
   }
 
-  /** The invitation does not show the peer's release. This node's own dial does: see peer-versions.ts. */
+  /** The handshake request does not show the peer's release. This node's own dial does: see peer-versions.ts. */
   #acceptUnlessTooOld(
     decision: Extract<PeerHandshakeDecision, { kind: 'accepted' }>,
     socket: Socket,

@@ -1,4 +1,4 @@
-/** One attempt to open a stream to a peer; peer-handshake.ts describes the messages. */
+/** One attempt of PeerLink to connect to another node: sends the HTTP upgrade, and checks the peer's proof. */
 
 import { type IncomingMessage, request as requestHttp } from 'node:http';
 import { request as requestHttps } from 'node:https';
@@ -54,7 +54,7 @@ export type PeerDialOutcome =
 export function dialPeer(options: PeerDialOptions, onOutcome: (outcome: PeerDialOutcome) => void): () => void {
   let cancel = offer([currentPeerProtocol, heartbeatOnlyPeerProtocol], options, (outcome) => {
     if (outcome.kind !== 'open' || outcome.version === currentPeerProtocol) return onOutcome(outcome);
-    // The peer chose the pulse, so it runs the oldest release that may be a peer: see peer-versions.ts.
+    // The peer chose the heartbeat-only protocol, so it runs the oldest release that may be a peer: see peer-versions.ts.
     discard(outcome.socket);
     cancel = offer([oldestPeerProtocol], options, onOutcome);
   });

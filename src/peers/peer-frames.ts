@@ -1,11 +1,11 @@
 /**
- * Frames are the units of a stream between two nodes.
+ * Encodes and parses the frames on a connection between two nodes, for PeerStream.
  *
  *   u32 length of the body │ u8 kind │ u32 id │ body
  *
- *   00 00 00 05  10  00 00 00 00  h e l l o     kind 16, no id: a message without an answer
+ *   00 00 00 05  10  00 00 00 00  h e l l o     kind 16, no id: a message without a response
  *   00 00 00 02  11  00 00 00 07  h i           kind 17, id 7: a request
- *   00 00 00 02  f0  00 00 00 07  o k           kind 240: the answer to 7
+ *   00 00 00 02  f0  00 00 00 07  o k           kind 240: the response to 7
  *
  * Long frames are sent in pieces, so that short ones can overtake them. The bodies of all frames of kind 244 form a second
  * stream of frames:
@@ -21,7 +21,6 @@ import { assert } from '../errors/errors.ts';
 const frameHeaderBytes = 9;
 export const applicationFrameKindMax = 239;
 
-/** Kinds of the transport itself. */
 export const responseFrameKind = 240;
 /** The request was not begun, so it certainly did not happen; the body says why, in UTF-8. */
 export const refusedRequestFrameKind = 241;
@@ -40,7 +39,7 @@ const copiedBytesMax = 32_768;
 export interface PeerFrame {
   /** From 1 to 255. */
   readonly kind: number;
-  /** 0 for a frame that is neither a request nor an answer. */
+  /** 0 for a frame that is neither a request nor a response. */
   readonly id: number;
   readonly body: Uint8Array;
 }
@@ -70,7 +69,6 @@ export class MalformedMessageError extends Error {
   override readonly name = 'MalformedMessageError';
 }
 
-/** Splits a long frame into frames of kind 244. */
 export function fragmentLongFrame(frame: OutgoingPeerFrame): PeerFrame[] {
   const fragmentOf = (body: Uint8Array): PeerFrame => ({ kind: fragmentFrameKind, id: 0, body });
   const fragments = [fragmentOf(headerOf(frame))];
@@ -134,7 +132,7 @@ interface PartialFrame extends PeerFrame {
 
 /**
  * Splits a stream's chunks into frames. The reader holds at most one unfinished frame. The buffer of a long frame has its whole
- * length from the start, but the system gives it memory page by page, when bytes arrive. So no turn of the event loop copies a
+ * length from the start, but the system gives it memory page by page, when bytes arrive. So no tick of the event loop copies a
  * whole long frame.
  */
 export class PeerFrameReader {

@@ -1,5 +1,6 @@
 /**
- * The start of a stream between two nodes: an HTTP upgrade, after which the connection carries frames.
+ * The handshake that authenticates a connection between two nodes: an HTTP upgrade, after which the connection carries
+ * frames. peer-dial.ts sends it, and PeerAcceptor decides on it.
  *
  *   n1 → n2   GET /_peer?from=n1&to=n2&cluster=<uuid>&process=<hex> HTTP/1.1
  *             Connection: Upgrade          Upgrade: tercet-peer/3
@@ -66,7 +67,7 @@ export function handshakeRequestTarget({ at, from, to, cluster, process }: PeerH
   return `${peerPath}?${new URLSearchParams({ from, to, cluster, process, ...(at !== undefined && { at }) })}`;
 }
 
-/** The text that the accepting node proves: it shows that the node has seen this very invitation. */
+/** The text that the accepting node proves: it shows that the node has seen this very request. */
 export function handshakeResponseToSign(requestProof: string): PeerRequestToSign {
   return { method: '101', target: requestProof };
 }
@@ -112,7 +113,7 @@ export interface PeerUpgradeRequest {
   readonly proof: string | undefined;
 }
 
-/** Accepts or refuses an invitation. A caller without a valid proof learns nothing about the node. */
+/** Accepts or refuses a handshake request. A caller without a valid proof learns nothing about the node. */
 export function decidePeerHandshake(request: PeerUpgradeRequest, context: PeerHandshakeContext): PeerHandshakeDecision {
   const { self, cluster, prover, isPeer } = context;
   const { method, target, upgrade, proof } = request;

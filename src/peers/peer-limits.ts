@@ -1,4 +1,4 @@
-/** Limits of the transport between nodes, in memory and time. Both ends of a stream should have the same. */
+/** The size limits and timeouts of the transport between nodes, with defaults. Both ends should have the same. */
 
 export interface PeerTransportLimits {
   /** Body of one frame. More than a client may send in one request, because requests are forwarded. */
@@ -7,9 +7,9 @@ export interface PeerTransportLimits {
   readonly queueBytesMax: number;
   /** Bytes that the socket gets at once. Bytes that it has not got yet certainly did not arrive. */
   readonly flushBytesMax: number;
-  /** Requests without an answer on one link, at either end. */
+  /** Requests without a response on one link, at either end. */
   readonly requestsMax: number;
-  /** Bodies of requests that this node is serving for one peer, together with answers that the peer has not read yet. */
+  /** Bodies of requests that this node is serving for one peer, together with responses that the peer has not read yet. */
   readonly servingBytesMax: number;
   /** Time between two heartbeats of each end. */
   readonly beatMs: number;

@@ -1,8 +1,9 @@
 /**
- * This node's own stream to one peer: dials it, keeps it open, and dials again when it breaks.
+ * The client side of the transport between nodes: keeps a stream to one peer open, dials again when it breaks, and
+ * matches responses to requests. peer-transport.ts has one link for each peer.
  *
- * Each of two nodes dials the other and sends on the stream that it dialled; only answers come back on it. So two nodes that
- * dial at once need no rule for which stream counts. A request and its answer share a stream: when that breaks, this node knows
+ * Each of two nodes dials the other and sends on the stream that it dialled; only responses come back on it. So two nodes that
+ * dial at once need no rule for which stream counts. A request and its response share a stream: when that breaks, this node knows
  * which requests it affects.
  *
  *   request   waiting in the queue ──────► handed to the socket ──────► answered
@@ -195,7 +196,7 @@ export class PeerLink {
     });
   }
 
-  /** Gives queued frames a moment to leave. Requests without an answer fail. */
+  /** Gives queued frames a moment to leave. Requests without a response fail. */
   close(): Promise<void> {
     if (this.#isClosed) return Promise.resolve();
     this.#isClosed = true;
@@ -283,7 +284,7 @@ export class PeerLink {
     if (kind !== responseFrameKind && kind !== refusedRequestFrameKind && kind !== failedRequestFrameKind)
       throw new MalformedMessageError(`a frame of kind ${kind}, which is no answer`);
     const pending = this.#pending.get(id);
-    // This answer came too late: its request has failed already.
+    // This response came too late: its request has failed already.
     if (pending === undefined) return;
     if (kind === responseFrameKind) {
       this.#forget(id, pending);

@@ -1,7 +1,8 @@
 /**
- * One stream of frames over a socket that is already authenticated; the same at both ends.
+ * Sends and receives frames on an authenticated socket between two nodes, with batching, backpressure and heartbeats.
+ * PeerLink and PeerAcceptor use it at the two ends.
  *
- * Outgoing frames wait in a queue, and the socket gets them all at once, once per turn of the event loop, because a write for
+ * Outgoing frames wait in a queue, and the socket gets them all at once, once per tick of the event loop, because a write for
  * each frame costs several times as much. While the socket has not taken the last batch, the queue grows up to a limit. Frames
  * that are still in it when the stream ends certainly did not arrive.
  *
@@ -134,7 +135,7 @@ export class PeerStream {
     return fits ? this.push(frame, order) : undefined;
   }
 
-  /** As `offer`, without the limit: for answers, which are in memory anyway, and whose number is limited elsewhere. */
+  /** As `offer`, without the limit: for responses, which are in memory anyway, and whose number is limited elsewhere. */
   push({ kind, id, body }: OutgoingPeerFrame, order: FrameDeliveryOrder): QueuedPeerFrame | undefined {
     if (this.#closing !== 'no') return undefined;
     const bytes = messageByteLength(body);

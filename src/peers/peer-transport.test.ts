@@ -103,7 +103,7 @@ test('a heartbeat passes a long message that has begun to leave, and what belong
   expect(n2.received[1]?.text.length).toBe(body.length);
 });
 
-test('a heartbeat has room where a long message waits for a peer that does not read', async () => {
+test('a heartbeat still fits where a long message waits for a peer that does not read', async () => {
   const { n1, n2 } = await startLinkedPair({ n1: { limits: { queueBytesMax: 500_000 } } });
   for (const socket of n2.sockets) socket.pause();
   for (let sent = 'sent'; sent === 'sent'; ) sent = n1.transport.send('n2', 16, Buffer.alloc(10_000_000));
@@ -112,7 +112,7 @@ test('a heartbeat has room where a long message waits for a peer that does not r
   await retryUntilPassing(() => expect(n2.received.map(({ kind }) => kind)).toContain(18));
 });
 
-test('many small messages of one turn are few writes', async () => {
+test('many small messages of one tick are few writes', async () => {
   const { n1, n2 } = await startLinkedPair();
   const count = 20_000;
   const body = textToBuffer('y'.repeat(100));
@@ -216,7 +216,7 @@ async function fill(n1: PeerTestNode, body: Buffer): Promise<number> {
     const isSent = n1.transport.send('n2', 16, body) === 'sent';
     sent += isSent ? 1 : 0;
     calm = isSent ? 0 : calm + 1;
-    // The socket takes more bytes in every turn, until its own buffers are full.
+    // The socket takes more bytes in every tick, until its own buffers are full.
     if (!isSent) await new Promise((resolve) => setTimeout(resolve, 2));
   }
   return sent;

@@ -1,11 +1,12 @@
 /**
- * Communication between nodes: messages, which may be lost, and requests, which get an answer.
+ * The transport between the nodes of a cluster: messages, which may be lost, and requests, which get a response. Raft,
+ * all replication strategies and monitoring send through it; wiring/peer-network.ts creates it.
  *
  *   const transport = createPeerTransport({ self: 'n1', peers, …, onMessage, onRequest });
  *   server.on('upgrade', transport.accept);
  *   transport.start();
  *   transport.send('n2', 16, bytes);                                       // 'sent', or the reason why not
- *   const answer = await transport.request('n2', 17, bytes, { timeoutMs: 1_000 });
+ *   const response = await transport.request('n2', 17, bytes, { timeoutMs: 1_000 });
  *
  * 1. Messages to one peer arrive in the order in which they were sent, each at most once; a broken stream loses some. One that
  *    is sent as `any` may arrive before long ones that were sent earlier.
@@ -85,7 +86,7 @@ export interface PeerTransport {
   /** Logs a response that its reader could not decode. */
   reportMalformed(error: Error): void;
   linkState(peer: string): PeerLinkState;
-  /** Tells that this node leads a write. A busy leader sends its peers a pulse. */
+  /** Tells that this node leads a write. A busy leader sends its peers heartbeats from a thread. */
   recordLeaderWrite(): void;
   /** Gives queued frames a moment to leave. Resolves when no socket or timer is left. */
   close(): Promise<void>;

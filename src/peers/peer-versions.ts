@@ -1,16 +1,18 @@
 /**
- * The versions of the protocol between nodes, and the oldest release that may be a peer. When that release rises, delete the cases
- * for the releases below it, and give the table in docs/operating/upgrades.md a row. Stored data of every release keeps opening.
+ * The versions of the protocol between nodes, which the handshake negotiates, and the oldest release that may be a peer
+ * in a rolling upgrade. When that release rises, delete the cases for the releases below it, and give the table in
+ * docs/operating/upgrades.md a row. Stored data of every release keeps opening.
  *
- *   release           offers    takes the pulse
+ *   release           offers    takes heartbeat-only
  *   0.1.0, format 1   1         no
  *   0.1.0, format 2   2, 1      no
  *   0.3.0             2, 1      yes
- *   since 0.4.0       3         yes                 the frames of version 2, whose revisions may have marks; takes 2 from 0.3.0
+ *   since 0.4.0       3         yes       the frames of version 2, with field versions in revisions; takes 2 from 0.3.0
  *
- * Only the pulse tells 0.3.0 from the release before it. So a node offers version 3, and the pulse as its second choice. A peer
- * that chooses the pulse runs 0.3.0, and is dialled again with version 2 (peer-dial.ts). An invitation with version 2 waits until
- * the node has dialled back in this way (peer-acceptor.ts). So no frame ever passes between this node and an older one.
+ * Only the heartbeat-only protocol tells 0.3.0 from the release before it. So a node offers version 3, and that
+ * protocol as its second choice. A peer that takes the second choice runs 0.3.0, and is dialled again with version 2
+ * (peer-dial.ts). A handshake with version 2 waits until the node has dialled back in this way (peer-acceptor.ts). So
+ * no frame ever passes between this node and an older one.
  */
 
 const oldestPeerRelease = '0.3.0';
@@ -19,7 +21,7 @@ export const currentPeerProtocol = 'tercet-peer/3';
 export const oldestPeerProtocol = 'tercet-peer/2';
 /** The best one first. */
 export const supportedPeerProtocols: readonly string[] = [currentPeerProtocol, oldestPeerProtocol];
-/** In place of a version: the connection carries no frames, only a pulse (heartbeat/heartbeat-sender.ts). */
+/** In place of a version: the connection carries no frames, only heartbeats (heartbeat/heartbeat-sender.ts). */
 export const heartbeatOnlyPeerProtocol = 'tercet-peer/pulse';
 /** A node that has no version in common with this one, and speaks this one, is the older of the two. */
 export const retiredPeerProtocol = 'tercet-peer/1';

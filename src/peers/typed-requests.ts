@@ -3,7 +3,7 @@
  * with a peer goes through this file:
  *
  *     const reportMessage = declarePeerRequest('report', { request: json.object({ … }), response: …, timeoutMs: 1_200 });
- *     inbox.answer(reportMessage, (from, request) => response);
+ *     inbox.handleRequest(reportMessage, (from, request) => response);
  *     const response = await requestPeer(transport, 'n2', reportMessage, request);
  *
  * 1. Neither a handler nor a sender sees a value that does not fit the declaration.

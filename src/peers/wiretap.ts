@@ -1,4 +1,4 @@
-/** Shows a listener the frames between this node and its peers. Without a listener a frame costs one check. */
+/** Wraps the peer transport so that write traces (src/traces) can observe the messages to and from other nodes. */
 
 import { peerMessages } from './messages.ts';
 import type { PeerMessageBytes } from './peer-frames.ts';
@@ -10,7 +10,7 @@ export interface TappedPeerFrame {
   readonly peer: string;
   readonly kind: number;
   readonly bytes: PeerMessageBytes;
-  /** Present for an answer. */
+  /** Present for a response. */
   readonly requestBytes?: PeerMessageBytes;
 }
 
@@ -19,7 +19,7 @@ export interface PeerWiretap {
   listener: ((frame: TappedPeerFrame) => void) | undefined;
 }
 
-/** Such a question waits for the next write, so it may be older than the listener that wants its answer. */
+/** Such a request waits for the next write, so it may be older than the listener that wants its response. */
 const longPollKind = peerMessages.streamUpdates.kind;
 
 export function tapPeerTransport(tap: PeerWiretap, transport: PeerTransport): PeerTransport {

@@ -1,4 +1,4 @@
-/** Numbers as the commands print them: `12,000`, `1 document`. The text is the same in every locale. */
+/** Formats counts for the output of CLI commands such as backup: `12,000`, `1 document`, the same in every locale. */
 
 export function formatCount(count: number): string {
   return count.toLocaleString('en');

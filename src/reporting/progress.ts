@@ -1,4 +1,4 @@
-/** One line of progress. A terminal shows it in place; other outputs get a new line, at most every two seconds. */
+/** The progress line of long CLI commands such as backup: rewritten in place on a terminal, throttled elsewhere. */
 
 export interface CliProgressReporter {
   /** Shows the present state in place of the last one. */

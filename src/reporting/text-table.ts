@@ -1,6 +1,5 @@
-/** Lays out the tables that the commands print. */
+/** Aligns the columns of the text tables that CLI commands such as `tercet status` print. */
 
-/** The rows as lines, in which each column is as wide as its longest cell. */
 export function alignTableColumns(rows: readonly (readonly string[])[]): string[] {
   const widths = rows[0]!.map((_, column) => Math.max(...rows.map((row) => row[column]?.length ?? 0)));
   const padded = rows.map((row) => row.map((cell, column) => cell.padEnd(widths[column] ?? 0)));

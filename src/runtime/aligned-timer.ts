@@ -1,6 +1,7 @@
 /**
- * The common beat of a node's recurring work. Waking a sleeping process costs more than most of that work, so all of it is due at
- * multiples of its period: the work of each second, half second and quarter second then shares four wake-ups, and their packets.
+ * A timer that fires at multiples of its period, for heartbeats and periodic background tasks. Waking a sleeping
+ * process costs more than most of that work, so the work of each second, half second and quarter second shares four
+ * wake-ups, and their packets.
  */
 
 import type { Clock } from './ports.ts';

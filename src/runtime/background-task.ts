@@ -1,6 +1,6 @@
 /**
- * Work that a part repeats in the background: when something wakes it, at a regular pace, or again after a failure.
- * A part that is such work extends the class, and a part that has some beside its own job holds a task.
+ * Runs recurring background work of a node, such as repair or key renewal: when something wakes it, at a regular pace,
+ * or again after a failure. A part that is such work extends the class, and any other part holds a task.
  *
  * 1. Two runs never go on at once.
  * 2. A wake begins a run at once. Any number of wakes during a run give exactly one more run after it.
@@ -65,7 +65,7 @@ export class BackgroundTask {
     this.#wakeFor('at_once');
   }
 
-  /** Wakes the task from a timer, so the run begins outside of the caller, and the wakes of one moment share it. */
+  /** Wakes the task from a timer, so the run begins outside of the caller, and the wakes of one tick share it. */
   wakeSoon(): void {
     this.#wakeFor({ afterMs: 0 });
   }

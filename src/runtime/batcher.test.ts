@@ -7,7 +7,7 @@ afterEach(() => {
   vi.useRealTimers();
 });
 
-it('What comes in one moment leaves at its end, in groups of what is alike, none of them too large', async () => {
+it('items of one tick leave at its end, in batches by name, none of them too large', async () => {
   const sent: string[] = [];
   const batcher = new Batcher<string, number>({
     itemsMax: 3,

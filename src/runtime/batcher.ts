@@ -1,19 +1,19 @@
 /**
- * Gathers items that arrive in one moment, that is, in one turn of the event loop, and sends them together. One request
- * for many items costs hardly more than a request for one.
+ * Batches the items that arrive in one tick of the event loop, because one request for many costs hardly more than a
+ * request for one. Edits on their way to the Raft log or to the leader use it, and so do calls of design functions.
  *
  *     add(x, a)  add(y, b)  add(x, c)   ──► send(x, [a, c])  send(y, [b])
  *
- * No item waits longer than this moment, so an item that comes alone loses no time.
+ * No item waits longer than this tick, so an item that comes alone loses no time.
  */
 
 import { runAtEndOfTick } from './tick-end.ts';
 
 export interface BatcherOptions<Common, Item> {
-  /** A group with so many items, or so many bytes, is closed, and the next item begins a new one. */
+  /** A batch with so many items, or so many bytes, is closed, and the next item begins a new one. */
   readonly itemsMax: number;
   readonly bytesMax: number;
-  /** Sends one group. Never called before `add` returns. */
+  /** Sends one batch. Never called before `add` returns. */
   readonly send: (common: Common, items: readonly Item[]) => void;
 }
 
@@ -24,14 +24,14 @@ interface Batch<Item> {
 
 export class Batcher<Common, Item> {
   readonly #options: BatcherOptions<Common, Item>;
-  /** The groups that still take items, by name. */
+  /** The batches that still take items, by name. */
   readonly #open = new Map<string, Batch<Item>>();
 
   constructor(options: BatcherOptions<Common, Item>) {
     this.#options = options;
   }
 
-  /** @param name the items of a group have the same name; every name has one `common` */
+  /** @param name the items of a batch have the same name; every name has one `common` */
   add(name: string, common: Common, item: Item, bytes: number): void {
     const { bytesMax, itemsMax } = this.#options;
     const batch = this.#open.get(name) ?? this.#begin(name, common);

@@ -8,7 +8,7 @@ function works() {
   return { ends, work };
 }
 
-it('begins as many works as there is room for, and further ones when others have ended', async () => {
+it('begins as many works as fit, and further ones when others have ended', async () => {
   const side = new BoundedTaskGroup(100);
   const { ends, work } = works();
   for (let n = 0; n < 4; n += 1) await side.begin(25, work);
@@ -22,7 +22,7 @@ it('begins as many works as there is room for, and further ones when others have
   await side.allDone();
 });
 
-it('has room for one work of any size', async () => {
+it('takes one work of any size', async () => {
   const side = new BoundedTaskGroup(100);
   const { ends, work } = works();
   await side.begin(1_000, work);
@@ -43,7 +43,7 @@ it('begins nothing after a failure, and tells of the first one when all have end
   await expect(done).rejects.toThrow('first');
 });
 
-it('work for many items lets the event loop take turns, even if it never waits', async () => {
+it('work for many items yields to the event loop, even if it never waits', async () => {
   let done = 0;
   const doneAtNextTick = new Promise<number>((resolve) => setImmediate(() => resolve(done)));
   await forEachConcurrently(Array(5_000).keys(), 64, async () => done++);

@@ -1,7 +1,6 @@
 /**
- * Runs many small pieces of work at the same time, for example storing the two hundred attachments of a document. They
- * share the round trips to disks and other nodes, which each would otherwise need for itself. The memory that they hold
- * is limited.
+ * Runs many asynchronous tasks at once, limited by their bytes or their number, so that they share round trips to disks
+ * and other nodes. Attachment uploads, backups and replication use it.
  *
  *   const storing = new BoundedTaskGroup(8_000_000);
  *   for (const one of contents) {
@@ -27,7 +26,7 @@ export class BoundedTaskGroup {
   }
 
   /**
-   * Begins the work as soon as there is room for its bytes; a single piece of work always has room. Returns undefined
+   * Begins the work as soon as its bytes fit; a single piece of work always fits. Returns undefined
    * when the work has begun at once. Callers should not await then, so that more work gets into the same round trip.
    * @throws the error of earlier work, also directly instead of by a promise
    */

@@ -1,4 +1,5 @@
-/** A map for caches that clients can fill, such as those of logins and tokens. Beyond its size it forgets the key that was set longest ago. */
+/** A map that evicts the key that was set longest ago, for the caches of logins and tokens in src/access. */
+
 export class BoundedMap<Key, Value> extends Map<Key, Value> {
   readonly #sizeMax: number;
 

@@ -1,7 +1,7 @@
 import { expect, it } from 'vitest';
 import { concatBuffersYielding } from './concat-buffers.ts';
 
-it('gives the bytes of all pieces, and lets others have their turns where they are many', async () => {
+it('gives the bytes of all pieces, and yields to other work where they are many', async () => {
   const lengths = [0, 3, 1_999_997, 1, 4_500_000, 10];
   const pieces = lengths.map((length, at) => Buffer.alloc(length, at + 1));
   let ticks = 0;

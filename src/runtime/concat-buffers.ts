@@ -1,11 +1,10 @@
 /**
- * Joins long pieces in several turns of the event loop. A copy of 50 MB takes a tenth of a second. On a busy machine the copy can take
- * longer than an election timeout, and the other nodes would replace a leader that copies it in one turn.
+ * Concatenates large buffers over several ticks of the event loop, for large HTTP documents and Raft commands. A copy
+ * of 50 MB in one tick can outlast an election timeout on a busy machine, and the leader would be replaced.
  */
 
 import { setImmediate as nextTick } from 'node:timers/promises';
 
-/** The bytes that are copied in one turn. */
 const tickBytesMax = 2_000_000;
 
 export async function concatBuffersYielding(pieces: readonly Uint8Array[]): Promise<Buffer> {

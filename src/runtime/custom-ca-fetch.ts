@@ -1,6 +1,6 @@
 /**
- * `fetch` for servers whose certificates come from an authority of `--tls-ca`. Node's own `fetch` takes no authorities, so these
- * requests go through `node:https`. Redirects and compressed answers are left out, because nodes do not send them unasked.
+ * A `fetch` that trusts the certificate authorities of `--tls-ca`, for CLI commands and for the keys of identity
+ * providers. Node's own `fetch` takes no authorities, so it uses `node:https`, without redirects and compression.
  */
 
 import { Agent, request as httpsRequest } from 'node:https';

@@ -1,4 +1,4 @@
-/** The digest that a node hands to the pure code for revision ids. */
+/** The hash function for revision ids and other content digests. Drivers pass it to code that cannot import Node. */
 
 import { createHash, hash } from 'node:crypto';
 import type { DigestFunction } from '../document/graph/revision.ts';

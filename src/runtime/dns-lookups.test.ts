@@ -70,7 +70,7 @@ it('a peer that was reached before is found within a moment, whichever others di
   );
 });
 
-it('names that are known to fail slowly leave room for a new name, and each is found when it returns', async () => {
+it('names that are known to fail slowly leave a thread for a new name, and each is found when it returns', async () => {
   const addresses = new Map([['new', '10.0.0.9']]);
   const dns = openDns(addresses);
   const dead = ['n3', 'n4', 'n5'];

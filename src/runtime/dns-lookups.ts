@@ -1,11 +1,12 @@
 /**
- * Looks up the names of other servers, so that a slow lookup of one name delays no other one.
+ * Resolves host names for connections to peers and to remote ends of replications, so that a slow DNS lookup of one
+ * name delays no other one.
  *
  * `dns.lookup` runs in libuv's pool, which lets two lookups run at once by default, and cannot cancel any. A lookup of a dead peer may
  * take 20 seconds. If each attempt to connect began one, they would fill the queue, and no living peer could be reached any more.
  *
  * 1. A name has at most one lookup at a time. All connections that need the name share it.
- * 2. Names whose last lookup failed slowly take turns, so any number of them leaves room for the other names.
+ * 2. Names whose last lookup failed slowly take turns, so any number of them leaves a thread for the other names.
  * 3. A connection waits only a moment for a name whose last lookup has succeeded, and then takes those addresses. This covers the time
  *    in which the first slow lookups of two names fill the pool.
  */
@@ -67,7 +68,7 @@ export function createSharedDnsResolver(resolve: DnsResolver, clock: Clock): Dns
   };
 }
 
-/** The option `sharedDnsLookup` of a connection. */
+/** The option `lookup` of a connection. */
 export function toDnsLookupFunction(resolve: DnsResolver): LookupFunction {
   return (name, options, callback) => {
     resolve(name, options).then(

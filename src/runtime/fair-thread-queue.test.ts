@@ -4,7 +4,7 @@ import { limits } from '../config/config.ts';
 import { FairThreadQueue } from './fair-thread-queue.ts';
 
 describe('The queue of a thread', () => {
-  it('takes a question of each of 9,000 devices with one account, in order', async () => {
+  it('takes a request of each of 9,000 devices with one account, in order', async () => {
     const queue = new FairThreadQueue();
     const numbers = Array.from({ length: 9_000 }, (_, at) => at);
     const asked: number[] = [];
@@ -12,7 +12,7 @@ describe('The queue of a thread', () => {
     expect(asked).toEqual(numbers);
   });
 
-  it('lets a request of several questions wait for one call of a user with many slow databases', async () => {
+  it('lets several requests in a row wait for one call of a user with many slow databases', async () => {
     let now = performance.now();
     const clock = vi.spyOn(performance, 'now').mockImplementation(() => now);
     onTestFinished(() => clock.mockRestore());
@@ -37,7 +37,7 @@ describe('The queue of a thread', () => {
     expect(answered).toEqual(['eve', 'ann', 'ann', 'ann', 'eve', 'eve', 'eve']);
   });
 
-  it('takes the questions of one user in 2,000 databases', async () => {
+  it('takes the requests of one user in 2,000 databases', async () => {
     const queue = new FairThreadQueue();
     const numbers = Array.from({ length: 2_000 }, (_, at) => at);
     const asked = numbers.map((at) => queue.run(`db${at}`, async () => at, { requester: 'ann' }));

@@ -1,12 +1,13 @@
 /**
- * Shares one thread among tenants. A thread answers in order and cannot be interrupted, so this queue decides when a question is sent.
+ * Shares one worker thread fairly among tenants (users or databases), for indexing, design functions, merges and
+ * selectors. A thread works in order and cannot be interrupted, so this queue decides when a request is sent.
  *
- * 1. A tenant has one question in the thread, or a few that are known to be short. Its other questions wait here, in order.
- * 2. A tenant whose question took long counts as slow for a while. All slow tenants together have one long question in the thread,
+ * 1. A tenant has one request in the thread, or a few that are known to be short. Its other requests wait here, in order.
+ * 2. A tenant whose request took long counts as slow for a while. All slow tenants together have one long request in the thread,
  *    and take turns.
- * 3. After a long question the other tenants may use the thread for the same time. A request asks several questions in a row, so the
+ * 3. After a long request the other tenants may use the thread for the same time. A query makes several requests in a row, so the
  *    slow tenants go on earlier only if the thread has been idle for a moment.
- * 4. A user may ask in the turns of many tenants. All of them together have one long question in the thread for him, and are slow
+ * 4. A user may cause requests of many tenants. All of them together have one long request in the thread for him, and are slow
  *    for him when one is.
  */
 
@@ -17,19 +18,19 @@ import { FairQueue } from './fair-queue.ts';
 import { MemoryLedger } from './memory-ledger.ts';
 
 const longMs = 100;
-/** A tenant is slow for so many times the duration of its question. */
+/** A tenant is slow for so many times the duration of its request. */
 const slowFactor = 10;
 const idleMs = 50;
 const shortOnesMax = 16;
-/** Each waiting question counts as this much at least. */
+/** Each waiting request counts as this much at least. */
 const requestBytes = 4_000;
 
 interface ThreadRequestOptions {
-  /** The question runs no code and no selector of a user. */
+  /** The request runs no code and no selector of a user. */
   readonly isShort?: boolean;
-  /** The memory that the question holds while it waits. */
+  /** The memory that the request holds while it waits. */
   readonly bytes?: number;
-  /** The user who has caused the question, if the tenant is not a user. */
+  /** The user who has caused the request, if the tenant is not a user. */
   readonly requester?: string | undefined;
 }
 
@@ -43,15 +44,15 @@ interface QueuedRequest {
 export class FairThreadQueue {
   readonly #atOnceMax: number;
   readonly #memory = new MemoryLedger();
-  /** By tenant: the number of its questions in the thread. */
+  /** By tenant: the number of its requests in the thread. */
   readonly #running = new Map<string, number>();
-  /** The askers who have a question in the thread. */
+  /** The requesters who have a request in the thread. */
   readonly #activeRequesters = new Set<string | undefined>();
-  /** By tenant or asker: the time until which it is slow. */
+  /** By tenant or requester: the time until which it is slow. */
   readonly #slowUntil = new Map<string, number>();
-  /** Tenants that wait for their own questions in the thread. A waiting tenant is here or in one of the two lines. */
+  /** Tenants that wait for their own requests in the thread. A waiting tenant is here or in one of the two ready queues. */
   readonly #held = new FairQueue<QueuedRequest>();
-  /** Tenants that wait because the thread is full or their asker is in it. */
+  /** Tenants that wait because the thread is full or their requester is in it. */
   readonly #ready = new FairQueue<QueuedRequest>();
   /** Slow tenants that are ready for their turn. */
   readonly #slowReady = new FairQueue<QueuedRequest>();
@@ -63,7 +64,7 @@ export class FairThreadQueue {
   #respondedAt = 0;
   #timer: NodeJS.Timeout | undefined;
 
-  /** @param atOnceMax the questions of all tenants that may be in the thread together */
+  /** @param atOnceMax the requests of all tenants that may be in the thread together */
   constructor(atOnceMax = Number.POSITIVE_INFINITY) {
     this.#atOnceMax = atOnceMax;
   }
@@ -108,7 +109,7 @@ export class FairThreadQueue {
 
   #onResponse({ tenant, requester, isShort }: Omit<QueuedRequest, 'start'>, isSlow: boolean, sentAt: number): void {
     const now = performance.now();
-    // The thread began this question when it had answered the previous one.
+    // The thread began this request when it had answered the previous one.
     const tookMs = now - Math.max(sentAt, this.#respondedAt);
     this.#respondedAt = now;
     this.#countRunning(tenant, -1);
@@ -132,7 +133,7 @@ export class FairThreadQueue {
     this.#advanceSlowTenants();
   }
 
-  /** Starts the questions of a tenant that may start, and moves the tenant to the queue in which the next one waits. */
+  /** Starts the requests of a tenant that may start, and moves the tenant to the queue in which the next one waits. */
   #advance(tenant: string, queue: FairQueue<QueuedRequest>): void {
     let waitsIn = this.#held;
     for (const request of queue.itemsOf(tenant)) {
@@ -147,7 +148,7 @@ export class FairThreadQueue {
       queue.delete(tenant, request);
       request.start(false);
     }
-    // A tenant that goes on waiting in the line keeps its position there.
+    // A tenant that goes on waiting in the ready queue keeps its position there.
     if (queue !== this.#ready || waitsIn !== this.#ready) queue.moveTenant(tenant, waitsIn);
   }
 

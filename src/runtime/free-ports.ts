@@ -1,4 +1,4 @@
-/** Finds free ports on this machine, for the nodes of `tercet dev` and of a test cluster. */
+/** Finds free TCP ports on this machine, for the nodes of `tercet dev` and of a test cluster. */
 
 import { createServer } from 'node:net';
 import { OptionsError } from '../config/config.ts';

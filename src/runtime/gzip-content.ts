@@ -1,7 +1,4 @@
-/**
- * Attachment contents that travel compressed: decompressed while they stream, and measured in the form in which they
- * were sent.
- */
+/** Streams that gunzip, count and MD5-hash uploaded bytes, for HTTP request bodies and compressed attachments. */
 
 import { createHash } from 'node:crypto';
 import { createGunzip } from 'node:zlib';

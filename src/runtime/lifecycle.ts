@@ -1,4 +1,4 @@
-/** The life that all parts of a node have, and the runner that leads them through it. */
+/** Starts the components of a node in order, and closes them in reverse order. node.ts adds every component to it. */
 
 /** A part gets everything that it needs when it is made. It leaves out the steps in which it has nothing to do. */
 export interface LifecycleComponent {

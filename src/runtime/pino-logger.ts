@@ -1,3 +1,5 @@
+/** Implements the node's Logger with pino. wiring/host-machine.ts creates it when a node opens. */
+
 import { type DestinationStream, pino } from 'pino';
 import type { LogLevel } from '../config/config.ts';
 import { TercetError } from '../errors/errors.ts';

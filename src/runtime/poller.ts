@@ -1,4 +1,7 @@
-/** Repeats a step that fetches news from elsewhere: at once while there are more, otherwise after a pause. */
+/**
+ * Polls another node for changes: at once while there are more, otherwise after a pause. A switch of replication
+ * strategy uses it to keep the copy of a replica current, and to gather revisions.
+ */
 
 import { BackgroundTask, type NextTaskRun } from './background-task.ts';
 import type { Clock } from './ports.ts';

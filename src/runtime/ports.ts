@@ -1,7 +1,4 @@
-/**
- * The clock and the randomness that protocol code gets as arguments. The simulator and tests replace these, never the
- * logic behind them.
- */
+/** The interfaces for time and randomness that all parts of a node get as arguments, so tests can replace them. */
 
 export interface Clock {
   /** Wall-clock milliseconds since 1970. May jump forward or back. */

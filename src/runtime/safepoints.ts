@@ -1,9 +1,10 @@
 /**
- * Where a thread with a native addon may be ended. `terminate()` makes the addon's calls of Node fail halfway, and LevelDB's addon
- * then ends the whole process: it leaves an iterator open, or reads memory that was never written.
+ * Lets WorkerThread stop a thread that uses a native addon, such as the index thread, without a crash. `terminate()`
+ * makes the addon's calls of Node fail halfway, and LevelDB's addon then ends the whole process: it leaves an iterator
+ * open, or reads memory that was never written.
  *
  * So such a thread is terminated only inside {@link runInterruptibly} work. Elsewhere it exits by itself at its next safepoint: between
- * two events, or where such work begins. One number in shared memory settles the race between the two sides.
+ * two events, or where such work begins. One number in shared memory decides the race between the two sides.
  */
 
 export type ThreadSafepointState = Int32Array;

@@ -1,4 +1,4 @@
-/** Limits how many bytes are under way at once, for all senders together. The senders are served in the order of their calls. */
+/** A weighted FIFO semaphore. It bounds the work in flight of Raft proposals, anti-entropy and multi-leader streams. */
 
 interface Waiter {
   readonly bytes: number;
@@ -14,10 +14,7 @@ export class Semaphore {
     this.#bytesMax = bytesMax;
   }
 
-  /**
-   * Resolves once there is room for the bytes. When nothing else is under way, there is always room. The returned
-   * function frees the room again.
-   */
+  /** Resolves with a function that releases the bytes, once they fit. When nothing is held, any number fits. */
   acquire(bytes: number): Promise<() => void> {
     return new Promise((resolve) => {
       this.#waiting.push({ bytes, resolve });

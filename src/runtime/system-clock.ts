@@ -1,3 +1,5 @@
+/** The real clock and timers behind the `Clock` interface. A node gets it in production (wiring/host-machine.ts). */
+
 import type { Clock } from './ports.ts';
 
 /** Node fires a timer at once when its delay is longer than this. */

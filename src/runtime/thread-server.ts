@@ -1,4 +1,4 @@
-/** The inner side of a {@link WorkerThread}: answers its questions one after the other. */
+/** The request loop inside a worker thread (indexes, design functions, merges), which WorkerThread calls. */
 
 import { parentPort } from 'node:worker_threads';
 import { assert } from '../errors/errors.ts';
@@ -9,7 +9,7 @@ export function exitThreadOutOfMemory(): never {
   process.exit(outOfMemoryExitCode);
 }
 
-/** @param serializeError turns an error into the plain data that the asking side gets */
+/** @param serializeError turns an error into the plain data that the main thread gets */
 export function serveThreadRequests<ThreadRequest>(
   handle: (request: ThreadRequest, reportProgress: (sign: unknown) => void) => Promise<unknown> | unknown,
   serializeError: (error: unknown) => unknown,

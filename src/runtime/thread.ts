@@ -1,19 +1,19 @@
 /**
- * A thread that can be stopped. It answers questions one by one. When an answer takes too long, the thread is ended, and
- * the next question starts a new one.
+ * Sends requests to a worker thread, each with a time limit. A thread that takes too long is stopped, and the next
+ * request starts a new one. Indexing, design functions, merges and selectors leave the main thread in this way.
  */
 
 import { Worker } from 'node:worker_threads';
 import { announceThreadStop, createSafepointState, type ThreadSafepointState } from './safepoints.ts';
 
 /**
- * The thread ended before it answered. The work for the question may have been done or not. Only the question that the thread was
+ * The thread ended before it answered. The work for the request may have been done or not. Only the request that the thread was
  * working on gets the `cause`.
  */
 export class ThreadEnded extends Error {
-  /** Whether the thread was ended because this question took too long. */
+  /** Whether the thread was ended because this request took too long. */
   readonly isTooSlow: boolean;
-  /** The last sign of life that the thread gave for this question. */
+  /** The last sign of life that the thread gave for this request. */
   readonly lastSign: unknown;
 
   constructor(isTooSlow: boolean, { cause, lastSign }: { readonly cause?: unknown; readonly lastSign?: unknown }) {
@@ -23,7 +23,7 @@ export class ThreadEnded extends Error {
   }
 }
 
-/** Whether the thread ended because of this question, which took too long or all memory. */
+/** Whether the thread ended because of this request, which took too long or all memory. */
 export function isThreadEndedByRequest(error: unknown): error is ThreadEnded {
   return error instanceof ThreadEnded && (error.isTooSlow || error.cause !== undefined);
 }
@@ -61,7 +61,7 @@ interface PendingRequest {
 
 interface ThreadResponse {
   readonly number: number;
-  /** A sign of life. The answer is still to come. */
+  /** A sign of life. The response is still to come. */
   readonly sign?: unknown;
   readonly answer?: unknown;
   readonly error?: unknown;
@@ -82,7 +82,7 @@ export class WorkerThread<ThreadRequest> {
   }
 
   /**
-   * Questions are answered in order. The time of a question counts from its turn, or from the last sign of life.
+   * Requests are answered in order. The time of a request counts from when the thread begins it, or from the last sign of life.
    * @throws ThreadEnded; or the error of the thread's side, as plain data
    */
   async ask<Result>(request: ThreadRequest, timeMsMax = Number.POSITIVE_INFINITY): Promise<Result> {
@@ -103,7 +103,7 @@ export class WorkerThread<ThreadRequest> {
     });
   }
 
-  /** Whether the thread is running, so that it can answer a question without loading its module first. */
+  /** Whether the thread is running, so that it can answer a request without loading its module first. */
   get isRunning(): boolean {
     return this.#started !== undefined;
   }
@@ -145,7 +145,7 @@ export class WorkerThread<ThreadRequest> {
     else pending?.reject(error);
   }
 
-  /** Starts the timer of the question whose turn it is. Without questions, the thread does not keep the process alive. */
+  /** Starts the timer of the request that the thread works on. Without requests, the thread does not keep the process alive. */
   #restartTimeout(): void {
     clearTimeout(this.#timer);
     const [next] = this.#pending.values();

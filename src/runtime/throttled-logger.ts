@@ -1,4 +1,4 @@
-/** A log for work that may be done for each of very many databases. It keeps such work from burying all other lines. */
+/** Rate-limits repeated log messages, for background work that runs for each of very many databases. */
 
 import type { Logger } from './logger.ts';
 import type { Clock } from './ports.ts';

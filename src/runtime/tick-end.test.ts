@@ -3,11 +3,11 @@ import { expect, it } from 'vitest';
 import { uncaughtErrorsDuring } from '../../test/support/uncaught-errors.ts';
 import { runAtEndOfTick } from './tick-end.ts';
 
-it('What work makes, and what its promises lead to, is done at the same end of a turn, in order', async () => {
+it('What work makes, and what its promises lead to, is done at the same end of a tick, in order', async () => {
   const done: string[] = [];
   runAtEndOfTick(() => {
     done.push('edits gathered');
-    setImmediate(() => done.push('the next turn'));
+    setImmediate(() => done.push('the next tick'));
     void Promise.resolve()
       .then(() => Promise.resolve())
       .then(() => runAtEndOfTick(() => done.push('answered')));
@@ -17,7 +17,7 @@ it('What work makes, and what its promises lead to, is done at the same end of a
   expect(done).toEqual([]);
   await nextTick();
   await nextTick();
-  expect(done).toEqual(['edits gathered', 'reads gathered', 'proposed', 'answered', 'the next turn']);
+  expect(done).toEqual(['edits gathered', 'reads gathered', 'proposed', 'answered', 'the next tick']);
 });
 
 it('Work that throws keeps no other from being done', async () => {
@@ -41,7 +41,7 @@ it('Work that throws keeps no other from being done', async () => {
   expect(done).toContain('later');
 });
 
-it('Work without end lets the events of the next turn come', async () => {
+it('Work without end lets the events of the next tick come', async () => {
   let steps = 0;
   let isOver = false;
   const step = () => {

@@ -1,15 +1,15 @@
 /**
- * The end of a turn of the event loop. Work that was gathered during the turn runs here, after all events of the turn
- * were handled.
+ * Defers work to the end of the present tick of the event loop, after all its events. Writes, Raft proposals and frames
+ * for peers use it to form batches.
  *
- *     requests read ──► gathered edits are checked ──► proposed to the core ──► frames leave
- *     └─ one turn's events ─┘   └────────────────── the same turn's end ─────────────────┘
+ *     requests read ──► batched edits are checked ───► proposed to the core ──► frames leave
+ *     └─ one tick's events ─┘   └────────────────── the same tick's end ─────────────────┘
  *
  * Work that such work adds runs in the same end. With a `setImmediate` for every step, each step would wait for another
- * turn, which takes a millisecond or two under load. Settled promises continue between two steps.
+ * tick, which takes a millisecond or two under load. Promise callbacks run between two steps.
  */
 
-/** After this many rounds, the events of the next turn come first, even if there is still new work. */
+/** After this many rounds, the events of the next tick come first, even if there is still new work. */
 const roundsMax = 8;
 
 let waiting: (() => void)[] = [];
@@ -19,7 +19,7 @@ let rounds = 0;
 let isDue = false;
 
 /**
- * Runs `work` at the end of this turn, never before this call returns. An error of `work` becomes an uncaught exception,
+ * Runs `work` at the end of this tick, never before this call returns. An error of `work` becomes an uncaught exception,
  * and the other work is still done.
  */
 export function runAtEndOfTick(work: () => void): void {
@@ -34,7 +34,7 @@ function runRound(): void {
   waiting = [];
   rounds += 1;
   // `continueOrFinish` must run after everything that the work's promises lead to. A microtask comes after their reactions, and the
-  // tick that it asks for comes after the microtasks that these add.
+  // `nextTick` that it asks for comes after the microtasks that these add.
   queueMicrotask(() => process.nextTick(continueOrFinish));
   for (const work of works) {
     try {

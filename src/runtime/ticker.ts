@@ -1,9 +1,8 @@
+/** One periodic timer for all HTTP requests or connections, in place of one for each, as for idle timeouts. */
+
 import type { Clock } from './ports.ts';
 
-/**
- * One timer in place of a timer for each request or connection. Every request may start it, and that never postpones a tick.
- * A tick neither waits nor fails; work that does runs on a task (background-task.ts).
- */
+/** Every request may start it, and that never postpones a tick. Work that waits or fails needs a BackgroundTask. */
 export class Ticker {
   readonly #clock: Clock;
   readonly #periodMs: number;

@@ -1,6 +1,6 @@
 /**
- * Shares the main thread fairly. Work that may be long, or may come in great numbers, asks between its steps whether the present
- * time slice is over, and then waits in the queue of its tenant:
+ * Cooperative scheduling that shares the main thread fairly among users. Long work in HTTP handlers, queries and
+ * replication asks between its steps whether the time slice is over, and then waits in the queue of its tenant:
  *
  *     for (const row of rows) {
  *       handle(row);
@@ -20,7 +20,7 @@ import { performance } from 'node:perf_hooks';
 import { setImmediate } from 'node:timers';
 import { FairQueue } from './fair-queue.ts';
 
-/** Who pays for work: a user, the address of a client without a name, or a database for work in the background. */
+/** The payer of work: a user, the address of an anonymous client, or a database for work in the background. */
 export type Tenant = `${'user' | 'address' | 'database'}:${string}`;
 
 const sliceMs = 5;

@@ -1,3 +1,5 @@
+/** Bounds the wait for a promise by the node's clock or an abort signal, for code that waits for peers or leaders. */
+
 import type { Clock } from './ports.ts';
 
 /** The result of the work, or undefined once the time is over. The work goes on. No timer stays behind to keep the process alive. */

@@ -1,6 +1,7 @@
+/** Tracks the pending timers of a component, such as a replication job, so that its closing can end them all. */
+
 import type { Clock } from './ports.ts';
 
-/** The pending timers of one part, so that it can end all of them at once. */
 export class TimerGroup {
   /** The work of each timer, by the function that cancels it. */
   readonly #pending = new Map<() => void, () => void>();

@@ -1,5 +1,6 @@
 /**
- * The certificate that a node shows, its key, and the authorities that the node trusts: three files that may change while it runs.
+ * Loads, validates and reloads a node's TLS certificate, its key and the authorities that it trusts. The HTTPS listener
+ * and all outgoing connections use them.
  *
  *   at the start   a wrong file or an expired certificate ends the start, with the file and the reason
  *   later          good files count from the next connection on; the node warns of wrong ones, and keeps the last good files
@@ -103,7 +104,6 @@ export class TlsCertificates {
     return this.#material.serverCertificate;
   }
 
-  /** Calls back with every new certificate. */
   onRenewed(listener: (serverCertificate: ServerCertificate) => void): void {
     this.#listeners.push(listener);
   }

@@ -1,4 +1,4 @@
-/** Says in words why a TLS connection failed and what to do, in place of the codes of OpenSSL. */
+/** Turns OpenSSL's codes for a failed TLS connection into advice, for peer links, the replicator and CLI commands. */
 
 const unknownAuthority: ReadonlySet<string> = new Set([
   'DEPTH_ZERO_SELF_SIGNED_CERT',

@@ -1,3 +1,5 @@
+/** Reads the package's version and path for the CLI, HTTP and the store. Checks Node's version for `openNode`. */
+
 import { createRequire } from 'node:module';
 import { dirname } from 'node:path';
 import { OptionsError } from '../config/config.ts';
@@ -9,7 +11,6 @@ const manifest = createRequire(import.meta.url)('tercet/package.json') as {
 
 export const packageDirectory = dirname(createRequire(import.meta.url).resolve('tercet/package.json'));
 
-/** The version of this package. */
 export const packageVersion = manifest.version;
 
 /**

@@ -1,4 +1,4 @@
-/** Functions of design documents that decide on writes and on rows of changes feeds; src/functions runs them. */
+/** The interface by which HTTP and the replicator use JavaScript filters of design documents (src/functions). */
 
 import type { Database } from '../database/database.ts';
 import type { ChangesFilter } from '../database/model.ts';
@@ -12,8 +12,7 @@ export type ChangesFilterName =
 
 export interface DesignFunctionService {
   /**
-   * @param design the body
-   * @param tenant the one in whose turn the thread compiles
+   * @param tenant pays for the time of the thread
    * @throws TercetError `compilation_error` for the first function that does not compile
    */
   mustCompile(design: object, tenant: string): Promise<void>;

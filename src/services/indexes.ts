@@ -1,4 +1,4 @@
-/** The indexes of a node, as the endpoints for queries use them; src/indexes implements them. */
+/** The interface by which HTTP endpoints for views and Mango queries read secondary indexes (src/indexes). */
 
 import type { Database } from '../database/database.ts';
 
@@ -8,20 +8,17 @@ export type IndexDefinition =
       readonly kind: 'map';
       /** JavaScript, for example `function (doc) { emit(doc.year, 1); }`. */
       readonly source: string;
-      /** The members of the design document that `require` can load. */
+      /** The fields of the design document that `require` can load. */
       readonly library: unknown;
       /** Design documents have rows, too. An option that is off is left out, because a definition names its stored index. */
       readonly includesDesigns?: true;
-      /** The function sees a document's place in the changes feed as `_local_seq`. */
+      /** The function sees a document's sequence in the changes feed as `_local_seq`. */
       readonly showsPlace?: true;
       readonly collation?: 'raw';
     }
   | {
       readonly kind: 'fields';
-      /**
-       * Paths as Mango writes them. A document that lacks one of the fields has no row. The key of a row is an array of
-       * their values.
-       */
+      /** Paths as Mango writes them. A row's key is the array of their values; a document that lacks one has no row. */
       readonly fields: readonly string[];
       /** A selector. Documents that do not match have no row. */
       readonly filter: unknown;
@@ -41,9 +38,7 @@ export interface IndexRowQuery {
   readonly end?: IndexRowBound | undefined;
   readonly inclusiveEnd: boolean;
   readonly descending: boolean;
-  /** The number of rows to leave out at the beginning. */
   readonly skip?: number | undefined;
-  /** The greatest number of rows to read. */
   readonly limit?: number | undefined;
   /** Leaves out the rows up to this one, in the direction of reading. */
   readonly after?: { readonly key: unknown; readonly id: string } | undefined;
@@ -57,9 +52,8 @@ export interface IndexRowQuery {
 /** When an index takes in earlier writes: `true` before the query, `lazy` after it, `false` not at all. */
 export type IndexUpdateMode = 'true' | 'false' | 'lazy';
 
-/** An index as it was at one moment. */
+/** An index as it was at one time. */
 export interface IndexSnapshot {
-  /** The number of rows in the whole index. */
   readonly rowCount: number;
   /** The last change that the index contains, for `update_seq`. */
   readonly sequence: string;
@@ -68,7 +62,7 @@ export interface IndexSnapshot {
   /** The number of rows before the first row of a query. */
   offset(query: IndexRowQuery): Promise<number>;
   /**
-   * @param level how many members of an array key form a group; 0: all rows are one group; undefined: each key is a
+   * @param level how many items of an array key form a group; 0: all rows are one group; undefined: each key is a
    * group
    * @throws TercetError when a reduce function fails
    */
@@ -94,7 +88,7 @@ export interface OpenIndexOptions {
   readonly reduce?: ReduceFunctionSource | undefined;
   /** The design document through which the index is read. Its other indexes are updated, too. */
   readonly design?: DesignDocumentIndexes | undefined;
-  /** The user who asks, unless he is a server admin. His databases have one turn at the thread together. */
+  /** The user who asks, unless he is a server admin. His databases share one slot in the queue of the thread. */
   readonly requester?: string | undefined;
 }
 

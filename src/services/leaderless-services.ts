@@ -1,4 +1,4 @@
-/** Leaderless databases, as HTTP uses them; src/leaderless implements them. */
+/** The interface by which HTTP uses leaderless databases (src/leaderless): quorum reads, anti-entropy, status. */
 
 import type { DocumentReader } from '../database/reading/overlay-reads.ts';
 import type { RequestedQuorum } from '../database/writing/write-path.ts';
@@ -8,12 +8,11 @@ import type { ActiveTask, ReplicaOwnerReplacement } from './node-services.ts';
 /** The nodes of a leaderless database, and how it reads and writes. */
 export interface LeaderlessPlacement {
   readonly settings: LeaderlessSettings;
-  /** The nodes that hold the database. When they do not answer, stand-ins take their writes. */
+  /** The nodes that hold the database. When they do not answer, fallback nodes take their writes. */
   readonly owners: readonly string[];
   readonly fallbackNodes: readonly string[];
-  /** Whether this node is an owner. */
   readonly isOwner: boolean;
-  /** False while the replica is being filled again after its disk was lost. It does not count for reads then. */
+  /** False while the replica bootstraps after its disk was lost. It does not count for reads then. */
   readonly isCaughtUp: boolean;
 }
 
@@ -60,7 +59,6 @@ export interface LeaderlessServices {
   metrics(): LeaderlessMetrics;
 }
 
-/** The result of one round of anti-entropy with a peer. */
 export interface AntiEntropyResult {
   readonly peer: string;
   readonly outcome: 'equal' | 'repaired' | 'failed';
@@ -92,14 +90,15 @@ export interface LeaderlessReplicaStatus {
 
 /** Whether a replica has everything that it ever acknowledged, as it reports itself. */
 export interface ReplicaReadiness {
+  /** The replica is caught up. This key and `fill` are part of a message between nodes. */
   readonly isWhole: boolean;
-  /** The progress of filling the replica, when it does not have everything. */
+  /** Present while the replica bootstraps. */
   readonly fill?: ReplicaBootstrapProgress | undefined;
 }
 
 /** The progress of a replica that takes back from the others the data of its lost disk. */
 export interface ReplicaBootstrapProgress {
-  /** Wall-clock milliseconds at which this process began to fill the replica. After a restart, filling begins anew. */
+  /** Wall-clock milliseconds at which this process began the bootstrap. After a restart, it begins anew. */
   readonly startedAtMs: number;
   /** The node from which it takes data now. */
   readonly present: string | null;
@@ -113,11 +112,10 @@ export interface ReplicaBootstrapProgress {
   readonly documents: number;
   /** The greatest number of documents that one of the others reports; null when none has reported yet. */
   readonly expected: number | null;
-  /** Why filling could not continue recently. */
+  /** Why the bootstrap could not continue recently. */
   readonly error: string | null;
 }
 
-/** Metrics of all leaderless databases together. */
 export interface LeaderlessMetrics {
   readonly hintsPending: ReadonlyMap<string, { readonly hints: number; readonly bytes: number }>;
   /** Counted since the node started: stored, refused, delivered, expired, discarded. */
@@ -127,7 +125,6 @@ export interface LeaderlessMetrics {
   readonly phi: ReadonlyMap<string, number>;
 }
 
-/** A replica of this node that is being filled. */
 export interface BootstrappingReplica {
   readonly name: string;
   readonly isDiskLost: boolean;

@@ -1,4 +1,4 @@
-/** Live editing of documents, as the HTTP server offers it. */
+/** The interfaces by which the HTTP server hands WebSockets to collaborative text editing (src/collaborate). */
 
 import type { IncomingMessage } from 'node:http';
 import type { Duplex } from 'node:stream';
@@ -12,17 +12,17 @@ export interface IncomingEditorConnection {
   readonly request: IncomingMessage;
   /** Gives the connection away, with the bytes that came behind the request. */
   readonly takeOver: () => { readonly socket: Duplex; readonly head: Buffer };
-  /** Who pays for the editor's time and memory. */
+  /** Pays for the editor's time and memory. */
   readonly tenant: Tenant;
   /** Names the user as he is now. */
   readonly principal: () => Principal;
   /** Counts in the metrics that the limit of this name has closed the editor. */
   readonly countRefusal: (limit: string) => void;
-  /** Makes the editor hear what becomes of its rights. */
+  /** Notifies the editor when its rights change or end. */
   readonly holdRights: (editor: AccessChangeListener) => void;
 }
 
-/** Something that stays open after its rights were checked. */
+/** A connection or feed that stays open after its rights were checked. */
 export interface AccessChangeListener {
   /** The user's account or the `_security` may have changed. `loss`: he has lost a right, but may still use the database. */
   changed(principal: Principal, loss: TercetError | undefined): void;

@@ -1,4 +1,4 @@
-/** What operators see of a running cluster; src/overview and src/traces implement it. */
+/** The interfaces by which HTTP endpoints get the cluster's overview, its events and write traces for operators. */
 
 import type { ClusterEvent } from '../overview/core/events.ts';
 import type { ClusterOverview } from '../overview/core/overview.ts';
@@ -30,7 +30,7 @@ export interface WriteTraceService {
 
 export interface ClusterMonitoringService {
   overview(options: NodeReportOptions): Promise<ClusterOverview>;
-  /** The databases that cannot be read or lack copies, by an overview of this moment. */
+  /** The databases that cannot be read or lack copies, by a fresh overview. */
   shortfalls(): Promise<ReplicaShortfalls | undefined>;
   readonly events: ClusterEventFeed;
   /** Looks for changes that no part of the node announces. */

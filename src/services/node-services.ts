@@ -1,4 +1,7 @@
-/** The services of the node that HTTP handlers use. The composition root (node.ts) provides the implementations. */
+/**
+ * The interfaces by which HTTP handlers use the rest of a node: authentication, cluster membership, leadership and
+ * replications. The composition root (node.ts) provides the implementations.
+ */
 
 import type { IncomingMessage } from 'node:http';
 import type { Duplex } from 'node:stream';
@@ -28,18 +31,14 @@ export interface Principal {
   readonly roles: readonly string[];
   /** Whether everything is allowed. While the node has no admin, everybody is one ("admin party", loopback only). */
   readonly isAdmin: boolean;
-  /**
-   * Whether the sender is another node of the cluster, proved by the shared secret. Such an admin also sees password
-   * hashes.
-   */
+  /** Another node of the cluster, proved by the shared secret. Such an admin also sees password hashes. */
   readonly isPeer: boolean;
-  /** The way of authentication, for `GET /_session` (`info.authenticated`). */
+  /** The method of authentication, for `GET /_session` (`info.authenticated`). */
   readonly by: 'admin-party' | 'anonymous' | 'basic' | 'cookie' | 'peer' | 'token';
   /** The end of an identity provider's token, in milliseconds since 1970. Present exactly if `by` is `token`. */
   readonly untilMs?: number;
 }
 
-/** What a node has of an identity provider. */
 export interface IdentityProviderState {
   readonly label: string;
   /** Whether the node can check its tokens. */
@@ -101,10 +100,7 @@ export interface AccessControl {
     /** Runs on the leader only. Without a password the admin is removed. @throws TercetError with what to do instead */
     write(name: string, password: string | undefined): Promise<void>;
   };
-  /**
-   * Rules for the documents of one database: `_users` has some (password hashes, users see their own document only),
-   * others have none.
-   */
+  /** Only `_users` has rules for its documents: it hashes passwords, and users see only their own document. */
   documentHooks?(databaseName: string): DocumentAccessHooks | undefined;
 }
 
@@ -115,10 +111,7 @@ export type ConfigSections = ReadonlyMap<string, ReadonlyMap<string, string>>;
 export interface ClusterConfigService {
   /** Returns the same object until something changes. */
   sections(): ConfigSections;
-  /**
-   * Runs on the leader only. Without a value the name is removed. @throws TercetError `not_leader`,
-   * `service_unavailable`, ...
-   */
+  /** Runs on the leader only. No value removes the name. @throws TercetError `not_leader`, `service_unavailable` */
   write(
     values: readonly {
       readonly section: string;
@@ -131,7 +124,7 @@ export interface ClusterConfigService {
 /** Takes over a connection on which a peer opens a stream between nodes. */
 export type PeerConnectionHandler = (request: IncomingMessage, socket: Duplex, head: Buffer) => void;
 
-/** A document in the form that clients write and read, with its underscore members. */
+/** A document in the form that clients write and read, with its underscore fields. */
 export type ClientJsonDocument = { readonly [field: string]: unknown };
 
 /**
@@ -155,7 +148,7 @@ export interface DocumentAccessHooks {
    */
   beforeRead(id: string, principal: Principal): void;
   /**
-   * Called for a document in every answer that carries its body: GET, `open_revs`, `_bulk_get`, `include_docs`.
+   * Called for a document in every response that carries its body: GET, `open_revs`, `_bulk_get`, `include_docs`.
    * @returns the document to show instead, for example without password hashes
    * @throws TercetError when this user may not see the document
    */
@@ -169,14 +162,14 @@ export interface ActiveTask {
 
 type Listed<Row> = readonly Row[] | Promise<readonly Row[]>;
 
-/** The replications of this node, and the lasting ones of the cluster. Requests and answers have the JSON form of CouchDB. */
+/** The replications of this node, and the lasting ones of the cluster. Requests and responses have the JSON form of CouchDB. */
 export interface ReplicatorService {
   /**
    * Handles POST /_replicate, with the parsed JSON as `request`. A one-shot replication resolves at its end; a
    * continuous one and a cancellation resolve at once.
    */
   replicate(request: unknown, principal: Principal): Promise<{ readonly status: 200 | 202; readonly body: object }>;
-  /** Opens both ends at the node that would run this document of `_replicator`. @throws TercetError `bad_request`, `service_unavailable` */
+  /** Opens both endpoints at the node that would run this `_replicator` document. @throws TercetError `bad_request`, `service_unavailable` */
   trial?(document: ClientJsonDocument): Promise<object>;
   jobs(): Listed<object>;
   documents(): Listed<object>;
@@ -185,7 +178,6 @@ export interface ReplicatorService {
   metrics?(): ReplicationMetrics;
 }
 
-/** Metrics of replications. */
 export interface ReplicationMetrics {
   /** The number of replications in each state. Links between nodes do not count. */
   readonly states: Readonly<Record<'pending' | 'running' | 'crashing', number>>;
@@ -205,7 +197,6 @@ export interface ReplicationLinkMetrics {
   readonly error: string | undefined;
 }
 
-/** A position in the group's order of writes. */
 export interface GroupLogPosition {
   readonly term: number;
   readonly index: number;
@@ -226,10 +217,7 @@ export interface ClusterMember {
   readonly kind: 'voter' | 'witness' | 'learner';
   /** The member's URL, as the group records it. */
   readonly url?: string | undefined;
-  /**
-   * Only the leader knows these: the number of entries that are not yet durable on the member, and for how long that has
-   * been so.
-   */
+  /** Only the leader knows these: how many entries are not yet durable on the member, and since when. */
   readonly lagEntries?: number | undefined;
   readonly lagMs?: number | undefined;
   readonly lastHeardMs?: number | undefined;
@@ -343,7 +331,7 @@ export interface ReplicaOwnersService {
   /** How many owners each leaderless database gets when the cluster has enough voters, by its name. */
   wanted(): ReadonlyMap<string, number>;
   /**
-   * Runs on the leader only. Adds an owner, which the other owners then fill.
+   * Runs on the leader only. Adds an owner, which then bootstraps from the other owners.
    * @throws TercetError `bad_request`, `conflict`, `service_unavailable`
    */
   add(database: string, node: string): Promise<void>;
@@ -374,9 +362,7 @@ export interface LeadershipServices {
   readBarrier(): Promise<{ readonly index: number; readonly by: 'quorum' | 'lease' }>;
   /** The greatest possible age of the applied state; undefined when it is unknown. */
   stalenessMs(): number | undefined;
-  /**
-   * All data that can be read here comes from entries up to this position. Some of these entries may not be applied yet.
-   */
+  /** All readable data comes from entries up to this position. Some of these entries may not be applied yet. */
   visiblePosition(): GroupLogPosition;
   /**
    * Resolves once the position is applied here. When the entry at the position's index has another term, the position
@@ -399,7 +385,6 @@ export interface RegionServices {
   status(): RaftGroupStatus | undefined;
   /** See `--topology`. `detour`: why this node copies from all other regions nevertheless; undefined: it does not. */
   topology(): { readonly name: string; readonly detour: string | undefined };
-  /** The region as this node sees it. */
   regionStatus(): {
     readonly region: string | undefined;
     readonly group: string | undefined;
@@ -415,9 +400,7 @@ export interface ClusterServices extends LeadershipServices {
   readonly leaderChoice: 'elected' | 'appointed';
   /** Whether a leader may answer linearizable reads by lease. */
   readonly readLease: boolean;
-  /**
-   * The last committed membership, for nodes that ask whether they were removed. Undefined when this node is no member.
-   */
+  /** For nodes that ask whether they were removed. Undefined when this node is no member. */
   committedMembership(): object | undefined;
   /** Why this node is no longer a member, and what to do. Undefined when it is one, or does not know of its removal. */
   removal(): string | undefined;
@@ -427,10 +410,7 @@ export interface ClusterServices extends LeadershipServices {
   ownersMax(): number | undefined;
   /** False on a witness, which passes reads of the group's databases on to the leader. */
   hasDocuments(): boolean;
-  /**
-   * Whether the group created the database. Such a database, of any strategy, is on every node, and only the group can
-   * drop it.
-   */
+  /** Whether the group created the database. It is then on every node, and only the group can drop it. */
   isInCatalog(database: string): boolean;
   /** Runs on the leader only. Resolves once applied here. @throws TercetError `file_exists`, `illegal_database_name` */
   createDatabase(name: string, replication: ReplicationStrategyChoice): Promise<void>;
@@ -472,9 +452,7 @@ export interface ClusterServices extends LeadershipServices {
  * keeps its local documents by itself.
  */
 export interface RoamingClientService {
-  /**
-   * Fetches the named revisions that other nodes have and this one does not, as far as that is possible in a short time.
-   */
+  /** Fetches the named revisions from other nodes, as far as that is possible in a short time. */
   fetchMissing(database: Database, wanted: ReadonlyMap<string, readonly string[]>): Promise<void>;
   /** Fetches the latest version of a local document from other nodes, before a client reads or replaces it. */
   catchUp(database: Database, id: string): Promise<void>;
@@ -523,7 +501,7 @@ export interface NodeServices {
     readonly storeHealth: () => StoreHealth;
     /** Peers that answer but refuse this node, or are refused by it, and what to do. */
     readonly peerRefusals?: () => readonly { readonly peer: string; readonly reason: string }[];
-    /** The room on the disk of the data directory; undefined when the system does not tell. */
+    /** The space on the disk of the data directory; undefined when the system does not tell. */
     readonly diskSpace?: () => Promise<{ readonly freeBytes: number; readonly sizeBytes: number } | undefined>;
     /** The number of values that the disk changed and that are lost here, and of bytes that were corrected. */
     readonly storeDamage?: () => { readonly lost: number; readonly repairedBytes: number };
@@ -542,7 +520,6 @@ export interface NodeServices {
    * page itself does not learn the reason.
    */
   readonly reportBlockedWebPage?: (text: string) => void;
-  /** Logs a warning for the operator. */
   readonly warn?: (fields: object, message: string) => void;
 }
 

@@ -1,4 +1,4 @@
-/** Whether this node has all of its data, or only a part. */
+/** The interface by which requests and replications wait while a bootstrapping node has only a part of its data. */
 
 import type { DatabaseAccessKind } from '../replication/readiness.ts';
 
@@ -11,7 +11,7 @@ export interface NodeReadinessProblem {
 }
 
 export interface ReadinessService {
-  /** Why this node is being filled; undefined: it is whole. */
+  /** Why this node is bootstrapping; undefined: it has all its data. */
   problem(): NodeReadinessProblem | undefined;
   /** Whether {@link admit} would wait. */
   wouldWait(database: string, use: DatabaseAccessKind): boolean;

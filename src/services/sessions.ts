@@ -1,4 +1,4 @@
-/** Sessions and repeated writes in databases whose replicas take writes apart from each other; src/sessions implements them. */
+/** The interface by which HTTP gets read-your-writes and safe retries across replicas; src/sessions implements it. */
 
 import type { Database } from '../database/database.ts';
 import type { DocumentEdit } from '../database/model.ts';
@@ -9,18 +9,18 @@ export interface SessionConsistencyService {
   /** A number that is greater than every earlier one. */
   readonly stamp: () => number;
   /**
-   * Waits a bounded time until this replica has the data of a mark.
+   * Waits a bounded time until this replica has the data of a session position.
    * @param wait `for_holders`: also while no node in touch has the data
-   * @returns marks that stand for the same data from now on; undefined: the data is not here
+   * @returns positions that stand for the same data from now on; undefined: the data is not here
    */
   reach(
     database: Database,
     position: SessionPosition,
     wait: 'for_holders' | 'briefly',
   ): Promise<readonly SessionPosition[] | undefined>;
-  /** Waits briefly, like `reach`, and tells where the data of the mark is then. */
+  /** Waits briefly, like `reach`, and tells where the data of the position is then. */
   locate(database: Database, position: SessionPosition): Promise<SessionDataLocation>;
-  /** Compares a leaderless replica with the others soon if marks name its feed, so that their session can go on without it. */
+  /** Compares a leaderless replica with the others soon if positions name its feed, so that their session can go on without it. */
   spread(database: Database, positions: readonly SessionPosition[]): void;
   /**
    * Waits a bounded time for the revisions that other nodes have of these documents.

@@ -1,4 +1,4 @@
-/** Databases that people create and share by themselves; src/sharing keeps them. */
+/** The interface by which HTTP lets users create databases and share them by invitation; src/sharing implements it. */
 
 import type { Database } from '../database/database.ts';
 import type { SecurityObject } from '../database/model.ts';

@@ -1,7 +1,4 @@
-/**
- * The functions that each strategy of replication provides for its databases. The folder of each strategy implements
- * them.
- */
+/** The interface that each replication strategy implements, so that backups, repair and sync work with all three. */
 
 import type { ReplicationStrategyName } from '../config/strategies.ts';
 import type { Database } from '../database/database.ts';
@@ -10,14 +7,9 @@ import type { RepairCopyFetcher } from '../database/repair/replica-repairer.ts';
 import type { DatabaseWritePath } from '../database/writing/write-path.ts';
 
 export interface ReplicationStrategy {
-  /**
-   * Gets documents that this node's disk damaged from other replicas. Undefined: the strategy restores the whole
-   * database.
-   */
+  /** Gets documents that this node's disk damaged from other replicas. Undefined: the full database is restored. */
   readonly copies: RepairCopyFetcher | undefined;
-  /**
-   * Fetches the named revisions that other nodes have and this one does not, as far as that is possible in a short time.
-   */
+  /** Fetches the named revisions from other nodes, as far as that is possible in a short time. */
   fetchMissing(database: Database, missing: ReadonlyMap<string, readonly string[]>): Promise<void>;
   /** Fetches all writes that any node acknowledged before the call. Returns descriptions of data that may be missing. */
   catchUp(databases: readonly string[]): Promise<readonly string[]>;

@@ -1,4 +1,4 @@
-/** Switching the strategy of a live database, as HTTP and the parts of a switch see it. */
+/** The interfaces by which HTTP and src/cluster/switching move a live database to another replication strategy. */
 
 import type { ActiveStrategySwitch } from '../database/model.ts';
 import type { FeedPosition } from '../replication/feed-position.ts';
@@ -7,7 +7,7 @@ export interface StrategySwitchServices {
   /** The names of the databases that are being switched. */
   underWay(): readonly string[];
   /**
-   * Asks all nodes how they stand.
+   * Asks all nodes for their progress.
    * @param target default: the switch that is under way
    * @throws TercetError `bad_request`, `not_found`
    */
@@ -51,7 +51,7 @@ export interface ChangesFeedSource {
   readonly incarnation: string;
 }
 
-/** Brings the base what the other feeds of its database have. */
+/** Copies the revisions of the other feeds of a database into the base of its switch. */
 export interface StrategySwitchGatherer {
   /** Gathers these feeds, besides those that were named before. A feed is read from the node that was named last. */
   follow(sources: readonly ChangesFeedSource[]): void;

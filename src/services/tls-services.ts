@@ -1,4 +1,4 @@
-/** The certificates of a node, as the HTTP server and requests to other nodes use them. */
+/** The interface by which the HTTP server gets the node's TLS certificate and the authorities that it trusts. */
 
 import type { ServerCertificate, TlsConnectOptionsSource } from '../runtime/tls-certificates.ts';
 

@@ -1,4 +1,4 @@
-/** The private database of each user; src/per-user keeps them. */
+/** The interface by which HTTP finds and awaits the private database of each user; src/per-user implements it. */
 
 import type { PerUserConfigSection } from '../config/per-user-settings.ts';
 import type { Principal } from './node-services.ts';

@@ -1,4 +1,4 @@
-/** A store of format 1 gets its seals while it is read and written, even if the process is stopped at any time. */
+/** A store of format 1 gets its checksums while it is read and written, even if the process is stopped at any time. */
 
 import { mkdtemp, readFile, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
@@ -55,7 +55,7 @@ test('reads, scans and writes are right at every moment of the upgrade, and afte
   for (let round = 0; !isDone; round += 1) {
     const store = await openLevelDbStore(directory, options);
     expect(JSON.parse(await formatFile())).toMatchObject({ format: 2, identity: 'one' });
-    // Few of these batches have room for a complete stretch, so some rounds end in the middle of one.
+    // Few of these batches have room for a complete range, so some rounds end in the middle of one.
     for (let write = 0; write < 3; write += 1) {
       const number = (round * 7_919 + write * 3_001) % (count + 50);
       const key = keyOf(number);

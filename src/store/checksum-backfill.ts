@@ -1,12 +1,12 @@
 /**
- * Reads a store of format 1 while its values get their seals. One stretch of keys after the other gets them, while
- * the store is in use.
+ * Adds checksums to the values of an old data directory (format 1), one range of keys after the other, while the store
+ * is in use. The LevelDB store encodes and decodes every value through it.
  *
- *   a b c d │ e f g h          keys before the border have seals, later ones have none; new values follow the same rule
- *           └ the record of the last commit has the border, so values and border change together, even in a crash
+ *   a b c d │ e f g h          keys before the boundary have checksums, later ones have none; new values follow the same rule
+ *           └ the record of the last commit has the boundary, so values and boundary change together, even in a crash
  *
- * LevelDB shows a batch a moment before the store learns that it is written. So while a batch that moves the border
- * is being written, readers look up the border before and after they read.
+ * LevelDB shows a batch a moment before the store learns that it is written. So while a batch that moves the boundary
+ * is being written, readers look up the boundary before and after they read.
  */
 
 import { type CommitRecord, commitRecordKey, decodeCommitRecord } from './commit-record.ts';
@@ -17,16 +17,16 @@ import { compareStoreKeys } from './sorted-key-value-map.ts';
 import type { StoreEntry, StoreOperation } from './store.ts';
 import { appendChecksum, appendChecksumYielding, verifyAndStripChecksum } from './value-checksums.ts';
 
-/** Small, because the event loop waits while a stretch gets its seals. */
+/** Small, because the event loop waits while a range gets its checksums. */
 const batchEntriesMax = 2_000;
 const batchBytes = 1_048_576;
 
-/** The first key without a seal; undefined when all values have one. */
+/** The first key without a checksum; undefined when all values have one. */
 export type ChecksumBackfillBoundary = CommitRecord['noChecksumFrom'];
 
 export interface ChecksumBackfillBatch {
   readonly operations: readonly StoreOperation[];
-  /** The border after these operations. */
+  /** The boundary after these operations. */
   readonly boundary: ChecksumBackfillBoundary;
 }
 
@@ -37,12 +37,12 @@ function hasChecksum(key: Uint8Array, boundary: ChecksumBackfillBoundary): boole
 /** V8 counts the bytes of all buffers, and collects the whole heap whenever they have grown by some dozens of megabytes. */
 const scratch = new ArrayBuffer(262_144);
 
-/** The bytes to store for a value: with a seal before the border, without one behind it. The next call may overwrite them. */
+/** The bytes to store for a value: with a checksum before the boundary, without one behind it. The next call may overwrite them. */
 export function encodeStoredValue(key: Uint8Array, value: Uint8Array, boundary: ChecksumBackfillBoundary): Uint8Array {
   return hasChecksum(key, boundary) ? appendChecksum(key, value, scratch) : value;
 }
 
-/** The stored bytes of a long value. They are made in several turns of the event loop. */
+/** The stored bytes of a long value. They are made in several ticks of the event loop. */
 export async function encodeLargeStoredValue(
   put: StorePutOperation,
   boundary: ChecksumBackfillBoundary,
@@ -61,13 +61,13 @@ export function decodeStoredValue(
   return hasChecksum(key, boundary) ? verifyAndStripChecksum(key, stored) : stored;
 }
 
-/** The border in the last visible batch, or in the last one before a snapshot was taken. */
+/** The boundary in the last visible batch, or in the last one before a snapshot was taken. */
 export function readChecksumBoundary(level: LevelDb, view?: LevelDbReadView): ChecksumBackfillBoundary {
   const stored = readRawLevelDbValue(level, commitRecordKey, view);
   return stored && decodeCommitRecord(stored, true)?.noChecksumFrom;
 }
 
-/** Reads while a batch that moves the border may become visible. Returns the border as of the same moment. */
+/** Reads while a batch that moves the boundary may become visible. Returns the boundary that held for the read. */
 export function readWithChecksumBoundary<Result>(
   level: LevelDb,
   read: () => Result,
@@ -82,7 +82,7 @@ export function readWithChecksumBoundary<Result>(
   }
 }
 
-/** The next values without seals, and the border behind them. Writing them adds the seals. */
+/** The next values without checksums, and the boundary behind them. Writing them adds the checksums. */
 export async function nextChecksumBackfillBatch(level: LevelDb, from: Uint8Array): Promise<ChecksumBackfillBatch> {
   const iterator = level.iterator({ gte: from, highWaterMarkBytes: batchBytes });
   try {

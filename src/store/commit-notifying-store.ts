@@ -1,4 +1,4 @@
-/** A store that tells watchers of its commits. */
+/** Wraps the key-value store, and reports each commit to listeners. `Databases` puts it under all its databases. */
 
 import type { KeyValueStore, StoreCommitOptions, StoreKeyRange, StoreOperation, StoreScanOptions } from './store.ts';
 

@@ -1,10 +1,10 @@
 /**
- * The commit record. Every batch puts it under the empty key. It holds the number of the commit, by which
- * leveldb-inspection.ts tells whether LevelDB's log is complete. While a store of format 1 is being upgraded, it also
- * holds the first key whose value has no seal yet.
+ * Encodes the commit record, which the LevelDB store puts under the empty key in every batch. It holds the number of
+ * the commit, by which leveldb-inspection.ts tells whether LevelDB's log is complete. While a store of format 1 is
+ * being upgraded, it also holds the first key whose value has no checksum yet.
  *
- *   number (8) · the first key without a seal · seal (4)      no key between the two: all values have seals
- *   number (8)                                                format 1: no value has one
+ *   number (8) · the first key without a checksum · checksum (4)      no key between the two: all values have checksums
+ *   number (8)                                                        format 1: no value has one
  */
 
 import { appendChecksum, verifyAndStripChecksum } from './value-checksums.ts';
@@ -18,7 +18,7 @@ const firstKey = Uint8Array.of(0);
 
 export interface CommitRecord {
   readonly number: bigint;
-  /** Values of this key and of later ones have no seal yet; undefined when all values have one. */
+  /** Values of this key and of later ones have no checksum yet; undefined when all values have one. */
   readonly noChecksumFrom: Uint8Array | undefined;
 }
 
@@ -31,7 +31,7 @@ export function encodeCommitRecord({ number, noChecksumFrom }: CommitRecord): Ui
 
 /**
  * Undefined when the bytes are no commit record.
- * @param mayBeFormat1 whether the store may still have values without seals
+ * @param mayBeFormat1 whether the store may still have values without checksums
  */
 export function decodeCommitRecord(stored: Uint8Array, mayBeFormat1: boolean): CommitRecord | undefined {
   if (stored.length === numberBytes && mayBeFormat1) {

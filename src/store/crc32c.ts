@@ -1,5 +1,6 @@
 /**
- * CRC-32C, the checksum of LevelDB's table blocks and log records. It can also find a single changed byte.
+ * CRC-32C, the checksum of LevelDB's table blocks and log records. The inspection of LevelDB's files at a node's start
+ * verifies it, and uses it to correct a single changed byte.
  *
  * A CRC is linear: a changed byte changes the checksum by an amount that depends only on the change and on how many
  * bytes follow. So the difference between the two checksums is followed back, byte by byte, until a single byte can
@@ -23,7 +24,7 @@ export interface ByteCorrection {
   readonly change: number;
 }
 
-/** A stretch of bytes, and the offset of its checksum. */
+/** A range of bytes, and the offset of its checksum. */
 export interface ChecksummedRange {
   readonly from: number;
   readonly to: number;
@@ -35,7 +36,7 @@ export function hasValidCrc32c(bytes: Uint8Array, { crcAt, from, to }: Checksumm
 }
 
 /**
- * The one changed byte of the stretch or of its checksum. Undefined when more than one byte changed. For a block of 4
+ * The one changed byte of the range or of its checksum. Undefined when more than one byte changed. For a block of 4
  * KiB, such damage looks like a single changed byte once in 4,000 times, so callers must check the result.
  */
 export function findCrcByteCorrection(

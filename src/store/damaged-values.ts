@@ -1,4 +1,4 @@
-/** The error for a value that the disk changed, and a description in words of the value that belongs to a key. */
+/** Builds and recognises the error for a stored value with a wrong checksum, for the stores and all their readers. */
 
 import { failure, TercetError } from '../errors/errors.ts';
 import { databaseKeyKindOf, databaseKeyKinds, documentIdOfKey, parseRevisionKey, trailingNumberOfKey } from './keys.ts';

@@ -1,5 +1,5 @@
 /**
- * The data directory of a node: its identity, the version that wrote it, and clear errors when it cannot be opened.
+ * Creates and opens the data directory of a node for the LevelDB store, and checks its identity and format version.
  *
  *   DIR/FORMAT   {"format":2,"created_by":"0.1.0","identity":"…uuid…"}, durable before any data. Also `"state":"new"` until the
  *                store was opened once, and `"state":"upgrading"` as long as values of format 1 are left (checksum-backfill.ts)
@@ -52,20 +52,16 @@ export interface DataDirectory {
 /**
  * - `new`: the store was never opened, so it has no data.
  * - `format_1`: an earlier version left it like this, and may never have opened the store.
- * - `upgrading`: the earlier version refuses it from now on, but some values may have no seals yet.
- * - `ready`: all values have seals.
+ * - `upgrading`: the earlier version refuses it from now on, but some values may have no checksums yet.
+ * - `ready`: all values have checksums.
  */
 export type DataDirectoryState = 'new' | 'format_1' | 'upgrading' | 'ready';
 
-/** Whether the store may have values of format 1. */
 export function mayLackValueChecksums(state: DataDirectoryState): boolean {
   return state === 'format_1' || state === 'upgrading';
 }
 
-/**
- * Reads the directory's FORMAT. Creates the directory and FORMAT when they are missing.
- * @throws DataDirectoryError
- */
+/** Reads FORMAT. Creates the directory and FORMAT when they are missing. @throws DataDirectoryError */
 export async function openDataDirectory(
   directory: string,
   options: { readonly createdBy: string },
@@ -89,10 +85,7 @@ export async function openDataDirectory(
   }
 }
 
-/**
- * Turns an error of the file system into one that says what to do. Returns other errors, and a DataDirectoryError,
- * unchanged.
- */
+/** Turns an error of the file system into one that says what to do. Returns other errors unchanged. */
 export function asDataDirectoryError(error: unknown, path: string): unknown {
   if (error instanceof DataDirectoryError || !(error instanceof Error)) return error;
   const code = 'code' in error ? error.code : undefined;
@@ -203,7 +196,7 @@ function parseFormat(text: string): Format | undefined {
   if (typeof value !== 'object' || value === null) return undefined;
   const { format: number, created_by: createdBy, identity, state } = value as Record<string, unknown>;
   if (typeof number !== 'number' || !Number.isSafeInteger(number) || number < 1) return undefined;
-  // A newer format may name its members differently. Its number is enough to refuse it.
+  // A newer format may name its fields differently. Its number is enough to refuse it.
   if (number > format) {
     const author = typeof createdBy === 'string' ? createdBy : 'unknown';
     return { format: number, createdBy: author, identity: '', state: 'ready' };
@@ -214,10 +207,7 @@ function parseFormat(text: string): Format | undefined {
   return { format: number, createdBy, identity, state: isReady ? 'ready' : state };
 }
 
-/**
- * Two processes may do this at the same time. A hard link makes the complete file appear at once, and the first
- * process wins.
- */
+/** Two processes may do this at once. A hard link makes the complete file appear, and the first process wins. */
 async function writeFirstFormat(path: string, createdBy: string): Promise<Format> {
   const target = join(path, 'FORMAT');
   const temporary = await writeTemporary(path, { createdBy, identity: randomUUID(), state: 'new' });

@@ -1,4 +1,4 @@
-/** Tests whether a disk accepts data again, by writing some. */
+/** Reads free disk space for the node's status, and probes for the store whether a failed disk takes writes again. */
 
 import { randomFillSync } from 'node:crypto';
 import { open, rm, statfs } from 'node:fs/promises';
@@ -20,7 +20,7 @@ export async function probeDiskSpace(directory: string, bytes: number): Promise<
     });
   }
   const path = join(directory, probeName);
-  // The bytes are random, because a file system that compresses would accept zeros without having room.
+  // The bytes are random, because a file system that compresses would accept zeros without having the space.
   const chunk = randomFillSync(Buffer.allocUnsafe(chunkBytes));
   try {
     const file = await open(path, 'w');

@@ -1,5 +1,6 @@
 /**
- * Measures for how long the disk has not answered. A network disk that lost its server neither writes nor fails.
+ * Measures for how long a write of the store has waited for the disk, so that the store can refuse writes and a leader
+ * can hand over. A network disk that lost its server neither writes nor fails.
  *
  * Time is counted in beats of a timer. After a process was stopped, or busy with one long task, the disk's answer may
  * have been waiting all along. Such a pause counts as one beat at most.

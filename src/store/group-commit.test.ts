@@ -38,7 +38,7 @@ test('what arrives while a write is on its way shares the next one', async () =>
   await Promise.all(later);
 });
 
-test('calls of one turn share the first write', async () => {
+test('calls of one tick share the first write', async () => {
   const { groups, ends, write } = heldWrite();
   const group = new GroupCommit({ groupBytesMax: 1_000, write });
   const all = [group.commit([put(1)]), group.commit([put(2)])];
@@ -89,7 +89,7 @@ test('idle waits for all that was called', async () => {
   expect(ended).toEqual(['commit', 'commit', 'idle']);
 });
 
-test('a patient commit begins no write, and keeps its place in the next one', async () => {
+test('a delayed commit begins no write, and keeps its place in the next one', async () => {
   const { groups, ends, write } = heldWrite();
   const group = new GroupCommit({ groupBytesMax: 1_000, write });
   const delayed = group.commit([put(1)], { delayMsMax: 600_000 });
@@ -110,7 +110,7 @@ test('a patient commit begins no write, and keeps its place in the next one', as
   expect(groups).toEqual([[1, 2], [3]]);
 });
 
-test('a patient commit that nobody joins is written when its time is over, and before it is idle', async () => {
+test('a delayed commit that nobody joins is written when its time is over, and before it is idle', async () => {
   const groups: number[] = [];
   const clock = new TestClock();
   const group = new GroupCommit({

@@ -1,12 +1,12 @@
 /**
- * Group commit: many callers share one fsync.
+ * Group commit for the key-value stores (LevelDB and memory): concurrent commits share one fsync.
  *
  * An fsync costs the same for one small batch as for a hundred. So there is one write at a time, and batches that
  * arrive meanwhile form the next one: with batches a, then b and c while a is being written, the disk sees [a] [b c].
  * Groups keep the order of the calls. A group is as atomic as the write under it, and its callers share the outcome.
  * A batch is never split, so a group exceeds `groupBytesMax` only if its single batch does.
  *
- * A patient commit begins no write. It joins the next one, in its place in the order, and begins one itself when its
+ * A commit with `delayMsMax` begins no write. It joins the next one, in its place in the order, and begins one itself when its
  * time is over.
  *
  * Left out: the meaning of a failure. `write` decides that and rejects; later groups are still handed to it.
@@ -18,7 +18,7 @@ import { putValueLength } from './large-values.ts';
 import type { StoreCommitOptions, StoreOperation } from './store.ts';
 
 interface PendingCommit {
-  /** In monotonic milliseconds. For a commit without patience it is already over. */
+  /** In monotonic milliseconds. For a commit without a delay it is already over. */
   deadline: number;
   readonly operations: readonly StoreOperation[];
   readonly bytes: number;
@@ -27,7 +27,7 @@ interface PendingCommit {
 }
 
 export interface GroupCommitOptions {
-  /** Measures the patience of commits. Default: the clock of the system. */
+  /** Measures the delay of commits. Default: the clock of the system. */
   readonly clock?: Clock | undefined;
   /** A group of this many bytes of keys and values is closed, and the next one begins. */
   readonly groupBytesMax: number;
@@ -47,7 +47,7 @@ export class GroupCommit {
     this.#clock = options.clock ?? systemClock;
   }
 
-  /** Settles with the outcome of the group that carries these operations. They must not be changed until then. */
+  /** Completes with the outcome of the group that carries these operations. They must not be changed until then. */
   commit(operations: readonly StoreOperation[], { delayMsMax = 0 }: StoreCommitOptions = {}): Promise<void> {
     const bytes = bytesOf(operations);
     const deadline = delayMsMax > 0 ? this.#clock.monotonic() + delayMsMax : Number.NEGATIVE_INFINITY;
@@ -70,7 +70,7 @@ export class GroupCommit {
     while (this.#running !== undefined) await this.#running;
   }
 
-  /** Writes now if a commit has no patience left, otherwise when the first one's time is over. */
+  /** Writes now if a commit is due, otherwise when the first one's time is over. */
   #begin(): void {
     this.#cancelTimer?.();
     this.#cancelTimer = undefined;
@@ -81,7 +81,7 @@ export class GroupCommit {
   }
 
   async #run(): Promise<void> {
-    // This lets all calls of this turn of the event loop into the first group.
+    // This lets all calls of this tick of the event loop into the first group.
     await Promise.resolve();
     do await this.#writeGroup(this.#takeGroup());
     while (this.#waiting.some(({ deadline }) => deadline <= this.#clock.monotonic()));

@@ -1,6 +1,6 @@
 /**
- * A LevelDB for data that can be computed again. It writes without waiting for the disk, and a damaged one is emptied. Indexes
- * are kept in such a database, so that building them does not delay writes of documents.
+ * Opens the LevelDB in which the index thread keeps secondary indexes, apart from the documents, so that building them
+ * delays no write. Indexes can be computed again, so it writes without fsync, and a damaged one is emptied.
  *
  * After a power cut, a later write may be on the disk and an earlier one lost. LevelDB would open the rest silently, so its logs
  * are inspected first.
@@ -14,7 +14,6 @@ import { failure, type TercetError } from '../errors/errors.ts';
 import { parseLevelDbLog } from './leveldb-log.ts';
 
 export type IndexLevelDb = ClassicLevel<Buffer, Buffer>;
-/** The database as it was at one moment. */
 export type IndexLevelDbSnapshot = ReturnType<IndexLevelDb['snapshot']>;
 
 /** @throws TercetError, and others, for failures that emptying the directory cannot repair */
@@ -39,7 +38,7 @@ const failureCodes: ReadonlySet<unknown> = new Set(['LEVEL_CORRUPTION', 'LEVEL_I
 
 type LevelFailure = { readonly kind: 'damaged' } | { readonly kind: 'refused'; readonly error: TercetError };
 
-/** The meaning of an error of LevelDB; undefined for other errors. */
+/** Undefined for an error that is not LevelDB's. */
 export function classifyLevelDbError(error: unknown): LevelFailure | undefined {
   const cause = error instanceof Error && error.cause instanceof Error ? error.cause : error;
   if (!(cause instanceof Error && 'code' in cause) || !failureCodes.has(cause.code)) return undefined;

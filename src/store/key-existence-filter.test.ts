@@ -77,7 +77,7 @@ test('trusts no scan that finds fewer keys than were counted, or a damaged one',
   expect([0, 1, 2].map((database) => known.isCertainlyAbsent(headKey(database, 99)))).toEqual([true, false, false]);
 });
 
-test('the range that was learned first makes room', async () => {
+test('the range that was learned first is evicted', async () => {
   const { known, learn, write } = watchedStore(1_024);
   const areKnown = () => [0, 1].map((database) => known.isCertainlyAbsent(headKey(database, 999)));
   for (const database of [0, 1]) await learn(database, 0);

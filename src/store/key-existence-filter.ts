@@ -1,5 +1,5 @@
 /**
- * Knows in memory that a key is not in the store, for ranges that get many new keys.
+ * An in-memory filter that tells the LevelDB store that a key is absent, so that bulk inserts skip a read.
  *
  * Every write of a new document first looks for its head, which is not there. Such a read is the dearest one, because it passes
  * every level of LevelDB. LevelDB also counts it against the first table that it passes, and merges a table after a few hundred
@@ -7,7 +7,7 @@
  *
  * 1. The hashes of a range cover every key that the store has in it. They come from a scan that begins between two writes, and from
  *    every write after that, before it becomes visible. A deleted key keeps its hash.
- * 2. Hashes are used only if the scan found as many keys as the caller has counted, each with a right seal. A key that the disk
+ * 2. Hashes are used only if the scan found as many keys as the caller has counted, each with a right checksum. A key that the disk
  *    changed can hide others from a scan, which a read would still find.
  */
 
@@ -17,13 +17,13 @@ import { databaseKeyPrefixBytes, readUint48BE } from './keys.ts';
 import { compareStoreKeys } from './sorted-key-value-map.ts';
 import type { StoreEntry, StoreKeyRange, StoreOperation } from './store.ts';
 
-/** Room for twelve million keys. */
+/** Enough for twelve million keys. */
 const bytesMaxDefault = 67_108_864;
 
 export interface KeyExistenceFilterOptions {
-  /** Scans the state of the moment of the call. */
+  /** Scans a snapshot that is taken at the call. */
   readonly scan: (range: StoreKeyRange) => AsyncIterable<readonly StoreEntry[]>;
-  /** For the hashes of all ranges together. The ranges that were learned first make room. */
+  /** For the hashes of all ranges together. The ranges that were learned first are evicted. */
   readonly bytesMax?: number;
 }
 
@@ -54,7 +54,7 @@ export class KeyExistenceFilter {
     return filter?.isComplete === true && !filter.hashes.has(hashOf(key));
   }
 
-  /** See Store.expectNewKeys. The range is learned from the next write on. */
+  /** See `KeyValueStore.expectNewKeys`. The range is learned from the next write on. */
   learn(range: StoreKeyRange, count: number): void {
     if (!this.#isClosed && bytesFor(count) <= this.#bytesMax) this.#wanted.push({ range, count });
   }

@@ -1,6 +1,6 @@
 /**
- * The key layout of a node's store. One ordered key space holds everything, so what must change together is one
- * batch.
+ * Builds and parses the keys of a node's key-value store, for all code that stores documents, Raft logs or hints. One
+ * ordered key space holds everything, so data that must change together is one batch.
  *
  *   C name                     catalog: one record per database (JSON)
  *   N                          next database number (u32)
@@ -10,19 +10,19 @@
  *   L                          logs that the group went on without: see log/catalog/diverged-log.ts (JSON)
  *   R group …                  a group's log: see log/group/log-storage.ts
  *   E                          the region whose group this node belongs to: see multi-leader/regions/region-record.ts (JSON)
- *   S                          the stage of a node that is being filled: see cluster/readiness/stage-tracker.ts
+ *   S                          the stage of a bootstrapping node: see cluster/readiness/stage-tracker.ts
  *   U identity                 a database has writes that a drop must keep: see replication/unconfirmed-writes.ts
- *   W                          written settings, while `_users` is deleted: see database/settings-document.ts
+ *   W                          dynamic settings, while `_users` is deleted: see database/settings-document.ts
  *   Y prepared                 a copy that a switch of strategy may use: see log/catalog/caught-up-copies.ts (JSON)
- *   H owner* number            what a replica that did not answer has to be told: see leaderless/hints/hint-store.ts
+ *   H owner* number            hints for a replica that did not answer: see leaderless/hints/hint-store.ts
  *   D number kind …            everything of one database, so that dropping it is one range:
  *     c                          counters, written with every batch
  *     s                          settings: security, limits (JSON)
  *     h id                       head: revision graph, winner's body            (order of _all_docs)
  *     b id* revision             bodies of stored revisions other than the winner
- *     r id* revision             marks of a revision, where a rule merges: see database/storage/stored-field-versions.ts
+ *     r id* revision             field versions of a revision, where a rule merges: see database/storage/stored-field-versions.ts
  *     q sequence                 by-sequence index: one entry per document, at its latest change
- *     k bucket                   how many entries the index has in a stretch of sequences (for `pending`)
+ *     k bucket                   how many entries the index has in a range of sequences (for `pending`)
  *     l id                       local document
  *     a sha256                   blob record: digest, length, where its chunks are
  *     A chunk-set number         blob chunks
@@ -34,10 +34,10 @@
  *     x sequence                 a document with one live side beside a deletion: see there, too
  *     v                          documents that left the feed without a change: see database/feed/removed-documents.ts (JSON)
  *     y                          the feeds before a switch of strategy: see database/feed/pre-switch-history.ts (JSON)
- *     n                          the replica has to be fetched whole: see log/catalog/switch-cutover.ts
+ *     n                          the replica has to be fetched in full: see log/catalog/switch-cutover.ts
  *     m                          all copies were once lost: see leaderless/core/bootstrap.ts
  *     of leaderless databases only:
- *     t part                     sums of 256 buckets of the hash tree: see database/leaderless/merkle-tree.ts
+ *     t part                     sums of 256 buckets of the Merkle tree: see database/leaderless/merkle-tree.ts
  *     j number                   sums that one batch changed since, and the ids it brought
  *     d number                   the same without ids, of earlier builds
  *     i hash-bucket …            which documents are in 32 buckets: see database/leaderless/bucket-ids.ts
@@ -109,15 +109,11 @@ export const nextDatabaseNumberKey: Uint8Array = Uint8Array.of(NEXT_NUMBER);
 /** The cluster's group. Its keys do not name it, because it was once the only group. */
 const CLUSTER_GROUP = 1;
 
-/**
- * The key for how far the log of a group is applied. It is written in the same batch as the changes of the applied
- * entries.
- */
+/** It is written in the same batch as the changes of the applied entries. */
 export function appliedLogPositionKey(group: number): Uint8Array {
   return ofGroup(APPLIED, group);
 }
 
-/** The key of a node's record about a group that it belongs to. */
 export function raftGroupRecordKey(group: number): Uint8Array {
   return ofGroup(GROUP, group);
 }
@@ -188,7 +184,6 @@ export function handoffHintKey(owner: string, number: number): Uint8Array {
 
 export const handoffHintKeyRange: StoreKeyRange = { from: Uint8Array.of(HINT), to: Uint8Array.of(HINT + 1) };
 
-/** All hints for one owner, from `number` on. */
 export function hintKeyRangeOfOwner(owner: string): StoreKeyRange {
   const end = prefixed(HINT, escapeId(encoder.encode(owner)));
   end[end.length - 1] = 1;
@@ -200,12 +195,10 @@ export function parseHandoffHintKey(key: Uint8Array): { readonly owner: string; 
   return { owner: text, number: readUint48BE(key, end) };
 }
 
-/** All keys of a database. */
 export function databaseKeyRange(number: number): StoreKeyRange {
   return { from: prefixed(DATABASE, u32(number)), to: prefixed(DATABASE, u32(number + 1)) };
 }
 
-/** Builds and reads the keys of one database. */
 export class DatabaseKeyBuilder {
   readonly number: number;
   readonly #prefix: Uint8Array;
@@ -227,7 +220,7 @@ export class DatabaseKeyBuilder {
     return key;
   }
 
-  /** A key whose last part is a number below 2^48: sequence, conflict, bucket, purge, and those of the hash tree. */
+  /** A key whose last part is a number below 2^48: sequence, conflict, bucket, purge, and those of the Merkle tree. */
   ofNumber(kind: KeyKind, value: number): Uint8Array {
     const key = this.#blank(kind, 6);
     writeUint48BE(key, databaseKeyPrefixBytes, value);
@@ -278,7 +271,6 @@ export class DatabaseKeyBuilder {
     return this.#bucketRange(databaseKeyKinds.grave, bucket, 1);
   }
 
-  /** All bodies of one document. */
   bodiesOf(id: string): StoreKeyRange {
     const stem = escapeId(encoder.encode(id));
     const end = stem.slice();
@@ -342,7 +334,6 @@ export function databaseNumberOfKey(key: Uint8Array): number | undefined {
   return new DataView(key.buffer, key.byteOffset).getUint32(1);
 }
 
-/** The kind of a database's key. */
 export function databaseKeyKindOf(key: Uint8Array): number | undefined {
   return key[databaseKeyPrefixBytes - 1];
 }
@@ -373,7 +364,7 @@ export function idDigestOfGraveKey(key: Uint8Array): string {
   return toHex(key.subarray(databaseKeyPrefixBytes));
 }
 
-/** Id and revision of the key of a body, of marks, or of a revision in quarantine. */
+/** Id and revision of the key of a body, of field versions, or of a revision in quarantine. */
 export function parseRevisionKey(key: Uint8Array): { readonly id: string; readonly revision: string } {
   const { text, end } = unescapeId(key, databaseKeyPrefixBytes);
   return { id: text, revision: decoder.decode(key.subarray(end)) };
@@ -387,7 +378,6 @@ export function chunkSetIdOfKey(key: Uint8Array): string {
   return toHex(key.subarray(databaseKeyPrefixBytes, key.length - 4));
 }
 
-/** The place of a chunk in its chunk set. */
 export function chunkIndexOfKey(key: Uint8Array): number {
   return new DataView(key.buffer, key.byteOffset).getUint32(key.length - 4);
 }

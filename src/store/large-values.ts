@@ -1,6 +1,6 @@
 /**
- * Values with a long tail, such as the body of a large document. The caller does not copy the tail into the value. The store copies
- * the tail once, in several turns of the event loop:
+ * Helpers for store writes whose value has a long tail, such as a large document or Raft entry. The caller does not
+ * copy the tail into the value. The store copies it once, in several ticks of the event loop:
  *
  *     { kind: 'put', key, value: the bytes before the tail, tail: 50 MB }
  */
@@ -20,7 +20,6 @@ export function putValueLength({ tail, value }: StorePutOperation): number {
   return value.length + (tail?.length ?? 0);
 }
 
-/** The value with its tail. The tail is copied. */
 export function fullValueOfPut({ tail, value }: StorePutOperation): Uint8Array {
   return tail === undefined ? value : Buffer.concat([value, tail]);
 }

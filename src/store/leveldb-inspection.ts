@@ -1,5 +1,6 @@
 /**
- * Inspects LevelDB's files without LevelDB: whether all data is there, and where the log must be cut.
+ * Checks LevelDB's files for lost or damaged data before the store opens them, and cuts a failed write off the
+ * write-ahead log. leveldb-store.ts calls it.
  *
  * LevelDB, as classic-level opens it, forgives too much. It skips damaged log records silently, treats a log that it
  * cannot read as an empty one, and makes a new database when CURRENT is missing, which throws away the tables beside
@@ -13,7 +14,7 @@
  *   commits 7 8 9 ~~~~      torn tail: a power cut during commit 10; LevelDB drops it, and rightly
  *   commits 7 ~~~~ 9        damage: commit 8 was acknowledged; refused
  *
- * When one byte changed in a stretch that has a checksum, the checksum tells the original byte, and the byte is
+ * When one byte changed in a range that has a checksum, the checksum tells the original byte, and the byte is
  * corrected. So a disk that lost one bit costs nothing, and such damage to the last commit of a log is not mistaken
  * for a torn tail.
  *
@@ -258,8 +259,8 @@ function commitNumberIn({ data }: LevelDbLogRecord): bigint | undefined {
 }
 
 /**
- * Whether a record of the log is a batch with all its operations, and with right seals where values have seals.
- * @param hasChecksums whether every value of the store has a seal
+ * Whether a record of the log is a batch with all its operations, and with right checksums where values have checksums.
+ * @param hasChecksums whether every value of the store has a checksum
  */
 function isIntactBatch(data: Uint8Array, hasChecksums: boolean): boolean {
   let left = data.length < batchHeaderBytes ? -1 : readInt32LE(data, 8);
@@ -268,7 +269,7 @@ function isIntactBatch(data: Uint8Array, hasChecksums: boolean): boolean {
     const key = lengthPrefixedAt(data, at + 1);
     const value = data[at] === put && key !== undefined ? lengthPrefixedAt(data, key.end) : undefined;
     if (key === undefined || data[at]! > put || (data[at] === put && value === undefined)) return false;
-    // In a store that is being upgraded, the commit record always has a seal, although other values may have none. In
+    // In a store that is being upgraded, the commit record always has a checksum, although other values may have none. In
     // format 1 it has none.
     const hasChecksum = hasChecksums || (key.bytes.length === commitRecordKey.length && value?.bytes.length !== 8);
     if (value !== undefined && hasChecksum && verifyAndStripChecksum(key.bytes, value.bytes) === undefined)
@@ -278,7 +279,6 @@ function isIntactBatch(data: Uint8Array, hasChecksums: boolean): boolean {
   return left === 0 && at === data.length;
 }
 
-/** Reads a length and that many bytes. */
 function lengthPrefixedAt(
   data: Uint8Array,
   start: number,

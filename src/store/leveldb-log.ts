@@ -1,15 +1,16 @@
 /**
- * Reads LevelDB's log format, which its write-ahead logs (NNNNNN.log) and its MANIFEST share.
+ * Parses and repairs LevelDB's log format, which its write-ahead logs (NNNNNN.log) and its MANIFEST share. The store
+ * and the indexes look for damage with it before they open LevelDB.
  *
  * A file is a row of 32 KiB blocks, a block a row of fragments, each `checksum (4) length (2) type (1) data`. A
  * record is one `full` fragment, or `first middle… last` over several blocks; under 7 bytes at the end of a block are
  * filler.
  *
  *   | full | first……… | middle……………… | last | full |          records: 3
- *   | full | first……… |~~~~~~damaged~~~~| last | full |         records: 2, and a broken stretch before the second
+ *   | full | first……… |~~~~~~damaged~~~~| last | full |         records: 2, and broken bytes before the second
  *
  * Damage is skipped up to the next block, as LevelDB's own reader does. Without its paranoid checks, which
- * classic-level cannot turn on, LevelDB does so silently. This reader reports every broken stretch before a record, and the caller
+ * classic-level cannot turn on, LevelDB does so silently. This reader reports every broken range before a record, and the caller
  * decides what it means.
  * Reference: leveldb/doc/log_format.md, db/log_reader.cc.
  */

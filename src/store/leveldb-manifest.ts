@@ -1,5 +1,5 @@
 /**
- * Reads LevelDB's MANIFEST: which tables there should be, their sizes, and the first log that is not yet in a table.
+ * Parses LevelDB's MANIFEST, so that the check at a node's start knows which tables and logs must exist.
  *
  * A MANIFEST is a log of edits, each a row of tagged fields; the state is the result of all edits.
  * Reference: leveldb/db/version_edit.cc.

@@ -1,5 +1,5 @@
 /**
- * Opens LevelDB, with its tuning, and translates its errors.
+ * Opens LevelDB with its tuning for the node's store (leveldb-store.ts), and translates its errors for operators.
  *
  * The tuning is about resident memory: LevelDB maps its table files into memory, and pages of a mapped file count.
  */
@@ -13,7 +13,7 @@ export type LevelDb = ClassicLevel<Uint8Array, Uint8Array>;
 /** With `keysOnly`, the second of a pair is undefined, which classic-level's types leave out. */
 export type LevelDbIterator = Iterator<LevelDb, Uint8Array, Uint8Array | undefined>;
 
-/** The database as it was at one moment. */
+/** Read options that select a snapshot. */
 export interface LevelDbReadView {
   readonly snapshot: ReturnType<LevelDb['snapshot']>;
 }
@@ -48,15 +48,12 @@ export const levelDbTuning = {
   openFilesMax: 1_000,
   /**
    * Together with {@link openFilesMax} this sets the size, 4 GB, up to which a store writes random ids at an even
-   * pace. Tables are mapped into memory: pages that were read count as resident until the system needs the room.
+   * pace. Tables are mapped into memory: pages that were read count as resident until the system needs the memory.
    */
   tableBytesMax: 4_194_304,
 } as const;
 
-/**
- * Opens the database, and creates it when the directory is empty.
- * @throws DataDirectoryError
- */
+/** Creates the database when the directory is empty. @throws DataDirectoryError */
 export async function openLevelDb(storePath: string, options: { readonly writeBufferBytes: number }): Promise<LevelDb> {
   const level: LevelDb = new ClassicLevel<Uint8Array, Uint8Array>(storePath, {
     keyEncoding: 'view',

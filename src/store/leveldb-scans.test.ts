@@ -1,4 +1,4 @@
-/** Readers of any speed see one moment, and each entry once. Slow readers hold no iterator. */
+/** Readers of any speed see one snapshot, and each entry once. Slow readers hold no iterator. */
 
 import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';

@@ -1,6 +1,6 @@
 /**
- * Scans of LevelDB for readers of any speed. Each scan sees one moment of the database, and a slow reader costs no
- * more memory than its position.
+ * Runs the range scans of the LevelDB store. Each scan sees one snapshot, and a slow reader costs no more memory than
+ * its position.
  *
  * A LevelDB iterator holds much memory that V8 does not know of: copies of the entries that it read last, the blocks
  * that they were in, and the memtable and table files of the time when it was made. A thousand readers that wait for
@@ -87,7 +87,7 @@ export class LevelDbScanScheduler {
       this.#reads += 1;
       const mayBegin = this.#reads % readsPerBeginning === 0 ? this.#toBegin.shift() : undefined;
       const next = mayBegin ?? this.#toContinue.shift() ?? this.#toBegin.shift();
-      // The next scan takes over the place, so `#reading` stays as it is.
+      // The next scan takes over the slot, so `#reading` stays as it is.
       if (next === undefined) this.#reading -= 1;
       else next();
     }
@@ -152,7 +152,7 @@ class LevelDbScan {
 
   /**
    * An iterator frees the copies of its last read at its next read, or when V8 collects the iterator, which can take
-   * long. So this reads once more, at a place without entries.
+   * long. So this reads once more, at a position without entries.
    */
   async #discard(iterator: LevelDbIterator): Promise<void> {
     try {

@@ -1,5 +1,6 @@
 /**
- * The store on disk: LevelDB through `classic-level`.
+ * The durable key-value store under all databases and Raft logs of a node: LevelDB through `classic-level`.
+ * wiring/host-machine.ts opens it.
  *
  * A commit is one LevelDB batch written with an fsync. LevelDB shows a batch only after that fsync (`DBImpl::Write`
  * inserts into the memtable after `Sync` returned, and moves the sequence number that readers use last of all), which
@@ -9,8 +10,8 @@
  * Every batch also puts the number of the commit under the empty key (commit-record.ts). With these numbers,
  * leveldb-inspection.ts tells whether LevelDB's log is complete, and where to cut it after a failed write.
  *
- * Every value has a seal (value-checksums.ts), which is checked at every read, so a value that the disk changed is never
- * returned. Values of format 1 have no seals; they get them in the background (checksum-backfill.ts).
+ * Every value has a checksum (value-checksums.ts), which is checked at every read, so a value that the disk changed is never
+ * returned. Values of format 1 have no checksums; they get them in the background (checksum-backfill.ts).
  *
  * When a write fails, the end of LevelDB's log is unknown: the record may be there, in part or completely. Batches
  * that were appended behind a torn record would be lost at the next start. So:
@@ -20,7 +21,7 @@
  *                  cut failed: nobody can know                                         (write_outcome_unknown)
  *   reads go on → wait until the disk takes as much as a reopening may need → close, cut again, reopen → writable
  *
- * Reads fail only during the moment of the reopening, with `service_unavailable`. Before that, scans get some time to
+ * Reads fail only during the reopening, with `service_unavailable`. Before that, scans get some time to
  * end.
  *
  * A write also fails when the disk does not answer for `silenceMsMax`, with `write_outcome_unknown`, because a log on
@@ -132,10 +133,7 @@ const closedCodes: ReadonlySet<string> = new Set([
   'LEVEL_SNAPSHOT_NOT_OPEN',
 ]);
 
-/**
- * Opens the store of a data directory, and creates both when they are missing.
- * @throws DataDirectoryError
- */
+/** Creates the data directory and the store when they are missing. @throws DataDirectoryError */
 export async function openLevelDbStore(directory: string, options: LevelDbStoreOptions): Promise<LevelDbStore> {
   const opened = await openDataDirectory(directory, { createdBy: options.createdBy });
   const { path, storePath, identity } = opened;
@@ -228,9 +226,9 @@ class LevelDbBackedStore implements LevelDbStore {
   #lastCommit: CommitRecord;
   /** The values that an unanswered write replaced. They are restored if the log cannot be cut before it. */
   #replaced: readonly Stored[] | undefined;
-  /** Whether the next batch should also add seals to values of format 1. */
+  /** Whether the next batch should also add checksums to values of format 1. */
   #isBackfillDue = false;
-  /** Whether a batch that adds seals is being written, so that the border may move at any moment. */
+  /** Whether a batch that adds checksums is being written, so that the boundary may move at any moment. */
   #isBackfilling = false;
   #upgrading: Promise<void> = Promise.resolve();
   #health: StoreHealth = { kind: 'writable' };
@@ -366,7 +364,7 @@ class LevelDbBackedStore implements LevelDbStore {
     if (this.#damaged.size > 0) for (const { key } of operations) this.#damaged.delete(storeKeyToString(key));
   }
 
-  /** Adds seals to values of format 1, a stretch with each commit. Never rejects: the next start continues. */
+  /** Adds checksums to values of format 1, a range with each commit. Never rejects: the next start continues. */
   async #upgrade(): Promise<void> {
     const { signal } = this.#stop;
     for (;;) {
@@ -381,7 +379,7 @@ class LevelDbBackedStore implements LevelDbStore {
     if (!signal.aborted) await this.#settings.directory.setState('ready').catch(noop);
   }
 
-  /** Reads, and gives the border as of the same moment: keys before it have values with seals. */
+  /** Reads, and gives the boundary that held for the read: keys before it have values with checksums. */
   #read<Result>(level: LevelDb, read: () => Result, discard: (result: Result) => void) {
     try {
       if (this.#isBackfilling && this.#view === undefined) return readWithChecksumBoundary(level, read, discard);
@@ -463,7 +461,7 @@ class LevelDbBackedStore implements LevelDbStore {
   async #reopen(): Promise<void> {
     const { storePath, writeBufferBytes } = this.#settings;
     // Opening writes the contents of up to two logs into tables, and a MANIFEST. The database stays open until there
-    // is room for that, because reads would fail without it.
+    // is space for that, because reads would fail without it.
     await probeDiskSpace(storePath, 2 * writeBufferBytes + 2_097_152);
     await this.#scansEnded();
     await this.#level?.close();
@@ -648,7 +646,7 @@ function putAll(
   return undefined;
 }
 
-/** LevelDB copies the whole value in one turn of the event loop. The seal is made in turns before it. */
+/** LevelDB copies the whole value in one tick of the event loop. The checksum is made in ticks before it. */
 async function putLong(batch: Batch, operation: StorePutOperation, boundary: ChecksumBackfillBoundary): Promise<void> {
   const stored = await encodeLargeStoredValue(operation, boundary);
   batch.put(operation.key, stored);
@@ -659,7 +657,7 @@ function keyOnlyEntry([key]: LevelDbScanEntry): StoreEntry {
   return { key, value: noBytes };
 }
 
-/** The stored bytes of a key, with or without a seal; undefined when the key had no value. */
+/** The stored bytes of a key, with or without a checksum; undefined when the key had no value. */
 interface Stored {
   readonly key: Uint8Array;
   readonly stored: Uint8Array | undefined;

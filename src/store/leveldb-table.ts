@@ -1,12 +1,12 @@
 /**
- * Looks for damage in one of LevelDB's tables before LevelDB opens it. LevelDB reads without checking the checksums
- * of blocks, and a compaction would write misread data anew under fresh checksums.
+ * Looks for damage in one SSTable of LevelDB, for the inspection at a node's start. LevelDB reads without checking the
+ * checksums of blocks, and a compaction would write misread data anew under fresh checksums.
  *
  *   data blocks · filter · list of metadata · index · footer        a block: content · type (1) · checksum (4)
  *
  * 1. One changed byte in a block or in the footer is found by the checksum, and reported with its original value.
  * 2. More damage is accepted when only values changed: every key is in its place, and in the table's filter. The
- *    seals tell which values changed.
+ *    checksums tell which values changed.
  * 3. All other damage is fatal, because keys would be missing silently.
  *
  * Reference: leveldb/doc/table_format.md, table/format.cc, util/bloom.cc.
@@ -52,7 +52,7 @@ const magic = [0x57, 0xfb, 0x80, 0x8b, 0x24, 0x75, 0x47, 0xdb];
 
 /**
  * Undefined for a table without damage. Corrects changed bytes in `bytes`.
- * @param hasChecksums whether every value of the store has a seal
+ * @param hasChecksums whether every value of the store has a checksum
  */
 export function findSsTableDamage(bytes: Uint8Array, hasChecksums: boolean): SsTableDamage | undefined {
   const table = new Table(bytes, hasChecksums);
@@ -151,10 +151,7 @@ class Table {
     return entries.every(({ key, value }) => value === undefined || verifyAndStripChecksum(key, value) !== undefined);
   }
 
-  /**
-   * Whether every key is in its place. This needs seals, because without them a changed value could not be recognised
-   * later.
-   */
+  /** Whether every key is in its place. Without checksums of values, a changed value could not be recognised later. */
   #hasRightKeys(handle: Handle, filter: Uint8Array | undefined): boolean {
     const entries = this.#hasChecksums && filter !== undefined ? entriesIn(this.#bytes, handle) : undefined;
     if (entries === undefined || filter === undefined) return false;

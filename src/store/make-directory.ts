@@ -1,9 +1,11 @@
+/** Creates a directory with its missing parents, for the data directories of a node and of `tercet dev`. */
+
 import { existsSync, mkdirSync } from 'node:fs';
 import { dirname } from 'node:path';
 
 /**
- * Makes an absolute directory and its missing parents. Returns those that it made, outermost first. Node's recursive
- * `mkdir` is not used, because it loops for ever when a parent exists but takes no directories, as /proc.
+ * Takes an absolute path, and returns the directories that it made, outermost first. Node's recursive `mkdir` loops for
+ * ever when a parent exists but takes no directories, as /proc.
  * @throws Error of the file system
  */
 export function makeDirectory(path: string, mode?: number): readonly string[] {

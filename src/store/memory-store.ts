@@ -1,5 +1,6 @@
 /**
- * The store in memory, for the simulator, the browser and tests. It keeps the port's promises, and can fail like a disk.
+ * The key-value store in memory, for nodes with `memory: true`, the simulator and tests. It keeps the invariants of
+ * store.ts, and can fail like a disk.
  *
  * A group of commits is durable, and visible, once the injected `sync` resolves. `crash` gives a new store
  * with everything that was durable:
@@ -31,16 +32,14 @@ import type {
 } from './store.ts';
 
 export interface MemoryStoreOptions {
-  /** Measures the patience of commits. Default: the clock of the system. */
+  /** Measures the delay of commits. Default: the clock of the system. */
   readonly clock?: Clock;
   /** Called once for each group of commits, like an fsync. Without it, commits are durable at once. */
   readonly sync?: () => Promise<void>;
 }
 
 export interface MemoryStore extends KeyValueStore {
-  /**
-   * Ends this store as a power cut does, and returns a store with the durable data. Unfinished commits never settle.
-   */
+  /** Ends this store as a power cut does, and returns one with the durable data. Unfinished commits never complete. */
   crash(): MemoryStore;
   /** Changes a value as a broken disk does. Reading it is an error until it is written again. */
   corrupt(key: Uint8Array): void;
@@ -52,7 +51,6 @@ const groupBytesMax = 4_194_304;
 const chunkBytesDefault = 65_536;
 const noBytes = new Uint8Array(0);
 
-/** A new, empty store. */
 export function createMemoryStore(options: MemoryStoreOptions = {}): MemoryStore {
   return new InMemoryStore(new SortedKeyValueMap(), options);
 }

@@ -1,5 +1,5 @@
 /**
- * Reads data that Snappy compressed, so that LevelDB's blocks can be inspected without LevelDB.
+ * Decompresses Snappy, so that the damage check of LevelDB's tables (leveldb-table.ts) can read their blocks.
  * Reference: google/snappy, format_description.txt.
  */
 

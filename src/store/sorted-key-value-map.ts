@@ -1,5 +1,5 @@
 /**
- * Entries in key order, in memory.
+ * A sorted map of byte keys with cheap copy-on-write snapshots, which holds the data of the in-memory store.
  *
  * One sorted array costs a long move for every insertion. So the entries are kept in pages of a few hundred, like the
  * leaves of a B+ tree. A search finds the page by the pages' first keys, then the place in it. A page that grows too

@@ -1,6 +1,6 @@
 /**
- * The port to durable storage: ordered byte keys, synchronous point reads, snapshot scans and atomic, durable
- * commits.
+ * The interface of the key-value store in which databases and Raft logs keep their data: ordered byte keys, synchronous
+ * point reads, snapshot scans and atomic, durable commits. leveldb-store.ts and memory-store.ts implement it.
  *
  * Invariants every implementation keeps (the conformance suite in test/conformance/ holds them):
  * 1. `commit` is atomic: after any crash either all operations of a batch are there or none.
@@ -9,7 +9,7 @@
  * 4. Commits become visible in the order in which they were called.
  * 5. A scan sees the state at the moment of its call, whatever is committed while it runs.
  * 6. Commits that arrive during a write share the next fsync (group commit).
- * 7. A patient commit waits for others to share an fsync with, until its time is over or `hurry` is called. It keeps
+ * 7. A commit with `delayMsMax` waits for others to share an fsync with, until its time is over or `hurry` is called. It keeps
  *    its place in the order: a later commit is durable later, or together with it.
  */
 
@@ -53,10 +53,7 @@ export interface StoreCommitOptions {
 }
 
 export type StoreHealth =
-  /**
-   * `silentMs`: for how long the disk has not answered a write. Undefined when no answer is due, or the write has
-   * just begun.
-   */
+  /** `silentMs`: for how long the disk has not answered a write. Undefined: none is due, or it has just begun. */
   | { readonly kind: 'writable'; readonly silentMs?: number }
   /** Writes are refused with `cause`, and reads go on. The store tries by itself to become writable again. */
   | {
@@ -65,7 +62,6 @@ export type StoreHealth =
       readonly detail: string;
     };
 
-/** Damage by the disk. */
 export interface StoreDamage {
   /** The keys whose values are lost and were not written since. Reading one is an error, `damaged_data`. */
   readonly keys: readonly Uint8Array[];
@@ -85,12 +81,12 @@ export interface KeyValueStore {
    */
   scan(range: StoreKeyRange, options?: StoreScanOptions): AsyncIterable<readonly StoreEntry[]>;
   /**
-   * Makes a batch durable, then visible. Its bytes must not be changed before the promise settles.
+   * Makes a batch durable, then visible. Its bytes must not be changed before the promise completes.
    * @throws TercetError `insufficient_storage` or `disk_failure` when the write did not happen,
    * `write_outcome_unknown` when it may have
    */
   commit(operations: readonly StoreOperation[], options?: StoreCommitOptions): Promise<void>;
-  /** Sends patient commits to the disk now, because a caller waits for them. */
+  /** Sends delayed commits to the disk now, because a caller waits for them. */
   hurry(): void;
   /**
    * A hint that many reads will ask for keys that the range does not have. It changes no result, and may cost a scan of the range.

@@ -6,7 +6,7 @@ import { appendChecksum, appendChecksumYielding, verifyAndStripChecksum } from '
 const key = fc.uint8Array({ maxLength: 60 });
 const value = fc.uint8Array({ maxLength: 600 });
 
-test('a seal is the CRC-32 of key and value, for long values and short ones', () => {
+test('a checksum is the CRC-32 of key and value, for long values and short ones', () => {
   fc.assert(
     fc.property(key, value, (ofKey, ofValue) => {
       const stored = Buffer.from(appendChecksum(ofKey, ofValue));
@@ -16,7 +16,7 @@ test('a seal is the CRC-32 of key and value, for long values and short ones', ()
   );
 });
 
-test('a long value gets the same seal in turns, between which others have theirs', async () => {
+test('a long value gets the same checksum over several ticks, between which other work runs', async () => {
   const [ofKey, ofValue] = [Buffer.from('key'), Buffer.alloc(9_000_001, 'value')];
   let ticks = 0;
   const count = () => {
@@ -30,7 +30,7 @@ test('a long value gets the same seal in turns, between which others have theirs
   expect(ticks).toBeGreaterThanOrEqual(4);
 });
 
-test('no changed bit goes unseen, in the value, in its seal or in its key', () => {
+test('no changed bit goes unseen, in the value, in its checksum or in its key', () => {
   fc.assert(
     fc.property(key, value, fc.nat(), (ofKey, ofValue, place) => {
       const stored = appendChecksum(ofKey, ofValue);

@@ -1,7 +1,7 @@
 /**
- * The check that every value on disk carries. LevelDB does not verify its own checksums when it reads, and a
- * compaction writes misread data anew under fresh ones. So four bytes are stored behind each value: the CRC-32 of its
- * key and itself. They show when a value has changed, or belongs to another key.
+ * Appends and verifies the checksum of every value in the LevelDB store: the CRC-32 of its key and itself. It shows
+ * when a value has changed, or belongs to another key. LevelDB does not verify its own checksums when it reads, and a
+ * compaction writes misread data anew under fresh ones.
  *
  *   put(key, value)   →   key: value · crc32(key · value), little endian
  */
@@ -28,10 +28,9 @@ export function appendChecksum(key: Uint8Array, value: Uint8Array, scratch?: Arr
   return stored;
 }
 
-/** The function {@link appendChecksumYielding} copies so many bytes in one turn of the event loop. */
 const tickBytesMax = 2_000_000;
 
-/** Does the same as {@link appendChecksum}, for all pieces together, in several turns of the event loop. Other work runs in between. */
+/** Does the same as {@link appendChecksum}, for all pieces together, in several ticks of the event loop. Other work runs in between. */
 export async function appendChecksumYielding(key: Uint8Array, pieces: readonly Uint8Array[]): Promise<Uint8Array> {
   const length = pieces.reduce((sum, piece) => sum + piece.length, 0);
   const stored = Buffer.allocUnsafe(length + checksumBytes);

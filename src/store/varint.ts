@@ -1,4 +1,6 @@
-/** A number as LevelDB writes it: seven bits in each byte, lowest first. Undefined when the bytes end too early. */
+/** Decodes LevelDB's variable-length integers, for the parsers that check its files for damage at a node's start. */
+
+/** Each byte has seven bits, lowest first. Undefined when the bytes end too early. */
 export function readVarint(
   bytes: Uint8Array,
   start: number,

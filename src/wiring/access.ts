@@ -1,4 +1,4 @@
-/** Connects admins, users and sessions to the databases and the cluster that keep them. */
+/** Builds authentication and per-user databases for node.ts, and connects them to `_users` and to the cluster. */
 
 import { createHmac } from 'node:crypto';
 import { createAccessControl } from '../access/access-control.ts';
@@ -110,7 +110,7 @@ export function createPerUserDatabases(
     Pick<AccessContext, 'sharing' | 'written'>,
 ): PerUserDatabases {
   const { cluster, databases, sharing, written } = context;
-  // The commit that changes a setting also starts the upkeep, which has to see the new value.
+  // The commit that changes a setting also starts the provisioner, which has to see the new value.
   databases.onCommit((name) => name === '_users' && written.refresh());
   const userDatabases = new PerUserDatabases({
     ...context,

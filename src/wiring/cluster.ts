@@ -1,4 +1,4 @@
-/** Turns the options of a node into those of its cluster. */
+/** Derives the options and peer callbacks of the cluster's Raft group from a node's settings, for node.ts. */
 
 import { formatOnBehalfOfHeader, onBehalfOfHeader } from '../access/on-behalf-of.ts';
 import type { ClusterContext } from '../cluster/cluster.ts';

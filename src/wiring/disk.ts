@@ -1,3 +1,5 @@
+/** The steps of a node's start (node.ts) that read its disk: finds its cluster identity, and opens its databases. */
+
 import { enforceAdminMarkerFile } from '../access/admin-marker.ts';
 import type { NodeAddressBook } from '../cluster/address-book.ts';
 import {
@@ -73,7 +75,7 @@ export async function openStoredDatabases(databases: Databases, routes: WriteRou
   if (!databases.has('_replicator')) await databases.create('_replicator');
 }
 
-/** Notes where the data directory is, as soon as there are peers: a copy of it is dangerous only to them. */
+/** Records where the data directory is, as soon as there are peers: a copy of it is dangerous only to them. */
 export function recordDataDirectoryLocation(
   { dataDirectory }: NodeSettings,
   addresses: NodeAddressBook,

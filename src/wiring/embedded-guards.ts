@@ -1,4 +1,4 @@
-/** Stands between an embedding program and the engine, which trusts its callers. The types are in embedded.ts. */
+/** Builds `node.databases` for programs that embed a node: checks their input, because the engine trusts callers. */
 
 import type { NodeReadinessGate } from '../cluster/readiness/readiness-gate.ts';
 import { jsonDepthHardMax } from '../config/config.ts';
@@ -15,7 +15,7 @@ import { exceedsJsonDepth } from '../document/json/nesting.ts';
 import { failure } from '../errors/errors.ts';
 import type { Databases as EmbeddedDatabases } from './embedded.ts';
 
-/** The databases as a program sees them that embeds the node: it gets none of which the node has only a part. */
+/** The program gets no database of which the node has only a part. The types are in embedded.ts. */
 export function createEmbeddedDatabasesApi(
   databases: Databases,
   readiness: NodeReadinessGate,
@@ -52,7 +52,7 @@ function guard(database: Database) {
   const { feed } = database;
   return withOverrides(database, {
     edit: async (edits, options?) => database.edit(edits.map(withCanonicalBody), options),
-    // Released programs know these members of the database and of its feed by these names.
+    // Released programs know these methods and properties of the database and of its feed by these names.
     inTurn: database.batchContext,
     get mending() {
       return database.repairer;
@@ -71,7 +71,7 @@ function guard(database: Database) {
   });
 }
 
-/** Answers are made of the stored bytes without a look at them, so even a line end in a body would break an answer. */
+/** Responses contain the stored bytes unchecked, so even a line end in a body would break a response. */
 function withCanonicalBody(edit: DocumentEdit): DocumentEdit {
   const refusal = (fault: string) => failure('bad_request', `The body of ${JSON.stringify(edit.id)} ${fault}`);
   if (!(edit.body instanceof Uint8Array)) throw refusal('must be a Uint8Array.');

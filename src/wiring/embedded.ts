@@ -1,6 +1,7 @@
 /**
- * The types of `node.databases`. The objects behind them are the engine's own, but a new member of the engine does not appear here.
- * The deprecated members are the rest of the engine that released programs can reach, so they have to keep working.
+ * The public types of `node.databases`, by which a program that embeds a node reads and writes without HTTP. The
+ * objects behind them are the engine's own, but a new method of the engine does not appear here. The deprecated ones
+ * are the rest of the engine that released programs can reach, so they have to keep working.
  */
 
 import type { Database as EngineDatabase } from '../database/database.ts';

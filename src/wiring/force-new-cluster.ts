@@ -1,6 +1,6 @@
 /**
- * Makes a copied data directory a cluster of its own (`--new-cluster`). The group goes on with this node alone, as after a forced
- * promotion, and forgets the other nodes. All of that happens before the node speaks with any peer.
+ * Makes a copied data directory a cluster of its own (`--new-cluster`): its Raft group goes on with this node alone,
+ * and forgets the others. wiring/disk.ts runs it at the start, before the node speaks with any peer.
  */
 
 import { NodeAddressBook } from '../cluster/address-book.ts';

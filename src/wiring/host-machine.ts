@@ -1,4 +1,4 @@
-/** What a node takes from the machine on which it runs. A test of whole nodes gives them other machines, whose time it holds. */
+/** Gives node.ts the clock, randomness, log, store and network of its machine. Tests pass in simulated machines. */
 
 import { randomUUID } from 'node:crypto';
 import type { Agent } from 'node:http';
@@ -69,7 +69,7 @@ export function createHttpPortListener({ network }: HostMachine, app: HttpApp): 
 }
 
 async function openStore({ dataDirectory, isInMemory }: NodeSettings, log: Logger): Promise<NodeKeyValueStore> {
-  // A commit takes a turn of the event loop, so that a loop of writes lets timers run.
+  // A commit takes a tick of the event loop, so that a loop of writes lets timers run.
   if (isInMemory) return Object.assign(createMemoryStore({ sync: () => nextTick() }), { identity: randomUUID() });
   return openLevelDbStore(dataDirectory, {
     createdBy: packageVersion,

@@ -1,4 +1,4 @@
-/** Gives HTTP the parts of a node, and the facts that it tells about the node. */
+/** Builds the HTTP server for node.ts, and gives its handlers the node's services, settings and status. */
 
 import { join } from 'node:path';
 import type { DynamicSettings } from '../access/dynamic-settings.ts';

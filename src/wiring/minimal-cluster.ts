@@ -1,4 +1,4 @@
-/** The cluster's log and its single-leader databases without the rest of a node: no HTTP, no region, no quorums. */
+/** Opens only the cluster's Raft log and its databases, without HTTP or regions, for `--new-cluster` and for tests. */
 
 import { Cluster } from '../cluster/cluster.ts';
 import type { OpenClusterLogOptions } from '../cluster/open-cluster-log.ts';

@@ -1,4 +1,4 @@
-/** Connects the overview and the events to the parts of a node that they tell of. */
+/** Builds the cluster's health overview and event log from a node's parts, for the HTTP server (wiring/http.ts). */
 
 import { clusterStatusToJson } from '../http/endpoints/cluster.ts';
 import type { RegionManager } from '../multi-leader/regions/region-manager.ts';
@@ -29,7 +29,7 @@ export function createClusterMonitoring(
   const { poll, pollWithReplications } = new ClusterEventMonitor({ ...services, events, transport });
   cluster.onLeaderChange(poll);
   inbox.onGone(poll);
-  // The region also calls after each round of its questions, so slow changes are noticed without a further timer.
+  // The region also calls after each round of its requests, so slow changes are noticed without a further timer.
   region.onChange(poll);
   const health = createNodeHealthReader({ clock, services, transport });
   const { overview } = new ClusterOverviewCollector({

@@ -1,4 +1,4 @@
-/** Lets a node copy multi-leader databases from the peers that its region chooses, and lets them copy from it. */
+/** Assembles multi-leader replication for node.ts: the links that pull from peers, and the server that feeds them. */
 
 import type { NodeAddressBook } from '../cluster/address-book.ts';
 import type { Databases } from '../database/databases.ts';

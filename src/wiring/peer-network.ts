@@ -1,4 +1,4 @@
-/** How a node reaches the other nodes and proves itself to them. */
+/** Builds the network between nodes for node.ts: the address book, the authenticated transport and the inbox. */
 
 import {
   createPeerProofVerifier,
@@ -29,7 +29,7 @@ import type { Logger } from '../runtime/logger.ts';
 import type { Clock, RandomSource } from '../runtime/ports.ts';
 import type { TlsConnectOptionsSource } from '../runtime/tls-certificates.ts';
 
-/** Room for the method, path and headers of a forwarded request, which `headerBytesMax` limits to much less. */
+/** Space for the method, path and headers of a forwarded request, which `headerBytesMax` limits to much less. */
 const forwardedHeadBytesMax = 1_000_000;
 
 export interface PeerNetwork {
@@ -54,7 +54,6 @@ interface Ports {
   readonly log: Logger;
 }
 
-/** The request by which a node asks another one about the cluster. */
 export const clusterStatusRequest: SignedPeerRequest = { method: 'GET', target: '/_cluster' };
 
 /** The transport dials nobody until it is started. */

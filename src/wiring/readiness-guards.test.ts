@@ -46,7 +46,7 @@ test('the replica of a region answers only when the documents of the own one wer
   expect([readiness.problem(), embedded.get('notes').name]).toEqual([undefined, 'notes']);
 });
 
-test('a node that crashes while it is being filled goes on in the same stage', async () => {
+test('a node that crashes while it bootstraps goes on in the same stage', async () => {
   let store = createMemoryStore();
   const restart = () => {
     store = store.crash();

@@ -1,4 +1,7 @@
-/** Connects the parts that keep a node from answering or merging with a part of its data, and a drop from deleting later writes. */
+/**
+ * Assembles two guards for node.ts. One keeps a bootstrapping node from serving or merging incomplete data. The other
+ * keeps the drop of a database from deleting later writes.
+ */
 
 import type { Cluster } from '../cluster/cluster.ts';
 import { type DatabaseDropGuardContext, openDatabaseDropGuard } from '../cluster/readiness/drop-guard.ts';

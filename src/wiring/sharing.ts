@@ -1,4 +1,4 @@
-/** Connects shared databases to the cluster, and to the parsers that HTTP has for the settings of a database. */
+/** Builds the service for databases that users share, for node.ts, and gives it the parser of replication settings. */
 
 import type { Cluster } from '../cluster/cluster.ts';
 import type { NodeSettings } from '../config/config.ts';

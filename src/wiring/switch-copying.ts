@@ -1,4 +1,4 @@
-/** Lets a node gather and copy a database whose strategy is being switched, and lets its peers copy from it. */
+/** Assembles for node.ts the parts that copy a database between nodes while its replication strategy is switched. */
 
 import { StrategySwitchCopier, type StrategySwitchCopierContext } from '../cluster/switching/switch-copier.ts';
 import type { IndexManager } from '../indexes/index-manager.ts';

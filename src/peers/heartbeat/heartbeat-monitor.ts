@@ -1,9 +1,10 @@
 /**
- * Notices that the pulse of a peer has stopped (heartbeat-sender.ts).
+ * A failure detector: notices that the heartbeats of a busy leader (heartbeat-sender.ts) have stopped, so that
+ * followers can elect early. PeerAcceptor runs one for each heartbeat connection.
  *
- * 1. Silence is counted in this node's own looks, so a pause of this process counts once, however long it was.
+ * 1. Silence is counted in this node's own checks, so a pause of this process counts once, however long it was.
  * 2. Any byte from the peer ends a silence, so a packet that one connection lost is no alarm.
- * 3. A peer that has been silent lately, on a loaded machine or a poor line, gets three times as long.
+ * 3. A peer that has been silent lately, on a loaded machine or a poor network, gets three times as long.
  */
 
 import type { Clock } from '../../runtime/ports.ts';
@@ -11,7 +12,7 @@ import { heartbeatThreadIntervalMs } from './heartbeat-sender.ts';
 
 /** More than the 200 ms after which TCP sends a lost packet again. */
 const silentChecksMin = 7;
-/** The first looks only learn the line. */
+/** The first checks only learn the usual gaps. */
 const learningChecks = 20;
 const timeoutFactor = 3;
 /** A silence counts half after 35 seconds. */

@@ -1,10 +1,11 @@
 /**
- * The pulse of a busy leader: a sign of life that a thread of its own sends to the peers, over connections of its own.
+ * Lets a busy leader send heartbeats to its peers from a worker thread, over connections of their own, so that
+ * followers can tell a blocked leader from a dead one. The peer transport tells it of each write.
  *
- *     a long request holds the leader    its messages stop, the pulse goes on   followers wait for the election timeout
+ *     a long request holds the leader    its messages stop, heartbeats go on    followers wait for the election timeout
  *     its machine loses power            both stop                              followers elect after 0.35 s (heartbeat-monitor.ts)
  *
- * The pulse only shortens a wait. Where it is missing, as from an idle leader, the election timeout decides.
+ * These heartbeats only shorten a wait. Where they are missing, as from an idle leader, the election timeout decides.
  */
 
 import type { Logger } from '../../runtime/logger.ts';
@@ -13,12 +14,12 @@ import { WorkerThread } from '../../runtime/thread.ts';
 import type { TlsConnectOptionsSource } from '../../runtime/tls-certificates.ts';
 
 export const heartbeatThreadIntervalMs = 50;
-/** A busy node renews its order this often. */
+/** A busy node renews the lease of the thread this often. */
 export const heartbeatRenewalIntervalMs = 1_000;
 /** A node is busy after two spans of `heartbeatRenewalIntervalMs` in a row with this many writes. */
 const busyWritesMin = 10;
 
-/** An invitation with its proof, so that the thread needs no secret. */
+/** A handshake request with its proof, so that the thread needs no secret. */
 export interface HeartbeatTarget {
   readonly peer: string;
   readonly url: string;

@@ -1,4 +1,7 @@
-/** The thread that sends the pulse (heartbeat-sender.ts). Without new orders it closes its connections, which tells the peers to stop watching. */
+/**
+ * The worker thread that sends a busy leader's heartbeats to the other nodes; HeartbeatSender starts it. When its lease
+ * is not renewed it closes its connections, which tells the peers to stop watching.
+ */
 
 import { request as requestHttp } from 'node:http';
 import { request as requestHttps } from 'node:https';
@@ -15,7 +18,7 @@ import {
 
 const connectMsMax = 3_000;
 const leaseMs = 3 * heartbeatRenewalIntervalMs;
-/** A peer that refuses the pulse says so in its log each time. */
+/** A peer that refuses heartbeats says so in its log each time. */
 const afterRefusalMs = 60_000;
 const beat = Buffer.of(0);
 
