@@ -32,7 +32,10 @@ import { openServerAdmins, type ServerAdminsContext } from './server-admins.ts';
 import { createSessionCookieSigner, type SessionCookieSigner } from './session-cookie.ts';
 import { createUserDocumentHooks, type UserDocumentHooksContext, userDocumentIdPrefix } from './user-documents.ts';
 
-export interface AccessControlContext extends Omit<AccountLookupContext, 'admins'>, Omit<ServerAdminsContext, 'hash'> {
+export interface AccessControlContext
+  extends Omit<AccountLookupContext, 'admins'>,
+    Omit<ServerAdminsContext, 'hash'>,
+    Pick<UserDocumentHooksContext, 'beforeChange' | 'beforeCreation' | 'isNamedAdmin'> {
   /** The secret that the nodes of the cluster share. */
   readonly secret: string | undefined;
   /** The nodes whose release is too old for a peer, each with the reason to refuse its requests. */
@@ -43,9 +46,6 @@ export interface AccessControlContext extends Omit<AccountLookupContext, 'admins
    * that cannot catch up goes on with the data that it has.
    */
   readonly catchUp?: () => Promise<void>;
-  readonly beforeCreation?: UserDocumentHooksContext['beforeCreation'];
-  readonly beforeChange?: UserDocumentHooksContext['beforeChange'];
-  readonly isNamedAdmin?: UserDocumentHooksContext['isNamedAdmin'];
   /** The iterations of a new password hash; tests take fewer. */
   readonly hashIterations?: number | undefined;
   /** How long a session lasts without a request. */
@@ -106,9 +106,7 @@ export async function createAccessControl(context: AccessControlContext): Promis
   const peerProofVerifier = context.secret === undefined ? undefined : createPeerProofVerifier(context.secret, clock);
   const withoutCredentials = admins.areNamed ? anonymous : adminParty;
   const hooks = createUserDocumentHooks({
-    isNamedAdmin: context.isNamedAdmin,
-    beforeCreation: context.beforeCreation,
-    beforeChange: context.beforeChange,
+    ...context,
     current: (id) => {
       const stored = context.readUser(id);
       return stored && JSON.parse(Buffer.from(stored.body).toString());

@@ -6,7 +6,7 @@ import type { ClientJsonDocument } from '../services/node-services.ts';
 import { type LoginAccount, sessionCookieTagOfHash } from './login-account.ts';
 import { passwordHashFromFields } from './password.ts';
 import type { ServerAdmins } from './server-admins.ts';
-import { metricsRole, userDocumentIdPrefix } from './user-documents.ts';
+import { isGrantableRole, userDocumentIdPrefix } from './user-documents.ts';
 
 export interface AccountLookupContext {
   readonly admins: Pick<ServerAdmins, 'find'>;
@@ -42,10 +42,5 @@ function userAccount(name: string, stored: DocumentRevision, cookieSecret: Uint8
   if (hash === undefined || document.name !== name) return undefined;
   const roles = Array.isArray(document.roles) ? document.roles : [];
   const sessionTag = sessionCookieTagOfHash(cookieSecret, hash);
-  return { name, roles: roles.filter(isGrantable), isAdmin: false, hash, state: stored.revision, sessionTag };
-}
-
-/** A replicated user document may name the role `_admin`, but only the node's options and settings make admins. */
-function isGrantable(role: unknown): role is string {
-  return typeof role === 'string' && (!role.startsWith('_') || role === metricsRole);
+  return { name, roles: roles.filter(isGrantableRole), isAdmin: false, hash, state: stored.revision, sessionTag };
 }

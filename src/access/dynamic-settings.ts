@@ -69,13 +69,7 @@ export class DynamicSettings implements ClusterConfigService {
     this.#readAt = Number.NEGATIVE_INFINITY;
   }
 
-  async write(
-    values: readonly {
-      readonly section: string;
-      readonly name: string;
-      readonly value: string | undefined;
-    }[],
-  ): Promise<void> {
+  async write(values: Parameters<ClusterConfigService['write']>[0]): Promise<void> {
     const users = this.#context.users();
     if (users === undefined) {
       throw failure(

@@ -10,7 +10,7 @@ import { limits } from '../config/config.ts';
 import { failure, type TercetError } from '../errors/errors.ts';
 import type { ClientJsonDocument, Principal } from '../services/node-services.ts';
 import type { IdentityProvider, JwtClaimPointer } from './identity-providers.ts';
-import { metricsRole } from './user-documents.ts';
+import { isGrantableRole } from './user-documents.ts';
 
 /** With a shared secret, everybody who can check a token could make one. */
 export const allowedJwtAlgorithms = [
@@ -128,7 +128,7 @@ function rolesOf(claims: ClientJsonDocument, { roles: claim }: IdentityProvider)
   const given = [valueAt(claims, claim) ?? []].flat();
   if (!given.every((role) => typeof role === 'string'))
     throw invalidTokenError(`its ${claim.pointer} must be a text or a list of texts`);
-  const roles = given.filter((role) => !role.startsWith('_') || role === metricsRole);
+  const roles = given.filter(isGrantableRole);
   if (Buffer.byteLength(JSON.stringify(roles)) > limits.tokenRolesBytesMax)
     throw invalidTokenError(
       `its ${claim.pointer} has more than ${limits.tokenRolesBytesMax} bytes (tokenRolesBytesMax)`,

@@ -27,6 +27,12 @@ export interface PasswordCredentials {
   readonly password: string;
 }
 
+interface LoginAttempt extends PasswordCredentials {
+  readonly address: string;
+  /** Stands for the name and the password in caches. */
+  readonly key: string;
+}
+
 export interface PasswordAuthenticatorContext {
   readonly clock: Clock;
   readonly find: (name: string) => LoginAccount | undefined;
@@ -43,11 +49,7 @@ export function createPasswordAuthenticator({ catchUp, clock, find, dummyHash, v
   const knownSources = new BoundedMap<string, true>(knownSourcesMax);
   const inFlight = new Map<string, Promise<boolean>>();
 
-  const attempt = async (
-    { name, password }: PasswordCredentials,
-    address: string,
-    account: LoginAccount | undefined,
-  ) => {
+  const attempt = async ({ address, name, password }: LoginAttempt, account: LoginAccount | undefined) => {
     const waitMs = lockout.remainingMs(name, address);
     if (waitMs > 0) throw lockedOutError(waitMs);
     lockout.begin(name, address);
@@ -65,36 +67,26 @@ export function createPasswordAuthenticator({ catchUp, clock, find, dummyHash, v
     knownSources.set(loginSource, true);
     return true;
   };
-  const checkSlowly = async (
-    credentials: PasswordCredentials,
-    address: string,
-    key: string,
-    account: LoginAccount | undefined,
-  ) => {
-    const inFlightKey = `${key} ${address} ${account?.state}`;
+  const checkSlowly = async (login: LoginAttempt, account: LoginAccount | undefined) => {
+    const inFlightKey = `${login.key} ${login.address} ${account?.state}`;
     let outcome = inFlight.get(inFlightKey);
     if (outcome === undefined) {
-      outcome = attempt(credentials, address, account).finally(() => inFlight.delete(inFlightKey));
+      outcome = attempt(login, account).finally(() => inFlight.delete(inFlightKey));
       inFlight.set(inFlightKey, outcome);
     }
     if (!(await outcome) || account === undefined) return undefined;
-    verified.remember(key, account.state);
+    verified.remember(login.key, account.state);
     return account;
   };
   /**
    * Checks again if the account has another password afterwards. The password may have been replaced during the slow check, and the
    * old one must not open a session then. A user may also have signed up, or changed the password, a moment ago at another node.
    */
-  const checkLatest = async (
-    credentials: PasswordCredentials,
-    address: string,
-    key: string,
-    account: LoginAccount | undefined,
-  ): Promise<LoginAccount> => {
-    const checked = await checkSlowly(credentials, address, key, account);
+  const checkLatest = async (login: LoginAttempt, account: LoginAccount | undefined): Promise<LoginAccount> => {
+    const checked = await checkSlowly(login, account);
     if (checked === undefined) await catchUp?.();
-    const latest = find(credentials.name);
-    if (latest?.sessionTag !== account?.sessionTag) return checkLatest(credentials, address, key, latest);
+    const latest = find(login.name);
+    if (latest?.sessionTag !== account?.sessionTag) return checkLatest(login, latest);
     if (checked === undefined || latest === undefined) throw wrongPasswordError();
     return latest;
   };
@@ -105,7 +97,7 @@ export function createPasswordAuthenticator({ catchUp, clock, find, dummyHash, v
       const account = find(credentials.name);
       const key = verified.keyOf(credentials.name, credentials.password);
       if (account !== undefined && verified.knows(key, account.state)) return principalOfAccount(account, by);
-      return checkLatest(credentials, address, key, account).then((latest) => principalOfAccount(latest, by));
+      return checkLatest({ ...credentials, address, key }, account).then((latest) => principalOfAccount(latest, by));
     },
   };
 }

@@ -142,9 +142,9 @@ export async function openServerAdmins(context: ServerAdminsContext): Promise<Se
 function adminAccount(
   name: string,
   hash: PasswordHash,
-  { state, sessionTag }: Pick<LoginAccount, 'state' | 'sessionTag'>,
+  rest: Pick<LoginAccount, 'state' | 'sessionTag'>,
 ): LoginAccount {
-  return { name, roles: ['_admin'], isAdmin: true, hash, state, sessionTag };
+  return { name, roles: ['_admin'], isAdmin: true, hash, ...rest };
 }
 
 function checkAdmin(name: string, password: string): void {

@@ -99,9 +99,7 @@ function checkUserDocument(
   if (!roles.every((role) => typeof role === 'string')) throw refuse('doc.roles can only contain strings');
   if (edit._id !== `${userDocumentIdPrefix}${name}`) throw refuse('Doc ID must be of the form org.couchdb.user:name');
   if (name.includes(':')) throw refuse('Character `:` is not allowed in usernames.');
-  if (roles.some((role) => role.startsWith('_') && role !== metricsRole)) {
-    throw refuse('No system roles (starting with underscore) in users db.');
-  }
+  if (!roles.every(isGrantableRole)) throw refuse('No system roles (starting with underscore) in users db.');
   if (!principal.isAdmin && !sameRoles(roles, current?.roles)) throw refuse('Only _admin may edit roles');
 }
 
@@ -125,6 +123,11 @@ async function requireOldPassword(
 
 /** The only system role that an account may have, under CouchDB's name. It shows the state of nodes, and no data. */
 export const metricsRole = '_metrics';
+
+/** A replicated user or a token may name the role `_admin`, but only the node's options and settings make admins. */
+export function isGrantableRole(role: unknown): role is string {
+  return typeof role === 'string' && (!role.startsWith('_') || role === metricsRole);
+}
 
 function sameRoles(roles: readonly string[], current: unknown): boolean {
   const before: readonly unknown[] = Array.isArray(current) ? current : [];

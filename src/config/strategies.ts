@@ -27,22 +27,18 @@ interface Replicated {
   readonly strategy: ReplicationStrategyName;
 }
 
-type LogReplicatedStrategy = {
-  [Name in ReplicationStrategyName]: (typeof strategies)[Name]['isLogged'] extends true ? Name : never;
+type StrategyWith<Trait extends keyof StrategyTraits> = {
+  [Name in ReplicationStrategyName]: (typeof strategies)[Name][Trait] extends true ? Name : never;
 }[ReplicationStrategyName];
 
 export function isLogReplicated<Any extends Replicated>(
   replication: Any,
-): replication is Any & { readonly strategy: LogReplicatedStrategy } {
+): replication is Any & { readonly strategy: StrategyWith<'isLogged'> } {
   return strategies[replication.strategy].isLogged;
 }
 
-type PullReplicatedStrategy = {
-  [Name in ReplicationStrategyName]: (typeof strategies)[Name]['isPulled'] extends true ? Name : never;
-}[ReplicationStrategyName];
-
 export function isPullReplicated<Any extends Replicated>(
   replication: Any,
-): replication is Any & { readonly strategy: PullReplicatedStrategy } {
+): replication is Any & { readonly strategy: StrategyWith<'isPulled'> } {
   return strategies[replication.strategy].isPulled;
 }

@@ -10,8 +10,6 @@
 import type { IncomingMessage } from 'node:http';
 import type { Socket } from 'node:net';
 import { TercetError } from '../errors/errors.ts';
-import type { Logger } from '../runtime/logger.ts';
-import type { Clock } from '../runtime/ports.ts';
 import { monitorPeerHeartbeat } from './heartbeat/heartbeat-monitor.ts';
 import {
   applicationFrameKindMax,
@@ -27,14 +25,12 @@ import {
   formatHandshakeAcceptance,
   formatHandshakeRefusal,
   handshakeResponseToSign,
-  type PeerAuthenticator,
+  type PeerHandshakeAcceptance,
   type PeerHandshakeContext,
-  type PeerHandshakeDecision,
   type PeerHandshakeRefusal,
   peerAuthHeaderName,
 } from './peer-handshake.ts';
-import type { PeerTransportLimits } from './peer-limits.ts';
-import type { PeerLinkStateAfterDial } from './peer-link.ts';
+import type { PeerEndpointOptions, PeerLinkStateAfterDial } from './peer-link.ts';
 import { PeerStream } from './peer-stream.ts';
 import { heartbeatOnlyPeerProtocol, oldestPeerProtocol } from './peer-versions.ts';
 
@@ -57,13 +53,7 @@ export type PeerRequestHandler = (
   isOldest?: boolean,
 ) => Uint8Array | Promise<Uint8Array>;
 
-export interface PeerAcceptorOptions {
-  readonly self: string;
-  readonly cluster: string;
-  readonly prover: PeerAuthenticator;
-  readonly clock: Clock;
-  readonly log: Logger;
-  readonly limits: PeerTransportLimits;
+export interface PeerAcceptorOptions extends PeerEndpointOptions {
   readonly isPeer: PeerHandshakeContext['isPeer'];
   readonly onMessage: PeerMessageHandler;
   readonly onRequest: PeerRequestHandler;
@@ -73,7 +63,6 @@ export interface PeerAcceptorOptions {
   readonly afterDial: (peer: string, callback: (state: PeerLinkStateAfterDial) => void) => void;
   /** Called when the heartbeats of a peer have stopped: its machine is probably gone. */
   readonly onHeartbeatStopped?: (peer: string) => void;
-  readonly onDefect: (error: unknown) => void;
 }
 
 interface AcceptedStream {
@@ -152,11 +141,7 @@ export class PeerAcceptor {
   }
 
   /** The handshake request does not show the peer's release. This node's own dial does: see peer-versions.ts. */
-  #acceptUnlessTooOld(
-    decision: Extract<PeerHandshakeDecision, { kind: 'accepted' }>,
-    socket: Socket,
-    head: Uint8Array,
-  ): void {
+  #acceptUnlessTooOld(decision: PeerHandshakeAcceptance, socket: Socket, head: Uint8Array): void {
     const { afterDial, onPeerDialled, self } = this.#options;
     const { at, peer } = decision;
     socket.on('error', () => socket.destroy());
@@ -172,17 +157,13 @@ export class PeerAcceptor {
     });
   }
 
-  #acceptStream(
-    { peer, process, version, proof }: Extract<PeerHandshakeDecision, { kind: 'accepted' }>,
-    socket: Socket,
-    head: Uint8Array,
-  ): void {
+  #acceptStream({ peer, process, version, proof }: PeerHandshakeAcceptance, socket: Socket, head: Uint8Array): void {
     this.#accepted.get(peer)?.stream.destroy('replaced by a newer stream');
     socket.write(formatHandshakeAcceptance(version, this.#options.prover.prove(handshakeResponseToSign(proof))));
     this.#open({ peer, process, isOldest: version === oldestPeerProtocol }, socket, head);
   }
 
-  #monitorHeartbeat({ peer, proof }: Extract<PeerHandshakeDecision, { kind: 'accepted' }>, socket: Socket): void {
+  #monitorHeartbeat({ peer, proof }: PeerHandshakeAcceptance, socket: Socket): void {
     const { clock, log, onHeartbeatStopped, prover } = this.#options;
     const end = () => socket.destroy();
     const stop = monitorPeerHeartbeat({

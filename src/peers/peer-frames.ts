@@ -173,10 +173,11 @@ export class PeerFrameReader {
       if (length > this.#bodyBytesMax)
         throw new MalformedMessageError(`a frame of ${length} bytes, where ${this.#bodyBytesMax} are allowed`);
       this.#wanted += length;
+      const kind = bytes.readUInt8(at + 4);
+      const id = bytes.readUInt32BE(at + 5);
       const start = at + frameHeaderBytes;
       if (bytes.length - at < this.#wanted) {
         if (length <= concatenatedBytesMax) break;
-        const [kind, id] = [bytes.readUInt8(start - 5), bytes.readUInt32BE(start - 4)];
         this.#partial = { kind, id, body: Buffer.allocUnsafeSlow(length), filled: 0 };
         this.#fill(this.#partial, bytes.subarray(start));
         this.#wanted = frameHeaderBytes;
@@ -184,11 +185,7 @@ export class PeerFrameReader {
         break;
       }
       at += this.#wanted;
-      yield {
-        kind: bytes.readUInt8(start - 5),
-        id: bytes.readUInt32BE(start - 4),
-        body: bytes.subarray(start, at),
-      };
+      yield { kind, id, body: bytes.subarray(start, at) };
     }
     this.#pieces = at < bytes.length ? [bytes.subarray(at)] : [];
     this.#held = bytes.length - at;

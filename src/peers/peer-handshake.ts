@@ -77,17 +77,17 @@ export function isPeerUpgradeHeader(upgrade: string | undefined): boolean {
   return tokensOf(upgrade).some((token) => token.startsWith('tercet-peer/'));
 }
 
-export type PeerHandshakeDecision =
-  | {
-      readonly kind: 'accepted';
-      readonly peer: string;
-      readonly process: string;
-      /** Undefined: the node did not send it. */
-      readonly at: string | undefined;
-      readonly version: string;
-      readonly proof: string;
-    }
-  | PeerHandshakeRefusal;
+export type PeerHandshakeDecision = PeerHandshakeAcceptance | PeerHandshakeRefusal;
+
+export interface PeerHandshakeAcceptance {
+  readonly kind: 'accepted';
+  readonly peer: string;
+  readonly process: string;
+  /** Undefined: the node did not send it. */
+  readonly at: string | undefined;
+  readonly version: string;
+  readonly proof: string;
+}
 
 export interface PeerHandshakeRefusal {
   readonly kind: 'refused';
@@ -129,31 +129,25 @@ export function decidePeerHandshake(request: PeerUpgradeRequest, context: PeerHa
   const parameters = new URLSearchParams(query);
   const from = parameters.get('from') ?? '';
   if (from !== proven.node) return buildHandshakeRefusal(401, 'unauthorized', 'The proof is that of another node.');
-  if (parameters.get('to') !== self)
-    return buildHandshakeRefusal(
-      409,
-      'wrong_node',
-      `This is ${self}, not ${quoteShort(parameters.get('to'))}: correct the addresses in --peers.`,
-    );
+  if (parameters.get('to') !== self) {
+    const reason = `This is ${self}, not ${quoteShort(parameters.get('to'))}: correct the addresses in --peers.`;
+    return buildHandshakeRefusal(409, 'wrong_node', reason);
+  }
   if (parameters.get('cluster') !== cluster) {
     const reason = `This cluster is ${cluster}, the peer's is ${quoteShort(parameters.get('cluster'))}: if one of the two ran alone before, start it with an empty data directory; else give all nodes the same --cluster.`;
     return buildHandshakeRefusal(409, 'wrong_cluster', reason);
   }
   const at = parameters.get('at') ?? undefined;
-  if (!isPeer(from, at))
-    return buildHandshakeRefusal(
-      403,
-      'forbidden',
-      `${self} does not know a peer ${from}: add it with "tercet node add", or to its peers.`,
-    );
+  if (!isPeer(from, at)) {
+    const reason = `${self} does not know a peer ${from}: add it with "tercet node add", or to its peers.`;
+    return buildHandshakeRefusal(403, 'forbidden', reason);
+  }
   const process = parameters.get('process') ?? '';
   const other = context.findNameClash(from, process);
-  if (other !== undefined)
-    return buildHandshakeRefusal(
-      409,
-      'name_taken',
-      `Another node called ${from} is connected to ${self}, from ${other}: give each node a name of its own (--node), or stop one of the two.`,
-    );
+  if (other !== undefined) {
+    const reason = `Another node called ${from} is connected to ${self}, from ${other}: give each node a name of its own (--node), or stop one of the two.`;
+    return buildHandshakeRefusal(409, 'name_taken', reason);
+  }
   const version = tokensOf(upgrade).find(
     (token) => supportedPeerProtocols.includes(token) || token === heartbeatOnlyPeerProtocol,
   );

@@ -84,21 +84,26 @@ export interface PeerAddress {
   readonly url: string;
 }
 
-export interface PeerLinkOptions {
-  readonly peer: PeerAddress;
+/** The options that the dialling end and the accepting end have in common. */
+export interface PeerEndpointOptions {
   readonly self: string;
-  readonly process: string;
+  /** The cluster's uuid. */
   readonly cluster: string;
   readonly prover: PeerAuthenticator;
   readonly clock: Clock;
-  readonly random: Pick<RandomSource, 'next'>;
   readonly log: Logger;
   readonly limits: PeerTransportLimits;
+  readonly onDefect: (error: unknown) => void;
+}
+
+export interface PeerLinkOptions extends PeerEndpointOptions {
+  readonly peer: PeerAddress;
+  readonly process: string;
+  readonly random: Pick<RandomSource, 'next'>;
   readonly ownUrl?: (() => string | undefined) | undefined;
   readonly trust?: TlsConnectOptionsSource | undefined;
   readonly onMoved?: ((peer: PeerAddress) => void) | undefined;
   readonly onState: (state: PeerLinkState) => void;
-  readonly onDefect: (error: unknown) => void;
 }
 
 interface PendingRequest {
@@ -169,8 +174,9 @@ export class PeerLink {
     this.#cancelWait = dialPeer(
       { url, handshake, prover, clock, trust, connectMsMax: limits.connectMsMax },
       (outcome) => {
-        this.#onDialled(outcome);
-        if (outcome.kind === 'open' && url !== peer.url) this.#options.onMoved?.({ name: peer.name, url });
+        if (outcome.kind !== 'open') return this.#onDown(outcome);
+        this.#onOpen(outcome);
+        if (url !== peer.url) this.#options.onMoved?.({ name: peer.name, url });
       },
     );
   }
@@ -222,11 +228,6 @@ export class PeerLink {
     do this.#lastId = (this.#lastId % idMax) + 1;
     while (this.#pending.has(this.#lastId));
     return this.#lastId;
-  }
-
-  #onDialled(outcome: PeerDialOutcome): void {
-    if (outcome.kind === 'open') this.#onOpen(outcome);
-    else this.#onDown(outcome);
   }
 
   #onOpen({ socket, head, version }: Extract<PeerDialOutcome, { kind: 'open' }>): void {

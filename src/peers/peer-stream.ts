@@ -154,9 +154,8 @@ export class PeerStream {
     return outgoing;
   }
 
-  /** Removes a frame from the queue. Returns false if it is on its way already. */
-  withdraw(outgoing: QueuedPeerFrame): boolean {
-    if (outgoing.isHanded) return false;
+  /** Removes a frame from its queue, if it is still there. */
+  withdraw(outgoing: QueuedPeerFrame): void {
     const queue: readonly QueuedPeerFrame[] = this.#queue;
     const [at, atLong] = [queue.indexOf(outgoing), this.#long.indexOf(outgoing)];
     if (at >= 0) {
@@ -166,7 +165,6 @@ export class PeerStream {
       this.#long.splice(atLong, 1);
       this.#longBytes -= costOf(outgoing);
     }
-    return at >= 0 || atLong >= 0;
   }
 
   /** Gives queued frames a moment to leave, then closes. */

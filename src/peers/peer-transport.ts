@@ -23,29 +23,28 @@
 import type { IncomingMessage } from 'node:http';
 import type { Socket } from 'node:net';
 import type { Duplex } from 'node:stream';
-import type { Logger } from '../runtime/logger.ts';
-import type { Clock, RandomSource } from '../runtime/ports.ts';
+import type { RandomSource } from '../runtime/ports.ts';
 import type { TlsConnectOptionsSource } from '../runtime/tls-certificates.ts';
 import { HeartbeatSender, type HeartbeatTarget } from './heartbeat/heartbeat-sender.ts';
 import { PeerAcceptor, type PeerMessageHandler, type PeerRequestHandler } from './peer-acceptor.ts';
 import type { PeerMessageBytes } from './peer-frames.ts';
-import { handshakeRequestTarget, type PeerAuthenticator, peerAuthHeaderName } from './peer-handshake.ts';
+import { handshakeRequestTarget, peerAuthHeaderName } from './peer-handshake.ts';
 import { defaultPeerTransportLimits, type PeerTransportLimits } from './peer-limits.ts';
-import { type PeerAddress, PeerLink, type PeerLinkState, PeerRequestError, type PeerSendOutcome } from './peer-link.ts';
+import {
+  type PeerAddress,
+  type PeerEndpointOptions,
+  PeerLink,
+  type PeerLinkState,
+  PeerRequestError,
+  type PeerSendOutcome,
+} from './peer-link.ts';
 import type { FrameDeliveryOrder } from './peer-stream.ts';
 import { heartbeatOnlyPeerProtocol } from './peer-versions.ts';
 
-export interface PeerTransportOptions {
-  /** This node's name. */
-  readonly self: string;
-  /** The cluster's uuid. */
-  readonly cluster: string;
+export interface PeerTransportOptions extends Omit<PeerEndpointOptions, 'limits'> {
   /** All nodes but this one. */
   readonly peers: readonly PeerAddress[];
-  readonly prover: PeerAuthenticator;
-  readonly clock: Clock;
   readonly random: Pick<RandomSource, 'next' | 'hex'>;
-  readonly log: Logger;
   /** May throw MalformedMessageError, which closes the stream. The bytes are a view of what arrived. */
   readonly onMessage: PeerMessageHandler;
   /** May throw PeerRefusal for a request that it did not begin. Any other error is a defect. */
@@ -60,7 +59,6 @@ export interface PeerTransportOptions {
   readonly onUnknownPeer?: (peer: PeerAddress) => void;
   readonly onState?: (peer: string, state: PeerLinkState) => void;
   readonly onHeartbeatStopped?: (peer: string) => void;
-  readonly onDefect: (error: unknown) => void;
   readonly limits?: Partial<PeerTransportLimits>;
 }
 

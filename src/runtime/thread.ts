@@ -155,9 +155,7 @@ export class WorkerThread<ThreadRequest> {
     }
     this.#started?.worker.ref();
     if (!Number.isFinite(next.timeMsMax)) return;
-    this.#timer = setTimeout(() => {
-      this.#end(true);
-    }, next.timeMsMax);
+    this.#timer = setTimeout(() => this.#end(true), next.timeMsMax);
   }
 
   #end(isTooSlow: boolean, cause?: unknown): void {

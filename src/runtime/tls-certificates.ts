@@ -13,7 +13,7 @@ import { createPrivateKey, X509Certificate } from 'node:crypto';
 import { readFile } from 'node:fs/promises';
 import type { Agent } from 'node:http';
 import * as tls from 'node:tls';
-import { OptionsError } from '../config/config.ts';
+import { OptionsError, type TlsSettings } from '../config/config.ts';
 import { detectUtf16ByBom } from '../document/charsets.ts';
 import { BackgroundTask } from './background-task.ts';
 import type { Logger } from './logger.ts';
@@ -35,11 +35,7 @@ export type TlsConnectOptionsSource = () => {
 
 export const defaultTlsConnectOptions: TlsConnectOptionsSource = () => ({});
 
-export interface TlsCertificateFiles {
-  readonly cert: string | undefined;
-  readonly key: string | undefined;
-  readonly ca: string | undefined;
-}
+export type TlsCertificateFiles = Omit<TlsSettings, 'isOptional'>;
 
 export interface ServerCertificate {
   /** The certificate, followed by those of the intermediate authorities. */
@@ -134,10 +130,10 @@ export class TlsCertificates {
       if (!(error instanceof OptionsError)) throw error;
       const { message: reason } = error;
       const isKnown = this.#lastFailure?.reason === reason;
-      const isTold = isKnown && this.#lastFailure?.isLogged === true;
-      const mustLog = warnWhen === 'at_once' || (isKnown && !isTold);
+      const wasLogged = isKnown && this.#lastFailure?.isLogged === true;
+      const mustLog = warnWhen === 'at_once' || (isKnown && !wasLogged);
       if (mustLog) log.warn({ reason }, 'the new certificates cannot be used, and the last ones go on');
-      this.#lastFailure = { reason, isLogged: isTold || mustLog };
+      this.#lastFailure = { reason, isLogged: wasLogged || mustLog };
     }
     this.#warnOfExpiry();
   }

@@ -5,6 +5,7 @@
 
 import type { IncomingMessage } from 'node:http';
 import type { Duplex } from 'node:stream';
+import type { AdjustableLimits } from '../config/config.ts';
 import type { Database } from '../database/database.ts';
 import type { Databases } from '../database/databases.ts';
 import type { AckSettings, ReplicationStrategyChoice } from '../database/model.ts';
@@ -112,13 +113,7 @@ export interface ClusterConfigService {
   /** Returns the same object until something changes. */
   sections(): ConfigSections;
   /** Runs on the leader only. No value removes the name. @throws TercetError `not_leader`, `service_unavailable` */
-  write(
-    values: readonly {
-      readonly section: string;
-      readonly name: string;
-      readonly value: string | undefined;
-    }[],
-  ): Promise<void>;
+  write(values: readonly { section: string; name: string; value: string | undefined }[]): Promise<void>;
 }
 
 /** Takes over a connection on which a peer opens a stream between nodes. */
@@ -265,10 +260,7 @@ export interface AddNodeRequest {
   readonly kind: 'learner' | 'witness';
 }
 
-export interface AddedClusterMember {
-  readonly name: string;
-  readonly id: string;
-  readonly kind: ClusterMember['kind'];
+export interface AddedClusterMember extends Pick<ClusterMember, 'name' | 'id' | 'kind'> {
   readonly url: string | undefined;
   /** Set when the cluster survives no further failure, with what to do. */
   readonly warning?: string;
@@ -542,19 +534,4 @@ export interface CorsSettings {
   readonly maxAgeSeconds: number;
 }
 
-export interface HttpLimits {
-  readonly documentBytesMax: number;
-  readonly requestBodyBytesMax: number;
-  readonly attachedBodyBytesMax: number;
-  readonly bodyMemoryBytesMax: number;
-  readonly parsedMemoryBytesMax: number;
-  readonly attachmentBytesMax: number;
-  readonly jsonDepthMax: number;
-  readonly touchedRevisionsMax: number;
-  readonly connectionsMax: number;
-  readonly headerBytesMax: number;
-  readonly headerTimeMsMax: number;
-  readonly requestTimeMsMax: number;
-  readonly answerMemoryBytesMax: number;
-  readonly answerTimeMsMax: number;
-}
+export type HttpLimits = Omit<AdjustableLimits, 'databasesMax' | 'liveMemoryOfUserBytesMax'>;

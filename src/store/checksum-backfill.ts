@@ -14,7 +14,7 @@ import { successorKey } from './keys.ts';
 import { fullValueOfPut, type StorePutOperation } from './large-values.ts';
 import { type LevelDb, type LevelDbReadView, readRawLevelDbValue } from './leveldb-open.ts';
 import { compareStoreKeys } from './sorted-key-value-map.ts';
-import type { StoreEntry, StoreOperation } from './store.ts';
+import type { StoreOperation } from './store.ts';
 import { appendChecksum, appendChecksumYielding, verifyAndStripChecksum } from './value-checksums.ts';
 
 /** Small, because the event loop waits while a range gets its checksums. */
@@ -86,12 +86,9 @@ export function readWithChecksumBoundary<Result>(
 export async function nextChecksumBackfillBatch(level: LevelDb, from: Uint8Array): Promise<ChecksumBackfillBatch> {
   const iterator = level.iterator({ gte: from, highWaterMarkBytes: batchBytes });
   try {
-    const entries: StoreEntry[] = (await iterator.nextv(batchEntriesMax)).map(([key, value]) => ({
-      key,
-      value,
-    }));
-    const last = entries.at(-1);
-    const operations = entries.map(({ key, value }): StoreOperation => ({ kind: 'put', key, value }));
+    const entries = await iterator.nextv(batchEntriesMax);
+    const operations = entries.map(([key, value]): StoreOperation => ({ kind: 'put', key, value }));
+    const last = operations.at(-1);
     return { operations, boundary: last && successorKey(last.key) };
   } finally {
     await iterator.close();

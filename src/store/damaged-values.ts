@@ -1,10 +1,14 @@
 /** Builds and recognises the error for a stored value with a wrong checksum, for the stores and all their readers. */
 
 import { failure, TercetError } from '../errors/errors.ts';
-import { databaseKeyKindOf, databaseKeyKinds, documentIdOfKey, parseRevisionKey, trailingNumberOfKey } from './keys.ts';
-
-const databaseKeyByte = 0x44;
-const prefixBytes = 6;
+import {
+  databaseKeyKindOf,
+  databaseKeyKinds,
+  databaseNumberOfKey,
+  documentIdOfKey,
+  parseRevisionKey,
+  trailingNumberOfKey,
+} from './keys.ts';
 
 const nodeKeyDescriptions: Readonly<Record<string, string>> = {
   C: 'the list of databases',
@@ -29,7 +33,7 @@ export function damagedValueError(key: Uint8Array): TercetError {
 
 /** Describes a value for operators, for example `the document "a"`. */
 export function describeStoreKey(key: Uint8Array): string {
-  if (key[0] !== databaseKeyByte || key.length < prefixBytes) {
+  if (databaseNumberOfKey(key) === undefined) {
     return nodeKeyDescriptions[String.fromCharCode(key[0] ?? 0)] ?? 'an unknown key';
   }
   switch (databaseKeyKindOf(key)) {

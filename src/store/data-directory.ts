@@ -70,16 +70,16 @@ export async function openDataDirectory(
   const storePath = join(path, 'level');
   try {
     await createDurably(path);
-    const text = await readIfPresent(join(path, 'FORMAT'));
-    if (text !== undefined) return directoryOf(path, parseFormatOrThrow(text, path), options);
-    if (await exists(storePath)) {
+    const text = await undefinedIfMissing(readFile(join(path, 'FORMAT'), 'utf8'));
+    if (text !== undefined) return directoryOf(path, parseFormatOrThrow(text, path), options.createdBy);
+    if ((await undefinedIfMissing(stat(storePath))) !== undefined) {
       throw new DataDirectoryError(
         'damaged',
         `The data directory ${path} holds data but its FORMAT file is missing, so it is not known which version wrote it. ` +
           'Nothing was changed. Put FORMAT back from a backup, or start with an empty directory.',
       );
     }
-    return directoryOf(path, await writeFirstFormat(path, options.createdBy), options);
+    return directoryOf(path, await writeFirstFormat(path, options.createdBy), options.createdBy);
   } catch (error) {
     throw asDataDirectoryError(error, path);
   }
@@ -88,8 +88,7 @@ export async function openDataDirectory(
 /** Turns an error of the file system into one that says what to do. Returns other errors unchanged. */
 export function asDataDirectoryError(error: unknown, path: string): unknown {
   if (error instanceof DataDirectoryError || !(error instanceof Error)) return error;
-  const code = 'code' in error ? error.code : undefined;
-  switch (code) {
+  switch (systemErrorCodeOf(error)) {
     case 'EACCES':
     case 'EPERM':
     case 'EROFS':
@@ -151,11 +150,7 @@ export function dataDirectoryInUseError(path: string): DataDirectoryError {
   );
 }
 
-function directoryOf(
-  path: string,
-  { identity, state }: Format,
-  { createdBy }: { readonly createdBy: string },
-): DataDirectory {
+function directoryOf(path: string, { identity, state }: Format, createdBy: string): DataDirectory {
   const setState = (next: DataDirectoryState) => replaceFormat(path, { createdBy, identity, state: next });
   return { path, storePath: join(path, 'level'), identity, state, setState };
 }
@@ -264,23 +259,9 @@ export async function fsyncDirectory(path: string): Promise<void> {
   }
 }
 
-async function readIfPresent(path: string): Promise<string | undefined> {
-  try {
-    return await readFile(path, 'utf8');
-  } catch (error) {
-    if (systemErrorCodeOf(error) === 'ENOENT') return undefined;
-    throw error;
-  }
-}
-
-async function exists(path: string): Promise<boolean> {
-  try {
-    await stat(path);
-    return true;
-  } catch (error) {
-    if (systemErrorCodeOf(error) === 'ENOENT') return false;
-    throw error;
-  }
+/** The result of a call of the file system; undefined if its path does not exist. */
+export function undefinedIfMissing<Result>(call: Promise<Result>): Promise<Result | undefined> {
+  return call.catch((error: unknown) => (systemErrorCodeOf(error) === 'ENOENT' ? undefined : Promise.reject(error)));
 }
 
 /** The operating system's code for an error, such as `ENOENT`. */

@@ -101,8 +101,7 @@ export class GroupCommit {
   }
 
   async #writeGroup(group: readonly PendingCommit[]): Promise<void> {
-    const [first] = group;
-    const operations = group.length === 1 && first !== undefined ? first.operations : allOf(group);
+    const operations = group.length === 1 ? group[0]!.operations : allOf(group);
     try {
       await this.#options.write(operations);
     } catch (error) {

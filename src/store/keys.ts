@@ -61,12 +61,12 @@ const DATABASE = 0x44;
 const GROUP = 0x46;
 const APPLIED = 0x47;
 const HINT = 0x48;
-const WRITTEN_SETTINGS = 0x57;
+const DYNAMIC_SETTINGS = 0x57;
 const FORMER_LOGS = 0x4c;
 const REGION = 0x45;
 const STAGE = 0x53;
 const UNCONFIRMED = 0x55;
-const REACHED_COPY = 0x59;
+const SWITCH_COPY = 0x59;
 
 /** Bytes before the part that depends on the kind: 'D', u32 database number, kind. */
 export const databaseKeyPrefixBytes = 6;
@@ -132,33 +132,27 @@ export function unconfirmedWritesKey(identity: string): Uint8Array {
   return prefixed(UNCONFIRMED, encoder.encode(identity));
 }
 
-export const unconfirmedWritesKeyRange: StoreKeyRange = {
-  from: Uint8Array.of(UNCONFIRMED),
-  to: Uint8Array.of(UNCONFIRMED + 1),
-};
+export const unconfirmedWritesKeyRange = keysBeginningWith(UNCONFIRMED);
 
 export function parseUnconfirmedWritesKey(key: Uint8Array): string {
   return decoder.decode(key.subarray(1));
 }
 
 export function switchCopyKey(prepared: number): Uint8Array {
-  const key = prefixed(REACHED_COPY, new Uint8Array(6));
+  const key = prefixed(SWITCH_COPY, new Uint8Array(6));
   writeUint48BE(key, 1, prepared);
   return key;
 }
 
-export const switchCopyKeyRange: StoreKeyRange = {
-  from: Uint8Array.of(REACHED_COPY),
-  to: Uint8Array.of(REACHED_COPY + 1),
-};
+export const switchCopyKeyRange = keysBeginningWith(SWITCH_COPY);
 
-export const dynamicSettingsKey: Uint8Array = Uint8Array.of(WRITTEN_SETTINGS);
+export const dynamicSettingsKey: Uint8Array = Uint8Array.of(DYNAMIC_SETTINGS);
 
 export function catalogEntryKey(name: string): Uint8Array {
   return prefixed(CATALOG, encoder.encode(name));
 }
 
-export const catalogKeyRange: StoreKeyRange = { from: Uint8Array.of(CATALOG), to: Uint8Array.of(CATALOG + 1) };
+export const catalogKeyRange = keysBeginningWith(CATALOG);
 
 export function databaseNameOfCatalogKey(key: Uint8Array): string {
   return decoder.decode(key.subarray(1));
@@ -168,7 +162,7 @@ export function droppedDatabaseKey(number: number): Uint8Array {
   return prefixed(DROPPED, u32(number));
 }
 
-export const droppedDatabaseKeyRange: StoreKeyRange = { from: Uint8Array.of(DROPPED), to: Uint8Array.of(DROPPED + 1) };
+export const droppedDatabaseKeyRange = keysBeginningWith(DROPPED);
 
 export function parseDroppedDatabaseKey(key: Uint8Array): number {
   return new DataView(key.buffer, key.byteOffset).getUint32(1);
@@ -182,7 +176,7 @@ export function handoffHintKey(owner: string, number: number): Uint8Array {
   return key;
 }
 
-export const handoffHintKeyRange: StoreKeyRange = { from: Uint8Array.of(HINT), to: Uint8Array.of(HINT + 1) };
+export const handoffHintKeyRange = keysBeginningWith(HINT);
 
 export function hintKeyRangeOfOwner(owner: string): StoreKeyRange {
   const end = prefixed(HINT, escapeId(encoder.encode(owner)));
@@ -425,6 +419,10 @@ function unescapeId(key: Uint8Array, start: number): { readonly text: string; re
     at += key[at] === 0 ? 2 : 1;
   }
   return { text: decoder.decode(Uint8Array.from(bytes)), end: at + 2 };
+}
+
+function keysBeginningWith(first: number): StoreKeyRange {
+  return { from: Uint8Array.of(first), to: Uint8Array.of(first + 1) };
 }
 
 function prefixed(first: number, rest: Uint8Array): Uint8Array {

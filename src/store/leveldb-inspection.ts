@@ -29,7 +29,7 @@ import {
   DataDirectoryError,
   type DataDirectoryState,
   mayLackValueChecksums,
-  systemErrorCodeOf,
+  undefinedIfMissing,
 } from './data-directory.ts';
 import { type LevelDbLogRecord, parseLevelDbLog, repairLevelDbLog } from './leveldb-log.ts';
 import { type LevelDbManifest, parseLevelDbManifest } from './leveldb-manifest.ts';
@@ -151,56 +151,49 @@ class Inspector implements LevelDbInspection {
   }
 
   async currentManifest(state: DataDirectoryState): Promise<LevelDbManifest | undefined> {
-    const storePath = this.#storePath;
     if (!this.#names.includes('CURRENT')) {
       for (const name of this.#names.filter((one) => /\.(ldb|sst|log)$/.test(one))) {
-        if ((await stat(join(storePath, name))).size === 0) continue;
-        throw damagedDataDirectoryError(storePath, `the file CURRENT is missing beside ${name}`);
+        if ((await stat(join(this.#storePath, name))).size === 0) continue;
+        throw this.#damagedError(`the file CURRENT is missing beside ${name}`);
       }
-      if (state === 'ready' || state === 'upgrading')
-        throw damagedDataDirectoryError(storePath, 'all files are missing');
+      if (state === 'ready' || state === 'upgrading') throw this.#damagedError('all files are missing');
       return undefined;
     }
-    const name = (await readFile(join(storePath, 'CURRENT'), 'latin1')).trimEnd();
-    if (!/^MANIFEST-\d+$/.test(name))
-      throw damagedDataDirectoryError(storePath, 'the file CURRENT does not name a MANIFEST');
-    if (!this.#names.includes(name)) throw damagedDataDirectoryError(storePath, `the file ${name} is missing`);
-    const bytes = await readFile(join(storePath, name));
+    const name = (await readFile(join(this.#storePath, 'CURRENT'), 'latin1')).trimEnd();
+    if (!/^MANIFEST-\d+$/.test(name)) throw this.#damagedError('the file CURRENT does not name a MANIFEST');
+    if (!this.#names.includes(name)) throw this.#damagedError(`the file ${name} is missing`);
+    const bytes = await readFile(join(this.#storePath, name));
     this.#recordRepair(name, repairLevelDbLog(bytes));
     const manifest = parseLevelDbManifest(bytes);
-    if (manifest === undefined) throw damagedDataDirectoryError(storePath, `the file ${name} cannot be read`);
+    if (manifest === undefined) throw this.#damagedError(`the file ${name} cannot be read`);
     return manifest;
   }
 
   async checkTables(manifest: LevelDbManifest): Promise<void> {
-    const storePath = this.#storePath;
     const known = new Set(this.#names);
     for (const [number, expected] of manifest.tables) {
       const padded = String(number).padStart(6, '0');
       const name = [`${padded}.ldb`, `${padded}.sst`].find((one) => known.has(one));
-      if (name === undefined) throw damagedDataDirectoryError(storePath, `the file ${padded}.ldb is missing`);
+      if (name === undefined) throw this.#damagedError(`the file ${padded}.ldb is missing`);
       // LevelDB maps files into memory. With a disk that cannot read a page, that would end the process, so this
       // reads the file.
-      const bytes = await readFile(join(storePath, name));
+      const bytes = await readFile(join(this.#storePath, name));
       if (bytes.length !== expected) {
-        throw damagedDataDirectoryError(storePath, `the file ${name} has ${bytes.length} bytes instead of ${expected}`);
+        throw this.#damagedError(`the file ${name} has ${bytes.length} bytes instead of ${expected}`);
       }
       const damage = findSsTableDamage(bytes, this.#hasChecksums);
       if (damage === undefined) continue;
-      if (damage.fatal !== undefined) {
-        throw damagedDataDirectoryError(storePath, `the file ${name} is damaged at byte ${damage.fatal}`);
-      }
+      if (damage.fatal !== undefined) throw this.#damagedError(`the file ${name} is damaged at byte ${damage.fatal}`);
       this.#recordRepair(name, damage.changed);
       this.damagedKeys.push(...damage.damagedKeys);
     }
   }
 
   async checkLogs(manifest: LevelDbManifest): Promise<void> {
-    const storePath = this.#storePath;
     const logs = logsIn(this.#names).filter(({ number }) => number >= manifest.firstLogNumber);
     if (manifest.firstLogNumber > 0 && logs[0]?.number !== manifest.firstLogNumber) {
       const padded = String(manifest.firstLogNumber).padStart(6, '0');
-      throw damagedDataDirectoryError(storePath, `the file ${padded}.log is missing`);
+      throw this.#damagedError(`the file ${padded}.log is missing`);
     }
     let previous: bigint | undefined;
     let previousName = '';
@@ -209,14 +202,11 @@ class Inspector implements LevelDbInspection {
         const number = commitNumberIn(record);
         if (record.brokenBefore !== undefined || number === undefined) {
           const at = record.brokenBefore ?? record.start;
-          throw damagedDataDirectoryError(storePath, `the file ${name} is damaged at byte ${at}`);
+          throw this.#damagedError(`the file ${name} is damaged at byte ${at}`);
         }
         if (previous !== undefined && number !== previous + 1n) {
           const gap = `commits ${previous + 1n} to ${number - 1n}`;
-          throw damagedDataDirectoryError(
-            storePath,
-            `${gap} are missing from the end of ${previousName} or the start of ${name}`,
-          );
+          throw this.#damagedError(`${gap} are missing from the end of ${previousName} or the start of ${name}`);
         }
         previous = number;
         previousName = name;
@@ -240,6 +230,10 @@ class Inspector implements LevelDbInspection {
     if (right.length === changed.length) return records;
     for (const { at, change } of changed.filter((one) => !right.includes(one))) bytes[at]! ^= change;
     return parseLevelDbLog(bytes);
+  }
+
+  #damagedError(what: string): DataDirectoryError {
+    return damagedDataDirectoryError(this.#storePath, what);
   }
 
   #recordRepair(name: string, changed: readonly ByteCorrection[]): void {
@@ -297,10 +291,5 @@ function logsIn(names: readonly string[]): { readonly name: string; readonly num
 }
 
 async function namesIn(storePath: string): Promise<string[]> {
-  try {
-    return await readdir(storePath);
-  } catch (error) {
-    if (systemErrorCodeOf(error) === 'ENOENT') return [];
-    throw error;
-  }
+  return (await undefinedIfMissing(readdir(storePath))) ?? [];
 }

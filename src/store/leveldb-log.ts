@@ -128,7 +128,5 @@ function fragmentAt(bytes: Uint8Array, start: number, blockEnd: number): Fragmen
 }
 
 function concatFragments(parts: readonly Fragment[]): Uint8Array {
-  const [only] = parts;
-  if (parts.length === 1 && only !== undefined) return only.data;
-  return Buffer.concat(parts.map(({ data }) => data));
+  return parts.length === 1 ? parts[0]!.data : Buffer.concat(parts.map(({ data }) => data));
 }

@@ -136,7 +136,7 @@ const closedCodes: ReadonlySet<string> = new Set([
 /** Creates the data directory and the store when they are missing. @throws DataDirectoryError */
 export async function openLevelDbStore(directory: string, options: LevelDbStoreOptions): Promise<LevelDbStore> {
   const opened = await openDataDirectory(directory, { createdBy: options.createdBy });
-  const { path, storePath, identity } = opened;
+  const { path, storePath } = opened;
   const release = await claimDataDirectory(path);
   const settings: Settings = {
     storePath,
@@ -145,7 +145,7 @@ export async function openLevelDbStore(directory: string, options: LevelDbStoreO
     retryMsMax: options.retryMsMax ?? retryMsMaxDefault,
     onDamage: options.onDamage ?? noop,
     silenceMsMax: options.silenceMsMax ?? silenceMsMaxDefault,
-    report: options.report ?? (() => {}),
+    report: options.report ?? noop,
     interruptsReaders: options.interruptsReaders ?? false,
     release,
   };
@@ -158,7 +158,7 @@ export async function openLevelDbStore(directory: string, options: LevelDbStoreO
     }
     if (opened.state === 'new') await opened.setState('ready');
     if (opened.state === 'format_1') await opened.setState('upgrading');
-    return new LevelDbBackedStore(level, { identity, inspection, lastCommit, settings });
+    return new LevelDbBackedStore(level, { inspection, lastCommit, settings });
   } catch (error) {
     release();
     throw error;
@@ -190,21 +190,14 @@ async function openInspected(
 }
 
 interface Opened {
-  readonly identity: string;
   readonly inspection: LevelDbInspection;
   readonly lastCommit: CommitRecord;
   readonly settings: Settings;
 }
 
-interface Settings {
+interface Settings extends Required<Omit<LevelDbStoreOptions, 'createdBy'>> {
   readonly storePath: string;
   readonly directory: DataDirectory;
-  readonly writeBufferBytes: number;
-  readonly retryMsMax: number;
-  readonly onDamage: (damage: DiskDamageEvent) => void;
-  readonly silenceMsMax: number;
-  readonly report: (what: string) => void;
-  readonly interruptsReaders: boolean;
   /** Lets another store of this process open the directory. */
   readonly release: () => void;
 }
@@ -244,8 +237,8 @@ class LevelDbBackedStore implements LevelDbStore {
   /** Each failure of reading is reported once, however many reads meet it. */
   readonly #readFailures = new Set<string>();
 
-  constructor(level: LevelDb, { identity, inspection, lastCommit, settings }: Opened) {
-    this.identity = identity;
+  constructor(level: LevelDb, { inspection, lastCommit, settings }: Opened) {
+    this.identity = settings.directory.identity;
     this.#settings = settings;
     this.#stallMonitor = new DiskStallMonitor(settings.report);
     this.#level = level;
@@ -272,11 +265,10 @@ class LevelDbBackedStore implements LevelDbStore {
     const takeView = (): LevelDbReadView => this.#view ?? { snapshot: level.snapshot() };
     const { result: view, boundary } = this.#read(level, takeView, ({ snapshot }) => void snapshot.close());
     this.#scansRunning += 1;
-    const entriesOf = keysOnly
-      ? (pairs: readonly LevelDbScanEntry[]) => pairs.map(keyOnlyEntry)
-      : (pairs: readonly LevelDbScanEntry[]) => this.#entries(pairs, boundary, options.onLost);
-    const backfill = { range, limit, keysOnly, chunkBytes, reverse: options.reverse ?? false };
-    return this.#chunks(this.#scans.read(level, { ...view, isShared }, backfill), entriesOf);
+    const entriesOf = (pairs: readonly LevelDbScanEntry[]) =>
+      keysOnly ? pairs.map(([key]) => ({ key, value: noBytes })) : this.#entries(pairs, boundary, options.onLost);
+    const scanOptions = { range, limit, keysOnly, chunkBytes, reverse: options.reverse ?? false };
+    return this.#chunks(this.#scans.read(level, { ...view, isShared }, scanOptions), entriesOf);
   }
 
   commit(operations: readonly StoreOperation[], options?: StoreCommitOptions): Promise<void> {
@@ -445,7 +437,7 @@ class LevelDbBackedStore implements LevelDbStore {
   async #recover(): Promise<void> {
     const { signal } = this.#stop;
     for (let delayMs = retryMsFirst; ; delayMs = Math.min(delayMs * 2, this.#settings.retryMsMax)) {
-      await sleep(delayMs, undefined, { signal, ref: false }).catch(() => {});
+      await sleep(delayMs, undefined, { signal, ref: false }).catch(noop);
       if (signal.aborted) return;
       try {
         await this.#reopen();
@@ -581,12 +573,8 @@ type ReadOnly = Extract<StoreHealth, { kind: 'read_only' }>;
 function readOnlyBecause(error: unknown): ReadOnly {
   const detail = messageOf(error);
   const code = errnoFromMessage(detail) ?? systemErrorCodeOf(error);
-  if (code === 'ENOSPC' || code === 'EDQUOT') {
-    return { kind: 'read_only', cause: 'disk_full', detail };
-  }
-  if (code !== 'EMFILE' && code !== 'ENFILE') {
-    return { kind: 'read_only', cause: 'disk_failure', detail };
-  }
+  if (code === 'ENOSPC' || code === 'EDQUOT') return { kind: 'read_only', cause: 'disk_full', detail };
+  if (code !== 'EMFILE' && code !== 'ENFILE') return { kind: 'read_only', cause: 'disk_failure', detail };
   return { kind: 'read_only', cause: 'too_many_open_files', detail: `${outOfFilesAdvice} (${detail})` };
 }
 
@@ -651,10 +639,6 @@ async function putLong(batch: Batch, operation: StorePutOperation, boundary: Che
   const stored = await encodeLargeStoredValue(operation, boundary);
   batch.put(operation.key, stored);
   await nextTick();
-}
-
-function keyOnlyEntry([key]: LevelDbScanEntry): StoreEntry {
-  return { key, value: noBytes };
 }
 
 /** The stored bytes of a key, with or without a checksum; undefined when the key had no value. */

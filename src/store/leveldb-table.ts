@@ -21,6 +21,7 @@ import {
 } from './crc32c.ts';
 import { decompressSnappy } from './snappy.ts';
 import { compareStoreKeys } from './sorted-key-value-map.ts';
+import type { StoreEntry } from './store.ts';
 import { verifyAndStripChecksum } from './value-checksums.ts';
 import { readVarint } from './varint.ts';
 
@@ -80,13 +81,13 @@ class Table {
     const index = this.#readIndexBlock(footer.index);
     const metadata = this.#readIndexBlock(footer.metadata);
     if (index === undefined || metadata === undefined) return;
-    const [filterHandle] = metadata.map(({ content }) => handleIn(content, 0)?.handle);
+    const [filterHandle] = metadata.map(({ value }) => handleIn(value, 0)?.handle);
     if (filterHandle !== undefined && !this.#isIntact(filterHandle, () => true)) {
       return this.#fail(filterHandle.offset);
     }
     const filter = filterHandle && contentOf(this.#bytes, filterHandle);
-    for (const { content } of index) {
-      const handle = handleIn(content, 0)?.handle;
+    for (const entry of index) {
+      const handle = handleIn(entry.value, 0)?.handle;
       if (handle === undefined) return this.#fail(footer.index.offset);
       if (this.#isIntact(handle, () => this.#hasRightChecksums(handle))) continue;
       if (!this.#hasRightKeys(handle, filter)) return this.#fail(handle.offset);
@@ -101,10 +102,10 @@ class Table {
   }
 
   /** The entries of a block that describes other blocks. */
-  #readIndexBlock(handle: Handle): readonly { readonly content: Uint8Array }[] | undefined {
+  #readIndexBlock(handle: Handle): readonly StoreEntry[] | undefined {
     const entries = this.#isIntact(handle, () => true) ? pairsIn(this.#bytes, handle) : undefined;
     if (entries === undefined) this.#fail(handle.offset);
-    return entries?.map(({ value }) => ({ content: value }));
+    return entries;
   }
 
   /** The footer has no checksum. But it names two blocks that lie right before it, which shows whether it is right. */
@@ -217,15 +218,12 @@ function entriesIn(bytes: Uint8Array, handle: Handle): readonly BlockEntry[] | u
  * The entries of any block. A key leaves out the bytes that it shares with the one before. Undefined when the bytes
  * are no block.
  */
-function pairsIn(
-  bytes: Uint8Array,
-  handle: Handle,
-): readonly { readonly key: Uint8Array; readonly value: Uint8Array }[] | undefined {
+function pairsIn(bytes: Uint8Array, handle: Handle): readonly StoreEntry[] | undefined {
   const content = contentOf(bytes, handle);
   if (content === undefined || content.length < 4) return undefined;
   const end = content.length - 4 - 4 * (readInt32LE(content, content.length - 4) >>> 0);
   if (end < 0) return undefined;
-  const pairs: { key: Uint8Array; value: Uint8Array }[] = [];
+  const pairs: StoreEntry[] = [];
   let key = new Uint8Array(0);
   for (let at = 0; at < end; ) {
     const shared = readVarint(content, at);

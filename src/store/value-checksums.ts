@@ -8,7 +8,7 @@
 
 import { setImmediate as nextTick } from 'node:timers/promises';
 import { crc32 } from 'node:zlib';
-import { buildCrcTables } from './crc32c.ts';
+import { buildCrcTables, readInt32LE } from './crc32c.ts';
 
 const checksumBytes = 4;
 /** For values of at least this size, calling zlib costs less than the loop. */
@@ -53,9 +53,7 @@ export async function appendChecksumYielding(key: Uint8Array, pieces: readonly U
 export function verifyAndStripChecksum(key: Uint8Array, stored: Uint8Array): Uint8Array | undefined {
   const length = stored.length - checksumBytes;
   if (length < 0) return undefined;
-  const checksum =
-    stored[length]! | (stored[length + 1]! << 8) | (stored[length + 2]! << 16) | (stored[length + 3]! << 24);
-  return crcOf(key, stored, length) === checksum ? stored.subarray(0, length) : undefined;
+  return crcOf(key, stored, length) === readInt32LE(stored, length) ? stored.subarray(0, length) : undefined;
 }
 
 /** The CRC-32 of the key and the first `length` bytes of `bytes`, as a signed number. */

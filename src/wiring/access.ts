@@ -60,21 +60,9 @@ export function createJwtVerifier(
 
 export function createNodeAccessControl(
   { admins, hashIterations, needsOldPassword, secret, sessionMs, signUpByOption }: NodeSettings,
-  {
-    clock,
-    cluster,
-    databases,
-    identity,
-    log,
-    peerSecret,
-    sharing,
-    stage,
-    tokens,
-    tooOldPeers,
-    userDatabases,
-    written,
-  }: AccessContext,
+  context: AccessContext,
 ): Promise<AccessControl> {
+  const { clock, cluster, databases, identity, log, sharing, tokens, tooOldPeers, userDatabases, written } = context;
   return createAccessControl({
     admins,
     hashIterations,
@@ -82,7 +70,7 @@ export function createNodeAccessControl(
     needsOldPassword,
     signUpByOption,
     tokens,
-    secret: peerSecret,
+    secret: context.peerSecret,
     tooOldPeers,
     clock,
     settings: written,
@@ -93,7 +81,7 @@ export function createNodeAccessControl(
     beforeChange: (name) => userDatabases.provisioner.beforeChange(name),
     isNamedAdmin: (principal) => isDatabaseAdmin(principal, databases.get('_users').security()),
     notifyOperator: (text) => log.warn({}, text),
-    readUser: (id) => readUser({ cluster, databases, stage }, id),
+    readUser: (id) => readUser(context, id),
     // Without a quorum, the users and settings that are here have to be enough.
     catchUp: () =>
       cluster
@@ -127,10 +115,7 @@ export function createPerUserDatabases(
 }
 
 /** @throws TercetError `service_unavailable` on a node that keeps no users: it cannot say that a user does not exist */
-function readUser(
-  { cluster, databases, stage }: Pick<AccessContext, 'cluster' | 'databases' | 'stage'>,
-  id: string,
-): DocumentRevision | undefined {
+function readUser({ cluster, databases, stage }: AccessContext, id: string): DocumentRevision | undefined {
   if (!databases.has('_users')) {
     const why = cluster.hasDocuments() ? undefined : 'is a witness, which keeps no users';
     const reason = cluster.status().kind === undefined ? 'has no part in its cluster yet, and none of its users' : why;

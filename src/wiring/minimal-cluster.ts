@@ -1,8 +1,7 @@
 /** Opens only the cluster's Raft log and its databases, without HTTP or regions, for `--new-cluster` and for tests. */
 
 import { Cluster } from '../cluster/cluster.ts';
-import type { OpenClusterLogOptions } from '../cluster/open-cluster-log.ts';
-import { openClusterLog } from '../cluster/open-cluster-log.ts';
+import { type OpenClusterLogOptions, openClusterLog } from '../cluster/open-cluster-log.ts';
 import { RaftGroupRouter } from '../log/group/group-router.ts';
 import { ReplicatedLog } from '../log/replicated-log.ts';
 import { NodeLifecycle } from '../runtime/lifecycle.ts';
