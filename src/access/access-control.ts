@@ -61,13 +61,7 @@ export interface AccessControlContext
 const hashesRunningMax = 2;
 
 const anonymous: Principal = { name: undefined, roles: [], isAdmin: false, isPeer: false, by: 'anonymous' };
-const adminParty: Principal = {
-  name: undefined,
-  roles: ['_admin'],
-  isAdmin: true,
-  isPeer: false,
-  by: 'admin-party',
-};
+const adminParty: Principal = { name: undefined, roles: ['_admin'], isAdmin: true, isPeer: false, by: 'admin-party' };
 
 /** Slow, because it hashes the admins' passwords. */
 export async function createAccessControl(context: AccessControlContext): Promise<AccessControl> {

@@ -51,13 +51,9 @@ export function createEditorTokens(
       const account = isPerson ? undefined : find(who);
       const wanted = sign(isPerson ? ofPerson(who) : ofAccount(account), expiry, path);
       if (!timingSafeEqual(wanted, Buffer.from(signature, 'base64url')) || (!isPerson && account === undefined))
-        throw failure('unauthorized', 'The token is not valid for this document.', {
-          subcode: 'invalid_token',
-        });
+        throw failure('unauthorized', 'The token is not valid for this document.', { subcode: 'invalid_token' });
       if (clock.now() >= Number.parseInt(expiry, 36))
-        throw failure('unauthorized', 'The token has expired: ask for a new one.', {
-          subcode: 'invalid_token',
-        });
+        throw failure('unauthorized', 'The token has expired: ask for a new one.', { subcode: 'invalid_token' });
       // Nodes tell each other how a user signed in, and every release knows a session by this word.
       if (account !== undefined) return principalOfAccount(account, 'cookie');
       return createJwtPrincipal(...(JSON.parse(who) as Parameters<typeof createJwtPrincipal>));

@@ -29,11 +29,7 @@ export type PasswordHash =
       readonly parallelization: number;
     })
   /** `simple+pbkdf2`: CouchDB put a slow function over a `simple` hash, because it did not know the password. */
-  | (Derived & {
-      readonly kind: 'pbkdf2' | 'simple+pbkdf2';
-      readonly iterations: number;
-      readonly digest: string;
-    })
+  | (Derived & { readonly kind: 'pbkdf2' | 'simple+pbkdf2'; readonly iterations: number; readonly digest: string })
   | (Derived & { readonly kind: 'simple' });
 
 /** OWASP's recommendation for PBKDF2 with SHA-256. It takes about a quarter of a second. */

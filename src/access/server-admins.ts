@@ -86,10 +86,7 @@ export async function openServerAdmins(context: ServerAdminsContext): Promise<Se
     if (known?.state === text) return known;
     const hash = passwordHashFromText(text);
     if (hash === undefined) return undefined;
-    const account = adminAccount(name, hash, {
-      state: text,
-      sessionTag: sessionCookieTagOfHash(cookieSecret, hash),
-    });
+    const account = adminAccount(name, hash, { state: text, sessionTag: sessionCookieTagOfHash(cookieSecret, hash) });
     accounts.set(name, account);
     return account;
   };

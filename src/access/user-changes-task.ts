@@ -15,9 +15,7 @@ import { userDocumentIdPrefix } from './user-documents.ts';
 const changesPerPage = 500;
 
 export interface UserChangesTaskContext {
-  readonly cluster: Pick<ClusterServices, 'onLeaderChange'> & {
-    readonly log: { readonly isLeading: boolean };
-  };
+  readonly cluster: Pick<ClusterServices, 'onLeaderChange'> & { readonly log: { readonly isLeading: boolean } };
   readonly databases: Databases;
   readonly clock: Clock;
   readonly log: Logger;

@@ -18,11 +18,7 @@ const table = {
   bad_request: { status: 400, error: 'bad_request', reason: 'The request could not be understood.' },
   illegal_docid: { status: 400, error: 'illegal_docid', reason: 'Illegal document id.' },
   illegal_database_name: { status: 400, error: 'illegal_database_name', reason: 'Illegal database name.' },
-  invalid_design_doc: {
-    status: 400,
-    error: 'invalid_design_doc',
-    reason: 'The design document is malformed.',
-  },
+  invalid_design_doc: { status: 400, error: 'invalid_design_doc', reason: 'The design document is malformed.' },
   compilation_error: {
     status: 400,
     error: 'compilation_error',
@@ -37,23 +33,11 @@ const table = {
     error: 'invalid_selector',
     reason: 'One or more conditions is missing a field name.',
   },
-  invalid_selector_json: {
-    status: 400,
-    error: 'invalid_selector_json',
-    reason: 'Selector must be a JSON object.',
-  },
-  missing_required_key: {
-    status: 400,
-    error: 'missing_required_key',
-    reason: 'The request lacks a field.',
-  },
+  invalid_selector_json: { status: 400, error: 'invalid_selector_json', reason: 'Selector must be a JSON object.' },
+  missing_required_key: { status: 400, error: 'missing_required_key', reason: 'The request lacks a field.' },
   invalid_key: { status: 400, error: 'invalid_key', reason: 'The request has an unknown field.' },
   invalid_fields: { status: 400, error: 'invalid_fields', reason: 'Fields must be an array of strings.' },
-  invalid_sort_json: {
-    status: 400,
-    error: 'invalid_sort_json',
-    reason: 'Sort must be an array of sort specs.',
-  },
+  invalid_sort_json: { status: 400, error: 'invalid_sort_json', reason: 'Sort must be an array of sort specs.' },
   invalid_sort_field: { status: 400, error: 'invalid_sort_field', reason: 'Invalid sort field.' },
   unsupported_mixed_sort: {
     status: 400,
@@ -65,11 +49,7 @@ const table = {
     error: 'no_usable_index',
     reason: 'No index exists for this sort, try indexing by the sort fields.',
   },
-  invalid_index: {
-    status: 400,
-    error: 'invalid_index',
-    reason: 'There is no such index, or it does not fit.',
-  },
+  invalid_index: { status: 400, error: 'invalid_index', reason: 'There is no such index, or it does not fit.' },
   invalid_bookmark: { status: 400, error: 'invalid_bookmark', reason: 'Invalid bookmark value.' },
   invalid_ddoc_lang: {
     status: 400,
@@ -93,11 +73,7 @@ const table = {
   too_large: { status: 413, error: 'too_large', reason: 'The request entity is too large.' },
   document_too_large: { status: 413, error: 'document_too_large', reason: 'The document is too large.' },
   temporary_view: { status: 410, error: 'gone', reason: 'Temporary views are not supported in CouchDB' },
-  bad_content_type: {
-    status: 415,
-    error: 'bad_content_type',
-    reason: 'Content-Type must be application/json.',
-  },
+  bad_content_type: { status: 415, error: 'bad_content_type', reason: 'Content-Type must be application/json.' },
   requested_range_not_satisfiable: {
     status: 416,
     error: 'requested_range_not_satisfiable',
@@ -108,57 +84,21 @@ const table = {
     error: 'too_many_requests',
     reason: 'Too many failed attempts; wait and try again.',
   },
-  headers_too_large: {
-    status: 431,
-    error: 'headers_too_large',
-    reason: 'The request headers are too large.',
-  },
-  internal_server_error: {
-    status: 500,
-    error: 'internal_server_error',
-    reason: 'An internal error occurred.',
-  },
-  damaged_data: {
-    status: 500,
-    error: 'damaged_data',
-    reason: 'The disk gives back other bytes than were written.',
-  },
-  function_failed: {
-    status: 500,
-    error: 'function_failed',
-    reason: 'A function of a design document failed.',
-  },
-  unknown_error: {
-    status: 500,
-    error: 'unknown_error',
-    reason: 'A function of a design document threw an error.',
-  },
+  headers_too_large: { status: 431, error: 'headers_too_large', reason: 'The request headers are too large.' },
+  internal_server_error: { status: 500, error: 'internal_server_error', reason: 'An internal error occurred.' },
+  damaged_data: { status: 500, error: 'damaged_data', reason: 'The disk gives back other bytes than were written.' },
+  function_failed: { status: 500, error: 'function_failed', reason: 'A function of a design document failed.' },
+  unknown_error: { status: 500, error: 'unknown_error', reason: 'A function of a design document threw an error.' },
   invalid_value: {
     status: 500,
     error: 'invalid_value',
     reason: 'A reduce function got a value that it does not take.',
   },
   not_implemented: { status: 501, error: 'not_implemented', reason: 'This node does not offer that yet.' },
-  replication_failed: {
-    status: 502,
-    error: 'replication_failed',
-    reason: 'The other end of the replication failed.',
-  },
-  service_unavailable: {
-    status: 503,
-    error: 'service_unavailable',
-    reason: 'The node cannot serve this right now.',
-  },
-  not_leader: {
-    status: 503,
-    error: 'not_leader',
-    reason: 'This node does not lead; the write did not happen.',
-  },
-  no_leader: {
-    status: 503,
-    error: 'no_leader',
-    reason: 'Nobody leads at the moment; the write did not happen.',
-  },
+  replication_failed: { status: 502, error: 'replication_failed', reason: 'The other end of the replication failed.' },
+  service_unavailable: { status: 503, error: 'service_unavailable', reason: 'The node cannot serve this right now.' },
+  not_leader: { status: 503, error: 'not_leader', reason: 'This node does not lead; the write did not happen.' },
+  no_leader: { status: 503, error: 'no_leader', reason: 'Nobody leads at the moment; the write did not happen.' },
   still_filling: {
     status: 503,
     error: 'still_filling',
@@ -174,11 +114,7 @@ const table = {
     error: 'consistency_unavailable',
     reason: 'This node cannot read that consistently right now.',
   },
-  disk_failure: {
-    status: 503,
-    error: 'disk_failure',
-    reason: 'The disk refused the write; it did not happen.',
-  },
+  disk_failure: { status: 503, error: 'disk_failure', reason: 'The disk refused the write; it did not happen.' },
   insufficient_storage: {
     status: 507,
     error: 'insufficient_storage',

@@ -39,12 +39,7 @@ export interface PeerDialOptions {
 export type PeerDialOutcome =
   | { readonly kind: 'open'; readonly socket: Socket; readonly head: Buffer; readonly version: string }
   /** The peer answered and refused. Unless the refusal `isPassing`, further attempts fail until a person changes something. */
-  | {
-      readonly kind: 'refused';
-      readonly reason: string;
-      readonly isTooOld?: boolean;
-      readonly isPassing?: true;
-    }
+  | { readonly kind: 'refused'; readonly reason: string; readonly isTooOld?: boolean; readonly isPassing?: true }
   | { readonly kind: 'unreachable'; readonly reason: string };
 
 /**

@@ -248,11 +248,7 @@ export class PeerLink {
     this.#loggedReason = undefined;
     log.info({ peer: peer.name, url: peer.url }, 'linked to a peer');
     stream.start(head);
-    this.#setState({
-      kind: 'up',
-      sinceMs: clock.now(),
-      ...(version === oldestPeerProtocol && { isOldest: true }),
-    });
+    this.#setState({ kind: 'up', sinceMs: clock.now(), ...(version === oldestPeerProtocol && { isOldest: true }) });
   }
 
   #onStreamClosed(reason: string): void {

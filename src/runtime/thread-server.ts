@@ -22,10 +22,7 @@ export function serveThreadRequests<ThreadRequest>(
     const { number, request } = received;
     work = work.then(async () => {
       try {
-        port.postMessage({
-          number,
-          answer: await handle(request, (sign) => port.postMessage({ number, sign })),
-        });
+        port.postMessage({ number, answer: await handle(request, (sign) => port.postMessage({ number, sign })) });
       } catch (error) {
         port.postMessage({ number, error: serializeError(error) });
       }

@@ -19,9 +19,5 @@ export function createThrottledLogger(log: Logger, clock: Pick<Clock, 'monotonic
     if (period.lines === linesMax)
       log[level](fields, `${message} (further such lines are left out for up to a minute)`);
   };
-  return {
-    info: throttled('info'),
-    warn: throttled('warn'),
-    error: (fields, message) => log.error(fields, message),
-  };
+  return { info: throttled('info'), warn: throttled('warn'), error: (fields, message) => log.error(fields, message) };
 }

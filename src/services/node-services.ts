@@ -242,11 +242,7 @@ export interface RaftGroupStatus {
   readonly split?: { readonly nodes: readonly string[]; readonly advice: string } | undefined;
   readonly commit: number;
   readonly applied: number;
-  readonly epochs: readonly {
-    readonly term: number;
-    readonly leader: string;
-    readonly firstIndex: number;
-  }[];
+  readonly epochs: readonly { readonly term: number; readonly leader: string; readonly firstIndex: number }[];
   readonly members: readonly ClusterMember[];
   /** Whether this node does not know yet that the last change of `members` is committed. The next leader may take it back. */
   readonly areMembersUnconfirmed?: boolean;

@@ -49,10 +49,7 @@ export function createJwtVerifier(
   { clock, log }: Omit<JwksCacheContext, 'fetch'>,
   trust: TlsConnectOptionsSource,
 ): JwtVerifier | undefined {
-  const checked = parseIdentityProviders(providers, {
-    hasAdmin: admins.size > 0,
-    hasSignUp: signUpByOption === true,
-  });
+  const checked = parseIdentityProviders(providers, { hasAdmin: admins.size > 0, hasSignUp: signUpByOption === true });
   return checked.length === 0
     ? undefined
     : new JwtVerifier(checked, { clock, log, fetch: createFetchWithCustomCa(trust) });
